@@ -65,7 +65,7 @@ remoting:
   nameServers: []
   # most connections of RocketMQ's
   maxConnections: 256
-  # largest frame either way; RocketMQ takes none above 16MiB unless it is told to
+  # largest frame either way; RocketMQ takes none above 16MiB unless configured to
   maxFrame: 16MiB
 # without a storage: ASYNC_MASTER, SYNC_MASTER or SLAVE
 brokerRole: ASYNC_MASTER

@@ -23,16 +23,16 @@ type (
 	RollbackGap = storagev1.RollbackGap
 )
 
-// FindMaster returns the address of the open master among the client's addresses and the upstreams of the slaves there.
+// FindMaster returns the address of the writable master among the client's addresses and the upstreams of the slaves there.
 func (c *Client) FindMaster(ctx context.Context) (string, error) {
-	n, err := c.nodes.OpenMaster(ctx)
+	n, err := c.nodes.WritableMaster(ctx)
 	if err != nil {
 		return "", err
 	}
 	return n.Addr, nil
 }
 
-// Promote makes the node the open master; give ctx half a minute. An error of reason NOT_PROMOTED or BEHIND_MASTER means that
+// Promote makes the node the writable master; give ctx half a minute. An error of reason NOT_PROMOTED or BEHIND_MASTER means that
 // nothing has changed, PROMOTION_HALF_WAY that puts are refused and the node goes on by itself. With force, what only other
 // nodes have can be lost; see PromoteRequest.
 func (a *Admin) Promote(ctx context.Context, force bool) (*Promoted, error) {
@@ -42,7 +42,7 @@ func (a *Admin) Promote(ctx context.Context, force bool) (*Promoted, error) {
 	return resp, nodes.Explain(err, a.n.Addr)
 }
 
-// Demote makes the node a slave. Nobody is master then until a node is promoted.
+// Demote makes the node a slave. No node is master then until a node is promoted.
 func (a *Admin) Demote(ctx context.Context) (*Demoted, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()

@@ -21,7 +21,7 @@
 //
 // Puts that are made at the same time share a stream by themselves: what a call by itself costs is most of a small
 // put. A put that is alone, of more than 16 KiB, with a sampled trace or gRPC metadata is a call by itself. A stream
-// goes to one node and carries puts that wait for the same acks; a topic that has to be created holds up nobody. With
+// goes to one node and carries puts that wait for the same acks; a topic that has to be created holds up no other put. With
 // less time than the storage gives its slaves a put shares a stream whose wait for them is shorter: it ends up to an
 // eighth of the time earlier than that of a call by itself.
 //
@@ -31,14 +31,14 @@
 //
 //	Send ──▶ [ waiting ][ sent, not answered ] ──▶ callbacks, in the order of Send
 //	           │    ▲            │
-//	  Run:     └────│───────────▶ PutStream of the open master
+//	  Run:     └────│───────────▶ PutStream of the writable master
 //	                └─ certainly not stored (or Resend): next stream, next master
 //
 // Waiting and sent messages together are bounded by MaxInFlight and MaxInFlightBytes; Send blocks while they are full.
 //
 // # Which node
 //
-// Puts go to the open master: the node that last accepted, the one that a NOT_MASTER error names, or the open master with
+// Puts go to the writable master: the node that last accepted, the one that a NOT_MASTER error names, or the writable master with
 // the highest epoch among the addresses (and the upstreams of the slaves found there; FindMaster names it). Reads go to the first address
 // that answers. Admin speaks to exactly one node.
 //

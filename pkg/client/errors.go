@@ -16,7 +16,7 @@ var (
 				WithRemedy("look for it in its queue before sending it again, or allow duplicates with Resend")
 	// ErrUnreachable: no connection to the address, or it broke.
 	ErrUnreachable = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable, "cannot reach the storage")
-	// ErrNoMaster: none of the nodes that answered is an open master; nothing was sent.
+	// ErrNoMaster: none of the nodes that answered is a writable master; nothing was sent.
 	ErrNoMaster = nodes.ErrNoMaster
 	// ErrTooLarge: a message is larger than Options.MaxMessage lets in.
 	ErrTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge, "the message is larger than this client takes").
@@ -29,7 +29,7 @@ var (
 var errTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge, "trying to send message larger than max").
 	WithRemedy("send a smaller message, or raise MaxMessage and the storage's maxMessageSize")
 
-var errNotMaster = errdefs.New(errdefs.FailedPrecondition, nodes.ReasonNotMaster, "the node is not an open master")
+var errNotMaster = errdefs.New(errdefs.FailedPrecondition, nodes.ReasonNotMaster, "the node is not a writable master")
 
 var errEnded = errdefs.New(errdefs.Unavailable, "STREAM_ENDED",
 	"the storage ended the stream before it had answered everything")

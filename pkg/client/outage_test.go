@@ -68,13 +68,13 @@ func TestPutGivesUpWithTheReasonNotTheDeadline(t *testing.T) {
 	}
 }
 
-func TestPutWithoutAnOpenMasterSaysWhatTheMasterLacks(t *testing.T) {
+func TestPutWithoutAWritableMasterSaysWhatTheMasterLacks(t *testing.T) {
 	a := clienttest.Start(t, clienttest.Options{Slave: true})
 	a.OnStatus(func(st *storagev1.StatusResponse) {
 		st.Role, st.Reason, st.Remedy = storagev1.Role_ROLE_SYNC_MASTER, "NOT_ENOUGH_NODES", "start the others"
 	})
 	_, err := dial(t, client.Options{}, a).Producer(client.ProducerOptions{RetryFor: -1}).Put(t.Context(), message(1))
-	if want := "no node takes puts: " + a.Addr() + " is a master but not open (NOT_ENOUGH_NODES); start the others"; err == nil || err.Error() != want {
+	if want := "no node takes puts: " + a.Addr() + " is a master but not writable (NOT_ENOUGH_NODES); start the others"; err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
 }

@@ -33,7 +33,7 @@ type ProducerOptions struct {
 	// deadline of the call.
 	SlaveTimeout time.Duration
 	// RetryFor bounds the time in which a message that is certainly not stored is tried again, over whatever keeps it: no
-	// connection, no open master. 0: until the deadline of the call, for a Sender Options.Timeout without progress;
+	// connection, no writable master. 0: until the deadline of the call, for a Sender Options.Timeout without progress;
 	// negative: only a master that is named or found at once is tried.
 	RetryFor time.Duration
 	// Resend also tries again when the outcome is unknown. A message may then be stored twice; both copies carry the same

@@ -115,7 +115,7 @@ func (s *Sender) run(ctx context.Context) error {
 		if !more {
 			return ctx.Err()
 		}
-		n, err := s.p.c.nodes.OpenMaster(ctx)
+		n, err := s.p.c.nodes.WritableMaster(ctx)
 		progress := false
 		if err == nil {
 			progress, err = s.core.Session(ctx, n.Addr, s.p.c.o.Timeout+s.p.o.SlaveTimeout, n.Msg.PutStream)

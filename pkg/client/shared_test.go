@@ -50,7 +50,7 @@ func TestPutsShareAStream(t *testing.T) {
 	all.Wait()
 	for i, body := range bodies(a) {
 		if body != offsets[i] {
-			t.Fatalf("%s is at offset %d, where the caller of %s was told to look", body, i, offsets[i])
+			t.Fatalf("%s is at offset %d, where the caller of %s was sent to look", body, i, offsets[i])
 		}
 	}
 	if n := a.Calls("Put"); n != callers*each {
@@ -154,8 +154,8 @@ func TestASharedPutHasTheOutcomeOfOneAlone(t *testing.T) {
 	}
 }
 
-// TestACallThatIsGivenUpDisturbsNobody: it returns at once, and the others go on on the same stream.
-func TestACallThatIsGivenUpDisturbsNobody(t *testing.T) {
+// TestACallThatIsGivenUpDisturbsNoOther: it returns at once, and the others go on on the same stream.
+func TestACallThatIsGivenUpDisturbsNoOther(t *testing.T) {
 	a := clienttest.Start(t, clienttest.Options{})
 	c := dial(t, client.Options{}, a)
 	client.Accompany(t, c, a.Addr())

@@ -81,14 +81,14 @@ func TestWriteAndRead(t *testing.T) {
 }
 
 func TestBrokenFiles(t *testing.T) {
-	whole := func(data string) []byte {
+	full := func(data string) []byte {
 		f := memfs.New()
 		must(t, durable.WriteChecked(f, "x", []byte(data)))
 		b, err := durable.ReadFile(f, "x")
 		must(t, err)
 		return b
 	}
-	good := whole("some data")
+	good := full("some data")
 	flipped := bytes.Clone(good)
 	flipped[len(flipped)-1] ^= 0x10
 	for name, raw := range map[string][]byte{
@@ -111,7 +111,7 @@ func TestBrokenFiles(t *testing.T) {
 			if !errors.Is(err, durable.ErrCorrupt) || !strings.Contains(err.Error(), "file=x") {
 				t.Errorf("without backup: %v", err)
 			}
-			poke(t, f, "x.bak", whole("older"))
+			poke(t, f, "x.bak", full("older"))
 			if got, src, err := durable.ReadChecked(f, "x"); string(got) != "older" || src != durable.Backup || err != nil {
 				t.Errorf("with backup: %q %v %v", got, src, err)
 			}

@@ -78,7 +78,7 @@ func (b *blackHole) Close() error {
 	return b.Conn.Close()
 }
 
-// TestBlackHoleIsNoticed: a peer behind a black hole is noticed by both ends although nobody closes anything.
+// TestBlackHoleIsNoticed: a peer behind a black hole is noticed by both ends although neither closes anything.
 func TestBlackHoleIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		handlerEnded := make(chan time.Time, 1)

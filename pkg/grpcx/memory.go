@@ -36,7 +36,7 @@ var ErrNoMemory = errdefs.New(errdefs.ResourceExhausted, "SERVER_MEMORY_FULL", "
 // request only when its handler asks for it: until then the sender is held back by the stream's window.
 type memory struct {
 	requests, replies *semaphore.Weighted
-	whole             int64 // the largest message, bytes
+	largest           int64 // the largest message, bytes
 }
 
 // newMemory returns nil where there is no limit.
@@ -45,9 +45,9 @@ func newMemory(maxMessage int) *memory {
 	if limit == math.MaxInt64 {
 		return nil
 	}
-	whole := int64(maxMessage)
-	share := max(limit/messageShare, whole)
-	return &memory{requests: semaphore.NewWeighted(share), replies: semaphore.NewWeighted(share), whole: whole}
+	largest := int64(maxMessage)
+	share := max(limit/messageShare, largest)
+	return &memory{requests: semaphore.NewWeighted(share), replies: semaphore.NewWeighted(share), largest: largest}
 }
 
 // windowSize returns the flow control window of a stream, bytes.
@@ -112,22 +112,22 @@ func (m *memory) reply(next grpc.MethodHandler) grpc.MethodHandler {
 
 func (m *memory) sizeOf(msg any) int64 {
 	if p, ok := msg.(proto.Message); ok {
-		return min(m.whole, int64(proto.Size(p)))
+		return min(m.largest, int64(proto.Size(p)))
 	}
-	return m.whole
+	return m.largest
 }
 
 // take waits for room for the largest message: how large one is shows when it is there. Its errors are for the client.
 func (m *memory) take(ctx context.Context, of *semaphore.Weighted) (*hold, error) {
-	if !of.TryAcquire(m.whole) {
+	if !of.TryAcquire(m.largest) {
 		ctx, cancel := context.WithTimeout(ctx, memoryWait)
 		defer cancel()
-		if of.Acquire(ctx, m.whole) != nil {
+		if of.Acquire(ctx, m.largest) != nil {
 			return nil, ToStatus(ErrNoMemory)
 		}
 	}
 	h := &hold{of: of}
-	h.bytes.Store(m.whole)
+	h.bytes.Store(m.largest)
 	h.stalled = time.AfterFunc(stallTime, func() { h.keep(0) })
 	return h, nil
 }

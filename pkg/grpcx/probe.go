@@ -18,7 +18,7 @@ var ErrNotServing = errdefs.New(errdefs.Unavailable, "NOT_SERVING", "the server 
 
 // CheckLocal asks the server on this machine that listens on the address listen with the TLS files t whether it serves, as a
 // container's health command does: nil when so, ErrNotServing when not, else why it could not be asked. It shows the pair in t as
-// its own, in case the server wants one, and does not check the server's: nothing is told to it, its names do not cover a loopback
+// its own, in case the server wants one, and does not check the server's: nothing is sent to it, its names do not cover a loopback
 // address, and a certificate that is being replaced must not make a working server look dead.
 func CheckLocal(ctx context.Context, listen string, t TLS) error {
 	addr, err := loopback(listen)

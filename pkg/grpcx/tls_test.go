@@ -201,7 +201,7 @@ func TestClientFollowsItsFiles(t *testing.T) {
 	}
 }
 
-// An unexpected peer on a TLS port is counted, logged once a minute, and disturbs nobody; another kind of failure is logged too.
+// An unexpected peer on a TLS port is counted, logged once a minute, and disturbs no other client; another kind of failure is logged too.
 func TestUnexpectedPeersAreCounted(t *testing.T) {
 	files := newAuthority(t).files(t, "node")
 	var log logBuffer
@@ -242,7 +242,7 @@ func TestUnexpectedPeersAreCounted(t *testing.T) {
 	}
 }
 
-// A TLS client on a plain port is counted and logged, and disturbs nobody.
+// A TLS client on a plain port is counted and logged, and disturbs no other client.
 func TestUnexpectedPeersOnAPlainPort(t *testing.T) {
 	var log logBuffer
 	reader := metric.NewManualReader()
@@ -263,7 +263,7 @@ func TestUnexpectedPeersOnAPlainPort(t *testing.T) {
 	}
 }
 
-// Who speaks TLS to a server that hangs up is told of certificates first: a server of TLS 1.3 that misses the client's does
+// Who speaks TLS to a server that hangs up gets a hint on certificates first: a server of TLS 1.3 that misses the client's does
 // that, and its alert may be lost.
 func TestHangUpsBehindTLS(t *testing.T) {
 	files := newAuthority(t).files(t, "node")

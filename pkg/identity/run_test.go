@@ -17,6 +17,6 @@ func TestSameRun(t *testing.T) {
 		}
 	}
 	if identity.SameRun("", "") {
-		t.Error("nobody knows")
+		t.Error("the id is unknown")
 	}
 }

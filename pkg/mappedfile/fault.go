@@ -218,7 +218,7 @@ func (f *File) Settle() error {
 // zeroPiece is how many zeros one buffer has, bytes.
 const zeroPiece = 256 << 10
 
-// writeOver is WritevAt on a file with repairs open. A page that cannot be read is written whole first, as a copy-on-write file
+// writeOver is WritevAt on a file with repairs open. A page that cannot be read is written in full first, as a copy-on-write file
 // system would read the rest of it; and what Discard has left behind the bytes becomes zeros with them.
 func (f *File) writeOver(bufs [][]byte, pos, total int64) (int, error) {
 	zeros, err := f.prepare(pos, total)

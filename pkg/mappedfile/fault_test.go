@@ -37,18 +37,18 @@ func torn(t *testing.T, o mappedfile.Options) (f *mappedfile.File, half int64) {
 
 // TestAPageThatCannotBeRead is an error with its place, and can be read again when it was written.
 func TestAPageThatCannotBeRead(t *testing.T) {
-	var told [][2]int64
+	var reported [][2]int64
 	f, half := torn(t, mappedfile.Options{Unreadable: func(err error, from, to int64) {
 		if !errors.Is(err, mappedfile.ErrUnreadable) {
 			t.Error(err)
 		}
-		told = append(told, [2]int64{from, to})
+		reported = append(reported, [2]int64{from, to})
 	}})
 	page := int64(os.Getpagesize())
 	f.Touch(half-1, 2)
 	f.Touch(half-1, 2)
-	if len(told) != 1 || told[0] != [2]int64{half, half + page} {
-		t.Errorf("reported %v, want once [%d, %d)", told, half, half+page)
+	if len(reported) != 1 || reported[0] != [2]int64{half, half + page} {
+		t.Errorf("reported %v, want once [%d, %d)", reported, half, half+page)
 	}
 	if b := f.Bytes(); b[half-1] != 'a' || b[half] != 0 {
 		t.Errorf("%q and %q", b[half-1], b[half])

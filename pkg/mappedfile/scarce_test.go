@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
-// TestAQueueLeavesDescriptorsForOthers: each of its files stays open, and a process that nobody can connect to cannot say so.
+// TestAQueueLeavesDescriptorsForOthers: each of its files stays open, and a process that no client can connect to cannot say so.
 func TestAQueueLeavesDescriptorsForOthers(t *testing.T) {
 	q := open(t, memfs.New(), "/q", options(false))
 	lift := testkit.LimitDescriptors(t, 32)

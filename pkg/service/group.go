@@ -110,7 +110,7 @@ func (g *group) stop(all []*runningActor, first *runningActor) (time.Duration, [
 	return time.Until(deadline), errs
 }
 
-// sameCause reports whether err says what first has told already.
+// sameCause reports whether err says what first has reported already.
 func sameCause(first, err error) bool {
 	a, b := errdefs.As(first), errdefs.As(err)
 	return a != nil && b != nil && a.Error() == b.Error()

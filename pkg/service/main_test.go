@@ -71,7 +71,7 @@ func testSpec(kind string) Spec[testConfig] {
 			main := Actor{Name: "main", Run: func(ctx context.Context) error {
 				if kind == "chatty" {
 					for i := range 20_000 {
-						env.Logger.Info("a line that nobody reads", "number", i)
+						env.Logger.Info("a line that nothing reads", "number", i)
 					}
 				}
 				say("up " + fmt.Sprint(env.DebugAddr()))
@@ -248,8 +248,8 @@ func TestFatalErrorIsTheLastLine(t *testing.T) {
 	}
 }
 
-// TestNobodyReadsTheLog: the pipe is full, and the service runs and stops all the same.
-func TestNobodyReadsTheLog(t *testing.T) {
+// TestUnreadLogBlocksNothing: the pipe is full, and the service runs and stops all the same.
+func TestUnreadLogBlocksNothing(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

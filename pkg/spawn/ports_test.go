@@ -27,7 +27,7 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-// TestPortsAreHeld though nobody listens there yet: who else looks at the same time, in another process too, passes them over.
+// TestPortsAreHeld though nothing listens there yet: who else looks at the same time, in another process too, passes them over.
 func TestPortsAreHeld(t *testing.T) {
 	one := NewPorts()
 	defer one.Release()

@@ -186,7 +186,7 @@ func TestBadCollectorsDoNotDisturb(t *testing.T) {
 		all      bool // every span must be lost
 	}{
 		"absent":  {closed.Addr().String(), true},
-		"mute":    {mute.Addr().String(), true}, // the backlog accepts, nobody reads
+		"mute":    {mute.Addr().String(), true}, // the backlog accepts, nothing reads
 		"refuses": {serveCollector(t, func(context.Context) error { return status.Error(codes.PermissionDenied, "no") }), true},
 		"hangs":   {serveCollector(t, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }), true},
 		"good":    {serveCollector(t, func(context.Context) error { return nil }), false},

@@ -67,9 +67,9 @@ func put(m vfs.FS, name string, data []byte, at int64) error {
 func TestDiffFindsEachKindOfDifference(t *testing.T) {
 	dir := testkit.Golden(t, "rocketmq-5.3.3")
 	a := inMemory(t, filepath.Join(dir, "master"))
-	whole, err := testkit.Diff(a, a)
-	if err != nil || len(whole.Differences) > 0 || whole.Units == 0 {
-		t.Fatalf("with itself: %+v %v", whole, err)
+	full, err := testkit.Diff(a, a)
+	if err != nil || len(full.Differences) > 0 || full.Units == 0 {
+		t.Fatalf("with itself: %+v %v", full, err)
 	}
 	queue := firstQueue(t, a)
 	for _, tc := range []struct {
@@ -78,18 +78,18 @@ func TestDiffFindsEachKindOfDifference(t *testing.T) {
 		want   string
 		sameTo int64
 	}{
-		{"a byte of the log", func(m *memfs.FS) error { return flip(m, "/commitlog/00000000000000262144", 77) }, "offset 262221", whole.To},
-		{"a unit", func(m *memfs.FS) error { return flip(m, queue, 19) }, "unit 0: offset", whole.To},
-		{"a missing unit", func(m *memfs.FS) error { return put(m, queue, make([]byte, 20), 20) }, "unit 1: only the second", whole.To},
-		{"a missing queue", func(m *memfs.FS) error { return m.RemoveAll(filepath.Dir(queue)) }, "only the second", whole.To},
-		{"a missing log file", func(m *memfs.FS) error { return m.Remove("/commitlog/00000000000000262144") }, "no file has offset", whole.To},
-		{"first file expired", func(m *memfs.FS) error { return m.Remove("/commitlog/00000000000000000000") }, "", whole.To},
+		{"a byte of the log", func(m *memfs.FS) error { return flip(m, "/commitlog/00000000000000262144", 77) }, "offset 262221", full.To},
+		{"a unit", func(m *memfs.FS) error { return flip(m, queue, 19) }, "unit 0: offset", full.To},
+		{"a missing unit", func(m *memfs.FS) error { return put(m, queue, make([]byte, 20), 20) }, "unit 1: only the second", full.To},
+		{"a missing queue", func(m *memfs.FS) error { return m.RemoveAll(filepath.Dir(queue)) }, "only the second", full.To},
+		{"a missing log file", func(m *memfs.FS) error { return m.Remove("/commitlog/00000000000000262144") }, "no file has offset", full.To},
+		{"first file expired", func(m *memfs.FS) error { return m.Remove("/commitlog/00000000000000000000") }, "", full.To},
 		{"a file made ahead", func(m *memfs.FS) error {
 			return put(m, "/commitlog/00000000000099876864", make([]byte, 262144), 0)
-		}, "", whole.To},
+		}, "", full.To},
 		{"foreign names", func(m *memfs.FS) error {
 			return errors.Join(put(m, "/commitlog/note", []byte("x"), 0), m.MkdirAll("/consumequeue/.trash/0", 0o755))
-		}, "", whole.To},
+		}, "", full.To},
 		{"nothing at all", func(m *memfs.FS) error { return m.RemoveAll("/commitlog") }, "", 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -12,7 +12,7 @@
 // All of them are for the goroutine of one test. What waits has a bound (Patience) and fails the test beyond it; nothing
 // sleeps for a fixed time.
 //
-//	slave ── Proxy ── master        Up: what the client says        Down: what it is told
+//	slave ── Proxy ── master        Up: what the client says        Down: what it receives
 //
 // What this package does not do: it knows no record and no gRPC service; who needs these in a fake builds on it.
 package testkit

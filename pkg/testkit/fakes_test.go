@@ -78,12 +78,12 @@ func TestMasterSeesTheEnd(t *testing.T) {
 }
 
 func TestReadFrameErrors(t *testing.T) {
-	whole := testkit.Frame{Offset: 5, Body: []byte("abc")}.Bytes()
+	full := testkit.Frame{Offset: 5, Body: []byte("abc")}.Bytes()
 	if _, err := testkit.ReadFrame(bytes.NewReader(nil)); !errors.Is(err, io.EOF) {
 		t.Errorf("between frames: %v", err)
 	}
-	for n := 1; n < len(whole); n++ {
-		if _, err := testkit.ReadFrame(bytes.NewReader(whole[:n])); !errors.Is(err, io.ErrUnexpectedEOF) {
+	for n := 1; n < len(full); n++ {
+		if _, err := testkit.ReadFrame(bytes.NewReader(full[:n])); !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("after %d bytes: %v", n, err)
 		}
 	}

@@ -110,7 +110,7 @@ func (p *Proxy) Delay(d Direction, by time.Duration) {
 }
 
 // Stall makes a direction a black hole: nothing arrives any more, neither bytes nor the end of a connection, and no one is
-// told. Resume lets what was held go on, as TCP does when a network heals in time.
+// notified. Resume lets what was held go on, as TCP does when a network heals in time.
 func (p *Proxy) Stall(d Direction) {
 	w := p.dirs[d]
 	w.mu.Lock()

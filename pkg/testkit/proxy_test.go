@@ -128,5 +128,5 @@ func TestProxyRefusesAndTurns(t *testing.T) {
 		t.Errorf("got %+v", f)
 	}
 	second.Close()
-	testkit.DialSlave(t, p.Addr()).AwaitClose() // nobody behind the proxy
+	testkit.DialSlave(t, p.Addr()).AwaitClose() // nothing behind the proxy
 }

@@ -55,7 +55,7 @@ func TestWakesInOrderAndOnlyWhoIsDue(t *testing.T) {
 	})
 }
 
-func TestASlowWaiterDelaysNobody(t *testing.T) {
+func TestASlowWaiterDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := watermark.New(0)
 		start := time.Now()
@@ -191,7 +191,7 @@ func TestDeadlinesOfManyWaiters(t *testing.T) {
 		<-time.After(350 * time.Millisecond)
 		m.Advance(100)
 		wg.Wait()
-		// The timer that is left finds nobody, and a later waiter gets one of its own.
+		// The timer that is left finds no waiter, and a later waiter gets one of its own.
 		<-time.After(time.Second)
 		began := time.Now()
 		err := m.WaitUntil(t.Context(), 200, began.Add(time.Millisecond))

@@ -142,7 +142,7 @@ func (a *app) openRole() error {
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
 	}, a.registry, a.client)
-	if err := a.openMasters(); err != nil {
+	if err := a.newMasters(); err != nil {
 		return err
 	}
 	epochs, err := epochfile.Open(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir)) // the registry has it locked

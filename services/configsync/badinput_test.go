@@ -105,7 +105,7 @@ func TestBadInput(t *testing.T) {
 				Group: &configsyncv1.SubscriptionGroup{Name: "GroupB", RetryPolicyJson: "{"},
 			}))
 		}},
-		{"a page token of nobody", "INVALID_FIELD", "page_token", func() error {
+		{"a page token of no storage", "INVALID_FIELD", "page_token", func() error {
 			return second(m.topics().ListTopics(ctx, &configsyncv1.ListTopicsRequest{PageToken: "%%"}))
 		}},
 		{"a negative offset", "INVALID_OFFSET", "offset.offset", func() error {
@@ -252,7 +252,7 @@ func TestResets(t *testing.T) {
 	if err != nil || len(lag.GetLags()) != 1 || lag.GetLags()[0].GetQueueId() != 1 || lag.GetNextPageToken() != "" {
 		t.Errorf("%v, %v", lag, err)
 	}
-	// A commit at a known end asks nobody; a queue that has grown is asked for once.
+	// A commit at a known end asks no storage; a queue that has grown is asked for once.
 	st.mu.Lock()
 	asked := st.lists
 	st.mu.Unlock()

@@ -168,7 +168,7 @@ func TestBothBroken(t *testing.T) {
 	}
 }
 
-// TestKills: what was answered is there after kill -9 at any moment, whole.
+// TestKills: what was answered is there after kill -9 at any moment, complete.
 func TestKills(t *testing.T) {
 	t.Parallel()
 	m := newNode(t, 0, asyncMaster, func(c *Config) { c.FlushConsumerOffsetInterval = 20 * time.Millisecond })

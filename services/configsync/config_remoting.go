@@ -117,7 +117,7 @@ func (c *Config) checkNameServers() error {
 	return nil
 }
 
-// checkReachable checks an address that others are told.
+// checkReachable checks an address that is advertised.
 func checkReachable(key, addr string) error {
 	if err := identity.CheckAddress(key, addr); err != nil {
 		return err

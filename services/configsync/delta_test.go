@@ -37,7 +37,7 @@ func TestCheckBringsALittleDelta(t *testing.T) {
 	}
 	m.create("TopicB")
 	if c := check(have.GetVersion(), false); len(c.GetDelta()) > 0 || c.GetVersion() == nil {
-		t.Errorf("nobody asked for it: %v", c)
+		t.Errorf("no client asked for it: %v", c)
 	}
 	c := check(have.GetVersion(), true)
 	a := chunk.NewAssembly(entry.Topics)

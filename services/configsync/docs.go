@@ -26,7 +26,7 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"remoting.haServerAddr":   "how they reach the storage's raw port",
 	"remoting.nameServers":    "name servers at which the master registers; empty: none",
 	"remoting.maxConnections": "most connections of RocketMQ's",
-	"remoting.maxFrame":       "largest frame either way; RocketMQ takes none above 16MiB unless it is told to",
+	"remoting.maxFrame":       "largest frame either way; RocketMQ takes none above 16MiB unless configured to",
 
 	"brokerRole":                  "without a storage: ASYNC_MASTER, SYNC_MASTER or SLAVE",
 	"epoch":                       "without a storage: the epoch of the master; the next master needs a higher one",

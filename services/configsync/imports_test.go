@@ -65,7 +65,7 @@ func TestImportsTakeWhatBrokersWrite(t *testing.T) {
 	long := strings.Repeat("g", 255)
 	for name, value := range map[string]string{
 		"host-1.example.com": `{"order":true}`, "Some.Cluster": `{"perm":7}`, "%RETRY%g|1_TopicA": `{}`, "%RETRY%g+TopicA": `{}`, "%DLQ%" + long: `{}`,
-		"static": `{"readQueueNums":0,"writeQueueNums":0}`, "rmq_sys_REVIVE_LOG_Some.Cluster": `{"unheardOf":{"a":[1]}}`,
+		"static": `{"readQueueNums":0,"writeQueueNums":0}`, "rmq_sys_REVIVE_LOG_Some.Cluster": `{"unknownKey":{"a":[1]}}`,
 	} {
 		if _, err := m.importText(configsyncv1.Kind_KIND_TOPICS, merge, oneEntry(configsyncv1.Kind_KIND_TOPICS, name, value)); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -76,7 +76,7 @@ func TestImportsTakeWhatBrokersWrite(t *testing.T) {
 	}
 }
 
-// TestANodeLivesWithOddValues that a RocketMQ master told it, or its files held: they are kept, and a group is reset as a whole.
+// TestANodeLivesWithOddValues that a RocketMQ master sent it, or its files held: they are kept, and a group is reset as a whole.
 func TestANodeLivesWithOddValues(t *testing.T) {
 	t.Parallel()
 	m := newNode(t, 0, asyncMaster)

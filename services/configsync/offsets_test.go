@@ -36,7 +36,7 @@ func TestOldMasterReturns(t *testing.T) {
 	g[1].start()
 	g[0].start().awaitOpen()
 	if got := g[0].offset(topicA, groupA); got != 150 {
-		t.Errorf("the old master opened with %d, not 150", got)
+		t.Errorf("the old master began with %d, not 150", got)
 	}
 	g[1].await("a master", func(st *configsyncv1.StatusResponse) bool { return st.GetMasterAddress() != "" })
 	for range 3 {
@@ -127,7 +127,7 @@ func TestLeadAtOnce(t *testing.T) {
 			continue
 		}
 		if got := resp.GetOffsets(); len(got) != 1 || got[0].GetOffset() != 150 {
-			t.Fatalf("it showed %v before it had heard its peer", got)
+			t.Fatalf("it showed %v before it had polled its peer", got)
 		}
 		break
 	}
@@ -174,7 +174,7 @@ func TestReset(t *testing.T) {
 			t.Errorf("node %d has delay level 3 at %d after the reset to 20", i, got)
 		}
 	}
-	// A consumer that has not heard of the reset is told.
+	// A consumer that does not know of the reset learns of it.
 	epoch := uint32(0)
 	_, err = g[1].offsets().Commit(t.Context(), &configsyncv1.CommitRequest{
 		Offset: &configsyncv1.ConsumerOffset{Topic: topicA, Group: groupA, Offset: 151, ResetEpoch: &epoch},
@@ -201,7 +201,7 @@ func TestOffsetsAfterATruncatedLog(t *testing.T) {
 		n.awaitOffset(topicA, groupA, 180)
 		n.awaitOffset("TopicB", groupA, 90)
 	}
-	m.commit(topicA, "GroupLate", 190) // node 2 does not hear of it before the change
+	m.commit(topicA, "GroupLate", 190) // node 2 does not learn of it before the change
 	g[0].halt()
 	// Node 1 was forced: its log ended at 150, and 20 messages have come since.
 	st[1].set(topicA, 0, queueEnds{0, 170, 150})

@@ -72,7 +72,7 @@ func (m *masters) State(k entry.Kind) progress.State {
 	return m.tandem.State(k)
 }
 
-func (a *app) openMasters() error {
+func (a *app) newMasters() error {
 	a.masters = &masters{tandem: a.syncer}
 	c := a.cfg
 	if !c.Master.Legacy {

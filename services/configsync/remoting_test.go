@@ -344,7 +344,7 @@ func (n *node) call(addr string) *remoting.Conn {
 	return conn
 }
 
-// TestJavaSlavesOfATandemPair: the name server hears of whoever leads, slaves get complete tables from it, on both ports and in
+// TestJavaSlavesOfATandemPair: the name server learns of whoever leads, slaves get complete tables from it, on both ports and in
 // their order, and from the other node nothing at all.
 func TestJavaSlavesOfATandemPair(t *testing.T) {
 	t.Parallel()
@@ -428,7 +428,7 @@ func TestBrokenTablesAreNotServed(t *testing.T) {
 		}
 	}
 	if got := ns.took(); len(got) > 0 {
-		t.Errorf("the name server has heard %v", got)
+		t.Errorf("the name server has received %v", got)
 	}
 }
 

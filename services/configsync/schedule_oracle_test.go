@@ -16,7 +16,7 @@ import (
 type oracle struct {
 	acked   map[string]acked           // topics by name, as last answered
 	deleted map[string][]entry.Version // when they were deleted
-	unsure  map[string]bool            // nobody promises anything about these
+	unsure  map[string]bool            // nothing is promised about these
 	offsets map[string]entry.QueueOffset
 	delays  map[int32]entry.Delay
 	top     int64 // the last epoch that was judged

@@ -402,7 +402,7 @@ func (w *world) run() {
 	}
 }
 
-// begin makes a first master and a topic that is never deleted: an empty table would be nobody's truth.
+// begin makes a first master and a topic that is never deleted: an empty table would not be accepted.
 func (w *world) begin() {
 	w.net.setCalm(true)
 	w.promote(0, false)

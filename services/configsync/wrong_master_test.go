@@ -27,7 +27,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
-// fakeMaster answers as it is told to.
+// fakeMaster answers as scripted.
 type fakeMaster struct {
 	configsyncv1.UnimplementedConfigSyncServiceServer
 

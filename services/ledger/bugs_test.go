@@ -139,7 +139,7 @@ func TestAppendStreamSaysWhatWasNotTaken(t *testing.T) {
 		last := c.put(g, "end of "+tag).GetIndex()
 		g[0].wantStored(last, tag, acked, from)
 	}
-	// The followers have more than their leader hears of: what it does not know they will keep.
+	// The followers have more than their leader learns of: what it does not know they will keep.
 	l := leader(t, g)
 	answers := func(do func(*testkit.Proxy)) {
 		for _, link := range links[slices.Index(g, l)] {
@@ -155,7 +155,7 @@ func TestAppendStreamSaysWhatWasNotTaken(t *testing.T) {
 	l.wantStored(last, "deaf", acked, from)
 }
 
-// TestStopsOneAfterAnother: the last one to stop finds nobody to hand over to, and does not wait for anybody.
+// TestStopsOneAfterAnother: the last one to stop finds no node to hand over to, and does not wait for anybody.
 func TestStopsOneAfterAnother(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3)
@@ -167,7 +167,7 @@ func TestStopsOneAfterAnother(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l.await("nobody", func(st *ledgerv1.StatusResponse) bool {
+	l.await("no node", func(st *ledgerv1.StatusResponse) bool {
 		return !st.GetFollowers()[0].GetConnected() && !st.GetFollowers()[1].GetConnected()
 	})
 	if err := l.halt(); err != nil {

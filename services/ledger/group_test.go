@@ -223,7 +223,7 @@ func TestStopHandsOver(t *testing.T) {
 	}
 	c.put(g, "y")
 	next := leader(t, g)
-	// By order too, also to nobody in particular, and never by one who does not lead.
+	// By order too, also to no node in particular, and never by one who does not lead.
 	to := others(g, next)[0]
 	r, err := next.election().TransferLeadership(t.Context(), &ledgerv1.TransferLeadershipRequest{})
 	if err != nil || r.GetTarget() != to.cfg.SelfID || r.GetAddress() != to.cfg.Listen {
@@ -232,8 +232,8 @@ func TestStopHandsOver(t *testing.T) {
 	to.await("leadership", func(st *ledgerv1.StatusResponse) bool { return st.GetRole() == ledgerv1.Role_ROLE_LEADER })
 	_, err = next.election().TransferLeadership(t.Context(), &ledgerv1.TransferLeadershipRequest{Target: to.cfg.SelfID})
 	wantReason(t, "transfer by a follower", err, "NOT_LEADER")
-	_, err = to.election().TransferLeadership(t.Context(), &ledgerv1.TransferLeadershipRequest{Target: "nobody"})
-	wantReason(t, "transfer to nobody", err, "INVALID_FIELD")
+	_, err = to.election().TransferLeadership(t.Context(), &ledgerv1.TransferLeadershipRequest{Target: "unknown"})
+	wantReason(t, "transfer to an unknown node", err, "INVALID_FIELD")
 	_, err = to.election().TransferLeadership(t.Context(), &ledgerv1.TransferLeadershipRequest{Target: l.cfg.SelfID})
 	wantReason(t, "transfer to one that is down", err, "REFUSED")
 	before := to.status().GetTerm()
@@ -336,7 +336,7 @@ func TestIsolatedFollower(t *testing.T) {
 	}
 }
 
-// TestBlackHole: a leader that nobody can reach any more, while its connections stay open, is replaced, refuses reads, ends
+// TestBlackHole: a leader that no node can reach any more, while its connections stay open, is replaced, refuses reads, ends
 // its appends as unknown, and comes back as a follower without what it alone had.
 func TestBlackHole(t *testing.T) {
 	t.Parallel()
@@ -359,7 +359,7 @@ func TestBlackHole(t *testing.T) {
 	wg.Wait()
 	last := c.put(others(g, old), "second").GetIndex()
 	if _, err := old.ledger().GetBounds(t.Context(), &ledgerv1.GetBoundsRequest{}); err == nil {
-		t.Error("a member that reaches nobody confirms a read")
+		t.Error("a member that reaches no node confirms a read")
 	}
 	stall(links, g, old, false)
 	for _, s := range g {

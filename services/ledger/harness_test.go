@@ -63,7 +63,7 @@ func newGroup(t testing.TB, n int, change ...func(*Config)) []*testNode {
 		c := s.cfg
 		c.Group, c.SelfID, c.Listen, c.StorePath = "test", "n"+strconv.Itoa(i), servicetest.FreeAddr(t), "/n"+strconv.Itoa(i)
 		c.MappedFileSizeForEntryData, c.MappedFileSizeForEntryIndex = 256<<10, 64<<10
-		// Longer than a busy machine keeps a process waiting; elections are hurried, and one who is alone has nobody to lose to.
+		// Longer than a busy machine keeps a process waiting; elections are hurried, and one who is alone has no node to lose to.
 		c.MinElectionTimeout, c.MaxElectionTimeout, c.HeartBeatTimeInterval = 6*time.Second, 8*time.Second, 100*time.Millisecond
 		c.LeadershipTransferWaitTimeout = 4 * time.Second
 		if n == 1 {

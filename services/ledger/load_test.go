@@ -67,7 +67,7 @@ func TestTransfersUnderWriters(t *testing.T) {
 }
 
 // TestStreamsDoNotFallBehindTheWindow: streams that together have many more entries under way than the window counts are all served,
-// and told how much each may have under way.
+// and learn how much each may have under way.
 func TestStreamsDoNotFallBehindTheWindow(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 1, func(c *Config) {

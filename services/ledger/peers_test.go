@@ -326,7 +326,7 @@ func TestPushesDoNotSilenceTheNode(t *testing.T) {
 	}
 }
 
-// TestStopWithOpenStreams: tails, an append stream that nobody reads, and appends under way end with the node, and it
+// TestStopWithOpenStreams: tails, an append stream that no client reads, and appends under way end with the node, and it
 // leaves a complete folder.
 func TestStopWithOpenStreams(t *testing.T) {
 	t.Parallel()

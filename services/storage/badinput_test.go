@@ -311,7 +311,7 @@ func TestStartsThatFail(t *testing.T) {
 		}},
 		"read-only folder": {1, []string{"store"}, func(t *testing.T, n *node) []string {
 			dir := filepath.Dir(n.cfg.StorePathRootDir)
-			if os.Getuid() == 0 { // root writes everywhere, save where nobody can
+			if os.Getuid() == 0 { // root writes everywhere, save where no user can
 				n.cfg.StorePathRootDir = "/proc/store"
 				return nil
 			}

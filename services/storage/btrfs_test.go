@@ -51,7 +51,7 @@ func (d *btrfs) run(name string, args ...string) {
 	}
 }
 
-// spoil changes a byte of the disk where it holds data, while nobody has it mounted.
+// spoil changes a byte of the disk where it holds data, while nothing has it mounted.
 func (d *btrfs) spoil(data []byte) {
 	d.t.Helper()
 	d.run("umount", d.dir)

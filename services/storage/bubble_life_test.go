@@ -213,13 +213,13 @@ func (l *life) lead() {
 	l.put(4)
 }
 
-// forced is a master that is cut off with messages that nobody else has, another one, and the return of the first.
+// forced is a master that is cut off with messages that no other node has, another one, and the return of the first.
 func (l *life) forced() {
 	old := l.master()
 	old.c.stalled.Store(true)
 	for range 2 {
 		if l.tryPut(old) == store.PutOK && l.calm {
-			l.errorf("PUT_OK though nobody has it")
+			l.errorf("PUT_OK though no node has it")
 		}
 	}
 	old.c.isolated.Store(true)

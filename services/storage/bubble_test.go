@@ -96,7 +96,7 @@ type bubbleLink struct {
 	cancel context.CancelCauseFunc
 	gone   chan struct{}
 	once   sync.Once
-	left   chan struct{} // closed when nobody uses the log for it any more; nil: nobody does
+	left   chan struct{} // closed when nothing uses the log for it any more; nil: nothing does
 }
 
 func (k *bubbleLink) end(reason error) {

@@ -24,19 +24,19 @@ func TestTheSlaveIsPromoted(t *testing.T) {
 			}
 			g[0].awaitWritable().awaitSlaves(1)
 			g[0].fill(scaled(300, 1000))
-			cut := g[0].put([]byte("the first one that is lost")).GetOffset()
+			lostFrom := g[0].put([]byte("the first one that is lost")).GetOffset()
 			g[0].fill(50)
 			end := g[0].end64()
 			g[1].awaitEnd(end)
 			g[0].halt()
-			g[0].loseTail(cut + into)
+			g[0].loseTail(lostFrom + into)
 			if p, err := g[1].promote(false); err != nil || p.GetStartOffset() != end {
 				t.Fatalf("promote: %v, %v", p, err)
 			}
 			g[1].fill(100)
 			g[0].start()
-			if got := g[0].app.recovery.End; got != cut {
-				t.Errorf("the old master recovers to %d, its last complete record ends at %d", got, cut)
+			if got := g[0].app.recovery.End; got != lostFrom {
+				t.Errorf("the old master recovers to %d, its last complete record ends at %d", got, lostFrom)
 			}
 			g[1].awaitSlaves(1)
 			g[1].fill(100)

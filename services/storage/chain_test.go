@@ -61,7 +61,7 @@ func TestACycleIsRefused(t *testing.T) {
 	})
 }
 
-// TestEightSlaves: one master serves eight, and one that stands still holds nobody up.
+// TestEightSlaves: one master serves eight, and one that stands still holds up no other.
 func TestEightSlaves(t *testing.T) {
 	testkit.Leaks(t, testkit.LeakOptions{})
 	g := group(t, syncMaster, 8, func(c *Config) { c.HA.Required = 7 })
@@ -178,7 +178,7 @@ func TestADivergingFolderIsTruncated(t *testing.T) {
 			from := kept[0].GetFromOffset()
 			first, err := master.message().GetByOffset(t.Context(), &storagev1.GetByOffsetRequest{Offset: from})
 			if err != nil || from+int64(first.GetMessage().GetSize()) <= at {
-				t.Errorf("cut at %d, no start of the record that differs at %d: %v, %v", from, at, first, err)
+				t.Errorf("truncated at %d, no start of the record that differs at %d: %v, %v", from, at, first, err)
 			}
 			if have := keptBytes(t, s.cfg.StorePathRootDir, from); !bytes.Equal(have[:goldenCrashSlave-from], spoilt[from:goldenCrashSlave]) {
 				t.Error("what was kept is not what was truncated")

@@ -267,7 +267,7 @@ func (n *node) kept() []*storagev1.Rollback {
 	return r.GetRollbacks()
 }
 
-// TestPlannedChanges: the master goes round under load, and nothing is lost or cut.
+// TestPlannedChanges: the master goes round under load, and nothing is lost or truncated.
 func TestPlannedChanges(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
@@ -302,7 +302,7 @@ func TestPlannedChanges(t *testing.T) {
 	l.judge()
 }
 
-// TestForcedChanges: the master is cut off with messages that nobody else has; another node is promoted; the old one comes back,
+// TestForcedChanges: the master is cut off with messages that no other node has; another node is promoted; the old one comes back,
 // running or restarted, keeps these messages aside, is truncated to the last common offset and follows.
 func TestForcedChanges(t *testing.T) {
 	t.Parallel()
@@ -458,7 +458,7 @@ func TestDemoteAndPromote(t *testing.T) {
 	if err != nil || d.GetAlreadySlave() || d.GetEndOffset() != g[0].end64() {
 		t.Fatalf("%v, %v", d, err)
 	}
-	if _, err := g[0].tryPut([]byte("nobody is master")); asError(err).Reason != "NOT_MASTER" || asError(err).Remedy == "" {
+	if _, err := g[0].tryPut([]byte("no node is master")); asError(err).Reason != "NOT_MASTER" || asError(err).Remedy == "" {
 		t.Errorf("put: %v", err)
 	}
 	g[0].halt()
@@ -502,7 +502,7 @@ func TestAnAsyncGroupChanges(t *testing.T) {
 		return st.GetUpstream().GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC
 	})
 	g[0].halt()
-	if r := g[1].put([]byte("waits for nobody")); r.GetStatus() != storagev1.PutStatus_PUT_STATUS_PUT_OK || r.GetAckedSlaves() != 0 {
+	if r := g[1].put([]byte("waits for no slave")); r.GetStatus() != storagev1.PutStatus_PUT_STATUS_PUT_OK || r.GetAckedSlaves() != 0 {
 		t.Errorf("put: %v", r)
 	}
 	g[0].start()

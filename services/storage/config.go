@@ -62,7 +62,7 @@ type Config struct {
 	SlaveTimeout            time.Duration `yaml:"slaveTimeout"`
 	HA                      HA            `yaml:"ha"`
 	Master                  Upstream      `yaml:"master"`
-	// Only an operator may say so: a slave truncates what does not fit under rollback/; a starting master opens with its own log
+	// Only an operator may say so: a slave truncates what does not fit under rollback/; a starting master goes on with its own log
 	// and with the peers that respond. For a single promotion there is `tandemctl promote NODE --force`.
 	AllowDataLoss bool             `yaml:"allowDataLoss"`
 	ConfigSync    ConfigSync       `yaml:"configsync"`

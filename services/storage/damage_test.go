@@ -359,7 +359,7 @@ func TestARepairTakesOnlyItsOwnHistory(t *testing.T) {
 		n.awaitEnd(master.end64())
 	}
 	before := must1(t)(sick.scrub(&storagev1.ScrubRequest{}))
-	short := newNode(t, 8, slave, func(c *Config) { c.Master.Address = servicetest.FreeAddr(t) }) // nobody is there
+	short := newNode(t, 8, slave, func(c *Config) { c.Master.Address = servicetest.FreeAddr(t) }) // no node is there
 	short.start()
 	for name, c := range map[string]struct {
 		source *node

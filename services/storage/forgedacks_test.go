@@ -77,7 +77,7 @@ func TestForgedAcks(t *testing.T) {
 		{"a request line", "text", []byte("GET / HT")},
 		{"a ClientHello", "tls", []byte{22, 3, 1, 0, 200, 1, 0, 0}},
 		{"seven bytes", "short", testkit.Report(e)[:7]},
-		{"a token of nobody", "token", slices.Concat([]byte("\xD4\x41\x4E\x44\x45\x4D\x30\x31"), make([]byte, 16), testkit.Report(e))},
+		{"a token never issued", "token", slices.Concat([]byte("\xD4\x41\x4E\x44\x45\x4D\x30\x31"), make([]byte, 16), testkit.Report(e))},
 	}
 	for _, f := range forged {
 		before, _ := master.metric("storage_replication_master_bad_firsts_total", `reason="`+f.reason+`"`)

@@ -43,7 +43,7 @@ func TestTheMastersDiskIsGone(t *testing.T) {
 			if err != nil || p.GetRole() != storagev1.Role_ROLE_SYNC_MASTER || p.GetPlanned() {
 				t.Fatalf("promote node %d: %v, %v", best.cfg.BrokerID, p, err)
 			}
-			if slaves > 1 { // with one, nobody is there to confirm a put
+			if slaves > 1 { // with one, no slave is there to confirm a put
 				best.awaitSlaves(1)
 				l.more(50)
 			}

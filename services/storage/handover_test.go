@@ -11,7 +11,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// A slave whose master waits for more slaves than there are holds messages that nobody may read yet. Its folder can go to a RocketMQ
+// A slave whose master waits for more slaves than there are holds messages that no client may read yet. Its folder can go to a RocketMQ
 // broker all the same, which has no such mark: they are in their queues.
 func TestAStoppedSlaveHasAllInItsQueues(t *testing.T) {
 	t.Parallel()

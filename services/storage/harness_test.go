@@ -108,7 +108,7 @@ func group(t testing.TB, role string, slaves int, change ...func(*Config)) []*no
 	return nodes
 }
 
-// follower makes a slave that follows up and knows nobody else.
+// follower makes a slave that follows up and knows no other node.
 func follower(t testing.TB, id int64, up *node, change ...func(*Config)) *node {
 	t.Helper()
 	n := newNode(t, id, slave, change...)

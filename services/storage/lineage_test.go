@@ -51,16 +51,16 @@ func TestSlaveAheadOfACrashedMaster(t *testing.T) {
 			master := alone(t)
 			s := follower(t, 1, master)
 			master.start().awaitWritable().fill(scaled(300, 1000))
-			cut := master.put([]byte("the first one that is lost")).GetOffset()
+			lostFrom := master.put([]byte("the first one that is lost")).GetOffset()
 			master.fill(50)
 			end := master.end64()
 			s.start().awaitEnd(end)
 			s.halt()
 			master.halt()
-			master.loseTail(cut + into)
+			master.loseTail(lostFrom + into)
 			master.start().awaitWritable()
-			if got := master.end64(); got != cut {
-				t.Fatalf("the master recovers to %d, its last complete record ends at %d", got, cut)
+			if got := master.end64(); got != lostFrom {
+				t.Fatalf("the master recovers to %d, its last complete record ends at %d", got, lostFrom)
 			}
 			for i := range 100 {
 				master.put(fmt.Appendf(nil, "another message %d", i))
@@ -68,8 +68,8 @@ func TestSlaveAheadOfACrashedMaster(t *testing.T) {
 			s.start()
 			kept := s.await("the truncation", func(st *storagev1.StatusResponse) bool { return len(st.GetRollbacks()) > 0 }).GetRollbacks()
 			master.fill(100)
-			if len(kept) != 1 || kept[0].GetFromOffset() != cut || kept[0].GetToOffset() != end {
-				t.Errorf("kept are %v, the slave was ahead by [%d, %d)", kept, cut, end)
+			if len(kept) != 1 || kept[0].GetFromOffset() != lostFrom || kept[0].GetToOffset() != end {
+				t.Errorf("kept are %v, the slave was ahead by [%d, %d)", kept, lostFrom, end)
 			}
 			noErrors(t, s)
 			same(t, master, s)
@@ -162,7 +162,7 @@ func TestRefusals(t *testing.T) {
 		"another broker":      {"WRONG_CLUSTER", func(c *Config) { c.BrokerName = "other" }},
 		"the master's own id": {"", func(c *Config) { c.BrokerID = 7 }},
 		"another slave's id":  {"", func(c *Config) { c.BrokerID = 5 }},
-		"nobody there":        {"", func(c *Config) { c.Master.Address = servicetest.FreeAddr(t) }},
+		"no node there":       {"", func(c *Config) { c.Master.Address = servicetest.FreeAddr(t) }},
 		"a raw port":          {"", func(c *Config) { c.Master.Address = master.cfg.HAListen }},
 		"a web server":        {"", func(c *Config) { c.Master.Address = master.app.env.DebugAddr().String() }},
 	} {
@@ -234,7 +234,7 @@ func TestRefuseWithoutReplicas(t *testing.T) {
 	g[1].halt()
 	g[0].awaitSlaves(0)
 	end := g[0].end64()
-	r := g[0].put([]byte("nobody there"))
+	r := g[0].put([]byte("no node there"))
 	if r.GetStatus() != storagev1.PutStatus_PUT_STATUS_IN_SYNC_REPLICAS_NOT_ENOUGH || r.GetReason() == "" || g[0].end64() != end {
 		t.Errorf("put without slaves: %v", r)
 	}

@@ -7,7 +7,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// TestAnOutsiderConfirmsNothing: a slave that is not among ha.peers has what the master has, but nobody asks it when the next master
+// TestAnOutsiderConfirmsNothing: a slave that is not among ha.peers has what the master has, but no node asks it when the next master
 // is chosen. So no put is PUT_OK by it. A member that goes by another name there is known by its id.
 func TestAnOutsiderConfirmsNothing(t *testing.T) {
 	t.Parallel()

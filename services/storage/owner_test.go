@@ -61,8 +61,8 @@ func TestAFolderOfAnotherBroker(t *testing.T) {
 	}
 }
 
-// TestAdoptOfWhatIsNobodys: a folder of RocketMQ's belongs to who starts there first; one that is not there is an error.
-func TestAdoptOfWhatIsNobodys(t *testing.T) {
+// TestAdoptOfAFolderWithoutOwner: a folder of RocketMQ's belongs to who starts there first; one that is not there is an error.
+func TestAdoptOfAFolderWithoutOwner(t *testing.T) {
 	t.Parallel()
 	n := alone(t).takeOver(filepath.Join(testkit.Golden(t, "rocketmq-5.3.3"), "master"))
 	var out bytes.Buffer

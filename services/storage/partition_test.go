@@ -34,7 +34,7 @@ func TestABlackHole(t *testing.T) {
 	if took := time.Since(began); took > 3*interval {
 		t.Errorf("it took %v to notice", took)
 	}
-	if r := master.put([]byte("nobody there")); r.GetStatus() != storagev1.PutStatus_PUT_STATUS_SLAVE_NOT_AVAILABLE {
+	if r := master.put([]byte("no slave there")); r.GetStatus() != storagev1.PutStatus_PUT_STATUS_SLAVE_NOT_AVAILABLE {
 		t.Errorf("put: %v", r)
 	}
 	sl := master.status().GetSlaves()
@@ -52,7 +52,7 @@ func TestABlackHole(t *testing.T) {
 	same(t, master, s)
 }
 
-// TestOneMasterInAGroup: of two nodes that are both configured as master one opens; the other becomes its slave, and the
+// TestOneMasterInAGroup: of two nodes that are both configured as master one accepts writes; the other becomes its slave, and the
 // client finds the master by itself.
 func TestOneMasterInAGroup(t *testing.T) {
 	t.Parallel()

@@ -61,7 +61,7 @@ func TestSyncPutsAreConfirmedInTime(t *testing.T) {
 	same(t, master, real)
 }
 
-// syncUnderFlood puts synchronously on one topic while writers that wait for nobody flood another.
+// syncUnderFlood puts synchronously on one topic while writers that wait for no slave flood another.
 func syncUnderFlood(t *testing.T, master *node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), scaled(time.Second, time.Minute))

@@ -152,9 +152,9 @@ func TestASyncPutIsOneTrace(t *testing.T) {
 	same(t, g[0], g[1])
 }
 
-// TestTracesThatNobodyCollectsCostNothing: neither a slave without an exporter nor one that catches up with what is long past makes
+// TestUncollectedTracesCostNothing: neither a slave without an exporter nor one that catches up with what is long past makes
 // anything of the trace contexts in the messages.
-func TestTracesThatNobodyCollectsCostNothing(t *testing.T) {
+func TestUncollectedTracesCostNothing(t *testing.T) {
 	a := &app{cfg: &Config{}, recovery: &commitlog.Recovery{}}
 	a.cfg.Telemetry.Exporter = telemetry.None
 	if a.observer() != nil {

@@ -263,8 +263,8 @@ func (b *load) putStream(ctx context.Context, c *client.Client) error {
 	})
 }
 
-// note counts a put's outcome and returns an error that ends it all: one that is neither a status nor a put of which nobody
-// knows. What the end itself cut short does not count.
+// note counts a put's outcome and returns an error that ends it all: one that is neither a status nor a put with an
+// unknown outcome. What the end itself cut short does not count.
 func (b *load) note(ctx context.Context, took time.Duration, r *client.Result, err error) error {
 	if err == nil {
 		b.took.add(took)

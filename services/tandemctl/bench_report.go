@@ -128,9 +128,9 @@ func (b *load) verdict(ctx context.Context, c *client.Client) error {
 	if t.tooFewSlaves() {
 		t.group = b.a.groupOf(ctx, c, b.f.acks)
 	}
-	told := t.verdict()
+	verdict := t.verdict()
 	if err := errors.Join(b.why, b.failed); err != nil {
 		return err
 	}
-	return told
+	return verdict
 }

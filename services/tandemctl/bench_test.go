@@ -97,9 +97,9 @@ func TestBenchCountsStatuses(t *testing.T) {
 	}
 }
 
-// TestBenchGoesOnWhereNobodyKnows: a put without an answer is counted as such. Bodies of this size travel in calls of their own: a
+// TestBenchGoesOnAfterAnUnknownOutcome: a put without an answer is counted as such. Bodies of this size travel in calls of their own: a
 // stream says which of its messages were not stored, and these are put again.
-func TestBenchGoesOnWhereNobodyKnows(t *testing.T) {
+func TestBenchGoesOnAfterAnUnknownOutcome(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{})
 	var n atomic.Int64
 	s.OnPut(func(*client.Message) (storagev1.PutStatus, error) {

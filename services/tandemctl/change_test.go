@@ -128,7 +128,7 @@ func TestRollbackReplay(t *testing.T) {
 	master, s := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{Slave: true})
 	s.SetMaster(false, master.Addr())
 	keptBy(s, "990-1014-3", "one", "two", "three", "four")
-	// The producer has put "three" again in another queue, after the cut; an older message is not looked at.
+	// The producer has put "three" again in another queue, after the truncation; an older message is not looked at.
 	master.SetLog(0, make([]byte, 2000))
 	ctl(t, master.Addr(), "", "put", "--topic", "t", "--queue", "5", "--property", "UNIQ_KEY=three", "three").want(t, exitOK, `STATUS               OFFSET        SIZE     QUEUE  QUEUE OFFSET  SLAVES  MESSAGE ID
 PUT_OK               2000          5        5      0             0       three

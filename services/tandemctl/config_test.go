@@ -134,7 +134,7 @@ orders  billing  3       67   60
 `, "")
 	configCtl(t, g, "", "offset", "lag", "--min", "80", "-o", "json").want(t, exitOK,
 		`{"topic":"orders","group":"audit","queues":2,"unknown":0,"lag":"97","most":"90"}`+"\n", "")
-	configCtl(t, g, "", "offset", "lag", "--group", "nobody").want(t, exitOK, "", "no offsets there\n")
+	configCtl(t, g, "", "offset", "lag", "--group", "unknown").want(t, exitOK, "", "no offsets there\n")
 }
 
 func TestOffsetReset(t *testing.T) {

@@ -51,9 +51,9 @@ func TestScrub(t *testing.T) {
 	ctl(t, "", "", "scrub", s.Addr(), "-o", "json").want(t, exitOK,
 		`{"fromOffset":"0","toOffset":"1048576","records":"500","units":"499","damages":"0","took":"1.500s"}`+"\n", "")
 	s.OnScrub(func(*storagev1.ScrubRequest) ([]*storagev1.ScrubResponse, error) {
-		return nil, errdefs.New(errdefs.Aborted, "LOG_CUT", "the log was cut while it was checked").WithRemedy("run it again")
+		return nil, errdefs.New(errdefs.Aborted, "LOG_CUT", "the log was truncated while it was checked").WithRemedy("run it again")
 	})
-	ctl(t, "", "", "scrub", s.Addr()).want(t, exitFailed, "", "tandemctl: the log was cut while it was checked (address=ADDR)\n  -> run it again\n", s.Addr())
+	ctl(t, "", "", "scrub", s.Addr()).want(t, exitFailed, "", "tandemctl: the log was truncated while it was checked (address=ADDR)\n  -> run it again\n", s.Addr())
 	for _, args := range [][]string{{"scrub"}, {"scrub", s.Addr(), "--from", "5", "--to", "5"}, {"scrub", s.Addr(), "--rate", "-1"}} {
 		if r := ctl(t, "", "", args...); r.code != exitUsage || r.err == "" {
 			t.Errorf("%q: %+v", args, r)

@@ -144,13 +144,13 @@ func explain(err error) (what string, next []string) {
 	return what, append(next, offer(e)...)
 }
 
-// patience is how long nothing may get through before it is told.
+// patience is how long nothing may get through before it is reported.
 const patience = time.Second
 
 // trouble is what keeps calls from getting through; the zero value is that nothing does.
 type trouble struct {
-	since time.Time
-	told  string
+	since    time.Time
+	reported string
 }
 
 // tell says it, once it lasts, and again when it is something else.
@@ -160,10 +160,10 @@ func (t *trouble) tell(a *app, err error) {
 	}
 	what, _ := explain(flatten(err)[0])
 	kind := ownPort.ReplaceAllString(what, "")
-	if time.Since(t.since) < patience || kind == t.told {
+	if time.Since(t.since) < patience || kind == t.reported {
 		return
 	}
-	t.told = kind
+	t.reported = kind
 	sayf(a.errOut, "tandemctl: %s; trying again for %s in all (--timeout)\n", what, shortDuration(a.timeout))
 }
 
@@ -239,7 +239,7 @@ func storageAdvice(e *errdefs.Error) []string {
 func noMasterAdvice(msg string) []string {
 	next := []string{"`tandemctl status` shows each node's role and what keeps it from being master"}
 	switch {
-	case strings.Contains(msg, "is a master but not open"):
+	case strings.Contains(msg, "is a master but not writable"):
 		return next
 	case strings.Contains(msg, "is not reached"):
 		return append(next, "start the nodes that are not reached: a master resumes its role by itself; only if it will not come back, `tandemctl promote NODE` makes another node the master")

@@ -109,7 +109,7 @@ func numbered(bodies iter.Seq[[]byte]) iter.Seq[[]byte] {
 // appended is a line of append's JSON.
 type appended struct {
 	Index    int64 `json:"index,string"`
-	Term     int64 `json:"term,string,omitempty"` // 0: over a stream it is not told
+	Term     int64 `json:"term,string,omitempty"` // 0: over a stream it is not reported
 	Size     int   `json:"size"`
 	Repeated bool  `json:"repeated,omitempty"`
 }

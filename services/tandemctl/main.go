@@ -23,7 +23,7 @@ func main() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	go func() {
-		heed(signals, cancel, a.hurry)
+		handleSignals(signals, cancel, a.hurry)
 		// What does not listen to the context, such as a read from a terminal, ends here.
 		time.AfterFunc(2*time.Second, func() { os.Exit(exitInterrupted) })
 	}()
@@ -32,9 +32,9 @@ func main() {
 	os.Exit(code)
 }
 
-// heed cancels at the first signal and closes hurry at the second. Signals within half a second are one: a terminal or
+// handleSignals cancels at the first signal and closes hurry at the second. Signals within half a second are one: a terminal or
 // timeout(1) may send it to the process and to its group.
-func heed(signals <-chan os.Signal, cancel func(), hurry chan<- struct{}) {
+func handleSignals(signals <-chan os.Signal, cancel func(), hurry chan<- struct{}) {
 	<-signals
 	cancel()
 	for settled := time.After(500 * time.Millisecond); ; {

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 }
 
 // fakeStorage serves at the address of its configuration until SIGTERM. `broken` ends at once with a last word,
-// `stubborn` does not heed SIGTERM.
+// `stubborn` ignores SIGTERM.
 func fakeStorage(how string) int {
 	switch how {
 	case "broken":

@@ -142,7 +142,7 @@ func TestPutWithoutAMaster(t *testing.T) {
 	b.OnStatus(func(st *storagev1.StatusResponse) {
 		st.Role, st.Reason, st.Remedy = storagev1.Role_ROLE_SYNC_MASTER, "NOT_ENOUGH_NODES", "start the other nodes"
 	})
-	if r := put(); !strings.Contains(r.err, "B is a master but not open (NOT_ENOUGH_NODES)") || !strings.Contains(r.err, "  -> start the other nodes\n") || strings.Contains(r.err, offer) {
+	if r := put(); !strings.Contains(r.err, "B is a master but not writable (NOT_ENOUGH_NODES)") || !strings.Contains(r.err, "  -> start the other nodes\n") || strings.Contains(r.err, offer) {
 		t.Errorf("a master that waits: %s", r.err)
 	}
 	b.Stop()

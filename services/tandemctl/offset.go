@@ -225,7 +225,7 @@ func (a *app) offsetResetCommand() *cobra.Command {
 		Use:   "reset --group GROUP --topic TOPIC (--to PLACE | --time TIME)",
 		Short: "Set offsets of a group, backwards too; shows what changes and asks first",
 		Long: "Set the offsets of a group in all queues of a topic, or in one. What would change is shown first. Consumers of Tandem's\n" +
-			"client hear of it within seconds and go on there; what they commit of before is refused. RocketMQ's consumers are to be\n" +
+			"client learn of it within seconds and go on there; what they commit of before is refused. RocketMQ's consumers are to be\n" +
 			"stopped first.",
 		Example: "  tandemctl offset reset --group billing --topic orders --to first\n" +
 			"  tandemctl offset reset --group billing --topic orders --queue 3 --to 1200 --yes\n" +

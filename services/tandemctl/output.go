@@ -29,7 +29,7 @@ func (s *sink) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// sayf writes text; a failure is told at the end by the sink below.
+// sayf writes text; a failure is reported at the end by the sink below.
 func sayf(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
 
 // say writes a line as fmt.Fprintln does.

@@ -253,12 +253,12 @@ func (p *playground) awaitSync(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
-	return p.await(ctx, "not all nodes were in sync in time", func(told string) (string, error) {
+	return p.await(ctx, "not all nodes were in sync in time", func(shown string) (string, error) {
 		all := p.a.storages(c).ask(ctx)
 		if longest, none := masterless(all); none {
 			return p.promote(ctx, c, longest)
 		}
-		return p.progress(all, told), nil
+		return p.progress(all, shown), nil
 	})
 }
 
@@ -266,45 +266,45 @@ func (p *playground) awaitSync(ctx context.Context) error {
 const noAnswer = "-"
 
 // await waits until there is nothing left to wait for, and tells what that is when it is new. A node that ends is the end of it.
-func (p *playground) await(ctx context.Context, late string, progress func(told string) (string, error)) error {
-	told := noAnswer
+func (p *playground) await(ctx context.Context, late string, progress func(shown string) (string, error)) error {
+	shown := noAnswer
 	for {
-		now, err := progress(told)
+		now, err := progress(shown)
 		if err != nil || now == "" {
 			return err
 		}
-		if now != told && ctx.Err() == nil {
+		if now != shown && ctx.Err() == nil {
 			say(p.a.errOut, "  "+now)
-			told = now
+			shown = now
 		}
 		select {
 		case n := <-p.exits:
 			return errdefs.Newf(errdefs.Internal, "NODE_ENDED", "%s has ended: %v%s", n.name, n.Wait(), n.LastLines()).
 				WithRemedy("see %s and %s", n.logFile, n.config)
 		case <-ctx.Done():
-			return errdefs.Newf(errdefs.DeadlineExceeded, "NOT_IN_SYNC", "%s: %s", late, told).
+			return errdefs.Newf(errdefs.DeadlineExceeded, "NOT_IN_SYNC", "%s: %s", late, shown).
 				WithRemedy("give it more with --ready-timeout; the logs are under %s", p.f.dir)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
 
-// progress says what the playground waits for; told is returned where nothing is known.
-func (p *playground) progress(all []storageNode, told string) string {
+// progress says what the playground waits for; shown is returned where nothing is known.
+func (p *playground) progress(all []storageNode, shown string) string {
 	for i, v := range all {
 		st := v.status
 		switch {
 		case v.err != nil || st.GetRole() == storagev1.Role_ROLE_SLAVE:
 		case !st.GetOpen():
-			told = strings.TrimSpace("the master accepts no writes yet " + st.GetReason())
+			shown = strings.TrimSpace("the master accepts no writes yet " + st.GetReason())
 		case int(st.GetInSyncSlaves()) >= len(p.nodes)-1:
 			p.master = p.nodes[i]
 			return ""
 		default:
-			told = linkProgress(st, len(p.nodes)-1)
+			shown = linkProgress(st, len(p.nodes)-1)
 		}
 	}
-	return told
+	return shown
 }
 
 // linkProgress says which slaves are not in sync yet.

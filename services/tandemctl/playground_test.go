@@ -222,7 +222,7 @@ func TestHeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		signals, hurry := make(chan os.Signal, 1), make(chan struct{})
 		ctx, cancel := context.WithCancel(t.Context())
-		go heed(signals, cancel, hurry)
+		go handleSignals(signals, cancel, hurry)
 		signals <- os.Interrupt
 		<-ctx.Done()
 		signals <- os.Interrupt // the same Ctrl-C, seen twice

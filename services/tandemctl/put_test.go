@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 )
 
-// TestPutOutlastsARestart: the master is away for longer than a second, then there but not open, then open.
+// TestPutOutlastsARestart: the master is away for longer than a second, then not writable, then writable.
 func TestPutOutlastsARestart(t *testing.T) {
 	for _, how := range []string{"--stream", "--resend", "--number"} {
 		t.Run(how, func(t *testing.T) {

@@ -44,7 +44,7 @@ type keptRange struct {
 	ToOffset   int64  `json:"toOffset,string"`
 	Epoch      int64  `json:"epoch,string"`
 	Size       int64  `json:"size,string"`
-	Whole      bool   `json:"whole"`
+	Complete   bool   `json:"whole"`
 }
 
 func (a *app) rollbackList(ctx context.Context) error {
@@ -67,11 +67,11 @@ func (a *app) rollbackList(ctx context.Context) error {
 					}
 					continue
 				}
-				whole := "yes"
+				complete := "yes"
 				if !r.GetWhole() {
-					whole = "no"
+					complete = "no"
 				}
-				rows = append(rows, []string{addr, r.GetName(), itoa(r.GetFromOffset()), itoa(r.GetToOffset()), itoa(r.GetEpoch()), sizeText(r.GetSize()), whole})
+				rows = append(rows, []string{addr, r.GetName(), itoa(r.GetFromOffset()), itoa(r.GetToOffset()), itoa(r.GetEpoch()), sizeText(r.GetSize()), complete})
 			}
 		}
 		if len(rows) > 0 {

@@ -124,7 +124,7 @@ func TestStatusTable(t *testing.T) {
 	}
 }
 
-// A slave that follows nobody says why, once.
+// A slave that follows no reason is given, once.
 func TestStatusOfALonelySlave(t *testing.T) {
 	for name, s := range map[string]*client.NodeStatus{
 		"since its start": {Reason: "NO_OPEN_MASTER", Remedy: "start it", Upstream: &storagev1.UpstreamStatus{Reason: "NO_OPEN_MASTER", Remedy: "start it"}},
@@ -152,12 +152,12 @@ func TestStatusExitCode(t *testing.T) {
 		code  int
 		shown string
 	}{
-		"a writable master":  {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER, Open: true}, exitOK, "writable"},
-		"a slave":            {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SLAVE, Reason: "SLAVE", Upstream: linked}, exitOK, "0 B behind"},
-		"damage":             {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Damage: &storagev1.KnownDamage{Records: 1}}, exitOK, "! 1 damaged"},
-		"not open":           {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER, Reason: "NOT_ENOUGH_NODES"}, exitFailed, "! NOT_ENOUGH_NODES"},
-		"not open, starting": {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER}, exitFailed, "puts refused"},
-		"a lonely slave":     {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SLAVE, Reason: "NO_OPEN_MASTER"}, exitFailed, "! NO_OPEN_MASTER"},
+		"a writable master":      {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER, Open: true}, exitOK, "writable"},
+		"a slave":                {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SLAVE, Reason: "SLAVE", Upstream: linked}, exitOK, "0 B behind"},
+		"damage":                 {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Damage: &storagev1.KnownDamage{Records: 1}}, exitOK, "! 1 damaged"},
+		"not writable":           {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER, Reason: "NOT_ENOUGH_NODES"}, exitFailed, "! NOT_ENOUGH_NODES"},
+		"not writable, starting": {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER}, exitFailed, "puts refused"},
+		"a lonely slave":         {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SLAVE, Reason: "NO_OPEN_MASTER"}, exitFailed, "! NO_OPEN_MASTER"},
 		"a refused slave": {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SLAVE, Reason: "SLAVE", Upstream: &storagev1.UpstreamStatus{
 			Address: "10.0.0.1:1", State: storagev1.LinkState_LINK_STATE_REFUSED, Reason: "WRONG_CLUSTER", EndOffset: 5,
 		}}, exitFailed, "refused, how far behind is unknown"},
@@ -260,8 +260,8 @@ func TestSizesAndDurations(t *testing.T) {
 	}
 }
 
-// TestTheFirstPictureOfAWatchIsWhole: it waits for all nodes, but not for one that never answers.
-func TestTheFirstPictureOfAWatchIsWhole(t *testing.T) {
+// TestTheFirstPictureOfAWatchIsComplete: it waits for all nodes, but not for one that never answers.
+func TestTheFirstPictureOfAWatchIsComplete(t *testing.T) {
 	a, slow := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{Slave: true})
 	away, asked := clienttest.Start(t, clienttest.Options{}), make(chan struct{})
 	away.Stop()

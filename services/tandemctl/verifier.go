@@ -180,7 +180,7 @@ func (v *verifier) compare(ctx context.Context, from, to, stretch int64) (bad, u
 		return -1, from, errNoProgress
 	}
 	if a.GetToOffset() != b.GetToOffset() && (upTo-from)%stretch != 0 {
-		// The last stretch of one is longer than the other's: only whole ones are comparable.
+		// The last stretch of one is longer than the other's: only complete ones are comparable.
 		if upTo -= (upTo - from) % stretch; upTo == from {
 			return -1, from, errNoProgress
 		}

@@ -62,7 +62,7 @@ func fileOf(f any) (*os.File, bool) {
 }
 
 // wrap puts text after lead and breaks its lines between words where they would be wider than limit; what follows the first
-// line stands below the text's beginning. A longer word, such as a path or a command in back quotes, stays whole.
+// line stands below the text's beginning. A longer word, such as a path or a command in back quotes, stays on one line.
 func wrap(lead, text string, limit int) string {
 	indent := strings.Repeat(" ", utf8.RuneCountInString(lead))
 	var b strings.Builder

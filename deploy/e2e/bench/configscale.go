@@ -87,7 +87,7 @@ func (s *scale) open(ctx context.Context, out map[string]float64) error {
 		}
 		lines := []string{"brokerRole: " + role, fmt.Sprintf("brokerId: %d", i), fmt.Sprintf("peers: [%q, %q]", spawn.Loopback(port+i), peer)}
 		if i == 0 {
-			lines = lines[:2] // nobody has anything that it must ask for
+			lines = lines[:2] // no node has anything that it must ask for
 		}
 		n, err := s.v.configNode(ctx, fmt.Sprint("configsync-", i), dir, spawn.Loopback(port+i), lines...)
 		if err != nil {
@@ -191,7 +191,7 @@ func (s *scale) messages(ctx context.Context, out map[string]float64) error {
 	return nil
 }
 
-// seen is a table's version on a slave, at the time at which the slave told it.
+// seen is a table's version on a slave, at the time at which the slave reported it.
 type seen struct {
 	slave   int
 	kind    configsyncv1.Kind
@@ -201,17 +201,17 @@ type seen struct {
 }
 
 // change makes one change a second and measures until each slave tells of it: a slave's own stream is behind its table by what
-// it takes to be heard, which counts.
+// it takes to be reported, which counts.
 func (s *scale) change(ctx context.Context, changes int, out map[string]float64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	defer cancel()
-	heard := make(chan seen, 1024)
+	reports := make(chan seen, 1024)
 	kinds := []configsyncv1.Kind{configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS, configsyncv1.Kind_KIND_CONSUMER_OFFSETS}
 	for i, n := range s.nodes[1:] {
 		for _, k := range kinds {
-			watchers.Go(func() { n.watchTable(ctx, i, k, heard) })
+			watchers.Go(func() { n.watchTable(ctx, i, k, reports) })
 		}
 	}
 	tick := time.NewTicker(time.Second)
@@ -229,7 +229,7 @@ func (s *scale) change(ctx context.Context, changes int, out map[string]float64)
 		if err != nil {
 			return err
 		}
-		arrived, err := awaitAll(ctx, heard, k, counter)
+		arrived, err := awaitAll(ctx, reports, k, counter)
 		if err != nil {
 			return err
 		}
@@ -244,11 +244,11 @@ func (s *scale) change(ctx context.Context, changes int, out map[string]float64)
 }
 
 // watchTable tells what a slave tells of one of its tables.
-func (n *configNode) watchTable(ctx context.Context, slave int, k configsyncv1.Kind, heard chan<- seen) {
+func (n *configNode) watchTable(ctx context.Context, slave int, k configsyncv1.Kind, reports chan<- seen) {
 	admin, client := configsyncv1.NewConfigAdminServiceClient(n.conn), configsyncv1.NewConfigSyncServiceClient(n.conn)
 	tell := func(x seen) bool {
 		select {
-		case heard <- x:
+		case reports <- x:
 			return x.err == nil
 		case <-ctx.Done():
 			return false
@@ -274,14 +274,14 @@ func (n *configNode) watchTable(ctx context.Context, slave int, k configsyncv1.K
 	}
 }
 
-// awaitAll returns when all slaves have told of a version.
-func awaitAll(ctx context.Context, heard <-chan seen, k configsyncv1.Kind, counter int64) (map[int]time.Time, error) {
+// awaitAll returns when all slaves have reported a version.
+func awaitAll(ctx context.Context, reports <-chan seen, k configsyncv1.Kind, counter int64) (map[int]time.Time, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	arrived := map[int]time.Time{}
 	for len(arrived) < configSlaves {
 		select {
-		case x := <-heard:
+		case x := <-reports:
 			if x.err != nil {
 				return nil, x.err
 			}

@@ -70,7 +70,7 @@ func (l *ledger) open(ctx context.Context, v *revision) error {
 	}
 	return l.nodes[0].await(ctx, "a leader", func() (bool, error) {
 		_, err := c.Appender(client.AppenderOptions{}).Append(ctx, []byte("first"))
-		return err == nil, nil // nobody is elected yet
+		return err == nil, nil // no node is elected yet
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-// Programs that are told what to do, by their packages.
+// Programs that take commands, by their packages.
 const (
 	benchmarkOfStorage = "services/storage/internal/benchmark"
 	benchmarkOfConfig  = "services/configsync/internal/benchmark"

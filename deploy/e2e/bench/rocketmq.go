@@ -18,7 +18,7 @@ const rocketVersion = "5.3.3"
 // rocket is a name server, a sync master, its slave, and RocketMQ's own client.
 type rocket struct {
 	names, master, slave, client *child
-	load                         *rocketmq.Told
+	load                         *rocketmq.Program
 }
 
 // jvm lets the JVMs be what they are by themselves, with as much memory as they need.
@@ -49,7 +49,7 @@ func (r *rig) rocketPair(ctx context.Context) (*rocket, error) {
 	if err := q.names.printed(ctx, rocketmq.Ready); err != nil {
 		return nil, err
 	}
-	// In 5.x a sync master waits for no slave unless it is told that the master and one more are required.
+	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
 	if q.master, err = r.broker(ctx, dir, "broker", spawn.Loopback(port), "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2"); err != nil {
 		return nil, err
 	}

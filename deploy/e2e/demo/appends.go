@@ -22,7 +22,7 @@ type appends struct {
 
 	mu       sync.Mutex
 	next     int
-	told     map[int]int64 // index of each acknowledged append, by number
+	acked    map[int]int64 // index of each acknowledged append, by number
 	failed   map[int]error // not acknowledged
 	repeated int           // acknowledged by a later try, while an earlier one had come through
 	fresh    int           // acknowledged since the last line
@@ -41,7 +41,7 @@ func startAppends(ctx context.Context, c *ledger.Client) *appends {
 	ctx, cancel := context.WithCancel(ctx)
 	a := &appends{
 		appender: c.Appender(ledger.AppenderOptions{}), cancel: cancel, room: make(chan struct{}, appendsAtATime),
-		told: map[int]int64{}, failed: map[int]error{}, last: time.Now(),
+		acked: map[int]int64{}, failed: map[int]error{}, last: time.Now(),
 	}
 	a.wg.Go(func() {
 		tick := time.NewTicker(appendEvery)
@@ -75,7 +75,7 @@ func (a *appends) one(ctx context.Context, n int) {
 		a.failed[n] = err
 		return
 	}
-	a.told[n] = r.GetIndex()
+	a.acked[n] = r.GetIndex()
 	if r.GetRepeated() {
 		a.repeated++
 	}
@@ -90,7 +90,7 @@ func appendBody(n int) []byte { return fmt.Appendf(nil, "append %d %s", n, strin
 func numberOf(body []byte) (int, error) {
 	var n int
 	if _, err := fmt.Sscanf(string(body), "append %d ", &n); err != nil {
-		return 0, fmt.Errorf("a body that nobody appended: %q", body)
+		return 0, fmt.Errorf("a body that no client appended: %q", body)
 	}
 	return n, nil
 }

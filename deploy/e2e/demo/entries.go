@@ -19,7 +19,7 @@ type entry struct {
 
 const entryHeader = 48
 
-// readEntries reads the data files of a ledger's folder up to the first entry that is not whole: it was being written when the
+// readEntries reads the data files of a ledger's folder up to the first entry that is not complete: it was being written when the
 // node was killed, or there is none.
 func readEntries(folder string) ([]entry, error) {
 	dir := filepath.Join(folder, "data")

@@ -18,14 +18,14 @@ import (
 
 // group is the ledger's part of the story: three nodes, one of them the leader.
 type group struct {
-	cluster *cluster
-	client  *ledger.Client
-	load    *appends
-	leader  string // a unit
-	term    int64
-	cut     []entry // of the old leader's log, gone after its return
-	end     int64   // last index at the end
-	sum     []byte
+	cluster   *cluster
+	client    *ledger.Client
+	load      *appends
+	leader    string // a unit
+	term      int64
+	truncated []entry // of the old leader's log, gone after its return
+	end       int64   // last index at the end
+	sum       []byte
 }
 
 // memberID is the id of the ledger numbered i.
@@ -230,7 +230,7 @@ func (g *group) leaveTail(ctx context.Context) error {
 	if err := g.atRest(ctx); err != nil {
 		return err
 	}
-	return g.showCut(ctx, old, before)
+	return g.showTruncation(ctx, old, before)
 }
 
 // isolate kills the leader's followers under load and waits until it has got entries since; ok is false when it had lost its term
@@ -258,26 +258,26 @@ func (g *group) isolate(ctx context.Context) (st *ledgerv1.StatusResponse, ok bo
 	return st, true, nil
 }
 
-// showCut compares the old leader's log of before with what it is now.
-func (g *group) showCut(ctx context.Context, old string, before []entry) error {
+// showTruncation compares the old leader's log of before with what it is now.
+func (g *group) showTruncation(ctx context.Context, old string, before []entry) error {
 	now, err := readEntries(g.cluster.folder(old))
 	if err != nil {
 		return err
 	}
 	for i, e := range before {
 		if i >= len(now) || now[i].term != e.term {
-			g.cut = append(g.cut, e)
+			g.truncated = append(g.truncated, e)
 		}
 	}
-	if len(g.cut) == 0 {
-		return fmt.Errorf("nothing was cut from the log of %s", g.id(old))
+	if len(g.truncated) == 0 {
+		return fmt.Errorf("nothing was truncated from the log of %s", g.id(old))
 	}
-	first, last := g.cut[0], g.cut[len(g.cut)-1]
+	first, last := g.truncated[0], g.truncated[len(g.truncated)-1]
 	pushes, err := g.received(ctx, old, "TRUNCATE")
 	if err != nil {
 		return err
 	}
-	say("TRUNCATE, %s to %s (%s counts %s): entries %d to %d of term %d are cut, entry %d is one of term %d now",
+	say("TRUNCATE, %s to %s (%s counts %s): entries %d to %d of term %d are truncated, entry %d is one of term %d now",
 		g.id(g.leader), g.id(old), g.id(old), pushes, first.index, last.index, first.term, first.index, now[first.index].term)
 	return nil
 }

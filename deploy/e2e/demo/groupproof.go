@@ -31,14 +31,14 @@ func (g *group) prove(ctx context.Context) error {
 		}
 	}
 	again := 0
-	for _, e := range g.cut {
-		if n, err := numberOf(e.body); err == nil && g.load.told[n] != 0 {
+	for _, e := range g.truncated {
+		if n, err := numberOf(e.body); err == nil && g.load.acked[n] != 0 {
 			again++
 		}
 	}
-	say("%d appends acknowledged: each node has each exactly once, at the index that its client got", len(g.load.told))
-	say("%d of the %d cut entries were such appends: their clients repeated them, and the new leader took each once", again, len(g.cut))
-	say("files of all three logs: %d entries, %d of them %s, SHA-256 over index, term and body %x...", g.end+1, g.end+1-int64(len(g.load.told)),
+	say("%d appends acknowledged: each node has each exactly once, at the index that its client got", len(g.load.acked))
+	say("%d of the %d truncated entries were such appends: their clients repeated them, and the new leader took each once", again, len(g.truncated))
+	say("files of all three logs: %d entries, %d of them %s, SHA-256 over index, term and body %x...", g.end+1, g.end+1-int64(len(g.load.acked)),
 		"without a body, which open a term", g.sum[:8])
 	return nil
 }
@@ -66,7 +66,7 @@ func (g *group) atRest(ctx context.Context) error {
 	return nil
 }
 
-// checkLog reads the log of one node and compares it with what the clients were told.
+// checkLog reads the log of one node and compares it with what the clients got.
 func (g *group) checkLog(ctx context.Context, node string) error {
 	c := ledgerv1.NewLedgerServiceClient(g.cluster.conns[node])
 	seen := map[int]int64{}
@@ -96,10 +96,10 @@ func (g *group) checkLog(ctx context.Context, node string) error {
 		}
 		at = r.GetNextIndex()
 	}
-	if len(seen) != len(g.load.told) {
-		return fmt.Errorf("%d appends are stored, %d were acknowledged", len(seen), len(g.load.told))
+	if len(seen) != len(g.load.acked) {
+		return fmt.Errorf("%d appends are stored, %d were acknowledged", len(seen), len(g.load.acked))
 	}
-	for n, index := range g.load.told {
+	for n, index := range g.load.acked {
 		if at, ok := seen[n]; !ok || at != index {
 			return fmt.Errorf("append %d was acknowledged at %d and stands at %d (%t)", n, index, at, ok)
 		}

@@ -117,7 +117,7 @@ func body(n int) []byte { return fmt.Appendf(nil, "message %d %s", n, strings.Re
 func messageNumber(b []byte) (int, error) {
 	var n int
 	if _, err := fmt.Sscanf(string(b), "message %d", &n); err != nil || !bytes.Equal(b, body(n)) {
-		return 0, fmt.Errorf("a body that nobody sent: %.40q", b)
+		return 0, fmt.Errorf("a body that no client sent: %.40q", b)
 	}
 	return n, nil
 }

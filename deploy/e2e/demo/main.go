@@ -61,6 +61,6 @@ func run(ctx context.Context, bin, archive, compose, dir string) error {
 	}
 	fmt.Printf("\nDEMO OK: %d messages acknowledged, all 3 nodes killed in turn and back, 3 logs of %s are the same bytes;\n"+
 		"         %d appends acknowledged, all 3 ledgers killed and back, 3 logs of %d entries are equal (%.1f s)\n",
-		s.sent.acknowledged(), size(s.end), len(g.load.told), g.end+1, time.Since(began).Seconds())
+		s.sent.acknowledged(), size(s.end), len(g.load.acked), g.end+1, time.Since(began).Seconds())
 	return nil
 }

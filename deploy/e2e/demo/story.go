@@ -36,7 +36,7 @@ func (s *story) takeOver(ctx context.Context) error {
 		}
 	}
 	var files int64
-	err := s.cluster.await(ctx, "master", "opening", func(st *storagev1.StatusResponse) bool {
+	err := s.cluster.await(ctx, "master", "accepting writes", func(st *storagev1.StatusResponse) bool {
 		if e := st.GetEpochs(); len(e) > 0 {
 			s.taken, files = e[len(e)-1].GetStartOffset(), st.GetFileSize()
 		}
@@ -120,7 +120,7 @@ func (s *story) killMaster(ctx context.Context) error {
 		return err
 	}
 	var epoch int64
-	err := s.cluster.await(ctx, "master", "opening again", func(st *storagev1.StatusResponse) bool {
+	err := s.cluster.await(ctx, "master", "accepting writes again", func(st *storagev1.StatusResponse) bool {
 		if e := st.GetEpochs(); len(e) > 0 {
 			epoch = e[len(e)-1].GetEpoch()
 		}
@@ -178,7 +178,7 @@ func (s *story) readFromSlave(ctx context.Context) error {
 	}
 	for n := range seen {
 		if s.sent.ok[n] == nil && !s.sent.unknown[n] {
-			return fmt.Errorf("slave2 shows message %d, which nobody sent", n)
+			return fmt.Errorf("slave2 shows message %d, which no client sent", n)
 		}
 	}
 	say("%d acknowledged, all there; %d more that were not answered PUT_OK", len(s.sent.ok), len(seen)-len(s.sent.ok))

@@ -17,7 +17,7 @@ import (
 var tableFiles = []string{"topics.json", "consumerOffset.json", "delayOffset.json", "subscriptionGroup.json"}
 
 func (s *story) takeOverTables(ctx context.Context) error {
-	return s.cluster.awaitConfig(ctx, configOf("master"), "opening", func(st *configsyncv1.StatusResponse) bool {
+	return s.cluster.awaitConfig(ctx, configOf("master"), "accepting writes", func(st *configsyncv1.StatusResponse) bool {
 		if st.GetOpen() {
 			entries := map[configsyncv1.Kind]int64{}
 			for _, k := range st.GetKinds() {
@@ -47,10 +47,10 @@ func (s *story) changeMaster(ctx context.Context) error {
 		return err
 	}
 	s.leads = "slave1"
-	if err := s.cluster.await(ctx, s.leads, "opening", (*storagev1.StatusResponse).GetOpen); err != nil {
+	if err := s.cluster.await(ctx, s.leads, "accepting writes", (*storagev1.StatusResponse).GetOpen); err != nil {
 		return err
 	}
-	if err := s.cluster.awaitConfig(ctx, configOf(s.leads), "opening", (*configsyncv1.StatusResponse).GetOpen); err != nil {
+	if err := s.cluster.awaitConfig(ctx, configOf(s.leads), "accepting writes", (*configsyncv1.StatusResponse).GetOpen); err != nil {
 		return err
 	}
 	say("the master is dead; slave1 is promoted, log and tables are open in epoch %d after %v", p.GetEpoch(), time.Since(began).Round(time.Millisecond))

@@ -197,5 +197,5 @@ func (l *Link) Close() {
 	l.closed = true
 	l.mu.Unlock()
 	l.Heal()
-	_ = l.listener.Close() // nobody connects any more
+	_ = l.listener.Close() // no client connects any more
 }

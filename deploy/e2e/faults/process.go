@@ -39,7 +39,7 @@ func (p *Process) Start() error {
 	return nil
 }
 
-// watch notes an end that nobody asked for.
+// watch notes an unexpected exit.
 func (p *Process) watch(run *spawn.Process) {
 	state := run.Wait()
 	p.mu.Lock()
@@ -100,7 +100,7 @@ func (p *Process) Excuse(on bool) {
 	p.mayFail = on
 }
 
-// Death is the end that nobody asked for.
+// Death is the unexpected exit.
 func (p *Process) Death() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -124,13 +124,13 @@ func strange(store string) (n int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		n += bytes.Count(text, []byte("besideTheTable")) + bytes.Count(text, []byte("unheardOf"))
+		n += bytes.Count(text, []byte("besideTheTable")) + bytes.Count(text, []byte("unknownKey"))
 	}
 	return n, nil
 }
 
-// wholeFiles reads all of a store's files but their dataVersions.
-func wholeFiles(store string) (tables, error) {
+// storeDocuments reads all of a store's files but their dataVersions.
+func storeDocuments(store string) (tables, error) {
 	out := tables{}
 	for file := range tableFields {
 		text, err := os.ReadFile(filepath.Join(store, "config", file))
@@ -139,12 +139,12 @@ func wholeFiles(store string) (tables, error) {
 		}
 		dec := json.NewDecoder(bytes.NewReader(integerKey.ReplaceAll(text, []byte(`$1"$2":`))))
 		dec.UseNumber()
-		whole := map[string]any{}
-		if err := dec.Decode(&whole); err != nil {
+		doc := map[string]any{}
+		if err := dec.Decode(&doc); err != nil {
 			return nil, fmt.Errorf("%s of %s: %w", file, store, err)
 		}
-		delete(whole, "dataVersion")
-		out[file] = whole
+		delete(doc, "dataVersion")
+		out[file] = doc
 	}
 	return out, nil
 }

@@ -90,12 +90,12 @@ func (s *stage) leftBehind(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	nobody, err := s.ports.Take(1)
+	unused, err := s.ports.Take(1)
 	if err != nil {
 		return "", err
 	}
 	n, err := s.tandem(ctx, store, "brokerClusterName: TestCluster", "brokerRole: SLAVE", "brokerId: 1",
-		fmt.Sprintf("master: {address: \"127.0.0.1:%d\"}", nobody))
+		fmt.Sprintf("master: {address: \"127.0.0.1:%d\"}", unused))
 	if err != nil {
 		return "", err
 	}

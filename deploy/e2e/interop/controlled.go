@@ -106,7 +106,7 @@ func (m *mode) refusedSlave(ctx context.Context) error {
 	if _, _, err := c.Ask(ctx, "topic %s %s 4", m.master.addr, oldTopic); err != nil {
 		return err
 	}
-	if err := c.told(ctx, 1, oldTopic, "FLUSH_SLAVE_TIMEOUT"); err != nil {
+	if err := c.expect(ctx, 1, oldTopic, "FLUSH_SLAVE_TIMEOUT"); err != nil {
 		return fmt.Errorf("without a slave: %w", err)
 	}
 	store := filepath.Join(m.dir, "tandem-slave")
@@ -121,7 +121,7 @@ func (m *mode) refusedSlave(ctx context.Context) error {
 	refused := n.await(ctx, "refusing its master", func(st *client.NodeStatus) bool {
 		return strings.Contains(st.GetUpstream().GetRemedy(), controllerRemedy)
 	})
-	if err := errors.Join(refused, c.told(ctx, 3, oldTopic, "FLUSH_SLAVE_TIMEOUT")); err != nil {
+	if err := errors.Join(refused, c.expect(ctx, 3, oldTopic, "FLUSH_SLAVE_TIMEOUT")); err != nil {
 		return fmt.Errorf("with Tandem as its slave: %w", err)
 	}
 	m.say("a Tandem slave refuses a master in controller mode, which goes on to answer FLUSH_SLAVE_TIMEOUT")

@@ -113,7 +113,7 @@ func begins(want, got []string) error {
 	}
 	for _, line := range got[len(want):] {
 		if !strings.Contains(line, fmt.Sprintf("\t%d\t0\t", noOpChannel)) {
-			return fmt.Errorf("entry %q, which nobody appended", line)
+			return fmt.Errorf("entry %q, which no client appended", line)
 		}
 	}
 	return sameEntries(want, got[:len(want)])

@@ -211,9 +211,9 @@ func sortedKeys(m map[string][]byte) []string {
 	return keys
 }
 
-// partOf compares what part has with the same places of whole: its log from its first file to its last record, and every
-// queue unit of it that is no filler. Units of whole that point into part's log must be in part.
-func partOf(part, whole string) (t tally, err error) {
+// partOf compares what part has with the same places of full: its log from its first file to its last record, and every
+// queue unit of it that is no filler. Units of full that point into part's log must be in part.
+func partOf(part, full string) (t tally, err error) {
 	w := newWalker(part)
 	if t.end, err = w.end(); err != nil {
 		return t, err
@@ -229,25 +229,25 @@ func partOf(part, whole string) (t tally, err error) {
 		if err != nil {
 			return t, err
 		}
-		f, err := os.ReadFile(filepath.Join(whole, name))
+		f, err := os.ReadFile(filepath.Join(full, name))
 		if err != nil {
 			return t, err
 		}
 		n := min(w.size, t.end-start)
 		if at := firstDifference(p[:n], f[:n]); at >= 0 {
-			return t, fmt.Errorf("%s: %s and %s differ first at byte %d", name, part, whole, at)
+			return t, fmt.Errorf("%s: %s and %s differ first at byte %d", name, part, full, at)
 		}
 		t.logFiles++
 	}
-	return t, t.partOfQueues(filepath.Join(part, "consumequeue"), filepath.Join(whole, "consumequeue"))
+	return t, t.partOfQueues(filepath.Join(part, "consumequeue"), filepath.Join(full, "consumequeue"))
 }
 
-func (t *tally) partOfQueues(part, whole string) error {
+func (t *tally) partOfQueues(part, full string) error {
 	p, err := tree(part)
 	if err != nil {
 		return err
 	}
-	f, err := tree(whole)
+	f, err := tree(full)
 	if err != nil {
 		return err
 	}
@@ -262,7 +262,7 @@ func (t *tally) partOfQueues(part, whole string) error {
 				t.blank++
 			case isZero(u):
 			case at+unit > len(f[name]) || !bytes.Equal(u, f[name][at:at+unit]):
-				return fmt.Errorf("queue file %s: unit %d of %s (%x) is not in %s", name, at/unit, part, u, whole)
+				return fmt.Errorf("queue file %s: unit %d of %s (%x) is not in %s", name, at/unit, part, u, full)
 			default:
 				t.units++
 			}
@@ -277,7 +277,7 @@ func (t *tally) partOfQueues(part, whole string) error {
 				continue
 			}
 			if have := p[name]; at+unit > len(have) || !bytes.Equal(u, have[at:at+unit]) {
-				return fmt.Errorf("queue file %s: unit %d of %s (%x) is not in %s", name, at/unit, whole, u, part)
+				return fmt.Errorf("queue file %s: unit %d of %s (%x) is not in %s", name, at/unit, full, u, part)
 			}
 		}
 	}

@@ -132,7 +132,7 @@ func TestSameStores(t *testing.T) {
 
 // TestPartOf compares a slave that has less, from a later file on, with its master.
 func TestPartOf(t *testing.T) {
-	whole := copyOf(t, "rocketmq-5.3.3-crash", "master")
+	full := copyOf(t, "rocketmq-5.3.3-crash", "master")
 	later := func(t *testing.T) string {
 		t.Helper()
 		part := copyOf(t, "rocketmq-5.3.3-crash", "slave")
@@ -141,7 +141,7 @@ func TestPartOf(t *testing.T) {
 		}
 		return part
 	}
-	got, err := partOf(later(t), whole)
+	got, err := partOf(later(t), full)
 	if err != nil || got.from != 262144 || got.end != 9235815 || got.units < 1000 {
 		t.Fatalf("partOf: %+v, %v", got, err)
 	}
@@ -160,7 +160,7 @@ func TestPartOf(t *testing.T) {
 		if err := change(part); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := partOf(part, whole); err == nil {
+		if _, err := partOf(part, full); err == nil {
 			t.Errorf("%s: not found", name)
 		}
 	}

@@ -181,7 +181,7 @@ func (f *follow) settle(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.say("the load ends; its client was told %s", statuses)
+	f.say("the load ends; its client got %s", statuses)
 	if strings.Contains(statuses, "FAILED") {
 		return errors.New("some sends failed; see the client's log")
 	}
@@ -199,14 +199,14 @@ func (f *follow) alone(ctx context.Context) error {
 		}
 	}
 	const n = 100
-	if err := f.client.told(ctx, n, oldTopic, "SEND_OK"); err != nil {
+	if err := f.client.expect(ctx, n, oldTopic, "SEND_OK"); err != nil {
 		return err
 	}
-	err := frozen(ctx, f.tandem.Process, func() error { return f.client.told(ctx, 1, oldTopic, "FLUSH_SLAVE_TIMEOUT") })
+	err := frozen(ctx, f.tandem.Process, func() error { return f.client.expect(ctx, 1, oldTopic, "FLUSH_SLAVE_TIMEOUT") })
 	if err != nil {
 		return err
 	}
-	if err := f.client.told(ctx, n, oldTopic, "SEND_OK"); err != nil {
+	if err := f.client.expect(ctx, n, oldTopic, "SEND_OK"); err != nil {
 		return err
 	}
 	f.say("with Tandem as the only slave: SEND_OK=%d, FLUSH_SLAVE_TIMEOUT while it was stopped, then SEND_OK=%d", n, n)

@@ -311,7 +311,7 @@ func (l *leading) promote(ctx context.Context, q *rocketmq.RocketMQ, name, store
 	if err != nil {
 		return 0, err
 	}
-	// A slave without a name server asks for no tables, so the broker is told of the topics; their queues are there.
+	// A slave without a name server asks for no tables, so the broker is given the topics; their queues are there.
 	for _, topic := range []string{newTopic, oldTopic} {
 		if _, _, err := c.Ask(ctx, "topic %s %s 8", master.addr, topic); err != nil {
 			return 0, err

@@ -100,12 +100,12 @@ func (p *started) exported(name, file string, due ...string) error {
 	}
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()
-	var whole map[string]json.RawMessage
-	if err := dec.Decode(&whole); err != nil {
+	var doc map[string]json.RawMessage
+	if err := dec.Decode(&doc); err != nil {
 		return err
 	}
 	table := map[string]any{}
-	dec = json.NewDecoder(bytes.NewReader(whole[tableFields[file]]))
+	dec = json.NewDecoder(bytes.NewReader(doc[tableFields[file]]))
 	dec.UseNumber()
 	if err := dec.Decode(&table); err != nil {
 		return err
@@ -286,7 +286,7 @@ func asJava(version string, t tables) tables {
 			}
 		}
 	}
-	out.without([]string{"unheardOf"})
+	out.without([]string{"unknownKey"})
 	if strings.HasPrefix(version, "4.") {
 		out.without(newFields)
 	}

@@ -69,7 +69,7 @@ func TestTablesAsJavaHasThem(t *testing.T) {
 		version, tandem, java string
 		same                  bool
 	}{
-		{"5.3.3", `{"perm":6,"unheardOf":1}`, `{"perm":6,"attributes":{}}`, true},
+		{"5.3.3", `{"perm":6,"unknownKey":1}`, `{"perm":6,"attributes":{}}`, true},
 		{"5.3.3", `{"perm":6,"attributes":{"a":"b"}}`, `{"perm":6,"attributes":{}}`, false},
 		{"4.9.7", `{"perm":6,"attributes":{"a":"b"}}`, `{"perm":6}`, true},
 		{"4.9.7", `{"perm":6}`, `{"perm":4}`, false},

@@ -127,7 +127,7 @@ func (s *stage) broker(ctx context.Context, q *rocketmq.RocketMQ, name, store st
 // rocketClient is RocketMQ's own client: peer/Client.java.
 type rocketClient struct {
 	*spawn.Process
-	*rocketmq.Told
+	*rocketmq.Program
 }
 
 func (s *stage) rocketClient(ctx context.Context, q *rocketmq.RocketMQ, nameServer string) (c *rocketClient, err error) {
@@ -137,18 +137,18 @@ func (s *stage) rocketClient(ctx context.Context, q *rocketmq.RocketMQ, nameServ
 	}
 	c = new(rocketClient)
 	cmd := q.Java(dir, small, "Client", nameServer)
-	c.Told, err = rocketmq.Connect(ctx, cmd, func() (err error) {
+	c.Program, err = rocketmq.Connect(ctx, cmd, func() (err error) {
 		c.Process, err = s.start("client", cmd)
 		return err
 	})
 	return c, err
 }
 
-// told sends n messages to a topic and checks the status of all.
-func (c *rocketClient) told(ctx context.Context, n int, topic, status string) error {
+// expect sends n messages to a topic and checks the status of all.
+func (c *rocketClient) expect(ctx context.Context, n int, topic, status string) error {
 	got, _, err := c.Ask(ctx, "send %d %s", n, topic)
 	if want := fmt.Sprintf("%s=%d", status, n); err == nil && got != want {
-		err = fmt.Errorf("RocketMQ's client was told %s, due is %s", got, want)
+		err = fmt.Errorf("RocketMQ's client got %s, due is %s", got, want)
 	}
 	return err
 }

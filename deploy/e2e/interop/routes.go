@@ -55,7 +55,7 @@ func routes(ctx context.Context, s *stage, version string) (string, error) {
 	if err := list.answer(ctx); err != nil {
 		return "", err
 	}
-	if err := j.client.told(ctx, routedMessages, routedTopic, "SEND_OK"); err != nil {
+	if err := j.client.expect(ctx, routedMessages, routedTopic, "SEND_OK"); err != nil {
 		return "", err
 	}
 	for i := range routedGroups {

@@ -22,7 +22,7 @@ func scenarios() []scenario {
 		{"guarded", "5.3.3", guarded, "a Tandem pair follows a RocketMQ master that demands TLS and a user"},
 		{"lead", "4.9.7", lead, "Tandem leads on a RocketMQ master's folder; its RocketMQ slave then becomes a master"},
 		{"adopt", "5.5.0 5.4.0 5.3.3 4.9.7", adopt, "a RocketMQ slave finds a Tandem pair by a name server, has log and tables, then leads"},
-		{"gone", "4.9.7", gone, "what a put on a Tandem sync master is told while its only slave, a RocketMQ broker, stops and goes"},
+		{"gone", "4.9.7", gone, "what a put on a Tandem sync master returns while its only slave, a RocketMQ broker, stops and goes"},
 		{"routes", "5.5.0", routes, "a name server knows a Tandem pair and a broker of the same topic: clients keep to the broker"},
 		{"controlled", "5.3.3", controlled, "brokers in controller mode, as master and as slave of Tandem, are refused and never count as a copy"},
 		{"shapes", "5.3.3", shapes, "Tandem has brokers' folders of other shapes for a while, then a broker shows all that is in them"},

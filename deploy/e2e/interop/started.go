@@ -23,7 +23,7 @@ type started struct {
 	api    *configclient.Client
 	had    *answers // what Tandem said of its tables
 	wrote  tables   // the entries of its files
-	left   int      // fields that nobody knows in the files of a running broker
+	left   int      // unknown fields in the files of a running broker
 }
 
 const (
@@ -105,7 +105,7 @@ func (p *started) shut(ctx context.Context) error {
 // strange are the fields that no version knows: one beside the entries of each file, one in configs.
 const (
 	strangeBeside = `"besideTheTable":{"a":[1,"two",null,true],"b":{"деep":12345678901234567890}},`
-	strangeField  = `"unheardOf":{"deep":[1,2.50,null,{"of":"it"}]},`
+	strangeField  = `"unknownKey":{"deep":[1,2.50,null,{"of":"it"}]},`
 )
 
 // imports are entries that are added to RocketMQ's own files, and those are imported.
@@ -129,7 +129,7 @@ var imports = []struct {
 	},
 }
 
-// take imports RocketMQ's own files with more entries and with fields that nobody knows.
+// take imports RocketMQ's own files with more entries and with unknown fields.
 func (p *started) take(ctx context.Context) error {
 	var files []*configclient.File
 	for _, im := range imports {
@@ -138,14 +138,14 @@ func (p *started) take(ctx context.Context) error {
 			return err
 		}
 		head := `"` + tableFields[im.file] + `":{`
-		whole := strings.Replace(string(text), head, strangeBeside+head+im.entry, 1)
+		doc := strings.Replace(string(text), head, strangeBeside+head+im.entry, 1)
 		if im.old != "" {
-			whole = strings.Replace(whole, im.old, im.new, 1)
+			doc = strings.Replace(doc, im.old, im.new, 1)
 		}
-		if due := len(text) + len(strangeBeside) + len(im.entry) + len(im.new) - len(im.old); len(whole) != due {
+		if due := len(text) + len(strangeBeside) + len(im.entry) + len(im.new) - len(im.old); len(doc) != due {
 			return fmt.Errorf("%s of RocketMQ %s has not what is due: %s", im.file, p.q.Version, text)
 		}
-		files = append(files, &configclient.File{Kind: im.kind, Name: im.file, Data: []byte(whole)})
+		files = append(files, &configclient.File{Kind: im.kind, Name: im.file, Data: []byte(doc)})
 	}
 	admin, err := p.api.Admin(p.config.addr)
 	if err != nil {
@@ -239,7 +239,7 @@ func (p *started) commit(ctx context.Context) (err error) {
 	return err
 }
 
-// again stops Tandem, starts it and stops it: its files must hold the same, fields that nobody knows among it.
+// again stops Tandem, starts it and stops it: its files must hold the same, unknown fields among it.
 func (p *started) again(ctx context.Context) error {
 	if err := p.shut(ctx); err != nil {
 		return err
@@ -252,18 +252,18 @@ func (p *started) again(ctx context.Context) error {
 		return err
 	}
 	if left != strangeAll {
-		return fmt.Errorf("the files that Tandem wrote have %d of %d fields that nobody knows", left, strangeAll)
+		return fmt.Errorf("the files that Tandem wrote have %d of %d unknown fields", left, strangeAll)
 	}
 	if p.wrote, err = readTables(p.store); err != nil {
 		return err
 	}
-	p.say("Tandem wrote %s; a restart changed no key and no value; all %d fields that nobody knows are there", p.wrote.count(), left)
+	p.say("Tandem wrote %s; a restart changed no key and no value; all %d unknown fields are there", p.wrote.count(), left)
 	return nil
 }
 
 // lives lets Tandem live on the folder for a while: it must have what it had, and write what it found.
 func (p *started) lives(ctx context.Context, foreign bool) error {
-	before, err := wholeFiles(p.store)
+	before, err := storeDocuments(p.store)
 	if err != nil {
 		return err
 	}
@@ -285,7 +285,7 @@ func (p *started) lives(ctx context.Context, foreign bool) error {
 	if err := p.shut(ctx); err != nil {
 		return err
 	}
-	after, err := wholeFiles(p.store)
+	after, err := storeDocuments(p.store)
 	if err != nil {
 		return err
 	}
@@ -295,7 +295,7 @@ func (p *started) lives(ctx context.Context, foreign bool) error {
 	return nil
 }
 
-// setQueues changes the imported topic, which has fields that nobody knows.
+// setQueues changes the imported topic, which has unknown fields.
 func (p *started) setQueues(ctx context.Context, n int32) error {
 	_, err := p.api.Topics().Update(ctx, &configclient.Topic{Name: importedTopic, WriteQueues: n}, []string{"write_queues"}, false, configclient.Condition{})
 	return err
@@ -317,11 +317,11 @@ func (p *started) serve(ctx context.Context) error {
 	if _, _, err := p.client.Ask(ctx, "tables %s %s", b.addr, filepath.Join(folder, "config")); err != nil {
 		return err
 	}
-	told, err := readTables(folder)
+	exported, err := readTables(folder)
 	if err != nil {
 		return err
 	}
-	if d := differsForJava(p.q.Version, p.wrote, told); d != "" {
+	if d := differsForJava(p.q.Version, p.wrote, exported); d != "" {
 		return fmt.Errorf("the broker's answers differ from Tandem's files: %s", d)
 	}
 	p.say("a RocketMQ %s broker started on them; its answers to codes 21, 43, 45 and 201 are the same", p.q.Version)

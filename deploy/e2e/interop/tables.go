@@ -43,12 +43,12 @@ func readTables(store string) (tables, error) {
 		}
 		dec := json.NewDecoder(bytes.NewReader(integerKey.ReplaceAll(text, []byte(`$1"$2":`))))
 		dec.UseNumber()
-		var whole map[string]json.RawMessage
-		if dec.Decode(&whole) != nil {
+		var doc map[string]json.RawMessage
+		if dec.Decode(&doc) != nil {
 			continue
 		}
 		table := map[string]any{}
-		dec = json.NewDecoder(bytes.NewReader(whole[field]))
+		dec = json.NewDecoder(bytes.NewReader(doc[field]))
 		dec.UseNumber()
 		if err := dec.Decode(&table); err != nil {
 			return nil, fmt.Errorf("%s of %s: %w", file, store, err)

@@ -73,13 +73,13 @@ func (c *cluster) readAll(ctx context.Context, id int) (image, error) {
 	return img, nil
 }
 
-// checkPuts holds one node's messages against what the writers were told.
+// checkPuts holds one node's messages against what the writers got.
 func (h *history) checkPuts(name string, img image, puts []put, first bool) {
 	there := make([]bool, len(puts))
 	for q, rs := range img {
 		for at, r := range rs {
 			if r.number >= len(puts) {
-				h.violation("%s: message %d, which nobody sent, at offset %d", name, r.number, r.offset)
+				h.violation("%s: message %d, which no client sent, at offset %d", name, r.number, r.offset)
 				continue
 			}
 			p := puts[r.number]

@@ -41,7 +41,7 @@ func TestPuts(t *testing.T) {
 		{"other queue", func(i image, p []put) image { p[0].queue = 1; return i }, "message 0 was acknowledged"},
 		{"twice", func(i image, _ []put) image { i[1] = append(i[1], record{1, 400}); return i }, "message 1 (unknown) stands twice"},
 		{"refused and there", func(i image, _ []put) image { i[1] = append(i[1], record{4, 400}); return i }, "message 4 (not stored) stands at"},
-		{"stranger", func(i image, _ []put) image { i[1] = append(i[1], record{5, 400}); return i }, "nobody sent"},
+		{"never sent", func(i image, _ []put) image { i[1] = append(i[1], record{5, 400}); return i }, "no client sent"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			img, puts := sound()

@@ -148,7 +148,7 @@ func (c *cluster) status(ctx context.Context, id int) (*storagev1.StatusResponse
 	return c.admin(id).Status(ctx, &storagev1.StatusRequest{}, grpc.WaitForReady(true))
 }
 
-// master returns the open master; without one, false.
+// master returns the writable master; without one, false.
 func (c *cluster) master(ctx context.Context) (int, bool) {
 	var all sync.WaitGroup
 	epochs := make([]int64, len(c.nodes))
@@ -196,7 +196,7 @@ func (c *cluster) inSync(ctx context.Context) (int64, int, error) {
 	defer cancel()
 	promote := time.Now().Add(3 * time.Second)
 	for next := 0; ; {
-		end, master, why := c.whole(ctx)
+		end, master, why := c.unsettled(ctx)
 		for _, n := range c.nodes {
 			if err := n.Death(); err != nil {
 				return 0, 0, err
@@ -216,9 +216,9 @@ func (c *cluster) inSync(ctx context.Context) (int64, int, error) {
 	}
 }
 
-// whole says what keeps the nodes from being in sync, or the end that they share.
-func (c *cluster) whole(ctx context.Context) (end int64, master int, why string) {
-	open := 0
+// unsettled says what keeps the nodes from being in sync, or the end that they share.
+func (c *cluster) unsettled(ctx context.Context) (end int64, master int, why string) {
+	writable := 0
 	for id, n := range c.nodes {
 		st, err := c.status(ctx, id)
 		if err != nil {
@@ -232,7 +232,7 @@ func (c *cluster) whole(ctx context.Context) (end int64, master int, why string)
 			return 0, 0, fmt.Sprintf("%s: the end is %d on n0; %v", n.Name, end, st)
 		}
 		if st.GetOpen() {
-			open, master = open+1, id
+			writable, master = writable+1, id
 			if st.GetInSyncSlaves() != copies-1 {
 				return 0, 0, fmt.Sprintf("%s: master with %d slaves in sync: %v", n.Name, st.GetInSyncSlaves(), st)
 			}
@@ -240,8 +240,8 @@ func (c *cluster) whole(ctx context.Context) (end int64, master int, why string)
 			why = fmt.Sprintf("%s: its link is %v: %v", n.Name, s, st)
 		}
 	}
-	if open != 1 {
-		return 0, 0, fmt.Sprintf("%d open masters; %s", open, why)
+	if writable != 1 {
+		return 0, 0, fmt.Sprintf("%d writable masters; %s", writable, why)
 	}
 	return end, master, why
 }

@@ -35,7 +35,7 @@ const (
 // roles that a fault can be meant for.
 const roles = 3
 
-// fault is one step of a plan. Its target is a role at the time: 0 the open master, 1 and 2 the others.
+// fault is one step of a plan. Its target is a role at the time: 0 the writable master, 1 and 2 the others.
 type fault struct {
 	kind   kind
 	role   int

@@ -57,7 +57,7 @@ func (r *reader) take(queue int32, m *storagev1.StoredMessage) {
 	r.seen[queue] = append(r.seen[queue], record{number, m.GetOffset()})
 }
 
-// parse returns the number of a message whose body is whole.
+// parse returns the number of a message whose body is complete.
 func parse(m *storagev1.StoredMessage) (int, error) {
 	var n int
 	if _, err := fmt.Sscanf(string(m.GetMessage().GetBody()), "message %d ", &n); err != nil || n < 0 || !bytes.Equal(m.GetMessage().GetBody(), body(n)) {
@@ -110,7 +110,7 @@ func poll(get func(context.Context, *client.GetRequest) (*client.GetResponse, er
 	}
 }
 
-var errStranger = errors.New("not the next message")
+var errUnexpected = errors.New("not the next message")
 
 func tail(ctx context.Context, c *cluster, r *reader, queue int32) {
 	rd := c.client.Reader()
@@ -120,7 +120,7 @@ func tail(ctx context.Context, c *cluster, r *reader, queue int32) {
 			due := r.next(queue)
 			r.take(queue, m)
 			if r.next(queue) != due+1 {
-				return errStranger
+				return errUnexpected
 			}
 			return nil
 		})

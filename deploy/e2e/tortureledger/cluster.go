@@ -248,7 +248,7 @@ func (c *cluster) deaths() error {
 	return all
 }
 
-// atRest waits until all nodes have the same log and know all of it to be committed, and returns the last index. Nobody may append
+// atRest waits until all nodes have the same log and know all of it to be committed, and returns the last index. No client may append
 // meanwhile.
 func (c *cluster) atRest(ctx context.Context) (int64, error) {
 	return c.settled(ctx, func(all []*ledgerv1.StatusResponse) (int64, string) {
@@ -267,7 +267,7 @@ func (c *cluster) settled(ctx context.Context, ok func([]*ledgerv1.StatusRespons
 	defer cancel()
 	for {
 		all := c.statuses(ctx)
-		why := c.whole(all)
+		why := c.unsettled(all)
 		if why == "" {
 			var last int64
 			if last, why = ok(all); why == "" {
@@ -295,8 +295,8 @@ func (c *cluster) settled(ctx context.Context, ok func([]*ledgerv1.StatusRespons
 // closely is a lag that a follower has while it follows.
 const closely = 1000
 
-// whole says what keeps the nodes from being a group, or nothing.
-func (c *cluster) whole(all []*ledgerv1.StatusResponse) string {
+// unsettled says what keeps the nodes from being a group, or nothing.
+func (c *cluster) unsettled(all []*ledgerv1.StatusResponse) string {
 	leaders := 0
 	for id, st := range all {
 		switch {

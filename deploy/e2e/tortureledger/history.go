@@ -9,7 +9,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// fate is what a client was told.
+// fate is what a client got.
 type fate uint8
 
 const (

@@ -32,7 +32,7 @@ type load struct {
 	c     *cluster
 	h     *history
 	count func(string)  // takes the reasons of appends that were not acknowledged
-	began time.Time     // of the run: operations are told in times since then
+	began time.Time     // of the run: operations are recorded in times since then
 	pace  time.Duration // between two operations of a client
 	stop  chan struct{}
 	wg    sync.WaitGroup
@@ -97,7 +97,7 @@ func (w *worker) next() (id string, body []byte) {
 	return id, fmt.Appendf(nil, "%s %s", id, strings.Repeat(string(rune('a'+w.appends%26)), w.appends*7919%300))
 }
 
-// idOf takes the name out of a body that is whole.
+// idOf takes the name out of a body that is complete.
 func idOf(body []byte) (string, error) {
 	id, rest, ok := strings.Cut(string(body), " ")
 	var window, number, n int

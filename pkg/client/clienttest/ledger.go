@@ -88,7 +88,7 @@ func (g *Ledger) Addrs() []string {
 	return all
 }
 
-// Lead makes a node the leader of the next term; -1: nobody leads.
+// Lead makes a node the leader of the next term; -1: no node leads.
 func (g *Ledger) Lead(node int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -241,7 +241,7 @@ func TestReads(t *testing.T) {
 		}
 	}
 	g.Lead(-1)
-	g.Nodes[1].Stop() // nobody leads, and the old master is gone: the slave has it
+	g.Nodes[1].Stop() // no node leads, and the old master is gone: the slave has it
 	for range 2 {
 		if _, err := c.Topics().Get(t.Context(), "t"); err != nil {
 			t.Error(err)
@@ -265,7 +265,7 @@ func TestNoMasterSaysWhy(t *testing.T) {
 	c := dial(t, g, config.Options{Timeout: 300 * time.Millisecond})
 	_, err := c.Topics().Create(t.Context(), &config.Topic{Name: "t"}, nil)
 	if !errors.Is(err, config.ErrNoMaster) || errdefs.As(err).Remedy != "start the others" ||
-		!strings.Contains(err.Error(), "is a master but not open (HEARING_PEERS)") || !strings.Contains(err.Error(), g.Nodes[1].Addr()+" is not reached") {
+		!strings.Contains(err.Error(), "is a master but not writable (HEARING_PEERS)") || !strings.Contains(err.Error(), g.Nodes[1].Addr()+" is not reached") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -345,7 +345,7 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// TestGivenUpCallsLeaveNothingBehind: calls that nobody answers end with all that belonged to them.
+// TestGivenUpCallsLeaveNothingBehind: calls that no node answers end with all that belonged to them.
 func TestGivenUpCallsLeaveNothingBehind(t *testing.T) {
 	testkit.Leaks(t, testkit.LeakOptions{})
 	g := configtest.Start(t, 2)

@@ -55,7 +55,7 @@ func (s set) known(ctx context.Context) (*node, error) {
 	return s.Find(ctx)
 }
 
-// Find asks all addresses, and the masters that they name, who takes changes, and notes it: the open one of the highest
+// Find asks all addresses, and the masters that they name, who takes changes, and notes it: the writable one of the highest
 // epoch.
 func (s set) Find(ctx context.Context) (*node, error) {
 	best, replies := s.Search(ctx, s.Addresses(),
@@ -75,7 +75,7 @@ func noMaster(replies []nodes.Reply[*node, *configsyncv1.StatusResponse]) error 
 	why, err := nodes.Reasons(replies, func(n *node, st *configsyncv1.StatusResponse) string {
 		part := n.addr + " is a slave"
 		if st.GetMaster() {
-			part = n.addr + " is a master but not open"
+			part = n.addr + " is a master but not writable"
 			remedy = cmp.Or(remedy, st.GetRemedy())
 		}
 		if r := st.GetReason(); r != "" && r != "SLAVE" {

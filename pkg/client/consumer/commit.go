@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// commitLoop commits positions, and looks for resets, every CommitInterval and when it is told to.
+// commitLoop commits positions, and looks for resets, every CommitInterval and on request.
 func (c *Consumer) commitLoop(ctx context.Context) {
 	tick := time.NewTicker(c.o.CommitInterval)
 	defer tick.Stop()
@@ -48,7 +48,7 @@ func (c *Consumer) ahead() []*config.Offset {
 	return all
 }
 
-// commit tells the service all positions that it does not have. As one that is refused refuses all of its batch, these are then told
+// commit tells the service all positions that it does not have. As one that is refused refuses all of its batch, these are then sent
 // one by one.
 func (c *Consumer) commit(ctx context.Context) error {
 	var failed error
@@ -105,8 +105,8 @@ func (c *Consumer) has(id int32, epoch uint32, held int64) {
 	}
 }
 
-// compare looks what the service has: resets that were not heard of yet, commits that a new master has not, and whether the group may
-// consume. A reset from before it may again is heard first.
+// compare looks what the service has: resets that were not seen yet, commits that a new master has not, and whether the group may
+// consume. A reset from before it may again is noticed first.
 func (c *Consumer) compare(ctx context.Context) error {
 	may, err := c.mayConsume(ctx)
 	if err != nil {

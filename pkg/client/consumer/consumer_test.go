@@ -386,7 +386,7 @@ func TestARefusedCommitHoldsUpNoOther(t *testing.T) {
 	r.awaitOffset(0, 5)
 }
 
-// TestAnOffsetThatIsGone: the log was cut below it; its reset brings the consumer back.
+// TestAnOffsetThatIsGone: the log was truncated below it; its reset brings the consumer back.
 func TestAnOffsetThatIsGone(t *testing.T) {
 	r := newRig(t, 1)
 	r.put(0, 4)
@@ -509,7 +509,7 @@ func TestWhatCanNeverWorkEndsIt(t *testing.T) {
 	}
 }
 
-// TestLastFailedCommitIsReported: nobody is there to take it.
+// TestLastFailedCommitIsReported: no caller is there to take it.
 func TestLastFailedCommitIsReported(t *testing.T) {
 	testkit.Leaks(t, testkit.LeakOptions{})
 	r := newRig(t, 1)
@@ -522,7 +522,7 @@ func TestLastFailedCommitIsReported(t *testing.T) {
 	}})
 	r.awaitCount(0, 3)
 	if err := stop(); err == nil {
-		t.Error("nobody was told")
+		t.Error("the failure was not reported")
 	}
 }
 

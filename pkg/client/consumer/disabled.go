@@ -6,7 +6,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// ErrGroupDisabled is what OnRetry is told, again and again, while the group may not consume.
+// ErrGroupDisabled is what OnRetry receives, again and again, while the group may not consume.
 var ErrGroupDisabled = errdefs.New(errdefs.FailedPrecondition, "GROUP_DISABLED", "consumption is disabled for the group").
 	WithRemedy("enable it: tandemctl group update GROUP --consume-enable")
 

@@ -17,15 +17,15 @@
 //
 //   - A queue's messages are handed over one after the other, in the order of their queue offsets.
 //   - A position is committed only when the handler has returned nil for all before it. A message is handed over again when the
-//     process ends before that, or when the master of the offsets is lost with commits that nobody else has yet: at least once,
+//     process ends before that, or when the master of the offsets is lost with commits that no other node has yet: at least once,
 //     never skipped.
 //   - When storages or config sync nodes are gone it tries again, at the other addresses, until ctx ends. Positions do not go back:
-//     a new master that knows less is told again.
+//     a new master that knows less gets the commits again.
 //   - A topic that may not be read now, or has fewer queues for readers than before, is waited for, queue by queue.
-//   - A reset of the group's offsets is heard within CommitInterval, also by a consumer that has nothing to do. The handler's context
+//   - A reset of the group's offsets is noticed within CommitInterval, also by a consumer that has nothing to do. The handler's context
 //     is cancelled, and what it returns for that does not count.
 //   - A group whose consumption is disabled (`tandemctl group update GROUP --consume-enable=false`) gets nothing until it is enabled again.
-//     That is heard as a reset is; what a handler did not finish comes again. Other settings of the group are not obeyed.
+//     That is noticed as a reset is; what a handler did not finish comes again. Other settings of the group are not obeyed.
 //   - An error of the handler ends Run; what was handled before is committed.
 //   - A message that is larger than the Reader's client takes ends Run, when all before it are handled and committed, with
 //     client.ErrTooLarge: it names topic, queue and offset, and the option to raise. Passing it over is a reset to the offset behind it.

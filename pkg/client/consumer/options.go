@@ -76,7 +76,7 @@ type Options struct {
 	// Discover is the time between two looks for new queues; 0: 2 s.
 	Discover time.Duration
 
-	// OnRetry is told of what did not work and is tried again after a pause: streams, commits, the look for queues; and that the group
+	// OnRetry receives what did not work and is tried again after a pause: streams, commits, the look for queues; and that the group
 	// may not consume (ErrGroupDisabled). May be nil, and is called from several goroutines.
 	OnRetry func(err error, pause time.Duration)
 	// OnMove is called when a queue does not go on where it was: its offset was reset, or its first messages are gone. May be nil, and

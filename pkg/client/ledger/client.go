@@ -76,7 +76,7 @@ type Client struct {
 
 	mu     sync.Mutex
 	reader int     // index of the address that reads go to
-	bounds *Bounds // as last reported; nil: nobody was asked yet
+	bounds *Bounds // as last reported; nil: no node was asked yet
 }
 
 // Dial makes a client. Connections are made when they are first needed.

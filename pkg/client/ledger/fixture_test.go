@@ -38,7 +38,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// fill appends n entries that are nobody's.
+// fill appends n entries of no producer.
 func fill(t *testing.T, c *ledger.Client, n int) {
 	t.Helper()
 	bodies := make([][]byte, n)

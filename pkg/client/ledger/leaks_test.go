@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
-// TestBrokenCallsLeaveNothingBehind: appends, streams and tails that nobody answers, or that are given up, end with all that
+// TestBrokenCallsLeaveNothingBehind: appends, streams and tails that no node answers, or that are given up, end with all that
 // belonged to them.
 func TestBrokenCallsLeaveNothingBehind(t *testing.T) {
 	testkit.Leaks(t, testkit.LeakOptions{})

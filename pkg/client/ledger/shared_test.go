@@ -44,7 +44,7 @@ func TestAppendsShareAStream(t *testing.T) {
 			a := c.Appender(ledger.AppenderOptions{})
 			var all sync.WaitGroup
 			var mu sync.Mutex
-			told := map[int64]string{}
+			acked := map[int64]string{}
 			for i := range callers {
 				r := rand.New(rand.NewPCG(2, uint64(i)))
 				all.Go(func() {
@@ -59,19 +59,19 @@ func TestAppendsShareAStream(t *testing.T) {
 							t.Errorf("%v has no term", res)
 						}
 						mu.Lock()
-						told[res.GetIndex()] = body
+						acked[res.GetIndex()] = body
 						mu.Unlock()
 					}
 				})
 			}
 			all.Wait()
 			stored := g.Bodies()
-			if len(stored) != callers*each || len(told) != callers*each {
-				t.Fatalf("%d entries, %d indexes for %d appends", len(stored), len(told), callers*each)
+			if len(stored) != callers*each || len(acked) != callers*each {
+				t.Fatalf("%d entries, %d indexes for %d appends", len(stored), len(acked), callers*each)
 			}
 			for i, body := range stored {
-				if told[int64(i)] != body {
-					t.Fatalf("index %d has %.20q, its caller was told of %.20q", i, body, told[int64(i)])
+				if acked[int64(i)] != body {
+					t.Fatalf("index %d has %.20q, its caller appended %.20q", i, body, acked[int64(i)])
 				}
 			}
 			shared := 0
@@ -141,8 +141,8 @@ func TestASharedAppendHasTheOutcomeOfOneAlone(t *testing.T) {
 	}
 }
 
-// TestAnAppendThatIsGivenUpDisturbsNobody: it returns at once, and the others go on on the same stream.
-func TestAnAppendThatIsGivenUpDisturbsNobody(t *testing.T) {
+// TestAnAppendThatIsGivenUpDisturbsNoOther: it returns at once, and the others go on on the same stream.
+func TestAnAppendThatIsGivenUpDisturbsNoOther(t *testing.T) {
 	g := clienttest.StartLedger(t, 1)
 	c := dial(t, g, ledger.Options{})
 	ledger.Accompany(t, c, g.Addrs()...)

@@ -24,7 +24,7 @@ func TestAWrongAddressIsPassedOver(t *testing.T) {
 	}
 }
 
-// TestWrongAddressesAloneAreAnErrorAtOnce: nobody waits for another service to become a ledger.
+// TestWrongAddressesAloneAreAnErrorAtOnce: no caller waits for another service to become a ledger.
 func TestWrongAddressesAloneAreAnErrorAtOnce(t *testing.T) {
 	g := clienttest.StartLedger(t, 1)
 	a, b := clienttest.Start(t, clienttest.Options{}).Addr(), clienttest.Start(t, clienttest.Options{}).Addr()

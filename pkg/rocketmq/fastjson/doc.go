@@ -5,7 +5,7 @@
 //	},
 //
 // Reader pulls values out of a text without building a tree; it takes quoted and unquoted integer keys and refuses
-// everything that is not whole: garbage, a text that ends early, bytes behind the end, depth beyond MaxDepth, text that is
+// everything that is not complete: garbage, a text that ends early, bytes behind the end, depth beyond MaxDepth, text that is
 // no UTF-8. Two errors part what cannot be read from what is not understood: ErrSyntax says that the text is not JSON, ErrShape that it
 // is, but a value has another type than the reader asked for, as one written by a newer version may have.
 //

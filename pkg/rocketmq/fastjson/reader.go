@@ -87,7 +87,7 @@ func (r *Reader) next(right byte) (bool, error) {
 	}
 }
 
-// mismatch is the error for a value of another kind: ErrShape where the value is whole, else ErrSyntax.
+// mismatch is the error for a value of another kind: ErrShape where the value is complete, else ErrSyntax.
 func (r *Reader) mismatch(want string) error {
 	at := r.pos
 	if err := r.Skip(); err != nil {

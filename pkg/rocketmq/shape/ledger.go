@@ -15,7 +15,7 @@ const (
 // Ledger looks at the folder root, which need not exist, as a ledger does before its start.
 func Ledger(fsys vfs.FS, root string) (*Folder, error) {
 	f, d := &Folder{}, dir{fsys, root}
-	if !f.whole(d, "", "data", "index", "tandem") {
+	if !f.usable(d, "", "data", "index", "tandem") {
 		return f, nil
 	}
 	f.Own = d.has("tandem/log") || d.has("tandem/hard")

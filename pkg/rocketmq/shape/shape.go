@@ -102,8 +102,8 @@ func (d dir) has(name string) bool {
 	return err == nil
 }
 
-// whole reports whether each of the names in d is a folder or is not there; "" is d itself. Else it refuses, whoever has used d.
-func (f *Folder) whole(d dir, names ...string) bool {
+// usable reports whether each of the names in d is a folder or is not there; "" is d itself. Else it refuses, whoever has used d.
+func (f *Folder) usable(d dir, names ...string) bool {
 	for _, name := range names {
 		path := d.sub(name).path
 		switch info, err := d.fsys.Stat(path); {

@@ -22,7 +22,7 @@ const AdoptedFile = "tandem/adopted"
 // Store looks at the folder root, which need not exist, as a storage does before its start.
 func Store(fsys vfs.FS, root string) (*Folder, error) {
 	s := &store{Folder: &Folder{}, dir: dir{fsys, root}}
-	if !s.whole(s.dir, "", logDir, queuesDir, batchDir, configDir, "tandem") {
+	if !s.usable(s.dir, "", logDir, queuesDir, batchDir, configDir, "tandem") {
 		return s.Folder, nil
 	}
 	infos, err := s.list()
@@ -136,7 +136,7 @@ func (s *store) judgeRocksDB() error {
 }
 
 // judgeLight refuses a folder of Tandem's whose log is gone, as its disk may not be mounted, where light queues point into it: a start
-// cuts all queues to the log, and could not build these again.
+// truncates all queues to the log, and could not build these again.
 func (s *store) judgeLight() error {
 	infos, err := s.sub(queuesDir).list()
 	for _, info := range infos {

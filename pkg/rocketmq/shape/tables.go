@@ -108,7 +108,7 @@ func numbers(r *fastjson.Reader) (map[int64]int64, error) {
 func Tables(fsys vfs.FS, root string) (*Folder, error) {
 	d, f := dir{fsys, root}, &Folder{}
 	config := d.sub(configDir)
-	if !f.whole(d, "", configDir, configDir+"/tandem") {
+	if !f.usable(d, "", configDir, configDir+"/tandem") {
 		return f, nil
 	}
 	f.Own = config.has("tandem")

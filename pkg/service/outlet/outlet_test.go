@@ -14,8 +14,8 @@ import (
 
 func note(n int64) []byte { return fmt.Appendf(nil, "%d dropped\n", n) }
 
-// TestNobodyReads: no Write waits; once somebody reads, the lines come in order, and one says how many are missing.
-func TestNobodyReads(t *testing.T) {
+// TestWritesWithoutAReader: no Write waits; once somebody reads, the lines come in order, and one says how many are missing.
+func TestWritesWithoutAReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe() // takes nothing that is not read
 		o := outlet.New(w, note)

@@ -84,7 +84,7 @@ func Dial(t testing.TB, addr string) *grpc.ClientConn {
 	return conn
 }
 
-// FreeAddr returns a loopback address that nobody else is given until the test ends, nor the two ports below, which a broker uses too.
+// FreeAddr returns a loopback address that no other test is given until the test ends, nor the two ports below, which a broker uses too.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	ports := spawn.NewPorts()

@@ -51,7 +51,7 @@ type writer types.Qualifier
 
 func (w writer) text(t types.Type) string { return types.TypeString(unnamed(t), types.Qualifier(w)) }
 
-// unnamed takes the names of parameters away: nobody depends on them.
+// unnamed takes the names of parameters away: no caller depends on them.
 func unnamed(t types.Type) types.Type {
 	sig, ok := t.(*types.Signature)
 	if !ok {

@@ -1,4 +1,4 @@
-// Package worker has what the processes of a benchmark share: how one is told what to do, and the loops that it measures with.
+// Package worker has what the processes of a benchmark share: how one takes commands, and the loops that it measures with.
 //
 // A worker reads a command a line, a verb and key=value words, and answers each with a line of JSON: numbers, texts, or an
 // error. It ends with its standard input.

@@ -25,7 +25,7 @@ const sector = 512
 // new length, of each page the old or the new bytes or both, parted at a sector; of the names all or none.
 func Torn(seed uint32) Keep { return torn + Keep(seed) }
 
-// CrashClone makes an independent file system of what a crash at this moment would leave. Operations in flight are whole
+// CrashClone makes an independent file system of what a crash at this moment would leave. Operations in flight are complete
 // or not there; locks, open files, mappings, hook and counter are not taken along, the quota is.
 func (f *FS) CrashClone(keep Keep) *FS {
 	f.mu.Lock()

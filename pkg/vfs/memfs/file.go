@@ -225,9 +225,9 @@ func (f *file) truncate(fsys *FS, size int64) error {
 		f.live.pages = f.live.pages[:n]
 	}
 	before := f.live.reserved.count()
-	f.live.reserved.cut(n)
+	f.live.reserved.truncate(n)
 	fsys.release(before - f.live.reserved.count())
-	f.owned.cut(n)
+	f.owned.truncate(n)
 	f.dirtyFrom = min(f.dirtyFrom, n)
 	f.live.size = size
 	return nil

@@ -74,9 +74,9 @@ func TestOnlyWhatWasSyncedSurvivesAPowerLoss(t *testing.T) {
 	write(t, a, 1, "hree")
 	check("written over", "one", "ohree")
 	must(t, a.Truncate(2))
-	check("cut", "one", "oh")
+	check("truncated", "one", "oh")
 	must(t, a.Sync())
-	check("cut synced", "oh", "oh")
+	check("truncated synced", "oh", "oh")
 	must(t, a.Truncate(4))
 	must(t, a.Sync())
 	check("grown", "oh\x00\x00", "oh\x00\x00")
@@ -344,7 +344,7 @@ func TestQuota(t *testing.T) {
 	}
 	must(t, a.Truncate(4096))
 	if f.Used() != 4096 {
-		t.Errorf("used %d after the cut", f.Used())
+		t.Errorf("used %d after the truncation", f.Used())
 	}
 	must(t, f.RemoveAll("/"+"a"))
 	must(t, a.Close())
@@ -363,7 +363,7 @@ func TestWhatADiskWouldForgive(t *testing.T) {
 	m, err := a.Map(8192, false)
 	must(t, err)
 	if err := a.Truncate(100); !errors.Is(err, syscall.EBUSY) {
-		t.Errorf("cut below a mapping: %v", err)
+		t.Errorf("truncated below a mapping: %v", err)
 	}
 	must(t, m.Close())
 	must(t, a.Truncate(100))

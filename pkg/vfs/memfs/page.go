@@ -86,8 +86,8 @@ func (b bitset) count() int {
 	return n
 }
 
-// cut clears all bits from i on.
-func (b *bitset) cut(i int) {
+// truncate clears all bits from i on.
+func (b *bitset) truncate(i int) {
 	if i>>6 < len(*b) {
 		(*b)[i>>6] &= 1<<(i&63) - 1
 		*b = (*b)[:i>>6+1]

@@ -105,7 +105,7 @@ func pathError(op, name string, err error) error {
 
 const openFlags = os.O_RDONLY | os.O_WRONLY | os.O_RDWR | os.O_CREATE | os.O_EXCL | os.O_TRUNC
 
-// OpenFile implements vfs.FS. Creating a file is a KindCreate; cutting an existing one by O_TRUNC is a KindTruncate,
+// OpenFile implements vfs.FS. Creating a file is a KindCreate; truncating an existing one by O_TRUNC is a KindTruncate,
 // everything else a KindOpen.
 func (f *FS) OpenFile(name string, flag int, _ fs.FileMode) (vfs.File, error) {
 	flag &^= vfs.Brief

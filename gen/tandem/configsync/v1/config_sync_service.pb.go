@@ -90,7 +90,7 @@ type Caller struct {
 	NodeId int64 `protobuf:"varint,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// Highest epoch that the caller knows; a node of a lower one is refused (STALE_EPOCH).
 	Epoch int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The node need not lead: a master that opens asks its peers, as does a node whose own tables are broken.
+	// The node need not lead: a new master asks its peers, as does a node whose own tables are broken.
 	AnyRole bool `protobuf:"varint,5,opt,name=any_role,json=anyRole,proto3" json:"any_role,omitempty"`
 	// gRPC address of the caller; a master asks it back for offsets that are ahead of its own.
 	Address string `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`

@@ -43,7 +43,7 @@ const (
 	// request alone shows it (INVALID_ARGUMENT), and for a topic that takes no puts (PERMISSION_DENIED, NO_PERMISSION) or is not there
 	// (NOT_FOUND, TOPIC_NOT_FOUND).
 	PutStatus_PUT_STATUS_MESSAGE_ILLEGAL PutStatus = 7
-	// Not in the log: this node is not an open master. Put and PutBatch answer with a FAILED_PRECONDITION error instead.
+	// Not in the log: this node is not a writable master. Put and PutBatch answer with a FAILED_PRECONDITION error instead.
 	PutStatus_PUT_STATUS_NOT_MASTER PutStatus = 8
 )
 
@@ -108,12 +108,12 @@ const (
 	GetStatus_GET_STATUS_FOUND       GetStatus = 1
 	// There are messages, none of them passed the filter; go on at next_queue_offset.
 	GetStatus_GET_STATUS_NO_MATCHED_MESSAGE GetStatus = 2
-	// The offset is the queue's next one: nothing there yet. On a node that is not the open master also one behind it: this node may
+	// The offset is the queue's next one: nothing there yet. On a node that is not the writable master also one behind it: this node may
 	// lag.
 	GetStatus_GET_STATUS_NO_NEW_MESSAGE GetStatus = 3
 	// The offset lies before the queue's first one.
 	GetStatus_GET_STATUS_OFFSET_TOO_SMALL GetStatus = 4
-	// The offset lies behind the queue's next one, on the open master.
+	// The offset lies behind the queue's next one, on the writable master.
 	GetStatus_GET_STATUS_OFFSET_OVERFLOW GetStatus = 5
 	// No such queue.
 	GetStatus_GET_STATUS_NO_QUEUE GetStatus = 6

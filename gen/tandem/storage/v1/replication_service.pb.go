@@ -28,7 +28,7 @@ const (
 	FollowAction_FOLLOW_ACTION_UNSPECIFIED FollowAction = 0
 	// Stream from the slave's own end.
 	FollowAction_FOLLOW_ACTION_STREAM FollowAction = 1
-	// Cut the log to `offset`, then stream.
+	// Truncate the log to `offset`, then stream.
 	FollowAction_FOLLOW_ACTION_TRUNCATE FollowAction = 2
 	// Begin anew at `offset`, the upstream's first, then stream.
 	FollowAction_FOLLOW_ACTION_RESET FollowAction = 3
@@ -38,7 +38,7 @@ const (
 	FollowAction_FOLLOW_ACTION_REVOKE FollowAction = 5
 	// The link goes on; only `readable_offset` and `end_offset` are new.
 	FollowAction_FOLLOW_ACTION_PROGRESS FollowAction = 6
-	// The histories cannot be told apart by epochs: the slave bisects with RangeChecksum and follows again with
+	// The histories cannot be distinguished by epochs: the slave bisects with RangeChecksum and follows again with
 	// `compared_to` set.
 	FollowAction_FOLLOW_ACTION_COMPARE FollowAction = 7
 )
@@ -315,7 +315,7 @@ type PromiseResponse struct {
 	EndOffset int64 `protobuf:"varint,5,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
 	// First offset of the peer's log, bytes.
 	FirstOffset int64 `protobuf:"varint,6,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
-	// Whether the peer lacks nothing that it once reported; only such a node counts towards N - required.
+	// Whether the peer has all that it once reported; only such a node counts towards N - required.
 	Whole bool `protobuf:"varint,7,opt,name=whole,proto3" json:"whole,omitempty"`
 	// Whether this call's promise was made; false when a higher one stands.
 	Promised bool `protobuf:"varint,8,opt,name=promised,proto3" json:"promised,omitempty"`
@@ -494,7 +494,7 @@ type FollowRequest struct {
 	ComparedTo int64 `protobuf:"varint,15,opt,name=compared_to,json=comparedTo,proto3" json:"compared_to,omitempty"`
 	// The slave reports what it has flushed, not what it has written.
 	Flushes bool `protobuf:"varint,16,opt,name=flushes,proto3" json:"flushes,omitempty"`
-	// Random number of the slave's running process: two that follow as one node are told from one that follows again. 0: unknown.
+	// Random number of the slave's running process: two that follow as one node are distinguished from one that follows again. 0: unknown.
 	ProcessId     uint64 `protobuf:"fixed64,17,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -803,7 +803,7 @@ type StatusResponse struct {
 	// Messages that a broker left waiting in the folder, at the start of this process: delayed, timed, of open transactions, or handed out
 	// by pop. They are not delivered here, but by RocketMQ when it has the folder back.
 	WaitingMessages int64 `protobuf:"varint,23,opt,name=waiting_messages,json=waitingMessages,proto3" json:"waiting_messages,omitempty"`
-	// ha.required of those peers that have another one than this node, by node id. On a writable master, as it has heard last.
+	// ha.required of those peers that have another one than this node, by node id. On a writable master, as last reported.
 	OtherRequired map[int64]int32 `protobuf:"bytes,24,rep,name=other_required,json=otherRequired,proto3" json:"other_required,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// What the node knows of the values of ha.required that the group goes by. Both are required_acks unless that was changed.
 	RequiredInForce *RequiredInForce `protobuf:"bytes,25,opt,name=required_in_force,json=requiredInForce,proto3" json:"required_in_force,omitempty"`

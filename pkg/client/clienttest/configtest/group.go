@@ -98,7 +98,7 @@ func (g *Group) Addrs() []string {
 	return all
 }
 
-// Lead makes a node the master of the next epoch; -1: nobody leads.
+// Lead makes a node the master of the next epoch; -1: no node leads.
 func (g *Group) Lead(node int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -23,7 +23,7 @@ func TestLeaderIsThatOfTheNewestTerm(t *testing.T) {
 		got  []reply
 		want string
 	}{
-		"nobody":                     {nil, ""},
+		"no node":                    {nil, ""},
 		"one leads":                  {[]reply{said("a:1", false, 3, "b:1"), said("b:1", true, 3, "b:1")}, "b:1"},
 		"an old leader":              {[]reply{said("a:1", true, 3, "a:1"), said("b:1", true, 4, "b:1")}, "b:1"},
 		"a leader that is deposed":   {[]reply{said("a:1", true, 3, "a:1"), said("b:1", false, 4, "")}, ""},

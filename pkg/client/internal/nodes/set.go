@@ -120,7 +120,7 @@ func (s *Set[N, S]) Chosen() string {
 // Guess returns the node that changes go to.
 func (s *Set[N, S]) Guess() (N, error) { return s.Get(s.Chosen()) }
 
-// Moved notes that changes go to addr from now on; "": nobody knows.
+// Moved notes that changes go to addr from now on; "": unknown.
 func (s *Set[N, S]) Moved(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

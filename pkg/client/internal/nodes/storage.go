@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
-// ErrNoMaster says that none of the nodes that answered is an open master; pkg/client has it under its own name too.
-var ErrNoMaster = errdefs.New(errdefs.Unavailable, "NO_OPEN_MASTER", "no open master")
+// ErrNoMaster says that none of the nodes that answered is a writable master; pkg/client has it under its own name too.
+var ErrNoMaster = errdefs.New(errdefs.Unavailable, "NO_OPEN_MASTER", "no writable master")
 
 // surveyTimeout bounds the question who is master.
 const surveyTimeout = 3 * time.Second
@@ -102,8 +102,8 @@ func (s Storages) WaitReady(ctx context.Context) error {
 	}
 }
 
-// OpenMaster returns a node that says of itself that it is an open master: the guess if it does, else one found by asking.
-func (s Storages) OpenMaster(ctx context.Context) (*Node, error) {
+// WritableMaster returns a node that says of itself that it is a writable master: the guess if it does, else one found by asking.
+func (s Storages) WritableMaster(ctx context.Context) (*Node, error) {
 	n, err := s.Guess()
 	if err != nil {
 		return nil, err
@@ -111,16 +111,16 @@ func (s Storages) OpenMaster(ctx context.Context) (*Node, error) {
 	ask, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	st, err := n.Admin.Status(ask, &storagev1.StatusRequest{})
-	if err == nil && isOpenMaster(st) {
+	if err == nil && isWritableMaster(st) {
 		return n, nil
 	}
 	return s.Find(ctx)
 }
 
-// Find asks all addresses, and the upstreams of the slaves among them, who is the open master, and notes it.
+// Find asks all addresses, and the upstreams of the slaves among them, who is the writable master, and notes it.
 func (s Storages) Find(ctx context.Context) (*Node, error) {
 	best, replies := s.Search(ctx, s.Candidates(),
-		func(st *storagev1.StatusResponse) (int64, bool) { return lastEpoch(st), isOpenMaster(st) },
+		func(st *storagev1.StatusResponse) (int64, bool) { return lastEpoch(st), isWritableMaster(st) },
 		func(st *storagev1.StatusResponse) string { return st.GetUpstream().GetAddress() })
 	if best == nil {
 		return nil, noMaster(replies)
@@ -130,16 +130,16 @@ func (s Storages) Find(ctx context.Context) (*Node, error) {
 }
 
 // noMaster says of each node, in one sentence, why it takes no puts. The remedy is that of the first master that is not
-// open.
+// writable.
 func noMaster(replies []Reply[*Node, *storagev1.StatusResponse]) error {
 	remedy := ""
 	why, err := Reasons(replies, func(n *Node, st *storagev1.StatusResponse) string {
 		if st.GetRole() != storagev1.Role_ROLE_SLAVE {
 			remedy = cmp.Or(remedy, st.GetRemedy())
 			if r := st.GetReason(); r != "" {
-				return n.Addr + " is a master but not open (" + r + ")"
+				return n.Addr + " is a master but not writable (" + r + ")"
 			}
-			return n.Addr + " is a master but not open"
+			return n.Addr + " is a master but not writable"
 		}
 		up := st.GetUpstream()
 		if up.GetAddress() == "" {
@@ -158,7 +158,7 @@ func noMaster(replies []Reply[*Node, *storagev1.StatusResponse]) error {
 	return ErrNoMaster.WithMsg("no node takes puts: %s", why).WithRemedy("%s", remedy)
 }
 
-func isOpenMaster(s *storagev1.StatusResponse) bool {
+func isWritableMaster(s *storagev1.StatusResponse) bool {
 	return s.GetOpen() && (s.GetRole() == storagev1.Role_ROLE_SYNC_MASTER || s.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER)
 }
 

@@ -91,7 +91,7 @@ func do(ctx context.Context, l *lane, n int) <-chan outcome {
 func TestCallsAreGathered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, w := open(t)
-		first := do(t.Context(), l, 1) // Send blocks: nobody reads
+		first := do(t.Context(), l, 1) // Send blocks: no caller reads
 		second, third := do(t.Context(), l, 2), do(t.Context(), l, 3)
 		if a, b := <-w.sent, <-w.sent; len(a) != 1 || len(b) != 2 || b[0] != 2 || b[1] != 3 {
 			t.Errorf("sent %v and %v", a, b)
@@ -196,7 +196,7 @@ func TestBounds(t *testing.T) {
 	})
 }
 
-// TestAServerThatTakesNone is one of release 1, which refuses or says nothing: nobody waits for it, and it is not
+// TestAServerThatTakesNone is one of release 1, which refuses or says nothing: no caller waits for it, and it is not
 // asked all the time.
 func TestAServerThatTakesNone(t *testing.T) {
 	for name, answer := range map[string]func(context.Context) error{

@@ -18,7 +18,7 @@ const idleTime = time.Second
 const (
 	queued = iota
 	sent
-	abandoned // sent, and nobody waits for it
+	abandoned // sent, and no caller waits for it
 	settled
 )
 

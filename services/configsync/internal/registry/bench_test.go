@@ -62,8 +62,8 @@ func BenchmarkMemory(b *testing.B) {
 	}
 }
 
-// BenchmarkWhole is what it costs to marshal, to read and to save a complete table.
-func BenchmarkWhole(b *testing.B) {
+// BenchmarkFullTable is what it costs to marshal, to read and to save a complete table.
+func BenchmarkFullTable(b *testing.B) {
 	for _, n := range sizes() {
 		own := consumers(b, n)
 		chunks := slices.Collect(chunk.Split(own.Full()))

@@ -112,7 +112,7 @@ func (r *Registry) ResetOffsets(ctx context.Context, resets []table.Reset) (uint
 	for _, reset := range resets {
 		if reset.Queue >= entry.MaxQueues {
 			if _, there := r.Snapshot(entry.ConsumerOffsets).Offset(reset.Topic, reset.Group, reset.Queue); there {
-				reset.Queue = 0 // a RocketMQ master may have told of it
+				reset.Queue = 0 // a RocketMQ master may have reported it
 			}
 		}
 		if err := reset.Validate(); err != nil {

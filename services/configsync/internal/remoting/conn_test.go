@@ -97,7 +97,7 @@ func TestEnds(t *testing.T) {
 		}
 		_, err := Connect(t.Context(), func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no") }, "there:1", 1)
 		if !errors.Is(err, ErrUnreachable) {
-			t.Errorf("nobody there: %v", err)
+			t.Errorf("nothing there: %v", err)
 		}
 	})
 }

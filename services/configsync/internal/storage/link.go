@@ -130,7 +130,7 @@ func (l *Link) watch(ctx context.Context, silence *time.Timer) error {
 	}
 }
 
-// fail keeps why there is no answer, for who is told that the storage is unreachable, now or later.
+// fail keeps why there is no answer, for errors which say that the storage is unreachable, now or later.
 func (l *Link) fail(err error) {
 	if errors.Is(err, context.Canceled) { // given up for its silence, which ErrUnreachable says
 		err = nil

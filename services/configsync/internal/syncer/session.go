@@ -99,7 +99,7 @@ func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took boo
 			return took, dog.cause(err)
 		}
 		took = true
-		dog.rest() // until the next change there is nothing to hear
+		dog.rest() // until the next change there is nothing to receive
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 
 var errFaulted = errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
 
-// ownTables are empty; they fail when told.
+// ownTables are empty; they fail on demand.
 type ownTables struct{ faulted atomic.Bool }
 
 func (*ownTables) Snapshot(k entry.Kind) *table.Table { return table.New(k) }
@@ -32,7 +32,7 @@ func (t *ownTables) Fault() error {
 }
 
 func (*ownTables) Follow(context.Context, *table.Delta, table.FollowOptions) (table.Report, error) {
-	return table.Report{}, errors.New("nobody sends anything")
+	return table.Report{}, errors.New("no node sends anything")
 }
 
 // faultedPeer leads, and answers that its disk has failed.

@@ -300,10 +300,10 @@ func TestFollowJavaOffsets(t *testing.T) {
 	}
 	got, r, err = FollowJava(got, in, JavaOptions{TakeLower: true}, 4)
 	if q0, _ = got.Offset("T", "G", 0); err != nil || q0 != (entry.QueueOffset{Epoch: 2, Offset: 80}) || r.LowerCount != 1 || r.Ahead != 0 {
-		t.Errorf("told to: %+v, %+v, %v", q0, r, err)
+		t.Errorf("asked to: %+v, %+v, %v", q0, r, err)
 	}
 	if again, r, err := FollowJava(got, in, JavaOptions{TakeLower: true}, 5); again != got || r.Changed || err != nil {
-		t.Errorf("told again: %+v, %v", r, err)
+		t.Errorf("asked again: %+v, %v", r, err)
 	}
 	delays := edit(t, New(entry.DelayOffsets), 1, 1, func(e *Edit) {
 		_, err := e.CommitDelay(1, 50)

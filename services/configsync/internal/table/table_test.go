@@ -74,7 +74,7 @@ func TestListing(t *testing.T) {
 	}
 }
 
-// TestDeltas walks a master through hundreds of versions and masters, and cuts a delta from each version that a slave may
+// TestDeltas walks a master through hundreds of versions and masters, and makes a delta from each version that a slave may
 // have stopped at.
 func TestDeltas(t *testing.T) {
 	for _, kind := range entry.Kinds() {
@@ -252,16 +252,16 @@ func TestClampAfterTruncation(t *testing.T) {
 	}
 	e := slave.Edit(2, 5)
 	n, err := e.Clamp(limit)
-	cut, _ := e.Done()
-	q, _ := cut.Offset("T", "G", 0)
-	u, _ := cut.Offset("U", "G", 0)
+	clamped, _ := e.Done()
+	q, _ := clamped.Offset("T", "G", 0)
+	u, _ := clamped.Offset("U", "G", 0)
 	if n != 1 || err != nil || q != (entry.QueueOffset{Epoch: 1, Offset: 70}) || u.Offset != 100 {
 		t.Fatalf("%d %v: %+v %+v", n, err, q, u)
 	}
 	for _, peer := range []*Table{slave, edit(t, slave, 1, 1, func(e *Edit) { e.Commit(at(120)) })} {
-		joined, _, err := Join(cut, peer, 3, 9)
+		joined, _, err := Join(clamped, peer, 3, 9)
 		must(t, err)
-		back, _, err := Join(peer, cut, 3, 9)
+		back, _, err := Join(peer, clamped, 3, 9)
 		must(t, err)
 		for _, j := range []*Table{joined, back} {
 			if q, _ := j.Offset("T", "G", 0); q.Offset != 70 {
@@ -283,7 +283,7 @@ func TestClampAfterTruncation(t *testing.T) {
 	if n != 1 || err != nil || one != (entry.Delay{Offset: 70, Epoch: 1}) || two.Offset != 90 {
 		t.Errorf("%d %v: %+v %+v", n, err, one, two)
 	}
-	if n, err := cut.Edit(1, 1).Clamp(limit); n != 0 || err != nil {
+	if n, err := clamped.Edit(1, 1).Clamp(limit); n != 0 || err != nil {
 		t.Errorf("again: %d %v", n, err)
 	}
 }

@@ -57,7 +57,7 @@
 //	reads by a round of heartbeats, or a lease   thesis 6.4      none: get answers anything (9)    readindex.go
 //	transfer, with a limit to the lag            thesis 3.10     5.4                               transfer.go
 //
-// A lease relies on followers that start no election and grant no vote for ElectionMin after they heard the leader. TakeLeadership
+// A lease relies on followers that start no election and grant no vote for ElectionMin after a message of the leader. TakeLeadership
 // breaks that, and may arrive late, so a leader that has sent it uses no lease for the rest of its term. A node that starts also
 // waits for ElectionMin, as it may have answered a leader before. Its answers report how long it still waits.
 //

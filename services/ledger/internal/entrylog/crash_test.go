@@ -55,7 +55,7 @@ func checkpointStep(i raft.Index) step {
 
 func truncateStep(last raft.Index, term raft.Term) step {
 	return step{
-		fmt.Sprintf("cut %d", last),
+		fmt.Sprintf("truncate %d", last),
 		func(l *entrylog.Log) error { return l.Truncate(truncateTo(last, term)) },
 		func(s state) state {
 			s.all = s.all[:last-s.base.Index]
@@ -177,7 +177,7 @@ func live(t *testing.T, steps []step) []crash {
 	s := state{base: raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}}
 	now, next := "open", s
 	take := func(op memfs.Op) {
-		all = append(all, crash{killed(fsys), "killed", op, now, s, next}, crash{powerLoss(fsys), "cut", op, now, s, next})
+		all = append(all, crash{killed(fsys), "killed", op, now, s, next}, crash{powerLoss(fsys), "power loss", op, now, s, next})
 		for i := range uint32(3) {
 			all = append(all, crash{fsys.CrashClone(memfs.Torn(i + uint32(op.Seq)*3)), "torn", op, now, s, next})
 		}
@@ -298,7 +298,7 @@ func failAt(t *testing.T, k int, action memfs.Action) int {
 			fault := l.Err()
 			wantErr(t, fault, entrylog.ErrFaulted)
 			wantErr(t, l.Append(made(l.Last()+1, 1, 9)), entrylog.ErrFaulted)
-			for keep, left := range map[string]*memfs.FS{"cut": powerLoss(fsys), "torn": killed(fsys)} {
+			for keep, left := range map[string]*memfs.FS{"power loss": powerLoss(fsys), "torn": killed(fsys)} {
 				left.SetHook(nil)
 				crash{left, keep, failed, step.name + " failed", s, next}.verify(t)
 			}
@@ -310,6 +310,6 @@ func failAt(t *testing.T, k int, action memfs.Action) int {
 	if err := l.Close(); err == nil {
 		s.sure = len(s.all)
 	}
-	crash{powerLoss(fsys), "cut", failed, "end", s, s}.verify(t)
+	crash{powerLoss(fsys), "power loss", failed, "end", s, s}.verify(t)
 	return fsys.Ops()
 }

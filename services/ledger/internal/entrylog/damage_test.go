@@ -171,10 +171,10 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 	fsys, _ := synced(t)
 	for _, name := range []string{"hard", "log"} {
 		path := root + "/tandem/" + name
-		whole := readFile(t, fsys, path)
-		for i := range whole {
+		full := readFile(t, fsys, path)
+		for i := range full {
 			left := killed(fsys)
-			patch(t, left, path, int64(i), []byte{whole[i] ^ 4})
+			patch(t, left, path, int64(i), []byte{full[i] ^ 4})
 			_, _, err := entrylog.Open(left, root, options())
 			if !errors.Is(err, durable.ErrCorrupt) {
 				t.Fatalf("%s, byte %d: %v", name, i, err)

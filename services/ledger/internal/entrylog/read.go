@@ -31,7 +31,7 @@ func (l *Log) View(first raft.Index, count int, limit int64) (b []byte, n int, r
 		if err == nil && ok {
 			b, n, release, err = l.view(u, min(int64(count), int64(hi-first)+1), limit)
 		}
-		if gen != l.gen.Load() { // cut in between: what was there may be zeros now
+		if gen != l.gen.Load() { // truncated in between: what was there may be zeros now
 			if err == nil && ok {
 				release()
 			}

@@ -46,7 +46,7 @@ func TestALostVoteStaysLost(t *testing.T) {
 	}
 }
 
-// TestAPromiseThatAFailedSyncLeft: a vote whose folder could not be synced was promised to nobody. The next process finds it, and may
+// TestAPromiseThatAFailedSyncLeft: a vote whose folder could not be synced was promised to no caller. The next process finds it, and may
 // say it again: then it is on the disk.
 func TestAPromiseThatAFailedSyncLeft(t *testing.T) {
 	fsys := memfs.New()

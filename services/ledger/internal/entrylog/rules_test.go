@@ -383,7 +383,7 @@ func TestReadersBesideTheWriter(t *testing.T) {
 	stop.Store(true)
 	wg.Wait()
 	if reads.Load() == 0 {
-		t.Error("nobody read anything")
+		t.Error("no reader read anything")
 	}
 	closeLog(t, l)
 }

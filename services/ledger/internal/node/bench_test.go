@@ -12,9 +12,9 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
 
-type nobody struct{}
+type noPeers struct{}
 
-func (nobody) Send([]raft.Message) {}
+func (noPeers) Send([]raft.Message) {}
 
 // BenchmarkPropose appends entries of 1 KiB to a group of one, each synced before its answer: what 64 callers share of a
 // write and a sync.
@@ -27,7 +27,7 @@ func BenchmarkPropose(b *testing.B) {
 		b.Fatal(err)
 	}
 	r.HardState = raft.Bootstrap()
-	n, err := node.New(node.Options{Core: consensus.DefaultConfig("n0", []raft.NodeID{"n0"}, rand.NewPCG(1, 2))}, r.Start, log, nobody{})
+	n, err := node.New(node.Options{Core: consensus.DefaultConfig("n0", []raft.NodeID{"n0"}, rand.NewPCG(1, 2))}, r.Start, log, noPeers{})
 	if err != nil {
 		b.Fatal(err)
 	}

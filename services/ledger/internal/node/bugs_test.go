@@ -439,7 +439,7 @@ func TestFormerLeadersEntry(t *testing.T) {
 	})
 }
 
-// TestOwnEntryOfADeadLeader: the leader writes an entry that nobody gets, crashes, and comes back after another has
+// TestOwnEntryOfADeadLeader: the leader writes an entry that no node gets, crashes, and comes back after another has
 // written its own in that place.
 func TestOwnEntryOfADeadLeader(t *testing.T) {
 	bubble(t, 3, nil, func(t *testing.T, c *cluster) {

@@ -263,7 +263,7 @@ func TestFullDiskSilencesTheNode(t *testing.T) {
 	})
 }
 
-// TestBulkDoesNotSilenceTheNode: pushes that nobody takes fill their lane only.
+// TestBulkDoesNotSilenceTheNode: pushes that no node takes fill their lane only.
 func TestBulkDoesNotSilenceTheNode(t *testing.T) {
 	bubble(t, 3, func(o *node.Options) { o.MaxMessages, o.MaxPushBytes, o.MaxCalls = 100, 10_000, 5 }, func(t *testing.T, c *cluster) {
 		at := c.put("x")

@@ -87,7 +87,7 @@ func TestDiskFull(t *testing.T) {
 	})
 }
 
-// TestAllDisksFull: once nobody has room, leadership stays where it is, however long appends are refused; the tries to
+// TestAllDisksFull: once no node has room, leadership stays where it is, however long appends are refused; the tries to
 // hand over become rare.
 func TestAllDisksFull(t *testing.T) {
 	bubble(t, 3, nil, func(t *testing.T, c *cluster) {

@@ -181,7 +181,7 @@ func (n *Node) publish(r *consensus.Ready) {
 	if int64(r.Committed) > n.committed.Load() {
 		n.log.NoteCommitted(r.Committed) // before any caller learns of it
 	}
-	n.committed.Advance(int64(r.Committed)) // first: who is told that an entry is committed may look at this
+	n.committed.Advance(int64(r.Committed)) // first: a caller who learns that an entry is committed may look at this
 	if n.epoch.mark != nil {
 		n.epoch.mark.Advance(int64(r.Committed))
 	}

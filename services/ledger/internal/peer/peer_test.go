@@ -251,7 +251,7 @@ func TestAppendsOfATruncatedLogAreDropped(t *testing.T) {
 	}
 }
 
-// TestBulkAndBlackHoles: pushes that nobody takes neither block Send nor delay heartbeats; a black hole ends calls by their
+// TestBulkAndBlackHoles: pushes that no node takes neither block Send nor delay heartbeats; a black hole ends calls by their
 // deadline; queues are bounded; and all goes on when the hole is closed.
 func TestBulkAndBlackHoles(t *testing.T) {
 	a, b, proxy := pair(t, &log{}, func(o *peer.Options) { o.PushQueue, o.ControlQueue, o.CallTimeout = 50, 8, 200*time.Millisecond })
@@ -279,7 +279,7 @@ func TestBulkAndBlackHoles(t *testing.T) {
 	}
 	a.tr.Send([]raft.Message{{Type: raft.ReadIndex, From: "a", To: "b", Term: 7, ReadID: 3, Nonce: 4}})
 	if m := a.next(); m.Type != raft.ReadIndexAnswer || m.ReadID != 3 || m.Nonce != 4 || m.Refused != raft.NoLeader || a.tr.Status("b").Err == nil {
-		t.Errorf("a read that nobody answers: %+v", m)
+		t.Errorf("a read that no node answers: %+v", m)
 	}
 	proxy.Resume(testkit.Up)
 	for round := uint64(1000); ; round++ {

@@ -29,7 +29,7 @@ func checkpointOf(t *testing.T, fsys vfs.FS) []byte {
 
 func long(b []byte, pos int) int64 { return int64(binary.BigEndian.Uint64(b[pos:])) }
 
-// TestCheckpoint: what RocketMQ reads is where it looks for it, and bytes that nobody knows are kept.
+// TestCheckpoint: what RocketMQ reads is where it looks for it, and unknown bytes are kept.
 func TestCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := memfs.New()
@@ -55,7 +55,7 @@ func TestCheckpoint(t *testing.T) {
 		flushNow(t, l)
 		time.Sleep(1100 * time.Millisecond) //nolint:forbidigo // synctest's clock
 		synctest.Wait()
-		b := checkpointOf(t, cut(fsys))
+		b := checkpointOf(t, powerLoss(fsys))
 		if long(b, 0) != now.UnixMilli() || long(b, 8) != now.UnixMilli()-500 || long(b, 16) != now.UnixMilli()-700 ||
 			long(b, 24) != 9 || long(b, 32) != ends[20] || string(b[100:107]) != "unknown" {
 			t.Errorf("% x ... %q", b[:40], b[100:107])
@@ -63,7 +63,7 @@ func TestCheckpoint(t *testing.T) {
 		if v := l.Checkpoint(); v.Physic() != long(b, 0) || v.Logics() != long(b, 8) || v.Index() != long(b, 16) {
 			t.Errorf("the view says %d %d %d", v.Physic(), v.Logics(), v.Index())
 		}
-		left := cut(fsys)
+		left := powerLoss(fsys)
 		ops := fsys.Ops()
 		time.Sleep(5 * time.Second) //nolint:forbidigo // synctest's clock
 		synctest.Wait()
@@ -102,7 +102,7 @@ func TestCheckpointReadable(t *testing.T) {
 			if r.CheckpointReadable != want || l.Readable().Load() != want {
 				t.Errorf("saved %d, broker %v: %+v", saved, broker, *r)
 			}
-			if b := checkpointOf(t, cut(fsys)); long(b, 32) > want || long(b, 32) < 0 {
+			if b := checkpointOf(t, powerLoss(fsys)); long(b, 32) > want || long(b, 32) < 0 {
 				t.Errorf("saved %d, broker %v: %d after the start", saved, broker, long(b, 32))
 			}
 			closeLog(t, l, true)
@@ -129,7 +129,7 @@ func TestSlaveMovesTheCheckpoint(t *testing.T) {
 		t.Errorf("physic %d", p)
 	}
 	closeLog(t, l, false)
-	l, r := open(t, cut(fsys), options())
+	l, r := open(t, powerLoss(fsys), options())
 	if r.ScannedFrom != int64(len(full))/fileSize*fileSize || r.End != int64(len(full)) {
 		t.Errorf("%+v of %d", *r, len(full))
 	}

@@ -41,7 +41,7 @@ func (c *crashes) take(fsys *memfs.FS, op memfs.Op) {
 	written, flushed := c.l.End(), c.l.Flushed().Load()
 	c.all = append(c.all,
 		crash{killed(fsys), "all", op, written, written},
-		crash{cut(fsys), "synced", op, flushed, written})
+		crash{powerLoss(fsys), "synced", op, flushed, written})
 	for seed := range uint32(2) {
 		c.all = append(c.all, crash{fsys.CrashClone(memfs.Torn(seed + uint32(op.Seq)*7)), "torn", op, flushed, written})
 	}
@@ -84,11 +84,11 @@ func (c crash) verify(t *testing.T, o commitlog.Options, full []byte, ends []int
 	}
 	a := put(t, l, sized(99, 333))
 	flushNow(t, l)
-	again := cut(c.fsys)
+	again := powerLoss(c.fsys)
 	l2, r2 := open(t, again, o)
 	defer func() { _ = l2.Close(false) }()
 	if r2.End != a.Next || r2.TruncatedBytes != 0 {
-		t.Fatalf("%s: end %d (%d cut) after a second crash, want %d", where, r2.End, r2.TruncatedBytes, a.Next)
+		t.Fatalf("%s: end %d (%d truncated) after a second crash, want %d", where, r2.End, r2.TruncatedBytes, a.Next)
 	}
 }
 
@@ -220,7 +220,7 @@ func failAt(t *testing.T, o commitlog.Options, k int, action memfs.Action) int {
 func checkAfterFailure(t *testing.T, l *commitlog.Log, fsys *memfs.FS, o commitlog.Options, failed memfs.Op) {
 	t.Helper()
 	full, flushed := contents(t, l), l.Flushed().Load()
-	for _, left := range []*memfs.FS{killed(fsys), cut(fsys)} {
+	for _, left := range []*memfs.FS{killed(fsys), powerLoss(fsys)} {
 		l2, r := open(t, left, o)
 		got := contents(t, l2)
 		n := min(len(got), len(full))

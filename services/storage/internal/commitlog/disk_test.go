@@ -87,7 +87,7 @@ func TestDiskFull(t *testing.T) {
 					must(t, write(l)(i))
 				}
 				flushNow(t, l)
-				l3, r := open(t, cut(fsys), o)
+				l3, r := open(t, powerLoss(fsys), o)
 				if len(r.Rot) != 0 || r.End < l.End()-1000 || end2 > l.End() {
 					t.Errorf("recovered %+v, the end was %d", *r, l.End())
 				}
@@ -190,7 +190,7 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 		if r.End != ends[len(ends)-1] || l.Flushed().Load() != r.End {
 			t.Fatalf("recovered %+v, flushed %d of %d", *r, l.Flushed().Load(), ends[len(ends)-1])
 		}
-		l2, after := open(t, cut(fsys), o)
+		l2, after := open(t, powerLoss(fsys), o)
 		if after.End != r.End || !bytes.Equal(contents(t, l2), contents(t, l)) {
 			t.Errorf("%d bytes were said to be flushed, and are not there after a loss of power: %+v", r.End, *after)
 		}

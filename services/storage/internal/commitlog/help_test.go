@@ -198,6 +198,6 @@ func mustIs(t testing.TB, err, want error) {
 	}
 }
 
-// killed returns what the end of the process leaves, cut what a power loss does.
-func killed(f *memfs.FS) *memfs.FS { return f.CrashClone(memfs.All) }
-func cut(f *memfs.FS) *memfs.FS    { return f.CrashClone(memfs.OnlySynced) }
+// killed returns what the end of the process leaves, powerLoss what a power loss does.
+func killed(f *memfs.FS) *memfs.FS    { return f.CrashClone(memfs.All) }
+func powerLoss(f *memfs.FS) *memfs.FS { return f.CrashClone(memfs.OnlySynced) }

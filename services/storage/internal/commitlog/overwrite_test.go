@@ -115,7 +115,7 @@ func TestOverwriteSurvivesACrashAtEachStep(t *testing.T) {
 	var clones []*memfs.FS
 	fsys.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind.Mutates() {
-			clones = append(clones, killed(fsys), cut(fsys), fsys.CrashClone(memfs.Torn(uint32(op.Seq))))
+			clones = append(clones, killed(fsys), powerLoss(fsys), fsys.CrashClone(memfs.Torn(uint32(op.Seq))))
 		}
 		return memfs.Proceed
 	})

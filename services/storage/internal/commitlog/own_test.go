@@ -26,7 +26,7 @@ func TestOwnFromIsWhereOnlyAppendWrote(t *testing.T) {
 	if err := l.Truncate(ends[3]); err != nil {
 		t.Fatal(err)
 	}
-	want("cut", ends[3])
+	want("truncated", ends[3])
 	put(t, l, record(1, 10))
 	want("appended behind the truncation", ends[3])
 	if err := l.Truncate(ends[3]); err != nil {

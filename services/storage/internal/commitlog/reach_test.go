@@ -60,7 +60,7 @@ func TestAStartReadsWhatWasWritten(t *testing.T) {
 	}
 }
 
-// TestTheReachGrowsAheadOfTheLog: a crash at any time finds everything, also where nobody runs what raises the reach ahead, and also
+// TestTheReachGrowsAheadOfTheLog: a crash at any time finds everything, also where nothing runs what raises the reach ahead, and also
 // after a truncation.
 func TestTheReachGrowsAheadOfTheLog(t *testing.T) {
 	if testing.Short() {

@@ -39,7 +39,7 @@ func TestTornRecord(t *testing.T) {
 				t.Fatalf("%d bytes zeroed: %+v, want the end %d", k, *r, before)
 			}
 			closeLog(t, l, true)
-			l, r = open(t, cut(f), options())
+			l, r = open(t, powerLoss(f), options())
 			if r.End != before || r.TruncatedBytes != 0 || r.Lost != 0 {
 				t.Fatalf("%d bytes zeroed, second start: %+v", k, *r)
 			}
@@ -64,7 +64,7 @@ func TestStaleRecord(t *testing.T) {
 		}
 		closeLog(t, l, false)
 		// Zeroed, durably, before Open has returned.
-		if rest := tailBytes(t, cut(f), ends[99]); !allZero(rest) {
+		if rest := tailBytes(t, powerLoss(f), ends[99]); !allZero(rest) {
 			t.Errorf("%s: still there after a power loss", name)
 		}
 	}
@@ -190,7 +190,7 @@ func TestRot(t *testing.T) {
 }
 
 // TestHoles: pages reach a disk in any order, so after the machine went down the log may have holes after what was durable. The
-// first one is its end: what is behind it was promised by nobody here, and a peer has what lies in the hole. The same bytes after
+// first one is its end: what is behind it was not promised here, and a peer has what lies in the hole. The same bytes after
 // the end of a process alone, or below what was durable, are rot.
 func TestHoles(t *testing.T) {
 	fsys := memfs.New()
@@ -230,7 +230,7 @@ func TestHoles(t *testing.T) {
 		}
 		a := put(t, l, sized(5, 300))
 		flushNow(t, l)
-		if l2, r := open(t, cut(f), o); r.End != a.Next || r.TruncatedBytes != 0 {
+		if l2, r := open(t, powerLoss(f), o); r.End != a.Next || r.TruncatedBytes != 0 {
 			t.Errorf("%s: after another crash %+v, want the end %d", tc.name, *r, a.Next)
 		} else {
 			closeLog(t, l2, false)
@@ -286,7 +286,7 @@ func TestFailedSync(t *testing.T) {
 				t.Error("what is there cannot be read any more")
 			}
 			closeLog(t, l, true)
-			if _, r := open(t, cut(fsys), o); r.Clean || r.End < durable {
+			if _, r := open(t, powerLoss(fsys), o); r.Clean || r.End < durable {
 				t.Errorf("recovered %+v", *r)
 			}
 		}
@@ -306,7 +306,7 @@ func TestCrashAcrossFiles(t *testing.T) {
 		case "rocketmq":
 			writeCheckpoint(t, fsys, fixedTime().UnixMilli(), fixedTime().UnixMilli())
 		}
-		l, r := open(t, cut(fsys), options())
+		l, r := open(t, powerLoss(fsys), options())
 		if r.End != want || r.Clean || !r.SameBoot {
 			t.Errorf("%s: %+v", checkpoint, *r)
 		}

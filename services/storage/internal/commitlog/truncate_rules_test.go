@@ -147,7 +147,7 @@ func TestDropBefore(t *testing.T) {
 		t.Error("other bytes")
 	}
 	mustIs(t, l.Truncate(first-1), commitlog.ErrOutOfRange)
-	l2, rec := open(t, cut(fsys), options())
+	l2, rec := open(t, powerLoss(fsys), options())
 	if rec.FirstOffset != first || rec.End != int64(len(full)) {
 		t.Errorf("%+v", *rec)
 	}
@@ -204,7 +204,7 @@ func TestFlushedFollowsATruncation(t *testing.T) {
 		t.Errorf("flushed %d before the flush", f)
 	}
 	flushNow(t, l)
-	l2, r := open(t, cut(fsys), o)
+	l2, r := open(t, powerLoss(fsys), o)
 	if r.End != a.Next {
 		t.Errorf("end %d, want %d", r.End, a.Next)
 	}
@@ -248,7 +248,7 @@ func TestTruncateWhileRunning(t *testing.T) {
 	must(t, stop())
 	end := l.End()
 	closeLog(t, l, false)
-	l, r := open(t, cut(fsys), o)
+	l, r := open(t, powerLoss(fsys), o)
 	if r.End != end || r.TruncatedBytes != 0 || len(r.Rot) != 0 {
 		t.Errorf("recovered %+v, want the end %d", *r, end)
 	}

@@ -41,7 +41,7 @@ func truncationCases() []truncationCase {
 	return cases
 }
 
-// truncationBase is a killed log, all durable, with a file ahead of it; cuts work on clones.
+// truncationBase is a killed log, all durable, with a file ahead of it; truncations work on clones.
 type truncationBase struct {
 	fsys *memfs.FS
 	full []byte
@@ -110,7 +110,7 @@ func (c truncationCase) do(l *commitlog.Log, to int64) error {
 	return l.Truncate(to)
 }
 
-// TestTruncationSurvivesACrash crashes before each step of each kind of cut: the end is the old or the new one, never more
+// TestTruncationSurvivesACrash crashes before each step of each kind of truncation: the end is the old or the new one, never more
 // than the new one once the truncation was reported done, no truncated record comes back after what is written afterwards, and what
 // was to be kept is complete in the log or in the rollback folder.
 func TestTruncationSurvivesACrash(t *testing.T) {
@@ -120,7 +120,7 @@ func TestTruncationSurvivesACrash(t *testing.T) {
 			to := c.to(ends)
 			var left []crash
 			take := func(op memfs.Op) {
-				left = append(left, crash{killed(fsys), "all", op, 0, 0}, crash{cut(fsys), "synced", op, 0, 0},
+				left = append(left, crash{killed(fsys), "all", op, 0, 0}, crash{powerLoss(fsys), "synced", op, 0, 0},
 					crash{fsys.CrashClone(memfs.Torn(uint32(op.Seq))), "torn", op, 0, 0})
 			}
 			fsys.SetHook(func(op memfs.Op) memfs.Action {
@@ -287,7 +287,7 @@ func (c truncationCase) fail(t *testing.T, base truncationBase, k int, action me
 		}
 		put(t, l, sized(5, 300))
 		flushNow(t, l)
-		l2, r := open(t, cut(fsys), options())
+		l2, r := open(t, powerLoss(fsys), options())
 		if r.End != l.End() {
 			t.Fatalf("%s: end %d after a crash, was %d", where, r.End, l.End())
 		}
@@ -297,7 +297,7 @@ func (c truncationCase) fail(t *testing.T, base truncationBase, k int, action me
 		mustIs(t, l.Written().Err(), commitlog.ErrFaulted)
 		_, aerr := appendOne(l, sized(5, 300))
 		mustIs(t, aerr, commitlog.ErrFaulted)
-		for _, left := range []crash{{killed(fsys), "all", failed, 0, 0}, {cut(fsys), "synced", failed, 0, 0}} {
+		for _, left := range []crash{{killed(fsys), "all", failed, 0, 0}, {powerLoss(fsys), "synced", failed, 0, 0}} {
 			c.verify(t, left, full, ends, to, false)
 		}
 	}

@@ -25,7 +25,7 @@ func TestATruncationIsRepeatedUntilItIsSaved(t *testing.T) {
 		return memfs.Proceed
 	})
 	if err := s.Truncate(2000); !errors.Is(err, vfs.ErrNoSpace) {
-		t.Fatalf("cut on a full disk: %v", err)
+		t.Fatalf("truncated on a full disk: %v", err)
 	}
 	fsys.SetHook(nil)
 	check(t, s.Truncate(2000))

@@ -341,7 +341,7 @@ func TestReadersWhileQueuesAreWrittenAndTruncated(t *testing.T) {
 
 func TestTruncateAtEveryUnit(t *testing.T) {
 	const n = 17
-	for cut := range int64(n + 1) {
+	for keep := range int64(n + 1) {
 		fsys := newFS(t)
 		s := open(t, fsys, Options{FileSize: 100})
 		for i := range int64(n) {
@@ -351,16 +351,16 @@ func TestTruncateAtEveryUnit(t *testing.T) {
 		check(t, s.Commit(1000+100*n, 0))
 		check(t, s.Flush())
 		grown := s.Lookup("T", 0).Grown()
-		check(t, s.Truncate(1000+100*cut))
-		if cut < n && !errors.Is(grown.Err(), watermark.ErrTruncated) {
-			t.Errorf("cut at %d: grown is %v", cut, grown.Err())
+		check(t, s.Truncate(1000+100*keep))
+		if keep < n && !errors.Is(grown.Err(), watermark.ErrTruncated) {
+			t.Errorf("truncated at %d: grown is %v", keep, grown.Err())
 		}
 		clone := fsys.CrashClone(memfs.OnlySynced)
 		check(t, s.Close())
 		for _, fsys := range []*memfs.FS{fsys, clone} {
 			s := open(t, fsys, Options{FileSize: 100})
-			if q := s.Lookup("T", 0); cut > 0 && (q == nil || q.Max() != cut || len(all(t, q)) != int(cut)) || cut == 0 && q != nil {
-				t.Errorf("cut at %d: %v", cut, q)
+			if q := s.Lookup("T", 0); keep > 0 && (q == nil || q.Max() != keep || len(all(t, q)) != int(keep)) || keep == 0 && q != nil {
+				t.Errorf("truncated at %d: %v", keep, q)
 			}
 			var files []string
 			for start := int64(0); start < 400; start += 100 {
@@ -376,13 +376,13 @@ func TestTruncateAtEveryUnit(t *testing.T) {
 				}
 				check(t, f.Close())
 				for at := range int64(5) {
-					if live := start/UnitSize+at < cut; live != (unit.Decode(b[at*UnitSize:]) != Unit{}) {
-						t.Errorf("cut at %d: unit %d is %v", cut, start/UnitSize+at, unit.Decode(b[at*UnitSize:]))
+					if live := start/UnitSize+at < keep; live != (unit.Decode(b[at*UnitSize:]) != Unit{}) {
+						t.Errorf("truncated at %d: unit %d is %v", keep, start/UnitSize+at, unit.Decode(b[at*UnitSize:]))
 					}
 				}
 			}
-			if want := int(cut+4) / 5; len(files) != want {
-				t.Errorf("cut at %d: files %v", cut, files)
+			if want := int(keep+4) / 5; len(files) != want {
+				t.Errorf("truncated at %d: files %v", keep, files)
 			}
 			check(t, s.Close())
 		}

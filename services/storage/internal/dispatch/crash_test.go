@@ -59,15 +59,15 @@ func (p *program) put() {
 	p.offsets = append(p.offsets, p.log.put(m))
 }
 
-// cut truncates at a record and counts the queue offsets anew.
-func (p *program) cut() {
+// truncate truncates at a record and counts the queue offsets anew.
+func (p *program) truncate() {
 	if len(p.offsets) == 0 {
 		return
 	}
 	i := p.rnd.IntN(len(p.offsets))
 	to := p.offsets[i]
 	p.offsets = p.offsets[:i]
-	p.log.cut(to)
+	p.log.truncate(to)
 	check(p.t, p.d.Truncated(to))
 	counted := offsetsIn(p.log)
 	for k := range p.next {
@@ -135,7 +135,7 @@ func (p *program) step() {
 	case n < 94:
 		check(p.t, p.q.Flush())
 	case n < 96:
-		p.cut()
+		p.truncate()
 	case n < 97:
 		p.reset()
 	default:

@@ -118,7 +118,7 @@ func TestRunFollowsReadableAndTruncations(t *testing.T) {
 		if grown.Load() != 3 {
 			t.Errorf("%d units", grown.Load())
 		}
-		l.cut(to)
+		l.truncate(to)
 		synctest.Wait()
 		check(t, d.Truncated(to))
 		if err := before.Err(); !errors.Is(err, watermark.ErrTruncated) {
@@ -162,7 +162,7 @@ func TestATruncationInsideARecord(t *testing.T) {
 		rest := bytes.Clone(l.data[at+into:])
 		l.show()
 		catchUp(t, d, l)
-		l.cut(at + into)
+		l.truncate(at + into)
 		check(t, d.Truncated(at+into))
 		if got := d.Dispatched().Load(); got != at {
 			t.Errorf("%d into a record: dispatched %d, want its start %d", into, got, at)
@@ -374,7 +374,7 @@ func TestRotInTheMiddleIsPassedOver(t *testing.T) {
 	}
 }
 
-// TestOwnRecordsAreNotSummedAgain: below OwnFrom a wrong checksum is rot; from there on nobody but this process was at it.
+// TestOwnRecordsAreNotSummedAgain: below OwnFrom a wrong checksum is rot; from there on only this process was at it.
 func TestOwnRecordsAreNotSummedAgain(t *testing.T) {
 	l, q := newLog(1<<16, 0), memQueues(t)
 	var at [5]int64

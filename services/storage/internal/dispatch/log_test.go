@@ -84,8 +84,8 @@ func (l *fakeLog) write(b []byte) {
 // show makes everything readable.
 func (l *fakeLog) show() { l.Readable().Advance(l.Written().Load()) }
 
-// cut truncates the log as the real one does.
-func (l *fakeLog) cut(to int64) {
+// truncate truncates the log as the real one does.
+func (l *fakeLog) truncate(to int64) {
 	l.mu.Lock()
 	w, r := l.written, l.readable
 	l.written, l.readable = watermark.New(to), watermark.New(min(to, r.Load()))

@@ -244,7 +244,7 @@ func TestQueuesWithoutALogStay(t *testing.T) {
 	}
 }
 
-// After a crash less can be readable than the log holds. Until the rest is read nobody knows where a queue begins that it has messages
+// After a crash less can be readable than the log holds. Until the rest is read it is unknown where a queue begins that it has messages
 // of: a reader that got its end would skip them.
 func TestAQueueIsUnknownUntilTheLogIsRead(t *testing.T) {
 	root := testkit.Folder(t, "waiting")

@@ -37,7 +37,7 @@ func TestATruncationIsRetriedUntilThereIsRoom(t *testing.T) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
-		l.cut(offsets[6])
+		l.truncate(offsets[6])
 		full("first truncation", d.Truncated(offsets[6]))
 		start := int64(0)
 		if reset {
@@ -45,7 +45,7 @@ func TestATruncationIsRetriedUntilThereIsRoom(t *testing.T) {
 			l.reset(start)
 			full("reset", d.Reset(start))
 		} else {
-			l.cut(offsets[2])
+			l.truncate(offsets[2])
 			full("between the truncations", d.Ready())
 			full("second truncation", d.Truncated(offsets[2]))
 		}

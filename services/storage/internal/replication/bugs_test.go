@@ -128,7 +128,7 @@ func TestDeadlineIsTime(t *testing.T) {
 	t.Run("busy", func(t *testing.T) {
 		stop := make(chan struct{})
 		var wg sync.WaitGroup
-		for range 10 { // writers that wait for nobody
+		for range 10 { // writers that wait for no slave
 			wg.Go(func() {
 				for n := range 1000 {
 					select {

@@ -60,7 +60,7 @@ func TestOtherProtocolsAreNoReports(t *testing.T) {
 					synctest.Wait()
 					if got := log.String(); !strings.Contains(got, "reason="+tc.reason+" ") || strings.Contains(got, `remedy=""`) ||
 						tc.reason == "controller_mode" && !strings.Contains(got, "enableControllerMode=false") {
-						t.Errorf("told: %s", got)
+						t.Errorf("reported: %s", got)
 					}
 				})
 			})

@@ -77,9 +77,9 @@ func TestEightSlaves(t *testing.T) {
 	}
 }
 
-// TestASlowSlaveDelaysNobody: one slave takes no more bytes; the other gets each put at once, and the slow one is dropped
+// TestASlowSlaveDelaysNoOther: one slave takes no more bytes; the other gets each put at once, and the slow one is dropped
 // after the interval without a lease left.
-func TestASlowSlaveDelaysNobody(t *testing.T) {
+func TestASlowSlaveDelaysNoOther(t *testing.T) {
 	log := newLog(32<<20, 1<<30)
 	m := replication.NewMaster(replication.MasterOptions{Housekeeping: 2 * time.Second}, log)
 	m.Open(0)

@@ -262,7 +262,7 @@ func TestSlaveCannotConnect(t *testing.T) {
 	ln.Close()
 	err := replication.NewSlave(replication.SlaveOptions{}, newLog(1, 1)).Pull(t.Context(), replication.StreamArgs{Addr: addr})
 	if !errors.Is(err, replication.ErrConnect) || errdefs.As(err).Meta["how"] != "refused" || errdefs.As(err).Meta["address"] != addr {
-		t.Errorf("nobody listens: %v", err)
+		t.Errorf("nothing listens: %v", err)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
@@ -272,7 +272,7 @@ func TestSlaveCannotConnect(t *testing.T) {
 		}}
 		err := replication.NewSlave(o, newLog(1, 1)).Pull(t.Context(), replication.StreamArgs{Addr: "far:1"})
 		if !errors.Is(err, replication.ErrConnect) || errdefs.As(err).Meta["how"] != "timeout" || time.Since(start) != 5*time.Second {
-			t.Errorf("nobody answers: %v after %v", err, time.Since(start))
+			t.Errorf("no node answers: %v after %v", err, time.Since(start))
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// TestStatusOverTime follows one slave through its states (connected, behind, and nobody says why).
+// TestStatusOverTime follows one slave through its states (connected, behind, and no reason is given).
 func TestStatusOverTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := filled(100_000, 200_000, 1<<20)

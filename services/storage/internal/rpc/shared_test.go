@@ -29,7 +29,7 @@ func (s *liveStream) Recv() (*storagev1.PutStreamRequest, error) {
 
 func (s *liveStream) Send(r *storagev1.PutStreamResponse) error { s.out <- r; return nil }
 
-// TestSharedStream: a message whose topic has to be created holds up nobody, and a server that stops takes what is on
+// TestSharedStream: a message whose topic has to be created holds up no other put, and a server that stops takes what is on
 // its way.
 func TestSharedStream(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
@@ -52,7 +52,7 @@ func TestSharedStream(t *testing.T) {
 	}
 	stop()
 	if a := <-s.out; !a.GetClosing() {
-		t.Errorf("got %v, want to hear that the server stops", a)
+		t.Errorf("got %v, want the notice that the server stops", a)
 	}
 	s.in <- &storagev1.PutStreamRequest{Sequence: 4, Messages: []*storagev1.Message{wireMessage("T", "d")}}
 	if a := <-s.out; a.GetSequence() != 4 || a.GetResults()[0].GetOffset() < 0 {

@@ -425,7 +425,7 @@ func TestSyncFlush(t *testing.T) {
 		r := newRig(t, store.Options{SyncFlush: true, FlushTimeout: time.Second}, newSlaves(0))
 		res, err := r.Put(t.Context(), msg("x"), byStore)
 		if err != nil || res.Status != store.FlushDiskTimeout {
-			t.Errorf("nobody flushes: %+v, %v", res, err)
+			t.Errorf("nothing flushes: %+v, %v", res, err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)

@@ -89,7 +89,7 @@ func (r *rig) dial(ctx context.Context, addr string) (net.Conn, error) {
 	ln := r.lns[addr]
 	r.mu.Unlock()
 	if ln == nil {
-		return nil, errors.New("nobody listens")
+		return nil, errors.New("nothing listens")
 	}
 	return ln.DialContext(ctx)
 }

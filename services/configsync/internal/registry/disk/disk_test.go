@@ -72,7 +72,7 @@ func TestEveryCrashPoint(t *testing.T) {
 			infos, err := f.ReadDir("/c/tandem")
 			must(t, err)
 			if len(infos) > 4 {
-				t.Errorf("segments nobody needs: %v", infos)
+				t.Errorf("unneeded segments: %v", infos)
 			}
 		})
 	}
@@ -253,7 +253,7 @@ func TestRotInTheJournal(t *testing.T) {
 			err = nil
 		}
 		if err != nil || l.Broken == nil && l.Table.Version().Counter < n.table.Version().Counter-1 {
-			t.Errorf("byte %d of %d: %v, %v and whole", at, size, err, l.Table.Version())
+			t.Errorf("byte %d of %d: %v, %v and complete", at, size, err, l.Table.Version())
 		}
 		_, err = file.WriteAt(b, at)
 		must(t, err)
@@ -278,7 +278,7 @@ func TestUnknownShape(t *testing.T) {
 }
 
 // TestAnotherProgramsFile: a broker has run on the folder; its file is believed and gets the epochs that it cannot know.
-// TestUnknownFieldsAreNoOtherProgram: a table with fields that nobody here knows is the same when it comes back from its file, which
+// TestUnknownFieldsAreNoOtherProgram: a table with unknown fields is the same when it comes back from its file, which
 // has quotes where RocketMQ's had none.
 func TestUnknownFieldsAreNoOtherProgram(t *testing.T) {
 	f := newDir(t)
@@ -347,7 +347,7 @@ func TestGoldenFolders(t *testing.T) {
 			poke(t, f, "/c/"+kind.File(), data)
 			n := start(t, f, kind)
 			if n.Due(n.table) {
-				t.Errorf("%s %v: a file that nobody changed is due", folder, kind)
+				t.Errorf("%s %v: a file that nothing changed is due", folder, kind)
 			}
 			first := n.table
 			n.n += 1000

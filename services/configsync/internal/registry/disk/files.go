@@ -109,7 +109,7 @@ func (d *Disk) path(suffix string) string { return filepath.Join(d.dir, d.kind.F
 func (d *Disk) End(t *table.Table) error {
 	file := d.path("")
 	if d.good {
-		// A file that is gone was renamed by a try that was told it had failed.
+		// A file that is gone was renamed by a try that was reported as failed.
 		if err := d.fsys.Rename(file, file+backupSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("replace table: %w", err)
 		}

@@ -300,7 +300,7 @@ func TestDamageDiffersFromATornTail(t *testing.T) {
 		poke(t, f, "/j/topics.1.journal", good[:n])
 		_, segments = openIn(t, f)
 		if s := segments[0]; s.Damaged || !strings.HasPrefix("1:base,one,two,three", strings.TrimSuffix(text([]Segment{s}), " torn\n")) && s.Base != nil && s.Torn {
-			t.Errorf("cut at %d: %s", n, text(segments))
+			t.Errorf("truncated at %d: %s", n, text(segments))
 		}
 	}
 }

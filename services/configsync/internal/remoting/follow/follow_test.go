@@ -82,7 +82,7 @@ func (m *master) take() []asked {
 }
 
 func reply(conn io.Writer, req *frame.Command, code int32, body string) {
-	c := &frame.Command{Code: code, Flag: frame.FlagResponse, Opaque: req.Opaque, Remark: "as told"}
+	c := &frame.Command{Code: code, Flag: frame.FlagResponse, Opaque: req.Opaque, Remark: "as scripted"}
 	_, _ = conn.Write(append(frame.Append(nil, c, len(body)), body...))
 }
 
@@ -260,10 +260,10 @@ func TestReconnectsWithBackoff(t *testing.T) {
 	})
 }
 
-// TestFollowsOnlyWhenPermitted: nobody is asked before it is allowed; an epoch ends it for good.
+// TestFollowsOnlyWhenPermitted: no node is asked before it is allowed; an epoch ends it for good.
 func TestFollowsOnlyWhenPermitted(t *testing.T) {
 	var mu sync.Mutex
-	permit := errors.New("not heard yet")
+	permit := errors.New("not polled yet")
 	run(t, Options{Permit: func() error {
 		mu.Lock()
 		defer mu.Unlock()
@@ -307,7 +307,7 @@ func TestAFaultedRegistry(t *testing.T) {
 	})
 }
 
-// TestLowerOffsets are told once, counted each round, and taken only when configured.
+// TestLowerOffsets are reported once, counted each round, and taken only when configured.
 func TestLowerOffsets(t *testing.T) {
 	for _, take := range []bool{false, true} {
 		run(t, Options{TakeLower: take}, func(t *testing.T, f *Follower, m *master, tables *own, _ func() error) {

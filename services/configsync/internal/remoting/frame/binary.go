@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// cut reads from the front of a header; short says that it ended early.
-type cut struct {
+// cursor reads from the front of a header; short says that it ended early.
+type cursor struct {
 	rest  []byte
 	short bool
 }
 
-func (c *cut) bytes(n int) []byte {
+func (c *cursor) bytes(n int) []byte {
 	if n < 0 || n > len(c.rest) {
 		c.short = true
 		return nil
@@ -22,7 +22,7 @@ func (c *cut) bytes(n int) []byte {
 	return b
 }
 
-func (c *cut) i32() int32 {
+func (c *cursor) i32() int32 {
 	b := c.bytes(4)
 	if b == nil {
 		return 0
@@ -30,7 +30,7 @@ func (c *cut) i32() int32 {
 	return int32(binary.BigEndian.Uint32(b)) //nolint:gosec // two's complement
 }
 
-func (c *cut) i16() int32 {
+func (c *cursor) i16() int32 {
 	b := c.bytes(2)
 	if b == nil {
 		return 0
@@ -39,14 +39,14 @@ func (c *cut) i16() int32 {
 }
 
 func parseBinary(header []byte) (*Command, error) {
-	in := &cut{rest: header}
+	in := &cursor{rest: header}
 	c := &Command{Encoding: Binary, Code: in.i16()}
 	if b := in.bytes(1); b != nil {
 		c.Language = Language(b[0])
 	}
 	c.Version, c.Opaque, c.Flag = in.i16(), in.i32(), in.i32()
 	c.Remark = string(in.bytes(int(in.i32())))
-	fields := cut{rest: in.bytes(int(in.i32()))}
+	fields := cursor{rest: in.bytes(int(in.i32()))}
 	if in.short || len(in.rest) > 0 {
 		return nil, ErrHeader.With("length", len(header)).With("behind", len(in.rest))
 	}

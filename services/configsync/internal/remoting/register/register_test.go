@@ -114,10 +114,10 @@ func (s *nameServer) serve(conn net.Conn, id int) {
 		if mute {
 			continue
 		}
-		// Something that nobody asked for comes before the answer.
+		// An unsolicited frame comes before the answer.
 		b := frame.Append(nil, &frame.Command{Code: 40, Flag: frame.FlagOneWay}, 3)
 		b = append(b, "xyz"...)
-		_, _ = conn.Write(frame.Append(b, &frame.Command{Code: code, Flag: frame.FlagResponse, Opaque: c.Opaque, Remark: "as told"}, 0))
+		_, _ = conn.Write(frame.Append(b, &frame.Command{Code: code, Flag: frame.FlagResponse, Opaque: c.Opaque, Remark: "as scripted"}, 0))
 	}
 }
 
@@ -256,7 +256,7 @@ func TestLost(t *testing.T) {
 		}
 		s.set(func() { s.code = 1 })
 		<-time.After(time.Minute)
-		if st := r.States()[0]; st.Registered || !errors.Is(st.LastError, remoting.ErrRefused) || !strings.Contains(st.LastError.Error(), "as told") {
+		if st := r.States()[0]; st.Registered || !errors.Is(st.LastError, remoting.ErrRefused) || !strings.Contains(st.LastError.Error(), "as scripted") {
 			t.Errorf("it refuses: %+v", st)
 		}
 		s.set(func() { s.code, s.mute = 0, true })

@@ -43,7 +43,7 @@ func (open) Leave()                                        {}
 func (open) LeadingEpoch() (int64, <-chan struct{}, error) { return 1, nil, nil }
 func (open) Serves() error                                 { return nil }
 
-// TestAResetBetweenLookAndCommit: the consumer is told of it, and no other offset of a batch is taken; a stream goes on without it.
+// TestAResetBetweenLookAndCommit: the consumer learns of it, and no other offset of a batch is taken; a stream goes on without it.
 func TestAResetBetweenLookAndCommit(t *testing.T) {
 	offsets := []*configsyncv1.ConsumerOffset{
 		{Topic: "T", Group: "G", QueueId: 1, Offset: 150, ResetEpoch: new(uint32)}, {Topic: "T", Group: "G", QueueId: 0, Offset: 150, ResetEpoch: new(uint32)},

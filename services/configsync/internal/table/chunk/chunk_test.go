@@ -171,7 +171,7 @@ func TestNoChunkIsTooLarge(t *testing.T) {
 	}
 }
 
-// TestIncompleteChunksAreRefused: what is missing, comes twice, or belongs to another table is told, and no delta comes of it.
+// TestIncompleteChunksAreRefused: what is missing, comes twice, or belongs to another table is reported, and no delta comes of it.
 func TestIncompleteChunksAreRefused(t *testing.T) {
 	d := examples(t)[4]
 	c := slices.Collect(Split(d))

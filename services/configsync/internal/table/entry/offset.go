@@ -138,7 +138,7 @@ func ReadOffsets(r *fastjson.Reader) (*Offsets, error) {
 	return o, err
 }
 
-// Present reports whether a queue has an offset that RocketMQ can be told: NoOffset after a reset is none, but one that
+// Present reports whether a queue has an offset that RocketMQ can be given: NoOffset after a reset is none, but one that
 // was read from a file is.
 func (q QueueOffset) Present() bool { return q.Offset != NoOffset || q.Epoch == 0 }
 

@@ -228,7 +228,7 @@ func TestRemovedOffsetsAreNotWritten(t *testing.T) {
 	}
 }
 
-// TestBadFiles: what is no complete table is told from what is one of an unknown shape.
+// TestBadFiles: what is no complete table is distinguished from what is one of an unknown shape.
 func TestBadFiles(t *testing.T) {
 	golden(t, func(name string, kind entry.Kind, text []byte) {
 		for n := range len(text) {

@@ -62,7 +62,7 @@ func TestCompareTruncateAppend(t *testing.T) {
 	}
 	answer(t, d, v, raft.Message{Type: raft.CompareAnswer, Index: 9, LogTerm: 1, End: 24, Commit: 5, Seq: d.Seq, Nonce: 7}, raft.OK)
 	if out = due(d, v); len(out) != 1 || out[0].Type != raft.Truncate || out[0].Index != 9 || out[0].Nonce != 7 || out[0].Reset {
-		t.Fatalf("cut: %+v", out)
+		t.Fatalf("truncated: %+v", out)
 	}
 	answer(t, d, v, raft.Message{Type: raft.TruncateAnswer, Index: 9, End: 9, Commit: 5, Seq: d.Seq}, raft.OK)
 	out = due(d, v)

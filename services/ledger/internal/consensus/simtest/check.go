@@ -82,14 +82,14 @@ func (c *check) wiped(n *node) {
 	c.nodes[n.index] = view{published: raft.NoIndex}
 }
 
-// cut: committed entries are never removed.
-func (c *check) cut(n *node, cut *consensus.Truncation) {
+// truncation: committed entries are never removed.
+func (c *check) truncation(n *node, to *consensus.Truncation) {
 	v := &c.nodes[n.index]
 	switch {
-	case cut.Last < v.published:
-		c.w.fail("%s cuts to %d, below its published %d", n.id, cut.Last, v.published)
-	case cut.Reset && (int(cut.Last) >= len(c.committed) || c.committed[cut.Last].Term != cut.Term):
-		c.w.fail("%s begins anew behind %d/%d, which is not committed", n.id, cut.Last, cut.Term)
+	case to.Last < v.published:
+		c.w.fail("%s truncates to %d, below its published %d", n.id, to.Last, v.published)
+	case to.Reset && (int(to.Last) >= len(c.committed) || c.committed[to.Last].Term != to.Term):
+		c.w.fail("%s begins anew behind %d/%d, which is not committed", n.id, to.Last, to.Term)
 	}
 }
 

@@ -17,7 +17,7 @@ const maxInbox = 512
 type disk struct {
 	hard      raft.HardState
 	base      raft.Mark
-	log       []raft.Entry // never changed in place: a cut copies
+	log       []raft.Entry // never changed in place: a truncation copies
 	committed raft.Index
 }
 
@@ -224,15 +224,15 @@ func (n *node) write(r consensus.Ready) {
 		d.hard = *r.HardState
 	}
 	if r.Truncation != nil {
-		n.w.check.cut(n, r.Truncation)
+		n.w.check.truncation(n, r.Truncation)
 		if r.Truncation.Reset {
 			n.w.stats.Resets++
 			d.base, d.log = raft.Mark{Index: r.Truncation.Last, Term: r.Truncation.Term}, nil
 		} else {
-			n.w.stats.Cuts++
+			n.w.stats.Truncations++
 			keep := r.Truncation.Last - d.base.Index
 			if keep < 0 || keep > raft.Index(len(d.log)) {
-				n.w.fail("%s: cut to %d outside of its log %v..%v", n.id, r.Truncation.Last, d.base, d.end())
+				n.w.fail("%s: truncate to %d outside of its log %v..%v", n.id, r.Truncation.Last, d.base, d.end())
 				return
 			}
 			d.log = d.log[:keep:keep]

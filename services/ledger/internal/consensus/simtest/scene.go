@@ -123,7 +123,7 @@ func (w *world) rivals(a action) {
 	})
 }
 
-// figure8 plays that figure of the Raft paper: one leader's entries reach nobody, a second one's neither; the first comes back,
+// figure8 plays that figure of the Raft paper: one leader's entries reach no node, a second one's neither; the first comes back,
 // and as soon as it has committed anything the second does.
 func (w *world) figure8() {
 	one := w.leader()

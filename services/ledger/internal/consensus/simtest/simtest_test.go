@@ -36,7 +36,7 @@ func TestSimulation(t *testing.T) {
 				sum.Add(stats)
 			}
 			t.Logf("%d seeds: %+v", *seeds, sum)
-			if least := min(sum.Leaders, sum.Commits, sum.Reads, sum.Crashes, sum.Wipes, sum.Rejoins, sum.Cuts, sum.Resets, sum.Transfers,
+			if least := min(sum.Leaders, sum.Commits, sum.Reads, sum.Crashes, sum.Wipes, sum.Rejoins, sum.Truncations, sum.Resets, sum.Transfers,
 				sum.DiskErrors, sum.Repeated); *seeds >= 50 && least == 0 {
 				t.Errorf("something was never exercised: %+v", sum)
 			}

@@ -22,7 +22,7 @@ type Options struct {
 
 // Stats says what a run exercised.
 type Stats struct {
-	Steps, Leaders, Commits, Reads, Crashes, Wipes, Rejoins, Cuts, Resets, Transfers, DiskErrors, Repeated, Refused int
+	Steps, Leaders, Commits, Reads, Crashes, Wipes, Rejoins, Truncations, Resets, Transfers, DiskErrors, Repeated, Refused int
 }
 
 // Add sums up.
@@ -35,7 +35,7 @@ func (s *Stats) Add(o Stats) {
 		{&s.Crashes, &o.Crashes},
 		{&s.Wipes, &o.Wipes},
 		{&s.Rejoins, &o.Rejoins},
-		{&s.Cuts, &o.Cuts},
+		{&s.Truncations, &o.Truncations},
 		{&s.Resets, &o.Resets},
 		{&s.Transfers, &o.Transfers},
 		{&s.DiskErrors, &o.DiskErrors},
@@ -90,7 +90,7 @@ type world struct {
 	trace  []string
 	failed string
 	calm   bool  // faults are over
-	quiet  int64 // until then nobody writes
+	quiet  int64 // until then no client writes
 	nextID uint64
 	prefer bool // priorities are set
 	uneven bool // every other node waits longer before it stands for election, and promises so

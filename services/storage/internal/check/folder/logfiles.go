@@ -52,7 +52,7 @@ func (f *folder) openLog() (*logFiles, error) {
 		all = append(all, logFile{start, info.Size})
 		counts[info.Size]++
 	}
-	cut := l.sizes(all, counts, &f.state)
+	shortFile := l.sizes(all, counts, &f.state)
 	for i, file := range all {
 		name := filepath.Join("commitlog", mappedfile.Name(file.start))
 		switch {
@@ -61,7 +61,7 @@ func (f *folder) openLog() (*logFiles, error) {
 		case file.start%max(l.size, 1) != 0:
 			err = f.damaged(name, "the name is no multiple of the file size %d", l.size)
 		default:
-			if i == cut {
+			if i == shortFile {
 				err = f.reportTruncated(name, file, l.want)
 			} else if file.size != l.size {
 				err = f.damaged(name, "has %d bytes, the others have %d", file.size, l.size)
@@ -84,7 +84,7 @@ func (f *folder) openLog() (*logFiles, error) {
 }
 
 // sizes finds the length that all files should have, and returns the index of the one that was truncated, or -1.
-func (l *logFiles) sizes(all []logFile, counts map[int64]int, s *state) (cut int) {
+func (l *logFiles) sizes(all []logFile, counts map[int64]int, s *state) (shortFile int) {
 	for size, n := range counts {
 		if size > 0 && (n > counts[l.size] || n == counts[l.size] && size > l.size) {
 			l.size = size
@@ -93,11 +93,11 @@ func (l *logFiles) sizes(all []logFile, counts map[int64]int, s *state) (cut int
 	if n := len(all); n > 0 && all[n-1].size == 0 { // a start removes it
 		all = all[:n-1]
 	}
-	cut, l.want = s.short(all)
-	if l.short = cut >= 0; l.short && l.want > 0 {
+	shortFile, l.want = s.short(all)
+	if l.short = shortFile >= 0; l.short && l.want > 0 {
 		l.size = l.want
 	}
-	return cut
+	return shortFile
 }
 
 // FileSize implements Log.

@@ -22,7 +22,7 @@ const (
 	checkpointFile = "checkpoint"
 	lineageFile    = "tandem/lineage"
 	summaryFile    = "tandem/queues"
-	cutFile        = "tandem/cut"
+	truncationFile = "tandem/cut"
 )
 
 // state is what the small files say; nil: the file is not there, or cannot be read, which was reported.
@@ -135,11 +135,11 @@ func (f *folder) readSummary() error {
 func (f *folder) readPending() error {
 	c, err := truncation.Pending(f.fsys, f.root)
 	if err != nil {
-		return f.damaged(cutFile, "%v", err)
+		return f.damaged(truncationFile, "%v", err)
 	}
 	if c != nil {
 		f.state.pending = true
-		if err := f.note(cutFile, "a truncation to %d was interrupted: the next start finishes it", c.To); err != nil {
+		if err := f.note(truncationFile, "a truncation to %d was interrupted: the next start finishes it", c.To); err != nil {
 			return err
 		}
 	}

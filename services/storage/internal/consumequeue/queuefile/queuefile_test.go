@@ -72,7 +72,7 @@ func TestShorten(t *testing.T) {
 			b := make([]byte, 10)
 			check(t, r.ReadAt(b, at))
 			if (b[0] == 7) != (at < pos) {
-				t.Errorf("cut at %d: byte %d is %d", pos, at, b[0])
+				t.Errorf("truncated at %d: byte %d is %d", pos, at, b[0])
 			}
 		}
 		infos, err := fsys.ReadDir("/q/T/0")

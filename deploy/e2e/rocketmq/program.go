@@ -12,21 +12,21 @@ import (
 	"time"
 )
 
-// Mark stands before the lines that Java programs print for who told them something.
+// Mark stands before the lines that Java programs print as answers to commands.
 const Mark = "> "
 
 // answerWithin bounds the wait for an answer.
 const answerWithin = 2 * time.Minute
 
-// Told is a Java program that reads commands from its standard input, a line each. What belongs to an answer begins with
+// Program is a Java program that reads commands from its standard input, a line each. What belongs to an answer begins with
 // Mark; its last line is "> ok", with results behind it, or "> error" with the reason. It says ok when it is ready.
-type Told struct {
+type Program struct {
 	in    io.WriteCloser
 	lines chan string
 }
 
 // Connect calls start, which starts cmd, and waits until the program is ready. What it prints is read until ctx ends.
-func Connect(ctx context.Context, cmd *exec.Cmd, start func() error) (*Told, error) {
+func Connect(ctx context.Context, cmd *exec.Cmd, start func() error) (*Program, error) {
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func Connect(ctx context.Context, cmd *exec.Cmd, start func() error) (*Told, err
 		return nil, err
 	}
 	cmd.Stdout = w
-	t := &Told{in: in, lines: make(chan string, 16)}
+	t := &Program{in: in, lines: make(chan string, 16)}
 	if err = errors.Join(start(), w.Close()); err != nil {
 		_ = out.Close() // nothing was read
 		return nil, err
@@ -47,7 +47,7 @@ func Connect(ctx context.Context, cmd *exec.Cmd, start func() error) (*Told, err
 }
 
 // read hands over the lines that are meant for us.
-func (t *Told) read(ctx context.Context, out *os.File) {
+func (t *Program) read(ctx context.Context, out *os.File) {
 	defer close(t.lines)
 	defer out.Close() //nolint:errcheck // read only
 	for sc := bufio.NewScanner(out); sc.Scan(); {
@@ -62,7 +62,7 @@ func (t *Told) read(ctx context.Context, out *os.File) {
 }
 
 // Ask sends a command and returns its result and the lines before it.
-func (t *Told) Ask(ctx context.Context, format string, args ...any) (string, []string, error) {
+func (t *Program) Ask(ctx context.Context, format string, args ...any) (string, []string, error) {
 	command := fmt.Sprintf(format, args...)
 	if _, err := io.WriteString(t.in, command+"\n"); err != nil {
 		return "", nil, fmt.Errorf("tell RocketMQ's client %q: %w", command, err)
@@ -74,7 +74,7 @@ func (t *Told) Ask(ctx context.Context, format string, args ...any) (string, []s
 	return result, lines, err
 }
 
-func (t *Told) answer(ctx context.Context) (string, []string, error) {
+func (t *Program) answer(ctx context.Context) (string, []string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, answerWithin, fmt.Errorf("no answer within %v", answerWithin))
 	defer cancel()
 	var before []string
