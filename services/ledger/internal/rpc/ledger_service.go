@@ -193,17 +193,17 @@ func (s *Ledger) checkBodies(bodies [][]byte, channel int32, field string) error
 	}
 	total := int64(0)
 	for i, b := range bodies {
-		name := field
-		if len(bodies) > 1 {
-			name = fmt.Sprintf("%s[%d]", field, i)
-		}
-		switch {
-		case len(b) == 0:
-			return errdefs.Invalid(name, "is empty; an entry has 1 byte at least")
-		case len(b) > s.limits.MaxBody:
-			return errdefs.Invalid(name, "has %d bytes, more than %d", len(b), s.limits.MaxBody)
-		}
 		total += int64(len(b))
+		if len(b) > 0 && len(b) <= s.limits.MaxBody {
+			continue
+		}
+		if len(bodies) > 1 {
+			field = fmt.Sprintf("%s[%d]", field, i)
+		}
+		if len(b) == 0 {
+			return errdefs.Invalid(field, "is empty; an entry has 1 byte at least")
+		}
+		return errdefs.Invalid(field, "has %d bytes, more than %d", len(b), s.limits.MaxBody)
 	}
 	if total > s.limits.MaxBatchBytes && len(bodies) > 1 {
 		return errdefs.Invalid(field, "has %d bytes, more than %d", total, s.limits.MaxBatchBytes).WithRemedy("send them in parts")
