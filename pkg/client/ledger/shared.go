@@ -72,9 +72,10 @@ func (s *sharedStream) Recv() (share.Answers[*Result], error) {
 		return share.Answers[*Result]{}, err
 	}
 	s.c.learn(r.GetCommittedIndex())
-	all := make([]*Result, len(r.GetIndexes()))
+	all, results := make([]*Result, len(r.GetIndexes())), make([]Result, len(r.GetIndexes()))
 	for i, index := range r.GetIndexes() {
-		all[i] = &Result{Index: index, Term: r.GetTerm(), CommittedIndex: r.GetCommittedIndex()}
+		results[i] = Result{Index: index, Term: r.GetTerm(), CommittedIndex: r.GetCommittedIndex()}
+		all[i] = &results[i]
 	}
 	return share.Answers[*Result]{
 		Results: all, Calls: int(r.GetWindowEntries()), Bytes: int(r.GetWindowBytes()), Closing: r.GetClosing(),

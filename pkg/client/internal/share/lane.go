@@ -11,10 +11,8 @@ import (
 	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 const (
@@ -162,36 +160,12 @@ func (l *Lane[Q, A]) Do(ctx context.Context, limit time.Duration, request Q, byt
 		return Outcome[Q, A]{}
 	}
 	c := l.calls.Get().(*call[Q, A]) //nolint:errcheck,forcetypeassert // the pool holds nothing else
-	c.request, c.bytes, c.state = request, bytes, queued
-	if !s.add(c) {
-		l.calls.Put(c)
-		return Outcome[Q, A]{}
-	}
-	if c.timer == nil {
-		c.timer = time.NewTimer(limit)
-	} else {
-		c.timer.Reset(limit)
-	}
-	var err error
-	select {
-	case <-c.done:
-	case <-ctx.Done():
-		err = ctx.Err()
-	case <-c.timer.C:
-		err = context.DeadlineExceeded
-	}
-	c.timer.Stop()
-	if err != nil { // as gRPC says it of a call
-		err = grpcx.FromStatus(status.FromContextError(err).Err())
-	}
-	if err != nil && s.abandon(c) {
-		return Outcome[Q, A]{Fate: Lost, Err: err, Stream: s.stream, Number: c.number} // the reader still has it
+	c.request, c.bytes, c.deadline = request, bytes, time.Since(s.opened)+min(limit, forever)
+	if s.add(c) {
+		s.await(ctx, c)
 	}
 	out := c.outcome
-	if err != nil && c.state == queued {
-		out = Outcome[Q, A]{Fate: GivenUp, Err: err}
-	}
-	*c = call[Q, A]{done: c.done, timer: c.timer}
+	*c = call[Q, A]{done: c.done}
 	l.calls.Put(c)
 	return out
 }

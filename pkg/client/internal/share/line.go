@@ -1,6 +1,7 @@
 package share
 
 import (
+	"context"
 	"errors"
 	"io"
 	"runtime"
@@ -8,28 +9,27 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/status"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// idleTime is how long a stream stays open that carries nothing.
-const idleTime = time.Second
-
-// States of a call; they change under the line's lock.
 const (
-	queued = iota
-	sent
-	abandoned // sent, and no caller waits for it
-	settled
+	// idleTime is how long a stream stays open that carries nothing.
+	idleTime = time.Second
+	// forever is a time that never passes, and to which the age of a line can be added.
+	forever time.Duration = 1 << 62
 )
 
+// call belongs to the line while it is in queue or sent. Whoever removes it sets the outcome and signals done.
 type call[Q, A any] struct {
-	request Q
-	bytes   int
-	state   int
-	number  uint64 // on the stream, from 1
-	outcome Outcome[Q, A]
-	done    chan struct{} // capacity 1: settled
-	timer   *time.Timer
+	request  Q
+	bytes    int
+	deadline time.Duration // since the line was opened
+	number   uint64        // on the stream, from 1; 0: not sent
+	outcome  Outcome[Q, A]
+	done     chan struct{} // capacity 1; nil in the placeholder of a call that was given up
 }
 
 // line is an open stream with the calls that it carries.
@@ -38,6 +38,7 @@ type line[Q, A any] struct {
 	stream Stream[Q, A]
 	wake   chan struct{} // capacity 1: there is something for the writer
 	ended  chan struct{} // closed when the reader has ended
+	opened time.Time
 
 	mu       sync.Mutex
 	queue    []*call[Q, A] // not sent yet
@@ -47,12 +48,18 @@ type line[Q, A any] struct {
 	room     int           // bytes of them
 	numbered uint64
 	closed   bool // takes no more calls
+	// One timer serves all calls: one for each would be a large part of what a call costs.
+	timer *time.Timer
+	due   time.Duration // when it fires; no deadline is earlier
 }
 
 func newLine[Q, A any](l *Lane[Q, A], stream Stream[Q, A]) *line[Q, A] {
-	return &line[Q, A]{
-		l: l, stream: stream, wake: make(chan struct{}, 1), ended: make(chan struct{}), calls: l.o.MaxCalls, room: l.o.MaxBytes,
+	s := &line[Q, A]{
+		l: l, stream: stream, wake: make(chan struct{}, 1), ended: make(chan struct{}), opened: time.Now(),
+		calls: l.o.MaxCalls, room: l.o.MaxBytes, due: forever,
 	}
+	s.timer = time.AfterFunc(forever, s.expire)
+	return s
 }
 
 // add queues a call; false: there is no room for it.
@@ -64,6 +71,7 @@ func (s *line[Q, A]) add(c *call[Q, A]) bool {
 	}
 	s.queue = append(s.queue, c)
 	s.bytes += c.bytes
+	s.watch(c)
 	if len(s.queue) == 1 {
 		s.ring()
 	}
@@ -77,21 +85,58 @@ func (s *line[Q, A]) ring() {
 	}
 }
 
-// abandon is called by a caller who waits no longer. It reports whether the call is still on its way.
-func (s *line[Q, A]) abandon(c *call[Q, A]) bool {
+// await returns when c has its outcome.
+func (s *line[Q, A]) await(ctx context.Context, c *call[Q, A]) {
+	if ended := ctx.Done(); ended != nil {
+		select {
+		case <-c.done:
+			return
+		case <-ended:
+		}
+		s.mu.Lock()
+		s.giveUp(c, ctx.Err())
+		s.mu.Unlock()
+	}
+	<-c.done
+}
+
+// watch has the timer fire at the deadline of c at the latest. s.mu is held.
+func (s *line[Q, A]) watch(c *call[Q, A]) {
+	if c.deadline < s.due {
+		s.due = c.deadline
+		s.timer.Reset(s.due - time.Since(s.opened))
+	}
+}
+
+// expire gives up the calls whose time is over.
+func (s *line[Q, A]) expire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch c.state {
-	case queued:
-		s.queue = slices.DeleteFunc(s.queue, func(q *call[Q, A]) bool { return q == c })
-		s.bytes -= c.bytes
-	case sent:
-		c.state = abandoned
-		return true
-	default:
-		<-c.done // or it comes at once
+	s.due = forever
+	now := time.Since(s.opened)
+	for _, c := range slices.Concat(s.sent, s.queue) {
+		if c.deadline <= now {
+			s.giveUp(c, context.DeadlineExceeded)
+		} else {
+			s.watch(c)
+		}
 	}
-	return false
+}
+
+// giveUp ends a call with the error of a context, unless it has its outcome. s.mu is held.
+func (s *line[Q, A]) giveUp(c *call[Q, A], err error) {
+	err = grpcx.FromStatus(status.FromContextError(err).Err()) // as gRPC reports it
+	if i := slices.Index(s.sent, c); i >= 0 {
+		s.sent[i] = &call[Q, A]{bytes: c.bytes, deadline: forever} // its answer is still to come
+		c.outcome = Outcome[Q, A]{Fate: Lost, Err: err, Stream: s.stream, Number: c.number}
+	} else if i := slices.Index(s.queue, c); i >= 0 {
+		s.queue = slices.Delete(s.queue, i, i+1)
+		s.bytes -= c.bytes
+		c.outcome = Outcome[Q, A]{Fate: GivenUp, Err: err}
+	} else {
+		return
+	}
+	c.done <- struct{}{}
 }
 
 // write sends what is queued until the stream ends, or is closed as it is not needed any more.
@@ -165,7 +210,7 @@ func (s *line[Q, A]) take() (requests []Q, last bool) {
 	requests = make([]Q, n)
 	for i, c := range s.queue[:n] {
 		s.numbered++
-		c.state, c.number = sent, s.numbered
+		c.number = s.numbered
 		requests[i] = c.request
 	}
 	s.sent = append(s.sent, s.queue[:n]...)
@@ -211,11 +256,6 @@ func (s *line[Q, A]) answer(a Answers[A]) error {
 	s.sent = s.sent[n:]
 	for i, c := range front {
 		s.bytes -= c.bytes
-		if c.state == abandoned {
-			front[i] = nil
-			continue
-		}
-		c.state = settled
 		c.outcome = Outcome[Q, A]{Fate: Answered, Answer: a.Results[i]}
 	}
 	s.mu.Unlock()
@@ -226,7 +266,7 @@ func (s *line[Q, A]) answer(a Answers[A]) error {
 func wake[Q, A any](calls []*call[Q, A]) {
 	for i, c := range calls {
 		calls[i] = nil
-		if c != nil {
+		if c.done != nil {
 			c.done <- struct{}{}
 		}
 	}
@@ -242,15 +282,11 @@ func (s *line[Q, A]) fail(err error) {
 	s.close()
 	left := append(slices.Clone(s.sent), s.queue...)
 	s.sent, s.queue = nil, nil
-	for i, c := range left {
-		if c.state == abandoned {
-			left[i] = nil
-			continue
-		}
-		if c.state == sent && (notTaken == 0 || c.number < notTaken) {
+	s.timer.Stop()
+	for _, c := range left {
+		if c.number > 0 && (notTaken == 0 || c.number < notTaken) {
 			c.outcome = Outcome[Q, A]{Fate: Lost, Err: err, Stream: s.stream, Number: c.number}
 		}
-		c.state = settled
 	}
 	s.mu.Unlock()
 	wake(left)
