@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -39,6 +40,9 @@ type line[Q, A any] struct {
 	wake   chan struct{} // capacity 1: there is something for the writer
 	ended  chan struct{} // closed when the reader has ended
 	opened time.Time
+	// waking counts callers that have their outcome and have not run yet. Many will call again at once, so the last of
+	// them wakes the writer: one request costs the servers much less than two of half the size.
+	waking atomic.Int64
 
 	mu       sync.Mutex
 	queue    []*call[Q, A] // not sent yet
@@ -72,7 +76,7 @@ func (s *line[Q, A]) add(c *call[Q, A]) bool {
 	s.queue = append(s.queue, c)
 	s.bytes += c.bytes
 	s.watch(c)
-	if len(s.queue) == 1 {
+	if len(s.queue) == 1 && s.waking.Load() == 0 {
 		s.ring()
 	}
 	return true
@@ -87,6 +91,7 @@ func (s *line[Q, A]) ring() {
 
 // await returns when c has its outcome.
 func (s *line[Q, A]) await(ctx context.Context, c *call[Q, A]) {
+	defer s.awake()
 	if ended := ctx.Done(); ended != nil {
 		select {
 		case <-c.done:
@@ -98,6 +103,18 @@ func (s *line[Q, A]) await(ctx context.Context, c *call[Q, A]) {
 		s.mu.Unlock()
 	}
 	<-c.done
+}
+
+// awake notes that a caller has taken its outcome.
+func (s *line[Q, A]) awake() {
+	if s.waking.Add(-1) > 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.queue) > 0 {
+		s.ring()
+	}
 }
 
 // watch has the timer fire at the deadline of c at the latest. s.mu is held.
@@ -136,7 +153,7 @@ func (s *line[Q, A]) giveUp(c *call[Q, A], err error) {
 	} else {
 		return
 	}
-	c.done <- struct{}{}
+	s.release([]*call[Q, A]{c})
 }
 
 // write sends what is queued until the stream ends, or is closed as it is not needed any more.
@@ -171,7 +188,7 @@ func (s *line[Q, A]) write() {
 
 // gather lets callers that are ready to run add their calls first.
 func (s *line[Q, A]) gather() {
-	for before := 0; ; {
+	for before := 0; s.l.callers.Load() > 1; {
 		runtime.Gosched()
 		s.mu.Lock()
 		now := len(s.queue)
@@ -259,16 +276,17 @@ func (s *line[Q, A]) answer(a Answers[A]) error {
 		c.outcome = Outcome[Q, A]{Fate: Answered, Answer: a.Results[i]}
 	}
 	s.mu.Unlock()
-	wake(front)
+	s.release(front)
 	return nil
 }
 
-func wake[Q, A any](calls []*call[Q, A]) {
+// release lets the callers go on, and clears calls.
+func (s *line[Q, A]) release(calls []*call[Q, A]) {
+	calls = slices.DeleteFunc(calls, func(c *call[Q, A]) bool { return c.done == nil })
+	s.waking.Add(int64(len(calls)))
 	for i, c := range calls {
 		calls[i] = nil
-		if c.done != nil {
-			c.done <- struct{}{}
-		}
+		c.done <- struct{}{}
 	}
 }
 
@@ -289,5 +307,5 @@ func (s *line[Q, A]) fail(err error) {
 		}
 	}
 	s.mu.Unlock()
-	wake(left)
+	s.release(left)
 }
