@@ -8,6 +8,7 @@ import (
 	"math/bits"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -90,12 +91,19 @@ func openShared(ctx context.Context, n *nodes.Node, w nodes.Waits) (*putStream, 
 // LeastTime implements share.Stream: with less time the storage has to know when to give up waiting for slaves.
 func (s *putStream) LeastTime() time.Duration { return leastTime(s.slaveTimeout) }
 
-// Send implements share.Stream.
-func (s *putStream) Send(ms []*Message) error {
+// Encode implements share.Stream.
+func (s *putStream) Encode(ms []*Message) (any, error) {
 	req := &storagev1.PutStreamRequest{Sequence: s.next, Messages: ms, Acks: s.acks, Timeout: s.timeout}
+	encoded := new(grpc.PreparedMsg)
+	if err := encoded.Encode(s.stream, req); err != nil {
+		return nil, err
+	}
 	s.next += uint64(len(ms))
-	return s.stream.Send(req)
+	return encoded, nil
 }
+
+// SendMsg implements share.Stream.
+func (s *putStream) SendMsg(request any) error { return s.stream.SendMsg(request) }
 
 // Recv implements share.Stream.
 func (s *putStream) Recv() (share.Answers[*Result], error) {

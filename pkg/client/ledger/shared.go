@@ -6,6 +6,8 @@ import (
 	"io"
 	"time"
 
+	"google.golang.org/grpc"
+
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/group"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
@@ -56,14 +58,21 @@ func (c *Client) openShared(ctx context.Context, n *group.Node, channel int32) (
 // LeastTime implements share.Stream.
 func (s *sharedStream) LeastTime() time.Duration { return 0 }
 
-// Send implements share.Stream.
-func (s *sharedStream) Send(bodies [][]byte) error {
+// Encode implements share.Stream.
+func (s *sharedStream) Encode(bodies [][]byte) (any, error) {
 	req := &ledgerv1.AppendStreamRequest{
 		Sequence: s.next, Bodies: bodies, Channel: s.channel, ClientId: s.id, AfterIndex: s.c.committed.Load(),
 	}
+	encoded := new(grpc.PreparedMsg)
+	if err := encoded.Encode(s.stream, req); err != nil {
+		return nil, err
+	}
 	s.next += uint64(len(bodies))
-	return s.stream.Send(req)
+	return encoded, nil
 }
+
+// SendMsg implements share.Stream.
+func (s *sharedStream) SendMsg(request any) error { return s.stream.SendMsg(request) }
 
 // Recv implements share.Stream.
 func (s *sharedStream) Recv() (share.Answers[*Result], error) {

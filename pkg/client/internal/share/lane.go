@@ -32,7 +32,10 @@ const (
 type Stream[Q, A any] interface {
 	// LeastTime is how long a caller has to wait for an answer at least, to learn what it would of a call made alone.
 	LeastTime() time.Duration
-	Send(calls []Q) error
+	// Encode returns the next request for SendMsg. It keeps no reference to the calls: a caller who gives up may change
+	// its message at once. It must not block.
+	Encode(calls []Q) (any, error)
+	SendMsg(request any) error
 	Recv() (Answers[A], error)
 	CloseSend() error
 }
@@ -156,7 +159,7 @@ func Travels(ctx context.Context) bool {
 // Do carries a call of that many bytes over the stream that is open, until ctx ends or the limit has passed.
 func (l *Lane[Q, A]) Do(ctx context.Context, limit time.Duration, request Q, bytes int) Outcome[Q, A] {
 	s := l.open.Load()
-	if s == nil || limit < s.stream.LeastTime() {
+	if s == nil || limit < s.stream.LeastTime() || ctx.Err() != nil {
 		return Outcome[Q, A]{}
 	}
 	c := l.calls.Get().(*call[Q, A]) //nolint:errcheck,forcetypeassert // the pool holds nothing else

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,7 +30,16 @@ type wire struct {
 
 func (w *wire) LeastTime() time.Duration { return time.Millisecond }
 
-func (w *wire) Send(calls []int) error {
+// Encode refuses negative numbers.
+func (w *wire) Encode(calls []int) (any, error) {
+	if slices.Min(calls) < 0 {
+		return nil, errors.New("negative")
+	}
+	return calls, nil
+}
+
+func (w *wire) SendMsg(request any) error {
+	calls, _ := request.([]int)
 	select {
 	case w.sent <- calls:
 		return nil
@@ -91,7 +101,7 @@ func do(ctx context.Context, l *lane, n int) <-chan outcome {
 func TestCallsAreGathered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, w := open(t)
-		first := do(t.Context(), l, 1) // Send blocks: no caller reads
+		first := do(t.Context(), l, 1) // SendMsg blocks: nobody reads
 		second, third := do(t.Context(), l, 2), do(t.Context(), l, 3)
 		if a, b := <-w.sent, <-w.sent; len(a) != 1 || len(b) != 2 || b[0] != 2 || b[1] != 3 {
 			t.Errorf("sent %v and %v", a, b)
@@ -149,6 +159,38 @@ func TestACallerWhoLeaves(t *testing.T) {
 	})
 }
 
+func TestEachCallEndsAtItsOwnLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, w := open(t)
+		began := time.Now()
+		sent := do(t.Context(), l, 1) // SendMsg blocks, so the next call stays queued
+		check := func(o outcome, fate share.Fate, after time.Duration) {
+			t.Helper()
+			if o.Fate != fate || !errors.Is(o.Err, context.DeadlineExceeded) || time.Since(began) != after {
+				t.Errorf("after %v: %+v, want fate %d after %v", time.Since(began), o, fate, after)
+			}
+		}
+		check(l.Do(t.Context(), time.Second, 2, 10), share.GivenUp, time.Second)
+		check(<-sent, share.Lost, time.Minute)
+		w.end <- io.EOF
+	})
+}
+
+func TestACallThatCannotBeEncodedLeavesTheStreamIntact(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, w := open(t)
+		if o := l.Do(t.Context(), time.Minute, -1, 100); o.Fate != share.Alone {
+			t.Errorf("the bad call: %+v", o)
+		}
+		next := do(t.Context(), l, 2)
+		<-w.sent
+		w.end <- errSecond
+		if o := <-next; o.Fate != share.Lost || o.Number != 1 {
+			t.Errorf("the next one: %+v", o)
+		}
+	})
+}
+
 // TestStreamsAreClosed: by the client after a while without calls, and where the server wants to stop; calls go alone
 // then.
 func TestStreamsAreClosed(t *testing.T) {
@@ -176,7 +218,10 @@ func TestStreamsAreClosed(t *testing.T) {
 func TestBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, w := open(t)
+		cancelled, cancel := context.WithCancel(t.Context())
+		cancel()
 		for name, o := range map[string]outcome{
+			"ended": l.Do(cancelled, time.Minute, 1, 10),
 			"bytes": l.Do(t.Context(), time.Minute, 1, 101), "time": l.Do(t.Context(), time.Microsecond, 1, 10),
 		} {
 			if o.Fate != share.Alone {

@@ -170,15 +170,15 @@ func (s *line[Q, A]) write() {
 		}
 		s.gather()
 		for {
-			requests, last := s.take()
-			if len(requests) > 0 && s.stream.Send(requests) != nil {
+			request, last := s.take()
+			if request != nil && s.stream.SendMsg(request) != nil {
 				return // the reader finds out why
 			}
 			if last {
 				_ = s.stream.CloseSend() // fails only with the stream
 				return
 			}
-			if len(requests) == 0 {
+			if request == nil {
 				break
 			}
 		}
@@ -215,26 +215,33 @@ func (s *line[Q, A]) close() {
 	s.l.open.CompareAndSwap(s, nil)
 }
 
-// take returns the requests of the next calls to send; last says that nothing will follow.
-func (s *line[Q, A]) take() (requests []Q, last bool) {
+// take returns the next request to send, or nil; last says that nothing will follow.
+func (s *line[Q, A]) take() (request any, last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n, bytes := 0, 0
-	for n < len(s.queue) && n < s.l.o.MaxCalls && (n == 0 || bytes+s.queue[n].bytes <= s.l.o.MaxBytes) {
-		bytes += s.queue[n].bytes
-		n++
+	if len(s.queue) == 0 {
+		return nil, s.closed
 	}
-	requests = make([]Q, n)
-	for i, c := range s.queue[:n] {
-		s.numbered++
-		c.number = s.numbered
-		requests[i] = c.request
+	calls, bytes := make([]Q, 0, min(len(s.queue), s.l.o.MaxCalls)), 0
+	for _, c := range s.queue[:cap(calls)] {
+		if len(calls) > 0 && bytes+c.bytes > s.l.o.MaxBytes {
+			break
+		}
+		calls, bytes = append(calls, c.request), bytes+c.bytes
 	}
-	s.sent = append(s.sent, s.queue[:n]...)
-	rest := copy(s.queue, s.queue[n:])
-	clear(s.queue[rest:])
-	s.queue = s.queue[:rest]
-	return requests, s.closed && rest == 0
+	front := s.queue[:len(calls)]
+	if encoded, err := s.stream.Encode(calls); err != nil {
+		s.bytes -= bytes
+		s.release(front) // they go alone, which shows whose error it is
+	} else {
+		for _, c := range front {
+			s.numbered++
+			c.number = s.numbered
+		}
+		request, s.sent = encoded, append(s.sent, front...)
+	}
+	s.queue = slices.Delete(s.queue, 0, len(front))
+	return request, s.closed && len(s.queue) == 0
 }
 
 // read hands out answers until the stream ends, and then settles what is left.
