@@ -26,6 +26,10 @@ const (
 	// mostLanes bounds the kinds of calls that share: a program that makes up a new one for each call would have no
 	// gain.
 	mostLanes = 64
+	// An only caller gets a stream after seriesLength calls that began at most seriesGap apart. For fewer calls it is
+	// not worth opening, and each stream in use reduces the window that a server gives the others.
+	seriesLength = 64
+	seriesGap    = 20 * time.Millisecond
 )
 
 // Stream is the client's end of a stream that answers calls in their order. One goroutine sends, another one receives.
@@ -58,6 +62,8 @@ type Lane[Q, A any] struct {
 	mu      sync.Mutex
 	opening bool
 	notYet  time.Time // when a stream may be opened again
+	last    time.Time // when an only caller began its last call
+	series  int       // such calls in a row
 }
 
 // Options of a Lane.
@@ -105,10 +111,10 @@ func New[Q, A any](o Options[Q, A]) *Lane[Q, A] {
 	return l
 }
 
-// Enter says that a caller has begun a call, and reports whether it should share a stream: there are others, and one
-// is open. Where it is not, Enter has it opened, and does not wait. Leave ends the call.
+// Enter says that a caller has begun a call, and reports whether it should use a stream: there are other callers or
+// calls are frequent, and one is open. Where it is not, Enter has it opened, and does not wait. Leave ends the call.
 func (l *Lane[Q, A]) Enter() (share bool) {
-	if l == nil || l.callers.Add(1) == 1 {
+	if l == nil || l.callers.Add(1) == 1 && !l.frequent() {
 		return false
 	}
 	if l.open.Load() == nil {
@@ -116,6 +122,18 @@ func (l *Lane[Q, A]) Enter() (share bool) {
 		return false
 	}
 	return true
+}
+
+// frequent counts the call of an only caller, and reports whether it continues a long series.
+func (l *Lane[Q, A]) frequent() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	if now.Sub(l.last) > seriesGap {
+		l.series = 0
+	}
+	l.last, l.series = now, min(l.series, seriesLength)+1
+	return l.series > seriesLength
 }
 
 // Leave is the end of what Enter began.

@@ -191,6 +191,26 @@ func TestACallThatCannotBeEncodedLeavesTheStreamIntact(t *testing.T) {
 	})
 }
 
+func TestAnOnlyCallerUsesTheStreamWhileItCallsOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, w := open(t)
+		l.Leave()
+		sleep.For(t.Context(), 100*time.Millisecond)
+		for i := range 100 {
+			if got := l.Enter(); got != (i >= 64) {
+				t.Errorf("call %d uses the stream: %v", i+1, got)
+			}
+			l.Leave()
+			sleep.For(t.Context(), time.Millisecond)
+		}
+		sleep.For(t.Context(), 100*time.Millisecond)
+		if l.Enter() {
+			t.Error("uses the stream after a pause")
+		}
+		w.end <- io.EOF
+	})
+}
+
 // TestStreamsAreClosed: by the client after a while without calls, and where the server wants to stop; calls go alone
 // then.
 func TestStreamsAreClosed(t *testing.T) {
