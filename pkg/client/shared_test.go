@@ -154,8 +154,32 @@ func TestASharedPutHasTheOutcomeOfOneAlone(t *testing.T) {
 	}
 }
 
-// TestACallThatIsGivenUpDisturbsNoOther: it returns at once, and the others go on on the same stream.
-func TestACallThatIsGivenUpDisturbsNoOther(t *testing.T) {
+func TestAMessageThatCannotBeEncodedDoesNotEndTheSharedStream(t *testing.T) {
+	a := clienttest.Start(t, clienttest.Options{})
+	c := dial(t, client.Options{}, a)
+	client.Accompany(t, c, a.Addr())
+	taken, release := make(chan struct{}), make(chan struct{})
+	a.OnPut(func(*client.Message) (storagev1.PutStatus, error) {
+		close(taken)
+		<-release
+		return client.StatusOK, nil
+	})
+	p, good := c.Producer(client.ProducerOptions{}), make(chan error, 1)
+	go func() { _, err := p.Put(t.Context(), message(1)); good <- err }()
+	<-taken
+	bad := message(2)
+	bad.Tag = "\xff"
+	if _, err := p.Put(t.Context(), bad); err == nil || !strings.Contains(err.Error(), "UTF-8") {
+		t.Errorf("the bad message: %v", err)
+	}
+	close(release)
+	if err := <-good; err != nil {
+		t.Errorf("the good message: %v", err)
+	}
+}
+
+// TestACallThatIsGivenUpDisturbsNobody: it returns at once, and the others go on on the same stream.
+func TestACallThatIsGivenUpDisturbsNobody(t *testing.T) {
 	a := clienttest.Start(t, clienttest.Options{})
 	c := dial(t, client.Options{}, a)
 	client.Accompany(t, c, a.Addr())

@@ -232,7 +232,7 @@ func (s *line[Q, A]) take() (request any, last bool) {
 	front := s.queue[:len(calls)]
 	if encoded, err := s.stream.Encode(calls); err != nil {
 		s.bytes -= bytes
-		s.release(front) // they go alone, which shows whose error it is
+		s.release(front) // they go alone, which shows whose error it is; awake wakes the writer for the rest
 	} else {
 		for _, c := range front {
 			s.numbered++
