@@ -22,8 +22,9 @@
 //
 // # Many callers
 //
-// Appends that are made at the same time share a stream by themselves: what a call by itself costs is most of a small append. An append that
-// is alone, of more than 16 KiB, without a key, with a sampled trace or gRPC metadata is a call by itself.
+// Appends that are made at the same time share a stream by themselves: what a call by itself costs is most of a small
+// append. An only caller uses the stream too after 64 appends in a row that began at most 20 ms apart. Any other append
+// that is alone, and one above 16 KiB, without a key, with a sampled trace or gRPC metadata, is a call by itself.
 //
 // # The stream
 //

@@ -5,9 +5,9 @@
 //	   ▲                                          │
 //	   └──────────── reader ◀── answers, in order ┘
 //
-// A caller who is alone makes its call by itself, as does everybody while no stream is open: no caller waits for one. The writer
-// sends what is there once no caller is about to add more; it waits for nothing else. A stream that no caller has used for a while
-// is closed, as is one whose server wants to stop.
+// A caller who is alone and calls seldom makes its call by itself, as do all while no stream is open: no caller waits
+// for one. The writer sends what is there once no caller is about to add more; it waits for nothing else. A stream that
+// no caller has used for a while is closed, as is one whose server wants to stop.
 //
 // What this package does not do: it repeats nothing. What became of a call whose stream broke is for its caller to find out.
 package share
