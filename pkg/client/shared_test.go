@@ -178,8 +178,8 @@ func TestAMessageThatCannotBeEncodedDoesNotEndTheSharedStream(t *testing.T) {
 	}
 }
 
-// TestACallThatIsGivenUpDisturbsNobody: it returns at once, and the others go on on the same stream.
-func TestACallThatIsGivenUpDisturbsNobody(t *testing.T) {
+// TestACallThatIsGivenUpDisturbsNoOther: it returns at once, and the others go on on the same stream.
+func TestACallThatIsGivenUpDisturbsNoOther(t *testing.T) {
 	a := clienttest.Start(t, clienttest.Options{})
 	c := dial(t, client.Options{}, a)
 	client.Accompany(t, c, a.Addr())

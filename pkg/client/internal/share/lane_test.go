@@ -101,7 +101,7 @@ func do(ctx context.Context, l *lane, n int) <-chan outcome {
 func TestCallsAreGathered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, w := open(t)
-		first := do(t.Context(), l, 1) // SendMsg blocks: nobody reads
+		first := do(t.Context(), l, 1) // SendMsg blocks: the test does not read yet
 		second, third := do(t.Context(), l, 2), do(t.Context(), l, 3)
 		if a, b := <-w.sent, <-w.sent; len(a) != 1 || len(b) != 2 || b[0] != 2 || b[1] != 3 {
 			t.Errorf("sent %v and %v", a, b)
