@@ -62,7 +62,7 @@ func NewDialer(o ClientOptions) (*Dialer, error) {
 	o = o.orDefault()
 	meters, err := newInstruments(o.Providers.orDefault().MeterProvider, o.Log)
 	if err != nil {
-		return nil, fmt.Errorf("make instruments: %w", err)
+		return nil, err
 	}
 	creds, err := transportCredentials(o.TLS, false, o.Log, meters)
 	if err != nil {

@@ -18,6 +18,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 	"google.golang.org/grpc/stats"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 // Scope is the name of this package's meter.
@@ -79,23 +81,15 @@ type instruments struct {
 }
 
 func newInstruments(mp metric.MeterProvider, log *slog.Logger) (*instruments, error) {
-	m := mp.Meter(Scope)
-	in := &instruments{log: log}
-	for _, c := range []struct {
-		to                *metric.Int64Counter
-		name, unit, about string
-	}{
-		{&in.panics, "grpcx.panics", "{panic}", "Panics of handlers that were turned into INTERNAL"},
-		{&in.cut, "grpcx.calls.cut", "{call}", "Calls that were still open when their server stopped"},
-		{&in.handshakes, "grpcx.handshake.failures", "{handshake}", "TLS handshakes that a server could not finish, and callers of a plain port that speak no gRPC"},
-		{&in.reloads, "grpcx.tls.reload.failures", "{reload}", "Changed TLS files that could not be used"},
-	} {
-		var err error
-		if *c.to, err = m.Int64Counter(c.name, metric.WithUnit(c.unit), metric.WithDescription(c.about)); err != nil {
-			return nil, err
-		}
-	}
-	return in, nil
+	set := instrument.New(mp.Meter(Scope))
+	return &instruments{
+		log:    log,
+		panics: set.Counter("grpcx.panics", "{panic}", "Panics of handlers that were turned into INTERNAL"),
+		cut:    set.Counter("grpcx.calls.cut", "{call}", "Calls that were still open when their server stopped"),
+		handshakes: set.Counter("grpcx.handshake.failures", "{handshake}",
+			"TLS handshakes that a server could not finish, and callers of a plain port that speak no gRPC"),
+		reloads: set.Counter("grpcx.tls.reload.failures", "{reload}", "Changed TLS files that could not be used"),
+	}, set.Err()
 }
 
 func (in *instruments) panicked(ctx context.Context, method string) {

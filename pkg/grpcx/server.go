@@ -103,7 +103,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	o = o.orDefault()
 	meters, err := newInstruments(o.Providers.orDefault().MeterProvider, o.Log)
 	if err != nil {
-		return nil, fmt.Errorf("make instruments: %w", err)
+		return nil, err
 	}
 	creds, err := transportCredentials(o.TLS, true, o.Log, meters)
 	if err != nil {

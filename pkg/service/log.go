@@ -2,16 +2,14 @@ package service
 
 import (
 	"bytes"
-	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"time"
 
-	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc/grpclog"
 
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/service/outlet"
 	"github.com/tandemlog/tandem/pkg/telemetry"
 )
@@ -36,14 +34,8 @@ func (p *process) openLog(format string) *outlet.Outlet {
 
 // countLogDrops makes telemetry.log.dropped: {line}.
 func countLogDrops(t *telemetry.Telemetry, out *outlet.Outlet) error {
-	_, err := t.MeterProvider.Meter(telemetry.Scope).Int64ObservableCounter("telemetry.log.dropped", metric.WithUnit("{line}"),
-		metric.WithDescription("Lines of the log that were dropped, as they were not read"),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(out.Dropped())
-			return nil
-		}))
-	if err != nil {
-		return fmt.Errorf("make instruments: %w", err)
-	}
-	return nil
+	set := instrument.New(t.MeterProvider.Meter(telemetry.Scope))
+	set.Totals("telemetry.log.dropped", "{line}", "Lines of the log that were dropped, as they were not read",
+		func(observe instrument.Observe) { observe(out.Dropped()) })
+	return set.Err()
 }

@@ -28,6 +28,7 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 // Scope is the name of this package's meter.
@@ -186,18 +187,14 @@ func (t *Telemetry) countDrops() error {
 	if t.gate == nil {
 		return nil
 	}
-	_, err := t.meters.Meter(Scope).Int64ObservableCounter("telemetry.spans.dropped", metric.WithUnit("{span}"),
-		metric.WithDescription("Spans that did not reach the exporter's end"),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(t.gate.full.Load(), metric.WithAttributes(attribute.String("reason", "queue_full")))
-			o.Observe(t.gate.failed.Load(), metric.WithAttributes(attribute.String("reason", "export_failed")))
-			o.Observe(t.gate.atShutdown.Load(), metric.WithAttributes(attribute.String("reason", "shutdown")))
-			return nil
-		}))
-	if err != nil {
-		return fmt.Errorf("make instruments: %w", err)
-	}
-	return nil
+	set := instrument.New(t.meters.Meter(Scope))
+	set.Totals("telemetry.spans.dropped", "{span}", "Spans that did not reach the exporter's end",
+		func(observe instrument.Observe) {
+			observe(t.gate.full.Load(), attribute.String("reason", "queue_full"))
+			observe(t.gate.failed.Load(), attribute.String("reason", "export_failed"))
+			observe(t.gate.atShutdown.Load(), attribute.String("reason", "shutdown"))
+		})
+	return set.Err()
 }
 
 // SetReady says how /readyz is answered: nil is ready. Before it is set the process is not ready.

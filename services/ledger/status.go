@@ -2,15 +2,16 @@ package main
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
-	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
@@ -109,41 +110,21 @@ func (a *app) followers(out *ledgerv1.StatusResponse, peers []consensus.PeerStat
 
 // openMetrics makes the gauges of this node's state, and that of the free space on its disk.
 func (a *app) openMetrics() error {
-	meter := a.env.MeterProvider.Meter(scope + "node")
-	type state = consensus.SoftState
-	values := []struct {
-		name, unit, about string
-		of                func(state) int64
-	}{
-		{"ledger.role", "{role}", "0 follower, 1 pre-candidate, 2 candidate, 3 leader", func(s state) int64 { return int64(s.Role) }},
-		{"ledger.term", "{term}", "Current term", func(s state) int64 { return int64(s.Term) }},
-		{"ledger.voter", "{member}", "1 while this node has a vote, else 0", func(s state) int64 { return oneIf(s.Voter) }},
-		{"ledger.leader.known", "{leader}", "1 while this node knows a leader, else 0", func(s state) int64 { return oneIf(s.Leader != "") }},
-		{"ledger.index.committed", "{entry}", "Index of the last committed entry", func(state) int64 {
-			mark, _ := a.member.Committed()
-			return mark.Load()
-		}},
-		{"ledger.index.last", "{entry}", "Index of the last entry", func(state) int64 { return int64(a.log.Last()) }},
-		{"ledger.disk_full.transfers", "{transfer}", "Leaderships that were handed over because the disk was full", func(state) int64 {
-			return int64(a.member.node().HandedOver()) //nolint:gosec // a counter
-		}},
-	}
-	for _, v := range values {
-		_, err := meter.Int64ObservableGauge(v.name, metric.WithUnit(v.unit), metric.WithDescription(v.about),
-			metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-				o.Observe(v.of(a.member.Soft()))
-				return nil
-			}))
-		if err != nil {
-			return err
-		}
-	}
-	return telemetry.DiskFree(a.env.MeterProvider, func() (int64, error) { return a.fs.FreeSpace(a.cfg.StorePath) })
-}
-
-func oneIf(b bool) int64 {
-	if b {
-		return 1
-	}
-	return 0
+	set, soft := instrument.New(a.env.MeterProvider.Meter(scope+"node")), a.member.Soft
+	set.Gauge("ledger.role", "{role}", "0 follower, 1 pre-candidate, 2 candidate, 3 leader",
+		func() int64 { return int64(soft().Role) })
+	set.Gauge("ledger.term", "{term}", "Current term", func() int64 { return int64(soft().Term) })
+	set.Gauge("ledger.voter", "{member}", "1 while this node has a vote, else 0",
+		func() int64 { return instrument.OneIf(soft().Voter) })
+	set.Gauge("ledger.leader.known", "{leader}", "1 while this node knows a leader, else 0",
+		func() int64 { return instrument.OneIf(soft().Leader != "") })
+	set.Gauge("ledger.index.committed", "{entry}", "Index of the last committed entry", func() int64 {
+		mark, _ := a.member.Committed()
+		return mark.Load()
+	})
+	set.Gauge("ledger.index.last", "{entry}", "Index of the last entry", func() int64 { return int64(a.log.Last()) })
+	set.Gauge("ledger.disk_full.transfers", "{transfer}", "Leaderships that were handed over because the disk was full",
+		func() int64 { return int64(a.member.node().HandedOver()) }) //nolint:gosec // a counter
+	free := func() (int64, error) { return a.fs.FreeSpace(a.cfg.StorePath) }
+	return errors.Join(set.Err(), telemetry.DiskFree(a.env.MeterProvider, free))
 }

@@ -16,11 +16,12 @@ func testOnly() []string {
 }
 
 // table says for each package what it may import of this module. A short name is a package of the same service, for one
-// under deploy/e2e one beside it, or else one under pkg/. errdefs is free for all.
+// under deploy/e2e one beside it, or else one under pkg/. errdefs is free for all, instrument for all that are not pure.
 func table() map[string]string {
 	return map[string]string{
 		"pkg/watermark":                    "",
 		"pkg/errdefs":                      "",
+		"pkg/instrument":                   "",
 		"pkg/vfs":                          "",
 		"pkg/vfs/memfs":                    "vfs",
 		"pkg/durable":                      "vfs",

@@ -1,7 +1,6 @@
 package progress
 
 import (
-	"context"
 	"log/slog"
 	"maps"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -90,16 +90,13 @@ func reason(err error) string {
 
 // Count registers a counter of what of returns for each table, by label; it is read when somebody collects.
 func Count(meter metric.Meter, log *slog.Logger, name, text, label string, of func(entry.Kind) map[string]int64) {
-	_, err := meter.Int64ObservableCounter(name, metric.WithUnit("{answer}"), metric.WithDescription(text),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			for _, k := range entry.Kinds() {
-				for value, n := range of(k) {
-					o.Observe(n, metric.WithAttributes(attribute.String("kind", k.String()), attribute.String(label, value)))
-				}
+	set := instrument.New(meter)
+	set.Totals(name, "{answer}", text, func(observe instrument.Observe) {
+		for _, k := range entry.Kinds() {
+			for value, n := range of(k) {
+				observe(n, attribute.String("kind", k.String()), attribute.String(label, value))
 			}
-			return nil
-		}))
-	if err != nil {
-		log.Error("metric not registered", slog.Any("error", err))
-	}
+		}
+	})
+	set.LogErr(log)
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -40,9 +39,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	if o.Meter == nil {
-		o.Meter = noop.Meter{}
 	}
 	if o.SaveInterval <= 0 {
 		o.SaveInterval = 5 * time.Second
@@ -142,7 +138,7 @@ func (r *Registry) Close() error {
 		}
 	}
 	if r.metrics != nil {
-		errs = append(errs, r.metrics.close())
+		errs = append(errs, r.metrics.Close())
 	}
 	return errors.Join(append(errs, r.lock.Close())...)
 }

@@ -5,8 +5,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
@@ -19,44 +19,26 @@ type instruments struct {
 }
 
 func newInstruments(meter metric.Meter, t *Transport) (i instruments, err error) {
-	if meter == nil {
-		meter = noop.NewMeterProvider().Meter("peer")
-	}
 	for n := range i.attributes {
 		for k := range i.attributes[n] {
 			i.attributes[n][k] = metric.WithAttributeSet(attribute.NewSet(
 				attribute.String("type", raft.MessageType(n).String()), attribute.Bool("dropped", k == 1))) //nolint:gosec // below 256
 		}
 	}
-	for _, c := range []struct {
-		to                *metric.Int64Counter
-		name, unit, about string
-	}{
-		{&i.out, "ledger.messages.sent", "{message}", "Messages to other members, by type; dropped: they were not sent"},
-		{&i.in, "ledger.messages.received", "{message}", "Messages from other members, by type; dropped: they were not handled"},
-		{&i.entries, "ledger.pushed.entries", "{entry}", "Entries that were sent to followers"},
-		{&i.bytes, "ledger.pushed.bytes", "By", "Bytes of the entries that were sent to followers"},
-	} {
-		if *c.to, err = meter.Int64Counter(c.name, metric.WithUnit(c.unit), metric.WithDescription(c.about)); err != nil {
-			return i, err //nolint:wrapcheck // names the instrument
-		}
-	}
-	up, err := meter.Int64ObservableGauge("ledger.peer.up", metric.WithUnit("{peer}"),
-		metric.WithDescription("1 while both connections to a member are up, else 0"))
-	if err != nil {
-		return i, err //nolint:wrapcheck // names the instrument
-	}
-	_, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		for id := range t.links {
-			v := int64(0)
-			if t.Status(id).Connected {
-				v = 1
+	set := instrument.New(meter)
+	i.out = set.Counter("ledger.messages.sent", "{message}",
+		"Messages to other members, by type; dropped: they were not sent")
+	i.in = set.Counter("ledger.messages.received", "{message}",
+		"Messages from other members, by type; dropped: they were not handled")
+	i.entries = set.Counter("ledger.pushed.entries", "{entry}", "Entries that were sent to followers")
+	i.bytes = set.Counter("ledger.pushed.bytes", "By", "Bytes of the entries that were sent to followers")
+	set.Gauges("ledger.peer.up", "{peer}", "1 while both connections to a member are up, else 0",
+		func(observe instrument.Observe) {
+			for id := range t.links {
+				observe(instrument.OneIf(t.Status(id).Connected), attribute.String("peer", string(id)))
 			}
-			o.ObserveInt64(up, v, metric.WithAttributes(attribute.String("peer", string(id))))
-		}
-		return nil
-	}, up)
-	return i, err //nolint:wrapcheck // names the instrument
+		})
+	return i, set.Err()
 }
 
 func (i *instruments) of(t raft.MessageType, ok bool) metric.MeasurementOption {

@@ -7,9 +7,9 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 // Tally counts errors by reason. All methods may be called concurrently; those of a nil Tally do nothing.
@@ -22,11 +22,9 @@ type Tally struct {
 
 // New makes a tally, which is also the metric ledger.refused.
 func New(meter metric.Meter) (*Tally, error) {
-	if meter == nil {
-		meter = noop.NewMeterProvider().Meter("refusal")
-	}
-	c, err := meter.Int64Counter("ledger.refused", metric.WithUnit("{request}"), metric.WithDescription("Requests that were refused, by reason"))
-	return &Tally{counter: c, counts: map[string]int64{}}, err //nolint:wrapcheck // names the instrument
+	set := instrument.New(meter)
+	c := set.Counter("ledger.refused", "{request}", "Requests that were refused, by reason")
+	return &Tally{counter: c, counts: map[string]int64{}}, set.Err()
 }
 
 // Count counts err and returns it; nil is not counted.

@@ -2,11 +2,11 @@ package check
 
 import (
 	"context"
-	"fmt"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 // The instruments of this package:
@@ -19,20 +19,11 @@ type metrics struct {
 }
 
 func newMetrics(m metric.Meter) (*metrics, error) {
-	if m == nil {
-		m = noop.Meter{}
-	}
-	out := &metrics{}
-	var err error
-	if out.bytes, err = m.Int64Counter("storage.scrub.read", metric.WithUnit("By"),
-		metric.WithDescription("Bytes of the log that scrubs have read.")); err == nil {
-		out.damages, err = m.Int64Counter("storage.scrub.damages", metric.WithUnit("1"),
-			metric.WithDescription("Damages that scrubs have found, by kind: record, unit."))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("make instruments: %w", err)
-	}
-	return out, nil
+	set := instrument.New(m)
+	return &metrics{
+		bytes:   set.Counter("storage.scrub.read", "By", "Bytes of the log that scrubs have read."),
+		damages: set.Counter("storage.scrub.damages", "1", "Damages that scrubs have found, by kind: record, unit."),
+	}, set.Err()
 }
 
 func (m *metrics) read(n int64) { m.bytes.Add(context.Background(), n) }

@@ -242,7 +242,7 @@ func (l *Log) finish(clean bool) error {
 func (l *Log) release() error {
 	var errs []error
 	if l.metrics != nil {
-		errs = append(errs, l.metrics.close())
+		errs = append(errs, l.metrics.Close())
 	}
 	if l.queue != nil {
 		errs = append(errs, l.queue.Close())

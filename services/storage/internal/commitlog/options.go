@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 )
 
 // Names in the folder of a storage, as RocketMQ has them; newFile is Tandem's.
@@ -69,8 +68,5 @@ func (o Options) withDefaults() Options {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	o.Log = o.Log.With("component", "commitlog")
-	if o.Meter == nil {
-		o.Meter = noop.Meter{}
-	}
 	return o
 }

@@ -174,7 +174,7 @@ func (s *Set) Close() error {
 		q.grown.Close(ErrClosed)
 		q.mu.RUnlock()
 	}
-	if err := errors.Join(err, s.pool.Close(), s.metrics.close()); err != nil {
+	if err := errors.Join(err, s.pool.Close(), s.metrics.Close()); err != nil {
 		return fmt.Errorf("close consume queues: %w", err)
 	}
 	return nil

@@ -2,16 +2,15 @@ package damage
 
 import (
 	"cmp"
-	"context"
-	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 )
 
@@ -58,22 +57,16 @@ type Registry struct {
 
 // NewRegistry makes an empty Registry. The instrument of this package is storage.damage.known ({place}, kind record or unit), a gauge.
 func NewRegistry(m metric.Meter) (*Registry, error) {
-	if m == nil {
-		m = noop.Meter{}
-	}
 	b := &Registry{now: time.Now, places: map[key]Place{}}
-	_, err := m.Int64ObservableGauge("storage.damage.known", metric.WithUnit("{place}"),
-		metric.WithDescription("Damaged places of log and queues that are known and not repaired, by kind: record, unit."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+	set := instrument.New(m)
+	set.Gauges("storage.damage.known", "{place}",
+		"Damaged places of log and queues that are known and not repaired, by kind: record, unit.",
+		func(observe instrument.Observe) {
 			k := b.Known()
-			o.Observe(k.Records, metric.WithAttributes(attribute.String("kind", "record")))
-			o.Observe(k.Units, metric.WithAttributes(attribute.String("kind", "unit")))
-			return nil
-		}))
-	if err != nil {
-		return nil, fmt.Errorf("make instrument: %w", err)
-	}
-	return b, nil
+			observe(k.Records, attribute.String("kind", "record"))
+			observe(k.Units, attribute.String("kind", "unit"))
+		})
+	return b, set.Err()
 }
 
 // Record enters a stretch of the log that begins with no sound record; a sound one begins at to.
@@ -126,11 +119,7 @@ func (b *Registry) Truncated(from int64) { b.remove(func(p Place) bool { return 
 func (b *Registry) remove(gone func(Place) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for k, p := range b.places {
-		if gone(p) {
-			delete(b.places, k)
-		}
-	}
+	maps.DeleteFunc(b.places, func(_ key, p Place) bool { return gone(p) })
 	if len(b.places) < most/2 {
 		b.more = Known{} // there is room when they are found again
 	}

@@ -2,10 +2,10 @@ package dispatch
 
 import (
 	"context"
-	"fmt"
 
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 // Instruments:
@@ -19,26 +19,13 @@ type metrics struct {
 }
 
 func newMetrics(m metric.Meter) (*metrics, error) {
-	if m == nil {
-		m = noop.Meter{}
-	}
-	var out metrics
-	for _, c := range []struct {
-		to               *metric.Int64Counter
-		name, unit, text string
-	}{
-		{&out.messages, "storage.dispatch.messages", "{message}", "messages dispatched"},
-		{&out.bad, "storage.dispatch.bad", "{record}", "bad records met"},
-		{&out.skipped, "storage.dispatch.skipped", "By", "bytes of bad records passed over"},
-		{&out.rewinds, "storage.dispatch.rewinds", "{rewind}", "times the log was read again for a short queue"},
-	} {
-		counter, err := m.Int64Counter(c.name, metric.WithUnit(c.unit), metric.WithDescription(c.text))
-		if err != nil {
-			return nil, fmt.Errorf("make instrument: %w", err)
-		}
-		*c.to = counter
-	}
-	return &out, nil
+	set := instrument.New(m)
+	return &metrics{
+		messages: set.Counter("storage.dispatch.messages", "{message}", "messages dispatched"),
+		bad:      set.Counter("storage.dispatch.bad", "{record}", "bad records met"),
+		skipped:  set.Counter("storage.dispatch.skipped", "By", "bytes of bad records passed over"),
+		rewinds:  set.Counter("storage.dispatch.rewinds", "{rewind}", "times the log was read again for a short queue"),
+	}, set.Err()
 }
 
 func add(c metric.Int64Counter, n int64) { c.Add(context.Background(), n) }

@@ -2,10 +2,11 @@ package repair
 
 import (
 	"context"
-	"fmt"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 // The instruments of this package:
@@ -18,17 +19,11 @@ type metrics struct {
 }
 
 func newMetrics(m metric.Meter) (*metrics, error) {
-	out := &metrics{}
-	var err error
-	if out.bytes, err = m.Int64Counter("storage.repair.bytes", metric.WithUnit("By"),
-		metric.WithDescription("Bytes of the log that repairs have replaced.")); err == nil {
-		out.ranges, err = m.Int64Counter("storage.repair.ranges", metric.WithUnit("1"),
-			metric.WithDescription("Ranges that repairs have dealt with, by result: repaired, left."))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("make instruments: %w", err)
-	}
-	return out, nil
+	set := instrument.New(m)
+	return &metrics{
+		bytes:  set.Counter("storage.repair.bytes", "By", "Bytes of the log that repairs have replaced."),
+		ranges: set.Counter("storage.repair.ranges", "1", "Ranges that repairs have dealt with, by result: repaired, left."),
+	}, set.Err()
 }
 
 func (m *metrics) done(changed int64, failed bool) {

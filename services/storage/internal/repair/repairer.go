@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
@@ -95,9 +94,6 @@ func New(o Options, log Log) (*Repairer, error) {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	o.Log = o.Log.With("component", "repair")
-	if o.Meter == nil {
-		o.Meter = noop.Meter{}
-	}
 	m, err := newMetrics(o.Meter)
 	if err != nil {
 		return nil, err

@@ -2,13 +2,12 @@ package topics
 
 import (
 	"context"
-	"errors"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 // Results of an answer of the configsync.
@@ -31,36 +30,20 @@ type metrics struct {
 }
 
 func newMetrics(m metric.Meter, v *View) (*metrics, error) {
-	if m == nil {
-		m = noop.Meter{}
-	}
-	out := &metrics{}
-	var errs []error
-	counter := func(to *metric.Int64Counter, name, unit, text string) {
-		var err error
-		*to, err = m.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(text))
-		errs = append(errs, err)
-	}
-	counter(&out.transfers, "storage.topics.transfers", "{transfer}", "Answers of the configsync that were taken, by result.")
-	counter(&out.breaks, "storage.topics.breaks", "{break}", "Ends of the watch stream and answers that were not taken, by reason.")
-	counter(&out.creations, "storage.topics.created", "{topic}", "Topics that puts have created.")
-	counter(&out.refusals, "storage.topics.refused", "{request}", "Puts and gets that the topic table refuses, by reason.")
-	gauge := func(name, unit, text string, of func(State) int64) {
-		_, err := m.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(text),
-			metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-				o.Observe(of(v.State()))
-				return nil
-			}))
-		errs = append(errs, err)
-	}
-	gauge("storage.topics.known", "{topic}", "Topics in the view of the topic table.", func(st State) int64 { return int64(st.Topics) })
-	gauge("storage.topics.current", "{view}", "1 while the view follows the topic table, else 0.", func(st State) int64 {
-		if st.Current {
-			return 1
-		}
-		return 0
-	})
-	return out, errors.Join(errs...)
+	set := instrument.New(m)
+	set.Gauge("storage.topics.known", "{topic}", "Topics in the view of the topic table.",
+		func() int64 { return int64(v.State().Topics) })
+	set.Gauge("storage.topics.current", "{view}", "1 while the view follows the topic table, else 0.",
+		func() int64 { return instrument.OneIf(v.State().Current) })
+	return &metrics{
+		transfers: set.Counter("storage.topics.transfers", "{transfer}",
+			"Answers of the configsync that were taken, by result."),
+		breaks: set.Counter("storage.topics.breaks", "{break}",
+			"Ends of the watch stream and answers that were not taken, by reason."),
+		creations: set.Counter("storage.topics.created", "{topic}", "Topics that puts have created."),
+		refusals: set.Counter("storage.topics.refused", "{request}",
+			"Puts and gets that the topic table refuses, by reason."),
+	}, set.Err()
 }
 
 func (m *metrics) took(ctx context.Context, result string) {

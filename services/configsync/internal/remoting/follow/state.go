@@ -1,13 +1,12 @@
 package follow
 
 import (
-	"context"
-	"log/slog"
 	"sync/atomic"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -25,22 +24,16 @@ func (f *Follower) Lower(k entry.Kind) int { return int(f.kinds[k].lower.Load())
 
 // instrument registers what State and Lower tell, read when somebody collects.
 func (f *Follower) instrument(meter metric.Meter) {
-	if meter == nil {
-		return
-	}
 	progress.Count(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
 		func(k entry.Kind) map[string]int64 { return f.State(k).Rounds })
 	progress.Count(meter, f.o.Log, "tandem.configsync.legacy.refused", "What was not taken of the RocketMQ master, by reason.", "reason",
 		func(k entry.Kind) map[string]int64 { return f.State(k).Refused })
-	_, err := meter.Int64ObservableGauge("tandem.configsync.legacy.lower", metric.WithUnit("{offset}"),
-		metric.WithDescription("Offsets of the RocketMQ master that are lower and were not taken."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+	set := instrument.New(meter)
+	set.Gauges("tandem.configsync.legacy.lower", "{offset}",
+		"Offsets of the RocketMQ master that are lower and were not taken.", func(observe instrument.Observe) {
 			for _, k := range entry.Kinds() {
-				o.Observe(int64(f.Lower(k)), metric.WithAttributes(attribute.String("kind", k.String())))
+				observe(int64(f.Lower(k)), attribute.String("kind", k.String()))
 			}
-			return nil
-		}))
-	if err != nil {
-		f.o.Log.Error("metric not registered", slog.Any("error", err))
-	}
+		})
+	set.LogErr(f.o.Log)
 }

@@ -1,45 +1,28 @@
 package register
 
 import (
-	"context"
-	"log/slog"
-
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 // instrument registers gauges and counters over States.
 func (r *Registrar) instrument(meter metric.Meter) {
-	if meter == nil {
-		return
-	}
-	failed := func(err error) {
-		if err != nil {
-			r.o.Log.Error("metric not registered", slog.Any("error", err))
-		}
-	}
+	set := instrument.New(meter)
 	server := func(st State) attribute.KeyValue { return attribute.String("name_server", st.NameServer) }
-	_, err := meter.Int64ObservableGauge("tandem.configsync.nameserver.registered", metric.WithUnit("{broker}"),
-		metric.WithDescription("1 while this node is registered at the name server, else 0"),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+	set.Gauges("tandem.configsync.nameserver.registered", "{broker}",
+		"1 while this node is registered at the name server, else 0", func(observe instrument.Observe) {
 			for _, st := range r.States() {
-				var n int64
-				if st.Registered {
-					n = 1
-				}
-				o.Observe(n, metric.WithAttributes(server(st)))
+				observe(instrument.OneIf(st.Registered), server(st))
 			}
-			return nil
-		}))
-	failed(err)
-	_, err = meter.Int64ObservableCounter("tandem.configsync.nameserver.registrations", metric.WithUnit("{registration}"),
-		metric.WithDescription("Registrations at a name server, by result"),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+		})
+	set.Totals("tandem.configsync.nameserver.registrations", "{registration}",
+		"Registrations at a name server, by result", func(observe instrument.Observe) {
 			for _, st := range r.States() {
-				o.Observe(st.Registrations, metric.WithAttributes(server(st), attribute.String("result", "done")))
-				o.Observe(st.Failures, metric.WithAttributes(server(st), attribute.String("result", "failed")))
+				observe(st.Registrations, server(st), attribute.String("result", "done"))
+				observe(st.Failures, server(st), attribute.String("result", "failed"))
 			}
-			return nil
-		}))
-	failed(err)
+		})
+	set.LogErr(r.o.Log)
 }

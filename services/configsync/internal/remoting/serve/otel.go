@@ -2,13 +2,12 @@ package serve
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/frame"
 )
@@ -22,33 +21,16 @@ type metrics struct {
 }
 
 func newMetrics(m metric.Meter, s *Server) (*metrics, error) {
-	if m == nil {
-		m = noop.NewMeterProvider().Meter("")
-	}
-	out := &metrics{}
-	var err error
-	for _, c := range []struct {
-		to                *metric.Int64Counter
-		name, unit, about string
-	}{
-		{&out.requests, "requests", "{frame}", "Frames of RocketMQ's slaves, by request code; other: one that is not answered"},
-		{&out.answers, "answers", "{frame}", "Answers, by request code and answer code"},
-		{&out.closes, "closed", "{connection}", "Connections that were closed, by reason"},
-	} {
-		if *c.to, err = m.Int64Counter("tandem.configsync.remoting."+c.name, metric.WithUnit(c.unit), metric.WithDescription(c.about)); err != nil {
-			return nil, fmt.Errorf("make instruments: %w", err)
-		}
-	}
-	_, err = m.Int64ObservableGauge("tandem.configsync.remoting.connections", metric.WithUnit("{connection}"),
-		metric.WithDescription("Open connections of RocketMQ's slaves"),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(int64(s.Connections()))
-			return nil
-		}))
-	if err != nil {
-		return nil, fmt.Errorf("make instruments: %w", err)
-	}
-	return out, nil
+	const prefix = "tandem.configsync.remoting."
+	set := instrument.New(m)
+	set.Gauge(prefix+"connections", "{connection}", "Open connections of RocketMQ's slaves",
+		func() int64 { return int64(s.Connections()) })
+	return &metrics{
+		requests: set.Counter(prefix+"requests", "{frame}",
+			"Frames of RocketMQ's slaves, by request code; other: one that is not answered"),
+		answers: set.Counter(prefix+"answers", "{frame}", "Answers, by request code and answer code"),
+		closes:  set.Counter(prefix+"closed", "{connection}", "Connections that were closed, by reason"),
+	}, set.Err()
 }
 
 // codeOf is a request code as an attribute, of which there are few.
