@@ -9,14 +9,11 @@ import (
 const (
 	TopicAutoCreate          = "TBW102"
 	TopicSchedule            = "SCHEDULE_TOPIC_XXXX" // what waits for its delay; level n lies in queue n-1
-	TopicBenchmark           = "BenchmarkTest"
 	TopicTransactionHalf     = "RMQ_SYS_TRANS_HALF_TOPIC"
-	TopicTrace               = "RMQ_SYS_TRACE_TOPIC"
 	TopicTransactionOp       = "RMQ_SYS_TRANS_OP_HALF_TOPIC"
 	TopicTransactionCheckMax = "TRANS_CHECK_MAX_TIME_TOPIC"
 	TopicSelfTest            = "SELF_TEST_TOPIC"
 	TopicOffsetMoved         = "OFFSET_MOVED_EVENT"
-	TopicCheckpoint          = "CHECKPOINT_TOPIC"
 	TopicTimer               = "rmq_sys_wheel_timer"
 	SystemPrefix             = "rmq_sys_"
 	RetryPrefix              = "%RETRY%" // before a group's name
@@ -28,15 +25,6 @@ const (
 	MaxTopic = 127
 	MaxGroup = 255
 )
-
-// IsSystemTopic reports whether RocketMQ keeps the topic for itself.
-func IsSystemTopic(topic string) bool {
-	switch topic {
-	case TopicAutoCreate, TopicBenchmark, TopicTrace, TopicCheckpoint:
-		return true
-	}
-	return IsInternalTopic(topic)
-}
 
 // IsInternalTopic reports whether only the store itself may write to the topic: what a client put there would be
 // taken for a delayed message, a half message or a timer.

@@ -3,18 +3,18 @@ package rocketmq
 import "testing"
 
 func TestTopicsOfTheSystem(t *testing.T) {
-	for topic, want := range map[string][2]bool{
-		"TopicTest":                {false, false},
-		"TBW102":                   {true, false},
-		"SCHEDULE_TOPIC_XXXX":      {true, true},
-		"RMQ_SYS_TRANS_HALF_TOPIC": {true, true},
-		"RMQ_SYS_TRACE_TOPIC":      {true, false},
-		"rmq_sys_wheel_timer":      {true, true},
-		"rmq_sys":                  {false, false},
-		"%RETRY%g":                 {false, false},
+	for topic, want := range map[string]bool{
+		"TopicTest":                false,
+		"TBW102":                   false,
+		"SCHEDULE_TOPIC_XXXX":      true,
+		"RMQ_SYS_TRANS_HALF_TOPIC": true,
+		"RMQ_SYS_TRACE_TOPIC":      false,
+		"rmq_sys_wheel_timer":      true,
+		"rmq_sys":                  false,
+		"%RETRY%g":                 false,
 	} {
-		if IsSystemTopic(topic) != want[0] || IsInternalTopic(topic) != want[1] {
-			t.Errorf("%s: system %v, internal %v", topic, IsSystemTopic(topic), IsInternalTopic(topic))
+		if IsInternalTopic(topic) != want {
+			t.Errorf("%s: internal %v", topic, IsInternalTopic(topic))
 		}
 	}
 }

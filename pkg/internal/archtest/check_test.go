@@ -218,7 +218,7 @@ func checkPure(packs []*pack) []string {
 			for _, i := range f.imports {
 				world := i != except && slices.ContainsFunc(forbidden, func(dir string) bool { return under(i, dir) })
 				first, _, _ := strings.Cut(i, "/")
-				foreign := strings.Contains(first, ".") && !under(i, module)
+				foreign := strings.Contains(first, ".") && !under(i, module) && i != statelessModule
 				if world || foreign {
 					bad = append(bad, fmt.Sprintf("%s/%s imports %s: the package is to be pure", p.path, f.name, i))
 				}

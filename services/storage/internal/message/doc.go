@@ -1,5 +1,5 @@
 // Package message knows RocketMQ's record format and whatever can be said about one record by looking at it alone:
-// encoding and decoding, soundness, limits, properties, tags, delay levels, client batches, ids.
+// encoding and decoding, soundness, limits, properties, tags, delay levels, ids.
 //
 // A message comes as a Draft. Limits.Validate judges it; Append encodes it, without a lock and as far as that goes
 // without a place; the log gives it its place with Stamp, under its append lock. Readers get a View by Decode, recovery

@@ -65,15 +65,12 @@ func TestFormatExamples(t *testing.T) {
 		Topic: "T", QueueID: 1, BornTimestamp: bornTime, BornHost: netip.MustParseAddrPort("[2001:db8::1]:50000"),
 		StoreHost: storeHost, Body: []byte("hello"), Properties: []byte("TAGS\x01TagA\x02"),
 	}
-	batch := AppendBatchItem(nil, BatchItem{Body: []byte("m0"), Properties: []byte("TAGS\x01TagA\x02")})
-	batch = AppendBatchItem(batch, BatchItem{Flag: 9, Body: []byte("m01")})
 	want := map[string][]byte{
 		"v1":    stamped(draft(), false, 42, 1024),
 		"v2":    stamped(v2, false, 0, 0),
 		"v6":    stamped(v6, false, 5, 4096),
 		"crc":   stamped(draft(), true, 42, 1024),
 		"blank": AppendBlank(nil, 112),
-		"batch": batch,
 		"id":    unhex(t, OffsetMessageID(storeHost, 1024)),
 	}
 	examples := formatExamples(t)

@@ -107,35 +107,11 @@ func FuzzProperties(f *testing.F) {
 	})
 }
 
-func FuzzClientBatch(f *testing.F) {
-	one := AppendBatchItem(nil, BatchItem{Flag: 9, Body: []byte("one"), Properties: []byte("a\x01b\x02")})
-	f.Add(one)
-	f.Add(AppendBatchItem(one, BatchItem{}))
-	f.Add(one[:len(one)-1])
-	f.Add(append(bytes.Clone(one[:16]), "\x7F\xFF\xFF\xFFmore than there is"...))
-	f.Add([]byte{})
-	f.Fuzz(func(t *testing.T, batch []byte) {
-		var again []byte
-		for m, err := range DecodeClientBatch(batch) {
-			if err != nil {
-				return
-			}
-			if again = AppendBatchItem(again, m); len(again) > len(batch) {
-				t.Fatal("items exceed the batch")
-			}
-		}
-		if len(again) != len(batch) {
-			t.Fatalf("%d bytes of %d were decoded", len(again), len(batch))
-		}
-	})
-}
-
 // TestClaimsAreNotAllocated decodes what claims gigabytes.
 func TestClaimsAreNotAllocated(t *testing.T) {
 	rec := stamped(draft(), true, 0, 0)
 	copy(rec, "\x7F\xFF\xFF\xF0")
 	copy(rec[84:], "\x7F\xFF\xFF\x00")
-	batch := append(make([]byte, 16), "\x7F\xFF\xFF\xFFmore than there is"...)
 	n := allocated(func() {
 		for range 100 {
 			var v View
@@ -147,11 +123,6 @@ func TestClaimsAreNotAllocated(t *testing.T) {
 			}
 			if _, ok := Next(rec, 0); ok {
 				t.Error("found a record")
-			}
-			for _, err := range DecodeClientBatch(batch) {
-				if err == nil {
-					t.Error("batch decoded")
-				}
 			}
 		}
 	})

@@ -66,26 +66,7 @@ func (l Limits) checkProperties(props []byte) error {
 	return nil
 }
 
-// CheckProperty says whether a pair can be encoded: neither part empty (readers drop such pairs) nor with the bytes 01
-// and 02 in it, and the name not that of the record's own checksum.
-func CheckProperty(name, value string) error {
-	switch {
-	case name == "":
-		return errdefs.Invalid("properties", "a name is empty")
-	case strings.ContainsAny(name, "\x01\x02"):
-		return errdefs.Invalid("properties", "name %q contains byte 01 or 02, which separate properties", name)
-	case name == PropertyCRC32:
-		return errdefs.Invalid("properties["+name+"]", "is the record's own checksum and cannot be set")
-	case value == "":
-		return errdefs.Invalid("properties["+name+"]", "value is empty").WithRemedy("leave the property out")
-	}
-	if err := checkText(value); err != nil {
-		return err.WithField("properties[" + name + "]")
-	}
-	return nil
-}
-
-func checkText[T string | []byte](value T) *errdefs.Error {
+func checkText(value []byte) *errdefs.Error {
 	for i := range len(value) {
 		if c := value[i]; c == nameSeparator || c == pairSeparator {
 			return errdefs.Invalid("properties", "value contains byte %02x at %d, which separates properties", c, i)

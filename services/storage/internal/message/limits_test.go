@@ -101,22 +101,3 @@ func TestWhatIsAllowedIsSound(t *testing.T) {
 		t.Errorf("%d %d %v", n, k, err)
 	}
 }
-
-func TestCheckProperty(t *testing.T) {
-	for _, tc := range []struct{ name, value, field string }{
-		{"a", "b", ""},
-		{"a", "\x00\u4e2d", ""},
-		{"", "b", "properties"},
-		{"a\x01", "b", "properties"},
-		{"a\x02", "b", "properties"},
-		{"a", "", "properties[a]"},
-		{"a", "b\x01", "properties[a]"},
-		{"a", "b\x02", "properties[a]"},
-		{"__CRC32#", "b", "properties[__CRC32#]"},
-	} {
-		err := CheckProperty(tc.name, tc.value)
-		if tc.field == "" && err != nil || tc.field != "" && (errdefs.As(err) == nil || errdefs.As(err).Field != tc.field) {
-			t.Errorf("%q=%q: %v", tc.name, tc.value, err)
-		}
-	}
-}

@@ -10,10 +10,8 @@ const (
 // Bits of SysFlag (RocketMQ: MessageSysFlag).
 const (
 	SysFlagCompressed  int32 = 0x1
-	SysFlagMultiTags   int32 = 0x2
 	SysFlagBornHostV6  int32 = 0x10
 	SysFlagStoreHostV6 int32 = 0x20
-	SysFlagNeedUnwrap  int32 = 0x40
 	SysFlagInnerBatch  int32 = 0x80
 
 	TransactionNone     int32 = 0x0
@@ -21,12 +19,6 @@ const (
 	TransactionCommit   int32 = 0x8
 	TransactionRollback int32 = 0xC
 	TransactionMask     int32 = 0xC
-
-	CompressionMask int32 = 0x700
-	CompressionOld  int32 = 0x000 // zlib
-	CompressionLZ4  int32 = 0x100
-	CompressionZstd int32 = 0x200
-	CompressionZlib int32 = 0x300
 
 	sysFlagHostV6 = SysFlagBornHostV6 | SysFlagStoreHostV6
 )
@@ -47,39 +39,12 @@ const (
 	PropertyTags                  = "TAGS"
 	PropertyWait                  = "WAIT" // "false": do not wait for flush and slaves
 	PropertyDelay                 = "DELAY"
-	PropertyRetryTopic            = "RETRY_TOPIC"
-	PropertyRealTopic             = "REAL_TOPIC"
-	PropertyRealQueueID           = "REAL_QID"
 	PropertyTransactionMessage    = "TRAN_MSG"
-	PropertyProducerGroup         = "PGROUP"
-	PropertyMinOffset             = "MIN_OFFSET"
-	PropertyMaxOffset             = "MAX_OFFSET"
-	PropertyOriginMessageID       = "ORIGIN_MESSAGE_ID"
-	PropertyReconsumeTime         = "RECONSUME_TIME"
-	PropertyMessageRegion         = "MSG_REGION"
-	PropertyTraceOn               = "TRACE_ON"
 	PropertyUniqueKey             = "UNIQ_KEY"
-	PropertyMaxReconsumeTimes     = "MAX_RECONSUME_TIMES"
-	PropertyInnerNum              = "INNER_NUM"
-	PropertyInnerBase             = "INNER_BASE"
-	PropertyDupInfo               = "DUP_INFO"
-	PropertyTransactionID         = "__transactionId__"
-	PropertyTransactionCheckTimes = "TRANSACTION_CHECK_TIMES"
-	PropertyInstanceID            = "INSTANCE_ID"
-	PropertyCluster               = "CLUSTER"
-	PropertyMessageType           = "MSG_TYPE"
-	PropertyShardingKey           = "__SHARDINGKEY"
-	PropertyInnerMultiDispatch    = "INNER_MULTI_DISPATCH"
 	PropertyInnerMultiQueueOffset = "INNER_MULTI_QUEUE_OFFSET"
 	PropertyTimerDelaySec         = "TIMER_DELAY_SEC"
 	PropertyTimerDelayMs          = "TIMER_DELAY_MS"
 	PropertyTimerDeliverMs        = "TIMER_DELIVER_MS"
-	PropertyTimerOutMs            = "TIMER_OUT_MS"
-	PropertyBornHost              = "__BORNHOST"
-	PropertyBornTimestamp         = "BORN_TIMESTAMP"
 	PropertyCRC32                 = "__CRC32#"
-	PropertyDLQOriginTopic        = "DLQ_ORIGIN_TOPIC"
-	PropertyDLQOriginMessageID    = "DLQ_ORIGIN_MESSAGE_ID"
 	PropertyTraceParent           = "traceparent" // W3C trace context; Tandem's, opaque to RocketMQ
-	PropertyTransientPrefix       = "__RMQ.TRANSIENT."
 )

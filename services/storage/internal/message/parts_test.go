@@ -2,7 +2,6 @@ package message
 
 import (
 	"encoding/hex"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -197,57 +196,5 @@ func TestTagFilter(t *testing.T) {
 		if _, err := ParseTagFilter(expr); errdefs.As(err) == nil || errdefs.As(err).Field != "tagFilter" {
 			t.Errorf("%.10q: %v", expr, err)
 		}
-	}
-}
-
-func TestParseOffsetMessageID(t *testing.T) {
-	want := netip.MustParseAddrPort("192.168.1.2:10911")
-	if host, off, err := ParseOffsetMessageID("c0a8010200002a9f0000000000000400"); err != nil || host != want || off != 1024 {
-		t.Errorf("lower case: %v %d %v", host, off, err)
-	}
-	for _, id := range []string{
-		"", "C0A80102", "C0A8010200002A9F00000000000004", "C0A8010200002A9F000000000000040G",
-		"C0A8010200012A9F0000000000000400", "C0A8010200002A9F8000000000000400",
-	} {
-		if _, _, err := ParseOffsetMessageID(id); errdefs.As(err) == nil || errdefs.As(err).Field != "offsetMessageId" {
-			t.Errorf("%q: %v", id, err)
-		}
-	}
-}
-
-func TestClientBatchDamage(t *testing.T) {
-	good := AppendBatchItem(nil, BatchItem{Flag: 1, Body: []byte("one"), Properties: []byte("a\x01b")})
-	batch := AppendBatchItem(slices.Clone(good), BatchItem{Flag: 2, Body: []byte("two")})
-	for cut := range len(batch) {
-		items, failed := 0, false
-		for m, err := range DecodeClientBatch(batch[:cut]) {
-			if err != nil {
-				failed = true
-				if e := errdefs.As(err); e == nil || e.Field != "body" {
-					t.Errorf("cut at %d: %v", cut, err)
-				}
-			} else if items++; string(m.Body) != "one" {
-				t.Errorf("cut at %d: body %q", cut, m.Body)
-			}
-		}
-		if complete := cut >= len(good); (items == 1) != complete || failed == (cut == 0 || cut == len(good)) {
-			t.Errorf("cut at %d: %d items, failed %v", cut, items, failed)
-		}
-	}
-	for _, tc := range []struct {
-		pos  int
-		b    byte
-		text string
-	}{{16, 0x80, "bodyLength"}, {16, 0x7F, "bodyLength"}, {len(good) - 5, 0x80, "propertiesLength"}, {len(good) - 4, 0xFF, "propertiesLength"}} {
-		bad := slices.Clone(good)
-		bad[tc.pos] = tc.b
-		for _, err := range DecodeClientBatch(bad) {
-			if err == nil || !strings.Contains(err.Error(), tc.text) {
-				t.Errorf("byte %d: %v, want %s", tc.pos, err, tc.text)
-			}
-		}
-	}
-	for range DecodeClientBatch(batch) {
-		break
 	}
 }

@@ -156,23 +156,18 @@ func TestVectorsOffsetMessageID(t *testing.T) {
 		if got := OffsetMessageID(addr, 1024); got != want {
 			t.Errorf("%s: got %s, want %s", host, got, want)
 		}
-		if a, off, err := ParseOffsetMessageID(want); err != nil || a != addr || off != 1024 {
-			t.Errorf("%s: parsed to %v %d %v", want, a, off, err)
-		}
 	}
 }
 
 func TestVectorsBatch(t *testing.T) {
 	section := vectors(t, "T13")
-	batch := unhex(t, field(t, section, `client batch body: (\w+)`))
 	want := append(dump(t, section, "stored"), dump(t, section, "second at")...)
-	var log, again []byte
+	var log []byte
 	queueOffset := int64(100)
-	for m, err := range DecodeClientBatch(batch) {
-		if err != nil {
-			t.Fatal(err)
-		}
-		again = AppendBatchItem(again, m)
+	for _, m := range []Draft{
+		{Body: []byte("m0"), Properties: []byte("TAGS\x01TagA\x02")},
+		{Flag: 9, Body: []byte("m01")},
+	} {
 		d := draft()
 		d.QueueID, d.Flag, d.Body, d.Properties = 2, m.Flag, m.Body, m.Properties
 		at := len(log)
@@ -182,9 +177,6 @@ func TestVectorsBatch(t *testing.T) {
 	}
 	if !bytes.Equal(log, want) {
 		t.Errorf("got  %x\nwant %x", log, want)
-	}
-	if !bytes.Equal(again, batch) {
-		t.Errorf("batch encodes to %x, want %x", again, batch)
 	}
 }
 

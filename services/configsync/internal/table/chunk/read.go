@@ -7,10 +7,10 @@ import (
 	"math"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/packed"
 )
 
 // ErrChunk says that bytes are no chunk. One that a newer version may have made is fastjson.ErrShape.

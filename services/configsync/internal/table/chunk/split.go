@@ -5,9 +5,9 @@ import (
 	"hash/crc32"
 	"iter"
 
+	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/packed"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/packed"
 )
 
 // AppendPacked appends a key and its value in the form of chunks, which is the same for all that are equal and for no others.

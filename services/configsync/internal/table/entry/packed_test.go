@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/packed"
 )
 
 func TestXXH64(t *testing.T) {

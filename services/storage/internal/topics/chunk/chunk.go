@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/packed"
 )
 
 // Errors.
@@ -92,11 +93,11 @@ func (a *Assembly) Add(data []byte) error {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return ErrChunk.WithMsg("the checksum of a chunk is wrong")
 	}
-	p := &parser{b: body}
+	p := &parser{packed.NewReader(body, false)}
 	h, seq, last := p.head()
 	switch {
-	case p.err != nil:
-		return p.err
+	case p.Err() != nil:
+		return ErrChunk.Wrap(p.Err())
 	case a.done || seq != a.next:
 		return ErrIncomplete.With("chunk", seq).With("want", a.next)
 	case a.next > 0 && h != a.head:
@@ -104,8 +105,8 @@ func (a *Assembly) Add(data []byte) error {
 	}
 	a.head = h
 	a.delta.Full, a.delta.From, a.delta.To, a.delta.Sum = h.full, h.from, h.to, h.sum
-	if p.body(&a.delta); p.err != nil {
-		return p.err
+	if p.body(&a.delta); p.Err() != nil {
+		return ErrChunk.Wrap(p.Err())
 	}
 	a.next++
 	a.done = last
@@ -128,84 +129,27 @@ func (a *Assembly) Delta() (*Delta, error) {
 }
 
 // parser reads a chunk; the first error stays.
-type parser struct {
-	b   []byte
-	err error
-}
-
-func (p *parser) fail(format string, args ...any) {
-	if p.err == nil {
-		p.err = ErrChunk.WithMsg(format, args...)
-	}
-	p.b = nil
-}
-
-func (p *parser) take(n uint64) []byte {
-	if n > uint64(len(p.b)) {
-		p.fail("a chunk ends in the middle")
-		return nil
-	}
-	b := p.b[:n]
-	p.b = p.b[n:]
-	return b
-}
-
-func (p *parser) byte() byte {
-	if b := p.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (p *parser) uvarint(limit uint64) uint64 {
-	n, size := binary.Uvarint(p.b)
-	if size <= 0 || n > limit {
-		p.fail("a number in a chunk that is not one or above %d", limit)
-		return 0
-	}
-	p.b = p.b[size:]
-	return n
-}
-
-func (p *parser) varint() int64 {
-	n, size := binary.Varint(p.b)
-	if size <= 0 {
-		p.fail("a number in a chunk that is not one")
-		return 0
-	}
-	p.b = p.b[size:]
-	return n
-}
-
-func (p *parser) int32() int32 {
-	n := p.varint()
-	if int64(int32(n)) != n { //nolint:gosec // that is the question
-		p.fail("number %d in a chunk has more than 32 bits", n)
-	}
-	return int32(n) //nolint:gosec // see above
-}
-
-func (p *parser) text() string { return string(p.take(p.uvarint(math.MaxInt32))) }
+type parser struct{ *packed.Reader }
 
 func (p *parser) version() Version {
-	return Version{State: p.varint(), Counter: p.varint(), Timestamp: p.varint()}
+	return Version{State: p.Varint(), Counter: p.Varint(), Timestamp: p.Varint()}
 }
 
 func (p *parser) head() (h head, seq uint64, last bool) {
-	if f, kind := p.byte(), p.byte(); f != format || kind != kindTopics {
-		p.fail("a chunk of format %d and kind %d, want %d and %d", f, kind, format, kindTopics)
+	if f, kind := p.Byte(), p.Byte(); f != format || kind != kindTopics {
+		p.Failf("a chunk of format %d and kind %d, want %d and %d", f, kind, format, kindTopics)
 	}
-	flags := p.byte()
+	flags := p.Byte()
 	if flags&^(flagFull|flagLast|flagSameUnknown) != 0 {
-		p.fail("flags %#x in a chunk", flags)
+		p.Failf("flags %#x in a chunk", flags)
 	}
 	h.full, last = flags&flagFull != 0, flags&flagLast != 0
-	seq = p.uvarint(math.MaxInt32)
+	seq = p.Uvarint(math.MaxInt32)
 	h.from, h.to = p.version(), p.version()
-	if sum := p.take(8); sum != nil {
+	if sum := p.Take(8); sum != nil {
 		h.sum = binary.BigEndian.Uint64(sum)
 	}
-	h.entries, h.deleted = p.uvarint(math.MaxInt32), p.uvarint(math.MaxInt32)
+	h.entries, h.deleted = p.Uvarint(math.MaxInt32), p.Uvarint(math.MaxInt32)
 	if seq == 0 && flags&flagSameUnknown == 0 {
 		p.pass() // fields beside the table: not a storage's business
 	}
@@ -214,18 +158,18 @@ func (p *parser) head() (h head, seq uint64, last bool) {
 
 // pass reads over names with values.
 func (p *parser) pass() {
-	for n := p.uvarint(math.MaxInt32); n > 0 && p.err == nil; n-- {
-		p.take(p.uvarint(math.MaxInt32))
-		p.take(p.uvarint(math.MaxInt32))
+	for n := p.Uvarint(math.MaxInt32); n > 0 && p.Err() == nil; n-- {
+		p.Take(p.Count())
+		p.Take(p.Count())
 	}
 }
 
 // topic reads a topic's name and config.
 func (p *parser) topic() Topic {
-	t := Topic{Name: p.text()}
-	p.byte() // order and filter type
-	t.ReadQueues, t.WriteQueues, t.Perm = p.int32(), p.int32(), p.int32()
-	p.int32() // topicSysFlag
+	t := Topic{Name: p.Text()}
+	p.Byte() // order and filter type
+	t.ReadQueues, t.WriteQueues, t.Perm = p.Int32(), p.Int32(), p.Int32()
+	p.Int32() // topicSysFlag
 	p.pass()  // attributes
 	p.pass()  // fields that configsync does not know either
 	return t
@@ -233,25 +177,25 @@ func (p *parser) topic() Topic {
 
 // body reads deletions and entries.
 func (p *parser) body(d *Delta) {
-	for n := p.uvarint(maxEntries); n > 0 && p.err == nil; n-- {
-		d.Deleted = append(d.Deleted, p.text())
-		p.varint() // when
+	for n := p.Uvarint(maxEntries); n > 0 && p.Err() == nil; n-- {
+		d.Deleted = append(d.Deleted, p.Text())
+		p.Varint() // when
 	}
-	for p.err == nil {
-		switch more := p.byte(); {
-		case p.err != nil:
+	for p.Err() == nil {
+		switch more := p.Byte(); {
+		case p.Err() != nil:
 			return
 		case more == 0:
-			if len(p.b) > 0 {
-				p.fail("%d bytes behind the end of a chunk", len(p.b))
+			if p.Left() > 0 {
+				p.Failf("%d bytes behind the end of a chunk", p.Left())
 			}
 			return
 		case more != 1:
-			p.fail("byte %d before an entry of a chunk", more)
+			p.Failf("byte %d before an entry of a chunk", more)
 			return
 		}
-		p.varint()                // when
-		p.uvarint(math.MaxUint32) // fields that a file need not have
+		p.Varint()                // when
+		p.Uvarint(math.MaxUint32) // fields that a file need not have
 		d.Topics = append(d.Topics, p.topic())
 	}
 }
