@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"io"
 	"time"
 
@@ -52,28 +51,16 @@ func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 // WatchStatus calls f with the status now and then every interval (100 ms to 1 h; 0: 1 s), until f returns an error, ctx ends
 // or the stream breaks.
 func (a *Admin) WatchStatus(ctx context.Context, interval time.Duration, f func(*NodeStatus) error) error {
-	ctx, timer := watchdog.New(ctx, max(interval, time.Second)+a.c.o.Timeout, ErrStalled)
-	defer timer.End()
 	req := &storagev1.WatchStatusRequest{}
 	if interval > 0 {
 		req.Interval = durationpb.New(interval)
 	}
-	stream, err := a.n.Admin.WatchStatus(ctx, req)
-	for err == nil {
-		timer.Start()
-		var resp *storagev1.WatchStatusResponse
-		if resp, err = stream.Recv(); err != nil {
-			break
-		}
-		timer.Rest()
-		if fErr := f(resp.GetStatus()); fErr != nil {
-			return fErr
-		}
+	err := watchdog.Receive(ctx, max(interval, time.Second)+a.c.o.Timeout, ErrStalled, a.n.Addr, a.n.Admin.WatchStatus,
+		req, func(resp *storagev1.WatchStatusResponse) error { return f(resp.GetStatus()) })
+	if err != nil {
+		return err
 	}
-	if errors.Is(err, io.EOF) {
-		return errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the storage ended the stream").With("address", a.n.Addr)
-	}
-	return nodes.Explain(timer.Cause(err), a.n.Addr)
+	return errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the storage ended the stream").With("address", a.n.Addr)
 }
 
 // Checksum sums [from, to) of the node's log in stretches of that size (4 KiB to 64 MiB; 0: 1 MiB); to 0 is the log's end. The
@@ -87,34 +74,22 @@ func (a *Admin) Checksum(ctx context.Context, from, to, stretch int64) (*Checksu
 
 // Range writes the raw bytes [from, to) of the node's log to w and returns how many; to 0 is the log's end at the call.
 func (a *Admin) Range(ctx context.Context, from, to int64, w io.Writer) (written int64, err error) {
-	ctx, timer := watchdog.New(ctx, a.c.o.Timeout, ErrStalled)
-	defer timer.End()
-	stream, err := a.n.Admin.Range(ctx, &storagev1.RangeRequest{FromOffset: from, ToOffset: to})
-	for err == nil {
-		timer.Start()
-		var resp *storagev1.RangeResponse
-		if resp, err = stream.Recv(); err != nil {
-			break
-		}
-		timer.Rest()
+	req := &storagev1.RangeRequest{FromOffset: from, ToOffset: to}
+	write := func(resp *storagev1.RangeResponse) error {
 		if resp.GetOffset() != from+written {
-			return written, errdefs.New(errdefs.DataLoss, "RANGE_OUT_OF_STEP", "the storage sent another part of the log than the next one").
+			return errdefs.New(errdefs.DataLoss, "RANGE_OUT_OF_STEP", "the storage sent another part of the log than the next one").
 				With("want", from+written).With("got", resp.GetOffset()).With("address", a.n.Addr)
 		}
-		n, wErr := w.Write(resp.GetData())
+		n, err := w.Write(resp.GetData())
 		written += int64(n)
-		if wErr != nil {
-			return written, wErr
-		}
+		return err
 	}
-	switch {
-	case !errors.Is(err, io.EOF):
-		return written, nodes.Explain(timer.Cause(err), a.n.Addr)
-	case to > 0 && written < to-from:
+	err = watchdog.Receive(ctx, a.c.o.Timeout, ErrStalled, a.n.Addr, a.n.Admin.Range, req, write)
+	if err == nil && to > 0 && written < to-from {
 		return written, errdefs.New(errdefs.Unavailable, "RANGE_SHORT", "the storage ended the range early").
 			With("offset", from+written).With("to", to).With("address", a.n.Addr)
 	}
-	return written, nil
+	return written, err
 }
 
 // FlushNow flushes log and queues of the node and returns the flushed offset.

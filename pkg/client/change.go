@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"io"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -99,22 +98,5 @@ func (a *Admin) CopyRollback(ctx context.Context, name string, w io.Writer) (wri
 }
 
 func (a *Admin) readRollback(ctx context.Context, req *storagev1.ReadRollbackRequest, f func(*storagev1.ReadRollbackResponse) error) error {
-	ctx, timer := watchdog.New(ctx, a.c.o.Timeout, ErrStalled)
-	defer timer.End()
-	stream, err := a.n.Admin.ReadRollback(ctx, req)
-	for err == nil {
-		timer.Start()
-		var resp *storagev1.ReadRollbackResponse
-		if resp, err = stream.Recv(); err != nil {
-			break
-		}
-		timer.Rest()
-		if fErr := f(resp); fErr != nil {
-			return fErr
-		}
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return nodes.Explain(timer.Cause(err), a.n.Addr)
+	return watchdog.Receive(ctx, a.c.o.Timeout, ErrStalled, a.n.Addr, a.n.Admin.ReadRollback, req, f)
 }

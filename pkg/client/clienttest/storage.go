@@ -3,6 +3,7 @@ package clienttest
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"sync"
 	"testing"
@@ -181,16 +182,7 @@ func queueKey(topic string, queueID int32) string { return fmt.Sprintf("%s %d", 
 func (s *Storage) count(fullMethod string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.calls[fullMethod[lastSlash(fullMethod)+1:]]++
-}
-
-func lastSlash(m string) int {
-	for i := len(m) - 1; i >= 0; i-- {
-		if m[i] == '/' {
-			return i
-		}
-	}
-	return -1
+	s.calls[path.Base(fullMethod)]++
 }
 
 func (s *Storage) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {

@@ -2,8 +2,6 @@ package config
 
 import (
 	"context"
-	"errors"
-	"io"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
@@ -75,27 +73,20 @@ func (a *Admin) Sync(ctx context.Context) ([]*KindStatus, error) {
 
 // Export returns the node's tables as RocketMQ's files hold them; no kinds: all.
 func (a *Admin) Export(ctx context.Context, kinds ...Kind) ([]*File, error) {
-	ctx, timer := watchdog.New(ctx, a.c.o.Timeout, ErrStalled)
-	defer timer.End()
 	var files []*File
-	stream, err := a.n.admin.Export(ctx, &configsyncv1.ExportRequest{Kinds: kinds})
-	for err == nil {
-		timer.Start()
-		var resp *configsyncv1.ExportResponse
-		if resp, err = stream.Recv(); err != nil {
-			break
-		}
-		timer.Rest()
+	add := func(resp *configsyncv1.ExportResponse) error {
 		last := len(files) - 1
 		if last < 0 || files[last].Kind != resp.GetKind() {
 			files, last = append(files, &File{Kind: resp.GetKind(), Name: resp.GetFileName()}), last+1
 		}
 		files[last].Data = append(files[last].Data, resp.GetData()...)
+		return nil
 	}
-	if errors.Is(err, io.EOF) {
-		return files, nil
+	req := &configsyncv1.ExportRequest{Kinds: kinds}
+	if err := watchdog.Receive(ctx, a.c.o.Timeout, ErrStalled, a.n.addr, a.n.admin.Export, req, add); err != nil {
+		return nil, err
 	}
-	return nil, nodes.Explain(timer.Cause(err), a.n.addr)
+	return files, nil
 }
 
 // Import gives the node tables as RocketMQ's files hold them. With replace its own become theirs; else they are merged. With dryRun it
@@ -130,26 +121,19 @@ send:
 // Diff compares the node's tables with those of the node at address, as the node reaches it; no kinds: all. f is called with at most
 // limit differences (0: 1,000), the summaries count all.
 func (a *Admin) Diff(ctx context.Context, address string, limit int32, kinds []Kind, f func(*Difference) error) ([]*DiffSummary, error) {
-	ctx, timer := watchdog.New(ctx, a.c.o.Timeout, ErrStalled)
-	defer timer.End()
 	var sums []*DiffSummary
-	stream, err := a.n.admin.Diff(ctx, &configsyncv1.DiffRequest{Address: address, Kinds: kinds, Limit: limit})
-	for err == nil {
-		timer.Start()
-		var resp *configsyncv1.DiffResponse
-		if resp, err = stream.Recv(); err != nil {
-			break
-		}
-		timer.Rest()
+	add := func(resp *configsyncv1.DiffResponse) error {
+		sums = append(sums, resp.GetSummaries()...)
 		for _, d := range resp.GetDifferences() {
-			if fErr := f(d); fErr != nil {
-				return nil, fErr
+			if err := f(d); err != nil {
+				return err
 			}
 		}
-		sums = append(sums, resp.GetSummaries()...)
+		return nil
 	}
-	if errors.Is(err, io.EOF) {
-		return sums, nil
+	req := &configsyncv1.DiffRequest{Address: address, Kinds: kinds, Limit: limit}
+	if err := watchdog.Receive(ctx, a.c.o.Timeout, ErrStalled, a.n.addr, a.n.admin.Diff, req, add); err != nil {
+		return nil, err
 	}
-	return nil, nodes.Explain(timer.Cause(err), a.n.addr)
+	return sums, nil
 }

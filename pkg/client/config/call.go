@@ -3,6 +3,7 @@ package config
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -13,8 +14,34 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
+// route is a connection for generated clients that picks the node, and repeats the call where that is allowed.
+type route func(ctx context.Context, try call) error
+
 // call is one try of a call on a node.
 type call func(ctx context.Context, n *node, o ...grpc.CallOption) error
+
+// Invoke implements grpc.ClientConnInterface.
+func (r route) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	return r(ctx, func(ctx context.Context, n *node, o ...grpc.CallOption) error {
+		return n.conn.Invoke(ctx, method, req, resp, slices.Concat(opts, o)...)
+	})
+}
+
+// NewStream refuses: a stream cannot be repeated on another node.
+func (route) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// routes are the clients S of one service: for reads, for changes that are sent once, and for repeatable changes.
+type routes[S any] struct{ read, once, again S }
+
+func newRoutes[S any](c *Client, client func(grpc.ClientConnInterface) S) routes[S] {
+	return routes[S]{
+		read:  client(route(c.read)),
+		once:  client(route(func(ctx context.Context, f call) error { return c.change(ctx, false, f) })),
+		again: client(route(func(ctx context.Context, f call) error { return c.change(ctx, true, f) })),
+	}
+}
 
 // change makes a change on the master. again says that it may be sent twice without harm.
 func (c *Client) change(ctx context.Context, again bool, f call) error {

@@ -3,7 +3,6 @@ package config
 import (
 	"context"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -11,19 +10,19 @@ import (
 )
 
 // Groups are the table of subscription groups. All methods may be called concurrently.
-type Groups struct{ c *Client }
+type Groups struct {
+	routes[configsyncv1.SubscriptionGroupServiceClient]
+}
 
 // Groups returns the table of subscription groups.
-func (c *Client) Groups() *Groups { return &Groups{c} }
+func (c *Client) Groups() *Groups {
+	return &Groups{newRoutes(c, configsyncv1.NewSubscriptionGroupServiceClient)}
+}
 
 // Create adds a group; ifVersion is the version that the table must have, nil: any.
 func (g *Groups) Create(ctx context.Context, group *Group, ifVersion *Version) (*Group, error) {
 	req := &configsyncv1.CreateSubscriptionGroupRequest{Group: group, IfTableVersion: ifVersion}
-	var resp *configsyncv1.CreateSubscriptionGroupResponse
-	err := g.c.change(ctx, false, func(ctx context.Context, n *node, o ...grpc.CallOption) (err error) {
-		resp, err = n.groups.CreateSubscriptionGroup(ctx, req, o...)
-		return err
-	})
+	resp, err := g.once.CreateSubscriptionGroup(ctx, req)
 	return resp.GetGroup(), err
 }
 
@@ -33,41 +32,27 @@ func (g *Groups) Update(ctx context.Context, group *Group, fields []string, allo
 	if len(fields) > 0 {
 		req.UpdateMask = &fieldmaskpb.FieldMask{Paths: fields}
 	}
-	var resp *configsyncv1.UpdateSubscriptionGroupResponse
-	err := g.c.change(ctx, false, func(ctx context.Context, n *node, o ...grpc.CallOption) (err error) {
-		resp, err = n.groups.UpdateSubscriptionGroup(ctx, req, o...)
-		return err
-	})
+	resp, err := g.once.UpdateSubscriptionGroup(ctx, req)
 	return resp.GetGroup(), err
 }
 
 // Delete removes a group.
 func (g *Groups) Delete(ctx context.Context, name string, c Condition) error {
 	req := &configsyncv1.DeleteSubscriptionGroupRequest{Name: name, IfEtag: c.Etag, IfTableVersion: c.Version}
-	return g.c.change(ctx, false, func(ctx context.Context, n *node, o ...grpc.CallOption) error {
-		_, err := n.groups.DeleteSubscriptionGroup(ctx, req, o...)
-		return err
-	})
+	_, err := g.once.DeleteSubscriptionGroup(ctx, req)
+	return err
 }
 
 // Get returns a group.
 func (g *Groups) Get(ctx context.Context, name string) (*Group, error) {
-	var resp *configsyncv1.GetSubscriptionGroupResponse
-	err := g.c.read(ctx, func(ctx context.Context, n *node, o ...grpc.CallOption) (err error) {
-		resp, err = n.groups.GetSubscriptionGroup(ctx, &configsyncv1.GetSubscriptionGroupRequest{Name: name}, o...)
-		return err
-	})
+	resp, err := g.read.GetSubscriptionGroup(ctx, &configsyncv1.GetSubscriptionGroupRequest{Name: name})
 	return resp.GetGroup(), err
 }
 
 // List calls f with each group whose name begins with prefix; as Topics.List.
 func (g *Groups) List(ctx context.Context, prefix string, f func(*Group) error) error {
 	return pages(func(token string) ([]*Group, string, error) {
-		var resp *configsyncv1.ListSubscriptionGroupsResponse
-		err := g.c.read(ctx, func(ctx context.Context, n *node, o ...grpc.CallOption) (err error) {
-			resp, err = n.groups.ListSubscriptionGroups(ctx, &configsyncv1.ListSubscriptionGroupsRequest{Prefix: prefix, PageToken: token}, o...)
-			return err
-		})
+		resp, err := g.read.ListSubscriptionGroups(ctx, &configsyncv1.ListSubscriptionGroupsRequest{Prefix: prefix, PageToken: token})
 		return resp.GetGroups(), resp.GetNextPageToken(), err
 	}, f)
 }

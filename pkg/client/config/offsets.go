@@ -3,8 +3,6 @@ package config
 import (
 	"context"
 
-	"google.golang.org/grpc"
-
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -20,42 +18,35 @@ type (
 )
 
 // Offsets are those of consumer groups and delay levels. All methods may be called concurrently.
-type Offsets struct{ c *Client }
+type Offsets struct {
+	routes[configsyncv1.OffsetServiceClient]
+	c *Client
+}
 
 // MaxCommits is how many offsets one CommitBatch takes.
 const MaxCommits = 1024
 
 // Offsets returns the offsets.
-func (c *Client) Offsets() *Offsets { return &Offsets{c} }
+func (c *Client) Offsets() *Offsets {
+	return &Offsets{newRoutes(c, configsyncv1.NewOffsetServiceClient), c}
+}
 
 // Commit sets the offset of one queue and returns the one that holds then: a higher one stays. With durable it is on the master's
 // disk when answered.
 func (o *Offsets) Commit(ctx context.Context, offset *Offset, durable bool) (int64, error) {
-	var resp *configsyncv1.CommitResponse
-	err := o.c.change(ctx, true, func(ctx context.Context, n *node, co ...grpc.CallOption) (err error) {
-		resp, err = n.offsets.Commit(ctx, &configsyncv1.CommitRequest{Offset: offset, Durable: durable}, co...)
-		return err
-	})
+	resp, err := o.again.Commit(ctx, &configsyncv1.CommitRequest{Offset: offset, Durable: durable})
 	return resp.GetOffset(), err
 }
 
 // CommitBatch commits up to MaxCommits offsets, all or none; it returns those that hold then.
 func (o *Offsets) CommitBatch(ctx context.Context, offsets []*Offset, durable bool) ([]int64, error) {
-	var resp *configsyncv1.CommitBatchResponse
-	err := o.c.change(ctx, true, func(ctx context.Context, n *node, co ...grpc.CallOption) (err error) {
-		resp, err = n.offsets.CommitBatch(ctx, &configsyncv1.CommitBatchRequest{Offsets: offsets, Durable: durable}, co...)
-		return err
-	})
+	resp, err := o.again.CommitBatch(ctx, &configsyncv1.CommitBatchRequest{Offsets: offsets, Durable: durable})
 	return resp.GetOffsets(), err
 }
 
 // Query returns the offsets of a group in a topic, by queue.
 func (o *Offsets) Query(ctx context.Context, group, topic string) ([]*HeldOffset, error) {
-	var resp *configsyncv1.QueryResponse
-	err := o.c.read(ctx, func(ctx context.Context, n *node, co ...grpc.CallOption) (err error) {
-		resp, err = n.offsets.Query(ctx, &configsyncv1.QueryRequest{Group: group, Topic: topic}, co...)
-		return err
-	})
+	resp, err := o.read.Query(ctx, &configsyncv1.QueryRequest{Group: group, Topic: topic})
 	return resp.GetOffsets(), err
 }
 
@@ -73,11 +64,11 @@ func (o *Offsets) MayConsume(ctx context.Context, group string) (bool, error) {
 
 // Reset sets offsets, backwards too, or only says what it would set (DryRun). It is not repeated once it has left.
 func (o *Offsets) Reset(ctx context.Context, req *ResetRequest) ([]*ResetOffset, error) {
-	var resp *configsyncv1.ResetResponse
-	err := o.c.change(ctx, req.GetDryRun(), func(ctx context.Context, n *node, co ...grpc.CallOption) (err error) {
-		resp, err = n.offsets.Reset(ctx, req, co...)
-		return err
-	})
+	service := o.once
+	if req.GetDryRun() {
+		service = o.again
+	}
+	resp, err := service.Reset(ctx, req)
 	return resp.GetOffsets(), err
 }
 
@@ -95,44 +86,28 @@ func (o *Offsets) LagOfAllQueues(ctx context.Context, group, topicPrefix string,
 func (o *Offsets) lag(ctx context.Context, req *configsyncv1.ListLagRequest, f func(*Lag) error) error {
 	return pages(func(token string) ([]*Lag, string, error) {
 		req.PageToken = token
-		var resp *configsyncv1.ListLagResponse
-		err := o.c.read(ctx, func(ctx context.Context, n *node, co ...grpc.CallOption) (err error) {
-			resp, err = n.offsets.ListLag(ctx, req, co...)
-			return err
-		})
+		resp, err := o.read.ListLag(ctx, req)
 		return resp.GetLags(), resp.GetNextPageToken(), err
 	}, f)
 }
 
 // CommitDelay sets offsets of delay levels, on the master's disk when answered, and returns those that hold then.
 func (o *Offsets) CommitDelay(ctx context.Context, offsets []*DelayOffset) ([]int64, error) {
-	var resp *configsyncv1.CommitDelayResponse
-	err := o.c.change(ctx, true, func(ctx context.Context, n *node, co ...grpc.CallOption) (err error) {
-		resp, err = n.offsets.CommitDelay(ctx, &configsyncv1.CommitDelayRequest{Offsets: offsets}, co...)
-		return err
-	})
+	resp, err := o.again.CommitDelay(ctx, &configsyncv1.CommitDelayRequest{Offsets: offsets})
 	return resp.GetOffsets(), err
 }
 
 // QueryDelay returns the offsets of all delay levels.
 func (o *Offsets) QueryDelay(ctx context.Context) ([]*DelayOffset, error) {
-	var resp *configsyncv1.QueryDelayResponse
-	err := o.c.read(ctx, func(ctx context.Context, n *node, co ...grpc.CallOption) (err error) {
-		resp, err = n.offsets.QueryDelay(ctx, &configsyncv1.QueryDelayRequest{}, co...)
-		return err
-	})
+	resp, err := o.read.QueryDelay(ctx, &configsyncv1.QueryDelayRequest{})
 	return resp.GetOffsets(), err
 }
 
 // ResetDelay sets the offset of a delay level, backwards too, and returns the one before, -1 where there was none.
 func (o *Offsets) ResetDelay(ctx context.Context, level int32, offset int64) (int64, error) {
-	old := int64(-1)
-	err := o.c.change(ctx, false, func(ctx context.Context, n *node, co ...grpc.CallOption) error {
-		resp, err := n.offsets.ResetDelay(ctx, &configsyncv1.ResetDelayRequest{Level: level, Offset: offset}, co...)
-		if err == nil {
-			old = resp.GetOldOffset()
-		}
-		return err
-	})
-	return old, err
+	resp, err := o.once.ResetDelay(ctx, &configsyncv1.ResetDelayRequest{Level: level, Offset: offset})
+	if err != nil {
+		return -1, err
+	}
+	return resp.GetOldOffset(), nil
 }

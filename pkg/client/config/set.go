@@ -19,22 +19,16 @@ type set struct {
 
 // node is a connection to one config sync node.
 type node struct {
-	addr    string
-	topics  configsyncv1.TopicServiceClient
-	groups  configsyncv1.SubscriptionGroupServiceClient
-	offsets configsyncv1.OffsetServiceClient
-	admin   configsyncv1.ConfigAdminServiceClient
+	addr  string
+	conn  *grpc.ClientConn
+	admin configsyncv1.ConfigAdminServiceClient
 }
 
 func newSet(addresses []string, dialer *grpcx.Dialer) (set, error) {
 	all, err := nodes.New(addresses, dialer, nodes.Kind[*node, *configsyncv1.StatusResponse]{
 		Example: "node, such as 127.0.0.1:10921", Timeout: 2 * time.Second,
 		New: func(addr string, conn *grpc.ClientConn) *node {
-			return &node{
-				addr: addr, topics: configsyncv1.NewTopicServiceClient(conn),
-				groups:  configsyncv1.NewSubscriptionGroupServiceClient(conn),
-				offsets: configsyncv1.NewOffsetServiceClient(conn), admin: configsyncv1.NewConfigAdminServiceClient(conn),
-			}
+			return &node{addr: addr, conn: conn, admin: configsyncv1.NewConfigAdminServiceClient(conn)}
 		},
 		Status: func(ctx context.Context, n *node) (*configsyncv1.StatusResponse, error) {
 			return n.admin.Status(ctx, &configsyncv1.StatusRequest{})

@@ -54,7 +54,7 @@ func table() map[string]string {
 		"pkg/client/internal/stream":       "client/internal/nodes client/internal/share client/internal/watchdog",
 		"pkg/client/internal/attempt":      "client/internal/nodes grpcx",
 		"pkg/client/internal/putspan":      "client/internal/nodes gen",
-		"pkg/client/internal/watchdog":     "",
+		"pkg/client/internal/watchdog":     "client/internal/nodes",
 		"pkg/client/clienttest":            "client grpcx gen",
 		"pkg/client/clienttest/configtest": "client/clienttest grpcx gen",
 		"pkg/testkit":                      anything,
