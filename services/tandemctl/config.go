@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -38,13 +39,7 @@ func (a *app) configCommand() *cobra.Command {
 func (a *app) configParent(cmd *cobra.Command) *cobra.Command {
 	cmd.Args = a.unknownCommand
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-	addr := defaultConfigAddr
-	if v := a.env(configAddrVar); v != "" {
-		addr = v
-	}
-	// It hides the global flag of this name.
-	cmd.PersistentFlags().StringSliceVar(&a.configAddr, "addr", strings.Split(addr, ","),
-		"gRPC `addresses` of the config sync nodes, host:port separated by commas (env "+configAddrVar+")")
+	a.addrFlag(cmd, &a.configAddr, "config sync nodes", configAddrVar, defaultConfigAddr)
 	return cmd
 }
 
@@ -55,13 +50,9 @@ func (a *app) localFlag(cmd *cobra.Command) *cobra.Command {
 }
 
 func (a *app) configOptions(addrs ...string) config.Options {
-	trimmed := slices.Clone(addrs)
-	for i := range trimmed {
-		trimmed[i] = strings.TrimSpace(trimmed[i])
-	}
 	var t trouble
 	return config.Options{
-		Addresses: trimmed, TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage), Local: a.local,
+		Addresses: trimmed(addrs), TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage), Local: a.local,
 		OnRetry: func(err error, _ time.Duration) { t.tell(a, err) },
 	}
 }
@@ -194,4 +185,17 @@ func yesNo(b bool) string {
 		return "yes"
 	}
 	return "no"
+}
+
+// previewed makes a change after its dry run was shown and confirmed. change writes what it does, or would do, to w.
+func (a *app) previewed(dryRun, yes bool, question string, change func(w io.Writer, dry bool) error) error {
+	if !dryRun && !yes {
+		if err := change(a.errOut, true); err != nil {
+			return err
+		}
+		if err := a.confirm(false, "%s", question); err != nil {
+			return err
+		}
+	}
+	return change(a.out, dryRun)
 }

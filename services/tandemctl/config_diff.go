@@ -78,26 +78,19 @@ func (a *app) configDiff(ctx context.Context, f *diffFlags, one, other string) e
 // diffSummary counts, and is an error where there is a difference.
 func (a *app) diffSummary(sums []*config.DiffSummary, below bool) error {
 	different := false
-	var rows [][]string
+	l := a.listing(a.out, "TABLE", "SAME", "DIFFERENT", "ONLY A", "ONLY B", "VERSION A", "VERSION B")
 	for _, s := range sums {
 		different = different || s.GetDifferent()+s.GetOnlyHere()+s.GetOnlyThere() > 0
-		if a.json() {
-			if err := printProto(a.out, s); err != nil {
-				return err
-			}
-			continue
+		if err := l.add(s, kindName(s.GetKind()), itoa(s.GetSame()), itoa(s.GetDifferent()),
+			itoa(s.GetOnlyHere()), itoa(s.GetOnlyThere()),
+			versionText(s.GetHere().GetDataVersion()), versionText(s.GetThere().GetDataVersion())); err != nil {
+			return err
 		}
-		rows = append(rows, []string{
-			kindName(s.GetKind()), itoa(s.GetSame()), itoa(s.GetDifferent()), itoa(s.GetOnlyHere()), itoa(s.GetOnlyThere()),
-			versionText(s.GetHere().GetDataVersion()), versionText(s.GetThere().GetDataVersion()),
-		})
 	}
-	if !a.json() {
-		if below {
-			say(a.out)
-		}
-		table(a.out, []string{"TABLE", "SAME", "DIFFERENT", "ONLY A", "ONLY B", "VERSION A", "VERSION B"}, rows)
+	if below {
+		say(a.out)
 	}
+	l.end()
 	if different {
 		return errReported
 	}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -78,15 +79,7 @@ func (a *app) configExport(ctx context.Context, f *exportFlags) error {
 		if err != nil {
 			return err
 		}
-		if f.file == "" {
-			_, err = a.out.Write(one)
-			return err
-		}
-		n, err := newFile(f.file, f.force, func(w io.Writer) (int64, error) { return io.Copy(w, bytes.NewReader(one)) })
-		if err == nil {
-			sayf(a.errOut, "%s written to %s\n", sizeText(n), f.file)
-		}
-		return err
+		return a.save(f.file, f.force, "", bytes.NewReader(one).WriteTo)
 	})
 }
 
@@ -104,12 +97,9 @@ func (a *app) writeFiles(f *exportFlags, files []*config.File) error {
 		if filepath.Base(file.Name) != file.Name {
 			return fmt.Errorf("the node names a file %q", file.Name)
 		}
-		name := filepath.Join(f.dir, file.Name)
-		n, err := newFile(name, f.force, func(w io.Writer) (int64, error) { return io.Copy(w, bytes.NewReader(file.Data)) })
-		if err != nil {
+		if err := a.save(filepath.Join(f.dir, file.Name), f.force, "", bytes.NewReader(file.Data).WriteTo); err != nil {
 			return err
 		}
-		sayf(a.errOut, "%s written to %s\n", sizeText(n), name)
 	}
 	return nil
 }
@@ -127,42 +117,17 @@ func oneJSON(files []*config.File) ([]byte, error) {
 	return append(b, '\n'), nil
 }
 
+// textOrKey matches a JSON string, or a bare integer key with what precedes it.
+var textOrKey = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|([{,]\s*)(-?\d+)(\s*:)`)
+
 // quoteKeys puts quotes around the bare integer keys that RocketMQ writes ({0:5}).
 func quoteKeys(data []byte) []byte {
-	out := make([]byte, 0, len(data)+len(data)/8)
-	keyMayFollow := false
-	for i := 0; i < len(data); {
-		switch c := data[i]; {
-		case c == '"':
-			end := i + 1
-			for end < len(data) && data[end] != '"' {
-				if data[end] == '\\' {
-					end++
-				}
-				end++
-			}
-			end = min(end+1, len(data))
-			out, i, keyMayFollow = append(out, data[i:end]...), end, false
-		case keyMayFollow && (c == '-' || c >= '0' && c <= '9'):
-			end := i
-			for end < len(data) && (data[end] == '-' || data[end] >= '0' && data[end] <= '9') {
-				end++
-			}
-			if rest := bytes.TrimLeft(data[end:], " \t\r\n"); len(rest) > 0 && rest[0] == ':' {
-				out = append(append(append(out, '"'), data[i:end]...), '"')
-			} else {
-				out = append(out, data[i:end]...)
-			}
-			i, keyMayFollow = end, false
-		default:
-			if c != ' ' && c != '\t' && c != '\r' && c != '\n' {
-				keyMayFollow = c == '{' || c == ','
-			}
-			out = append(out, c)
-			i++
+	return textOrKey.ReplaceAllFunc(data, func(found []byte) []byte {
+		if found[0] == '"' {
+			return found
 		}
-	}
-	return out
+		return textOrKey.ReplaceAll(found, []byte(`$1"$2"$3`))
+	})
 }
 
 // importFlags are those of config import.
@@ -212,26 +177,13 @@ func (a *app) configImport(ctx context.Context, f *importFlags, paths []string) 
 		if err != nil {
 			return wrapUsage(err)
 		}
-		if f.dryRun || !f.yes {
-			would, err := admin.Import(ctx, files, f.replace, true)
+		return a.previewed(f.dryRun, f.yes, "Import that into "+admin.Address()+"?", func(w io.Writer, dry bool) error {
+			results, err := admin.Import(ctx, files, f.replace, dry)
 			if err != nil {
 				return wrapUsage(err)
 			}
-			if f.dryRun {
-				return a.showImport(a.out, would)
-			}
-			if err := a.showImport(a.errOut, would); err != nil {
-				return err
-			}
-			if err := a.confirm(false, "Import that into %s?", admin.Address()); err != nil {
-				return err
-			}
-		}
-		did, err := admin.Import(ctx, files, f.replace, false)
-		if err != nil {
-			return wrapUsage(err)
-		}
-		return a.showImport(a.out, did)
+			return a.showImport(w, results)
+		})
 	})
 }
 
@@ -299,20 +251,13 @@ func readPath(path string) ([]*config.File, error) {
 
 // showImport writes what an import does to each table.
 func (a *app) showImport(w io.Writer, results []*config.ImportResult) error {
-	var rows [][]string
+	l := a.listing(w, "TABLE", "ADDED", "CHANGED", "DELETED", "UNCHANGED", "KEPT HIGHER")
 	for _, r := range results {
-		if a.json() && w == a.out {
-			if err := printProto(w, r); err != nil {
-				return err
-			}
-			continue
+		if err := l.add(r, kindName(r.GetKind()), itoa(r.GetAdded()), itoa(r.GetChanged()), itoa(r.GetDeleted()),
+			itoa(r.GetUnchanged()), itoa(r.GetKept())); err != nil {
+			return err
 		}
-		rows = append(rows, []string{
-			kindName(r.GetKind()), itoa(r.GetAdded()), itoa(r.GetChanged()), itoa(r.GetDeleted()), itoa(r.GetUnchanged()), itoa(r.GetKept()),
-		})
 	}
-	if len(rows) > 0 {
-		table(w, []string{"TABLE", "ADDED", "CHANGED", "DELETED", "UNCHANGED", "KEPT HIGHER"}, rows)
-	}
+	l.end()
 	return nil
 }

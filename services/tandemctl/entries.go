@@ -59,23 +59,12 @@ func (k *entryCommands[E]) list(example string) *cobra.Command {
 }
 
 func (k *entryCommands[E]) printAll(ctx context.Context, c *config.Client, prefix string) error {
-	var rows [][]string
-	err := k.of(c).List(ctx, prefix, func(e E) error {
-		if k.a.json() {
-			return printProto(k.a.out, e)
-		}
-		rows = append(rows, k.row(e))
-		return nil
-	})
-	switch {
-	case err != nil || k.a.json():
-		return err
-	case len(rows) == 0:
+	l := k.a.listing(k.a.out, k.header...)
+	err := k.of(c).List(ctx, prefix, func(e E) error { return l.add(e, k.row(e)...) })
+	if err == nil && l.end() {
 		say(k.a.errOut, k.a.hint("no "+k.what+"s; `tandemctl "+k.what+" create demo` makes one"))
-	default:
-		table(k.a.out, k.header, rows)
 	}
-	return nil
+	return err
 }
 
 // show writes one entry.

@@ -27,7 +27,7 @@ type flushed struct {
 
 func (a *app) flush(ctx context.Context) error {
 	return a.with(ctx, func(c *client.Client) error {
-		var rows [][]string
+		l := a.listing(a.out, "ADDRESS", "FLUSHED")
 		var failed error
 		for _, addr := range c.Addresses() {
 			admin, err := c.Admin(addr)
@@ -39,17 +39,11 @@ func (a *app) flush(ctx context.Context) error {
 				failed = errors.Join(failed, err)
 				continue
 			}
-			if a.json() {
-				if err := printJSON(a.out, flushed{addr, n}); err != nil {
-					return err
-				}
-				continue
+			if err := l.add(flushed{addr, n}, addr, itoa(n)); err != nil {
+				return err
 			}
-			rows = append(rows, []string{addr, itoa(n)})
 		}
-		if len(rows) > 0 {
-			table(a.out, []string{"ADDRESS", "FLUSHED"}, rows)
-		}
+		l.end()
 		return failed
 	})
 }

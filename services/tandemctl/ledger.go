@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,13 +29,7 @@ func (a *app) ledgerCommand() *cobra.Command {
 		Args: a.unknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	addr := defaultLedgerAddr
-	if v := a.env(ledgerAddrVar); v != "" {
-		addr = v
-	}
-	// It hides the global flag of this name.
-	cmd.PersistentFlags().StringSliceVar(&a.ledgerAddr, "addr", strings.Split(addr, ","),
-		"gRPC `addresses` of the ledger's nodes, host:port separated by commas (env "+ledgerAddrVar+")")
+	a.addrFlag(cmd, &a.ledgerAddr, "ledger's nodes", ledgerAddrVar, defaultLedgerAddr)
 	cmd.AddCommand(a.ledgerAppendCommand(), a.ledgerGetCommand(), a.ledgerTailCommand(), a.ledgerStatusCommand(),
 		a.ledgerTransferCommand(), a.ledgerBootstrapCommand(), a.ledgerBenchCommand())
 	return cmd
@@ -53,11 +46,7 @@ func (a *app) withLedger(f func(*ledger.Client) error) error {
 }
 
 func (a *app) ledgerOptions(addrs ...string) ledger.Options {
-	trimmed := slices.Clone(addrs)
-	for i := range trimmed {
-		trimmed[i] = strings.TrimSpace(trimmed[i])
-	}
-	return ledger.Options{Addresses: trimmed, TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage)}
+	return ledger.Options{Addresses: trimmed(addrs), TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage)}
 }
 
 // ledgerAdvice is what this command line can offer beyond the error's own remedy.

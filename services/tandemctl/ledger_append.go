@@ -15,11 +15,7 @@ import (
 
 // appendFlags are those of ledger append.
 type appendFlags struct {
-	file    string
-	count   int
-	number  bool
-	batch   int
-	stream  bool
+	bodyFlags
 	noKey   bool
 	channel int32
 	quiet   bool
@@ -50,27 +46,11 @@ func (a *app) ledgerAppendCommand() *cobra.Command {
 	return cmd
 }
 
-func (f *appendFlags) check(args []string) error {
-	switch {
-	case f.count < 1:
-		return usagef("--count %d is not above 0", f.count)
-	case f.file != "" && len(args) > 0:
-		return usagef("give either a body or --file")
-	case f.file != "" && f.count > 1:
-		return usagef("--count repeats one entry: it does not go with --file")
-	case f.batch < 0 || f.batch > 4096:
-		return usagef("--batch %d is not within 1 and 4096", f.batch)
-	case f.batch > 0 && f.stream:
-		return usagef("give either --batch or --stream")
-	}
-	return nil
-}
-
 func (a *app) ledgerAppend(ctx context.Context, f *appendFlags, args []string) error {
-	if err := f.check(args); err != nil {
+	if err := f.check(args, "entry"); err != nil {
 		return err
 	}
-	bodies, failed, err := a.bodies(&putFlags{file: f.file, count: f.count}, args)
+	bodies, failed, err := a.bodies(&f.bodyFlags, args)
 	if err != nil {
 		return err
 	}

@@ -4,11 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"sync"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
@@ -98,23 +99,11 @@ type ledgerBench struct {
 func (b *ledgerBench) run(ctx context.Context) error {
 	end, stop := context.WithTimeout(ctx, b.f.runsFor)
 	defer stop()
-	var all sync.WaitGroup
-	failed := make(chan error, b.f.callers)
+	all, end := errgroup.WithContext(end)
 	for range b.f.callers {
-		all.Go(func() {
-			if err := b.calls(ctx, end); err != nil {
-				failed <- err
-				stop()
-			}
-		})
+		all.Go(func() error { return b.calls(ctx, end) })
 	}
-	all.Wait()
-	select {
-	case err := <-failed:
-		return err
-	default:
-		return nil
-	}
+	return all.Wait()
 }
 
 // calls makes one call after the other until end ends.
@@ -130,10 +119,7 @@ func (b *ledgerBench) calls(ctx, end context.Context) error {
 			return nil
 		})
 	}
-	bodies := make([][]byte, b.f.batch)
-	for i := range bodies {
-		bodies[i] = b.body
-	}
+	bodies := slices.Repeat([][]byte{b.body}, b.f.batch)
 	for end.Err() == nil {
 		var err error
 		at := time.Now()

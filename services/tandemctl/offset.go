@@ -57,33 +57,16 @@ func (a *app) offsetListCommand() *cobra.Command {
 
 func (a *app) offsetList(ctx context.Context, f *offsetFlags) error {
 	return a.withConfig(func(c *config.Client) error {
-		var rows [][]string
+		list := a.listing(a.out, "TOPIC", "GROUP", "QUEUE", "OFFSET", "FIRST", "NEXT", "LAG")
 		err := c.Offsets().Lag(ctx, f.group, f.topic, func(l *config.Lag) error {
-			if a.json() {
-				return printProto(a.out, l)
-			}
-			rows = append(rows, []string{
-				l.GetTopic(), l.GetGroup(), itoa(l.GetQueueId()), itoa(l.GetOffset()), unlessNone(l.GetMinOffset()), unlessNone(l.GetMaxOffset()),
-				unlessNone(l.GetLag()),
-			})
-			return nil
+			return list.add(l, l.GetTopic(), l.GetGroup(), itoa(l.GetQueueId()), itoa(l.GetOffset()),
+				unlessNone(l.GetMinOffset()), unlessNone(l.GetMaxOffset()), unlessNone(l.GetLag()))
 		})
-		if err != nil {
-			return err
+		if err == nil && list.end() {
+			say(a.errOut, "no offsets there")
 		}
-		a.offsetTable([]string{"TOPIC", "GROUP", "QUEUE", "OFFSET", "FIRST", "NEXT", "LAG"}, rows)
-		return nil
+		return err
 	})
-}
-
-func (a *app) offsetTable(header []string, rows [][]string) {
-	switch {
-	case a.json():
-	case len(rows) == 0:
-		say(a.errOut, "no offsets there")
-	default:
-		table(a.out, header, rows)
-	}
 }
 
 // unlessNone writes -1, which says that it is not known, as a dash.
@@ -141,24 +124,22 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 		if err != nil {
 			return err
 		}
-		var rows [][]string
+		l := a.listing(a.out, "TOPIC", "GROUP", "QUEUES", "LAG", "MOST IN ONE")
 		for _, s := range sums {
 			if s.Lag < least {
-				continue
-			}
-			if a.json() {
-				if err := printJSON(a.out, s); err != nil {
-					return err
-				}
 				continue
 			}
 			lag, most := itoa(s.Lag), itoa(s.Most)
 			if s.Unknown == s.Queues {
 				lag, most = "-", "-"
 			}
-			rows = append(rows, []string{s.Topic, s.Group, itoa(s.Queues), lag, most})
+			if err := l.add(s, s.Topic, s.Group, itoa(s.Queues), lag, most); err != nil {
+				return err
+			}
 		}
-		a.offsetTable([]string{"TOPIC", "GROUP", "QUEUES", "LAG", "MOST IN ONE"}, rows)
+		if l.end() {
+			say(a.errOut, "no offsets there")
+		}
 		return nil
 	})
 }
@@ -301,41 +282,22 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 		return err
 	}
 	return a.withConfig(func(c *config.Client) error {
-		if f.dryRun || !f.yes {
-			req.DryRun = true
-			would, err := c.Offsets().Reset(cmd.Context(), req)
+		question := fmt.Sprintf("Set the offsets of %s in %s so?", f.group, f.topic)
+		return a.previewed(f.dryRun, f.yes, question, func(w io.Writer, dry bool) error {
+			req.DryRun = dry
+			offsets, err := c.Offsets().Reset(cmd.Context(), req)
 			if err != nil {
 				return wrapUsage(err)
 			}
-			if f.dryRun {
-				return a.showReset(a.out, would)
-			}
-			if err := a.showReset(a.errOut, would); err != nil {
-				return err
-			}
-			if err := a.confirm(false, "Set the offsets of %s in %s so?", f.group, f.topic); err != nil {
-				return err
-			}
-		}
-		req.DryRun = false
-		did, err := c.Offsets().Reset(cmd.Context(), req)
-		if err != nil {
-			return wrapUsage(err)
-		}
-		return a.showReset(a.out, did)
+			return a.showReset(w, offsets)
+		})
 	})
 }
 
 // showReset writes what a reset does to each queue.
 func (a *app) showReset(w io.Writer, offsets []*config.ResetOffset) error {
-	var rows [][]string
+	l := a.listing(w, "QUEUE", "FROM", "TO", "CHANGE")
 	for _, o := range offsets {
-		if a.json() && w == a.out {
-			if err := printProto(w, o); err != nil {
-				return err
-			}
-			continue
-		}
 		change := "-"
 		switch d := o.GetNewOffset() - o.GetOldOffset(); {
 		case o.GetOldOffset() < 0:
@@ -343,10 +305,10 @@ func (a *app) showReset(w io.Writer, offsets []*config.ResetOffset) error {
 		case d != 0:
 			change = fmt.Sprintf("%+d", d)
 		}
-		rows = append(rows, []string{itoa(o.GetQueueId()), unlessNone(o.GetOldOffset()), itoa(o.GetNewOffset()), change})
+		if err := l.add(o, itoa(o.GetQueueId()), unlessNone(o.GetOldOffset()), itoa(o.GetNewOffset()), change); err != nil {
+			return err
+		}
 	}
-	if len(rows) > 0 {
-		table(w, []string{"QUEUE", "FROM", "TO", "CHANGE"}, rows)
-	}
+	l.end()
 	return nil
 }

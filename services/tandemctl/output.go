@@ -44,6 +44,39 @@ func table(w io.Writer, header []string, rows [][]string) {
 	_ = tw.Flush() // there is no way to report it
 }
 
+// listing is a list of results: a line of JSON for each as it comes, or a table at the end.
+type listing struct {
+	w      io.Writer
+	json   bool
+	header []string
+	rows   [][]string
+}
+
+// listing begins one on w. Only stdout gets JSON.
+func (a *app) listing(w io.Writer, header ...string) *listing {
+	return &listing{w: w, json: a.json() && w == a.out, header: header}
+}
+
+// add lists v, whose row in the table is cells.
+func (l *listing) add(v any, cells ...string) error {
+	if !l.json {
+		l.rows = append(l.rows, cells)
+		return nil
+	}
+	if m, ok := v.(proto.Message); ok {
+		return printProto(l.w, m)
+	}
+	return printJSON(l.w, v)
+}
+
+// end writes the table. It reports whether a table was due and has no row.
+func (l *listing) end() (empty bool) {
+	if len(l.rows) > 0 {
+		table(l.w, l.header, l.rows)
+	}
+	return !l.json && len(l.rows) == 0
+}
+
 // stream writes rows one by one, under a header that comes with the first, in columns of fixed width.
 type stream struct {
 	w      io.Writer
@@ -63,13 +96,7 @@ func (s *stream) row(cells ...string) {
 func (s *stream) line(cells []string) {
 	var b strings.Builder
 	for i, c := range cells {
-		if i > 0 {
-			b.WriteString("  ")
-		}
-		b.WriteString(c)
-		if i < len(cells)-1 {
-			b.WriteString(strings.Repeat(" ", max(0, s.widths[i]-utf8.RuneCountInString(c))))
-		}
+		sayf(&b, "%-*s  ", s.widths[i], c)
 	}
 	say(s.w, strings.TrimRight(b.String(), " "))
 }

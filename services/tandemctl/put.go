@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -28,13 +29,9 @@ type putFlags struct {
 	properties []string
 	acks       int32
 	wait       time.Duration
-	file       string
-	count      int
-	number     bool
-	batch      int
-	stream     bool
-	resend     bool
-	quiet      bool
+	bodyFlags
+	resend bool
+	quiet  bool
 }
 
 func (a *app) putCommand() *cobra.Command {
@@ -73,14 +70,14 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 	if err := f.check(args); err != nil {
 		return err
 	}
-	bodies, failed, err := a.bodies(f, args)
+	bodies, failed, err := a.bodies(&f.bodyFlags, args)
 	if err != nil {
 		return err
 	}
 	if f.number {
 		bodies = numbered(bodies)
 	}
-	props, err := parseProperties(f.properties)
+	props, err := pairs("property", f.properties)
 	if err != nil {
 		return err
 	}
@@ -122,12 +119,25 @@ func (f *putFlags) check(args []string) error {
 		return usagef("--queue %d is negative", f.queue)
 	case f.wait < 0:
 		return usagef("--wait %v is negative", f.wait)
+	}
+	return f.bodyFlags.check(args, "message")
+}
+
+// bodyFlags say which bodies put and ledger append send, and how.
+type bodyFlags struct {
+	file           string
+	count, batch   int
+	number, stream bool
+}
+
+func (f *bodyFlags) check(args []string, what string) error {
+	switch {
 	case f.count < 1:
 		return usagef("--count %d is not above 0", f.count)
 	case f.file != "" && len(args) > 0:
 		return usagef("give either a body or --file")
 	case f.file != "" && f.count > 1:
-		return usagef("--count repeats one message: it does not go with --file")
+		return usagef("--count repeats one %s: it does not go with --file", what)
 	case f.batch < 0 || f.batch > 4096:
 		return usagef("--batch %d is not within 1 and 4096", f.batch)
 	case f.batch > 0 && f.stream:
@@ -136,20 +146,8 @@ func (f *putFlags) check(args []string) error {
 	return nil
 }
 
-func parseProperties(list []string) (map[string]string, error) {
-	props := make(map[string]string, len(list))
-	for _, p := range list {
-		name, value, ok := strings.Cut(p, "=")
-		if !ok || name == "" {
-			return nil, usagef("--property %q is not name=value", p)
-		}
-		props[name] = value
-	}
-	return props, nil
-}
-
 // bodies returns the bodies to put, and where a failure to read them is found at the end.
-func (a *app) bodies(f *putFlags, args []string) (iter.Seq[[]byte], *error, error) {
+func (a *app) bodies(f *bodyFlags, args []string) (iter.Seq[[]byte], *error, error) {
 	failed := new(error)
 	if f.file != "" {
 		in := io.NopCloser(a.in)
@@ -369,7 +367,7 @@ func (t *tally) end(err error) error {
 	if !t.a.json() && (t.total+t.failed > 1 || t.quiet) {
 		took := time.Since(t.began)
 		sayf(t.a.out, "%s in %s (%.0f/s)", plural(t.total+t.failed, "message"), shortDuration(took), float64(t.total)/took.Seconds())
-		for _, st := range slices.Sorted(mapKeys(t.counts)) {
+		for _, st := range slices.Sorted(maps.Keys(t.counts)) {
 			sayf(t.a.out, ", %d %s", t.counts[st], client.StatusName(st))
 		}
 		if t.failed > 0 {
@@ -388,7 +386,7 @@ func (t *tally) verdict() error {
 	if t.total == t.counts[client.StatusOK] {
 		return nil
 	}
-	for _, st := range slices.Sorted(mapKeys(t.counts)) {
+	for _, st := range slices.Sorted(maps.Keys(t.counts)) {
 		if st != client.StatusOK {
 			what, next := statusMeaning(st)
 			if t.group != nil && fewSlaves(st) {
@@ -415,7 +413,7 @@ func fewSlaves(s client.Status) bool {
 }
 
 func (t *tally) tooFewSlaves() bool {
-	return slices.ContainsFunc(slices.Collect(mapKeys(t.counts)), fewSlaves)
+	return slices.ContainsFunc(slices.Collect(maps.Keys(t.counts)), fewSlaves)
 }
 
 // group says that more slaves were asked for than there are.
@@ -445,20 +443,9 @@ func (a *app) groupOf(ctx context.Context, c *client.Client, acks int32) *group 
 	if known >= acks {
 		return nil
 	}
-	g := &group{
+	return &group{
 		what: fmt.Sprintf("%s connected to the master so far, %s asks for %d", are(int(known), "slave"), by, acks),
 		next: "`tandemctl status` shows which are there: slaves come by themselves within seconds after a start or a change of the master; else start as many, or ask for fewer with --acks",
-	}
-	return g
-}
-
-func mapKeys[V any](m map[client.Status]V) iter.Seq[client.Status] {
-	return func(yield func(client.Status) bool) {
-		for k := range m {
-			if !yield(k) {
-				return
-			}
-		}
 	}
 }
 

@@ -37,29 +37,20 @@ func (a *app) queues(ctx context.Context, topic string, wide bool) error {
 		if err != nil {
 			return err
 		}
-		if a.json() {
-			for _, q := range qs {
-				if err := printProto(a.out, q); err != nil {
-					return err
-				}
-			}
-			return nil
-		}
-		if len(qs) == 0 {
-			say(a.errOut, a.hint("no queues yet; `tandemctl put --topic demo hello` makes one"))
-			return nil
-		}
-		rows := make([][]string, 0, len(qs))
+		l := a.listing(a.out, "TOPIC", "QUEUE", "FIRST", "NEXT", "MESSAGES")
 		for _, q := range qs {
 			name := q.GetTopic()
 			if !wide {
 				name = middle(name, topicWidth)
 			}
-			rows = append(rows, []string{
-				name, itoa(q.GetQueueId()), itoa(q.GetMinQueueOffset()), itoa(q.GetMaxQueueOffset()), itoa(q.GetMaxQueueOffset() - q.GetMinQueueOffset()),
-			})
+			first, next := q.GetMinQueueOffset(), q.GetMaxQueueOffset()
+			if err := l.add(q, name, itoa(q.GetQueueId()), itoa(first), itoa(next), itoa(next-first)); err != nil {
+				return err
+			}
 		}
-		table(a.out, []string{"TOPIC", "QUEUE", "FIRST", "NEXT", "MESSAGES"}, rows)
+		if l.end() {
+			say(a.errOut, a.hint("no queues yet; `tandemctl put --topic demo hello` makes one"))
+		}
 		return nil
 	})
 }

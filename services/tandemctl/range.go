@@ -47,18 +47,7 @@ func (a *app) copyRange(ctx context.Context, f *rangeFlags) error {
 		if err != nil {
 			return err
 		}
-		if f.file == "" {
-			_, err = admin.Range(ctx, f.from, f.to, a.out)
-			return err
-		}
-		return a.rangeToFile(ctx, admin, f)
+		return a.save(f.file, f.force, " from offset "+itoa(f.from),
+			func(w io.Writer) (int64, error) { return admin.Range(ctx, f.from, f.to, w) })
 	})
-}
-
-func (a *app) rangeToFile(ctx context.Context, admin *client.Admin, f *rangeFlags) error {
-	n, err := newFile(f.file, f.force, func(w io.Writer) (int64, error) { return admin.Range(ctx, f.from, f.to, w) })
-	if err == nil {
-		sayf(a.errOut, "%s from offset %d written to %s\n", sizeText(n), f.from, f.file)
-	}
-	return err
 }

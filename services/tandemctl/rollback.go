@@ -49,7 +49,7 @@ type keptRange struct {
 
 func (a *app) rollbackList(ctx context.Context) error {
 	return a.with(ctx, func(c *client.Client) error {
-		var rows [][]string
+		l := a.listing(a.out, "ADDRESS", "NAME", "FROM", "TO", "TRUNCATED BY EPOCH", "SIZE", "COMPLETE")
 		var failed error
 		for _, addr := range c.Addresses() {
 			admin, err := c.Admin(addr)
@@ -59,30 +59,17 @@ func (a *app) rollbackList(ctx context.Context) error {
 			all, err := admin.Rollbacks(ctx)
 			failed = errors.Join(failed, err)
 			for _, r := range all {
-				if a.json() {
-					if err := printJSON(a.out, keptRange{
-						addr, r.GetName(), r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), r.GetSize(), r.GetWhole(),
-					}); err != nil {
-						return err
-					}
-					continue
+				k := keptRange{addr, r.GetName(), r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), r.GetSize(), r.GetWhole()}
+				if err := l.add(k, addr, k.Name, itoa(k.FromOffset), itoa(k.ToOffset), itoa(k.Epoch), sizeText(k.Size),
+					yesNo(k.Complete)); err != nil {
+					return err
 				}
-				complete := "yes"
-				if !r.GetWhole() {
-					complete = "no"
-				}
-				rows = append(rows, []string{addr, r.GetName(), itoa(r.GetFromOffset()), itoa(r.GetToOffset()), itoa(r.GetEpoch()), sizeText(r.GetSize()), complete})
 			}
 		}
-		if len(rows) > 0 {
-			table(a.out, []string{"ADDRESS", "NAME", "FROM", "TO", "TRUNCATED BY EPOCH", "SIZE", "COMPLETE"}, rows)
-		} else if !a.json() && failed == nil {
+		if l.end() && failed == nil {
 			say(a.errOut, "nothing is kept: no log was truncated")
 		}
-		if failed != nil {
-			return errors.Join(flatten(failed)...)
-		}
-		return nil
+		return errors.Join(flatten(failed)...)
 	})
 }
 
@@ -130,7 +117,7 @@ func (a *app) rollbackShow(cmd *cobra.Command, f *showFlags, addr, name string) 
 	}
 	return a.node(cmd, addr, func(ctx context.Context, _ *client.Client, admin *client.Admin) error {
 		if f.raw {
-			return a.copyRollback(ctx, admin, f, name)
+			return a.save(f.file, f.force, "", func(w io.Writer) (int64, error) { return admin.CopyRollback(ctx, name, w) })
 		}
 		p := a.printer(&readFlags{full: f.full})
 		if err := admin.ReadRollback(ctx, name, p.print, a.sayGap); err != nil {
@@ -148,34 +135,28 @@ func (a *app) sayGap(g *client.RollbackGap) error {
 	return nil
 }
 
-func (a *app) copyRollback(ctx context.Context, admin *client.Admin, f *showFlags, name string) error {
-	if f.file == "" {
-		_, err := admin.CopyRollback(ctx, name, a.out)
+// save has write fill a new file, or stdout without a name, and reports the size with note after it. It leaves no half
+// file behind: one that failed is removed.
+func (a *app) save(name string, over bool, note string, write func(io.Writer) (int64, error)) error {
+	if name == "" {
+		_, err := write(a.out)
 		return err
 	}
-	n, err := newFile(f.file, f.force, func(w io.Writer) (int64, error) { return admin.CopyRollback(ctx, name, w) })
-	if err == nil {
-		sayf(a.errOut, "%s written to %s\n", sizeText(n), f.file)
-	}
-	return err
-}
-
-// newFile has write fill a new file. It leaves no half file behind: one that failed is removed.
-func newFile(name string, over bool, write func(io.Writer) (int64, error)) (int64, error) {
 	mode := os.O_WRONLY | os.O_CREATE | os.O_EXCL
 	if over {
 		mode = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	}
 	out, err := os.OpenFile(name, mode, 0o644)
 	if errors.Is(err, os.ErrExist) {
-		return 0, usagef("%s exists; write over it with --force", name)
+		return usagef("%s exists; write over it with --force", name)
 	}
 	if err != nil {
-		return 0, &usageError{fmt.Errorf("cannot write there: %w", err)}
+		return &usageError{fmt.Errorf("cannot write there: %w", err)}
 	}
 	n, err := write(out)
 	if err = errors.Join(err, out.Close()); err != nil {
-		return n, errors.Join(err, os.Remove(name))
+		return errors.Join(err, os.Remove(name))
 	}
-	return n, nil
+	sayf(a.errOut, "%s%s written to %s\n", sizeText(n), note, name)
+	return nil
 }

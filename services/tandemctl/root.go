@@ -1,11 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"time"
 
@@ -91,12 +91,8 @@ func (a *app) root() *cobra.Command {
 }
 
 func (a *app) globalFlags(root *cobra.Command) {
-	addr := defaultAddr
-	if v := a.env(addrVar); v != "" {
-		addr = v
-	}
+	a.addrFlag(root, &a.addr, "storages", addrVar, defaultAddr)
 	f := root.PersistentFlags()
-	f.StringSliceVar(&a.addr, "addr", strings.Split(addr, ","), "gRPC `addresses` of the storages, host:port separated by commas (env "+addrVar+")")
 	f.DurationVar(&a.timeout, "timeout", 10*time.Second, "longest `time` for one call")
 	f.StringVarP(&a.output, "output", "o", "table", "`format`: table or json (one object a line)")
 	f.BoolVar(&a.tls.Enable, "tls", false, "speak TLS, trusting the system's certificates unless --tls-ca is given")
@@ -121,20 +117,26 @@ func (a *app) globalFlags(root *cobra.Command) {
 	}
 }
 
+// addrFlag adds --addr to cmd and the commands below it, where it hides that of a command above.
+func (a *app) addrFlag(cmd *cobra.Command, to *[]string, of, variable, otherwise string) {
+	cmd.PersistentFlags().StringSliceVar(to, "addr", strings.Split(cmp.Or(a.env(variable), otherwise), ","),
+		"gRPC `addresses` of the "+of+", host:port separated by commas (env "+variable+")")
+}
+
+func trimmed(addrs []string) (out []string) {
+	for _, addr := range addrs {
+		out = append(out, strings.TrimSpace(addr))
+	}
+	return out
+}
+
 // dial makes a client of the given addresses, or of --addr.
 func (a *app) dial(ctx context.Context, addrs ...string) (*client.Client, error) {
 	if len(addrs) == 0 {
 		addrs = a.addr
 	}
-	trimmed := slices.Clone(addrs)
-	for i := range trimmed {
-		trimmed[i] = strings.TrimSpace(trimmed[i])
-	}
-	c, err := client.Dial(ctx, client.Options{Addresses: trimmed, TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage)})
-	if err != nil {
-		return nil, wrapUsage(err)
-	}
-	return c, nil
+	c, err := client.Dial(ctx, client.Options{Addresses: trimmed(addrs), TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage)})
+	return c, wrapUsage(err)
 }
 
 // with calls f with a client of --addr.

@@ -118,8 +118,7 @@ func (t *tailer) follow(ctx context.Context, q *client.Queue, first bool) error 
 func (t *tailer) retrying(err error, pause time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	what, _ := explain(err)
-	sayf(t.a.errOut, "tandemctl: %s; trying again in %s\n", what, shortDuration(pause))
+	t.a.tailRetrying(err, pause)
 }
 
 func (t *tailer) print(m *client.StoredMessage) error {

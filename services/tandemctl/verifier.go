@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // Stretches of the comparison, bytes.
@@ -136,10 +137,8 @@ func (v *verifier) awaitEnds(ctx context.Context, r *verdict, until int64) error
 			return nil
 		}
 		v.progress.say("waiting for the shorter log, %s missing", sizeText(until-min(r.A.Written, r.B.Written)))
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(50 * time.Millisecond):
 		}
 		if err := v.ends(ctx, r); err != nil {
 			return err

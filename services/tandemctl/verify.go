@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"strconv"
@@ -155,17 +153,7 @@ func (a *app) printVerdict(r *verdict) error {
 }
 
 // hexAt renders the bytes of b from i that are shown, apart.
-func hexAt(b []byte, i int) string {
-	b = b[i:min(len(b), i+shownBytes)]
-	var out bytes.Buffer
-	for j := range b {
-		if j > 0 {
-			out.WriteByte(' ')
-		}
-		out.WriteString(hex.EncodeToString(b[j : j+1]))
-	}
-	return out.String()
-}
+func hexAt(b []byte, i int) string { return fmt.Sprintf("% x", b[i:min(len(b), i+shownBytes)]) }
 
 // firstDifference returns the first index at which a and b differ; the shorter one's length when it is the other's prefix.
 func firstDifference(a, b []byte) int {
