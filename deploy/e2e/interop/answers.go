@@ -3,7 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -33,7 +33,7 @@ func (p *started) answers(ctx context.Context) (*answers, error) {
 	a := &answers{
 		topics: map[string]*configclient.Topic{}, groups: map[string]*configclient.Group{}, queues: map[queueOf]int64{}, delays: map[int32]int64{},
 	}
-	err := p.api.Topics().List(ctx, "", func(t *configclient.Topic) error {
+	err := p.config.Topics().List(ctx, "", func(t *configclient.Topic) error {
 		t.Etag = 0
 		a.topics[t.GetName()] = t
 		return nil
@@ -41,7 +41,7 @@ func (p *started) answers(ctx context.Context) (*answers, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = p.api.Groups().List(ctx, "", func(g *configclient.Group) error {
+	err = p.config.Groups().List(ctx, "", func(g *configclient.Group) error {
 		g.Etag = 0
 		a.groups[g.GetName()] = g
 		return nil
@@ -51,7 +51,7 @@ func (p *started) answers(ctx context.Context) (*answers, error) {
 	}
 	for group := range a.groups {
 		for topic := range a.topics {
-			held, err := p.api.Offsets().Query(ctx, group, topic)
+			held, err := p.config.Offsets().Query(ctx, group, topic)
 			if err != nil {
 				return nil, err
 			}
@@ -60,7 +60,7 @@ func (p *started) answers(ctx context.Context) (*answers, error) {
 			}
 		}
 	}
-	delays, err := p.api.Offsets().QueryDelay(ctx)
+	delays, err := p.config.Offsets().QueryDelay(ctx)
 	for _, d := range delays {
 		a.delays[d.GetLevel()] = d.GetOffset()
 	}
@@ -70,20 +70,8 @@ func (p *started) answers(ctx context.Context) (*answers, error) {
 // same says what of a another node's or life's answers have not. What is not known is not compared where the tables
 // were in foreign hands.
 func (a *answers) same(now *answers, foreign bool) error {
-	err := sameMessages("topic", a.topics, now.topics, func(t *configclient.Topic) {
-		if foreign {
-			t.UnknownJson = ""
-		}
-	})
-	if err != nil {
-		return err
-	}
-	err = sameMessages("group", a.groups, now.groups, func(g *configclient.Group) {
-		if foreign {
-			g.UnknownJson = ""
-		}
-	})
-	if err != nil {
+	if err := errors.Join(sameMessages("topic", a.topics, now.topics, foreign),
+		sameMessages("group", a.groups, now.groups, foreign)); err != nil {
 		return err
 	}
 	if !maps.Equal(a.queues, now.queues) {
@@ -95,7 +83,7 @@ func (a *answers) same(now *answers, foreign bool) error {
 	return nil
 }
 
-func sameMessages[M proto.Message](what string, was, is map[string]M, but func(M)) error {
+func sameMessages[M proto.Message](what string, was, is map[string]M, foreign bool) error {
 	if len(was) != len(is) {
 		return fmt.Errorf("%ss: there were %d and are %d", what, len(was), len(is))
 	}
@@ -105,8 +93,10 @@ func sameMessages[M proto.Message](what string, was, is map[string]M, but func(M
 			return fmt.Errorf("%s %s is lost", what, name)
 		}
 		m, now = proto.CloneOf(m), proto.CloneOf(now)
-		but(m)
-		but(now)
+		if unknown := m.ProtoReflect().Descriptor().Fields().ByName("unknown_json"); foreign {
+			m.ProtoReflect().Clear(unknown)
+			now.ProtoReflect().Clear(unknown)
+		}
 		if !proto.Equal(m, now) {
 			return fmt.Errorf("%s %s was %v and is %v", what, name, m, now)
 		}
@@ -133,15 +123,9 @@ func strange(store string) (n int, err error) {
 func storeDocuments(store string) (tables, error) {
 	out := tables{}
 	for file := range tableFields {
-		text, err := os.ReadFile(filepath.Join(store, "config", file))
+		doc, err := readJSON(filepath.Join(store, "config", file))
 		if err != nil {
 			return nil, err
-		}
-		dec := json.NewDecoder(bytes.NewReader(integerKey.ReplaceAll(text, []byte(`$1"$2":`))))
-		dec.UseNumber()
-		doc := map[string]any{}
-		if err := dec.Decode(&doc); err != nil {
-			return nil, fmt.Errorf("%s of %s: %w", file, store, err)
 		}
 		delete(doc, "dataVersion")
 		out[file] = doc

@@ -8,9 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/client"
 )
 
 // behindSize is how much of the load a slave has when it is stopped: many files.
@@ -18,7 +15,7 @@ const behindSize = 4 << 20
 
 // behind has a broker start on folders of slaves that Tandem stopped before their queues were complete.
 func behind(ctx context.Context, s *stage, version string) (string, error) {
-	j, err := s.judge(ctx, version)
+	j, err := s.judge(ctx, s.q)
 	if err != nil {
 		return "", err
 	}
@@ -45,11 +42,8 @@ func behind(ctx context.Context, s *stage, version string) (string, error) {
 
 // stoppedUnderLoad returns the folder of a Tandem slave that was stopped while its master took as many puts as it could.
 func (s *stage) stoppedUnderLoad(ctx context.Context) (string, error) {
-	master, err := s.tandem(ctx, filepath.Join(s.dir, "master"), fileSizes, "brokerRole: SYNC_MASTER")
+	master, err := s.writable(ctx, filepath.Join(s.dir, "master"), fileSizes, "brokerRole: SYNC_MASTER")
 	if err != nil {
-		return "", err
-	}
-	if err := master.await(ctx, "opening", (*client.NodeStatus).GetOpen); err != nil {
 		return "", err
 	}
 	slave, err := s.tandem(ctx, filepath.Join(s.dir, "slave"), fileSizes, "brokerRole: SLAVE", "brokerId: 1",
@@ -57,9 +51,7 @@ func (s *stage) stoppedUnderLoad(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	err = slave.await(ctx, "being in sync", func(st *client.NodeStatus) bool {
-		return st.GetUpstream().GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC
-	})
+	err = slave.follows(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -69,10 +61,7 @@ func (s *stage) stoppedUnderLoad(ctx context.Context) (string, error) {
 		return "", err
 	}
 	log := newWalker(slave.store)
-	err = await(ctx, "the slave having some of the load", func() (bool, error) {
-		end, err := log.end()
-		return end >= behindSize, err
-	})
+	err = log.reach(ctx, "the slave having some of the load", behindSize)
 	if err == nil {
 		err = slave.Stop(ctx)
 	}
@@ -99,10 +88,7 @@ func (s *stage) leftBehind(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := n.await(ctx, "answering", func(*client.NodeStatus) bool { return true }); err != nil {
-		return "", err
-	}
-	return store, n.Stop(ctx)
+	return store, steps(ctx, n.answers, n.Stop)
 }
 
 // readable wants each message of a topic in the log from a broker that starts on the folder, and returns their number.
@@ -116,13 +102,9 @@ func (j *judge) readable(ctx context.Context, store, topic string) (int, error) 
 	if err != nil {
 		return 0, err
 	}
-	var got []string
 	_, _, err = j.client.Ask(ctx, "topic %s %s 8", b.addr, topic) // the storage had no table of topics
 	if err == nil {
-		got, err = j.receives(ctx, len(log), topic)
+		err = j.delivers(ctx, log, topic)
 	}
-	if err == nil {
-		err = sameLines(log, got)
-	}
-	return len(got), errors.Join(err, b.Kill())
+	return len(log), errors.Join(err, b.Kill())
 }

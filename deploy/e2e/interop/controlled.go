@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -30,7 +28,6 @@ const controllerRemedy = "enableControllerMode=false"
 // mode is the story of controlled.
 type mode struct {
 	*stage
-	q          *rocketmq.RocketMQ
 	controller *spawn.Process // a name server that is the controller too
 	settings   []string       // of its brokers
 	nameServer string
@@ -39,15 +36,9 @@ type mode struct {
 
 // controlled has brokers in controller mode on either side of Tandem.
 func controlled(ctx context.Context, s *stage, version string) (string, error) {
-	q, err := s.rocketmq(ctx, version)
-	if err != nil {
+	m := &mode{stage: s}
+	if err := steps(ctx, m.begin, m.refusedSlave, m.refusedMaster); err != nil {
 		return "", err
-	}
-	m := &mode{stage: s, q: q}
-	for _, act := range []func(context.Context) error{m.begin, m.refusedSlave, m.refusedMaster} {
-		if err := act(ctx); err != nil {
-			return "", err
-		}
 	}
 	return fmt.Sprintf("RocketMQ %s brokers in controller mode are refused by name on either side of Tandem, "+
 		"and no put is confirmed for them", version), nil
@@ -86,14 +77,6 @@ func beginAt(store string, offset int64) error {
 	return os.Truncate(name, logFileSize)
 }
 
-func portOf(addr string) (int, error) {
-	_, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return 0, err
-	}
-	return strconv.Atoi(port)
-}
-
 // refusedSlave has Tandem follow the master.
 func (m *mode) refusedSlave(ctx context.Context) error {
 	c, err := m.rocketClient(ctx, m.q, m.nameServer)
@@ -110,7 +93,7 @@ func (m *mode) refusedSlave(ctx context.Context) error {
 		return fmt.Errorf("without a slave: %w", err)
 	}
 	store := filepath.Join(m.dir, "tandem-slave")
-	if err := copyFiles(filepath.Join(m.master.store, "commitlog"), filepath.Join(store, "commitlog")); err != nil {
+	if err := os.CopyFS(filepath.Join(store, "commitlog"), os.DirFS(filepath.Join(m.master.store, "commitlog"))); err != nil {
 		return err
 	}
 	n, err := m.tandem(ctx, store, "brokerRole: SLAVE", "brokerId: 2",
@@ -153,18 +136,11 @@ func (m *mode) refusedMaster(ctx context.Context) error {
 	if err := beginAt(store, handshakeReport); err != nil {
 		return err
 	}
-	n, err := m.tandem(ctx, store, "brokerRole: SYNC_MASTER", "ha: {legacySlaves: true}")
+	n, err := m.writable(ctx, store, "brokerRole: SYNC_MASTER", "ha: {legacySlaves: true}")
 	if err != nil {
 		return err
 	}
-	if err := n.await(ctx, "opening", (*client.NodeStatus).GetOpen); err != nil {
-		return err
-	}
-	port, err := portOf(m.master.haAddr)
-	if err != nil {
-		return err
-	}
-	link, err := faults.NewLink(port, n.haAddr)
+	link, err := faults.NewLink(int(netip.MustParseAddrPort(m.master.haAddr).Port()), n.haAddr)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/spawn"
@@ -33,24 +34,11 @@ type dledger struct {
 }
 
 func (s *stage) dledger(ctx context.Context) (*dledger, error) {
-	home := filepath.Join(s.dir, "dledger-"+dledgerVersion)
-	for _, name := range []string{"ledger.xml", "Ledger.java"} {
-		b, err := peerFiles.ReadFile("peer/" + name)
-		if err != nil {
-			return nil, err
-		}
-		if err := write(filepath.Join(home, name), b); err != nil {
-			return nil, err
-		}
+	if err := os.CopyFS(s.dir, peerFiles); err != nil {
+		return nil, err
 	}
-	list := filepath.Join(home, "classpath")
-	mvn := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", filepath.Join(home, "ledger.xml"), "-Ddledger="+dledgerVersion,
-		"dependency:build-classpath", "-Dmdep.outputFile="+list)
-	if out, err := mvn.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("resolve DLedger %s by Maven: %w: %s", dledgerVersion, err, bytes.TrimSpace(out))
-	}
-	b, err := os.ReadFile(list)
-	return &dledger{stage: s, classpath: strings.TrimSpace(string(b)), source: filepath.Join(home, "Ledger.java")}, err
+	classpath, err := rocketmq.Classpath(ctx, filepath.Join(s.dir, "peer/ledger.xml"), "dledger="+dledgerVersion)
+	return &dledger{stage: s, classpath: classpath, source: filepath.Join(s.dir, "peer/Ledger.java")}, err
 }
 
 // run runs a command of peer/Ledger.java on a folder to its end and returns the entries that it printed.
@@ -72,23 +60,8 @@ func (d *dledger) run(ctx context.Context, command, folder string, args ...strin
 	}
 	cmd := exec.Command("java", append(all, args...)...) //nolint:noctx // the stage ends it
 	cmd.Dir = d.dir
-	var out bytes.Buffer
-	cmd.Stdout = &out
 	d.runs++
-	p, err := d.start(fmt.Sprintf("dledger-%d-%s", d.runs, command), cmd)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.Finish(ctx); err != nil {
-		return nil, fmt.Errorf("DLedger's %s of %s: %w", command, folder, err)
-	}
-	var lines []string
-	for line := range strings.Lines(out.String()) {
-		if line, ok := strings.CutPrefix(line, "> "); ok {
-			lines = append(lines, strings.TrimRight(line, "\n"))
-		}
-	}
-	return lines, nil
+	return d.marked(ctx, fmt.Sprintf("dledger-%d-%s", d.runs, command), cmd)
 }
 
 // readAs has DLedger read the folder of each member and holds it against want. Behind that there may be no-ops: nodes that stop
@@ -126,14 +99,8 @@ func sameEntries(want, got []string) error {
 		return fmt.Errorf("%d entries, %d are due", len(got), len(want))
 	}
 	for i, w := range want {
-		g := got[i]
-		if prefix, ok := strings.CutSuffix(w, keyed); ok {
-			if !strings.HasPrefix(g, prefix) {
-				return fmt.Errorf("entry %q, due is %q", g, w)
-			}
-			continue
-		}
-		if g != w {
+		prefix, hasKey := strings.CutSuffix(w, keyed)
+		if g := got[i]; g != w && (!hasKey || !strings.HasPrefix(g, prefix)) {
 			return fmt.Errorf("entry %q, due is %q", g, w)
 		}
 	}
@@ -173,7 +140,7 @@ func (s *stage) group(folder string) (*group, error) {
 		if err != nil {
 			return nil, err
 		}
-		g.addrs = append(g.addrs, fmt.Sprintf("127.0.0.1:%d", port))
+		g.addrs = append(g.addrs, spawn.Loopback(port))
 		peers = append(peers, fmt.Sprintf("n%d-%s", i, g.addrs[i]))
 	}
 	for i := range members {

@@ -2,11 +2,13 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,6 +55,14 @@ func (w *walker) end() (int64, error) {
 		}
 		w.at = next
 	}
+}
+
+// reach waits until the log ends at or after an offset.
+func (w *walker) reach(ctx context.Context, what string, offset int64) error {
+	return await(ctx, what, func() (bool, error) {
+		end, err := w.end()
+		return end >= offset, err
+	})
 }
 
 // step returns where the record at w.at ends, or w.at where there is none.
@@ -168,7 +178,7 @@ func sameFiles(a, b string) (t tally, err error) {
 		return t, err
 	}
 	queues := map[string]bool{}
-	for _, name := range sortedKeys(fa) {
+	for _, name := range slices.Sorted(maps.Keys(fa)) {
 		have, ok := fb[name]
 		if !ok {
 			return t, fmt.Errorf("%s has no %s, %s has", b, name, a)
@@ -180,7 +190,7 @@ func sameFiles(a, b string) (t tally, err error) {
 		queues[filepath.Dir(name)] = true
 		t.units += len(bytes.TrimRight(have, "\x00")) / unit
 	}
-	for _, name := range sortedKeys(fb) {
+	for _, name := range slices.Sorted(maps.Keys(fb)) {
 		if _, ok := fa[name]; !ok {
 			return t, fmt.Errorf("%s has no %s, %s has", a, name, b)
 		}
@@ -200,15 +210,6 @@ func firstDifference(a, b []byte) int {
 		return min(len(a), len(b))
 	}
 	return -1
-}
-
-func sortedKeys(m map[string][]byte) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }
 
 // partOf compares what part has with the same places of full: its log from its first file to its last record, and every
@@ -252,7 +253,7 @@ func (t *tally) partOfQueues(part, full string) error {
 		return err
 	}
 	queues := map[string]bool{}
-	for _, name := range sortedKeys(p) {
+	for _, name := range slices.Sorted(maps.Keys(p)) {
 		t.queueFiles++
 		queues[filepath.Dir(name)] = true
 		for at := 0; at+unit <= len(p[name]); at += unit {
@@ -269,7 +270,7 @@ func (t *tally) partOfQueues(part, full string) error {
 		}
 	}
 	t.queues = len(queues)
-	for _, name := range sortedKeys(f) {
+	for _, name := range slices.Sorted(maps.Keys(f)) {
 		for at := 0; at+unit <= len(f[name]); at += unit {
 			u := f[name][at : at+unit]
 			offset, size := int64(binary.BigEndian.Uint64(u)), int64(binary.BigEndian.Uint32(u[8:]))

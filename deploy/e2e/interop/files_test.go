@@ -17,7 +17,7 @@ import (
 func copyOf(t *testing.T, archive, side string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), side)
-	if err := copyFiles(filepath.Join(testkit.Golden(t, archive), side), dir); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(testkit.Golden(t, archive), side))); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -7,16 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
-
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
-	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/client"
 )
 
 // follow is the story of scenario follow: a RocketMQ master, its own slave beside it, and Tandem as a second slave.
 type follow struct {
 	*stage
-	q          *rocketmq.RocketMQ
 	nameServer string
 	client     *rocketClient
 	master     *broker
@@ -32,15 +27,9 @@ const (
 )
 
 func followed(ctx context.Context, s *stage, version string) (string, error) {
-	q, err := s.rocketmq(ctx, version)
-	if err != nil {
+	f := &follow{stage: s}
+	if err := steps(ctx, f.begin, f.join, f.crash, f.settle, f.alone, f.end); err != nil {
 		return "", err
-	}
-	f := &follow{stage: s, q: q}
-	for _, act := range []func(context.Context) error{f.begin, f.join, f.crash, f.settle, f.alone, f.end} {
-		if err := act(ctx); err != nil {
-			return "", err
-		}
 	}
 	return f.compare()
 }
@@ -75,10 +64,7 @@ func (f *follow) grown(ctx context.Context, n int64) error {
 	if err != nil {
 		return err
 	}
-	return await(ctx, fmt.Sprintf("the load writing %d bytes", n), func() (bool, error) {
-		end, err := f.log.end()
-		return end >= from+n, err
-	})
+	return f.log.reach(ctx, fmt.Sprintf("the load writing %d bytes", n), from+n)
 }
 
 // join starts both slaves, empty, and waits until both follow.
@@ -125,9 +111,7 @@ func (f *follow) caughtUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return f.tandem.await(ctx, "being in sync", func(st *client.NodeStatus) bool {
-		return st.GetUpstream().GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC
-	})
+	return f.tandem.follows(ctx)
 }
 
 // slaveFollows waits until RocketMQ's slave has all that the master has now.
@@ -137,17 +121,14 @@ func (f *follow) slaveFollows(ctx context.Context) error {
 		return err
 	}
 	w := newWalker(f.slave.store)
-	return await(ctx, "RocketMQ's slave catching up", func() (bool, error) {
-		at, err := w.end()
-		return at >= end, err
-	})
+	return w.reach(ctx, "RocketMQ's slave catching up", end)
 }
 
 // crash kills Tandem twice, each time for longer than a log file takes.
 func (f *follow) crash(ctx context.Context) error {
 	for i := range 2 {
 		if i == 1 { // once where it follows, once in the middle of catching up
-			if err := f.tandem.await(ctx, "answering", func(*client.NodeStatus) bool { return true }); err != nil {
+			if err := f.tandem.answers(ctx); err != nil {
 				return err
 			}
 		}
@@ -185,10 +166,7 @@ func (f *follow) settle(ctx context.Context) error {
 	if strings.Contains(statuses, "FAILED") {
 		return errors.New("some sends failed; see the client's log")
 	}
-	if err := f.slaveFollows(ctx); err != nil {
-		return err
-	}
-	return f.slave.Stop(ctx)
+	return steps(ctx, f.slaveFollows, f.slave.Stop)
 }
 
 // alone shows that the master's sends wait for Tandem's reports when it is the only slave.
@@ -232,10 +210,7 @@ func (f *follow) end(ctx context.Context) error {
 	if err := f.tandem.has(ctx, last); err != nil {
 		return err
 	}
-	if err := f.master.Stop(ctx); err != nil {
-		return err
-	}
-	return f.tandem.Stop(ctx)
+	return steps(ctx, f.master.Stop, f.tandem.Stop)
 }
 
 func (f *follow) compare() (string, error) {

@@ -24,19 +24,12 @@ const (
 
 // gone freezes and ends the only slave of a Tandem sync master.
 func gone(ctx context.Context, s *stage, version string) (string, error) {
-	q, err := s.rocketmq(ctx, version)
-	if err != nil {
-		return "", err
-	}
-	n, err := s.tandem(ctx, filepath.Join(s.dir, "tandem"), fileSizes, "brokerRole: SYNC_MASTER",
+	n, err := s.writable(ctx, filepath.Join(s.dir, "tandem"), fileSizes, "brokerRole: SYNC_MASTER",
 		"haHousekeepingInterval: "+housekeeping.String(), "ha: {legacySlaves: true}")
 	if err != nil {
 		return "", err
 	}
-	if err := n.await(ctx, "opening", (*client.NodeStatus).GetOpen); err != nil {
-		return "", err
-	}
-	slave, err := s.javaSlave(ctx, q, n.haAddr)
+	slave, err := s.javaSlave(ctx, s.q, n.haAddr)
 	if err != nil {
 		return "", err
 	}
@@ -61,10 +54,7 @@ func gone(ctx context.Context, s *stage, version string) (string, error) {
 		return "", err
 	}
 	s.say("the JVM goes on (SIGCONT): it connected again, caught up, and 500 puts are PUT_OK")
-	if err := slave.Stop(ctx); err != nil {
-		return "", err
-	}
-	if err := n.Stop(ctx); err != nil {
+	if err := steps(ctx, slave.Stop, n.Stop); err != nil {
 		return "", err
 	}
 	all, err := sameStores(n.store, slave.store)

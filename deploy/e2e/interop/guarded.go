@@ -8,16 +8,12 @@ import (
 
 // guarded follows a master that demands TLS and a user: Tandem names what is missing, one after the other, and with both it has the tables.
 func guarded(ctx context.Context, s *stage, version string) (string, error) {
-	q, err := s.rocketmq(ctx, version)
-	if err != nil {
-		return "", err
-	}
 	store, err := s.unpack("waiting")
 	if err != nil {
 		return "", err
 	}
 	const local = "org.apache.rocketmq.auth.authentication.provider."
-	master, err := s.broker(ctx, q, "master", store, "brokerId=0", "brokerRole=ASYNC_MASTER", "brokerClusterName=TestCluster", // as in its files
+	master, err := s.broker(ctx, s.q, "master", store, "brokerId=0", "brokerRole=ASYNC_MASTER", "brokerClusterName=TestCluster", // as in its files
 		"-Dtls.server.mode=enforcing",
 		"authenticationEnabled=true", "authenticationProvider="+local+"DefaultAuthenticationProvider",
 		"authenticationMetadataProvider="+local+"LocalAuthenticationMetadataProvider",

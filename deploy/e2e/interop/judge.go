@@ -10,23 +10,21 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 // judge is a name server and RocketMQ's own client. Brokers show it what their folders hold.
 type judge struct {
 	*stage
 	q          *rocketmq.RocketMQ
+	names      *spawn.Process
 	nameServer string
 	client     *rocketClient
 }
 
-func (s *stage) judge(ctx context.Context, version string) (*judge, error) {
-	q, err := s.rocketmq(ctx, version)
-	if err != nil {
-		return nil, err
-	}
+func (s *stage) judge(ctx context.Context, q *rocketmq.RocketMQ) (_ *judge, err error) {
 	j := &judge{stage: s, q: q}
-	if _, j.nameServer, err = s.nameServer(ctx, q); err != nil {
+	if j.names, j.nameServer, err = s.nameServer(ctx, q); err != nil {
 		return nil, err
 	}
 	j.client, err = s.rocketClient(ctx, q, j.nameServer)
@@ -52,6 +50,15 @@ func (j *judge) receives(ctx context.Context, n int, topics ...string) ([]string
 			j.q.Version, len(lines), different, n)
 	}
 	return lines, nil
+}
+
+// delivers wants the consumer group to receive exactly these messages of the topics, each once.
+func (j *judge) delivers(ctx context.Context, want []string, topics ...string) error {
+	got, err := j.receives(ctx, len(want), topics...)
+	if err != nil {
+		return err
+	}
+	return sameLines(want, got)
 }
 
 // folders has stores of other shapes; its README says what is in them.

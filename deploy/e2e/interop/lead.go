@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/sha1" //nolint:gosec // a comparison, no secret
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -12,13 +14,11 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 // leading is the story of scenario lead: Tandem takes over a RocketMQ master's folder and feeds a RocketMQ slave.
 type leading struct {
 	*stage
-	q      *rocketmq.RocketMQ
 	newer  *rocketmq.RocketMQ
 	store  string // the folder taken over
 	origin string // a copy of what RocketMQ wrote
@@ -36,19 +36,13 @@ const (
 )
 
 func lead(ctx context.Context, s *stage, version string) (string, error) {
-	q, err := s.rocketmq(ctx, version)
-	if err != nil {
-		return "", err
-	}
 	newer, err := s.rocketmq(ctx, "5.3.3")
 	if err != nil {
 		return "", err
 	}
-	l := &leading{stage: s, q: q, newer: newer, store: filepath.Join(s.dir, "master", "store"), origin: filepath.Join(s.dir, "origin")}
-	for _, act := range []func(context.Context) error{l.write, l.takeOver, l.put, l.compare, l.decode} {
-		if err := act(ctx); err != nil {
-			return "", err
-		}
+	l := &leading{stage: s, newer: newer, store: filepath.Join(s.dir, "master", "store"), origin: filepath.Join(s.dir, "origin")}
+	if err := steps(ctx, l.write, l.takeOver, l.put, l.compare, l.decode); err != nil {
+		return "", err
 	}
 	received, err := l.promote(ctx, l.q, "the slave's", l.slave.store)
 	if err != nil {
@@ -63,42 +57,33 @@ func lead(ctx context.Context, s *stage, version string) (string, error) {
 
 // write lets a RocketMQ master write a store and stops it.
 func (l *leading) write(ctx context.Context) error {
-	names, nameServer, err := l.nameServer(ctx, l.q)
+	j, err := l.judge(ctx, l.q)
 	if err != nil {
 		return err
 	}
-	master, err := l.broker(ctx, l.q, "master", l.store, "brokerId=0", "brokerRole=ASYNC_MASTER", "namesrvAddr="+nameServer)
+	master, err := j.master(ctx, "master", l.store)
 	if err != nil {
 		return err
 	}
-	c, err := l.rocketClient(ctx, l.q, nameServer)
-	if err != nil {
-		return err
-	}
-	if _, _, err := c.Ask(ctx, "load 2"); err != nil {
+	if _, _, err := j.client.Ask(ctx, "load 2"); err != nil {
 		return err
 	}
 	log := newWalker(l.store)
-	err = await(ctx, "the load writing", func() (bool, error) {
-		end, err := log.end()
-		return end >= historySize, err
-	})
+	err = log.reach(ctx, "the load writing", historySize)
 	if err != nil {
 		return err
 	}
-	if _, _, err := c.Ask(ctx, "halt"); err != nil {
+	if _, _, err := j.client.Ask(ctx, "halt"); err != nil {
 		return err
 	}
-	for _, p := range []*spawn.Process{c.Process, master.Process, names} {
-		if err := p.Stop(ctx); err != nil {
-			return err
-		}
+	if err := steps(ctx, j.client.Stop, master.Stop, j.names.Stop); err != nil {
+		return err
 	}
 	if l.taken, err = log.end(); err != nil {
 		return err
 	}
 	l.say("a RocketMQ %s master wrote %d bytes and was stopped", l.q.Version, l.taken)
-	return copyFiles(l.store, l.origin)
+	return os.CopyFS(l.origin, os.DirFS(l.store))
 }
 
 // takeOver opens Tandem on that folder as a sync master, with a RocketMQ slave.
@@ -158,12 +143,11 @@ func (l *leading) put(ctx context.Context) error {
 			ms = append(ms, m)
 		}
 		rs, err := producer.PutBatch(ctx, ms)
+		if err != nil {
+			return fmt.Errorf("put batch %d: %w", b, err)
+		}
 		for i, m := range ms {
-			var r *client.Result
-			if err == nil {
-				r = rs[i]
-			}
-			if err := l.note(m, r, err); err != nil {
+			if err := l.note(m, rs[i], nil); err != nil {
 				return err
 			}
 		}
@@ -241,10 +225,7 @@ func (l *leading) compare(ctx context.Context) error {
 	if err := l.inSync(ctx, l.tandem); err != nil {
 		return err
 	}
-	if err := l.slave.Stop(ctx); err != nil {
-		return err
-	}
-	if err := l.tandem.Stop(ctx); err != nil {
+	if err := steps(ctx, l.slave.Stop, l.tandem.Stop); err != nil {
 		return err
 	}
 	all, err := sameStores(l.store, l.slave.store)
@@ -298,22 +279,17 @@ func sameLines(want, got []string) error {
 
 // promote starts a broker as master on a folder and lets RocketMQ's consumer read both topics from it.
 func (l *leading) promote(ctx context.Context, q *rocketmq.RocketMQ, name, store string, settings ...string) (int, error) {
-	names, nameServer, err := l.nameServer(ctx, q)
+	j, err := l.judge(ctx, q)
 	if err != nil {
 		return 0, err
 	}
-	settings = append(settings, "brokerId=0", "brokerRole=ASYNC_MASTER", "namesrvAddr="+nameServer)
-	master, err := l.broker(ctx, q, "promoted-"+q.Version, store, settings...)
-	if err != nil {
-		return 0, err
-	}
-	c, err := l.rocketClient(ctx, q, nameServer)
+	master, err := j.master(ctx, "promoted-"+q.Version, store, settings...)
 	if err != nil {
 		return 0, err
 	}
 	// A slave without a name server asks for no tables, so the broker is given the topics; their queues are there.
 	for _, topic := range []string{newTopic, oldTopic} {
-		if _, _, err := c.Ask(ctx, "topic %s %s 8", master.addr, topic); err != nil {
+		if _, _, err := j.client.Ask(ctx, "topic %s %s 8", master.addr, topic); err != nil {
 			return 0, err
 		}
 	}
@@ -321,18 +297,9 @@ func (l *leading) promote(ctx context.Context, q *rocketmq.RocketMQ, name, store
 		topic := strings.Split(line, "\t")[1]
 		return topic != newTopic && topic != oldTopic
 	})
-	_, got, err := c.Ask(ctx, "receive %d %s %s", len(want), newTopic, oldTopic)
-	if err != nil {
-		return 0, err
-	}
-	if err := sameLines(want, got); err != nil {
+	if err := j.delivers(ctx, want, newTopic, oldTopic); err != nil {
 		return 0, fmt.Errorf("RocketMQ %s's consumer, on %s folder: %w", q.Version, name, err)
 	}
-	l.say("a %s broker is master on %s folder: RocketMQ's own consumer received all %d messages of two topics, each once", q.Version, name, len(got))
-	for _, p := range []*spawn.Process{c.Process, master.Process, names} { // what they did is seen, their clean stop takes long
-		if err := p.Kill(); err != nil {
-			return 0, err
-		}
-	}
-	return len(got), nil
+	l.say("a %s broker is master on %s folder: RocketMQ's own consumer received all %d messages of two topics, each once", q.Version, name, len(want))
+	return len(want), errors.Join(j.client.Kill(), master.Kill(), j.names.Kill()) // their clean stop takes long
 }

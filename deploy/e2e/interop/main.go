@@ -9,9 +9,10 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 func main() {
@@ -48,7 +49,7 @@ func run(ctx context.Context, bin string, chosen []turn, jobs int, keep bool) er
 	} else {
 		defer os.RemoveAll(dir) //nolint:errcheck // a temporary folder
 	}
-	t, err := newTheatre(bin, dir)
+	t, err := newHarness(bin, dir)
 	if err != nil {
 		return err
 	}
@@ -64,46 +65,43 @@ func run(ctx context.Context, bin string, chosen []turn, jobs int, keep bool) er
 }
 
 // performAll plays so many scenarios at a time. The first that fails ends the others.
-func (t *theatre) performAll(ctx context.Context, chosen []turn, jobs int) ([]string, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var results []string
-	var mu sync.Mutex
-	var playing sync.WaitGroup
-	free := make(chan struct{}, max(jobs, 1))
-	for _, s := range chosen {
-		free <- struct{}{}
-		if ctx.Err() != nil {
-			break
-		}
-		playing.Go(func() {
-			defer func() { <-free }()
-			result, err := perform(ctx, t, s)
-			if err != nil {
-				cancel(fmt.Errorf("(%s) with %s: %w", s.name, s.version, err))
-				return
+func (t *harness) performAll(ctx context.Context, chosen []turn, jobs int) ([]string, error) {
+	playing, ctx := errgroup.WithContext(ctx)
+	playing.SetLimit(max(jobs, 1))
+	results := make([]string, len(chosen))
+	for i, s := range chosen {
+		playing.Go(func() (err error) {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			results = append(results, result)
+			if results[i], err = perform(ctx, t, s); err != nil {
+				return fmt.Errorf("(%s) with %s: %w", s.name, s.version, err)
+			}
+			return nil
 		})
 	}
-	playing.Wait()
+	err := playing.Wait()
 	slices.Sort(results)
-	return results, context.Cause(ctx)
+	return results, err
 }
 
 // perform plays one turn and ends its processes.
-func perform(ctx context.Context, t *theatre, s turn) (string, error) {
+func perform(ctx context.Context, t *harness, s turn) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the scenario took longer than %v", limit))
 	defer cancel()
 	began := time.Now()
-	st := &stage{theatre: t, name: s.name, dir: filepath.Join(t.dir, s.name+"-"+s.version)}
+	st := &stage{harness: t, name: s.name, dir: filepath.Join(t.dir, s.name+"-"+s.version)}
 	if err := os.MkdirAll(st.dir, 0o755); err != nil {
 		return "", err
 	}
 	st.say("%s: %s", s.version, s.title)
 	defer st.clear()
+	if s.version != dledgerVersion {
+		var err error
+		if st.q, err = t.rocketmq(ctx, s.version); err != nil {
+			return "", err
+		}
+	}
 	result, err := s.play(ctx, st, s.version)
 	if err != nil {
 		if !errors.Is(err, context.Canceled) { // another one failed

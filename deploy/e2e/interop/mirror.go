@@ -4,20 +4,15 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-
-	"github.com/tandemlog/tandem/pkg/client"
 )
 
 // mirror has a Tandem storage and config sync service follow a RocketMQ master.
 func mirror(ctx context.Context, s *stage, version string) (string, error) {
-	q, err := s.rocketmq(ctx, version)
-	if err != nil {
-		return "", err
-	}
-	f := &follow{stage: s, q: q}
+	f := &follow{stage: s}
 	if err := f.begin(ctx); err != nil {
 		return "", err
 	}
+	var err error
 	f.tandem, err = s.tandem(ctx, filepath.Join(s.dir, "tandem"), fileSizes, "brokerRole: SLAVE", "brokerId: 2", "brokerClusterName: tandem",
 		"master: {address: \""+f.master.haAddr+"\", legacy: true}")
 	if err != nil {
@@ -32,10 +27,7 @@ func mirror(ctx context.Context, s *stage, version string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := f.consume(ctx); err != nil {
-		return "", err
-	}
-	if err := f.caughtUp(ctx); err != nil {
+	if err := steps(ctx, f.consume, f.caughtUp); err != nil {
 		return "", err
 	}
 	all, err := sameTables(ctx, "Tandem's tables being the master's", f.master.store, f.tandem.store, nil)
@@ -43,10 +35,8 @@ func mirror(ctx context.Context, s *stage, version string) (string, error) {
 		return "", err
 	}
 	s.say("Tandem's four files are the live master's (dataVersions aside): %s", all.count())
-	for _, stop := range []func(context.Context) error{config.Stop, f.tandem.Stop} {
-		if err := stop(ctx); err != nil {
-			return "", err
-		}
+	if err := steps(ctx, config.Stop, f.tandem.Stop); err != nil {
+		return "", err
 	}
 	left, err := readTables(f.tandem.store)
 	if err != nil {
@@ -55,7 +45,7 @@ func mirror(ctx context.Context, s *stage, version string) (string, error) {
 	if d := all.differs(left); d != "" {
 		return "", fmt.Errorf("after Tandem's stop its files differ from the master's: %s", d)
 	}
-	return fmt.Sprintf("a Tandem pair followed a live RocketMQ %s master: log to its end, %s, as in the master's own files", q.Version, all.count()), nil
+	return fmt.Sprintf("a Tandem pair followed a live RocketMQ %s master: log to its end, %s, as in the master's own files", version, all.count()), nil
 }
 
 // consume ends the load and consumes some of it by a group, which commits what it had.
@@ -68,5 +58,5 @@ func (f *follow) consume(ctx context.Context) error {
 		return err
 	}
 	f.say("RocketMQ's consumer has taken %d messages", len(got))
-	return f.tandem.await(ctx, "answering", func(*client.NodeStatus) bool { return true })
+	return f.tandem.answers(ctx)
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -94,22 +93,11 @@ func (p *started) askAll(ctx context.Context, addr string) error {
 
 // exported compares a file of exportMetadata with Tandem's of the same; it has no entries of RocketMQ's own, but must have some.
 func (p *started) exported(name, file string, due ...string) error {
-	text, err := os.ReadFile(filepath.Join(p.dir, name))
+	doc, err := readJSON(filepath.Join(p.dir, name))
 	if err != nil {
 		return err
 	}
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.UseNumber()
-	var doc map[string]json.RawMessage
-	if err := dec.Decode(&doc); err != nil {
-		return err
-	}
-	table := map[string]any{}
-	dec = json.NewDecoder(bytes.NewReader(doc[tableFields[file]]))
-	dec.UseNumber()
-	if err := dec.Decode(&table); err != nil {
-		return err
-	}
+	table, _ := doc[tableFields[file]].(map[string]any) // without one, what is due is missing
 	for _, key := range due {
 		if _, ok := table[key]; !ok {
 			return fmt.Errorf("it has not %s", key)
@@ -130,19 +118,10 @@ func (p *started) exported(name, file string, due ...string) error {
 
 // listed wants each topic of Tandem's and not the one that was deleted.
 func (p *started) listed(lines []string) error {
-	list := map[string]bool{}
-	for _, line := range lines {
-		list[line] = true
-	}
-	for topic := range p.had.topics {
-		if !list[topic] {
-			return fmt.Errorf("it has not %s", topic)
-		}
-	}
-	if list[droppedTopic] {
+	if slices.Contains(lines, droppedTopic) {
 		return fmt.Errorf("it has %s, which was deleted", droppedTopic)
 	}
-	return nil
+	return wants(lines, slices.Collect(maps.Keys(p.had.topics))...)
 }
 
 // routed wants the queues and the permission of a topic.
@@ -173,12 +152,8 @@ func (p *started) configured(lines []string) error {
 
 // wants wants each of these lines.
 func wants(lines []string, due ...string) error {
-	have := map[string]bool{}
-	for _, line := range lines {
-		have[line] = true
-	}
 	for _, line := range due {
-		if !have[line] {
+		if !slices.Contains(lines, line) {
 			return fmt.Errorf("it has no line %q", line)
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -12,18 +13,19 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// theatre is what all scenarios share.
-type theatre struct {
+// harness is what all scenarios share.
+type harness struct {
 	bin, dir string
 	ports    *spawn.Ports
 	mu       sync.Mutex // of peers
 	peers    map[string]*rocketmq.RocketMQ
 }
 
-func newTheatre(bin, dir string) (*theatre, error) {
+func newHarness(bin, dir string) (*harness, error) {
 	bin, err := filepath.Abs(bin)
 	if err != nil {
 		return nil, err
@@ -34,13 +36,14 @@ func newTheatre(bin, dir string) (*theatre, error) {
 	if err := rocketmq.Installed(); err != nil {
 		return nil, err
 	}
-	return &theatre{bin: bin, dir: dir, ports: spawn.NewPorts(), peers: map[string]*rocketmq.RocketMQ{}}, nil
+	return &harness{bin: bin, dir: dir, ports: spawn.NewPorts(), peers: map[string]*rocketmq.RocketMQ{}}, nil
 }
 
 // stage is one scenario's folder and processes.
 type stage struct {
-	*theatre
+	*harness
 	name, dir string
+	q         *rocketmq.RocketMQ // the version that the scenario is played with; nil for DLedger
 	processes []*spawn.Process
 }
 
@@ -84,11 +87,6 @@ const patience = 3 * time.Minute
 
 // await asks until ok is true, an error comes, or patience ends.
 func await(ctx context.Context, what string, ok func() (bool, error)) error {
-	return awaitFor(ctx, patience, what, ok)
-}
-
-// awaitFor is await with another patience.
-func awaitFor(ctx context.Context, patience time.Duration, what string, ok func() (bool, error)) error {
 	ctx, cancel := patient(ctx, patience)
 	defer cancel()
 	for {
@@ -99,8 +97,8 @@ func awaitFor(ctx context.Context, patience time.Duration, what string, ok func(
 		if done {
 			return nil
 		}
-		if err := pause(ctx, 50*time.Millisecond); err != nil {
-			return fmt.Errorf("await %s: %w", what, err)
+		if !sleep.For(ctx, 50*time.Millisecond) {
+			return fmt.Errorf("await %s: %w", what, context.Cause(ctx))
 		}
 	}
 }
@@ -110,21 +108,39 @@ func patient(ctx context.Context, patience time.Duration) (context.Context, cont
 	return context.WithTimeoutCause(ctx, patience, fmt.Errorf("it did not come within %v", patience))
 }
 
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // write makes a file and the folders above it.
 func write(name string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err
 	}
 	return os.WriteFile(name, content, 0o644)
+}
+
+// steps runs one after the other, up to the first that fails.
+func steps(ctx context.Context, all ...func(context.Context) error) error {
+	for _, step := range all {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// marked runs a Java program to its end and returns the lines that it printed after rocketmq.Mark.
+func (s *stage) marked(ctx context.Context, name string, cmd *exec.Cmd) (lines []string, err error) {
+	var out bytes.Buffer
+	cmd.Stdout = &out
+	p, err := s.start(name, cmd)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.Finish(ctx); err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(out.String()) {
+		if line, ok := strings.CutPrefix(line, rocketmq.Mark); ok {
+			lines = append(lines, strings.TrimRight(line, "\n"))
+		}
+	}
+	return lines, nil
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"embed"
 	"fmt"
@@ -18,7 +17,7 @@ import (
 var peerFiles embed.FS
 
 // rocketmq resolves a version once; its home gets the classes of peer/.
-func (t *theatre) rocketmq(ctx context.Context, version string) (*rocketmq.RocketMQ, error) {
+func (t *harness) rocketmq(ctx context.Context, version string) (*rocketmq.RocketMQ, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if q, ok := t.peers[version]; ok {
@@ -28,17 +27,10 @@ func (t *theatre) rocketmq(ctx context.Context, version string) (*rocketmq.Rocke
 	if err != nil {
 		return nil, err
 	}
-	sources := []string{"Client.java", "Records.java"}
-	for _, name := range sources {
-		b, err := peerFiles.ReadFile("peer/" + name)
-		if err != nil {
-			return nil, err
-		}
-		if err := write(filepath.Join(q.Home, name), b); err != nil {
-			return nil, err
-		}
+	if err := os.CopyFS(q.Home, peerFiles); err != nil {
+		return nil, err
 	}
-	if err := q.Compile(ctx, sources...); err != nil {
+	if err := q.Compile(ctx, "peer/Client.java", "peer/Records.java"); err != nil {
 		return nil, err
 	}
 	t.peers[version] = q
@@ -65,7 +57,7 @@ func (s *stage) nameServer(ctx context.Context, q *rocketmq.RocketMQ, settings .
 	if err != nil {
 		return nil, "", err
 	}
-	return p, fmt.Sprintf("127.0.0.1:%d", port), p.Printed(ctx, rocketmq.Ready)
+	return p, spawn.Loopback(port), p.Printed(ctx, rocketmq.Ready)
 }
 
 // broker is a broker of RocketMQ's.
@@ -155,21 +147,5 @@ func (c *rocketClient) expect(ctx context.Context, n int, topic, status string) 
 
 // records returns what RocketMQ's own decoder reads in a store's log, one line a record; see peer/Records.java.
 func (s *stage) records(ctx context.Context, q *rocketmq.RocketMQ, store string) ([]string, error) {
-	cmd := q.Java(s.dir, small, "Records", filepath.Join(store, "commitlog"))
-	var out bytes.Buffer
-	cmd.Stdout = &out
-	p, err := s.start("records", cmd)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.Finish(ctx); err != nil {
-		return nil, fmt.Errorf("RocketMQ %s's decoder gives up on %s: %w", q.Version, store, err)
-	}
-	var lines []string
-	for line := range strings.Lines(out.String()) {
-		if line, ok := strings.CutPrefix(line, rocketmq.Mark); ok {
-			lines = append(lines, strings.TrimRight(line, "\n"))
-		}
-	}
-	return lines, nil
+	return s.marked(ctx, "records-"+q.Version, q.Java(s.dir, small, "Records", filepath.Join(store, "commitlog")))
 }

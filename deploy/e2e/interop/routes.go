@@ -16,7 +16,7 @@ const (
 
 // routes has clients use a topic that a broker and a registered Tandem pair have.
 func routes(ctx context.Context, s *stage, version string) (string, error) {
-	j, err := s.judge(ctx, version)
+	j, err := s.judge(ctx, s.q)
 	if err != nil {
 		return "", err
 	}

@@ -35,7 +35,7 @@ var allShapes = []shape{
 
 // shapes gives each folder to Tandem and then to a broker.
 func shapes(ctx context.Context, s *stage, version string) (string, error) {
-	j, err := s.judge(ctx, version)
+	j, err := s.judge(ctx, s.q)
 	if err != nil {
 		return "", err
 	}
@@ -95,11 +95,8 @@ func (j *judge) shows(ctx context.Context, b *broker, sh shape) error {
 
 // had lets Tandem's storage have a folder for a while.
 func (j *judge) had(ctx context.Context, store string, sh shape) error {
-	n, err := j.tandem(ctx, store, "brokerRole: ASYNC_MASTER")
+	n, err := j.writable(ctx, store, "brokerRole: ASYNC_MASTER")
 	if err != nil {
-		return err
-	}
-	if err := n.await(ctx, "opening", (*client.NodeStatus).GetOpen); err != nil {
 		return err
 	}
 	p := &putter{p: n.Producer(client.ProducerOptions{}), topic: sh.topics[0]}

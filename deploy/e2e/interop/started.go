@@ -7,10 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"google.golang.org/grpc"
-
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/client"
 	configclient "github.com/tandemlog/tandem/pkg/client/config"
 )
 
@@ -20,7 +17,6 @@ type started struct {
 	store  string
 	tandem *node
 	config *configNode
-	api    *configclient.Client
 	had    *answers // what Tandem said of its tables
 	wrote  tables   // the entries of its files
 	left   int      // unknown fields in the files of a running broker
@@ -40,15 +36,13 @@ const (
 )
 
 func startedOn(ctx context.Context, s *stage, version string) (string, error) {
-	j, err := s.judge(ctx, version)
+	j, err := s.judge(ctx, s.q)
 	if err != nil {
 		return "", err
 	}
 	p := &started{judge: j, store: filepath.Join(s.dir, "store")}
-	for _, act := range []func(context.Context) error{p.origin, p.open, p.take, p.fill, p.commit, p.again, p.serve} {
-		if err := act(ctx); err != nil {
-			return "", err
-		}
+	if err := steps(ctx, p.origin, p.open, p.take, p.fill, p.commit, p.again, p.serve); err != nil {
+		return "", err
 	}
 	return p.back(ctx)
 }
@@ -73,34 +67,17 @@ func (p *started) origin(ctx context.Context) error {
 
 // open starts Tandem's storage and config sync service on the folder.
 func (p *started) open(ctx context.Context) (err error) {
-	if p.tandem, err = p.stage.tandem(ctx, p.store, "brokerRole: ASYNC_MASTER", "brokerClusterName: tandem"); err != nil {
+	if p.tandem, err = p.writable(ctx, p.store, "brokerRole: ASYNC_MASTER", "brokerClusterName: tandem"); err != nil {
 		return err
 	}
 	if p.config, err = p.configsync(p.tandem, func(string) []string { return []string{"brokerClusterName: tandem"} }); err != nil {
 		return err
 	}
-	if p.api, err = configclient.Dial(configclient.Options{Addresses: []string{p.config.addr}}); err != nil {
-		return err
-	}
-	if err := p.tandem.await(ctx, "opening", (*client.NodeStatus).GetOpen); err != nil {
-		return err
-	}
-	return await(ctx, "Tandem's config sync service opening", func() (bool, error) {
-		st, err := configsyncv1.NewConfigAdminServiceClient(p.config.conn).Status(ctx, &configsyncv1.StatusRequest{}, grpc.WaitForReady(true))
-		return st.GetOpen(), err
-	})
+	return p.config.leads(ctx)
 }
 
 // shut stops both.
-func (p *started) shut(ctx context.Context) error {
-	if err := p.api.Close(); err != nil {
-		return err
-	}
-	if err := p.config.Stop(ctx); err != nil {
-		return err
-	}
-	return p.tandem.Stop(ctx)
-}
+func (p *started) shut(ctx context.Context) error { return steps(ctx, p.config.Stop, p.tandem.Stop) }
 
 // strange are the fields that no version knows: one beside the entries of each file, one in configs.
 const (
@@ -147,7 +124,7 @@ func (p *started) take(ctx context.Context) error {
 		}
 		files = append(files, &configclient.File{Kind: im.kind, Name: im.file, Data: []byte(doc)})
 	}
-	admin, err := p.api.Admin(p.config.addr)
+	admin, err := p.config.Admin(p.config.addr)
 	if err != nil {
 		return err
 	}
@@ -157,7 +134,7 @@ func (p *started) take(ctx context.Context) error {
 
 // fill makes, changes and deletes topics and groups, and puts messages.
 func (p *started) fill(ctx context.Context) error {
-	topics, groups := p.api.Topics(), p.api.Groups()
+	topics, groups := p.config.Topics(), p.config.Groups()
 	made := []*configclient.Topic{
 		{Name: madeTopic, ReadQueues: startedQueues, WriteQueues: startedQueues, Order: true, Attributes: map[string]string{"message.type": "FIFO"}},
 		{Name: "Made-One", ReadQueues: 1, WriteQueues: 1},
@@ -195,29 +172,13 @@ func (p *started) fill(ctx context.Context) error {
 	if err := topics.Delete(ctx, droppedTopic, configclient.Condition{}); err != nil {
 		return err
 	}
-	return p.put(ctx)
-}
-
-// put puts messages to the queues in which groups stand.
-func (p *started) put(ctx context.Context) error {
-	producer := p.tandem.Producer(client.ProducerOptions{})
-	for i := range startedQueues * startedPuts {
-		m := message(i, madeTopic)
-		m.QueueId = new(int32(i % startedQueues))
-		r, err := producer.Put(ctx, m)
-		if err != nil {
-			return err
-		}
-		if r.GetStatus() != client.StatusOK {
-			return fmt.Errorf("put %d is answered %s", i, client.StatusName(r.GetStatus()))
-		}
-	}
-	return nil
+	_, err = p.tandem.fill(ctx, madeTopic, startedQueues, startedPuts)
+	return err
 }
 
 // commit makes and resets offsets, and notes what Tandem has then.
 func (p *started) commit(ctx context.Context) (err error) {
-	offsets := p.api.Offsets()
+	offsets := p.config.Offsets()
 	var all []*configclient.Offset
 	for queue, at := range []int64{0, 1, 22, startedPuts} {
 		all = append(all, &configclient.Offset{Group: madeGroup, Topic: madeTopic, QueueId: int32(queue), Offset: at},
@@ -297,7 +258,7 @@ func (p *started) lives(ctx context.Context, foreign bool) error {
 
 // setQueues changes the imported topic, which has unknown fields.
 func (p *started) setQueues(ctx context.Context, n int32) error {
-	_, err := p.api.Topics().Update(ctx, &configclient.Topic{Name: importedTopic, WriteQueues: n}, []string{"write_queues"}, false, configclient.Condition{})
+	_, err := p.config.Topics().Update(ctx, &configclient.Topic{Name: importedTopic, WriteQueues: n}, []string{"write_queues"}, false, configclient.Condition{})
 	return err
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,9 +17,7 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc"
-
-	"github.com/tandemlog/tandem/pkg/grpcx"
+	configclient "github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -33,25 +32,33 @@ type tables map[string]map[string]any
 
 var integerKey = regexp.MustCompile(`([{,]\s*)(\d+)\s*:`)
 
+var errNoJSON = errors.New("no JSON")
+
+// readJSON reads a file in RocketMQ's dialect.
+func readJSON(name string) (doc map[string]any, err error) {
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	dec := json.NewDecoder(bytes.NewReader(integerKey.ReplaceAll(text, []byte(`$1"$2":`))))
+	dec.UseNumber()
+	if err := dec.Decode(&doc); err != nil {
+		return nil, fmt.Errorf("%s is %w: %w", name, errNoJSON, err)
+	}
+	return doc, nil
+}
+
 // readTables reads the tables of a store. A file that is not there, or is just being written, has none.
 func readTables(store string) (tables, error) {
 	out := tables{}
 	for file, field := range tableFields {
-		text, err := os.ReadFile(filepath.Join(store, "config", file))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
-		dec := json.NewDecoder(bytes.NewReader(integerKey.ReplaceAll(text, []byte(`$1"$2":`))))
-		dec.UseNumber()
-		var doc map[string]json.RawMessage
-		if dec.Decode(&doc) != nil {
+		doc, err := readJSON(filepath.Join(store, "config", file))
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoJSON) {
 			continue
 		}
-		table := map[string]any{}
-		dec = json.NewDecoder(bytes.NewReader(doc[field]))
-		dec.UseNumber()
-		if err := dec.Decode(&table); err != nil {
-			return nil, fmt.Errorf("%s of %s: %w", file, store, err)
+		table, ok := doc[field].(map[string]any)
+		if !ok {
+			return nil, cmp.Or(err, fmt.Errorf("%s of %s has no %s", file, store, field))
 		}
 		out[file] = table
 	}
@@ -134,7 +141,7 @@ func sameTables(ctx context.Context, what, one, two string, but []string) (table
 type configNode struct {
 	*spawn.Process
 	addr, remoting string
-	conn           *grpc.ClientConn
+	*configclient.Client
 }
 
 // configsync starts a config sync service beside a storage, on its folder, with these lines of configuration.
@@ -143,23 +150,29 @@ func (s *stage) configsync(n *node, lines func(remoting string) []string) (*conf
 	if err != nil {
 		return nil, err
 	}
-	addr := fmt.Sprintf("127.0.0.1:%d", port)
-	c := &configNode{addr: addr, remoting: fmt.Sprintf("127.0.0.1:%d", port+4)}
+	addr := spawn.Loopback(port)
+	c := &configNode{addr: addr, remoting: spawn.Loopback(port + 4)}
 	text := fmt.Sprintf("storePathRootDir: %s\nlisten: %s\nstorage: {address: \"%s\"}\ntelemetry: {debugListen: \"127.0.0.1:%d\"}\n%s\n",
 		n.store, addr, n.addr, port+1, strings.Join(lines(c.remoting), "\n"))
 	config := filepath.Join(s.dir, "configsync.yaml")
 	if err := write(config, []byte(text)); err != nil {
 		return nil, err
 	}
-	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{})
-	if err != nil {
-		return nil, err
-	}
-	if c.conn, err = dialer.Dial(addr); err != nil {
+	if c.Client, err = configclient.Dial(configclient.Options{Addresses: []string{addr}, Timeout: patience}); err != nil {
 		return nil, err
 	}
 	c.Process, err = s.start("configsync", exec.Command(filepath.Join(s.bin, "configsync"), "-config", config)) //nolint:noctx // the stage ends it
 	return c, err
+}
+
+// leads waits until the service takes changes.
+func (c *configNode) leads(ctx context.Context) error {
+	ctx, cancel := patient(ctx, patience)
+	defer cancel()
+	return c.Await(ctx, "Tandem's config sync service taking changes", func() (bool, error) {
+		_, err := c.FindMaster(ctx)
+		return err == nil, nil // it starts
+	})
 }
 
 // Stop ends the service as an operator does, and the connection to it.
@@ -167,5 +180,5 @@ func (c *configNode) Stop(ctx context.Context) error {
 	if err := c.Process.Stop(ctx); err != nil {
 		return err
 	}
-	return c.conn.Close()
+	return c.Close()
 }

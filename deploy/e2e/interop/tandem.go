@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -36,7 +37,7 @@ func (s *stage) tandem(ctx context.Context, store string, lines ...string) (*nod
 		return nil, err
 	}
 	n := &node{
-		s: s, store: store, addr: fmt.Sprintf("127.0.0.1:%d", port), haAddr: fmt.Sprintf("127.0.0.1:%d", port+1),
+		s: s, store: store, addr: spawn.Loopback(port), haAddr: spawn.Loopback(port + 1),
 		config: store + ".yaml",
 	}
 	text := fmt.Sprintf("storePathRootDir: %s\nlisten: %s\nhaListen: %s\ntelemetry: {debugListen: \"127.0.0.1:%d\"}\n%s\n",
@@ -51,6 +52,15 @@ func (s *stage) tandem(ctx context.Context, store string, lines ...string) (*nod
 		return nil, err
 	}
 	return n, n.start()
+}
+
+// writable starts a storage as tandem does, and waits until it accepts writes.
+func (s *stage) writable(ctx context.Context, store string, lines ...string) (*node, error) {
+	n, err := s.tandem(ctx, store, lines...)
+	if err != nil {
+		return nil, err
+	}
+	return n, n.await(ctx, "accepting writes", (*client.NodeStatus).GetOpen)
 }
 
 func (n *node) start() (err error) {
@@ -85,11 +95,39 @@ func (n *node) await(ctx context.Context, what string, ok func(*client.NodeStatu
 	return nil
 }
 
+func (n *node) answers(ctx context.Context) error {
+	return n.await(ctx, "answering", func(*client.NodeStatus) bool { return true })
+}
+
+func (n *node) follows(ctx context.Context) error {
+	return n.await(ctx, "being in sync", func(st *client.NodeStatus) bool {
+		return st.GetUpstream().GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC
+	})
+}
+
 // has waits until the node has everything before end in its log and its queues.
 func (n *node) has(ctx context.Context, end int64) error {
 	return n.await(ctx, fmt.Sprintf("having all before %d", end), func(st *client.NodeStatus) bool {
 		return st.GetWatermarks().GetWrittenOffset() >= end && st.GetWatermarks().GetDispatchedOffset() >= end
 	})
+}
+
+// fill puts so many messages to each queue of a topic, in turn, and returns lineOf each.
+func (n *node) fill(ctx context.Context, topic string, queues, each int) (lines []string, err error) {
+	producer := n.Producer(client.ProducerOptions{})
+	for i := range queues * each {
+		m := message(i, topic)
+		m.QueueId = new(int32(i % queues))
+		r, err := producer.Put(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		if r.GetStatus() != client.StatusOK {
+			return nil, fmt.Errorf("put %d is answered %s", i, client.StatusName(r.GetStatus()))
+		}
+		lines = append(lines, lineOf(m, r))
+	}
+	return lines, nil
 }
 
 // frozen runs f while p is stopped by SIGSTOP: from when its last thread stands, as a signal is only asked for when kill returns.
@@ -126,6 +164,3 @@ func standsStill(pid int) (bool, error) {
 	}
 	return len(names) > 0, nil
 }
-
-// copyFiles copies a folder's files.
-func copyFiles(from, to string) error { return os.CopyFS(to, os.DirFS(from)) }

@@ -55,18 +55,24 @@ func Resolve(ctx context.Context, dir, version string) (*RocketMQ, error) {
 			return nil, err
 		}
 	}
-	list := filepath.Join(q.Home, "classpath")
-	mvn := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", filepath.Join(q.Home, "pom.xml"), "-Drocketmq="+version,
-		"dependency:build-classpath", "-Dmdep.outputFile="+list)
-	if out, err := mvn.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("resolve RocketMQ %s by Maven: %w: %s", version, err, bytes.TrimSpace(out))
-	}
-	b, err := os.ReadFile(list)
+	classpath, err := Classpath(ctx, filepath.Join(q.Home, "pom.xml"), "rocketmq="+version)
 	if err != nil {
 		return nil, err
 	}
-	q.classpath = strings.TrimSpace(string(b)) + ":" + q.Home
+	q.classpath = classpath + ":" + q.Home
 	return q, nil
+}
+
+// Classpath has Maven resolve the dependencies of a pom, with a property as name=value.
+func Classpath(ctx context.Context, pom, property string) (string, error) {
+	list := filepath.Join(filepath.Dir(pom), "classpath")
+	mvn := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", pom, "-D"+property,
+		"dependency:build-classpath", "-Dmdep.outputFile="+list)
+	if out, err := mvn.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("resolve %s by Maven: %w: %s", property, err, bytes.TrimSpace(out))
+	}
+	b, err := os.ReadFile(list)
+	return strings.TrimSpace(string(b)), err
 }
 
 // Compile compiles sources that are in its home, so that not every JVM that runs them has to.
