@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/offset"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
 )
 
 // app is one config sync node: the parts in the order in which they are built and started.
@@ -35,7 +36,7 @@ type app struct {
 	queues   *storage.Queues // nil: no storage
 	syncer   *syncer.Syncer
 	role     *role.Manager
-	masters  *masters
+	masters  *upstream.Masters
 	sync     *rpc.Sync
 	server   *grpcx.Server
 

@@ -116,6 +116,7 @@ func table() map[string]string {
 		"services/configsync/internal/role/epochfile":    "durable vfs",
 		"services/configsync/internal/progress":          "table/entry",
 		"services/configsync/internal/syncer":            "progress table table/entry table/chunk wire grpcx gen backoff",
+		"services/configsync/internal/upstream":          "progress remoting/follow storage syncer table table/entry",
 		"services/configsync/internal/remoting":          "remoting/frame",
 		"services/configsync/internal/remoting/frame":    "rocketmq/fastjson",
 		"services/configsync/internal/remoting/follow":   "progress remoting table table/entry table/jsonfile backoff",

@@ -1,0 +1,85 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/progress"
+	"github.com/tandemlog/tandem/services/configsync/internal/remoting/follow"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// Masters are whom a slave may follow: a RocketMQ broker, where one is configured, until the log has had a Tandem master; then the
+// leading peer.
+type Masters struct {
+	java   *follow.Follower // nil: none
+	tandem *syncer.Syncer
+	legacy atomic.Bool // java is followed
+}
+
+// New begins with java, unless that is nil.
+func New(java *follow.Follower, tandem *syncer.Syncer) *Masters {
+	m := &Masters{java: java, tandem: tandem}
+	m.legacy.Store(java != nil)
+	return m
+}
+
+// Permit lets the tables follow a RocketMQ broker only as long as the storage may: until it knows of an epoch. Before
+// the storage has answered, the node does not know, and the storage's error is returned.
+func Permit(r storage.Role) error {
+	if r.Epoch > 0 {
+		return follow.ErrHasEpochs.With("epoch", r.Epoch)
+	}
+	return r.Err
+}
+
+// Follow keeps the tables of a slave until ctx ends or the registry fails for good.
+func (m *Masters) Follow(ctx context.Context) error {
+	if m.java != nil {
+		m.legacy.Store(true)
+		if err := m.java.Follow(ctx); !errors.Is(err, follow.ErrHasEpochs) {
+			return err
+		}
+		m.legacy.Store(false)
+	}
+	return m.tandem.Follow(ctx)
+}
+
+// Master is whom the slave follows, or "".
+func (m *Masters) Master() string {
+	if m.legacy.Load() {
+		return m.java.Master()
+	}
+	return m.tandem.Master()
+}
+
+// Epoch is the highest epoch that the node knows of.
+func (m *Masters) Epoch() int64 { return m.tandem.Epoch() }
+
+// Round runs a round of the sync now.
+func (m *Masters) Round(ctx context.Context) error {
+	if m.legacy.Load() {
+		return m.java.Round(ctx)
+	}
+	return m.tandem.Round(ctx)
+}
+
+// Pull returns the table of a peer, or of the RocketMQ master.
+func (m *Masters) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error) {
+	if m.java != nil && addr == m.java.Address() {
+		return m.java.Pull(ctx, k)
+	}
+	return m.tandem.Pull(ctx, addr, k)
+}
+
+// State is how the sync of one kind goes.
+func (m *Masters) State(k entry.Kind) progress.State {
+	if m.legacy.Load() {
+		return m.java.State(k)
+	}
+	return m.tandem.State(k)
+}
