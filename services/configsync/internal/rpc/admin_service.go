@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -85,13 +86,10 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 		if err := s.tables.CheckComplete(k); err != nil {
 			return err
 		}
-		data := jsonfile.AppendFile(nil, s.tables.Snapshot(k))
-		for len(data) > 0 {
-			n := min(len(data), piece)
-			if err := stream.Send(&configsyncv1.ExportResponse{Kind: wire.Kind(k), FileName: k.File(), Data: data[:n]}); err != nil {
+		for data := range slices.Chunk(jsonfile.AppendFile(nil, s.tables.Snapshot(k)), piece) {
+			if err := stream.Send(&configsyncv1.ExportResponse{Kind: wire.Kind(k), FileName: k.File(), Data: data}); err != nil {
 				return err
 			}
-			data = data[n:]
 		}
 	}
 	return nil

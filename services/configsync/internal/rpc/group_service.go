@@ -23,51 +23,43 @@ type Groups interface {
 type Group struct {
 	configsyncv1.UnimplementedSubscriptionGroupServiceServer
 
-	tables Groups
-	role   Role
+	entries[*groupConfig, *wireGroup]
 }
 
 // NewGroup makes the service.
-func NewGroup(t Groups, r Role) *Group { return &Group{tables: t, role: r} }
-
-type wireGroup = configsyncv1.SubscriptionGroup
-
-// groupField is a field that needs no check of its own.
-func groupField[T any](name string, set func(g *wireGroup) bool, get func(g *wireGroup) T, to func(c *entry.GroupConfig) *T) field[entry.GroupConfig, *wireGroup] {
-	return field[entry.GroupConfig, *wireGroup]{name, set, func(c *entry.GroupConfig, g *wireGroup) error {
-		*to(c) = get(g)
-		return nil
+func NewGroup(t Groups, r Role) *Group {
+	return &Group{entries: entries[*groupConfig, *wireGroup]{
+		what: "group", kind: entry.Groups, fields: groupFields, fresh: entry.NewGroup,
+		role: r, snapshot: t.Snapshot, save: t.PutGroup, remove: t.DeleteGroup,
 	}}
 }
 
+type (
+	groupConfig = entry.GroupConfig
+	wireGroup   = configsyncv1.SubscriptionGroup
+)
+
 // groupFields as topicFields.
-var groupFields = []field[entry.GroupConfig, *wireGroup]{ //nolint:gochecknoglobals // a table
-	groupField("consume_enable", func(g *wireGroup) bool { return g.ConsumeEnable != nil }, (*wireGroup).GetConsumeEnable,
-		func(c *entry.GroupConfig) *bool { return &c.ConsumeEnable }),
-	groupField("consume_from_min_enable", func(g *wireGroup) bool { return g.ConsumeFromMinEnable != nil }, (*wireGroup).GetConsumeFromMinEnable,
-		func(c *entry.GroupConfig) *bool { return &c.ConsumeFromMinEnable }),
-	groupField("consume_broadcast_enable", func(g *wireGroup) bool { return g.ConsumeBroadcastEnable != nil }, (*wireGroup).GetConsumeBroadcastEnable,
-		func(c *entry.GroupConfig) *bool { return &c.ConsumeBroadcastEnable }),
-	groupField("notify_consumer_ids_changed_enable", func(g *wireGroup) bool { return g.NotifyConsumerIdsChangedEnable != nil }, (*wireGroup).GetNotifyConsumerIdsChangedEnable,
-		func(c *entry.GroupConfig) *bool { return &c.NotifyConsumerIDsChanged }),
-	groupField("retry_queues", func(g *wireGroup) bool { return g.RetryQueues != nil }, (*wireGroup).GetRetryQueues,
-		func(c *entry.GroupConfig) *int32 { return &c.RetryQueues }),
-	groupField("retry_max_times", func(g *wireGroup) bool { return g.RetryMaxTimes != nil }, (*wireGroup).GetRetryMaxTimes,
-		func(c *entry.GroupConfig) *int32 { return &c.RetryMax }),
-	groupField("broker_id", func(g *wireGroup) bool { return g.GetBrokerId() != 0 }, (*wireGroup).GetBrokerId,
-		func(c *entry.GroupConfig) *int64 { return &c.BrokerID }),
-	groupField("which_broker_when_consume_slowly", func(g *wireGroup) bool { return g.WhichBrokerWhenConsumeSlowly != nil }, (*wireGroup).GetWhichBrokerWhenConsumeSlowly,
-		func(c *entry.GroupConfig) *int64 { return &c.SlowBrokerID }),
-	groupField("consume_message_orderly", (*wireGroup).GetConsumeMessageOrderly, (*wireGroup).GetConsumeMessageOrderly,
-		func(c *entry.GroupConfig) *bool { return &c.ConsumeMessageOrderly }),
-	groupField("group_sys_flag", func(g *wireGroup) bool { return g.GetGroupSysFlag() != 0 }, (*wireGroup).GetGroupSysFlag,
-		func(c *entry.GroupConfig) *int32 { return &c.SysFlag }),
-	groupField("consume_timeout_minutes", func(g *wireGroup) bool { return g.ConsumeTimeoutMinutes != nil }, (*wireGroup).GetConsumeTimeoutMinutes,
-		func(c *entry.GroupConfig) *int32 { return &c.ConsumeTimeoutMinutes }),
-	groupField("attributes", func(g *wireGroup) bool { return len(g.GetAttributes()) > 0 },
-		func(g *wireGroup) map[string]string { return maps.Clone(g.GetAttributes()) },
-		func(c *entry.GroupConfig) *map[string]string { return &c.Attributes }),
-	{"retry_policy_json", func(g *wireGroup) bool { return g.GetRetryPolicyJson() != "" }, func(c *entry.GroupConfig, g *wireGroup) error {
+var groupFields = []field[*groupConfig, *wireGroup]{ //nolint:gochecknoglobals // a table
+	plain("consume_enable", func(c *groupConfig, g *wireGroup) { c.ConsumeEnable = g.GetConsumeEnable() }),
+	plain("consume_from_min_enable",
+		func(c *groupConfig, g *wireGroup) { c.ConsumeFromMinEnable = g.GetConsumeFromMinEnable() }),
+	plain("consume_broadcast_enable",
+		func(c *groupConfig, g *wireGroup) { c.ConsumeBroadcastEnable = g.GetConsumeBroadcastEnable() }),
+	plain("notify_consumer_ids_changed_enable",
+		func(c *groupConfig, g *wireGroup) { c.NotifyConsumerIDsChanged = g.GetNotifyConsumerIdsChangedEnable() }),
+	plain("retry_queues", func(c *groupConfig, g *wireGroup) { c.RetryQueues = g.GetRetryQueues() }),
+	plain("retry_max_times", func(c *groupConfig, g *wireGroup) { c.RetryMax = g.GetRetryMaxTimes() }),
+	plain("broker_id", func(c *groupConfig, g *wireGroup) { c.BrokerID = g.GetBrokerId() }),
+	plain("which_broker_when_consume_slowly",
+		func(c *groupConfig, g *wireGroup) { c.SlowBrokerID = g.GetWhichBrokerWhenConsumeSlowly() }),
+	plain("consume_message_orderly",
+		func(c *groupConfig, g *wireGroup) { c.ConsumeMessageOrderly = g.GetConsumeMessageOrderly() }),
+	plain("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
+	plain("consume_timeout_minutes",
+		func(c *groupConfig, g *wireGroup) { c.ConsumeTimeoutMinutes = g.GetConsumeTimeoutMinutes() }),
+	plain("attributes", func(c *groupConfig, g *wireGroup) { c.Attributes = maps.Clone(g.GetAttributes()) }),
+	{"retry_policy_json", func(c *groupConfig, g *wireGroup) error {
 		policy, err := compactObject(g.GetRetryPolicyJson())
 		if err != nil {
 			return errdefs.Invalid("retry_policy_json", "is no JSON object: %v", err)
@@ -79,9 +71,7 @@ var groupFields = []field[entry.GroupConfig, *wireGroup]{ //nolint:gochecknoglob
 
 // CreateSubscriptionGroup implements SubscriptionGroupService.
 func (s *Group) CreateSubscriptionGroup(ctx context.Context, req *configsyncv1.CreateSubscriptionGroupRequest) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
-	c := condition(0, req.GetIfTableVersion())
-	c.Create = true
-	e, err := s.put(ctx, req.GetGroup(), nil, nil, c)
+	e, err := s.create(ctx, req.GetGroup(), req.GetIfTableVersion())
 	if err != nil {
 		return nil, err
 	}
@@ -91,49 +81,16 @@ func (s *Group) CreateSubscriptionGroup(ctx context.Context, req *configsyncv1.C
 // UpdateSubscriptionGroup implements SubscriptionGroupService.
 func (s *Group) UpdateSubscriptionGroup(ctx context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
 	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
-	e, err := update(asked, func() (table.Entry, bool, error) {
-		e, ok := s.tables.Snapshot(entry.Groups).Get(req.GetGroup().GetName())
-		if !ok && !req.GetAllowMissing() {
-			return e, false, registry.ErrNotFound.With("group", req.GetGroup().GetName()).WithField("group.name")
-		}
-		return e, ok, nil
-	}, func(old table.Entry, c registry.Condition) (table.Entry, error) {
-		have, _ := old.Value.(*entry.GroupConfig)
-		return s.put(ctx, req.GetGroup(), have, req.GetUpdateMask().GetPaths(), c)
-	})
+	e, err := s.update(ctx, req.GetGroup(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)
 	if err != nil {
 		return nil, err
 	}
 	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: groupOf(e), TableVersion: s.version()}, nil
 }
 
-// put makes a config of a request, over the one that is there, and puts it in.
-func (s *Group) put(ctx context.Context, g *wireGroup, have *entry.GroupConfig, paths []string, c registry.Condition) (table.Entry, error) {
-	if g == nil {
-		return table.Entry{}, errdefs.Invalid("group", "is missing")
-	}
-	next := entry.NewGroup(g.GetName())
-	if have != nil {
-		next = have.Clone()
-	}
-	if err := apply(groupFields, next, g, paths); err != nil {
-		return table.Entry{}, underField("group", err)
-	}
-	if err := s.role.Enter(); err != nil {
-		return table.Entry{}, err
-	}
-	defer s.role.Leave()
-	e, err := s.tables.PutGroup(ctx, next, c)
-	return e, underField("group", err)
-}
-
 // DeleteSubscriptionGroup implements SubscriptionGroupService.
 func (s *Group) DeleteSubscriptionGroup(ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
-	if err := s.role.Enter(); err != nil {
-		return nil, err
-	}
-	defer s.role.Leave()
-	if err := s.tables.DeleteGroup(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion())); err != nil {
+	if err := s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion())); err != nil {
 		return nil, err
 	}
 	return &configsyncv1.DeleteSubscriptionGroupResponse{TableVersion: s.version()}, nil
@@ -141,18 +98,11 @@ func (s *Group) DeleteSubscriptionGroup(ctx context.Context, req *configsyncv1.D
 
 // GetSubscriptionGroup implements SubscriptionGroupService.
 func (s *Group) GetSubscriptionGroup(_ context.Context, req *configsyncv1.GetSubscriptionGroupRequest) (*configsyncv1.GetSubscriptionGroupResponse, error) {
-	if err := s.role.Serves(); err != nil {
+	e, version, err := s.get(req.GetName())
+	if err != nil {
 		return nil, err
 	}
-	if req.GetName() == "" {
-		return nil, errdefs.Invalid("name", "is empty")
-	}
-	t := s.tables.Snapshot(entry.Groups)
-	e, ok := t.Get(req.GetName())
-	if !ok {
-		return nil, registry.ErrNotFound.With("group", req.GetName()).WithField("name")
-	}
-	return &configsyncv1.GetSubscriptionGroupResponse{Group: groupOf(e), TableVersion: wire.Version(t.Version())}, nil
+	return &configsyncv1.GetSubscriptionGroupResponse{Group: groupOf(e), TableVersion: version}, nil
 }
 
 // ListSubscriptionGroups implements SubscriptionGroupService.
@@ -160,14 +110,10 @@ func (s *Group) ListSubscriptionGroups(_ context.Context, req *configsyncv1.List
 	if err := s.role.Serves(); err != nil {
 		return nil, err
 	}
-	t := s.tables.Snapshot(entry.Groups)
+	t := s.snapshot(entry.Groups)
 	groups, next, err := page(t, req.GetPrefix(), req.GetPageToken(), req.GetPageSize(), groupOf)
 	if err != nil {
 		return nil, err
 	}
 	return &configsyncv1.ListSubscriptionGroupsResponse{Groups: groups, NextPageToken: next, TableVersion: wire.Version(t.Version())}, nil
-}
-
-func (s *Group) version() *configsyncv1.DataVersion {
-	return wire.Version(s.tables.Snapshot(entry.Groups).Version())
 }

@@ -69,24 +69,16 @@ func diffValues(kind entry.Kind, l, r Entry, yield func(Difference) bool) bool {
 }
 
 func diffOffsets(kind entry.Kind, key string, l, r *entry.Offsets, yield func(Difference) bool) bool {
-	for q := range l.All() {
-		if o, ok := r.Get(q.Queue); o != q {
-			d := offsetDifference(kind, key, q, o)
-			if !ok {
-				d.Right = ""
-			}
-			if !yield(d) {
-				return false
-			}
+	for q := range l.Join(r).All() {
+		d := Difference{Kind: kind, Key: key, Field: fmt.Sprintf("queue %d", q.Queue)}
+		if o, ok := l.Get(q.Queue); ok {
+			d.Left = offsetText(o.Offset, o.Epoch)
 		}
-	}
-	for o := range r.All() {
-		if _, ok := l.Get(o.Queue); !ok {
-			d := offsetDifference(kind, key, o, o)
-			d.Left = ""
-			if !yield(d) {
-				return false
-			}
+		if o, ok := r.Get(q.Queue); ok {
+			d.Right = offsetText(o.Offset, o.Epoch)
+		}
+		if d.Left != d.Right && !yield(d) {
+			return false
 		}
 	}
 	return true

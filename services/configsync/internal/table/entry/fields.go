@@ -90,52 +90,37 @@ func ReadInt32(r *fastjson.Reader) (int32, error) {
 // ReadInt64 reads an integer of 64 bits.
 func ReadInt64(r *fastjson.Reader) (int64, error) { return r.Int(math.MinInt64, math.MaxInt64) }
 
-func intProp[T any](name string, def int32, at func(*T) *int32) property[T] {
+// scalar is a property of one number, truth value or text, whose default is def.
+func scalar[T any, V comparable](name string, def V, at func(*T) *V,
+	read func(*fastjson.Reader) (V, error), write func(*fastjson.Writer, V),
+) property[T] {
 	return property[T]{
 		name: name,
 		read: func(r *fastjson.Reader, v *T) (err error) {
-			*at(v), err = ReadInt32(r)
+			*at(v), err = read(r)
 			return err
 		},
-		write: func(w *fastjson.Writer, v *T) { w.Int(int64(*at(v))) },
+		write: func(w *fastjson.Writer, v *T) { write(w, *at(v)) },
 		plain: func(v *T) bool { return *at(v) == def },
 	}
+}
+
+func intProp[T any](name string, def int32, at func(*T) *int32) property[T] {
+	return scalar(name, def, at, ReadInt32, func(w *fastjson.Writer, n int32) { w.Int(int64(n)) })
 }
 
 func longProp[T any](name string, def int64, at func(*T) *int64) property[T] {
-	return property[T]{
-		name: name,
-		read: func(r *fastjson.Reader, v *T) (err error) {
-			*at(v), err = ReadInt64(r)
-			return err
-		},
-		write: func(w *fastjson.Writer, v *T) { w.Int(*at(v)) },
-		plain: func(v *T) bool { return *at(v) == def },
-	}
+	return scalar(name, def, at, ReadInt64, (*fastjson.Writer).Int)
 }
 
 func boolProp[T any](name string, def bool, at func(*T) *bool) property[T] {
-	return property[T]{
-		name: name,
-		read: func(r *fastjson.Reader, v *T) (err error) {
-			*at(v), err = r.Bool()
-			return err
-		},
-		write: func(w *fastjson.Writer, v *T) { w.Bool(*at(v)) },
-		plain: func(v *T) bool { return *at(v) == def },
-	}
+	return scalar(name, def, at, (*fastjson.Reader).Bool, (*fastjson.Writer).Bool)
 }
 
 func stringProp[T any](name string, at func(*T) *string) property[T] {
-	return property[T]{
-		name: name,
-		read: func(r *fastjson.Reader, v *T) (err error) {
-			*at(v), err = r.String()
-			return err
-		},
-		write: func(w *fastjson.Writer, v *T) { w.String(*at(v)) },
-		plain: func(*T) bool { return false },
-	}
+	p := scalar(name, "", at, (*fastjson.Reader).String, (*fastjson.Writer).String)
+	p.plain = func(*T) bool { return false } // a name has no default
+	return p
 }
 
 func mapProp[T any](name string, at func(*T) *map[string]string) property[T] {

@@ -39,37 +39,33 @@ func NewGroup(name string) *GroupConfig {
 	}
 }
 
-func groupProps() []property[GroupConfig] {
-	return []property[GroupConfig]{
-		mapProp("attributes", func(g *GroupConfig) *map[string]string { return &g.Attributes }),
-		longProp("brokerId", 0, func(g *GroupConfig) *int64 { return &g.BrokerID }),
-		boolProp("consumeBroadcastEnable", true, func(g *GroupConfig) *bool { return &g.ConsumeBroadcastEnable }),
-		boolProp("consumeEnable", true, func(g *GroupConfig) *bool { return &g.ConsumeEnable }),
-		boolProp("consumeFromMinEnable", true, func(g *GroupConfig) *bool { return &g.ConsumeFromMinEnable }),
-		boolProp("consumeMessageOrderly", false, func(g *GroupConfig) *bool { return &g.ConsumeMessageOrderly }),
-		intProp("consumeTimeoutMinute", 15, func(g *GroupConfig) *int32 { return &g.ConsumeTimeoutMinutes }),
-		stringProp("groupName", func(g *GroupConfig) *string { return &g.Name }),
-		{
-			name: "groupRetryPolicy",
-			read: func(r *fastjson.Reader, g *GroupConfig) error {
-				policy, err := r.Raw()
-				if policy != DefaultRetryPolicy { // else one string for all groups
-					g.RetryPolicy = policy
-				}
-				return err
-			},
-			write: func(w *fastjson.Writer, g *GroupConfig) { w.Raw(g.RetryPolicy) },
-			plain: func(g *GroupConfig) bool { return g.RetryPolicy == DefaultRetryPolicy },
+var groupProperties = []property[GroupConfig]{
+	mapProp("attributes", func(g *GroupConfig) *map[string]string { return &g.Attributes }),
+	longProp("brokerId", 0, func(g *GroupConfig) *int64 { return &g.BrokerID }),
+	boolProp("consumeBroadcastEnable", true, func(g *GroupConfig) *bool { return &g.ConsumeBroadcastEnable }),
+	boolProp("consumeEnable", true, func(g *GroupConfig) *bool { return &g.ConsumeEnable }),
+	boolProp("consumeFromMinEnable", true, func(g *GroupConfig) *bool { return &g.ConsumeFromMinEnable }),
+	boolProp("consumeMessageOrderly", false, func(g *GroupConfig) *bool { return &g.ConsumeMessageOrderly }),
+	intProp("consumeTimeoutMinute", 15, func(g *GroupConfig) *int32 { return &g.ConsumeTimeoutMinutes }),
+	stringProp("groupName", func(g *GroupConfig) *string { return &g.Name }),
+	{
+		name: "groupRetryPolicy",
+		read: func(r *fastjson.Reader, g *GroupConfig) error {
+			policy, err := r.Raw()
+			if policy != DefaultRetryPolicy { // else one string for all groups
+				g.RetryPolicy = policy
+			}
+			return err
 		},
-		intProp("groupSysFlag", 0, func(g *GroupConfig) *int32 { return &g.SysFlag }),
-		boolProp("notifyConsumerIdsChangedEnable", true, func(g *GroupConfig) *bool { return &g.NotifyConsumerIDsChanged }),
-		intProp("retryMaxTimes", 16, func(g *GroupConfig) *int32 { return &g.RetryMax }),
-		intProp("retryQueueNums", 1, func(g *GroupConfig) *int32 { return &g.RetryQueues }),
-		longProp("whichBrokerWhenConsumeSlowly", 1, func(g *GroupConfig) *int64 { return &g.SlowBrokerID }),
-	}
+		write: func(w *fastjson.Writer, g *GroupConfig) { w.Raw(g.RetryPolicy) },
+		plain: func(g *GroupConfig) bool { return g.RetryPolicy == DefaultRetryPolicy },
+	},
+	intProp("groupSysFlag", 0, func(g *GroupConfig) *int32 { return &g.SysFlag }),
+	boolProp("notifyConsumerIdsChangedEnable", true, func(g *GroupConfig) *bool { return &g.NotifyConsumerIDsChanged }),
+	intProp("retryMaxTimes", 16, func(g *GroupConfig) *int32 { return &g.RetryMax }),
+	intProp("retryQueueNums", 1, func(g *GroupConfig) *int32 { return &g.RetryQueues }),
+	longProp("whichBrokerWhenConsumeSlowly", 1, func(g *GroupConfig) *int64 { return &g.SlowBrokerID }),
 }
-
-var groupProperties = groupProps()
 
 // ReadGroup reads the config stored under key.
 func ReadGroup(r *fastjson.Reader, key string) (*GroupConfig, error) {

@@ -1,6 +1,9 @@
 package entry
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Kind is one of the four tables.
 type Kind uint8
@@ -53,15 +56,7 @@ type Version struct {
 
 // Compare orders by state, counter, timestamp, as DataVersion#compare does.
 func (v Version) Compare(o Version) int {
-	for _, p := range [][2]int64{{v.State, o.State}, {v.Counter, o.Counter}, {v.Timestamp, o.Timestamp}} {
-		if p[0] != p[1] {
-			if p[0] < p[1] {
-				return -1
-			}
-			return 1
-		}
-	}
-	return 0
+	return cmp.Or(cmp.Compare(v.State, o.State), cmp.Compare(v.Counter, o.Counter), cmp.Compare(v.Timestamp, o.Timestamp))
 }
 
 // Equal reports whether all three are equal.

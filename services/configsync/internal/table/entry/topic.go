@@ -44,37 +44,33 @@ func NewTopic(name string) *TopicConfig {
 	return &TopicConfig{Name: name, ReadQueues: 16, WriteQueues: 16, Perm: PermRead | PermWrite, FilterType: SingleTag}
 }
 
-func topicProps() []property[TopicConfig] {
-	return []property[TopicConfig]{
-		mapProp("attributes", func(t *TopicConfig) *map[string]string { return &t.Attributes }),
-		boolProp("order", false, func(t *TopicConfig) *bool { return &t.Order }),
-		intProp("perm", int32(PermRead|PermWrite), func(t *TopicConfig) *int32 { return (*int32)(&t.Perm) }),
-		intProp("readQueueNums", 16, func(t *TopicConfig) *int32 { return &t.ReadQueues }),
-		{
-			name: "topicFilterType",
-			read: func(r *fastjson.Reader, t *TopicConfig) error {
-				name, err := r.String()
-				switch {
-				case err != nil:
-				case name == SingleTag:
-					t.FilterType = SingleTag // one string for all topics
-				case name == MultiTag:
-					t.FilterType = MultiTag
-				default:
-					err = r.Shape("unknown filter type %.40q", name)
-				}
-				return err
-			},
-			write: func(w *fastjson.Writer, t *TopicConfig) { w.String(t.FilterType) },
-			plain: func(t *TopicConfig) bool { return t.FilterType == SingleTag },
+var topicProperties = []property[TopicConfig]{
+	mapProp("attributes", func(t *TopicConfig) *map[string]string { return &t.Attributes }),
+	boolProp("order", false, func(t *TopicConfig) *bool { return &t.Order }),
+	intProp("perm", int32(PermRead|PermWrite), func(t *TopicConfig) *int32 { return (*int32)(&t.Perm) }),
+	intProp("readQueueNums", 16, func(t *TopicConfig) *int32 { return &t.ReadQueues }),
+	{
+		name: "topicFilterType",
+		read: func(r *fastjson.Reader, t *TopicConfig) error {
+			name, err := r.String()
+			switch {
+			case err != nil:
+			case name == SingleTag:
+				t.FilterType = SingleTag // one string for all topics
+			case name == MultiTag:
+				t.FilterType = MultiTag
+			default:
+				err = r.Shape("unknown filter type %.40q", name)
+			}
+			return err
 		},
-		stringProp("topicName", func(t *TopicConfig) *string { return &t.Name }),
-		intProp("topicSysFlag", 0, func(t *TopicConfig) *int32 { return &t.SysFlag }),
-		intProp("writeQueueNums", 16, func(t *TopicConfig) *int32 { return &t.WriteQueues }),
-	}
+		write: func(w *fastjson.Writer, t *TopicConfig) { w.String(t.FilterType) },
+		plain: func(t *TopicConfig) bool { return t.FilterType == SingleTag },
+	},
+	stringProp("topicName", func(t *TopicConfig) *string { return &t.Name }),
+	intProp("topicSysFlag", 0, func(t *TopicConfig) *int32 { return &t.SysFlag }),
+	intProp("writeQueueNums", 16, func(t *TopicConfig) *int32 { return &t.WriteQueues }),
 }
-
-var topicProperties = topicProps()
 
 // ReadTopic reads the config stored under key.
 func ReadTopic(r *fastjson.Reader, key string) (*TopicConfig, error) {

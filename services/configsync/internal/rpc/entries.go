@@ -1,0 +1,160 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+)
+
+// message is a topic or a group on the wire.
+type message interface {
+	proto.Message
+	GetName() string
+}
+
+// field is one that an update mask can name, by its name in the message M, and what it does to the config C.
+type field[C any, M message] struct {
+	name string
+	to   func(c C, m M) error
+}
+
+// plain is a field that needs no check of its own.
+func plain[C any, M message](name string, to func(C, M)) field[C, M] {
+	return field[C, M]{name, func(c C, m M) error {
+		to(c, m)
+		return nil
+	}}
+}
+
+// apply sets what the paths name; without paths, what the request has.
+func apply[C any, M message](fields []field[C, M], c C, m M, paths []string) error {
+	for _, p := range paths {
+		if p != "*" && !slices.ContainsFunc(fields, func(f field[C, M]) bool { return f.name == p }) {
+			var names []string
+			for _, f := range fields {
+				names = append(names, f.name)
+			}
+			return errdefs.Invalid("update_mask", "%q is no field that can be set", p).WithRemedy("use %s", strings.Join(names, ", "))
+		}
+	}
+	r := m.ProtoReflect()
+	for _, f := range fields {
+		named := slices.Contains(paths, f.name) || slices.Contains(paths, "*")
+		if named || len(paths) == 0 && r.Has(r.Descriptor().Fields().ByName(protoreflect.Name(f.name))) {
+			if err := f.to(c, m); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// entries is what the services of topics and of groups have alike: a table of configs C, which are M on the wire.
+type entries[C interface{ Clone() C }, M message] struct {
+	what     string // the entry's field in requests
+	kind     entry.Kind
+	fields   []field[C, M]
+	fresh    func(name string) C
+	role     Role
+	snapshot func(entry.Kind) *table.Table
+	save     func(context.Context, C, registry.Condition) (table.Entry, error)
+	remove   func(context.Context, string, registry.Condition) error
+}
+
+func (s *entries[C, M]) version() *configsyncv1.DataVersion {
+	return wire.Version(s.snapshot(s.kind).Version())
+}
+
+func (s *entries[C, M]) create(ctx context.Context, m M, ifVersion *configsyncv1.DataVersion) (table.Entry, error) {
+	c := condition(0, ifVersion)
+	c.Create = true
+	return s.put(ctx, m, table.Entry{}, nil, c)
+}
+
+// put makes a config of a request, over the old one if there is one, and puts it in.
+func (s *entries[C, M]) put(ctx context.Context, m M, old table.Entry, paths []string, c registry.Condition,
+) (table.Entry, error) {
+	if !m.ProtoReflect().IsValid() {
+		return table.Entry{}, errdefs.Invalid(s.what, "is missing")
+	}
+	next := s.fresh(m.GetName())
+	if have, ok := old.Value.(C); ok {
+		next = have.Clone()
+	}
+	if err := apply(s.fields, next, m, paths); err != nil {
+		return table.Entry{}, underField(s.what, err)
+	}
+	if err := s.role.Enter(); err != nil {
+		return table.Entry{}, err
+	}
+	defer s.role.Leave()
+	e, err := s.save(ctx, next, c)
+	return e, underField(s.what, err)
+}
+
+func (s *entries[C, M]) delete(ctx context.Context, name string, c registry.Condition) error {
+	if err := s.role.Enter(); err != nil {
+		return err
+	}
+	defer s.role.Leave()
+	return s.remove(ctx, name, c)
+}
+
+func (s *entries[C, M]) get(name string) (table.Entry, *configsyncv1.DataVersion, error) {
+	if err := s.role.Serves(); err != nil {
+		return table.Entry{}, nil, err
+	}
+	if name == "" {
+		return table.Entry{}, nil, errdefs.Invalid("name", "is empty")
+	}
+	t := s.snapshot(s.kind)
+	e, ok := t.Get(name)
+	if !ok {
+		return e, nil, registry.ErrNotFound.With(s.what, name).WithField("name")
+	}
+	return e, wire.Version(t.Version()), nil
+}
+
+// maxUpdates bounds the tries of an update that others overtake.
+const maxUpdates = 16
+
+// update reads an entry, changes it and puts it back where it is still the one that was read; otherwise it begins anew. asked
+// is what the caller wants to hold.
+func (s *entries[C, M]) update(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
+) (table.Entry, error) {
+	for try := 1; ; try++ {
+		old, exists := s.snapshot(s.kind).Get(m.GetName())
+		if !exists && !allowMissing {
+			return table.Entry{}, registry.ErrNotFound.With(s.what, m.GetName()).WithField(s.what + ".name")
+		}
+		c := asked
+		if exists {
+			etag := old.Etag()
+			if asked.Etag != nil && *asked.Etag != etag {
+				return table.Entry{}, registry.ErrPrecondition.With("have", etag).With("want", *asked.Etag)
+			}
+			c.Update, c.Etag = true, &etag
+		} else {
+			if asked.Etag != nil {
+				return table.Entry{}, registry.ErrNotFound
+			}
+			c.Create = true
+		}
+		e, err := s.put(ctx, m, old, paths, c)
+		overtaken := errors.Is(err, registry.ErrPrecondition) || errors.Is(err, registry.ErrExists) || errors.Is(err, registry.ErrNotFound)
+		if !overtaken || asked.Etag != nil || asked.Version != nil || try == maxUpdates {
+			return e, err
+		}
+	}
+}
