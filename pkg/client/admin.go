@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -24,9 +25,7 @@ type Checksums = storagev1.ChecksumResponse
 
 // Admin returns the admin of the node at address, which need not be one of the client's own; "" is the first of these.
 func (c *Client) Admin(address string) (*Admin, error) {
-	if address == "" {
-		address = c.nodes.Addresses()[0]
-	}
+	address = cmp.Or(address, c.nodes.Addresses()[0])
 	if err := nodes.CheckAddress(address); err != nil {
 		return nil, err
 	}

@@ -2,19 +2,16 @@ package clienttest
 
 import (
 	"bytes"
-	"context"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/client/internal/fake"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // Errors as the real ledger gives them.
@@ -60,10 +57,7 @@ type LedgerNode struct {
 	group  *Ledger
 	number int
 
-	mu     sync.Mutex
-	addr   string
-	server *grpc.Server
-	calls  map[string]int
+	server *fake.Server
 }
 
 // StartLedger starts a group of n nodes, n0 leading in term 1, that stops at the end of the test. Its log is empty.
@@ -71,7 +65,7 @@ func StartLedger(tb testing.TB, n int) *Ledger {
 	tb.Helper()
 	g := &Ledger{term: 1, window: ledgerWindow, changed: make(chan struct{})}
 	for i := range n {
-		node := &LedgerNode{ID: "n" + strconv.Itoa(i), tb: tb, group: g, number: i, calls: map[string]int{}}
+		node := &LedgerNode{ID: "n" + strconv.Itoa(i), tb: tb, group: g, number: i, server: fake.New("")}
 		g.Nodes = append(g.Nodes, node)
 		node.Restart()
 		tb.Cleanup(node.Stop)
@@ -229,63 +223,24 @@ func (g *Ledger) mustLead(n *LedgerNode) error {
 }
 
 // Addr returns host:port, the same over restarts.
-func (n *LedgerNode) Addr() string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.addr
-}
+func (n *LedgerNode) Addr() string { return n.server.Addr() }
 
 // Restart listens and serves again after Stop.
 func (n *LedgerNode) Restart() {
 	n.tb.Helper()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	ln, err := Listen(n.addr)
+	ln, err := Listen(n.Addr())
 	if err != nil {
 		n.tb.Fatal(err)
 	}
-	server := grpc.NewServer(grpc.ChainUnaryInterceptor(n.unary), grpc.ChainStreamInterceptor(n.streaming))
-	ledgerv1.RegisterLedgerServiceServer(server, n)
-	ledgerv1.RegisterLedgerAdminServiceServer(server, n)
-	ledgerv1.RegisterElectionServiceServer(server, n)
-	n.server, n.addr = server, ln.Addr().String()
-	go func() { _ = server.Serve(ln) }() // ends with Stop
+	n.server.Serve(ln, nil, n, &ledgerv1.LedgerService_ServiceDesc, &ledgerv1.LedgerAdminService_ServiceDesc,
+		&ledgerv1.ElectionService_ServiceDesc)
 }
 
 // Stop breaks all connections and closes the port.
-func (n *LedgerNode) Stop() {
-	n.mu.Lock()
-	server := n.server
-	n.server = nil
-	n.mu.Unlock()
-	if server != nil {
-		server.Stop()
-	}
-}
+func (n *LedgerNode) Stop() { n.server.Stop() }
 
 // Calls returns how often a method, such as "Append", was called.
-func (n *LedgerNode) Calls(method string) int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.calls[method]
-}
-
-func (n *LedgerNode) count(fullMethod string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.calls[fullMethod[strings.LastIndexByte(fullMethod, '/')+1:]]++
-}
-
-func (n *LedgerNode) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-	n.count(info.FullMethod)
-	resp, err := handler(ctx, req)
-	return resp, grpcx.ToStatus(err)
-}
-
-func (n *LedgerNode) streaming(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	n.count(info.FullMethod)
-	return grpcx.ToStatus(handler(srv, stream))
-}
+func (n *LedgerNode) Calls(method string) int { return n.server.Calls(method) }
 
 // bounds is GetBounds. mu of the group is not held.
 func (n *LedgerNode) bounds() *ledgerv1.GetBoundsResponse {

@@ -73,8 +73,8 @@ func (n *LedgerNode) AppendStream(stream grpc.BidiStreamingServer[ledgerv1.Appen
 		next, shared = req.GetSequence(), shared || req.GetShared()
 		for i, body := range req.GetBodies() {
 			if shared {
-				n.count("/Append")
-				n.count("/SharedAppend")
+				n.server.Count("/Append")
+				n.server.Count("/SharedAppend")
 			}
 			r, err := n.group.append(n, body, req.GetChannel(), nth(key, i))
 			if err != nil {

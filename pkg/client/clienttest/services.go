@@ -18,8 +18,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-var errStopping = errdefs.New(errdefs.Unavailable, "SERVER_STOPPING", "the server is stopping")
-
 // Put implements MessageService.
 func (s *Storage) Put(_ context.Context, req *storagev1.PutRequest) (*storagev1.PutResponse, error) {
 	r, err := s.put(req.GetMessage())
@@ -83,8 +81,8 @@ const slaveTimeout = time.Second
 func (s *Storage) putAll(req *storagev1.PutStreamRequest, resp *storagev1.PutStreamResponse, shared bool) error {
 	for _, m := range req.GetMessages() {
 		if shared {
-			s.count("/Put")
-			s.count("/SharedPut")
+			s.server.Count("/Put")
+			s.server.Count("/SharedPut")
 		}
 		r, err := s.put(m)
 		switch errdefs.ClassOf(err) {
@@ -154,7 +152,7 @@ func (s *Storage) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerS
 	}
 	for at := req.GetQueueOffset(); ; {
 		s.mu.Lock()
-		changed, down := s.changed, s.down
+		changed := s.changed
 		s.mu.Unlock()
 		status, ms, next, end := s.read(req.GetTopic(), req.GetQueueId(), at, orDefault(req.GetMaxMessages()), req.GetTagFilter())
 		if status == storagev1.GetStatus_GET_STATUS_OFFSET_OVERFLOW {
@@ -171,8 +169,6 @@ func (s *Storage) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerS
 		}
 		select {
 		case <-changed:
-		case <-down:
-			return errStopping
 		case <-stream.Context().Done():
 			return stream.Context().Err()
 		}
@@ -206,10 +202,7 @@ func (s *Storage) ListQueues(_ context.Context, req *storagev1.ListQueuesRequest
 		}
 	}
 	slices.SortFunc(all, func(a, b *storagev1.Queue) int {
-		if c := strings.Compare(a.GetTopic(), b.GetTopic()); c != 0 {
-			return c
-		}
-		return int(a.GetQueueId() - b.GetQueueId())
+		return cmp.Or(cmp.Compare(a.GetTopic(), b.GetTopic()), cmp.Compare(a.GetQueueId(), b.GetQueueId()))
 	})
 	skip, _ := strconv.Atoi(req.GetPageToken()) // "" is 0
 	all = all[min(skip, len(all)):]
@@ -256,17 +249,12 @@ func (s *Storage) WatchStatus(req *storagev1.WatchStatusRequest, stream grpc.Ser
 	}
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	s.mu.Lock()
-	down := s.down
-	s.mu.Unlock()
 	for {
 		if err := stream.Send(&storagev1.WatchStatusResponse{Status: s.answer()}); err != nil {
 			return err
 		}
 		select {
 		case <-tick.C:
-		case <-down:
-			return errStopping
 		case <-stream.Context().Done():
 			return stream.Context().Err()
 		}

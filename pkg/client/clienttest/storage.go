@@ -1,19 +1,16 @@
 package clienttest
 
 import (
-	"context"
 	"fmt"
-	"path"
 	"slices"
 	"sync"
 	"testing"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/internal/fake"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // Errors as the real storage gives them.
@@ -40,11 +37,10 @@ type Storage struct {
 	storagev1.UnimplementedStorageAdminServiceServer
 
 	tb     testing.TB
-	addr   string
+	server *fake.Server
 	queues int
 
 	mu     sync.Mutex
-	server *grpc.Server
 	master bool
 	named  string // address of the master that NOT_MASTER names
 	epoch  int64
@@ -57,14 +53,12 @@ type Storage struct {
 	onTail func(*storagev1.GetStreamRequest) error
 	status func(*storagev1.StatusResponse)
 	kept   []kept
-	calls  map[string]int
 
 	onPromote func(force bool) (*storagev1.PromoteResponse, error)
 	onScrub   func(*storagev1.ScrubRequest) ([]*storagev1.ScrubResponse, error)
 	onRepair  func(*storagev1.RepairRequest) ([]*storagev1.RepairResponse, error)
 
 	changed chan struct{} // closed and replaced at each put
-	down    chan struct{} // closed by Stop: handlers end
 }
 
 // Start starts a storage that stops at the end of the test.
@@ -72,8 +66,8 @@ func Start(tb testing.TB, o Options) *Storage {
 	tb.Helper()
 	s := &Storage{
 		tb: tb, queues: max(o.Queues, 1), master: !o.Slave, epoch: max(o.Epoch, 1),
-		lists: map[string][]*storagev1.StoredMessage{}, calls: map[string]int{}, changed: make(chan struct{}),
-		addr: o.Addr,
+		lists: map[string][]*storagev1.StoredMessage{}, changed: make(chan struct{}),
+		server: fake.New(o.Addr),
 	}
 	s.Restart()
 	tb.Cleanup(s.Stop)
@@ -81,37 +75,20 @@ func Start(tb testing.TB, o Options) *Storage {
 }
 
 // Addr returns host:port, the same over restarts.
-func (s *Storage) Addr() string { return s.addr }
+func (s *Storage) Addr() string { return s.server.Addr() }
 
 // Restart listens and serves again after Stop.
 func (s *Storage) Restart() {
 	s.tb.Helper()
-	ln, err := Listen(s.addr)
+	ln, err := Listen(s.server.Addr())
 	if err != nil {
 		s.tb.Fatal(err)
 	}
-	server := grpc.NewServer(grpc.ChainUnaryInterceptor(s.unary), grpc.ChainStreamInterceptor(s.streaming))
-	storagev1.RegisterMessageServiceServer(server, s)
-	storagev1.RegisterStorageAdminServiceServer(server, s)
-	s.mu.Lock()
-	s.server, s.addr, s.down = server, ln.Addr().String(), make(chan struct{})
-	s.mu.Unlock()
-	go func() { _ = server.Serve(ln) }() // ends with Stop
+	s.server.Serve(ln, nil, s, &storagev1.MessageService_ServiceDesc, &storagev1.StorageAdminService_ServiceDesc)
 }
 
 // Stop breaks all connections and closes the port.
-func (s *Storage) Stop() {
-	s.mu.Lock()
-	server := s.server
-	if server != nil {
-		close(s.down)
-	}
-	s.server = nil
-	s.mu.Unlock()
-	if server != nil {
-		server.Stop()
-	}
-}
+func (s *Storage) Stop() { s.server.Stop() }
 
 // SetMaster sets the role; puts at a slave answer NOT_MASTER and name `master` unless it is "".
 func (s *Storage) SetMaster(is bool, master string) {
@@ -171,30 +148,9 @@ func (s *Storage) Stored(topic string, queueID int32) []*storagev1.StoredMessage
 }
 
 // Calls returns how often a method, such as "Put", was called.
-func (s *Storage) Calls(method string) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.calls[method]
-}
+func (s *Storage) Calls(method string) int { return s.server.Calls(method) }
 
 func queueKey(topic string, queueID int32) string { return fmt.Sprintf("%s %d", topic, queueID) }
-
-func (s *Storage) count(fullMethod string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.calls[path.Base(fullMethod)]++
-}
-
-func (s *Storage) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-	s.count(info.FullMethod)
-	resp, err := next(ctx, req)
-	return resp, grpcx.ToStatus(err)
-}
-
-func (s *Storage) streaming(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-	s.count(info.FullMethod)
-	return grpcx.ToStatus(next(srv, ss))
-}
 
 // put stores one message or says why not.
 func (s *Storage) put(m *storagev1.Message) (*storagev1.PutResult, error) {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -39,9 +40,7 @@ type Admin struct {
 
 // Admin returns the admin of the node at address, which need not be one of the client's own; "" is the first of these.
 func (c *Client) Admin(address string) (*Admin, error) {
-	if address == "" {
-		address = c.set.Addresses()[0]
-	}
+	address = cmp.Or(address, c.set.Addresses()[0])
 	if err := nodes.CheckAddress(address); err != nil {
 		return nil, err
 	}

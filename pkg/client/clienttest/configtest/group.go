@@ -14,8 +14,8 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
+	"github.com/tandemlog/tandem/pkg/client/internal/fake"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // Errors as the real service gives them.
@@ -63,10 +63,7 @@ type Node struct {
 	group  *Group
 	number int
 
-	mu     sync.Mutex
-	addr   string
-	server *grpc.Server
-	calls  map[string]int
+	server *fake.Server
 }
 
 // Start starts n nodes, the first one leading in epoch 1, that stop at the end of the test. Their tables are empty. addrs are where
@@ -78,9 +75,9 @@ func Start(tb testing.TB, n int, addrs ...string) *Group {
 		offsets: map[Key]*configsyncv1.QueryOffset{}, delays: map[int32]*configsyncv1.DelayOffset{}, ends: map[Key]int64{},
 	}
 	for i := range n {
-		node := &Node{tb: tb, group: g, number: i, calls: map[string]int{}}
+		node := &Node{tb: tb, group: g, number: i, server: fake.New("")}
 		if i < len(addrs) {
-			node.addr = addrs[i]
+			node.server = fake.New(addrs[i])
 		}
 		g.Nodes = append(g.Nodes, node)
 		node.Restart()
@@ -159,18 +156,10 @@ func (g *Group) SetDiff(ds ...*configsyncv1.Difference) {
 }
 
 // Addr returns host:port, the same over restarts.
-func (n *Node) Addr() string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.addr
-}
+func (n *Node) Addr() string { return n.server.Addr() }
 
 // Calls returns how often a method, such as "Commit", was called.
-func (n *Node) Calls(method string) int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.calls[method]
-}
+func (n *Node) Calls(method string) int { return n.server.Calls(method) }
 
 // Restart listens and serves again after Stop.
 func (n *Node) Restart() {
@@ -179,53 +168,29 @@ func (n *Node) Restart() {
 	if err != nil {
 		n.tb.Fatal(err)
 	}
-	server := grpc.NewServer(grpc.ChainUnaryInterceptor(n.unary), grpc.ChainStreamInterceptor(n.streaming))
-	configsyncv1.RegisterTopicServiceServer(server, n)
-	configsyncv1.RegisterSubscriptionGroupServiceServer(server, n)
-	configsyncv1.RegisterOffsetServiceServer(server, n)
-	configsyncv1.RegisterConfigAdminServiceServer(server, n)
-	n.mu.Lock()
-	n.server, n.addr = server, ln.Addr().String()
-	n.mu.Unlock()
-	go func() { _ = server.Serve(ln) }() // ends with Stop
+	n.server.Serve(ln, []grpc.UnaryServerInterceptor{n.unary}, n,
+		&configsyncv1.TopicService_ServiceDesc, &configsyncv1.SubscriptionGroupService_ServiceDesc,
+		&configsyncv1.OffsetService_ServiceDesc, &configsyncv1.ConfigAdminService_ServiceDesc)
 }
 
 // Stop breaks all connections and closes the port.
-func (n *Node) Stop() {
-	n.mu.Lock()
-	server := n.server
-	n.server = nil
-	n.mu.Unlock()
-	if server != nil {
-		server.Stop()
-	}
-}
+func (n *Node) Stop() { n.server.Stop() }
 
 func (n *Node) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	method := path.Base(info.FullMethod)
-	n.mu.Lock()
-	n.calls[method]++
-	n.mu.Unlock()
 	n.group.mu.Lock()
 	before, after := n.group.before, n.group.after
 	n.group.mu.Unlock()
 	if before != nil {
 		if err := before(n, method); err != nil {
-			return nil, grpcx.ToStatus(err)
+			return nil, err
 		}
 	}
 	resp, err := next(ctx, req)
 	if err == nil && after != nil {
 		err = after(n, method)
 	}
-	return resp, grpcx.ToStatus(err)
-}
-
-func (n *Node) streaming(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-	n.mu.Lock()
-	n.calls[path.Base(info.FullMethod)]++
-	n.mu.Unlock()
-	return grpcx.ToStatus(next(srv, ss))
+	return resp, err
 }
 
 // leads returns NOT_MASTER unless the node leads. g.mu is held.
