@@ -2,6 +2,7 @@ package durable
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -58,10 +59,7 @@ func WriteChecked(fsys vfs.FS, name string, data []byte) error {
 			}
 		}
 	}
-	if err := replace(fsys, name, seal(data)); err != nil {
-		return err
-	}
-	return syncDirOf(fsys, name)
+	return WriteFile(fsys, name, seal(data))
 }
 
 // ReadChecked returns the data of the last WriteChecked, or of the one before when the file is broken or gone. The error
@@ -82,6 +80,30 @@ func ReadChecked(fsys vfs.FS, name string) ([]byte, Source, error) {
 		return nil, 0, mainErr
 	}
 	return nil, 0, backupErr
+}
+
+// WriteNote is WriteChecked for the note of a change that a start must finish; it makes the directory. When the error
+// is vfs.IsScarce no note is there; after any other it may be.
+func WriteNote(fsys vfs.FS, name string, data []byte) error {
+	err := MkdirAll(fsys, filepath.Dir(name))
+	if err == nil {
+		err = WriteChecked(fsys, name, data)
+	}
+	if vfs.IsScarce(err) {
+		return cmp.Or(RemoveNote(fsys, name), err)
+	}
+	return err
+}
+
+// RemoveNote removes a note, durably. It need not be there.
+func RemoveNote(fsys vfs.FS, name string) error {
+	if err := remove(fsys, name); err != nil {
+		return err
+	}
+	if err := syncDirOf(fsys, name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // ReadFile returns the content of name, which must not exceed 1 GiB.

@@ -40,9 +40,7 @@ type ClientOptions struct {
 }
 
 func (o ClientOptions) orDefault() ClientOptions {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.MaxMessage = cmp.Or(o.MaxMessage, DefaultMaxMessage)
 	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
 	o.MinBackoff = cmp.Or(o.MinBackoff, minBackoff)

@@ -72,9 +72,7 @@ type ServerOptions struct {
 }
 
 func (o ServerOptions) orDefault() ServerOptions {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With(slog.String("component", "grpc"))
 	o.MaxMessage = cmp.Or(o.MaxMessage, DefaultMaxMessage)
 	o.SlowCall = cmp.Or(o.SlowCall, defaultSlow)

@@ -1,6 +1,7 @@
 package mappedfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -78,9 +79,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Queue, error) {
 	if o.FileSize < 0 {
 		return nil, ErrSize.With("configured", o.FileSize)
 	}
-	if o.Grace == 0 {
-		o.Grace = defaultGrace
-	}
+	o.Grace = cmp.Or(o.Grace, defaultGrace)
 	q := &Queue{fsys: fsys, dir: dir, o: o}
 	q.size.Store(o.FileSize)
 	q.files.Store(&[]*File{})

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -220,10 +221,7 @@ func (s *settings) withSources(err error) error {
 	if e == nil || e.Field == "" || e.Meta[sourceKey] != "" {
 		return err
 	}
-	source := s.sourceOf(e.Field)
-	if source == "" {
-		source = s.unset
-	}
+	source := cmp.Or(s.sourceOf(e.Field), s.unset)
 	return e.With(sourceKey, source)
 }
 

@@ -86,9 +86,7 @@ func runService[C any](spec *Spec[C], cfg *C, flags *flagValues, p *process) int
 		}
 		return ExitOK
 	}
-	if common.ShutdownTimeout == 0 {
-		common.ShutdownTimeout = DefaultShutdownTimeout
-	}
+	common.ShutdownTimeout = cmp.Or(common.ShutdownTimeout, DefaultShutdownTimeout)
 	common.Telemetry.ShutdownTimeout = min(cmp.Or(common.Telemetry.ShutdownTimeout, telemetry.DefaultShutdown), common.ShutdownTimeout/4)
 	if common.Telemetry.LogWriter == nil {
 		common.Telemetry.LogWriter = p.stderr

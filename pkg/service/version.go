@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"runtime"
 	"runtime/debug"
 )
@@ -17,8 +18,6 @@ func buildVersion() string {
 			version += " " + s.Value[:12]
 		}
 	}
-	if version == "" {
-		version = "devel"
-	}
+	version = cmp.Or(version, "devel")
 	return version + " " + runtime.Version()
 }

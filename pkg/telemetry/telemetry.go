@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,9 +68,7 @@ func Open(ctx context.Context, service, version string, c Config) (*Telemetry, e
 		budget:   c.ShutdownTimeout,
 		registry: prometheus.NewRegistry(),
 	}
-	if t.budget == 0 {
-		t.budget = DefaultShutdown
-	}
+	t.budget = cmp.Or(t.budget, DefaultShutdown)
 	t.log = t.Logger.With(slog.String("component", "telemetry"))
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		t.log.Warn("opentelemetry error", slog.String("error", err.Error()))

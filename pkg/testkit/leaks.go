@@ -18,8 +18,6 @@ import (
 type LeakOptions struct {
 	// HeapGrowth is how many bytes of live heap may be left at the end beyond the start; 0: the heap is not looked at.
 	HeapGrowth uint64
-	// IgnoreGoroutines are parts of a stack whose goroutines may stay.
-	IgnoreGoroutines []string
 }
 
 // goroutines of the runtime and of package testing that come and go by themselves.
@@ -41,7 +39,7 @@ func Leaks(t testing.TB, o LeakOptions) {
 			return // what failed first explains the rest
 		}
 		left := await(func() []string {
-			return slices.Concat(newGoroutines(goroutines, o.IgnoreGoroutines), newFiles(files), heapGrowth(heap, o.HeapGrowth))
+			return slices.Concat(newGoroutines(goroutines), newFiles(files), heapGrowth(heap, o.HeapGrowth))
 		})
 		for _, l := range left {
 			t.Errorf("left behind: %s", l)
@@ -85,8 +83,7 @@ func goroutines() map[string]string {
 	return stacks
 }
 
-func newGoroutines(before map[string]string, ignore []string) []string {
-	ignore = slices.Concat(ownGoroutines, ignore)
+func newGoroutines(before map[string]string) []string {
 	var left []string
 	now := goroutines()
 	for _, id := range slices.Sorted(maps.Keys(now)) {
@@ -94,7 +91,7 @@ func newGoroutines(before map[string]string, ignore []string) []string {
 		if _, was := before[id]; was || strings.Contains(stack, "testkit.goroutines(") {
 			continue
 		}
-		if !slices.ContainsFunc(ignore, func(part string) bool { return strings.Contains(stack, part) }) {
+		if !slices.ContainsFunc(ownGoroutines, func(part string) bool { return strings.Contains(stack, part) }) {
 			left = append(left, stack)
 		}
 	}

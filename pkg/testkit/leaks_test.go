@@ -20,11 +20,8 @@ func TestLeaksSeesWhatStays(t *testing.T) {
 		t.Fatal(err)
 	}
 	ballast := make([]byte, 4<<20)
-	if left := newGoroutines(gor, nil); len(left) != 1 || !strings.Contains(left[0], "TestLeaksSeesWhatStays") {
+	if left := newGoroutines(gor); len(left) != 1 || !strings.Contains(left[0], "TestLeaksSeesWhatStays") {
 		t.Errorf("goroutines: %q", left)
-	}
-	if left := newGoroutines(gor, []string{"TestLeaksSeesWhatStays"}); len(left) != 0 {
-		t.Errorf("ignored goroutines: %q", left)
 	}
 	if left := newFiles(files); len(left) != 1 || !strings.Contains(left[0], "left") {
 		t.Errorf("files: %q", left)
@@ -41,7 +38,7 @@ func TestLeaksSeesWhatStays(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if left := await(func() []string { return append(newGoroutines(gor, nil), newFiles(files)...) }); len(left) != 0 {
+	if left := await(func() []string { return append(newGoroutines(gor), newFiles(files)...) }); len(left) != 0 {
 		t.Errorf("after all ended: %q", left)
 	}
 }

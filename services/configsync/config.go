@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -107,9 +108,7 @@ func (c *Config) checkAddresses() error {
 	if err := identity.CheckAddress("listen", c.Listen); err != nil {
 		return err
 	}
-	if c.Advertise == "" {
-		c.Advertise = c.Listen
-	}
+	c.Advertise = cmp.Or(c.Advertise, c.Listen)
 	if err := identity.CheckAddress("advertise", c.Advertise); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -73,9 +74,7 @@ func (c *Config) checkRemoting() error {
 	if err := identity.CheckAddress("remoting.listen", r.Listen); err != nil {
 		return err
 	}
-	if r.BrokerAddr == "" {
-		r.BrokerAddr = r.Listen
-	}
+	r.BrokerAddr = cmp.Or(r.BrokerAddr, r.Listen)
 	for _, a := range []struct{ key, addr string }{{"remoting.listen", r.Listen}, {"remoting.brokerAddr", r.BrokerAddr}} {
 		if err := identity.CheckAddress(a.key, a.addr); err != nil {
 			return err

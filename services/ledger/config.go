@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -169,14 +170,7 @@ func (c *Config) checkSelf() error {
 }
 
 // ids are the members in order.
-func (c *Config) ids() []raft.NodeID {
-	var out []raft.NodeID
-	for id := range c.members {
-		out = append(out, id)
-	}
-	slices.Sort(out)
-	return out
-}
+func (c *Config) ids() []raft.NodeID { return slices.Sorted(maps.Keys(c.members)) }
 
 func (c *Config) checkFiles() error {
 	for _, s := range []struct {

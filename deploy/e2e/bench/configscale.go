@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -130,22 +129,13 @@ func (s *scale) write(dir string) error {
 func topicName(i int) string { return fmt.Sprintf("some-topic-name-%07d", i) }
 func groupName(i int) string { return fmt.Sprintf("some-group-name-%07d", i) }
 
-func writeTable(name, field string, count int, entry func(int) string) (err error) {
-	f, err := os.Create(name)
-	if err != nil {
-		return err
+func writeTable(name, field string, count int, entry func(int) string) error {
+	entries := make([]string, count)
+	for i := range entries {
+		entries[i] = entry(i)
 	}
-	w := bufio.NewWriter(f)
-	head := fmt.Sprintf(`{"dataVersion":{"counter":%d,"stateVersion":0,"timestamp":1700000000000},%q:{`, count, field)
-	w.WriteString(head) //nolint:errcheck // Flush says it
-	for i := range count {
-		if i > 0 {
-			w.WriteByte(',') //nolint:errcheck // Flush says it
-		}
-		w.WriteString(entry(i)) //nolint:errcheck // Flush says it
-	}
-	w.WriteString("}}") //nolint:errcheck // Flush says it
-	return errors.Join(w.Flush(), f.Close())
+	const form = `{"dataVersion":{"counter":%d,"stateVersion":0,"timestamp":1700000000000},%q:{%s}}`
+	return os.WriteFile(name, fmt.Appendf(nil, form, count, field, strings.Join(entries, ",")), 0o600)
 }
 
 // synced waits until all have the master's tables.

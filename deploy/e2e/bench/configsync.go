@@ -47,22 +47,12 @@ func (v *revision) topics(ctx context.Context, count int) (*worker.Process, erro
 // configNode is a config sync service as users run it, and a connection to it.
 type configNode struct {
 	*child
-	addr string
 	conn *grpc.ClientConn
-}
-
-// dialNode connects as this product's clients do.
-func dialNode(addr string) (*grpc.ClientConn, error) {
-	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{})
-	if err != nil {
-		return nil, err
-	}
-	return dialer.Dial(addr)
 }
 
 // configNode starts a node on a folder with these lines of configuration besides those that all have.
 func (v *revision) configNode(ctx context.Context, name, dir, addr string, more ...string) (*configNode, error) {
-	conn, err := dialNode(addr)
+	conn, err := grpcx.Dial(addr, grpcx.ClientOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +60,7 @@ func (v *revision) configNode(ctx context.Context, name, dir, addr string, more 
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	return &configNode{c, addr, conn}, nil
+	return &configNode{c, conn}, nil
 }
 
 // status waits until a node's Status is as wanted.

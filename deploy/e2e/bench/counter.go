@@ -10,7 +10,6 @@ import (
 // counter forwards connections and counts what goes through.
 type counter struct {
 	ln     net.Listener
-	to     string
 	bytes  atomic.Int64
 	copies sync.WaitGroup
 }
@@ -20,7 +19,7 @@ func newCounter(ctx context.Context, to string) (*counter, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &counter{ln: ln, to: to}
+	c := &counter{ln: ln}
 	c.copies.Go(func() {
 		for {
 			in, err := ln.Accept()

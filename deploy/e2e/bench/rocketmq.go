@@ -29,7 +29,11 @@ func (r *rig) rocketPair(ctx context.Context) (*rocket, error) {
 	if r.rocket != nil {
 		return r.rocket, nil
 	}
-	if err := r.haveRocketMQ(ctx); err != nil {
+	err := rocketmq.Installed()
+	if err == nil {
+		r.rocketmq, err = rocketmq.Resolve(ctx, r.disk, rocketVersion)
+	}
+	if err != nil {
 		return nil, err
 	}
 	q := new(rocket)
@@ -69,14 +73,6 @@ func (r *rig) rocketPair(ctx context.Context) (*rocket, error) {
 		return nil, err
 	}
 	return q, q.warm(ctx)
-}
-
-func (r *rig) haveRocketMQ(ctx context.Context) error {
-	err := rocketmq.Installed()
-	if err == nil && r.rocketmq == nil {
-		r.rocketmq, err = rocketmq.Resolve(ctx, r.disk, rocketVersion)
-	}
-	return err
 }
 
 // broker starts one with the defaults of RocketMQ's, but for what a busy machine would make it refuse.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -60,14 +59,7 @@ func (v *revision) watched(name string, of map[string]process, f func() (worker.
 }
 
 // fileName is a name without what file names should not have.
-func fileName(s string) string {
-	return strings.Map(func(c rune) rune {
-		if strings.ContainsRune(", =/+", c) {
-			return '_'
-		}
-		return c
-	}, s)
-}
+var fileName = strings.NewReplacer(",", "_", " ", "_", "=", "_", "/", "_", "+", "_").Replace
 
 // ticks is what /proc counts in a second.
 const ticks = 100
@@ -119,11 +111,7 @@ func (c *child) profile(path string, d time.Duration) (func() error, error) {
 }
 
 func fetch(url, path string) (err error) {
-	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, url, http.NoBody)
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := http.Get(url) //nolint:noctx // it ends with the profile
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package clienttest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -108,10 +109,7 @@ func (n *LedgerNode) Get(_ context.Context, req *ledgerv1.GetRequest) (*ledgerv1
 // GetRange implements LedgerService.
 func (n *LedgerNode) GetRange(_ context.Context, req *ledgerv1.GetRangeRequest) (*ledgerv1.GetRangeResponse, error) {
 	all := n.group.Entries()
-	most := int64(req.GetMaxEntries())
-	if most == 0 {
-		most = 1024
-	}
+	most := cmp.Or(int64(req.GetMaxEntries()), 1024)
 	if req.GetIndex() < 0 {
 		return nil, errdefs.Invalid("index", "%d is below 0", req.GetIndex())
 	}

@@ -206,10 +206,7 @@ func (s *Storage) ListQueues(_ context.Context, req *storagev1.ListQueuesRequest
 	})
 	skip, _ := strconv.Atoi(req.GetPageToken()) // "" is 0
 	all = all[min(skip, len(all)):]
-	size := int(req.GetPageSize())
-	if size == 0 {
-		size = 2
-	}
+	size := cmp.Or(int(req.GetPageSize()), 2)
 	resp := &storagev1.ListQueuesResponse{Queues: all[:min(size, len(all))]}
 	if len(all) > size {
 		resp.NextPageToken = strconv.Itoa(skip + size)
@@ -266,9 +263,7 @@ func (s *Storage) bytes(from, to int64) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	end := s.first + int64(len(s.log))
-	if to == 0 {
-		to = end
-	}
+	to = cmp.Or(to, end)
 	if from < s.first || from > to || to > end {
 		return nil, errOutside.With("offset", from).With("first", s.first).With("end", end)
 	}
@@ -293,10 +288,7 @@ func (s *Storage) Range(req *storagev1.RangeRequest, stream grpc.ServerStreaming
 
 // Checksum implements StorageAdminService.
 func (s *Storage) Checksum(_ context.Context, req *storagev1.ChecksumRequest) (*storagev1.ChecksumResponse, error) {
-	stretch := req.GetStretchSize()
-	if stretch == 0 {
-		stretch = 1 << 20
-	}
+	stretch := cmp.Or(req.GetStretchSize(), 1<<20)
 	if stretch < 4<<10 || stretch > 64<<20 {
 		return nil, errdefs.Invalid("stretch_size", "%d is not within 4096 and 67108864", stretch)
 	}

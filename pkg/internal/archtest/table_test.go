@@ -98,7 +98,7 @@ func table() map[string]string {
 		"services/storage/internal/rollback":               "message commitlog mappedfile vfs",
 		"services/storage/internal/topics":                 "topics/chunk watermark grpcx gen backoff",
 		"services/storage/internal/topics/chunk":           "packed",
-		"services/storage/internal/topics/topicstest":      "topics/chunk grpcx gen",
+		"services/storage/internal/topics/topicstest":      "topics/chunk packed grpcx gen",
 		"services/storage/internal/rpc":                    "own grpcx gen service/ballast watermark census vfs",
 		"services/storage/internal/benchmark":              "own grpcx gen service/ballast testkit/worker watermark vfs",
 		"services/configsync":                              "own pkg gen",

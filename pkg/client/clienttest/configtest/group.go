@@ -1,6 +1,7 @@
 package configtest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -210,9 +211,7 @@ const pageSize = 2
 
 // page cuts a page out of sorted names; a token is the last name of the page before.
 func page(names []string, token string, size int32) (cut []string, next string) {
-	if size == 0 {
-		size = pageSize
-	}
+	size = cmp.Or(size, pageSize)
 	at, found := slices.BinarySearch(names, token)
 	if found {
 		at++

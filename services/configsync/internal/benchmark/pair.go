@@ -83,11 +83,7 @@ func (p *pair) serve(ctx context.Context, s configsyncv1.ConfigSyncServiceServer
 		cancel()
 		return <-served
 	})
-	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{})
-	if err != nil {
-		return nil, err
-	}
-	conn, err := dialer.Dial(ln.Addr().String())
+	conn, err := grpcx.Dial(ln.Addr().String(), grpcx.ClientOptions{})
 	if err != nil {
 		return nil, err
 	}

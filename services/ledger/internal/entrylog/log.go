@@ -1,6 +1,7 @@
 package entrylog
 
 import (
+	"cmp"
 	"io"
 	"path/filepath"
 	"sync"
@@ -53,12 +54,8 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.MaxEntry == 0 {
-		o.MaxEntry = entry.MaxSize
-	}
-	if o.Grace == 0 {
-		o.Grace = defaultGrace
-	}
+	o.MaxEntry = cmp.Or(o.MaxEntry, entry.MaxSize)
+	o.Grace = cmp.Or(o.Grace, defaultGrace)
 	return o
 }
 

@@ -1,6 +1,7 @@
 package idempotency
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -53,24 +54,12 @@ const (
 )
 
 func (o Options) withDefaults() Options {
-	if o.Window == 0 {
-		o.Window = 256 << 10
-	}
-	if o.MaxUncommitted == 0 {
-		o.MaxUncommitted = 128 << 10
-	}
-	if o.SaveInterval == 0 {
-		o.SaveInterval = time.Minute
-	}
-	if o.MaxQueue == 0 {
-		o.MaxQueue = 32 << 20
-	}
-	if o.MaxWaiting == 0 {
-		o.MaxWaiting = 16 << 10
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Window = cmp.Or(o.Window, 256<<10)
+	o.MaxUncommitted = cmp.Or(o.MaxUncommitted, 128<<10)
+	o.SaveInterval = cmp.Or(o.SaveInterval, time.Minute)
+	o.MaxQueue = cmp.Or(o.MaxQueue, 32<<20)
+	o.MaxWaiting = cmp.Or(o.MaxWaiting, 16<<10)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "once")
 	return o
 }

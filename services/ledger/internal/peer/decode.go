@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"math"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
@@ -82,30 +83,21 @@ func (d *decoder) push(r *ledgerv1.PushRequest) (raft.Message, error) {
 func (d *decoder) compare(r *ledgerv1.CompareRequest) (raft.Message, error) {
 	m, err := d.open(raft.Compare, r.GetEnvelope())
 	m.Seq = r.GetSeq()
-	if err == nil {
-		err = d.place(&m, r.GetIndex(), r.GetLogTerm())
-	}
+	err = cmp.Or(err, d.place(&m, r.GetIndex(), r.GetLogTerm()))
 	return m, err
 }
 
 func (d *decoder) truncate(r *ledgerv1.TruncateRequest) (raft.Message, error) {
 	m, err := d.open(raft.Truncate, r.GetEnvelope())
 	m.Seq, m.Nonce, m.Reset = r.GetSeq(), r.GetNonce(), r.GetReset_()
-	if err == nil {
-		err = d.place(&m, r.GetIndex(), r.GetLogTerm())
-	}
+	err = cmp.Or(err, d.place(&m, r.GetIndex(), r.GetLogTerm()))
 	return m, err
 }
 
 func (d *decoder) commit(r *ledgerv1.CommitRequest) (raft.Message, error) {
 	m, err := d.open(raft.Commit, r.GetEnvelope())
 	m.Seq = r.GetSeq()
-	if err == nil {
-		err = d.place(&m, r.GetIndex(), r.GetLogTerm())
-	}
-	if err == nil {
-		err = d.ends(&m, 0, r.GetCommit())
-	}
+	err = cmp.Or(err, d.place(&m, r.GetIndex(), r.GetLogTerm()), d.ends(&m, 0, r.GetCommit()))
 	return m, err
 }
 
@@ -113,12 +105,7 @@ func (d *decoder) commit(r *ledgerv1.CommitRequest) (raft.Message, error) {
 func (d *decoder) append(r *ledgerv1.PushServiceAppendRequest) (raft.Message, error) {
 	m, err := d.open(raft.Append, r.GetEnvelope())
 	m.Seq = r.GetSeq()
-	if err == nil {
-		err = d.place(&m, r.GetIndex(), r.GetLogTerm())
-	}
-	if err == nil {
-		err = d.ends(&m, 0, r.GetCommit())
-	}
+	err = cmp.Or(err, d.place(&m, r.GetIndex(), r.GetLogTerm()), d.ends(&m, 0, r.GetCommit()))
 	if err == nil {
 		m.Entries, err = entry.Split(nil, r.GetEntries())
 	}
@@ -144,15 +131,8 @@ func (d *decoder) append(r *ledgerv1.PushServiceAppendRequest) (raft.Message, er
 func (d *decoder) pushAnswer(t raft.MessageType, r *ledgerv1.PushAnswer) (raft.Message, error) {
 	m, err := d.open(t, r.GetEnvelope())
 	m.Seq, m.Nonce = r.GetSeq(), r.GetNonce()
-	if err == nil {
-		err = d.place(&m, r.GetIndex(), r.GetLogTerm())
-	}
-	if err == nil {
-		err = d.ends(&m, r.GetEnd(), r.GetCommit())
-	}
-	if err == nil {
-		err = d.refused(&m, r.GetRefused())
-	}
+	err = cmp.Or(err, d.place(&m, r.GetIndex(), r.GetLogTerm()), d.ends(&m, r.GetEnd(), r.GetCommit()))
+	err = cmp.Or(err, d.refused(&m, r.GetRefused()))
 	return m, err
 }
 
@@ -174,26 +154,20 @@ func (d *decoder) pushResponse(r *ledgerv1.PushResponse) (raft.Message, error) {
 func (d *decoder) vote(r *ledgerv1.VoteRequest) (raft.Message, error) {
 	m, err := d.open(raft.Vote, r.GetEnvelope())
 	m.Force = r.GetForce()
-	if err == nil {
-		err = d.place(&m, r.GetLastIndex(), r.GetLastTerm())
-	}
+	err = cmp.Or(err, d.place(&m, r.GetLastIndex(), r.GetLastTerm()))
 	return m, err
 }
 
 func (d *decoder) preVote(r *ledgerv1.PreVoteRequest) (raft.Message, error) {
 	m, err := d.open(raft.PreVote, r.GetEnvelope())
-	if err == nil {
-		err = d.place(&m, r.GetLastIndex(), r.GetLastTerm())
-	}
+	err = cmp.Or(err, d.place(&m, r.GetLastIndex(), r.GetLastTerm()))
 	return m, err
 }
 
 // voteAnswer is for the answers to Vote and PreVote.
 func (d *decoder) voteAnswer(t raft.MessageType, e *ledgerv1.Envelope, refused ledgerv1.Reason) (raft.Message, error) {
 	m, err := d.open(t, e)
-	if err == nil {
-		err = d.refused(&m, refused)
-	}
+	err = cmp.Or(err, d.refused(&m, refused))
 	return m, err
 }
 
@@ -209,9 +183,7 @@ func (d *decoder) heartbeatAnswer(r *ledgerv1.HeartbeatResponse) (raft.Message, 
 	if err == nil && m.Silence < 0 {
 		err = ErrBadMessage.WithField("silence").With("silence", r.GetSilence())
 	}
-	if err == nil {
-		err = d.ends(&m, r.GetEnd(), r.GetCommit())
-	}
+	err = cmp.Or(err, d.ends(&m, r.GetEnd(), r.GetCommit()))
 	return m, err
 }
 
@@ -224,9 +196,7 @@ func (d *decoder) readIndex(r *ledgerv1.ReadIndexRequest) (raft.Message, error) 
 func (d *decoder) readIndexAnswer(r *ledgerv1.ReadIndexResponse) (raft.Message, error) {
 	m, err := d.voteAnswer(raft.ReadIndexAnswer, r.GetEnvelope(), r.GetRefused())
 	m.ReadID, m.Nonce = r.GetReadId(), r.GetNonce()
-	if err == nil {
-		err = d.place(&m, r.GetIndex(), r.GetLogTerm())
-	}
+	err = cmp.Or(err, d.place(&m, r.GetIndex(), r.GetLogTerm()))
 	return m, err
 }
 
@@ -239,9 +209,7 @@ func (d *decoder) rejoin(r *ledgerv1.RejoinRequest) (raft.Message, error) {
 func (d *decoder) rejoinAnswer(r *ledgerv1.RejoinResponse) (raft.Message, error) {
 	m, err := d.open(raft.RejoinAnswer, r.GetEnvelope())
 	m.Nonce, m.Leads = r.GetNonce(), r.GetLeads()
-	if err == nil {
-		err = d.ends(&m, r.GetEnd(), 0)
-	}
+	err = cmp.Or(err, d.ends(&m, r.GetEnd(), 0))
 	return m, err
 }
 

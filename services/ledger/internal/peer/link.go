@@ -292,7 +292,6 @@ func (l *link) ask(ctx context.Context, m *raft.Message) (answer raft.Message, e
 
 // Status is a peer as this node's connections to it show it.
 type Status struct {
-	ID        raft.NodeID
 	Address   string
 	Connected bool  // both connections are up
 	Dropped   int64 // messages that did not leave
@@ -304,10 +303,10 @@ type Status struct {
 func (t *Transport) Status(id raft.NodeID) Status {
 	l := t.links[id]
 	if l == nil {
-		return Status{ID: id}
+		return Status{}
 	}
 	s := Status{
-		ID: id, Address: l.addr, Dropped: l.dropped.Load(),
+		Address: l.addr, Dropped: l.dropped.Load(),
 		Connected: l.bulk.GetState() == connectivity.Ready && l.quick.GetState() == connectivity.Ready,
 	}
 	if f := l.failure.Load(); f != nil {

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -46,21 +47,11 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.CallTimeout == 0 {
-		o.CallTimeout = time.Second
-	}
-	if o.PushQueue == 0 {
-		o.PushQueue = 1024
-	}
-	if o.ControlQueue == 0 {
-		o.ControlQueue = 64
-	}
-	if o.MaxEntry == 0 {
-		o.MaxEntry = entry.MaxSize
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.CallTimeout = cmp.Or(o.CallTimeout, time.Second)
+	o.PushQueue = cmp.Or(o.PushQueue, 1024)
+	o.ControlQueue = cmp.Or(o.ControlQueue, 64)
+	o.MaxEntry = cmp.Or(o.MaxEntry, entry.MaxSize)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "peer")
 	return o
 }

@@ -1,6 +1,7 @@
 package refusal
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
@@ -32,10 +33,7 @@ func (t *Tally) Count(err error) error {
 	if err == nil || t == nil {
 		return err
 	}
-	reason := errdefs.ReasonOf(err)
-	if reason == "" {
-		reason = "OTHER"
-	}
+	reason := cmp.Or(errdefs.ReasonOf(err), "OTHER")
 	t.mu.Lock()
 	t.counts[reason]++
 	t.mu.Unlock()

@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -23,8 +24,7 @@ type node struct {
 	queues *consumequeue.Set
 	disp   *dispatch.Dispatcher
 	cancel context.CancelFunc
-	ended  sync.WaitGroup
-	failed func() error
+	ended  errgroup.Group
 }
 
 // open opens a new folder. With touched the pages of its first file are in the page cache before anything is appended.
@@ -91,29 +91,15 @@ func openNode(dir string, size int64) (*node, error) {
 // run starts what a storage has running.
 func (n *node) run(ctx context.Context) {
 	ctx, n.cancel = context.WithCancel(ctx)
-	var mu sync.Mutex
-	var first error
 	for _, f := range []func(context.Context) error{n.log.Run, n.queues.Run, n.disp.Run} {
-		n.ended.Go(func() {
-			if err := f(ctx); err != nil {
-				mu.Lock()
-				first = errors.Join(first, err)
-				mu.Unlock()
-			}
-		})
-	}
-	n.failed = func() error {
-		mu.Lock()
-		defer mu.Unlock()
-		return first
+		n.ended.Go(func() error { return f(ctx) })
 	}
 }
 
 // close stops the node and removes its folder.
 func (n *node) close() error {
 	n.cancel()
-	n.ended.Wait()
-	return errors.Join(n.failed(), n.queues.Close(), n.log.Close(false), os.RemoveAll(n.dir))
+	return errors.Join(n.ended.Wait(), n.queues.Close(), n.log.Close(false), os.RemoveAll(n.dir))
 }
 
 // reset empties the log of a slave, so that it goes on at an offset.

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -103,12 +104,8 @@ func (s *Scrubber) Run(ctx context.Context, o Scrub) (Scrubbed, error) {
 func (s *Scrubber) span(o Scrub) (Scrubbed, error) {
 	first, end := s.log.FirstOffset(), s.log.Written().Load()
 	out := Scrubbed{From: o.From, To: o.To}
-	if out.From == 0 {
-		out.From = first
-	}
-	if out.To == 0 {
-		out.To = end
-	}
+	out.From = cmp.Or(out.From, first)
+	out.To = cmp.Or(out.To, end)
 	switch {
 	case out.From < first || out.From > end:
 		return out, errOutside.WithField("from_offset").With("offset", o.From).With("first", first).With("end", end)

@@ -36,9 +36,7 @@ func (l *Log) flush() error {
 		return err
 	}
 	m.written.Advance(to)
-	if stamp == 0 {
-		stamp = dispatched
-	}
+	stamp = cmp.Or(stamp, dispatched)
 	from := m.flushed.Load()
 	if from >= to {
 		return nil

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -49,24 +50,14 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.FlushInterval == 0 {
-		o.FlushInterval = 500 * time.Millisecond
-	}
-	if o.FlushLeastPages == 0 {
-		o.FlushLeastPages = 4
-	}
-	if o.FlushThoroughInterval == 0 {
-		o.FlushThoroughInterval = 10 * time.Second
-	}
-	if o.Grace == 0 {
-		o.Grace = 10 * time.Second
-	}
+	o.FlushInterval = cmp.Or(o.FlushInterval, 500*time.Millisecond)
+	o.FlushLeastPages = cmp.Or(o.FlushLeastPages, 4)
+	o.FlushThoroughInterval = cmp.Or(o.FlushThoroughInterval, 10*time.Second)
+	o.Grace = cmp.Or(o.Grace, 10*time.Second)
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "commitlog")
 	return o
 }

@@ -1,6 +1,7 @@
 package consumequeue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -62,9 +63,7 @@ func (s *Set) load(u *summary.Summary) error {
 	if s.fileSize, err = queuefile.Length(found, s.o.FileSize, remembered, UnitSize); err != nil {
 		return err //nolint:wrapcheck // names the file
 	}
-	if s.fileSize == 0 {
-		s.fileSize = DefaultFileSize
-	}
+	s.fileSize = cmp.Or(s.fileSize, DefaultFileSize)
 	for _, d := range found {
 		q := s.add(d.Topic, d.ID)
 		q.old = true

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -114,9 +115,7 @@ type Dispatcher struct {
 
 // New makes a Dispatcher. Nothing is read before CatchUp or Run.
 func New(o Options, log Log, queues Queues) (*Dispatcher, error) {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "dispatch")
 	m, err := newMetrics(o.Meter)
 	if err != nil {

@@ -1,6 +1,7 @@
 package message
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -25,10 +26,7 @@ func (l Limits) Validate(d *Draft) error {
 	if err := CheckTopic(d.Topic); err != nil {
 		return err
 	}
-	maxBody := l.MaxBody
-	if maxBody == 0 {
-		maxBody = DefaultMaxBody
-	}
+	maxBody := cmp.Or(l.MaxBody, DefaultMaxBody)
 	switch {
 	case d.QueueID < 0:
 		return errdefs.Invalid("queueId", "is %d, must not be negative", d.QueueID)

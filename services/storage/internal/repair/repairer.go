@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -90,9 +91,7 @@ type Repairer struct {
 
 // New makes a Repairer.
 func New(o Options, log Log) (*Repairer, error) {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "repair")
 	m, err := newMetrics(o.Meter)
 	if err != nil {

@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
@@ -85,15 +86,9 @@ func NewStatic(queues int, saved map[string]Saved) *View {
 
 // New makes a view of the table at o.Address. Run follows it.
 func New(o Options) (*View, error) {
-	if o.Timeout == 0 {
-		o.Timeout = 10 * time.Second
-	}
-	if o.CreateTimeout == 0 {
-		o.CreateTimeout = 5 * time.Second
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
+	o.CreateTimeout = cmp.Or(o.CreateTimeout, 5*time.Second)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "topics")
 	v := &View{
 		o: o, published: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial},

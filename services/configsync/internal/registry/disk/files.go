@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -77,9 +78,7 @@ func (d *Disk) Begin(t *table.Table) error {
 		return err
 	}
 	d.begun, d.number = t, number
-	if d.segment == 0 {
-		d.segment = number
-	}
+	d.segment = cmp.Or(d.segment, number)
 	return nil
 }
 

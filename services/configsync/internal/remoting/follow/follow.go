@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -77,9 +78,7 @@ func New(o Options, t Tables) *Follower {
 	set(&o.Interval, time.Minute)
 	set(&o.Timeout, 10*time.Second)
 	set(&o.MinBackoff, time.Second)
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	f := &Follower{o: o, tables: t, kinds: map[entry.Kind]*kindState{}, asked: make(chan chan error)}
 	for _, k := range entry.Kinds() {
 		f.kinds[k] = &kindState{}

@@ -1,6 +1,7 @@
 package register
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -74,9 +75,7 @@ func New(o Options, t Tables, r Role) *Registrar {
 	set(&o.Timeout, 6*time.Second)
 	set(&o.MinBackoff, time.Second)
 	set(&o.MaxBackoff, 30*time.Second)
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	out := &Registrar{o: o, tables: t, role: r, states: map[string]*State{}}
 	for _, ns := range o.NameServers {
 		out.states[ns] = &State{NameServer: ns}

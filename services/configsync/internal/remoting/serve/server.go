@@ -2,6 +2,7 @@ package serve
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -61,21 +62,11 @@ type Server struct {
 
 // New makes a server.
 func New(o Options, t Tables, r Role) (*Server, error) {
-	if o.Idle == 0 {
-		o.Idle = 120 * time.Second
-	}
-	if o.Stall == 0 {
-		o.Stall = 30 * time.Second
-	}
-	if o.MaxConns == 0 {
-		o.MaxConns = 256
-	}
-	if o.MaxFrame == 0 {
-		o.MaxFrame = frame.DefaultMaxFrame
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Idle = cmp.Or(o.Idle, 120*time.Second)
+	o.Stall = cmp.Or(o.Stall, 30*time.Second)
+	o.MaxConns = cmp.Or(o.MaxConns, 256)
+	o.MaxFrame = cmp.Or(o.MaxFrame, frame.DefaultMaxFrame)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	s := &Server{o: o, tables: t, role: r, conns: map[net.Conn]bool{}}
 	var err error
 	s.m, err = newMetrics(o.Meter, s)

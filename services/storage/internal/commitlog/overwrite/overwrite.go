@@ -59,34 +59,14 @@ func Announce(fsys vfs.FS, root string, r Repair) error {
 	if err != nil {
 		return fmt.Errorf("encode repair: %w", err)
 	}
-	name := note(root)
-	err = durable.MkdirAll(fsys, filepath.Dir(name))
-	if err == nil {
-		err = durable.WriteChecked(fsys, name, bytes.Join([][]byte{head, r.Data}, []byte("\n")))
-	}
-	if vfs.IsScarce(err) {
-		if werr := Withdraw(fsys, root); werr != nil {
-			return fmt.Errorf("announce repair: %w", werr)
-		}
-	}
-	if err != nil {
+	if err := durable.WriteNote(fsys, note(root), bytes.Join([][]byte{head, r.Data}, []byte("\n"))); err != nil {
 		return fmt.Errorf("announce repair: %w", err)
 	}
 	return nil
 }
 
 // Withdraw removes the note, durably.
-func Withdraw(fsys vfs.FS, root string) error {
-	name := note(root)
-	err := fsys.Remove(name)
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = fsys.SyncDir(filepath.Dir(name))
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove note of a repair: %w", err)
-	}
-	return nil
-}
+func Withdraw(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, note(root)) }
 
 // Pending returns the repair that a crash interrupted, nil when there is none. The error is durable.ErrCorrupt when the note
 // is not what was written: then it is not known what was to be replaced, and the note may be removed.

@@ -31,34 +31,14 @@ func Announce(fsys vfs.FS, root string, c Op) error {
 	if err != nil {
 		return fmt.Errorf("encode truncation: %w", err)
 	}
-	name := noteFile(root)
-	err = durable.MkdirAll(fsys, filepath.Dir(name))
-	if err == nil {
-		err = durable.WriteChecked(fsys, name, data)
-	}
-	if vfs.IsScarce(err) {
-		if werr := Withdraw(fsys, root); werr != nil {
-			return fmt.Errorf("announce truncation: %w", werr)
-		}
-	}
-	if err != nil {
+	if err := durable.WriteNote(fsys, noteFile(root), data); err != nil {
 		return fmt.Errorf("announce truncation: %w", err)
 	}
 	return nil
 }
 
 // Withdraw removes the note, durably.
-func Withdraw(fsys vfs.FS, root string) error {
-	name := noteFile(root)
-	err := fsys.Remove(name)
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = fsys.SyncDir(filepath.Dir(name))
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove note of a truncation: %w", err)
-	}
-	return nil
-}
+func Withdraw(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, noteFile(root)) }
 
 // Pending returns the truncation that a crash interrupted, nil when there is none.
 func Pending(fsys vfs.FS, root string) (*Op, error) {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
+	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
@@ -42,22 +43,18 @@ func encode(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk
 	b = binary.AppendUvarint(b, uint64(len(d.Deleted)))
 	b = binary.AppendUvarint(b, uint64(len(deleted)))
 	for _, name := range deleted {
-		b = binary.AppendVarint(text(b, name), d.To.Counter)
+		b = binary.AppendVarint(packed.AppendText(b, name), d.To.Counter)
 	}
 	for _, t := range topics {
 		b = binary.AppendVarint(append(b, 1), d.To.Counter)
-		b = text(append(b, 0), t.Name) // no field is absent
-		b = append(b, 3)               // ordered, several tags
+		b = packed.AppendText(append(b, 0), t.Name) // no field is absent
+		b = append(b, 3)                            // ordered, several tags
 		for _, n := range []int32{t.ReadQueues, t.WriteQueues, t.Perm, 1} {
 			b = binary.AppendVarint(b, int64(n))
 		}
-		b = text(text(append(b, 1), "queue.type"), `a,"b}`)
-		b = text(text(append(b, 1), "x"), `{0:[1,2],1:"}"}`)
+		b = packed.AppendText(packed.AppendText(append(b, 1), "queue.type"), `a,"b}`)
+		b = packed.AppendText(packed.AppendText(append(b, 1), "x"), `{0:[1,2],1:"}"}`)
 	}
 	b = append(b, 0)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
-}
-
-func text(b []byte, s string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
