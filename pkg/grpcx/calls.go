@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	middleware "github.com/grpc-ecosystem/go-grpc-middleware/v2"
 	"google.golang.org/grpc"
 )
 
@@ -79,7 +80,7 @@ func (s *Server) trackStream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 	done := make(chan error, 1)
 	go func() {
 		defer s.calls.end(info.FullMethod)
-		done <- next(srv, &contextStream{ServerStream: ss, ctx: ctx})
+		done <- next(srv, &middleware.WrappedServerStream{ServerStream: ss, WrappedContext: ctx})
 	}()
 	select {
 	case err := <-done:
@@ -88,11 +89,3 @@ func (s *Server) trackStream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 		return ToStatus(ErrDraining)
 	}
 }
-
-// contextStream is a stream with another context.
-type contextStream struct {
-	grpc.ServerStream
-	ctx context.Context //nolint:containedctx // that is what a ServerStream is
-}
-
-func (s *contextStream) Context() context.Context { return s.ctx }

@@ -25,15 +25,11 @@ func (s *Server) unaryInterceptors() []grpc.UnaryServerInterceptor {
 	r := &reporter{log: s.opts.Log, slow: s.opts.SlowCall}
 	return []grpc.UnaryServerInterceptor{
 		s.trackUnary,
-		func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-			resp, err := next(ctx, req)
-			return resp, ToStatus(err)
-		},
 		func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			start := time.Now()
 			resp, err := next(ctx, req)
 			r.ended(ctx, info.FullMethod, err, time.Since(start))
-			return resp, err
+			return resp, ToStatus(err)
 		},
 		recovery.UnaryServerInterceptor(recovery.WithRecoveryHandlerContext(s.recovered)),
 		withDeadline,
@@ -45,17 +41,13 @@ func (s *Server) streamInterceptors() []grpc.StreamServerInterceptor {
 	return []grpc.StreamServerInterceptor{
 		s.trackStream,
 		func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+			start := time.Now()
 			err := next(srv, ss)
+			r.ended(ss.Context(), info.FullMethod, err, time.Since(start))
 			if err != nil && errors.Is(context.Cause(ss.Context()), ErrDraining) && isCanceled(err) {
 				err = ErrDraining
 			}
 			return ToStatus(err)
-		},
-		func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-			start := time.Now()
-			err := next(srv, ss)
-			r.ended(ss.Context(), info.FullMethod, err, time.Since(start))
-			return err
 		},
 		recovery.StreamServerInterceptor(recovery.WithRecoveryHandlerContext(s.recovered)),
 	}

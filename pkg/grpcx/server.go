@@ -218,17 +218,14 @@ func (s *Server) shutdown() error {
 	go func() { defer close(graceful); s.grpc.GracefulStop() }()
 
 	idle := s.calls.drained()
-	hard := time.NewTimer(s.opts.DrainTimeout)
-	defer hard.Stop()
-	grace := time.NewTimer(s.opts.DrainTimeout * 2 / 5)
-	defer grace.Stop()
+	hard := time.After(s.opts.DrainTimeout)
 	select {
 	case <-graceful:
-	case <-grace.C:
+	case <-time.After(s.opts.DrainTimeout * 2 / 5):
 		close(s.cut)
 		select {
 		case <-graceful:
-		case <-hard.C:
+		case <-hard:
 		}
 	}
 	if n, methods := s.calls.open(); n > 0 {
@@ -236,13 +233,11 @@ func (s *Server) shutdown() error {
 		s.opts.Log.Warn("calls ended at shutdown", slog.Int("calls", n), slog.Any("methods", methods))
 	}
 	s.grpc.Stop()
-	last := time.NewTimer(s.opts.DrainTimeout / 2)
-	defer last.Stop()
 	select {
 	case <-idle:
 		s.opts.Log.Debug("grpc server stopped", slog.Duration("took", time.Since(start)))
 		return nil
-	case <-last.C:
+	case <-time.After(s.opts.DrainTimeout / 2):
 		n, methods := s.calls.open()
 		return ErrHandlersRunning.With("calls", n).With("methods", methods)
 	}

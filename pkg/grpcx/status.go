@@ -99,8 +99,10 @@ func build(e *errdefs.Error, fields []*errdefs.Error) error {
 	}
 	details := []protoadapt.MessageV1{info}
 	text := publicText(e)
-	switch {
-	case len(fields) > 1:
+	if len(fields) < 2 {
+		fields = []*errdefs.Error{e}
+	}
+	if fields[0].Field != "" {
 		bad := &errdetails.BadRequest{}
 		var parts []string
 		for _, f := range fields {
@@ -110,11 +112,6 @@ func build(e *errdefs.Error, fields []*errdefs.Error) error {
 		}
 		details = append(details, bad)
 		text = strings.Join(parts, "; ")
-	case e.Field != "":
-		details = append(details, &errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{
-			{Field: e.Field, Description: text, Reason: e.Reason},
-		}})
-		text = e.Field + ": " + text
 	}
 	if e.RetryAfter > 0 {
 		details = append(details, &errdetails.RetryInfo{RetryDelay: durationpb.New(e.RetryAfter)})

@@ -234,8 +234,7 @@ func (p *process) fail(name string, code int, err error) int {
 		return code
 	}
 	text := Explain(err)
-	var e *errdefs.Error
-	if errors.As(err, &e) && e.Meta[sourceKey] != "" {
+	if e := errdefs.As(err); e != nil && e.Meta[sourceKey] != "" {
 		source := e.Meta[sourceKey]
 		c := *e
 		c.Meta = maps.Clone(e.Meta)

@@ -1,7 +1,9 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"os"
 
@@ -11,18 +13,8 @@ import (
 // NewLogger makes the logger of a process. Records that are logged with the context of a span carry trace_id and span_id.
 func NewLogger(c *Config) *slog.Logger {
 	var level slog.Level
-	switch c.LogLevel {
-	case Debug:
-		level = slog.LevelDebug
-	case Warn:
-		level = slog.LevelWarn
-	case Error:
-		level = slog.LevelError
-	}
-	w := c.LogWriter
-	if w == nil {
-		w = os.Stderr
-	}
+	_ = level.UnmarshalText([]byte(c.LogLevel)) // an empty one leaves it at info
+	w := cmp.Or[io.Writer](c.LogWriter, os.Stderr)
 	opts := &slog.HandlerOptions{Level: level}
 	if c.LogFormat == JSON {
 		return slog.New(spanHandler{slog.NewJSONHandler(w, opts)})

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -52,7 +51,10 @@ func runCheck(fsys vfs.FS, dir string, args []string, out io.Writer) error {
 	if filepath.Base(dir) == configDir {
 		dir = filepath.Dir(dir)
 	}
-	form, err := checkForm(fsys, dir, out, asJSON)
+	folder, err := shape.Tables(fsys, dir)
+	if err == nil {
+		err = folder.Check(out, dir, asJSON, errNoTables)
+	}
 	if err != nil {
 		return err
 	}
@@ -83,23 +85,10 @@ func runCheck(fsys vfs.FS, dir string, args []string, out io.Writer) error {
 	if _, err = epochfile.Open(fsys, filepath.Join(dir, disk.OwnDir)); err != nil { // the node does not start on a broken one
 		return err
 	}
-	if v := form.Verdict(); v != "" && !asJSON {
+	if v := folder.Form().Verdict(); v != "" && !asJSON {
 		_, err = fmt.Fprintf(out, "TAKEN   %s%s\n", dir, v)
 	}
 	return err
-}
-
-// checkForm says whether a start opens the folder, and returns why not.
-func checkForm(fsys vfs.FS, dir string, out io.Writer, asJSON bool) (shape.Form, error) {
-	found, err := shape.Tables(fsys, dir)
-	if err != nil {
-		return shape.Form{}, err
-	}
-	if err := found.Err(); errors.Is(err, shape.ErrOtherLevel) {
-		e := errdefs.As(err)
-		return shape.Form{}, errNoTables.With("folder", dir).WithRemedy("%s: %s", e.Msg, e.Remedy)
-	}
-	return found.Form(), errors.Join(found.Write(out, dir, asJSON), found.Err())
 }
 
 // checkLine is a line of JSON, for a kind.

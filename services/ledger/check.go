@@ -40,11 +40,14 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out io
 	if err != nil {
 		return err
 	}
-	form, err := checkForm(fsys, dir, out, asJSON)
+	folder, err := shape.Ledger(fsys, dir)
+	if err == nil {
+		err = folder.Check(out, dir, asJSON, check.ErrNoFolder)
+	}
 	if err != nil {
 		return err
 	}
-	p := &printer{out: out, json: asJSON, form: form}
+	p := &printer{out: out, json: asJSON, form: folder.Form()}
 	began := time.Now()
 	r, err := check.Folder(ctx, fsys, dir, p.finding)
 	if err != nil {
@@ -57,19 +60,6 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out io
 		return errDamaged.With("damages", r.Damages)
 	}
 	return nil
-}
-
-// checkForm says whether a start opens the folder, and returns why not.
-func checkForm(fsys vfs.FS, dir string, out io.Writer, asJSON bool) (shape.Form, error) {
-	found, err := shape.Ledger(fsys, dir)
-	if err != nil {
-		return shape.Form{}, err
-	}
-	if err := found.Err(); errors.Is(err, shape.ErrOtherLevel) {
-		e := errdefs.As(err)
-		return shape.Form{}, check.ErrNoFolder.With("folder", dir).WithRemedy("%s: %s", e.Msg, e.Remedy)
-	}
-	return found.Form(), errors.Join(found.Write(out, dir, asJSON), found.Err())
 }
 
 // printer writes findings as they come.

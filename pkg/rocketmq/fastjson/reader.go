@@ -52,39 +52,33 @@ func (r *Reader) peek() byte {
 	return 0
 }
 
-// open enters an object or array if one is here; empty: it ends at once.
-func (r *Reader) open(left, right byte) (empty bool, err error) {
-	c := r.peek()
-	if c != left {
-		return false, r.mismatch(string(left))
+// list reads an object or array, and calls item before each of its items.
+func (r *Reader) list(left, right byte, item func() error) error {
+	if r.peek() != left {
+		return r.mismatch(string(left))
 	}
 	if r.depth++; r.depth > MaxDepth {
-		return false, r.Syntax("more than %d levels", MaxDepth)
+		return r.Syntax("more than %d levels", MaxDepth)
 	}
 	r.pos++
-	if r.peek() == right {
-		r.pos++
-		r.depth--
-		return true, nil
+	for more := r.peek() != right; more; {
+		if err := item(); err != nil {
+			return err
+		}
+		switch c := r.peek(); c {
+		case ',':
+			r.pos++
+		case right:
+			more = false
+		case 0:
+			return r.Syntax("the text ends in the middle")
+		default:
+			return r.Syntax("%q where a comma or %q is due", c, right)
+		}
 	}
-	return false, nil
-}
-
-// next goes on behind a value: true after a comma, false after the end.
-func (r *Reader) next(right byte) (bool, error) {
-	switch c := r.peek(); c {
-	case ',':
-		r.pos++
-		return true, nil
-	case right:
-		r.pos++
-		r.depth--
-		return false, nil
-	case 0:
-		return false, r.Syntax("the text ends in the middle")
-	default:
-		return false, r.Syntax("%q where a comma or %q is due", c, right)
-	}
+	r.pos++
+	r.depth--
+	return nil
 }
 
 // mismatch is the error for a value of another kind: ErrShape where the value is complete, else ErrSyntax.
@@ -100,28 +94,18 @@ func (r *Reader) mismatch(want string) error {
 // Object calls member for each key; it must read the value. The key is valid until it returns; an unquoted integer comes
 // as its digits.
 func (r *Reader) Object(member func(key []byte) error) error {
-	empty, err := r.open('{', '}')
-	if empty || err != nil {
-		return err
-	}
-	for more := true; more; {
-		key, err := r.readKey()
+	return r.members(func(key, _ []byte) error { return member(key) })
+}
+
+// members is Object with each key also as it stands in the text.
+func (r *Reader) members(member func(key, raw []byte) error) error {
+	return r.list('{', '}', func() error {
+		key, raw, err := r.keyToken()
 		if err != nil {
 			return err
 		}
-		if err := member(key); err != nil {
-			return err
-		}
-		if more, err = r.next('}'); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (r *Reader) readKey() ([]byte, error) {
-	key, _, err := r.keyToken()
-	return key, err
+		return member(key, raw)
+	})
 }
 
 // keyToken reads a key and its colon; raw is the key as it stands.
@@ -150,21 +134,7 @@ func (r *Reader) keyToken() (key, raw []byte, err error) {
 }
 
 // Array calls element before each value; it must read the value.
-func (r *Reader) Array(element func() error) error {
-	empty, err := r.open('[', ']')
-	if empty || err != nil {
-		return err
-	}
-	for more := true; more; {
-		if err := element(); err != nil {
-			return err
-		}
-		if more, err = r.next(']'); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func (r *Reader) Array(element func() error) error { return r.list('[', ']', element) }
 
 // Null reads a null, if one is here.
 func (r *Reader) Null() bool {
@@ -381,11 +351,11 @@ func (r *Reader) copyNested(left byte, out *[]byte, f form) error {
 	}
 	right := left + 2 // '{' and '}', '[' and ']' lie two apart
 	put(left)
-	empty, err := r.open(left, right)
-	if err != nil {
-		return err
-	}
-	for more := !empty; more; {
+	items := 0
+	err := r.list(left, right, func() error {
+		if items++; items > 1 {
+			put(',')
+		}
 		if left == '{' {
 			key, raw, err := r.keyToken()
 			if err != nil {
@@ -396,18 +366,12 @@ func (r *Reader) copyNested(left byte, out *[]byte, f form) error {
 			}
 			put(':')
 		}
-		if err := r.copy(out, f); err != nil {
-			return err
-		}
-		if more, err = r.next(right); err != nil {
-			return err
-		}
-		if more {
-			put(',')
-		}
+		return r.copy(out, f)
+	})
+	if err == nil {
+		put(right)
 	}
-	put(right)
-	return nil
+	return err
 }
 
 // Skip reads any value.

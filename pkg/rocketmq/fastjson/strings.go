@@ -2,6 +2,7 @@ package fastjson
 
 import (
 	"strconv"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -82,23 +83,12 @@ func (r *Reader) escape(out []byte) ([]byte, error) {
 	}
 	c := r.data[r.pos]
 	r.pos++
+	if i := strings.IndexByte(`"\/'bfFnrtv`, c); i >= 0 {
+		return append(out, "\"\\/'\b\f\f\n\r\t\v"[i]), nil
+	}
 	switch {
-	case c == '"' || c == '\\' || c == '/' || c == '\'':
-		return append(out, c), nil
 	case '0' <= c && c <= '7':
 		return append(out, c-'0'), nil
-	case c == 'b':
-		return append(out, '\b'), nil
-	case c == 'f' || c == 'F':
-		return append(out, '\f'), nil
-	case c == 'n':
-		return append(out, '\n'), nil
-	case c == 'r':
-		return append(out, '\r'), nil
-	case c == 't':
-		return append(out, '\t'), nil
-	case c == 'v':
-		return append(out, '\v'), nil
 	case c == 'x':
 		n, err := r.hex(2)
 		return utf8.AppendRune(out, rune(n)), err

@@ -41,15 +41,8 @@ func (w *Writer) line() {
 
 // value is called before each value: it puts the comma of an array.
 func (w *Writer) value() {
-	if len(w.levels) == 0 {
-		return
-	}
-	top := &w.levels[len(w.levels)-1]
-	if top.array {
-		if top.count > 0 {
-			w.buf = append(w.buf, ',')
-		}
-		top.count++
+	if n := len(w.levels); n > 0 && w.levels[n-1].array {
+		w.member()
 	}
 }
 
@@ -139,7 +132,12 @@ func (w *Writer) copy(r *Reader) error {
 	switch r.peek() {
 	case '{':
 		w.Begin()
-		err := w.copyObject(r)
+		err := r.members(func(key, raw []byte) error {
+			w.member()
+			w.line()
+			w.buf = append(appendKey(w.buf, key, raw, quoted), ':')
+			return w.copy(r)
+		})
 		w.End()
 		return err
 	case '[':
@@ -150,24 +148,6 @@ func (w *Writer) copy(r *Reader) error {
 	}
 	w.value()
 	return r.copy(&w.buf, quoted)
-}
-
-func (w *Writer) copyObject(r *Reader) error {
-	empty, err := r.open('{', '}')
-	for more := !empty; more && err == nil; {
-		var key, raw []byte
-		if key, raw, err = r.keyToken(); err != nil {
-			return err
-		}
-		w.member()
-		w.line()
-		w.buf = append(appendKey(w.buf, key, raw, quoted), ':')
-		if err = w.copy(r); err != nil {
-			return err
-		}
-		more, err = r.next('}')
-	}
-	return err
 }
 
 const hexDigits = "0123456789ABCDEF"

@@ -2,6 +2,7 @@ package shape
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -44,6 +45,15 @@ func (f *Folder) Write(out io.Writer, root string, asJSON bool) error {
 		}
 	}
 	return nil
+}
+
+// Check writes what `check` says of the folder, and returns why a start would not open it. A folder above or below the
+// right one is the error none, with a remedy that names the right one.
+func (f *Folder) Check(out io.Writer, root string, asJSON bool, none *errdefs.Error) error {
+	if errors.Is(f.Err(), ErrOtherLevel) {
+		return none.With("folder", root).WithRemedy("%s: %s", f.refusal.Msg, f.refusal.Remedy)
+	}
+	return errors.Join(f.Write(out, root, asJSON), f.Err())
 }
 
 // Form is a Folder as JSON.

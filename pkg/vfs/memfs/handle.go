@@ -67,25 +67,19 @@ func (h *handle) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (h *handle) WriteAt(p []byte, off int64) (int, error) {
-	act, err := h.begin(KindWrite, off, int64(len(p)))
-	if err != nil {
-		return 0, err
-	}
-	h.fs.mu.RLock()
-	defer h.fs.mu.RUnlock()
-	n := h.file.write(h.fs, p, off)
-	if n < len(p) {
-		return n, noSpace("write", h.name)
-	}
-	return n, act.end(nil)
+	return h.writeAll(KindWrite, off, p)
 }
 
 func (h *handle) WritevAt(bufs [][]byte, off int64) (int, error) {
+	return h.writeAll(KindWritev, off, bufs...)
+}
+
+func (h *handle) writeAll(kind Kind, off int64, bufs ...[]byte) (int, error) {
 	length := 0
 	for _, b := range bufs {
 		length += len(b)
 	}
-	act, err := h.begin(KindWritev, off, int64(length))
+	act, err := h.begin(kind, off, int64(length))
 	if err != nil {
 		return 0, err
 	}
@@ -96,7 +90,7 @@ func (h *handle) WritevAt(bufs [][]byte, off int64) (int, error) {
 		n := h.file.write(h.fs, b, off+int64(total))
 		total += n
 		if n < len(b) {
-			return total, noSpace("writev", h.name)
+			return total, noSpace(kind.String(), h.name)
 		}
 	}
 	return total, act.end(nil)

@@ -1,6 +1,7 @@
 package memfs
 
 import (
+	"cmp"
 	"io"
 	"io/fs"
 	"maps"
@@ -131,16 +132,9 @@ func (f *FS) OpenFile(name string, flag int, _ fs.FileMode) (vfs.File, error) {
 		return nil, pathError("open", name, err)
 	}
 	if err := act.end(nil); err != nil {
-		return nil, joinClose(err, h)
+		return nil, cmp.Or[error](h.Close(), err)
 	}
 	return h, nil
-}
-
-func joinClose(err error, c io.Closer) error {
-	if cerr := c.Close(); cerr != nil {
-		return cerr
-	}
-	return err
 }
 
 func (f *FS) open(name string, flag int) (*handle, error) {
@@ -411,7 +405,7 @@ func (f *FS) lock(name string, flag int, shared bool) (io.Closer, error) {
 	}
 	f.mu.Unlock()
 	if taken {
-		return nil, joinClose(vfs.ErrLocked.With("file", name), h)
+		return nil, cmp.Or[error](h.Close(), vfs.ErrLocked.With("file", name))
 	}
 	return &lock{fs: f, file: file, handle: h}, nil
 }

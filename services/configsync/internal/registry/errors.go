@@ -1,16 +1,9 @@
 package registry
 
-import (
-	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
-)
+import "github.com/tandemlog/tandem/pkg/errdefs"
 
 // Errors of the registry.
 var (
-	// ErrBroken: neither copy of a table could be read, or its journal has a hole.
-	ErrBroken = disk.ErrBroken
-	// ErrShape: a file that a newer version may have written.
-	ErrShape = disk.ErrShape
 	// ErrFaulted: a sync failed.
 	ErrFaulted = errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more").
 			WithRemedy("restart the service when the disk works again")

@@ -17,11 +17,9 @@ import (
 type KindState struct {
 	Source   disk.Source // at Open
 	Replayed int         // journal records at Open
-	Foreign  bool        // the file had been written by another program
 
 	Version      entry.Version
 	Entries      int
-	Sum          uint64
 	Incomplete   error         // or nil
 	SavedVersion entry.Version // in the JSON file
 	LastSave     time.Time     // of the JSON file, by this process
@@ -36,7 +34,7 @@ func (r *Registry) State(kind entry.Kind) KindState {
 	state := s.state
 	s.stateMu.Unlock()
 	t := s.table.Load()
-	state.Version, state.Entries, state.Sum, state.Incomplete = t.Version(), t.Len(), t.Sum(), s.checkComplete()
+	state.Version, state.Entries, state.Incomplete = t.Version(), t.Len(), s.checkComplete()
 	return state
 }
 

@@ -113,7 +113,7 @@ func (r *Registry) load(kind entry.Kind) (*store, error) {
 	if l.Broken != nil {
 		s.broken.Store(&l.Broken)
 	}
-	s.state = KindState{Source: l.Source, Replayed: l.Replayed, Foreign: l.Foreign}
+	s.state = KindState{Source: l.Source, Replayed: l.Replayed}
 	log := r.o.Logger.With("kind", kind.String(), "file", kind.File(), "entries", l.Table.Len())
 	switch {
 	case l.Broken != nil:
@@ -159,7 +159,7 @@ func (r *Registry) SetEpoch(epoch int64) {
 // are the next master's.
 func (r *Registry) Resign() { r.resigned.Store(true) }
 
-// CheckComplete returns nil, or ErrBroken for a table that must not be served or changed.
+// CheckComplete returns nil, or disk.ErrBroken for a table that must not be served or changed.
 func (r *Registry) CheckComplete(kind entry.Kind) error { return r.stores[kind].checkComplete() }
 
 // Lead begins the history of a new master: every kind gets a version of the epoch, if it has none of it yet. It fails, and the node must not lead,

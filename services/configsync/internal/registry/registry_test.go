@@ -334,17 +334,17 @@ func TestBrokenTableHealsFromAPeer(t *testing.T) {
 	poke(t, f, "/c/topics.json", "half")
 	poke(t, f, "/c/topics.json.bak", "")
 	r := open(t, f)
-	if err := r.CheckComplete(entry.Topics); !errors.Is(err, ErrBroken) || !strings.Contains(err.Error(), "topics.json") || r.CheckComplete(entry.Groups) != nil {
+	if err := r.CheckComplete(entry.Topics); !errors.Is(err, disk.ErrBroken) || !strings.Contains(err.Error(), "topics.json") || r.CheckComplete(entry.Groups) != nil {
 		t.Fatalf("%v", err)
 	}
 	_, putErr := r.PutTopic(t.Context(), entry.NewTopic("c"), Condition{})
 	_, fetchErr := r.Fetch(entry.Topics, entry.Version{}, 0)
 	for name, err := range map[string]error{"put": putErr, "fetch": fetchErr, "lead": r.Lead(t.Context(), 5)} {
-		if !errors.Is(err, ErrBroken) {
+		if !errors.Is(err, disk.ErrBroken) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := r.Join(t.Context(), table.New(entry.Topics)); !errors.Is(err, ErrBroken) {
+	if _, err := r.Join(t.Context(), table.New(entry.Topics)); !errors.Is(err, disk.ErrBroken) {
 		t.Errorf("a peer with nothing: %v", err)
 	}
 	must(t, r.saveFiles(t.Context()))
@@ -391,9 +391,9 @@ func TestAPeerMustHaveAsMuchToHeal(t *testing.T) {
 	r, peer := open(t, newDisk(t)), open(t, newDisk(t))
 	putTopics(t, r, "a", "b")
 	putTopics(t, peer, "a")
-	hole := error(ErrBroken)
+	hole := error(disk.ErrBroken)
 	r.stores[entry.Topics].broken.Store(&hole)
-	if _, err := r.Join(t.Context(), peer.Snapshot(entry.Topics)); !errors.Is(err, ErrBroken) || r.CheckComplete(entry.Topics) == nil {
+	if _, err := r.Join(t.Context(), peer.Snapshot(entry.Topics)); !errors.Is(err, disk.ErrBroken) || r.CheckComplete(entry.Topics) == nil {
 		t.Errorf("an older peer: %v", err)
 	}
 	if _, err := r.Join(t.Context(), r.Snapshot(entry.Topics)); err != nil || r.CheckComplete(entry.Topics) != nil {
@@ -415,7 +415,7 @@ func TestOpenRefuses(t *testing.T) {
 		t.Errorf("closed: %v", err)
 	}
 	poke(t, f, "/c/delayOffset.json", `{"offsetTable":{1:"x"}}`)
-	if _, err := Open(f, "/c", Options{}); !errors.Is(err, ErrShape) || !strings.Contains(err.Error(), "delayOffset.json") {
+	if _, err := Open(f, "/c", Options{}); !errors.Is(err, disk.ErrShape) || !strings.Contains(err.Error(), "delayOffset.json") {
 		t.Errorf("an unknown shape: %v", err)
 	}
 	must(t, f.Remove("/c/delayOffset.json"))

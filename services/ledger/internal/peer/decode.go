@@ -131,8 +131,8 @@ func (d *decoder) append(r *ledgerv1.PushServiceAppendRequest) (raft.Message, er
 func (d *decoder) pushAnswer(t raft.MessageType, r *ledgerv1.PushAnswer) (raft.Message, error) {
 	m, err := d.open(t, r.GetEnvelope())
 	m.Seq, m.Nonce = r.GetSeq(), r.GetNonce()
-	err = cmp.Or(err, d.place(&m, r.GetIndex(), r.GetLogTerm()), d.ends(&m, r.GetEnd(), r.GetCommit()))
-	err = cmp.Or(err, d.refused(&m, r.GetRefused()))
+	err = cmp.Or(err, d.place(&m, r.GetIndex(), r.GetLogTerm()), d.ends(&m, r.GetEnd(), r.GetCommit()),
+		d.refused(&m, r.GetRefused()))
 	return m, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
@@ -45,15 +46,14 @@ func (r *Ranges) Records(ctx context.Context, name string, to Visitor) error {
 // Bytes walks the bytes of a range in pieces of at most that size.
 func (r *Ranges) Bytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error {
 	return r.each(name, func(start int64, b []byte) error {
-		for len(b) > 0 {
+		for part := range slices.Chunk(b, piece) {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			n := min(piece, len(b))
-			if err := to(start, b[:n]); err != nil {
+			if err := to(start, part); err != nil {
 				return err
 			}
-			start, b = start+int64(n), b[n:]
+			start += int64(len(part))
 		}
 		return nil
 	})

@@ -14,7 +14,6 @@ import (
 
 // Finding is what one file of a folder is.
 type Finding struct {
-	Kind entry.Kind
 	File string // below the folder
 	// Role is "file", "backup" or "journal".
 	Role    string
@@ -44,7 +43,7 @@ func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		f.Kind, f.Err = kind, err
+		f.Err = err
 		if err == nil {
 			f.Entries, f.Version = t.Len(), t.Version()
 		}
@@ -66,7 +65,7 @@ func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 }
 
 func segment(kind entry.Kind, s journal.Segment) Finding {
-	f := Finding{Kind: kind, File: filepath.Join(OwnDir, journal.FileName(kind.String(), s.Number)), Role: "journal", Entries: len(s.Records), Torn: s.Torn}
+	f := Finding{File: filepath.Join(OwnDir, journal.FileName(kind.String(), s.Number)), Role: "journal", Entries: len(s.Records), Torn: s.Torn}
 	if s.Damaged {
 		f.Err = ErrBroken.WithMsg("a broken record is followed by complete ones")
 		return f

@@ -70,14 +70,9 @@ type Follower struct {
 
 // New makes a follower.
 func New(o Options, t Tables) *Follower {
-	set := func(d *time.Duration, value time.Duration) {
-		if *d == 0 {
-			*d = value
-		}
-	}
-	set(&o.Interval, time.Minute)
-	set(&o.Timeout, 10*time.Second)
-	set(&o.MinBackoff, time.Second)
+	o.Interval = cmp.Or(o.Interval, time.Minute)
+	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
+	o.MinBackoff = cmp.Or(o.MinBackoff, time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	f := &Follower{o: o, tables: t, kinds: map[entry.Kind]*kindState{}, asked: make(chan chan error)}
 	for _, k := range entry.Kinds() {
@@ -183,7 +178,7 @@ func (f *Follower) round(ctx context.Context) error {
 	answered := false
 	failed := map[entry.Kind]error{}
 	var errs []error
-	for _, k := range [...]entry.Kind{entry.Topics, entry.ConsumerOffsets, entry.DelayOffsets, entry.Groups} {
+	for _, k := range entry.Kinds() {
 		t, err := f.ask(ctx, &conn, k)
 		answered = answered || err == nil
 		if err == nil {
@@ -207,10 +202,7 @@ func (f *Follower) end(ctx context.Context, answered bool, failed map[entry.Kind
 	f.answered = answered
 	f.mu.Unlock()
 	for k, state := range f.kinds {
-		err := all
-		if err == nil {
-			err = failed[k]
-		}
+		err := cmp.Or(all, failed[k])
 		if err != nil && state.Failed(err) {
 			f.o.Log.WarnContext(ctx, "the RocketMQ master's table was not taken", slog.String("kind", k.String()), slog.Any("error", err))
 		}

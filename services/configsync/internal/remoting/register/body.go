@@ -1,6 +1,7 @@
 package register
 
 import (
+	"fmt"
 	"hash/crc32"
 	"strconv"
 
@@ -15,31 +16,17 @@ const memberTopic = "rmq_sys_SYNC_BROKER_MEMBER_"
 // one whose state is newer.
 func Registration(cluster, name, addr, haAddr string, v entry.Version) (fields map[string]string, body []byte) {
 	body = appendTopics(nil, name, v)
-	return with(identity(cluster, name, addr), map[string]string{
-		"haServerAddr": haAddr, "compressed": "false", "bodyCrc32": strconv.Itoa(int(crc32.ChecksumIEEE(body) & 0x7fffffff)),
-	}), body
+	fields = identity(cluster, name, addr)
+	fields["haServerAddr"], fields["compressed"] = haAddr, "false"
+	fields["bodyCrc32"] = strconv.Itoa(int(crc32.ChecksumIEEE(body) & 0x7fffffff))
+	return fields, body
 }
 
 // appendTopics appends the body: the two topics that no client may read or write.
 func appendTopics(b []byte, broker string, v entry.Version) []byte {
+	b = fmt.Appendf(b, `{"filterServerList":[],"topicConfigSerializeWrapper":{`+
+		`"dataVersion":{"counter":%d,"stateVersion":%d,"timestamp":%d},"topicConfigTable":`, v.Counter, v.State, v.Timestamp)
 	w := fastjson.NewWriter(b, false)
-	w.Begin()
-	w.Key("filterServerList")
-	w.BeginArray()
-	w.End()
-	w.Key("topicConfigSerializeWrapper")
-	w.Begin()
-	w.Key("dataVersion")
-	w.Begin()
-	for _, f := range []struct {
-		name string
-		n    int64
-	}{{"counter", v.Counter}, {"stateVersion", v.State}, {"timestamp", v.Timestamp}} {
-		w.Key(f.name)
-		w.Int(f.n)
-	}
-	w.End()
-	w.Key("topicConfigTable")
 	w.Begin()
 	for _, name := range []string{broker, memberTopic + broker} {
 		t := entry.NewTopic(name)
@@ -48,7 +35,5 @@ func appendTopics(b []byte, broker string, v entry.Version) []byte {
 		t.Write(w)
 	}
 	w.End()
-	w.End()
-	w.End()
-	return w.Bytes()
+	return append(w.Bytes(), "}}"...)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
@@ -49,7 +48,6 @@ type Options struct {
 type State struct {
 	NameServer              string
 	Registered              bool
-	LastSuccess             time.Time
 	LastError               error // nil: none since the last success
 	Registrations, Failures int64
 }
@@ -66,15 +64,10 @@ type Registrar struct {
 
 // New makes a registrar.
 func New(o Options, t Tables, r Role) *Registrar {
-	set := func(d *time.Duration, value time.Duration) {
-		if *d == 0 {
-			*d = value
-		}
-	}
-	set(&o.Interval, 30*time.Second)
-	set(&o.Timeout, 6*time.Second)
-	set(&o.MinBackoff, time.Second)
-	set(&o.MaxBackoff, 30*time.Second)
+	o.Interval = cmp.Or(o.Interval, 30*time.Second)
+	o.Timeout = cmp.Or(o.Timeout, 6*time.Second)
+	o.MinBackoff = cmp.Or(o.MinBackoff, time.Second)
+	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	out := &Registrar{o: o, tables: t, role: r, states: map[string]*State{}}
 	for _, ns := range o.NameServers {
@@ -186,7 +179,7 @@ func (r *Registrar) succeeded(ctx context.Context, ns string) {
 	if !st.Registered {
 		r.o.Log.InfoContext(ctx, "registered", slog.String("name_server", ns), slog.String("broker_addr", r.o.BrokerAddr))
 	}
-	st.Registered, st.LastError, st.LastSuccess = true, nil, time.Now()
+	st.Registered, st.LastError = true, nil
 	st.Registrations++
 }
 
@@ -221,10 +214,4 @@ func (r *Registrar) States() []State {
 // identity are the fields that name this broker.
 func identity(cluster, name, addr string) map[string]string {
 	return map[string]string{"brokerName": name, "brokerAddr": addr, "clusterName": cluster, "brokerId": "0"}
-}
-
-// with returns the fields and more.
-func with(fields, more map[string]string) map[string]string {
-	maps.Copy(fields, more)
-	return fields
 }

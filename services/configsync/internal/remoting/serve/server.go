@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -56,8 +57,7 @@ type Server struct {
 	bodies bodies
 	m      *metrics
 
-	mu    sync.Mutex // guards the following
-	conns map[net.Conn]bool
+	conns chan struct{} // one element for each connection
 }
 
 // New makes a server.
@@ -67,7 +67,7 @@ func New(o Options, t Tables, r Role) (*Server, error) {
 	o.MaxConns = cmp.Or(o.MaxConns, 256)
 	o.MaxFrame = cmp.Or(o.MaxFrame, frame.DefaultMaxFrame)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	s := &Server{o: o, tables: t, role: r, conns: map[net.Conn]bool{}}
+	s := &Server{o: o, tables: t, role: r, conns: make(chan struct{}, o.MaxConns)}
 	var err error
 	s.m, err = newMetrics(o.Meter, s)
 	return s, err
@@ -77,30 +77,14 @@ var errListener = errdefs.New(errdefs.Unavailable, "REMOTING_LISTENER", "the lis
 
 // Serve answers on the listeners until ctx ends; it closes them, and all connections.
 func (s *Server) Serve(ctx context.Context, lns ...net.Listener) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() {
-		for _, ln := range lns {
-			_ = ln.Close()
-		}
-		s.closeAll()
-	})
-	defer stop()
-	var all sync.WaitGroup
-	errs := make(chan error, len(lns))
+	var conns sync.WaitGroup
+	defer conns.Wait()
+	listeners, ctx := errgroup.WithContext(ctx)
 	for _, ln := range lns {
-		all.Go(func() {
-			defer cancel()
-			errs <- s.accept(ctx, ln, &all)
-		})
+		context.AfterFunc(ctx, func() { _ = ln.Close() })
+		listeners.Go(func() error { return s.accept(ctx, ln, &conns) })
 	}
-	all.Wait()
-	close(errs)
-	var out []error
-	for err := range errs {
-		out = append(out, err)
-	}
-	return errors.Join(out...)
+	return listeners.Wait()
 }
 
 // accept outlives errors that pass, such as too many open files.
@@ -111,8 +95,15 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, all *sync.WaitGrou
 		switch {
 		case err == nil:
 			pause.Reset()
-			if s.admit(ctx, conn) {
-				all.Go(func() { s.serve(ctx, conn) })
+			select {
+			case s.conns <- struct{}{}:
+				all.Go(func() {
+					s.serve(ctx, conn)
+					<-s.conns
+				})
+			default:
+				s.m.closed(reasonTooMany)
+				_ = conn.Close() // nothing was said
 			}
 			continue
 		case ctx.Err() != nil:
@@ -125,44 +116,14 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, all *sync.WaitGrou
 	}
 }
 
-// admit takes a connection if there is room.
-func (s *Server) admit(ctx context.Context, conn net.Conn) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.conns) >= s.o.MaxConns || ctx.Err() != nil {
-		if ctx.Err() == nil {
-			s.m.closed(reasonTooMany)
-		}
-		_ = conn.Close() // nothing was said
-		return false
-	}
-	s.conns[conn] = true
-	return true
-}
-
-func (s *Server) closeAll() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for conn := range s.conns {
-		_ = conn.Close()
-	}
-}
-
 // Connections is the number of connections now.
-func (s *Server) Connections() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.conns)
-}
+func (s *Server) Connections() int { return len(s.conns) }
 
 // serve answers on one connection until it ends.
 func (s *Server) serve(ctx context.Context, conn net.Conn) {
-	defer func() {
-		_ = conn.Close()
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.conns, conn)
-	}()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	defer func() { _ = conn.Close() }()
 	in := bufio.NewReaderSize(conn, 1024)
 	for {
 		err := s.one(ctx, conn, in)

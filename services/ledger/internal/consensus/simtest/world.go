@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
@@ -115,7 +116,7 @@ func Run(o Options) (*Failure, Stats) {
 		n.scheduleTick()
 	}
 	for i, a := range plan {
-		if o.Keep == nil || contains(o.Keep, i) {
+		if o.Keep == nil || slices.Contains(o.Keep, i) {
 			w.at(a.at, func() { w.perform(i, a) })
 		}
 	}
@@ -229,13 +230,4 @@ func (w *world) describe() string {
 		out += fmt.Sprintf("\n    %s up=%v busy=%v %+v saved end %v", n.id, n.up, n.busy, n.core.Status(), n.saved.end())
 	}
 	return out
-}
-
-func contains(list []int, x int) bool {
-	for _, v := range list {
-		if v == x {
-			return true
-		}
-	}
-	return false
 }

@@ -23,7 +23,6 @@ const (
 	magicEntry  = 1
 	magicNoOp04 = 2 // DLedger 0.4
 	magicConf04 = 3
-	magicBlank  = -1
 )
 
 // sealBit of the chain field: all entries before this one were durable when it was written.

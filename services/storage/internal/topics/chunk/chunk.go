@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"math"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/packed"
@@ -36,13 +37,7 @@ type Version struct{ State, Counter, Timestamp int64 }
 
 // Before reports whether v is older than o.
 func (v Version) Before(o Version) bool {
-	switch {
-	case v.State != o.State:
-		return v.State < o.State
-	case v.Counter != o.Counter:
-		return v.Counter < o.Counter
-	}
-	return v.Timestamp < o.Timestamp
+	return slices.Compare([]int64{v.State, v.Counter, v.Timestamp}, []int64{o.State, o.Counter, o.Timestamp}) < 0
 }
 
 // Delta is what leads from one version of the table to another; From means nothing where it is Full.
