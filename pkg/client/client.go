@@ -10,7 +10,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
-	"github.com/tandemlog/tandem/pkg/client/internal/putspan"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
@@ -41,7 +40,7 @@ type Options struct {
 type Client struct {
 	o     Options
 	nodes nodes.Storages
-	spans *putspan.Maker
+	spans *putSpans
 }
 
 // Dial makes a client. Connections are made when they are first needed, unless WaitReady is set: then Dial returns when
@@ -72,7 +71,7 @@ func Dial(ctx context.Context, o Options) (*Client, error) {
 			return nil, nodes.Join(err, set.Close())
 		}
 	}
-	return &Client{o: o, nodes: set, spans: putspan.New(o.TracerProvider.Tracer("github.com/tandemlog/tandem/pkg/client"))}, nil
+	return &Client{o: o, nodes: set, spans: newPutSpans(o.TracerProvider.Tracer("github.com/tandemlog/tandem/pkg/client"))}, nil
 }
 
 // Close closes all connections; calls under way end with an error.

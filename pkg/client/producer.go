@@ -17,7 +17,6 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
-	"github.com/tandemlog/tandem/pkg/client/internal/putspan"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -95,7 +94,7 @@ func asDuration(d time.Duration) *durationpb.Duration {
 func (p *Producer) Put(ctx context.Context, m *Message) (*Result, error) {
 	ctx, span := p.c.spans.Start(ctx, m.GetTopic(), 1)
 	result, err := p.put(ctx, p.prepare(ctx, m))
-	putspan.End(span, result, err)
+	endPutSpan(span, result, err)
 	return result, err
 }
 
@@ -165,10 +164,10 @@ func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, erro
 		return results[0].GetStatus(), nil
 	})
 	if err != nil {
-		putspan.End(span, nil, err)
+		endPutSpan(span, nil, err)
 		return nil, err
 	}
-	putspan.End(span, results[0], nil)
+	endPutSpan(span, results[0], nil)
 	return results, nil
 }
 

@@ -8,7 +8,6 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
-	"github.com/tandemlog/tandem/pkg/client/internal/putspan"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/client/internal/stream"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -88,7 +87,7 @@ func (s *Sender) Send(ctx context.Context, m *Message, done func(Outcome)) (uint
 		seq, err = s.core.Send(ctx, e, len(m.GetBody()))
 	}
 	if err != nil {
-		putspan.End(span, nil, err)
+		endPutSpan(span, nil, err)
 	}
 	return seq, err
 }
@@ -206,7 +205,7 @@ func report(i *item, err error) {
 		o.Result = nil
 		o.Err = ErrOutcomeUnknown.Wrap(errdefs.New(errdefs.FailedPrecondition, StatusName(status), "a later try was refused"))
 	}
-	putspan.End(i.Value.span, o.Result, o.Err)
+	endPutSpan(i.Value.span, o.Result, o.Err)
 	if i.Value.done != nil {
 		i.Value.done(o)
 	}

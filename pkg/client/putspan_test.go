@@ -1,4 +1,4 @@
-package putspan_test
+package client
 
 import (
 	"maps"
@@ -7,14 +7,13 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"github.com/tandemlog/tandem/pkg/client/internal/putspan"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // TestAttributes: what the conventions for messaging require is there.
 func TestAttributes(t *testing.T) {
 	spans := tracetest.NewInMemoryExporter()
-	m := putspan.New(sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans)).Tracer(""))
+	m := newPutSpans(sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans)).Tracer(""))
 	always := map[string]string{
 		"messaging.system": "tandem", "messaging.operation.name": "put", "messaging.operation.type": "send", "messaging.destination.name": "t",
 	}
@@ -28,7 +27,7 @@ func TestAttributes(t *testing.T) {
 	} {
 		spans.Reset()
 		_, span := m.Start(t.Context(), "t", tc.messages)
-		putspan.End(span, nil, tc.err)
+		endPutSpan(span, nil, tc.err)
 		got := map[string]string{}
 		for _, a := range spans.GetSpans()[0].Attributes {
 			got[string(a.Key)] = a.Value.String()
