@@ -76,7 +76,8 @@ func (a *Admin) Range(ctx context.Context, from, to int64, w io.Writer) (written
 	req := &storagev1.RangeRequest{FromOffset: from, ToOffset: to}
 	write := func(resp *storagev1.RangeResponse) error {
 		if resp.GetOffset() != from+written {
-			return errdefs.New(errdefs.DataLoss, "RANGE_OUT_OF_STEP", "the storage sent another part of the log than the next one").
+			return errdefs.New(errdefs.DataLoss, "RANGE_OUT_OF_STEP",
+				"the storage sent another part of the log than the next one").
 				With("want", from+written).With("got", resp.GetOffset()).With("address", a.n.Addr)
 		}
 		n, err := w.Write(resp.GetData())

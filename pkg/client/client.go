@@ -71,7 +71,8 @@ func Dial(ctx context.Context, o Options) (*Client, error) {
 			return nil, nodes.Join(err, set.Close())
 		}
 	}
-	return &Client{o: o, nodes: set, spans: newPutSpans(o.TracerProvider.Tracer("github.com/tandemlog/tandem/pkg/client"))}, nil
+	tracer := o.TracerProvider.Tracer("github.com/tandemlog/tandem/pkg/client")
+	return &Client{o: o, nodes: set, spans: newPutSpans(tracer)}, nil
 }
 
 // Close closes all connections; calls under way end with an error.

@@ -143,5 +143,6 @@ func (a *adopted) promote(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("RocketMQ %s's consumer, on the slave's folder: %w", a.q.Version, err)
 	}
 	return fmt.Sprintf("a RocketMQ %s slave that knew a name server alone has log and tables of a Tandem pair; "+
-		"a broker on its folder serves RocketMQ's consumer the %d messages behind the committed offsets, each once", a.q.Version, len(a.left)), nil
+		"a broker on its folder serves RocketMQ's consumer the %d messages behind the committed offsets, each once",
+		a.q.Version, len(a.left)), nil
 }

@@ -93,7 +93,8 @@ func (m *mode) refusedSlave(ctx context.Context) error {
 		return fmt.Errorf("without a slave: %w", err)
 	}
 	store := filepath.Join(m.dir, "tandem-slave")
-	if err := os.CopyFS(filepath.Join(store, "commitlog"), os.DirFS(filepath.Join(m.master.store, "commitlog"))); err != nil {
+	masterLog := os.DirFS(filepath.Join(m.master.store, "commitlog"))
+	if err := os.CopyFS(filepath.Join(store, "commitlog"), masterLog); err != nil {
 		return err
 	}
 	n, err := m.tandem(ctx, store, "brokerRole: SLAVE", "brokerId: 2",

@@ -13,7 +13,8 @@ func guarded(ctx context.Context, s *stage, version string) (string, error) {
 		return "", err
 	}
 	const local = "org.apache.rocketmq.auth.authentication.provider."
-	master, err := s.broker(ctx, s.q, "master", store, "brokerId=0", "brokerRole=ASYNC_MASTER", "brokerClusterName=TestCluster", // as in its files
+	master, err := s.broker(ctx, s.q, "master", store, "brokerId=0", "brokerRole=ASYNC_MASTER",
+		"brokerClusterName=TestCluster", // as in its files
 		"-Dtls.server.mode=enforcing",
 		"authenticationEnabled=true", "authenticationProvider="+local+"DefaultAuthenticationProvider",
 		"authenticationMetadataProvider="+local+"LocalAuthenticationMetadataProvider",

@@ -300,6 +300,7 @@ func (l *leading) promote(ctx context.Context, q *rocketmq.RocketMQ, name, store
 	if err := j.delivers(ctx, want, newTopic, oldTopic); err != nil {
 		return 0, fmt.Errorf("RocketMQ %s's consumer, on %s folder: %w", q.Version, name, err)
 	}
-	l.say("a %s broker is master on %s folder: RocketMQ's own consumer received all %d messages of two topics, each once", q.Version, name, len(want))
+	l.say("a %s broker is master on %s folder: RocketMQ's own consumer received all %d messages of two topics, each once",
+		q.Version, name, len(want))
 	return len(want), errors.Join(j.client.Kill(), master.Kill(), j.names.Kill()) // their clean stop takes long
 }

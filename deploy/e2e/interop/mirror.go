@@ -45,7 +45,8 @@ func mirror(ctx context.Context, s *stage, version string) (string, error) {
 	if d := all.differs(left); d != "" {
 		return "", fmt.Errorf("after Tandem's stop its files differ from the master's: %s", d)
 	}
-	return fmt.Sprintf("a Tandem pair followed a live RocketMQ %s master: log to its end, %s, as in the master's own files", version, all.count()), nil
+	return fmt.Sprintf("a Tandem pair followed a live RocketMQ %s master: log to its end, %s, as in the master's own files",
+		version, all.count()), nil
 }
 
 // consume ends the load and consumes some of it by a group, which commits what it had.

@@ -258,7 +258,8 @@ func (p *started) lives(ctx context.Context, foreign bool) error {
 
 // setQueues changes the imported topic, which has unknown fields.
 func (p *started) setQueues(ctx context.Context, n int32) error {
-	_, err := p.config.Topics().Update(ctx, &configclient.Topic{Name: importedTopic, WriteQueues: n}, []string{"write_queues"}, false, configclient.Condition{})
+	_, err := p.config.Topics().Update(ctx, &configclient.Topic{Name: importedTopic, WriteQueues: n},
+		[]string{"write_queues"}, false, configclient.Condition{})
 	return err
 }
 

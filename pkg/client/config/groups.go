@@ -52,7 +52,8 @@ func (g *Groups) Get(ctx context.Context, name string) (*Group, error) {
 // List calls f with each group whose name begins with prefix; as Topics.List.
 func (g *Groups) List(ctx context.Context, prefix string, f func(*Group) error) error {
 	return pages(func(token string) ([]*Group, string, error) {
-		resp, err := g.read.ListSubscriptionGroups(ctx, &configsyncv1.ListSubscriptionGroupsRequest{Prefix: prefix, PageToken: token})
+		resp, err := g.read.ListSubscriptionGroups(ctx,
+			&configsyncv1.ListSubscriptionGroupsRequest{Prefix: prefix, PageToken: token})
 		return resp.GetGroups(), resp.GetNextPageToken(), err
 	}, f)
 }

@@ -42,7 +42,8 @@ func (t *Topics) Update(ctx context.Context, topic *Topic, fields []string, allo
 
 // Delete removes a topic.
 func (t *Topics) Delete(ctx context.Context, name string, c Condition) error {
-	_, err := t.once.DeleteTopic(ctx, &configsyncv1.DeleteTopicRequest{Name: name, IfEtag: c.Etag, IfTableVersion: c.Version})
+	_, err := t.once.DeleteTopic(ctx,
+		&configsyncv1.DeleteTopicRequest{Name: name, IfEtag: c.Etag, IfTableVersion: c.Version})
 	return err
 }
 

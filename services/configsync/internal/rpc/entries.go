@@ -45,7 +45,8 @@ func apply[C any, M message](fields []field[C, M], c C, m M, paths []string) err
 			for _, f := range fields {
 				names = append(names, f.name)
 			}
-			return errdefs.Invalid("update_mask", "%q is no field that can be set", p).WithRemedy("use %s", strings.Join(names, ", "))
+			return errdefs.Invalid("update_mask", "%q is no field that can be set", p).
+				WithRemedy("use %s", strings.Join(names, ", "))
 		}
 	}
 	r := m.ProtoReflect()
@@ -129,8 +130,8 @@ func (s *entries[C, M]) get(name string) (table.Entry, *configsyncv1.DataVersion
 // maxUpdates bounds the tries of an update that others overtake.
 const maxUpdates = 16
 
-// update reads an entry, changes it and puts it back where it is still the one that was read; otherwise it begins anew. asked
-// is what the caller wants to hold.
+// update reads an entry, changes it and puts it back where it is still the one that was read; otherwise it begins anew.
+// asked is what the caller wants to hold.
 func (s *entries[C, M]) update(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (table.Entry, error) {
 	for try := 1; ; try++ {
@@ -152,7 +153,8 @@ func (s *entries[C, M]) update(ctx context.Context, m M, paths []string, allowMi
 			c.Create = true
 		}
 		e, err := s.put(ctx, m, old, paths, c)
-		overtaken := errors.Is(err, registry.ErrPrecondition) || errors.Is(err, registry.ErrExists) || errors.Is(err, registry.ErrNotFound)
+		overtaken := errors.Is(err, registry.ErrPrecondition) || errors.Is(err, registry.ErrExists) ||
+			errors.Is(err, registry.ErrNotFound)
 		if !overtaken || asked.Etag != nil || asked.Version != nil || try == maxUpdates {
 			return e, err
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
-// Masters are whom a slave may follow: a RocketMQ broker, where one is configured, until the log has had a Tandem master; then the
-// leading peer.
+// Masters are whom a slave may follow: a RocketMQ broker, where one is configured, until the log has had a Tandem
+// master; then the leading peer.
 type Masters struct {
 	java   *follow.Follower // nil: none
 	tandem *syncer.Syncer
