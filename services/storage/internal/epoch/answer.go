@@ -10,6 +10,8 @@ type Own struct {
 	ComparedTo int64
 	// Copying: the node is no slave but a starting master that fetches what a better-ranked log has more.
 	Copying bool
+	// Source is set where it is an elected candidate that copies: the state in which the upstream has promised.
+	Source *PeerState
 	// Path of the previous upstream; a new one ends the links below.
 	Path []int64
 }
@@ -72,7 +74,7 @@ func (w disabledRules) decideAnswer(o Own, a FollowAnswer) Plan {
 		p.KeepFrom = max(at, o.First)
 		p.Keep = p.KeepFrom < o.End
 	}
-	if o.Copying && p.Keep {
+	if o.Copying && p.Keep && (o.Source == nil || !w.enabled(ruleAdopt)) {
 		return Plan{Refused: true, Reason: ReasonLogDiverges, Remedy: "promote the node whose log is to be kept"}
 	}
 	if a.WritableMaster {
@@ -113,6 +115,9 @@ func (w disabledRules) checkAnswer(l Lineage, o Own, a FollowAnswer) (Plan, bool
 		(known.Number > last.Number || known.Number == last.Number && known.ID != last.ID && !w.outvoted(a.Elected, a.Epochs, l.Epochs)) {
 		return refused(ReasonStaleEpoch, "this node has promised a newer epoch than the upstream serves: follow the newer master, or promote again"), true
 	}
+	if h := o.Source; h != nil && (!slices.Equal(h.Epochs, a.Epochs) || a.End < h.End) && w.enabled(ruleSource) {
+		return refused(ReasonSourceChanged, "none is needed: the group elects again"), true
+	}
 	return Plan{}, false
 }
 
@@ -131,7 +136,8 @@ func (w disabledRules) parting(l Lineage, o Own, a FollowAnswer) (int64, Plan) {
 	if m.compare || act != a.Action || off != a.Offset {
 		return 0, refused(ReasonBadAnswer, "the upstream asks for a truncation that the epochs do not: run the same version on both nodes")
 	}
-	if m.at < o.End && m.at == a.End && !a.WritableMaster && w.enabled(ruleChainAhead) && w.enabled(ruleNotWritable) {
+	ahead := w.merelyAhead(m, a.Epochs, a.End, l.Epochs, o.End)
+	if ahead && !a.WritableMaster && w.enabled(ruleChainAhead) && w.enabled(ruleNotWritable) {
 		return 0, refused(ReasonAhead, "this node is ahead of the slave that it is to follow: wait, or follow the master")
 	}
 	return m.at, Plan{}

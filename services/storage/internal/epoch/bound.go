@@ -18,7 +18,7 @@ func epochOutOfRange(e, known int64) bool { return e > maxEpoch || e-known > Max
 func Top(l Lineage, peers []PeerState) int64 {
 	top := max(l.HighestEpoch().Number, l.Candidate.Number)
 	for _, h := range peers {
-		top = max(top, h.HighestEpoch().Number)
+		top = max(top, h.HighestEpoch().Number, h.Ballot.Candidate)
 	}
 	return top
 }

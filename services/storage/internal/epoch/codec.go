@@ -12,10 +12,10 @@ import (
 // ErrBadLineage is a lineage file that this version did not write.
 var ErrBadLineage = errdefs.New(errdefs.DataLoss, "BAD_LINEAGE", "the lineage file cannot be read")
 
-const lineageVersion = "lineage 3"
+const lineageVersion = "lineage 4"
 
-// keysOf says how many of keys a version has: the first one did not name the store, the second one knew nothing of ha.required.
-var keysOf = map[string]int{"lineage 1": 9, "lineage 2": 12, lineageVersion: len(keys)} //nolint:gochecknoglobals // a table
+// keysOf says how many of keys a version has.
+var keysOf = map[string]int{"lineage 1": 9, "lineage 2": 12, "lineage 3": 14, lineageVersion: len(keys)}
 
 // MarshalText returns l in the format of FORMAT.md.
 func (l Lineage) MarshalText() ([]byte, error) {
@@ -27,6 +27,11 @@ func (l Lineage) MarshalText() ([]byte, error) {
 	b = fmt.Appendf(b, "boot %q\nheld %d\n", l.Boot, l.Held)
 	b = fmt.Appendf(b, "cluster %q\nbroker %q\nfile-size %d\n", l.Cluster, l.BrokerName, l.FileSize)
 	b = fmt.Appendf(b, "required %d %d\nelected %t\n", l.Required.Least, l.Required.Most, l.Elected)
+	b = fmt.Appendf(b, "group %016x", l.Group.Peers)
+	for _, id := range l.Group.Members {
+		b = fmt.Appendf(b, " %d", id)
+	}
+	b = append(b, '\n')
 	for _, e := range l.Epochs {
 		b = fmt.Appendf(b, "epoch %d %d %016x\n", e.Epoch, e.Start, uint64(e.ID))
 	}
@@ -54,7 +59,8 @@ func (l *Lineage) UnmarshalText(text []byte) error {
 
 // keys of the lines before the list, in their order.
 var keys = [...]string{ //nolint:gochecknoglobals // a table
-	"role", "promise", "candidate", "empty", "unclean", "open", "sync-flush", "boot", "held", "cluster", "broker", "file-size", "required", "elected",
+	"role", "promise", "candidate", "empty", "unclean", "open", "sync-flush", "boot", "held", "cluster", "broker", "file-size",
+	"required", "elected", "group",
 }
 
 type parser struct {
@@ -124,6 +130,13 @@ func (p *parser) field(key, rest string) (err error) {
 		return scan(rest, &l.Required.Least, &l.Required.Most)
 	case "elected":
 		return scan(rest, &l.Elected)
+	case "group":
+		words := []any{(*ID)(&l.Group.Peers)}
+		l.Group.Members = append(l.Group.Members, make([]int64, strings.Count(rest, " "))...)
+		for i := range l.Group.Members {
+			words = append(words, &l.Group.Members[i])
+		}
+		return scan(rest, words...)
 	default:
 		return scan(rest, &l.Held)
 	}

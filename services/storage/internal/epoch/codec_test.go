@@ -16,6 +16,7 @@ func golden() Lineage {
 		Role: RoleSyncMaster, Epochs: List{{1, 0, 0xa1}, {4, 900, 0xc4}}, Promised: Key{4, 0xc4}, Candidate: Key{5, 0xd5},
 		Unclean: true, Writable: true, SyncFlush: true, Boot: `9f2c-"1"`, Held: 4096,
 		Cluster: "c", BrokerName: "broker-a", FileSize: 1024, Required: Required{1, 2}, Elected: true,
+		Group: Group{0xe6, []int64{0, 1, 2}},
 	}
 }
 
@@ -66,9 +67,11 @@ func TestBadLineages(t *testing.T) {
 	}
 	good := string(text)
 	for _, tc := range []struct{ old, repl, line string }{
-		{"lineage 3", "lineage 4", "1"},
-		{"lineage 3", "lineage 2", "14"},
-		{"lineage 3", "lineage 1", "11"},
+		{"lineage 4", "lineage 5", "1"},
+		{"lineage 4", "lineage 3", "16"},
+		{"e6 0 1 2", "e6 0 x 2", "16"},
+		{"lineage 4", "lineage 2", "14"},
+		{"lineage 4", "lineage 1", "11"},
 		{"required 1 2", "required 1", "14"},
 		{"required 1 2", "required -1 2", ""},
 		{"elected true", "elected 1 2", "15"},
@@ -80,9 +83,9 @@ func TestBadLineages(t *testing.T) {
 		{"empty false", "empty maybe", "5"},
 		{"boot \"", "boot ", "9"},
 		{"held 4096", "held", "10"},
-		{"epoch 4 900", "epoch 4 900 1", "17"},
-		{"epoch 4 900", "epic 4 900", "17"},
-		{"end\n", "end\nmore\n", "19"},
+		{"epoch 4 900", "epoch 4 900 1", "18"},
+		{"epoch 4 900", "epic 4 900", "18"},
+		{"end\n", "end\nmore\n", "20"},
 		{"end\n", "", ""},
 		{"held 4096", "held -1", ""},
 		{"epoch 4 900", "epoch 1 900", ""},
@@ -110,16 +113,19 @@ func TestOlderVersionsAreRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second := strings.NewReplacer("lineage 3", "lineage 2", "required 1 2\n", "", "elected true\n", "").Replace(string(text))
+	third := strings.NewReplacer("lineage 4", "lineage 3", "group 00000000000000e6 0 1 2\n", "").Replace(string(text))
+	second := strings.NewReplacer("lineage 3", "lineage 2", "required 1 2\n", "", "elected true\n", "").Replace(third)
 	first := strings.NewReplacer("lineage 2", "lineage 1", "cluster \"c\"\n", "", "broker \"broker-a\"\n", "", "file-size 1024\n", "").Replace(second)
 	want := golden()
-	want.Required, want.Elected = Required{}, false
-	for _, text := range []string{second, first} {
+	want.Group = Group{}
+	for _, text := range []string{third, second, first} {
 		var l Lineage
 		if err := l.UnmarshalText([]byte(text)); err != nil || !reflect.DeepEqual(l, want) {
 			t.Errorf("read %+v, %v", l, err)
 		}
-		want.Cluster, want.BrokerName, want.FileSize = "", "", 0
+		if want.Required, want.Elected = (Required{}), false; text == second {
+			want.Cluster, want.BrokerName, want.FileSize = "", "", 0
+		}
 	}
 }
 

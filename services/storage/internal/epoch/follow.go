@@ -196,11 +196,16 @@ func (w disabledRules) place(u Upstream, r FollowRequest) FollowAnswer {
 		a.Action, a.Offset = ActionCompare, m.at
 		return a
 	}
-	if m.at < r.End && m.at == u.End && !u.Lineage.Role.Master() && w.enabled(ruleChainAhead) {
+	if w.merelyAhead(m, u.Lineage.Epochs, u.End, r.Epochs, r.End) && !u.Lineage.Role.Master() && w.enabled(ruleChainAhead) {
 		return refuse(ReasonAhead, "the slave ends at %d, this node, a slave itself, at %d: wait, or let it follow the master", r.End, u.End)
 	}
 	a.Action, a.Offset = m.act(u.First, r.First, r.End)
 	return a
+}
+
+// merelyAhead reports whether a slave's log extends that of its upstream, which has not reached a newer epoch.
+func (w disabledRules) merelyAhead(m meeting, up List, upEnd int64, own List, end int64) bool {
+	return m.at < end && m.at == upEnd && !Less(w.rank(own, end), w.rank(up, upEnd))
 }
 
 // meeting is where two logs part. at is exact; with compare it is an upper bound, and checksums find the offset below it.

@@ -30,6 +30,8 @@ type LeadState struct {
 	Diverged bool
 	// Waited: ha.startWait is over. Only an async master begins an epoch with fewer nodes after it.
 	Waited bool
+	// Failover is ha.failover. Agreed: so are the members of the group, see Elector.Agreed.
+	Failover, Agreed bool
 }
 
 // LeadAction is what the node does next.
@@ -57,6 +59,7 @@ type LeadDecision struct {
 	From           int
 	Epoch          Key      // of LeadAsk, LeadNow and LeadContinue; of LeadStepDown the newer one that a peer knows of
 	Required       Required // of LeadNow, for the lineage
+	Elected        bool     // of LeadNow: most nodes have promised Epoch
 	Reason, Remedy string
 }
 
@@ -65,9 +68,11 @@ type LeadDecision struct {
 func DecideLead(s LeadState) LeadDecision { return disabledRules(0).decideLead(s) }
 
 func (w disabledRules) decideLead(s LeadState) LeadDecision {
-	l := s.Lineage
-	if !s.Promote && s.Clean && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last() && w.mayContinue(s) {
-		return LeadDecision{Action: LeadContinue, Epoch: l.Promised}
+	if s.Failover && s.Agreed && !s.Promote {
+		return LeadDecision{Action: LeadStepDown} // it needs votes, as every other candidate
+	}
+	if w.resumes(s) {
+		return LeadDecision{Action: LeadContinue, Epoch: s.Lineage.Promised}
 	}
 	if !s.Promote {
 		if d, done := w.compareEpochs(s); done {
@@ -80,16 +85,33 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if d, done := lostLog(s); done {
 		return d
 	}
-	if d, done := w.countNodes(s); done {
-		return d
-	}
-	if d, done := w.countTold(s); done {
+	if d, done := w.countQuorum(s); done {
 		return d
 	}
 	if s.Asked.Number > 0 {
 		return LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: s.opened()}
 	}
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
+}
+
+// resumes reports whether a master goes on in its epoch: it was stopped cleanly, and no peer that responds knows of a
+// master that was promoted meanwhile.
+func (w disabledRules) resumes(s LeadState) bool {
+	l := s.Lineage
+	unchanged := s.Clean && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last()
+	replaced := Outranked(l, s.Peers) || Contested(l, s.Peers)
+	return unchanged && !replaced && !s.Promote && !s.Failover && w.mayContinue(s)
+}
+
+// countQuorum lets the node wait until enough peers have responded, or have promised once they were asked to.
+func (w disabledRules) countQuorum(s LeadState) (LeadDecision, bool) {
+	if d, done := w.countNodes(s); done {
+		return d, true
+	}
+	if d, done := w.countTold(s); done {
+		return d, true
+	}
+	return w.countMembers(s)
 }
 
 // compareEpochs looks for a newer epoch, or for another one with the same number, among the peers.

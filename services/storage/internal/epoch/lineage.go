@@ -58,6 +58,8 @@ type Lineage struct {
 	Required Required
 	// Elected: most nodes have promised the last epoch of the list, so that no other of its number can confirm anything.
 	Elected bool
+	// Group is zero unless the members of a group with ha.failover are agreed.
+	Group Group
 	// Cluster, BrokerName and FileSize, bytes, of the store when this was saved; zero values: not known. Nothing here is decided by
 	// them; a start of another broker is refused by package role/lineagefile.
 	Cluster, BrokerName string
@@ -76,7 +78,7 @@ func (w disabledRules) complete(l Lineage) bool {
 
 // Clone returns a copy that shares nothing.
 func (l Lineage) Clone() Lineage {
-	l.Epochs = slices.Clone(l.Epochs)
+	l.Epochs, l.Group.Members = slices.Clone(l.Epochs), slices.Clone(l.Group.Members)
 	return l
 }
 
@@ -88,6 +90,8 @@ type Boot struct {
 	Clean bool
 	// Required is ha.required.
 	Required int
+	// Peers is PeersHash of ha.peers; 0 without ha.failover.
+	Peers uint64
 	// ID of the machine's boot, "" where the machine has none, and the flush mode from now on.
 	ID        string
 	SyncFlush bool
@@ -132,6 +136,9 @@ func Booted(l Lineage, b Boot) Lineage {
 		l.Empty, l.Writable = true, false
 		l.Promised, l.Candidate, l.Required = Key{}, Key{}, Required{}
 	}
+	if b.Restored || l.Group.Peers != b.Peers {
+		l.Group = Group{}
+	}
 	if l.Role.Master() && b.Role.Master() {
 		l.Role = b.Role
 	}
@@ -152,6 +159,9 @@ func AsCareful(saved, next Lineage) bool {
 	if !saved.Required.known() && next.Required.Least == next.Required.Most {
 		saved.Required = next.Required // the next start takes it from the config again
 	}
+	if !next.Group.agreed() {
+		saved.Group = next.Group // the next start ends the agreement again
+	}
 	saved.Cluster, saved.BrokerName, saved.FileSize = next.Cluster, next.BrokerName, next.FileSize // name the store, decide nothing here
 	return reflect.DeepEqual(saved, next)
 }
@@ -163,7 +173,7 @@ func Opened(l Lineage, end int64, d LeadDecision, r Role) Lineage {
 
 func (w disabledRules) opened(l Lineage, end int64, d LeadDecision, r Role) Lineage {
 	p := d.Epoch
-	l.Required, l.Elected = d.Required, false
+	l.Required, l.Elected = d.Required, d.Elected
 	l.Role, l.Writable = r, true
 	l.Epochs = w.appendEpoch(l.Epochs, end, p)
 	l.Promised, l.Candidate = p, Key{}

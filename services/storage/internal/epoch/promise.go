@@ -1,5 +1,7 @@
 package epoch
 
+import "slices"
+
 // PromiseRequest asks a peer to promise Epoch: to follow no older one from then on. With number 0 it only asks for the
 // peer's state.
 type PromiseRequest struct {
@@ -8,6 +10,17 @@ type PromiseRequest struct {
 	Epoch               Key
 	// Required is the caller's ha.required; 0: it is to be no sync master, or of release 1.
 	Required int
+
+	// The other fields are set with ha.failover only, by Elector.Request.
+
+	// Automatic: the caller is a candidate by itself, and needs the peer's vote.
+	Automatic bool
+	// Known is the newest epoch that the caller has in its log or has promised.
+	Known int64
+	// WasMaster: the caller was the last master and has not found another one. WritableMaster: it is the master.
+	WasMaster, WritableMaster bool
+	// Members are the node ids of the caller's ha.peers; nil: it does not know all.
+	Members []int64
 }
 
 // PeerState is what a peer reports about itself.
@@ -27,6 +40,8 @@ type PeerState struct {
 	// Required is the peer's ha.required, InForce what it knows of the group's; zero: it is of release 1.
 	Required int
 	InForce  Required
+	// Ballot is zero unless the peer has ha.failover.
+	Ballot Ballot
 }
 
 // HighestEpoch returns the newest epoch that the peer has in its log or has promised.
@@ -36,6 +51,9 @@ func (h PeerState) HighestEpoch() Key { return higher(h.Epochs.Last(), h.Promise
 func (h PeerState) Check() error {
 	if h.Promised.Number < 0 || h.Promised.Number > maxEpoch {
 		return ErrBadList.With("promise", h.Promised.Number)
+	}
+	if h.Ballot.Candidate < 0 || h.Ballot.Candidate > maxEpoch {
+		return ErrBadList.With("candidate", h.Ballot.Candidate)
 	}
 	return h.Epochs.Check()
 }
@@ -74,7 +92,8 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 			d.Accepted, d.DropLinks = true, l.Epochs.Last() != p
 			return d
 		}
-		if p.Number <= higher(l.HighestEpoch(), l.Candidate).Number {
+		// A slave's candidacy is an automatic one, and ends with the promise.
+		if p.Number <= l.HighestEpoch().Number || l.Role.Master() && p.Number <= l.Candidate.Number {
 			return d
 		}
 	}
@@ -86,6 +105,9 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 		d.Next.Promised, d.Next.Candidate = p, Key{}
 		d.Next.Required = l.Required.lowered(r.Required)
 		d.DropLinks = true
+	}
+	if !slices.Equal(r.Members, l.Group.Members) {
+		d.Next.Group = Group{} // nodes that this one does not count may confirm the new master's puts
 	}
 	return d
 }
@@ -111,11 +133,15 @@ func (w disabledRules) decideEmptyFollow(l Lineage, peers []PeerState, n, requir
 	if l.Promised.Number > 0 || !w.enabled(ruleEmpty) {
 		return d
 	}
+	counted := 0
 	for _, h := range peers {
 		required = max(required, h.InForce.Most)
+		if h.Ballot.Candidate == 0 || !w.enabled(ruleUndecided) { // a candidate may count on the forgotten promise
+			counted++
+		}
 	}
-	if need := min(required+1, n-1); len(peers) < need {
-		d.Follow, d.Missing = false, need-len(peers)
+	if need := min(required+1, n-1); counted < need {
+		d.Follow, d.Missing = false, need-counted
 		return d
 	}
 	for _, h := range peers {

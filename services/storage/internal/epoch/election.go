@@ -1,0 +1,238 @@
+package epoch
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// ReasonSourceChanged ends a candidacy: the node with the best log no longer has what it promised with.
+const ReasonSourceChanged = "SOURCE_CHANGED"
+
+// Why a node withholds its vote; for the log.
+const (
+	voteOtherMembers   = "the candidate has other members"
+	voteNotAwake       = "this node has not reached its peers for long enough"
+	voteMasterServes   = "a master serves"
+	voteOtherCandidate = "another candidate comes first"
+)
+
+// nearBest is how far a log may end below the best one, bytes, for ha.priority to decide between them.
+const nearBest = 1 << 20
+
+// Refuses returns why the node makes no promise for r; with "" DecidePromise decides.
+func (e *Elector) Refuses(s Self, r PromiseRequest) string {
+	switch {
+	case !r.Automatic || !e.rules.enabled(ruleSticky):
+		return ""
+	case r.Epoch.Number < e.candidacy(s): // promises to this node would depose the caller
+		return voteOtherCandidate
+	}
+	return e.withholds(s, r)
+}
+
+// withholds returns why the node does not vote for the caller, "" when it does.
+func (e *Elector) withholds(s Self, r PromiseRequest) string {
+	returns := r.WasMaster && r.Known >= s.Lineage.HighestEpoch().Number
+	unsure := e.paused(s) || !returns && (e.isolated(s) || s.within(e.Timeout, e.awake))
+	favourite := int64(None)
+	switch {
+	case s.within(e.Timeout, e.lastServed(s, r.NodeID)):
+		return voteMasterServes
+	case !sameMembers(r.Members, e.members(s)) && e.rules.enabled(ruleAgree):
+		return voteOtherMembers
+	case unsure && e.rules.enabled(ruleAwake):
+		return voteNotAwake
+	case e.standing:
+		favourite = e.NodeID
+	case s.within(e.Timeout, e.promised):
+		favourite = e.promisedTo
+	}
+	if favourite == None || favourite == r.NodeID || !e.rules.enabled(rulePatience) {
+		return ""
+	}
+	order := e.order(s)
+	if at := slices.Index(order, r.NodeID); at >= 0 && at < slices.Index(order, favourite) && e.rules.enabled(ruleYield) {
+		return ""
+	}
+	return voteOtherCandidate
+}
+
+// priority is ha.priority, or 0 where the node would not be a candidate now.
+func (e *Elector) priority(s Self) int {
+	if s.Stopping || s.Lineage.Role.Master() || e.diskFault() != "" {
+		return 0
+	}
+	if e.rules.complete(s.Lineage) {
+		return e.Priority
+	}
+	for i := range e.peers {
+		if !e.Responds(s, i) || !e.peers[i].Ballot.Votes || !e.rules.enabled(ruleAllVote) {
+			return 0
+		}
+	}
+	return e.Priority
+}
+
+// order returns the ids of the nodes that would be candidates, this one included, the preferred one first.
+func (e *Elector) order(s Self) []int64 {
+	type runner struct {
+		Rank
+		id       int64
+		priority int
+	}
+	all := []runner{{e.rules.rank(s.Lineage.Epochs, s.End), e.NodeID, e.priority(s)}}
+	for i := range e.peers {
+		if c := &e.peers[i]; e.Responds(s, i) {
+			all = append(all, runner{e.rules.rank(c.Epochs, c.End), c.NodeID, c.Ballot.Priority})
+		}
+	}
+	all = slices.DeleteFunc(all, func(r runner) bool { return r.priority <= 0 })
+	var best Rank
+	for _, r := range all {
+		if Less(best, r.Rank) {
+			best = r.Rank
+		}
+	}
+	for i, r := range all {
+		if r.Epoch < best.Epoch || r.End < best.End-nearBest {
+			all[i].priority = 0
+		}
+	}
+	slices.SortFunc(all, func(a, b runner) int {
+		return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(b.priority, a.priority),
+			cmp.Compare(b.End, a.End), cmp.Compare(a.id, b.id))
+	})
+	ids := make([]int64, len(all))
+	for i, r := range all {
+		ids[i] = r.id
+	}
+	return ids
+}
+
+// place returns how many peers should try before this node.
+func (e *Elector) place(s Self) int {
+	if !e.rules.enabled(ruleOrder) {
+		return 0
+	}
+	return max(0, slices.Index(e.order(s), e.NodeID))
+}
+
+// Successors returns the peers that a master asks to take over, the preferred one first.
+func (e *Elector) Successors(s Self) (peers []int) {
+	for _, id := range e.order(s) {
+		follows := func(c contact) bool { return c.NodeID == id && c.Epochs.Last() == s.Lineage.Epochs.Last() }
+		if i := slices.IndexFunc(e.peers, follows); i >= 0 {
+			peers = append(peers, i)
+		}
+	}
+	return peers
+}
+
+// LeadState returns what DecideElected needs, but for Asked and Peers.
+func (e *Elector) LeadState(s Self) LeadState {
+	return LeadState{
+		Lineage: s.Lineage, End: s.End, Sync: true, N: len(e.peers) + 1, Required: e.Required,
+		Failover: true, Agreed: e.Agreed(s),
+	}
+}
+
+// quorum reports whether this node could be elected by these peers.
+func (e *Elector) quorum(s Self, voters []PeerState) bool {
+	state := e.LeadState(s)
+	state.Peers = voters
+	_, waits := e.rules.countQuorum(state)
+	return !waits
+}
+
+// Stand is the decision to be a candidate: end all links, save the epoch with a new id as Lineage.Candidate, call
+// Elector.Stands, and ask the peers for promises. Votes and Place are for the log.
+type Stand struct {
+	Epoch        int64
+	Votes, Place int
+}
+
+// DecideStand decides whether a slave becomes a candidate now.
+func (e *Elector) DecideStand(s Self) (Stand, bool) {
+	since := e.lastServed(s, None)
+	if e.standing || s.within(e.Timeout, since) || s.Now.Before(e.notBefore) || e.priority(s) == 0 {
+		return Stand{}, false
+	}
+	if since = latest(since, e.started); e.rules.enabled(rulePatience) {
+		since = latest(since, e.promised)
+	}
+	if e.rules.enabled(ruleAwake) {
+		if since = latest(since, e.awake); e.paused(s) {
+			return Stand{}, false
+		}
+	}
+	place := e.place(s)
+	first := e.wasMaster && e.rules.enabled(ruleFirst)
+	if !first && s.within(e.Timeout+time.Duration(3*place)*e.Interval()+e.jitter, since) {
+		return Stand{}, false
+	}
+	voters := slices.DeleteFunc(e.Current(s), func(h PeerState) bool { return !h.Ballot.Votes })
+	stand := Stand{Epoch: Top(s.Lineage, e.Current(s)) + 1, Votes: len(voters) + 1, Place: place}
+	return stand, e.quorum(s, voters) || !e.rules.enabled(rulePrevote)
+}
+
+// DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.
+func (e *Elector) DecideTakeOver(s Self, epoch Key) (Stand, bool) {
+	peers := e.Current(s)
+	follows := s.Lineage.Epochs.Last() == epoch && s.Lineage.Promised == epoch
+	return Stand{Epoch: Top(s.Lineage, peers) + 1}, follows && !e.standing && e.priority(s) > 0 && e.quorum(s, peers)
+}
+
+// DecideElected decides what a candidate does with the answers to its request for promises: LeadNow; LeadCopy, with
+// Own.Source, and decide again on the same answers; or LeadWait, which ends the candidacy once the Round is over.
+func DecideElected(s LeadState) LeadDecision { return disabledRules(0).decideElected(s) }
+
+func (w disabledRules) decideElected(s LeadState) LeadDecision {
+	if d, done := w.countQuorum(s); done {
+		return d
+	}
+	best, from := w.rank(s.Lineage.Epochs, s.End), None
+	for i, h := range s.Peers {
+		if r := w.rank(h.Epochs, h.End); h.Accepted && Less(best, r) {
+			best, from = r, i
+		}
+	}
+	if from != None && w.enabled(ruleCopy) {
+		return LeadDecision{Action: LeadCopy, From: from}
+	}
+	return LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: s.opened(), Elected: true}
+}
+
+// Stands records that the node has saved its candidacy.
+func (e *Elector) Stands() { e.standing = true }
+
+// Lost records the end of a candidacy without an epoch, and returns the pause before the next one.
+func (e *Elector) Lost(s Self) time.Duration {
+	most := e.Timeout << min(e.losses, 2)
+	if e.place(s) == 0 && e.rules.enabled(ruleYield) && e.losses < 3 {
+		most = 3 * e.Interval() // the others yield to it; but one that fails again and again has to let them try
+	}
+	pause := e.Interval() + e.Jitter(most)
+	e.standing, e.notBefore, e.jitter = false, s.Now.Add(pause), e.Jitter(e.Interval())
+	e.losses++
+	return pause
+}
+
+// Promised records that the node has promised an epoch to node id, which ends its own candidacy.
+func (e *Elector) Promised(s Self, id int64) {
+	e.promisedTo, e.promised, e.wasMaster, e.standing = id, s.Now, false, false
+}
+
+// Opened records that the node is about to accept writes.
+func (e *Elector) Opened(s Self) {
+	e.opened, e.served, e.wasMaster, e.standing, e.losses = s.Now, s.Now, false, false, 0
+}
+
+// Outranked records that a writable master is about to step down, as a peer knows of a newer epoch. Its candidate may
+// be gone: a master that could serve is the first to try again.
+func (e *Elector) Outranked(s Self) {
+	e.promisedTo, e.promised, e.wasMaster, e.notBefore = None, s.Now, e.serves(s), s.Now.Add(e.Round())
+}
+
+// Demoted records that an operator has made the node a slave: the others get the time to be elected first.
+func (e *Elector) Demoted(s Self) { e.wasMaster, e.notBefore = false, s.Now.Add(3*e.Timeout) }

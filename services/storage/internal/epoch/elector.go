@@ -1,0 +1,269 @@
+package epoch
+
+import (
+	"slices"
+	"time"
+)
+
+// Reasons why a master cannot serve. Those of the disk also keep a slave from being a candidate.
+const (
+	ReasonTooFewSlaves = "TOO_FEW_SLAVES"
+	ReasonDiskFull     = "DISK_FULL"
+	ReasonDiskStalled  = "DISK_STALLED"
+)
+
+// None stands for no node, in place of a node id or of the index of a peer.
+const None = -1
+
+// Failover is the configuration of an Elector.
+type Failover struct {
+	NodeID int64
+	// Peers are the addresses of the other nodes. The methods of Elector name a peer by its index here.
+	Peers              []string
+	Required, Priority int
+	// Timeout is ha.failoverTimeout. StallTimeout is how long a put may wait for the disk.
+	Timeout, StallTimeout time.Duration
+	// Jitter returns a random duration below its argument.
+	Jitter func(time.Duration) time.Duration
+}
+
+// Interval is the time between two heartbeats.
+func (f Failover) Interval() time.Duration { return f.Timeout / 8 }
+
+// Round is how long a candidate waits for promises, and how long an answer counts as current.
+func (f Failover) Round() time.Duration { return f.Timeout / 2 }
+
+// Self is the node of an Elector at one moment.
+type Self struct {
+	Now     time.Time
+	Lineage Lineage
+	End     int64
+	// Writable: it is master of the last epoch, also while it holds puts back or cannot serve.
+	Writable bool
+	// Upstream is the id of the node that it has a link to, or None.
+	Upstream int64
+	// Stopping: the process is about to end.
+	Stopping bool
+}
+
+// Disk is how the appends of a log fare.
+type Disk struct {
+	// Full: the last append found no space. Busy: an append is under way, or a flush that a put waits for.
+	Full, Busy bool
+	// Done is the offset up to which these have ended.
+	Done int64
+}
+
+// Ballot is what a node with ha.failover adds to its answers.
+type Ballot struct {
+	// On is false, and so is all the rest, for a node without ha.failover.
+	On bool
+	// Members are the node ids of its ha.peers, nil where it does not know all. Agreed: see Elector.Agreed.
+	Members []int64
+	Agreed  bool
+	// Votes: it would promise an epoch to the caller now. Follows: the caller is its upstream.
+	Votes, Follows bool
+	// CannotServe is the reason of a writable master that counts as silent.
+	CannotServe string
+	// Priority is 0 where it would not be a candidate now.
+	Priority int
+	// Candidate is the number of the epoch that it is a candidate for.
+	Candidate int64
+	// Obstacle is why it could not take over if the master were lost now.
+	Obstacle string
+}
+
+// contact is the last answer of a peer. Its times are those at which a heartbeat was sent; zero is never.
+type contact struct {
+	PeerState
+	at       time.Time
+	ownEnd   int64     // of this node's log, then
+	followed time.Time // it followed this node and kept up
+	served   time.Time // it served as master
+	epoch    int64     // of which it was master then
+}
+
+// Elector decides when a node is a candidate, whom it votes for, and when it cannot serve as master. It only decides
+// who tries: what is confirmed stays safe by the promises, whatever the clocks do. It has no clock, disk or network of
+// its own, forgets everything at a restart, and is not safe for concurrent use.
+type Elector struct {
+	Failover
+	rules disabledRules
+	peers []contact
+
+	started, ticked time.Time
+	responded       time.Time // the last answer of any peer
+	awake           time.Time // since when the node has run and reached peers without a break
+	opened          time.Time // the beginning of its epoch as master
+	served          time.Time // the last tick at which it served
+
+	disk             Disk
+	hadSpace, moving time.Time // the last ticks at which the disk was not full, and not stalled
+
+	promisedTo int64
+	promised   time.Time // also when it stepped down: silence counts from then
+	wasMaster  bool
+	standing   bool // it is an automatic candidate
+	losses     int  // of elections in a row
+	notBefore  time.Time
+	jitter     time.Duration
+}
+
+// NewElector makes the Elector of a process that starts.
+func NewElector(f Failover, s Self) *Elector { return disabledRules(0).newElector(f, s) }
+
+func (w disabledRules) newElector(f Failover, s Self) *Elector {
+	return &Elector{
+		Failover: f, rules: w, peers: make([]contact, len(f.Peers)), promisedTo: None, jitter: f.Jitter(f.Interval()),
+		started: s.Now, ticked: s.Now, awake: s.Now, hadSpace: s.Now, moving: s.Now,
+		wasMaster: s.Lineage.Role.Master() && len(s.Lineage.Epochs) > 0,
+	}
+}
+
+// within reports whether at most d has passed since t.
+func (s Self) within(d time.Duration, t time.Time) bool { return !t.IsZero() && s.Now.Sub(t) <= d }
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// Tick is called at every Interval. A longer gap means that the process was paused.
+func (e *Elector) Tick(s Self, d Disk) {
+	paused := e.paused(s)
+	if paused {
+		e.awake = s.Now
+	}
+	if !d.Full {
+		e.hadSpace = s.Now
+	}
+	if !d.Busy || !e.disk.Busy || d.Done != e.disk.Done || paused {
+		e.moving = s.Now
+	}
+	e.ticked, e.disk = s.Now, d
+	if e.serves(s) {
+		e.served = s.Now
+	}
+}
+
+func (e *Elector) paused(s Self) bool { return !s.within(e.Round(), e.ticked) }
+
+// isolated reports whether no peer has responded for so long that the silence of the master says nothing about it. That
+// is less than Timeout, as links that were down together do not come back at the same moment.
+func (e *Elector) isolated(s Self) bool { return !s.within(e.Timeout*3/4, e.responded) }
+
+// Observe takes the answer of a peer to a heartbeat that was sent at sent.
+func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
+	c := &e.peers[peer]
+	if e.isolated(s) {
+		e.awake = s.Now
+	}
+	e.responded = s.Now
+	if h.WritableMaster && h.Ballot.CannotServe == "" {
+		c.served, c.epoch = sent, h.HighestEpoch().Number
+		if c.epoch >= s.Lineage.HighestEpoch().Number {
+			e.wasMaster, e.losses = false, 0
+		}
+	}
+	// A link says little: its bytes may be lost on the way, or find a full disk.
+	linked := h.Ballot.Follows || !h.Ballot.On && h.Epochs.Last() == s.Lineage.Epochs.Last()
+	if linked && (h.End > c.End || h.End >= c.ownEnd) {
+		c.followed = sent
+	}
+	copying := h.Ballot.Candidate == s.Lineage.Promised.Number && h.End != c.End
+	if h.NodeID == e.promisedTo && copying && e.rules.enabled(ruleCopying) {
+		e.promised = latest(e.promised, sent)
+	}
+	c.PeerState, c.at, c.ownEnd = h, sent, s.End
+}
+
+// Responds reports whether the last answer of the peer is current.
+func (e *Elector) Responds(s Self, peer int) bool { return s.within(e.Round(), e.peers[peer].at) }
+
+// Current returns the answers that are current.
+func (e *Elector) Current(s Self) []PeerState {
+	states := make([]PeerState, 0, len(e.peers))
+	for i := range e.peers {
+		if e.Responds(s, i) {
+			states = append(states, e.peers[i].PeerState)
+		}
+	}
+	return states
+}
+
+// Master returns the peer to follow and its last answer: the writable master of the newest epoch, also one that cannot
+// serve, as it may lack only slaves. It is None when no such peer has responded within Timeout.
+func (e *Elector) Master(s Self) (peer int, h PeerState) {
+	peer = None
+	for i := range e.peers {
+		c := &e.peers[i]
+		if c.WritableMaster && s.within(e.Timeout, c.at) && c.HighestEpoch().Number > h.HighestEpoch().Number {
+			peer, h = i, c.PeerState
+		}
+	}
+	return peer, h
+}
+
+// diskFault returns why the log takes no appends, "" when it does or has not failed for long.
+func (e *Elector) diskFault() string {
+	switch {
+	case e.ticked.Sub(e.moving) > e.StallTimeout:
+		return ReasonDiskStalled
+	case e.ticked.Sub(e.hadSpace) > e.Timeout:
+		return ReasonDiskFull
+	}
+	return ""
+}
+
+// CannotServe returns why a writable master has not been able to confirm puts for Timeout; "" for every other node.
+func (e *Elector) CannotServe(s Self) string {
+	if !s.Writable || !e.rules.enabled(ruleAble) {
+		return ""
+	}
+	slaves := 0
+	for i := range e.peers {
+		if s.within(e.Timeout, e.peers[i].followed) || s.within(e.Timeout, e.opened) {
+			slaves++
+		}
+	}
+	if slaves < e.Required {
+		return ReasonTooFewSlaves
+	}
+	return e.diskFault()
+}
+
+func (e *Elector) serves(s Self) bool { return s.Writable && e.CannotServe(s) == "" }
+
+// lastServed returns when a master other than node except was last known to serve an epoch that this node may follow.
+func (e *Elector) lastServed(s Self, except int64) (at time.Time) {
+	if e.serves(s) {
+		return s.Now
+	}
+	for i := range e.peers {
+		if c := &e.peers[i]; c.NodeID != except && c.epoch >= s.Lineage.HighestEpoch().Number {
+			at = latest(at, c.served)
+		}
+	}
+	return at
+}
+
+// Request adds to r what peers need for their votes.
+func (e *Elector) Request(s Self, r PromiseRequest) PromiseRequest {
+	r.Known, r.Members = s.Lineage.HighestEpoch().Number, e.members(s)
+	r.WasMaster, r.WritableMaster = e.wasMaster, s.Writable
+	return r
+}
+
+// Ballot returns what the node adds to its answer to r.
+func (e *Elector) Ballot(s Self, r PromiseRequest) Ballot {
+	return Ballot{
+		On: true, Members: e.members(s), Agreed: e.Agreed(s), Votes: e.withholds(s, r) == "",
+		Follows: s.Upstream == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
+		Candidate: e.candidacy(s), Obstacle: e.obstacle(s),
+	}
+}
+
+// candidacy returns the number of the epoch that the node tries to begin, by itself or by an order; 0: none.
+func (e *Elector) candidacy(s Self) int64 {
+	if e.standing || s.Lineage.Role.Master() {
+		return s.Lineage.Candidate.Number
+	}
+	return 0
+}

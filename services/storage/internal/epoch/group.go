@@ -1,0 +1,116 @@
+package epoch
+
+import (
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+)
+
+// ReasonNotAgreed says that no master has found the same members, ha.failover and its log on all nodes yet.
+const ReasonNotAgreed = "NOT_AGREED"
+
+// Group is the agreed members of a group with ha.failover. A quorum of them has every confirmed message. A quorum of a
+// changed ha.peers may not, so without an agreement it takes all nodes. Nodes compare ids, as each may reach its peers
+// by other addresses. For changes of ha.required see Required.
+type Group struct {
+	// Peers is the PeersHash that the node ran with.
+	Peers uint64
+	// Members are the ids of all nodes, ascending.
+	Members []int64
+}
+
+func (g Group) agreed() bool { return len(g.Members) > 0 }
+
+// PeersHash identifies the addresses of the other nodes, in any order. It is never 0.
+func PeersHash(peers []string) uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(strings.Join(slices.Sorted(slices.Values(peers)), "\n"))) // never fails
+	return h.Sum64() | 1
+}
+
+func sameMembers(a, b []int64) bool { return len(a) > 0 && slices.Equal(a, b) }
+
+// fits reports whether members can be the ids of ha.peers, by the peers that have responded since the start.
+func (e *Elector) fits(members []int64) bool {
+	for i := range e.peers {
+		if c := &e.peers[i]; !c.at.IsZero() && !slices.Contains(members, c.NodeID) {
+			return false
+		}
+	}
+	return len(members) == len(e.peers)+1 && slices.Contains(members, e.NodeID)
+}
+
+// Agreed reports whether a master has found that all nodes of this ha.peers have the same members and its log.
+func (e *Elector) Agreed(s Self) bool { return e.fits(s.Lineage.Group.Members) }
+
+// members returns the ids of ha.peers, nil while they are not all known.
+func (e *Elector) members(s Self) []int64 {
+	if e.Agreed(s) {
+		return s.Lineage.Group.Members
+	}
+	ids := []int64{e.NodeID}
+	for i := range e.peers {
+		c := &e.peers[i]
+		if c.at.IsZero() || slices.Contains(ids, c.NodeID) {
+			return nil
+		}
+		ids = append(ids, c.NodeID)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// DecideGroup returns the Group to save, and whether that is a change. A master agrees, its slaves take that from it.
+// everywhere: all slaves have confirmed the start of this master's epoch.
+func (e *Elector) DecideGroup(s Self, everywhere bool) (g Group, changed bool) {
+	members := s.Lineage.Group.Members
+	peer, master := e.Master(s)
+	switch {
+	case s.Writable:
+		if !e.Agreed(s) && everywhere && e.allFollow(s) {
+			members = e.members(s)
+		}
+	case peer == None || master.Epochs.Last() != s.Lineage.HighestEpoch():
+	case master.Ballot.Agreed && e.fits(master.Ballot.Members):
+		members = master.Ballot.Members
+	case !slices.Equal(master.Ballot.Members, members):
+		members = nil
+	}
+	switch {
+	case slices.Equal(members, s.Lineage.Group.Members):
+		return s.Lineage.Group, false
+	case len(members) == 0:
+		return Group{}, true
+	}
+	return Group{Peers: PeersHash(e.Peers), Members: members}, true
+}
+
+// allFollow reports whether all peers are complete slaves of this node and have its members.
+func (e *Elector) allFollow(s Self) bool {
+	for i := range e.peers {
+		c := &e.peers[i]
+		if !e.Responds(s, i) || !c.Complete || !c.Ballot.Follows || !sameMembers(c.Ballot.Members, e.members(s)) {
+			return false
+		}
+	}
+	return true
+}
+
+// countMembers lets a node without agreed members wait for all others, unless an operator promotes it.
+func (w disabledRules) countMembers(s LeadState) (LeadDecision, bool) {
+	nodes := 1
+	for _, h := range s.Peers {
+		if s.Asked.Number == 0 || h.Accepted {
+			nodes++
+		}
+	}
+	if !s.Failover || s.Agreed || s.Promote || nodes >= s.N || !w.enabled(ruleAgree) {
+		return LeadDecision{}, false
+	}
+	return LeadDecision{
+		Action: LeadWait, Reason: ReasonNotAgreed,
+		Remedy: fmt.Sprintf("ha.failover or ha.peers is new, so it takes all nodes, and %d of %d respond: "+
+			"start the others, or `tandemctl promote NODE`", nodes, s.N),
+	}, true
+}

@@ -1,0 +1,148 @@
+package epoch
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Reasons why a slave could not take over, beside ReasonNotAgreed and those of its disk, and why a group is not ready.
+const (
+	ReasonNoQuorum      = "NO_QUORUM"
+	ReasonConfigDiffers = "CONFIG_DIFFERS"
+	ReasonNotComplete   = "NOT_COMPLETE"
+	ReasonPriorityZero  = "PRIORITY_0"
+	ReasonStopping      = "STOPPING"
+	ReasonNoMaster      = "NO_MASTER"
+)
+
+var obstacleRemedies = map[string]string{
+	ReasonNoQuorum:      "start the other nodes of ha.peers, and let them reach each other",
+	ReasonConfigDiffers: "give all nodes the same ha.peers and ha.failover: true, and restart them, the master last",
+	ReasonNotAgreed:     "ha.failover or ha.peers is new: all nodes have to be in sync with a master once",
+	ReasonNotComplete:   "wait until the slave has caught up with the master",
+	ReasonPriorityZero:  "give a slave an ha.priority above 0",
+	ReasonStopping:      "start the node again",
+	ReasonDiskFull:      "free some space on the slave's disk, or enlarge it",
+	ReasonDiskStalled:   "look at the slave's disk: a write does not end",
+	ReasonNoMaster:      "wait: the group elects a master after ha.failoverTimeout",
+}
+
+// Readiness is a node's view of failover, for an operator.
+type Readiness struct {
+	// GroupReason is "" when a master serves and another node would take over if it were lost now.
+	GroupReason, GroupRemedy string
+	// Obstacle is why this slave could not take over; "" also on the master.
+	Obstacle, ObstacleRemedy string
+	// Silence is the time since a master was last known to serve, or since the start.
+	Silence time.Duration
+	// Candidate is the epoch that the node is a candidate for.
+	Candidate int64
+}
+
+// differs reports whether the peer has no ha.failover, or other members.
+func (e *Elector) differs(h PeerState) bool {
+	return !h.Ballot.On || len(h.Ballot.Members) > 0 && !e.fits(h.Ballot.Members)
+}
+
+// diskFails reports whether the peer could confirm nothing to a new master.
+func diskFails(h PeerState) bool {
+	return h.Ballot.Obstacle == ReasonDiskFull || h.Ballot.Obstacle == ReasonDiskStalled
+}
+
+// obstacle returns why this slave could not take over if the master were lost now.
+func (e *Elector) obstacle(s Self) string {
+	switch {
+	case s.Writable:
+		return ""
+	case e.diskFault() != "":
+		return e.diskFault()
+	case s.Stopping:
+		return ReasonStopping
+	case e.Priority == 0:
+		return ReasonPriorityZero
+	}
+	peers, members := e.Current(s), e.members(s)
+	differs := slices.ContainsFunc(peers, e.differs)
+	voters := slices.DeleteFunc(peers, func(h PeerState) bool {
+		return h.WritableMaster || !sameMembers(h.Ballot.Members, members) || diskFails(h)
+	})
+	switch {
+	case e.quorum(s, voters) && (s.Lineage.Complete() || len(voters) == len(e.peers)):
+		return ""
+	case differs:
+		return ReasonConfigDiffers
+	case !e.Agreed(s):
+		return ReasonNotAgreed
+	case !s.Lineage.Complete():
+		return ReasonNotComplete
+	}
+	return ReasonNoQuorum
+}
+
+// Readiness says whether the group would survive the loss of its master, and if not, why.
+func (e *Elector) Readiness(s Self) Readiness {
+	r := Readiness{Obstacle: e.obstacle(s), Candidate: e.candidacy(s)}
+	served := latest(e.started, e.served, e.lastServed(s, None))
+	for i := range e.peers {
+		served = latest(served, e.peers[i].served)
+	}
+	r.Silence = s.Now.Sub(served)
+	var obstacles []string // of all slaves
+	if !s.Writable {
+		obstacles = append(obstacles, r.Obstacle)
+	}
+	for i := range e.peers {
+		switch c := &e.peers[i]; {
+		case !e.Responds(s, i):
+			obstacles = append(obstacles, ReasonNoQuorum)
+		case e.differs(c.PeerState):
+			obstacles = append(obstacles, ReasonConfigDiffers)
+		case !c.WritableMaster:
+			obstacles = append(obstacles, c.Ballot.Obstacle)
+		}
+	}
+	r.GroupReason = rootCause(obstacles)
+	if r.GroupReason == "" && !s.within(e.Round(), e.lastServed(s, None)) {
+		r.GroupReason = ReasonNoMaster
+	}
+	r.GroupRemedy, r.ObstacleRemedy = e.remedy(s, r.GroupReason), e.remedy(s, r.Obstacle)
+	return r
+}
+
+// rootCause returns the obstacle that explains the others, "" when one slave has none.
+func rootCause(obstacles []string) string {
+	for _, reason := range []string{
+		"", ReasonConfigDiffers, ReasonDiskFull, ReasonDiskStalled, ReasonNotAgreed, ReasonNotComplete, ReasonNoQuorum,
+		ReasonStopping, ReasonPriorityZero,
+	} {
+		if slices.Contains(obstacles, reason) {
+			return reason
+		}
+	}
+	return ReasonNoQuorum
+}
+
+// remedy says what to do about reason, and names the peers that something is wrong with.
+func (e *Elector) remedy(s Self, reason string) string {
+	if reason == "" {
+		return ""
+	}
+	parts := []string{obstacleRemedies[reason]}
+	for i, addr := range e.Peers {
+		switch c := &e.peers[i]; {
+		case !e.Responds(s, i):
+			parts = append(parts, "no answer from "+addr)
+		case !c.Ballot.On:
+			parts = append(parts, addr+" has no ha.failover")
+		case e.differs(c.PeerState):
+			parts = append(parts, fmt.Sprintf("ha.peers of %s are the nodes %v", addr, c.Ballot.Members))
+		case diskFails(c.PeerState):
+			parts = append(parts, addr+" reports "+c.Ballot.Obstacle)
+		case !c.Complete:
+			parts = append(parts, addr+" is not complete")
+		}
+	}
+	return strings.Join(parts, "; ")
+}
