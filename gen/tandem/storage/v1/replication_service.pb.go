@@ -170,9 +170,19 @@ type PromiseRequest struct {
 	// Id of that epoch.
 	Id uint64 `protobuf:"fixed64,5,opt,name=id,proto3" json:"id,omitempty"`
 	// ha.required of the caller, by which it confirms puts in that epoch; 0: it is no sync master, or a version that does not say.
-	Required      int32 `protobuf:"varint,9,opt,name=required,proto3" json:"required,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Required int32 `protobuf:"varint,9,opt,name=required,proto3" json:"required,omitempty"`
+	// The caller is a candidate by itself, not by an operator's order: the peer promises only if it votes for it.
+	Automatic bool `protobuf:"varint,6,opt,name=automatic,proto3" json:"automatic,omitempty"`
+	// Newest epoch that the caller has in its log or has promised.
+	KnownEpoch int64 `protobuf:"varint,7,opt,name=known_epoch,json=knownEpoch,proto3" json:"known_epoch,omitempty"`
+	// The caller was the last master, and has not found another one since.
+	WasMaster bool `protobuf:"varint,8,opt,name=was_master,json=wasMaster,proto3" json:"was_master,omitempty"`
+	// Node ids of the caller's ha.peers, ascending; empty: it does not know all of them.
+	Members []int64 `protobuf:"varint,10,rep,packed,name=members,proto3" json:"members,omitempty"`
+	// The caller is a master that accepts writes.
+	WritableMaster bool `protobuf:"varint,11,opt,name=writable_master,json=writableMaster,proto3" json:"writable_master,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PromiseRequest) Reset() {
@@ -245,6 +255,41 @@ func (x *PromiseRequest) GetRequired() int32 {
 		return x.Required
 	}
 	return 0
+}
+
+func (x *PromiseRequest) GetAutomatic() bool {
+	if x != nil {
+		return x.Automatic
+	}
+	return false
+}
+
+func (x *PromiseRequest) GetKnownEpoch() int64 {
+	if x != nil {
+		return x.KnownEpoch
+	}
+	return 0
+}
+
+func (x *PromiseRequest) GetWasMaster() bool {
+	if x != nil {
+		return x.WasMaster
+	}
+	return false
+}
+
+func (x *PromiseRequest) GetMembers() []int64 {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *PromiseRequest) GetWritableMaster() bool {
+	if x != nil {
+		return x.WritableMaster
+	}
+	return false
 }
 
 // RequiredInForce is what a node knows of the values of ha.required that its group goes by while that is being changed.
@@ -331,8 +376,10 @@ type PromiseResponse struct {
 	Required int32 `protobuf:"varint,13,opt,name=required,proto3" json:"required,omitempty"`
 	// Unset: it knows nothing, or its version does not say.
 	RequiredInForce *RequiredInForce `protobuf:"bytes,14,opt,name=required_in_force,json=requiredInForce,proto3" json:"required_in_force,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Unset: ha.failover is off, or the peer's version has none. Such a peer never votes.
+	Ballot        *Ballot `protobuf:"bytes,15,opt,name=ballot,proto3" json:"ballot,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PromiseResponse) Reset() {
@@ -463,6 +510,246 @@ func (x *PromiseResponse) GetRequiredInForce() *RequiredInForce {
 	return nil
 }
 
+func (x *PromiseResponse) GetBallot() *Ballot {
+	if x != nil {
+		return x.Ballot
+	}
+	return nil
+}
+
+// Ballot is what a node with ha.failover adds to its answers.
+type Ballot struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Node ids of its ha.peers, ascending; empty: it does not know all of them.
+	Members []int64 `protobuf:"varint,1,rep,packed,name=members,proto3" json:"members,omitempty"`
+	// A master has found that all these nodes have the same members, and its log.
+	Agreed bool `protobuf:"varint,2,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	// It would promise an epoch to the caller now.
+	Votes bool `protobuf:"varint,3,opt,name=votes,proto3" json:"votes,omitempty"`
+	// Why this master cannot serve; empty: it serves, or it is no master.
+	CannotServe string `protobuf:"bytes,4,opt,name=cannot_serve,json=cannotServe,proto3" json:"cannot_serve,omitempty"`
+	// It has a link to the caller as its upstream.
+	FollowsCaller bool `protobuf:"varint,5,opt,name=follows_caller,json=followsCaller,proto3" json:"follows_caller,omitempty"`
+	// Its ha.priority; 0 also where it would not be a candidate now.
+	Priority int32 `protobuf:"varint,6,opt,name=priority,proto3" json:"priority,omitempty"`
+	// The epoch that it is a candidate for; 0: none.
+	CandidateEpoch int64 `protobuf:"varint,7,opt,name=candidate_epoch,json=candidateEpoch,proto3" json:"candidate_epoch,omitempty"`
+	// Why it could not take over if the master were lost now; empty: it could.
+	Obstacle      string `protobuf:"bytes,8,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ballot) Reset() {
+	*x = Ballot{}
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ballot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ballot) ProtoMessage() {}
+
+func (x *Ballot) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ballot.ProtoReflect.Descriptor instead.
+func (*Ballot) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Ballot) GetMembers() []int64 {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *Ballot) GetAgreed() bool {
+	if x != nil {
+		return x.Agreed
+	}
+	return false
+}
+
+func (x *Ballot) GetVotes() bool {
+	if x != nil {
+		return x.Votes
+	}
+	return false
+}
+
+func (x *Ballot) GetCannotServe() string {
+	if x != nil {
+		return x.CannotServe
+	}
+	return ""
+}
+
+func (x *Ballot) GetFollowsCaller() bool {
+	if x != nil {
+		return x.FollowsCaller
+	}
+	return false
+}
+
+func (x *Ballot) GetPriority() int32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *Ballot) GetCandidateEpoch() int64 {
+	if x != nil {
+		return x.CandidateEpoch
+	}
+	return 0
+}
+
+func (x *Ballot) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+type TakeOverRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Cluster and broker name must equal the slave's own.
+	Cluster    string `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	BrokerName string `protobuf:"bytes,2,opt,name=broker_name,json=brokerName,proto3" json:"broker_name,omitempty"`
+	// Node id of the caller (brokerId).
+	NodeId int64 `protobuf:"varint,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// The caller's epoch: it must be the one that the slave follows.
+	Epoch         int64  `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Id            uint64 `protobuf:"fixed64,5,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOverRequest) Reset() {
+	*x = TakeOverRequest{}
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOverRequest) ProtoMessage() {}
+
+func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOverRequest.ProtoReflect.Descriptor instead.
+func (*TakeOverRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *TakeOverRequest) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *TakeOverRequest) GetBrokerName() string {
+	if x != nil {
+		return x.BrokerName
+	}
+	return ""
+}
+
+func (x *TakeOverRequest) GetNodeId() int64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *TakeOverRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *TakeOverRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+type TakeOverResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The epoch that the slave is master of now.
+	Epoch         int64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOverResponse) Reset() {
+	*x = TakeOverResponse{}
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOverResponse) ProtoMessage() {}
+
+func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOverResponse.ProtoReflect.Descriptor instead.
+func (*TakeOverResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TakeOverResponse) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
 type FollowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Cluster and broker name must equal the upstream's own.
@@ -502,7 +789,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -514,7 +801,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -527,7 +814,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FollowRequest) GetCluster() string {
@@ -688,7 +975,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -700,7 +987,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -713,7 +1000,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FollowResponse) GetAction() FollowAction {
@@ -844,7 +1131,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +1143,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +1156,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DrainRequest) GetCluster() string {
@@ -917,7 +1204,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -929,7 +1216,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -942,7 +1229,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DrainResponse) GetEndOffset() int64 {
@@ -966,7 +1253,7 @@ type RangeChecksumRequest struct {
 
 func (x *RangeChecksumRequest) Reset() {
 	*x = RangeChecksumRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1265,7 @@ func (x *RangeChecksumRequest) String() string {
 func (*RangeChecksumRequest) ProtoMessage() {}
 
 func (x *RangeChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1278,7 @@ func (x *RangeChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeChecksumRequest.ProtoReflect.Descriptor instead.
 func (*RangeChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RangeChecksumRequest) GetFromOffset() int64 {
@@ -1027,7 +1314,7 @@ type RangeChecksumResponse struct {
 
 func (x *RangeChecksumResponse) Reset() {
 	*x = RangeChecksumResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1326,7 @@ func (x *RangeChecksumResponse) String() string {
 func (*RangeChecksumResponse) ProtoMessage() {}
 
 func (x *RangeChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1339,7 @@ func (x *RangeChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeChecksumResponse.ProtoReflect.Descriptor instead.
 func (*RangeChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RangeChecksumResponse) GetChecksums() []uint32 {
@@ -1077,7 +1364,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05Epoch\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x06R\x02id\"\xa6\x01\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\xc7\x02\n" +
 	"\x0ePromiseRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1085,10 +1372,18 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\anode_id\x18\x03 \x01(\x03R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x0e\n" +
 	"\x02id\x18\x05 \x01(\x06R\x02id\x12\x1a\n" +
-	"\brequired\x18\t \x01(\x05R\brequired\";\n" +
+	"\brequired\x18\t \x01(\x05R\brequired\x12\x1c\n" +
+	"\tautomatic\x18\x06 \x01(\bR\tautomatic\x12\x1f\n" +
+	"\vknown_epoch\x18\a \x01(\x03R\n" +
+	"knownEpoch\x12\x1d\n" +
+	"\n" +
+	"was_master\x18\b \x01(\bR\twasMaster\x12\x18\n" +
+	"\amembers\x18\n" +
+	" \x03(\x03R\amembers\x12'\n" +
+	"\x0fwritable_master\x18\v \x01(\bR\x0ewritableMaster\";\n" +
 	"\x0fRequiredInForce\x12\x14\n" +
 	"\x05least\x18\x01 \x01(\x05R\x05least\x12\x12\n" +
-	"\x04most\x18\x02 \x01(\x05R\x04most\"\xf7\x03\n" +
+	"\x04most\x18\x02 \x01(\x05R\x04most\"\xaa\x04\n" +
 	"\x0fPromiseResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x120\n" +
 	"\x06epochs\x18\x02 \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12%\n" +
@@ -1108,7 +1403,26 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\tfile_size\x18\v \x01(\x03R\bfileSize\x12\x14\n" +
 	"\x05empty\x18\f \x01(\bR\x05empty\x12\x1a\n" +
 	"\brequired\x18\r \x01(\x05R\brequired\x12N\n" +
-	"\x11required_in_force\x18\x0e \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\"\xb8\x04\n" +
+	"\x11required_in_force\x18\x0e \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x121\n" +
+	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\"\xfb\x01\n" +
+	"\x06Ballot\x12\x18\n" +
+	"\amembers\x18\x01 \x03(\x03R\amembers\x12\x16\n" +
+	"\x06agreed\x18\x02 \x01(\bR\x06agreed\x12\x14\n" +
+	"\x05votes\x18\x03 \x01(\bR\x05votes\x12!\n" +
+	"\fcannot_serve\x18\x04 \x01(\tR\vcannotServe\x12%\n" +
+	"\x0efollows_caller\x18\x05 \x01(\bR\rfollowsCaller\x12\x1a\n" +
+	"\bpriority\x18\x06 \x01(\x05R\bpriority\x12'\n" +
+	"\x0fcandidate_epoch\x18\a \x01(\x03R\x0ecandidateEpoch\x12\x1a\n" +
+	"\bobstacle\x18\b \x01(\tR\bobstacle\"\x8b\x01\n" +
+	"\x0fTakeOverRequest\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
+	"\vbroker_name\x18\x02 \x01(\tR\n" +
+	"brokerName\x12\x17\n" +
+	"\anode_id\x18\x03 \x01(\x03R\x06nodeId\x12\x14\n" +
+	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x0e\n" +
+	"\x02id\x18\x05 \x01(\x06R\x02id\"(\n" +
+	"\x10TakeOverResponse\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\"\xb8\x04\n" +
 	"\rFollowRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1183,11 +1497,12 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x14FOLLOW_ACTION_REFUSE\x10\x04\x12\x18\n" +
 	"\x14FOLLOW_ACTION_REVOKE\x10\x05\x12\x1a\n" +
 	"\x16FOLLOW_ACTION_PROGRESS\x10\x06\x12\x19\n" +
-	"\x15FOLLOW_ACTION_COMPARE\x10\a2\xe9\x02\n" +
+	"\x15FOLLOW_ACTION_COMPARE\x10\a2\xbe\x03\n" +
 	"\x12ReplicationService\x12P\n" +
 	"\aPromise\x12!.tandem.storage.v1.PromiseRequest\x1a\".tandem.storage.v1.PromiseResponse\x12O\n" +
 	"\x06Follow\x12 .tandem.storage.v1.FollowRequest\x1a!.tandem.storage.v1.FollowResponse0\x01\x12L\n" +
-	"\x05Drain\x12\x1f.tandem.storage.v1.DrainRequest\x1a .tandem.storage.v1.DrainResponse0\x01\x12b\n" +
+	"\x05Drain\x12\x1f.tandem.storage.v1.DrainRequest\x1a .tandem.storage.v1.DrainResponse0\x01\x12S\n" +
+	"\bTakeOver\x12\".tandem.storage.v1.TakeOverRequest\x1a#.tandem.storage.v1.TakeOverResponse\x12b\n" +
 	"\rRangeChecksum\x12'.tandem.storage.v1.RangeChecksumRequest\x1a(.tandem.storage.v1.RangeChecksumResponseB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
 
 var (
@@ -1203,40 +1518,46 @@ func file_tandem_storage_v1_replication_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_replication_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_storage_v1_replication_service_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_tandem_storage_v1_replication_service_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_tandem_storage_v1_replication_service_proto_goTypes = []any{
 	(FollowAction)(0),             // 0: tandem.storage.v1.FollowAction
 	(*Epoch)(nil),                 // 1: tandem.storage.v1.Epoch
 	(*PromiseRequest)(nil),        // 2: tandem.storage.v1.PromiseRequest
 	(*RequiredInForce)(nil),       // 3: tandem.storage.v1.RequiredInForce
 	(*PromiseResponse)(nil),       // 4: tandem.storage.v1.PromiseResponse
-	(*FollowRequest)(nil),         // 5: tandem.storage.v1.FollowRequest
-	(*FollowResponse)(nil),        // 6: tandem.storage.v1.FollowResponse
-	(*DrainRequest)(nil),          // 7: tandem.storage.v1.DrainRequest
-	(*DrainResponse)(nil),         // 8: tandem.storage.v1.DrainResponse
-	(*RangeChecksumRequest)(nil),  // 9: tandem.storage.v1.RangeChecksumRequest
-	(*RangeChecksumResponse)(nil), // 10: tandem.storage.v1.RangeChecksumResponse
+	(*Ballot)(nil),                // 5: tandem.storage.v1.Ballot
+	(*TakeOverRequest)(nil),       // 6: tandem.storage.v1.TakeOverRequest
+	(*TakeOverResponse)(nil),      // 7: tandem.storage.v1.TakeOverResponse
+	(*FollowRequest)(nil),         // 8: tandem.storage.v1.FollowRequest
+	(*FollowResponse)(nil),        // 9: tandem.storage.v1.FollowResponse
+	(*DrainRequest)(nil),          // 10: tandem.storage.v1.DrainRequest
+	(*DrainResponse)(nil),         // 11: tandem.storage.v1.DrainResponse
+	(*RangeChecksumRequest)(nil),  // 12: tandem.storage.v1.RangeChecksumRequest
+	(*RangeChecksumResponse)(nil), // 13: tandem.storage.v1.RangeChecksumResponse
 }
 var file_tandem_storage_v1_replication_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
 	3,  // 1: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	1,  // 2: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
-	0,  // 3: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
-	1,  // 4: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	3,  // 5: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	2,  // 6: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
-	5,  // 7: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
-	7,  // 8: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
-	9,  // 9: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
-	4,  // 10: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
-	6,  // 11: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
-	8,  // 12: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
-	10, // 13: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
-	10, // [10:14] is the sub-list for method output_type
-	6,  // [6:10] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	5,  // 2: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
+	1,  // 3: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
+	0,  // 4: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
+	1,  // 5: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	3,  // 6: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	2,  // 7: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
+	8,  // 8: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
+	10, // 9: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
+	6,  // 10: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
+	12, // 11: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
+	4,  // 12: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
+	9,  // 13: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
+	11, // 14: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
+	7,  // 15: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
+	13, // 16: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
+	12, // [12:17] is the sub-list for method output_type
+	7,  // [7:12] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_replication_service_proto_init() }
@@ -1250,7 +1571,7 @@ func file_tandem_storage_v1_replication_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_replication_service_proto_rawDesc), len(file_tandem_storage_v1_replication_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

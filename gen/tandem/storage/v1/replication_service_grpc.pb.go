@@ -22,6 +22,7 @@ const (
 	ReplicationService_Promise_FullMethodName       = "/tandem.storage.v1.ReplicationService/Promise"
 	ReplicationService_Follow_FullMethodName        = "/tandem.storage.v1.ReplicationService/Follow"
 	ReplicationService_Drain_FullMethodName         = "/tandem.storage.v1.ReplicationService/Drain"
+	ReplicationService_TakeOver_FullMethodName      = "/tandem.storage.v1.ReplicationService/TakeOver"
 	ReplicationService_RangeChecksum_FullMethodName = "/tandem.storage.v1.ReplicationService/RangeChecksum"
 )
 
@@ -44,6 +45,9 @@ type ReplicationServiceClient interface {
 	// promoted. The one answer comes when the waiting puts have ended: what lies below its end is all there is. When the
 	// call ends without a Promise in between, the master takes puts again.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainResponse], error)
+	// TakeOver asks a slave with ha.failover to become master in place of the caller, which stops or is demoted. The slave
+	// calls Drain, asks for promises, and answers when it accepts writes or has given up.
+	TakeOver(ctx context.Context, in *TakeOverRequest, opts ...grpc.CallOption) (*TakeOverResponse, error)
 	// RangeChecksum returns the checksums of consecutive stretches of the log, for the bisection of histories
 	// that have no common epochs (folders that RocketMQ wrote).
 	RangeChecksum(ctx context.Context, in *RangeChecksumRequest, opts ...grpc.CallOption) (*RangeChecksumResponse, error)
@@ -105,6 +109,16 @@ func (c *replicationServiceClient) Drain(ctx context.Context, in *DrainRequest, 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ReplicationService_DrainClient = grpc.ServerStreamingClient[DrainResponse]
 
+func (c *replicationServiceClient) TakeOver(ctx context.Context, in *TakeOverRequest, opts ...grpc.CallOption) (*TakeOverResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TakeOverResponse)
+	err := c.cc.Invoke(ctx, ReplicationService_TakeOver_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *replicationServiceClient) RangeChecksum(ctx context.Context, in *RangeChecksumRequest, opts ...grpc.CallOption) (*RangeChecksumResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RangeChecksumResponse)
@@ -134,6 +148,9 @@ type ReplicationServiceServer interface {
 	// promoted. The one answer comes when the waiting puts have ended: what lies below its end is all there is. When the
 	// call ends without a Promise in between, the master takes puts again.
 	Drain(*DrainRequest, grpc.ServerStreamingServer[DrainResponse]) error
+	// TakeOver asks a slave with ha.failover to become master in place of the caller, which stops or is demoted. The slave
+	// calls Drain, asks for promises, and answers when it accepts writes or has given up.
+	TakeOver(context.Context, *TakeOverRequest) (*TakeOverResponse, error)
 	// RangeChecksum returns the checksums of consecutive stretches of the log, for the bisection of histories
 	// that have no common epochs (folders that RocketMQ wrote).
 	RangeChecksum(context.Context, *RangeChecksumRequest) (*RangeChecksumResponse, error)
@@ -155,6 +172,9 @@ func (UnimplementedReplicationServiceServer) Follow(*FollowRequest, grpc.ServerS
 }
 func (UnimplementedReplicationServiceServer) Drain(*DrainRequest, grpc.ServerStreamingServer[DrainResponse]) error {
 	return status.Error(codes.Unimplemented, "method Drain not implemented")
+}
+func (UnimplementedReplicationServiceServer) TakeOver(context.Context, *TakeOverRequest) (*TakeOverResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TakeOver not implemented")
 }
 func (UnimplementedReplicationServiceServer) RangeChecksum(context.Context, *RangeChecksumRequest) (*RangeChecksumResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RangeChecksum not implemented")
@@ -220,6 +240,24 @@ func _ReplicationService_Drain_Handler(srv interface{}, stream grpc.ServerStream
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ReplicationService_DrainServer = grpc.ServerStreamingServer[DrainResponse]
 
+func _ReplicationService_TakeOver_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TakeOverRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReplicationServiceServer).TakeOver(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ReplicationService_TakeOver_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReplicationServiceServer).TakeOver(ctx, req.(*TakeOverRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ReplicationService_RangeChecksum_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RangeChecksumRequest)
 	if err := dec(in); err != nil {
@@ -248,6 +286,10 @@ var ReplicationService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Promise",
 			Handler:    _ReplicationService_Promise_Handler,
+		},
+		{
+			MethodName: "TakeOver",
+			Handler:    _ReplicationService_TakeOver_Handler,
 		},
 		{
 			MethodName: "RangeChecksum",
