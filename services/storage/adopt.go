@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/role/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
 )
 
 // adoptCommand is `storage adopt`. It is no key of the configuration: one that stays there would let every wrong folder pass.

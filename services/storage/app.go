@@ -26,10 +26,10 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/guard"
+	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
-	"github.com/tandemlog/tandem/services/storage/internal/role"
-	"github.com/tandemlog/tandem/services/storage/internal/role/lineagefile"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -53,7 +53,7 @@ type app struct {
 	dialer   *grpcx.Dialer
 	topics   *topics.View
 	peers    *rpc.Peers
-	role     *role.Manager
+	role     *mastership.Manager
 	store    *store.Store
 	server   *grpcx.Server
 	built    bool
@@ -307,15 +307,15 @@ func (a *app) openRole() error {
 	a.peers = rpc.NewPeers(a.dialer.Dial)
 	a.env.Defer("peers", func(error) error { return a.peers.Close() })
 	others := slices.DeleteFunc(slices.Clone(c.HA.Peers), func(p string) bool { return p == c.Advertise })
-	a.role, err = role.Open(role.Options{
+	a.role, err = mastership.Open(mastership.Options{
 		FS: a.fs, Root: c.StorePathRootDir, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
 		Address: c.Advertise, HAAddress: c.HAAdvertise, Role: roles[c.BrokerRole], MasterRole: roles[c.HA.MasterRole], Peers: others,
 		Required: c.HA.Required, RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, SyncFlush: c.FlushDiskType == syncFlush,
 		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, RollbackKeep: int64(c.HA.RollbackKeep),
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset, //nolint:gosec // bounded by Validate
-		Recovery: role.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
+		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"),
-	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage}, (*links)(a), replicator{a.slave}, peerCalls{a.peers})
+	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage}, links{a.master, a}, a.slave, a.peers)
 	if err != nil {
 		return err
 	}

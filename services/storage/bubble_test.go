@@ -20,8 +20,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
 	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
-	"github.com/tandemlog/tandem/services/storage/internal/role"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -79,19 +80,19 @@ type process struct {
 	queues     *consumequeue.Set
 	dispatch   *dispatch.Dispatcher
 	tracker    *acks.Tracker
-	role       *role.Manager
+	role       *mastership.Manager
 	store      *store.Store
 	truncating atomic.Int64 // where a truncation goes that is under way, -1
 
 	mu     sync.Mutex
 	next   byte
-	tokens map[role.Token]*bubbleLink
+	tokens map[mastership.Token]*bubbleLink
 	live   map[int64]*bubbleLink
 }
 
 // bubbleLink is one link to a slave.
 type bubbleLink struct {
-	role.Grant
+	replication.Grant
 	ctx    context.Context //nolint:containedctx // ends the link
 	cancel context.CancelCauseFunc
 	gone   chan struct{}
@@ -129,7 +130,7 @@ func newBubble(t *testing.T, nodes int, syncFlush bool) *bubble {
 
 // start runs a process on what the disk has. An error is that of a disk that fails.
 func (c *cell) start() error {
-	p := &process{c: c, tokens: map[role.Token]*bubbleLink{}, live: map[int64]*bubbleLink{}}
+	p := &process{c: c, tokens: map[mastership.Token]*bubbleLink{}, live: map[int64]*bubbleLink{}}
 	p.truncating.Store(-1)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	c.fs.SetHook(func(op memfs.Op) memfs.Action {
@@ -178,10 +179,10 @@ func (p *process) open() (err error) {
 		return err
 	}
 	p.tracker = acks.New(8, 1<<30, p.log.End)
-	o := role.Options{
+	o := mastership.Options{
 		FS: c.fs, Root: bubbleRoot, Cluster: "c", BrokerName: "b", NodeID: int64(c.id), Address: strconv.Itoa(c.id), HAAddress: strconv.Itoa(c.id),
 		Role: epoch.RoleSlave, MasterRole: epoch.RoleSyncMaster, Required: 1, RefuseWithoutReplicas: true, SyncFlush: c.b.sync,
-		RollbackKeep: 1 << 30, Recovery: role.Recovery{Clean: p.recovery.Clean, Lost: p.recovery.Lost}, BootID: boot,
+		RollbackKeep: 1 << 30, Recovery: mastership.Recovery{Clean: p.recovery.Clean, Lost: p.recovery.Lost}, BootID: boot,
 		NewID: func() epoch.ID { return epoch.ID(c.b.ids.Add(1)) },
 	}
 	if c.id == 0 {
@@ -192,7 +193,7 @@ func (p *process) open() (err error) {
 			o.Peers = append(o.Peers, strconv.Itoa(x.id))
 		}
 	}
-	if p.role, err = role.Open(o, bubbleLog{p.log, p}, p, p, p); err != nil {
+	if p.role, err = mastership.Open(o, bubbleLog{p.log, p}, p, p, p); err != nil {
 		return err
 	}
 	p.store, err = store.New(store.Options{
@@ -306,7 +307,7 @@ func (l bubbleLog) Reset(start int64) error {
 	return err
 }
 
-// Prepare and the next ones are role.Links, CountAt is store.Replicas too.
+// Prepare and the next ones are mastership.Links, CountAt is store.Replicas too.
 func (p *process) Prepare(ctx context.Context) error {
 	return p.dispatch.CatchUp(ctx, p.log.Readable().Load())
 }
@@ -342,13 +343,13 @@ func (p *process) Revoke(id int64, reason error) {
 	}
 }
 
-func (p *process) Grant(g role.Grant) (role.Token, <-chan struct{}, error) {
+func (p *process) Grant(g replication.Grant) (mastership.Token, <-chan struct{}, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.next++
 	k := &bubbleLink{Grant: g, gone: make(chan struct{})}
 	k.ctx, k.cancel = context.WithCancelCause(p.ctx)
-	t := role.Token{0: p.next}
+	t := mastership.Token{0: p.next}
 	p.tokens[t] = k
 	return t, k.gone, nil
 }
@@ -381,7 +382,7 @@ func answered[T any](u *process, v T, err error) (T, error) {
 }
 
 // take makes a token a link.
-func (p *process) take(t role.Token) *bubbleLink {
+func (p *process) take(t mastership.Token) *bubbleLink {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	k := p.tokens[t]
@@ -394,7 +395,7 @@ func (p *process) take(t role.Token) *bubbleLink {
 }
 
 // Pull is the raw connection.
-func (p *process) Pull(ctx context.Context, a role.StreamArgs) error {
+func (p *process) Pull(ctx context.Context, a replication.StreamArgs) error {
 	u, err := p.call(a.Addr)
 	if err != nil {
 		return err
@@ -504,7 +505,7 @@ type bubbleStream struct {
 	err     error
 }
 
-func (p *process) Follow(ctx context.Context, addr string, r epoch.FollowRequest) (role.FollowStream, error) {
+func (p *process) Follow(ctx context.Context, addr string, r epoch.FollowRequest) (mastership.FollowStream, error) {
 	u, err := p.call(addr)
 	if err != nil {
 		return nil, err

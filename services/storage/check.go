@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
-	"github.com/tandemlog/tandem/services/storage/internal/role/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
 )
 
 // checkCommand is `storage check`.

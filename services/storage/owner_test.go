@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/role/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
 )
 
 // TestAFolderOfAnotherBroker is refused with both names and the remedy, also after a crash, and not a byte of it changes; after

@@ -12,12 +12,13 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/role"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 )
 
 // shown are the packages whose errors Status may show as a reason.
 var shown = []string{
-	"services/storage/internal/role", "services/storage/internal/replication", "services/storage/internal/epoch",
+	"services/storage/internal/lineagefile", "services/storage/internal/rangehash", "services/storage/internal/controlstream",
+	"services/storage/internal/mastership", "services/storage/internal/replication", "services/storage/internal/epoch",
 	"services/storage/internal/commitlog", "pkg/vfs", "pkg/mappedfile", "pkg/durable",
 }
 
@@ -97,7 +98,7 @@ func TestEveryReasonHasARemedy(t *testing.T) {
 		t.Fatalf("found only %v", r.all)
 	}
 	for reason, own := range r.all {
-		if reason != "" && !own && role.Remedy(reason) == "" { // "": passed on, with the remedy
+		if reason != "" && !own && mastership.Remedy(reason) == "" { // "": passed on, with the remedy
 			t.Errorf("reason %q has no remedy", reason)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
-	"github.com/tandemlog/tandem/services/storage/internal/role"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -29,7 +29,7 @@ var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neith
 // ready says whether the node does its work: a writable master, or a slave with a link.
 func (a *app) ready(context.Context) error {
 	st := a.role.State()
-	if st.Writable || st.Upstream.State == role.LinkInSync || st.Upstream.State == role.LinkCatchingUp {
+	if st.Writable || st.Upstream.State == replication.LinkInSync || st.Upstream.State == replication.LinkCatchingUp {
 		return nil
 	}
 	reason, remedy := st.Reason, st.Remedy
@@ -57,7 +57,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		RequiredInForce: rpc.RequiredInForce(st.Lineage.Required),
 		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(started), Version: a.env.Version,
 	}
-	if saved := st.Role.Master(); saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == role.ReasonSlave) {
+	if saved := st.Role.Master(); saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
 		is, other := slave, "promote"
 		if saved {
 			is, other = a.cfg.HA.MasterRole, "demote"
@@ -98,7 +98,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	return out
 }
 
-func (a *app) upstream(u role.Upstream) *storagev1.UpstreamStatus {
+func (a *app) upstream(u mastership.Upstream) *storagev1.UpstreamStatus {
 	raw := a.slave.Status()
 	out := &storagev1.UpstreamStatus{
 		Address: u.Address, State: storagev1.LinkState(u.State), EndOffset: u.End, ReadableOffset: u.Readable,
@@ -106,7 +106,7 @@ func (a *app) upstream(u role.Upstream) *storagev1.UpstreamStatus {
 		LastReceive: stamp(raw.LastReceive), ConnectedAt: stamp(raw.ConnectedAt),
 	}
 	if out.Reason == "" && raw.Reason != "" && !raw.Connected {
-		out.Reason, out.Remedy = raw.Reason, cmp.Or(raw.Remedy, role.Remedy(raw.Reason))
+		out.Reason, out.Remedy = raw.Reason, cmp.Or(raw.Remedy, mastership.Remedy(raw.Reason))
 	}
 	return out
 }
@@ -115,7 +115,7 @@ func slaveStatus(s replication.SlaveStatus) *storagev1.SlaveStatus {
 	return &storagev1.SlaveStatus{
 		NodeId: s.NodeID, Address: s.Address, State: storagev1.LinkState(s.State), AckedOffset: s.Acked, SentOffset: s.Sent,
 		LagBytes: s.LagBytes, Lag: durationpb.New(s.Lag), LastReport: stamp(s.LastReport), ConnectedAt: stamp(s.Connected),
-		InSync: s.InSync, Legacy: s.Legacy, Reason: s.Reason, Remedy: cmp.Or(s.Remedy, role.Remedy(s.Reason)),
+		InSync: s.InSync, Legacy: s.Legacy, Reason: s.Reason, Remedy: cmp.Or(s.Remedy, mastership.Remedy(s.Reason)),
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/role/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 )
 

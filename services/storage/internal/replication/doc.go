@@ -26,6 +26,6 @@
 // WriteSocketService session.write; GroupTransferService is AckTracker with the marks of Acked; HAClient is Slave;
 // WaitNotifyObject is watermark.Mark.
 //
-// What this package does not do: it decides nothing about epochs, truncation or roles (package role does, before a stream
+// What this package does not do: it decides nothing about epochs, truncation or roles (package mastership does, before a stream
 // begins), does not look into records, does not reconnect, and keeps nothing on disk.
 package replication

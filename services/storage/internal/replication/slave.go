@@ -142,6 +142,8 @@ func (s *Slave) Pull(ctx context.Context, a StreamArgs) error {
 	}
 	s.set(func(st *LinkStatus) { st.Address = a.Addr })
 	err := s.stream(ctx, a)
+	ended := s.Status()
+	err = wrongPort(err, a.Token == nil, !ended.LastReceive.After(ended.ConnectedAt))
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}

@@ -25,7 +25,7 @@ const (
 	LinkCatchingUp             // bytes flow, the slave has not had all since it connected, or is too far behind
 	LinkInSync                 // it has all or nearly all
 	LinkStalled                // connected, behind, and no progress for 30 s
-	LinkRefused                // not used here: a refused slave has no link
+	LinkRefused                // the upstream has refused it; only the slave shows this
 	LinkDisconnected           // was here, is gone
 )
 

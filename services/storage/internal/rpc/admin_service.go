@@ -8,7 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/role/rangehash"
+	"github.com/tandemlog/tandem/services/storage/internal/rangehash"
 )
 
 // RawLog is the log as bytes. View's bytes belong to the log until release is called.

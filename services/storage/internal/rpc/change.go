@@ -8,16 +8,16 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
-	"github.com/tandemlog/tandem/services/storage/internal/role"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
 // Operator changes the master. What it returns is durable.
 type Operator interface {
-	Promote(ctx context.Context, force bool) (role.Promoted, error)
-	Demote(ctx context.Context) (role.Demoted, error)
+	Promote(ctx context.Context, force bool) (mastership.Promoted, error)
+	Demote(ctx context.Context) (mastership.Demoted, error)
 }
 
 // Rollbacks reads what was truncated from the log and kept.

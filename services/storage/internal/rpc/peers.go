@@ -8,6 +8,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 )
 
 // Peers asks other storages. All methods may be called concurrently.
@@ -39,14 +40,14 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	return stateFromWire(resp)
 }
 
-// Answers is the receiving side of a Follow. Recv is for one goroutine.
-type Answers struct {
+// answers is the receiving side of a Follow. Recv is for one goroutine.
+type answers struct {
 	stream grpc.ServerStreamingClient[storagev1.FollowResponse]
 	cancel context.CancelFunc
 }
 
 // Follow opens the control stream of a link to addr. It must be closed.
-func (p *Peers) Follow(ctx context.Context, addr string, r epoch.FollowRequest) (*Answers, error) {
+func (p *Peers) Follow(ctx context.Context, addr string, r epoch.FollowRequest) (mastership.FollowStream, error) {
 	c, err := p.client(addr)
 	if err != nil {
 		return nil, err
@@ -57,11 +58,11 @@ func (p *Peers) Follow(ctx context.Context, addr string, r epoch.FollowRequest) 
 		cancel()
 		return nil, err
 	}
-	return &Answers{stream: s, cancel: cancel}, nil
+	return &answers{stream: s, cancel: cancel}, nil
 }
 
 // Recv returns the next answer; io.EOF when the upstream has ended the link.
-func (a *Answers) Recv() (epoch.FollowAnswer, error) {
+func (a *answers) Recv() (epoch.FollowAnswer, error) {
 	resp, err := a.stream.Recv()
 	if err != nil {
 		return epoch.FollowAnswer{}, err
@@ -70,7 +71,7 @@ func (a *Answers) Recv() (epoch.FollowAnswer, error) {
 }
 
 // Close ends the control stream.
-func (a *Answers) Close() { a.cancel() }
+func (a *answers) Close() { a.cancel() }
 
 // RangeChecksum returns the checksums of stretches of the log of addr, and the offset up to which they go.
 func (p *Peers) RangeChecksum(ctx context.Context, addr string, from, to, stretch int64) ([]uint32, int64, error) {

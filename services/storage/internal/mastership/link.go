@@ -1,0 +1,58 @@
+package mastership
+
+import (
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+)
+
+// FollowState is the lineage and topology that a new link starts with.
+type FollowState struct {
+	Lineage    epoch.Lineage
+	Downstream []int64 // node ids below this node, itself included
+	Path       []int64 // of the last upstream
+}
+
+// Upstream is the link to the node that this one follows, as Status shows it.
+type Upstream struct {
+	Address string
+	State   replication.LinkState
+	// End and Readable of the upstream as last reported, bytes.
+	End, Readable int64
+	// LastReceive is the time of the last answer on the control stream.
+	LastReceive, ConnectedAt time.Time
+	// Why the link does not replicate, and what to do.
+	Reason, Remedy string
+	// Connects counts the links since the start.
+	Connects int64
+	// Dropped counts the bytes removed from the log since the start and not kept.
+	Dropped int64
+}
+
+// neverMaster is the remedy of ErrNoUpstream where no log has begun.
+const neverMaster = "no node that responded has any history: start the one whose config makes it master (brokerRole SYNC_MASTER or ASYNC_MASTER); " +
+	"where no config does, `tandemctl promote NODE` makes a node the first master"
+
+// Errors.
+var (
+	// ErrHistoryChanged ends the links below a slave whose own history changes.
+	ErrHistoryChanged = errdefs.New(errdefs.Aborted, "HISTORY_CHANGED", "this slave follows another history now")
+	// ErrNoUpstream: there is no node to follow.
+	ErrNoUpstream = errdefs.New(errdefs.Unavailable, "NO_OPEN_MASTER", "no writable master is known").
+			WithRemedy("look at the peers with `tandemctl status`: start the master, or what it waits for; only if it will not come back, " +
+			"`tandemctl promote NODE` for the best of the others")
+	// ErrForgotten: too few peers have responded for a node without a promise to follow.
+	ErrForgotten = errdefs.New(errdefs.Unavailable, "TOO_FEW_PEERS_HEARD", "an empty node follows only after enough of its peers have responded").
+			WithRemedy("start more of the nodes in ha.peers")
+	// ErrLegacyEpochs: a log with epochs cannot continue under a master that has none.
+	ErrLegacyEpochs = errdefs.New(errdefs.FailedPrecondition, "LEGACY_WITH_EPOCHS", "this log has had Tandem masters and cannot follow a RocketMQ broker").
+			WithRemedy("start with an empty folder, or unset master.legacy")
+	// ErrSilent: the upstream did not answer a Follow in time.
+	ErrSilent = errdefs.New(errdefs.Unavailable, "UPSTREAM_SILENT", "the upstream did not answer in time")
+	// ErrLinkEnded: the control stream ended without a reason.
+	ErrLinkEnded = errdefs.New(errdefs.Unavailable, "LINK_ENDED", "the upstream ended the link")
+	// errCopied ends the link of a starting master that has all it wanted.
+	errCopied = errdefs.New(errdefs.Canceled, "COPIED", "the log is copied")
+)

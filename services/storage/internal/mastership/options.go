@@ -1,0 +1,157 @@
+package mastership
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/binary"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+// Recovery is what the recovery of the log found.
+type Recovery struct {
+	Clean bool  // there was no abort file
+	Lost  int64 // durable bytes that are gone
+}
+
+// Options of a Manager; zero values get the defaults that are named.
+type Options struct {
+	FS   vfs.FS
+	Root string // folder of the storage
+
+	Cluster, BrokerName string
+	NodeID              int64
+	Address             string // gRPC, as peers reach it
+	HAAddress           string // raw listener, as slaves reach it
+
+	// Role that the config names. Whether a node is slave or master now, the lineage says; which kind of master, MasterRole.
+	Role epoch.Role
+	// MasterRole is the kind of master that the group has: Role where that is a master's, else that of a sync master, or of an
+	// async one without Peers.
+	MasterRole epoch.Role
+	// Peers are the gRPC addresses of the other nodes of the set.
+	Peers []string
+	// Required acks of a put on a sync master; RefuseWithoutReplicas: no puts and no Readable with fewer slaves in sync.
+	Required              int
+	RefuseWithoutReplicas bool
+	SyncFlush             bool
+	AllowDataLoss         bool
+	StartWait             time.Duration // 3 s
+	RollbackKeep          int64         // bytes of all kept ranges
+	MaxFrame              int32         // largest frame granted and taken, bytes
+	FileSize              int64         // of the log's files where the config names it, bytes; 0: an empty log takes that of its upstream
+
+	// MasterAddress is followed first; empty: the writable master among the peers. Legacy: it is the raw address of a RocketMQ
+	// broker, whose log begins at LegacyFirst where that is known.
+	MasterAddress string
+	Legacy        bool
+	LegacyFirst   int64
+
+	Recovery Recovery
+	BootID   string
+
+	CallTimeout time.Duration // of a call to a peer, 3 s
+	SumTimeout  time.Duration // of a RangeChecksum call, 30 s
+	WatchEvery  time.Duration // between a writable master's polls of its peers, 5 s
+	CatchUpWait time.Duration // for a node to be promoted to get close to the writable master, 5 s
+	DrainWait   time.Duration // for waiting puts to end, and for the promoted node to have the rest, 2 s
+	HoldMost    time.Duration // that a master holds puts back, 30 s
+	PromoteWait time.Duration // for a promoted node to accept writes, 10 s
+	StallAfter  time.Duration // without progress a link is called stalled, 30 s
+	BackoffMin  time.Duration // 200 ms
+	BackoffMax  time.Duration // 5 s
+
+	NewID func() epoch.ID
+	Log   *slog.Logger
+	Meter metric.Meter
+}
+
+func (o Options) withDefaults() Options {
+	o.StartWait = cmp.Or(o.StartWait, 3*time.Second)
+	o.CallTimeout = cmp.Or(o.CallTimeout, 3*time.Second)
+	o.SumTimeout = cmp.Or(o.SumTimeout, 30*time.Second)
+	o.WatchEvery = cmp.Or(o.WatchEvery, 5*time.Second)
+	o.CatchUpWait = cmp.Or(o.CatchUpWait, 5*time.Second)
+	o.DrainWait = cmp.Or(o.DrainWait, 2*time.Second)
+	o.HoldMost = cmp.Or(o.HoldMost, 30*time.Second)
+	o.PromoteWait = cmp.Or(o.PromoteWait, 10*time.Second)
+	o.StallAfter = cmp.Or(o.StallAfter, 30*time.Second)
+	o.BackoffMin = cmp.Or(o.BackoffMin, 200*time.Millisecond)
+	o.BackoffMax = cmp.Or(o.BackoffMax, 5*time.Second)
+	o.MaxFrame = cmp.Or(o.MaxFrame, 256<<10)
+	if o.MasterRole == epoch.RoleUnset {
+		o.MasterRole = o.defaultMasterRole()
+	}
+	if o.NewID == nil {
+		o.NewID = randomID
+	}
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	return o
+}
+
+func (o Options) defaultMasterRole() epoch.Role {
+	switch {
+	case o.Role.Master():
+		return o.Role
+	case len(o.Peers) > 0:
+		return epoch.RoleSyncMaster
+	}
+	return epoch.RoleAsyncMaster
+}
+
+func (o Options) validate() error {
+	switch {
+	case !o.MasterRole.Master(), o.Role.Master() && o.MasterRole != o.Role:
+		return errdefs.Invalid("ha.masterRole", "is %s, brokerRole is %s", o.MasterRole, o.Role)
+	case o.Role == epoch.RoleUnset:
+		return errdefs.Invalid("brokerRole", "is not set")
+	case o.Role == epoch.RoleSyncMaster && o.Required < 0, o.Required > 0 && len(o.Peers) > 0 && o.Required > len(o.Peers):
+		return errdefs.Invalid("ha.required", "%d slaves are required, ha.peers has %d", o.Required, len(o.Peers))
+	case slices.Contains(o.Peers, o.Address):
+		return errdefs.Invalid("ha.peers", "%q is this node itself", o.Address)
+	case o.Legacy && (o.MasterAddress == "" || o.Role.Master()):
+		return errdefs.Invalid("master.legacy", "needs brokerRole SLAVE and master.address")
+	}
+	return nil
+}
+
+func (o Options) set(p Peers) peerSet {
+	return peerSet{
+		Peers: p, Others: o.Peers, Timeout: o.CallTimeout, Seen: new(sync.Map),
+		Self: epoch.PromiseRequest{Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.confirmedBy()},
+	}
+}
+
+// confirmedBy returns how many slaves confirm a put of this node as master; 0: it promises none.
+func (o Options) confirmedBy() int {
+	if o.MasterRole == epoch.RoleSyncMaster {
+		return o.Required
+	}
+	return 0
+}
+
+func (o Options) backoff() backoff.Backoff {
+	return backoff.Backoff{Min: o.BackoffMin, Max: o.BackoffMax}
+}
+
+// randomID returns a random id, never 0.
+func randomID() epoch.ID {
+	for {
+		var b [8]byte
+		_, _ = rand.Read(b[:]) // never fails
+		if id := epoch.ID(binary.LittleEndian.Uint64(b[:])); id != 0 {
+			return id
+		}
+	}
+}

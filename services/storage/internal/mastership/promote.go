@@ -1,0 +1,183 @@
+package mastership
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+// HalfWay is the reason that a promoted node shows while it has asked its peers and does not accept writes yet.
+const HalfWay = "PROMOTION_HALF_WAY"
+
+// Errors of Promote.
+var (
+	// ErrNotPromoted: nothing has changed. Metadata: reason.
+	ErrNotPromoted = errdefs.New(errdefs.FailedPrecondition, "NOT_PROMOTED", "this node was not promoted, nothing has changed")
+	// ErrHalfWay: the node is a master that does not accept writes yet and goes on trying by itself. Metadata: reason.
+	ErrHalfWay = errdefs.New(errdefs.Unavailable, HalfWay, "the promotion has begun and this node does not accept writes yet: puts are refused")
+	// ErrOvertaken: another order or another master came in between.
+	ErrOvertaken = errdefs.New(errdefs.Aborted, "PROMOTION_OVERTAKEN", "the promotion ended before this node could accept writes").
+			WithRemedy("look at the Status of all nodes before promoting again")
+	// ErrBehind: the node is too far behind the writable master to take over from it.
+	ErrBehind = errdefs.New(errdefs.FailedPrecondition, "BEHIND_MASTER", "this node was not promoted: it is behind the writable master").
+			WithRemedy("promote it when Status shows it in sync, or force it and lose what only the master has")
+)
+
+// order is a Promote from the moment at which the node is a master that does not accept writes yet.
+type order struct {
+	// Force: begin the epoch with the own log and with the peers that respond.
+	Force bool
+	done  chan error
+}
+
+// Settle ends the order: nil when the node accepts writes. It is called once.
+func (o *order) Settle(err error) { o.done <- err }
+
+// Promoted is what came of a Promote.
+type Promoted struct {
+	Epoch, Start int64 // of the epoch; Start in bytes
+	Role         epoch.Role
+	// AlreadyMaster: there was nothing to do. Planned: the old master has handed over.
+	AlreadyMaster, Planned bool
+}
+
+// Promote makes this node the writable master by the rule of epoch.DecideLead; force is allowDataLoss for this call. After
+// ErrHalfWay the node goes on as a starting master does, also after a restart, but no longer by force.
+func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
+	if !m.promoting.CompareAndSwap(false, true) {
+		return Promoted{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
+	}
+	defer m.promoting.Store(false)
+	if at, open, err := m.owner().LastEpoch(ctx); err != nil || open {
+		at.AlreadyMaster = open
+		return at, err
+	}
+	if m.set.N() == 1 && m.o.MasterAddress != "" && !force {
+		return Promoted{}, ErrNotPromoted.With("reason", "NO_PEERS").
+			WithRemedy("set ha.peers, so that the master at %s can hand over; or stop that one for good and force this", m.o.MasterAddress)
+	}
+	s, r, err := m.assess(ctx, force)
+	if err != nil {
+		return Promoted{}, err
+	}
+	planned := false
+	if addr := r.Master(); addr != "" && !s.Lineage.Role.Master() {
+		release, err := m.fetchRest(ctx, addr, r.MasterEnd())
+		switch {
+		case err == nil:
+			planned = true
+			defer release()
+			if s, r, err = m.assess(ctx, force); err != nil {
+				return Promoted{}, err
+			}
+		case !force:
+			return Promoted{}, err
+		default:
+			m.slog.Warn("the writable master does not hand over, forced", "master", addr, "error", err)
+		}
+	}
+	if err := m.lead(ctx, s, r); err != nil {
+		return Promoted{}, err
+	}
+	at, _, err := m.owner().LastEpoch(ctx)
+	at.Planned = planned
+	return at, err
+}
+
+// assess polls the peers and returns what a promotion is decided on.
+func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, round, error) {
+	r := m.set.Poll(ctx, epoch.Key{})
+	s, err := m.owner().LeadState(ctx)
+	s.Promote, s.Force, s.Waited, s.Peers = true, force, true, r.Peers
+	return s, r, err
+}
+
+// fetchRest has the writable master at addr hold its puts back and waits until this node has all of its log.
+func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (release func(), err error) {
+	if err := m.waitCaughtUp(ctx, end, m.o.CatchUpWait); err != nil {
+		return nil, err
+	}
+	end, release, err = m.drain(ctx, addr)
+	if err != nil {
+		return nil, drainRefused(addr, err)
+	}
+	if err := m.waitCaughtUp(ctx, end, m.o.DrainWait); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// drain asks the writable master. A node that does not follow its epoch yet, as after a change just now, gets a while to do so.
+func (m *Manager) drain(ctx context.Context, addr string) (end int64, release func(), err error) {
+	self, pause := m.set.Self, m.o.backoff()
+	until := time.Now().Add(m.o.CatchUpWait)
+	for {
+		s, err := m.owner().LeadState(ctx)
+		if err != nil {
+			return 0, nil, err
+		}
+		end, release, err = m.set.Drain(ctx, addr, epoch.DrainRequest{
+			Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Epoch: s.Lineage.Epochs.Last(),
+		})
+		if e := errdefs.As(err); e == nil || e.Meta["reason"] != epoch.ReasonOtherEpoch || time.Now().After(until) || !pause.Wait(ctx) {
+			return end, release, err
+		}
+	}
+}
+
+// drainRefused says why the writable master did not drain.
+func drainRefused(addr string, err error) error {
+	out := ErrNotPromoted.With("master", addr)
+	e := errdefs.As(err)
+	switch {
+	case e == nil:
+		return out.With("reason", "MASTER_UNREACHABLE").Wrap(err).WithRemedy("look at the Status of the writable master")
+	case e.Meta["reason"] != "": // it says all there is to say
+		return out.With("reason", e.Meta["reason"]).WithRemedy("%s", e.Remedy)
+	}
+	return out.With("reason", e.Reason).Wrap(err).WithRemedy("look at the Status of the writable master")
+}
+
+// waitCaughtUp waits until the log reaches end.
+func (m *Manager) waitCaughtUp(ctx context.Context, end int64, most time.Duration) error {
+	written := m.log.Written()
+	if err := written.WaitUntil(ctx, end, time.Now().Add(most)); err != nil {
+		return ErrBehind.With("bytes", end-written.Load()).Wrap(err)
+	}
+	return nil
+}
+
+// lead claims the role, if that was decided, and waits for the rest.
+func (m *Manager) lead(ctx context.Context, s epoch.LeadState, r round) error {
+	d := epoch.DecideLead(s)
+	if d.Action == epoch.LeadWait {
+		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.Absent())
+	}
+	o := &order{Force: s.Force, done: make(chan error, 1)}
+	if err := m.owner().Claim(ctx, s, d, o); err != nil {
+		return err
+	}
+	most := m.o.PromoteWait
+	if d, ok := ctx.Deadline(); ok { // leave time for the answer
+		most = min(most, time.Until(d)*9/10)
+	}
+	late := time.NewTimer(most)
+	defer late.Stop()
+	select {
+	case err := <-o.done:
+		if err != nil {
+			return ErrOvertaken.With("reason", errdefs.ReasonOf(err)).Wrap(err)
+		}
+		return nil
+	case <-late.C:
+	case <-ctx.Done():
+	}
+	reason, remedy, err := m.owner().Yield(context.WithoutCancel(ctx), o)
+	if err != nil || reason == "" {
+		return err
+	}
+	return ErrHalfWay.With("reason", reason).WithRemedy("%s", remedy)
+}

@@ -1,0 +1,186 @@
+package mastership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+)
+
+// lasting is how long a link has to hold for the next pause to be short again.
+const lasting = 10 * time.Second
+
+// runSlave finds an upstream, follows it, and begins again, until ctx ends.
+func (m *Manager) runSlave(ctx context.Context) {
+	pause := m.o.backoff()
+	last := ""
+	for {
+		begun := time.Now()
+		err := m.followOnce(ctx)
+		if ctx.Err() != nil {
+			m.linkDown(context.Cause(ctx))
+			return
+		}
+		m.linkDown(err)
+		if m.owner().Unlink(ctx) != nil {
+			return
+		}
+		// The reason is logged once, not at every attempt.
+		if reason := cmp.Or(errdefs.ReasonOf(err), err.Error()); reason != last || time.Since(begun) > lasting {
+			m.slog.Warn("no link to the upstream", "error", err)
+			last = reason
+		}
+		if time.Since(begun) > lasting {
+			pause.Reset()
+		}
+		if !pause.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// followOnce follows the configured upstream, or the writable master that the peers name when there is none or it does not serve.
+func (m *Manager) followOnce(ctx context.Context) error {
+	if m.o.Legacy {
+		return m.followLegacy(ctx)
+	}
+	err := error(ErrNoUpstream)
+	if addr := m.o.MasterAddress; addr != "" {
+		if err = m.follow(ctx, addr, fromConfig); ctx.Err() != nil || m.set.N() == 1 {
+			return err
+		}
+	}
+	r := m.set.Poll(ctx, epoch.Key{})
+	addr := r.Master()
+	switch {
+	case addr != "" && addr != m.o.MasterAddress:
+		m.owner().Show(func(*Upstream) {}, addr)
+		return m.follow(ctx, addr, fromMaster)
+	case m.o.MasterAddress != "":
+		return err
+	}
+	if r.AllEmpty() && m.log.End() == 0 {
+		return ErrNoUpstream.WithRemedy("%s%s", neverMaster, r.Absent())
+	}
+	return ErrNoUpstream.WithRemedy("%s%s", ErrNoUpstream.Remedy, r.Absent())
+}
+
+// follow holds one link to addr until it ends; never nil.
+func (m *Manager) follow(ctx context.Context, addr string, why purpose) error {
+	st, err := m.owner().FollowState(ctx)
+	if err != nil {
+		return err
+	}
+	if st.Lineage.Promised.Number == 0 {
+		if err := m.pollFirst(ctx, st.Lineage); err != nil {
+			return err
+		}
+	}
+	return m.session(ctx, addr, why)
+}
+
+// pollFirst lets a node that has promised nothing, and may have forgotten a promise, learn what binds it.
+func (m *Manager) pollFirst(ctx context.Context, l epoch.Lineage) error {
+	r := m.set.Poll(ctx, epoch.Key{})
+	d := epoch.DecideEmptyFollow(l, r.Peers, m.set.N(), m.o.Required)
+	if !d.Follow {
+		return ErrForgotten.With("missing", d.Missing).WithRemedy("%s%s", ErrForgotten.Remedy, r.Absent())
+	}
+	if !d.Changed {
+		return nil
+	}
+	return m.owner().Save(ctx, func(epoch.Lineage) epoch.Lineage { return d.Next })
+}
+
+// copyLog fetches what the better-ranked log of node nodeID has more, as a slave would, up to the end that its node names. Its
+// list comes with it. An error of reason LOG_DIVERGES: that log does not extend this one.
+func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error {
+	err := m.session(ctx, addr, toCopy)
+	m.linkDown(err)
+	switch errdefs.ReasonOf(err) {
+	case errCopied.Reason:
+		return nil
+	case epoch.ReasonLogDiverges, epoch.ReasonBadAnswer:
+		d := epoch.Diverges(nodeID)
+		return errdefs.New(errdefs.FailedPrecondition, d.Reason, "the best-ranked log does not extend this one").WithRemedy("%s", d.Remedy)
+	}
+	return err
+}
+
+// becomeComplete waits until this node's disk has all that a master that accepts writes had at Follow, and records that.
+func (m *Manager) becomeComplete(ctx context.Context, l epoch.Lineage, want int64) {
+	if want < 0 || l.Complete() || m.log.Written().Wait(ctx, want) != nil {
+		return
+	}
+	flushed, err := m.log.FlushNow(ctx)
+	if err == nil {
+		err = m.log.MarkComplete()
+	}
+	if err == nil {
+		err = m.owner().Save(ctx, func(l epoch.Lineage) epoch.Lineage { return epoch.CaughtUp(l, flushed, m.o.Required) })
+	}
+	if err != nil {
+		m.slog.Warn("node stays incomplete on this link", "error", err)
+		return
+	}
+	m.slog.Info("node is complete", "end", flushed)
+}
+
+// followLegacy holds a link to a RocketMQ master: no control stream, no epochs, Readable is the own end.
+func (m *Manager) followLegacy(ctx context.Context) error {
+	st, err := m.owner().FollowState(ctx)
+	if err != nil {
+		return err
+	}
+	l := st.Lineage
+	if len(l.Epochs) > 0 || l.Promised.Number > 0 {
+		return ErrLegacyEpochs.With("last_epoch", l.HighestEpoch().Number)
+	}
+	if err := m.log.Ready(); err != nil {
+		return err
+	}
+	if empty := m.log.End() <= m.log.FirstOffset(); empty && m.o.LegacyFirst > 0 && m.log.End() != m.o.LegacyFirst {
+		if err := m.log.Reset(m.o.LegacyFirst); err != nil {
+			return err
+		}
+	}
+	args := replication.StreamArgs{Addr: m.o.MasterAddress, Probe: true}
+	if m.log.End() == 0 {
+		args.EmptyReport = 1
+	}
+	m.linkUp(m.o.MasterAddress, epoch.FollowAnswer{End: m.log.End()})
+	learned := watermark.New(watermark.Max)
+	err = m.pull(ctx, args, func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) })
+	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // it can never be followed as it is
+		return &refusal{e}
+	}
+	return err
+}
+
+func (m *Manager) linkUp(addr string, a epoch.FollowAnswer) {
+	now := time.Now()
+	master := ""
+	if a.WritableMaster {
+		master = addr
+	}
+	m.owner().Show(func(up *Upstream) {
+		up.Address, up.State, up.End, up.Readable = addr, replication.LinkCatchingUp, a.End, a.Readable
+		up.ConnectedAt, up.LastReceive, up.Reason, up.Remedy = now, now, "", ""
+		up.Connects++
+	}, master)
+}
+
+// linkDown records why the link ended.
+func (m *Manager) linkDown(err error) {
+	state := replication.LinkDisconnected
+	if r := (*refusal)(nil); errors.As(err, &r) {
+		state = replication.LinkRefused
+	}
+	m.owner().Show(func(up *Upstream) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
+}
