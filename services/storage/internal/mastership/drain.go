@@ -24,8 +24,18 @@ type hold struct {
 	over chan struct{} // closed when the node is not held any more
 }
 
-// holdPuts returns when no put is on its way into the log any more. It runs as an op.
-func (m *Manager) holdPuts(remedy string) (*hold, error) {
+// holdPuts returns when no put is on its way into the log any more; nil where a demotion finds no puts to hold.
+func (m *Manager) holdPuts(r *epoch.DrainRequest) (*hold, error) {
+	remedy := "this node is being demoted: promote another one"
+	switch {
+	case r != nil:
+		if reason, remedy := epoch.DecideDrain(m.lin, m.writable, *r); reason != "" {
+			return nil, ErrNotDrained.With("reason", reason).WithRemedy("%s", remedy)
+		}
+		remedy = fmt.Sprintf("put again in a moment: node %d takes over", r.NodeID)
+	case !m.writable:
+		return nil, nil
+	}
 	if m.hold != nil {
 		return nil, ErrNotDrained.With("reason", reasonHeld).WithRemedy("another change of the master is under way: look at Status, then try again")
 	}
@@ -36,15 +46,12 @@ func (m *Manager) holdPuts(remedy string) (*hold, error) {
 	return m.hold, nil
 }
 
-// unhold takes puts again, unless the epoch has ended.
-func (m *Manager) unhold(ctx context.Context, h *hold) {
-	_ = m.do(context.WithoutCancel(ctx), func() error {
-		if m.hold == h {
-			m.setWritable(true, "", "")
-			m.slog.Info("takes puts again")
-		}
-		return nil
-	})
+// endHold takes puts again, unless the epoch has ended.
+func (m *Manager) endHold(h *hold) {
+	if m.hold == h {
+		m.setWritable(true, "", "")
+		m.slog.Info("takes puts again")
+	}
 }
 
 // quiet waits, for a while, until what was put has been confirmed, and returns the end of a log that is held.
@@ -62,18 +69,11 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	if r.Cluster != m.o.Cluster || r.BrokerName != m.o.BrokerName {
 		return ErrWrongCluster.With("cluster", m.o.Cluster).With("broker_name", m.o.BrokerName)
 	}
-	var h *hold
-	err := m.do(ctx, func() (err error) {
-		if reason, remedy := epoch.DecideDrain(m.lin, m.writable, r); reason != "" {
-			return ErrNotDrained.With("reason", reason).WithRemedy("%s", remedy)
-		}
-		h, err = m.holdPuts(fmt.Sprintf("put again in a moment: node %d takes over", r.NodeID))
-		return err
-	})
-	if err != nil {
+	call := &holdCall{request: &r}
+	if err := m.send(ctx, call); err != nil {
 		return err
 	}
-	defer m.unhold(ctx, h)
+	defer m.notify(ctx, holdEnded{call.hold})
 	m.slog.Info("holds puts back", "for_node", r.NodeID)
 	if err := send(m.quiet(ctx)); err != nil {
 		return err
@@ -81,7 +81,7 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	late := time.NewTimer(m.o.HoldMost)
 	defer late.Stop()
 	select {
-	case <-h.over:
+	case <-call.hold.over:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -4,16 +4,8 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
-
-// FollowState is the lineage and topology that a new link starts with.
-type FollowState struct {
-	Lineage    epoch.Lineage
-	Downstream []int64 // node ids below this node, itself included
-	Path       []int64 // of the last upstream
-}
 
 // Upstream is the link to the node that this one follows, as Status shows it.
 type Upstream struct {

@@ -29,7 +29,7 @@ type Manager struct {
 	process   uint64
 	promoting atomic.Bool
 
-	ops   chan op
+	inbox chan envelope
 	ended chan struct{} // closed when Run has returned
 
 	gate    sync.RWMutex // held for reading during an append
@@ -38,28 +38,17 @@ type Manager struct {
 	mu sync.Mutex // guards st
 	st State
 
-	// Owned by the goroutine of Run.
+	// Owned by the actor.
 	lin       epoch.Lineage
 	writable  bool
-	clean     bool // the last stop was clean, and nothing has happened since
-	work      *task
+	begun     int64 // end of the log when this process last began to accept writes
+	clean     bool  // the last stop was clean, and nothing has happened since
+	task      *task
 	path      []int64 // node ids from this node to the master, while there is a link
 	lastPath  []int64 // of the last upstream
 	followers map[int64]*follower
 	hold      *hold  // puts are held back though the node is a writable master
 	order     *order // a promotion that is under way
-}
-
-// op is a change that the goroutine of Run makes.
-type op struct {
-	f    func() error
-	done chan error
-}
-
-// task is the work of a role.
-type task struct {
-	cancel context.CancelCauseFunc
-	done   chan struct{}
 }
 
 // Open reads the lineage, takes stock of how the last run ended, and saves that: afterwards a second crash cannot hide the
@@ -71,7 +60,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	}
 	m := &Manager{
 		o: o, log: log, links: links, set: o.set(calls), sums: rangehash.New(log), saved: lineagefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
-		ops: make(chan op), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
+		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
 		replicator: replicator, process: uint64(randomID()),
 	}
 	var err error
@@ -156,116 +145,4 @@ func (m *Manager) takes(next epoch.Lineage) {
 	}
 	m.lin = next
 	m.update(func(s *State) { s.Role, s.Lineage = next.Role, next })
-}
-
-// Run works until ctx ends. It is called once.
-func (m *Manager) Run(ctx context.Context) error {
-	defer close(m.ended)
-	for ctx.Err() == nil {
-		m.begin(ctx)
-		m.serve(ctx)
-	}
-	return m.finish()
-}
-
-// begin starts the work of the current role.
-func (m *Manager) begin(ctx context.Context) {
-	work := m.starting
-	switch {
-	case !m.lin.Role.Master():
-		work = m.following
-		m.path = nil
-	case m.writable:
-		work = m.runMaster
-	default:
-		m.path = nil
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	t := &task{cancel: cancel, done: make(chan struct{})}
-	m.work = t
-	go func() {
-		defer close(t.done)
-		work(ctx)
-	}()
-}
-
-// serve carries out ops until the work has ended.
-func (m *Manager) serve(ctx context.Context) {
-	for {
-		select {
-		case o := <-m.ops:
-			o.done <- o.f()
-		case <-m.work.done:
-			m.work.cancel(nil)
-			return
-		case <-ctx.Done():
-			m.stopWork(ErrStopping)
-			return
-		}
-	}
-}
-
-// stopWork ends the work and waits for it. Ops that it was about to hand in are not carried out.
-func (m *Manager) stopWork(reason error) {
-	m.work.cancel(reason)
-	<-m.work.done
-}
-
-// finish lets go of everybody at the end of the process; the role stays.
-func (m *Manager) finish() error {
-	m.settle(ErrStopping)
-	m.setWritable(false, ErrStopping.Reason, "start the storage again")
-	m.dropFollowers(ErrStopping)
-	m.log.SetAhead(false)
-	return m.save(m.lin)
-}
-
-// do has the goroutine of Run carry out f. An error of ctx means that f was not begun.
-func (m *Manager) do(ctx context.Context, f func() error) error {
-	o := op{f: f, done: make(chan error, 1)}
-	select {
-	case m.ops <- o:
-		return <-o.done
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-m.ended:
-		return ErrStopping
-	}
-}
-
-// lineage returns the current lineage to a work.
-func (m *Manager) lineage(ctx context.Context) (l epoch.Lineage, err error) {
-	err = m.do(ctx, func() error { l = m.lin; return nil })
-	return l, err
-}
-
-// following is the work of a slave.
-func (m *Manager) following(ctx context.Context) {
-	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send puts to the writable master" })
-	m.runSlave(ctx)
-}
-
-// stepDown makes the node a slave: durably first, then puts and links end. It runs as an op; unless the work asked for it, the
-// caller ends that too before it answers anybody.
-func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
-	if err := m.save(next); err != nil {
-		return err
-	}
-	m.clean = false
-	m.settle(reason)
-	m.setWritable(false, errdefs.ReasonOf(reason), "send puts to the writable master")
-	m.log.SetAhead(false)
-	m.dropFollowers(reason)
-	m.metrics.changed(next.Role)
-	m.slog.Info("stepped down", "promise_epoch", next.Promised.Number, "reason", errdefs.ReasonOf(reason))
-	return nil
-}
-
-// dropFollowers ends all links to slaves and all puts that wait for them.
-func (m *Manager) dropFollowers(reason error) {
-	for id, f := range m.followers {
-		f.revoke(reason)
-		delete(m.followers, id)
-	}
-	m.links.Shut(reason)
 }

@@ -9,12 +9,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
-// runMaster is the work of a writable master.
+// runMaster is the task of a writable master.
 func (m *Manager) runMaster(ctx context.Context) {
-	l, err := m.lineage(ctx)
-	if err != nil {
-		return
-	}
+	l := m.State().Lineage
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -25,30 +22,20 @@ func (m *Manager) runMaster(ctx context.Context) {
 		})
 	})
 	if len(m.o.Peers) > 0 {
-		m.watchPeers(ctx, l)
+		m.watchPeers(ctx)
 		cancel()
 	}
 	wg.Wait()
 }
 
 // watchPeers polls the peers for a newer master, which does not contact this one by itself. It returns when the epoch is over.
-func (m *Manager) watchPeers(ctx context.Context, l epoch.Lineage) {
+func (m *Manager) watchPeers(ctx context.Context) {
 	t := time.NewTicker(m.o.WatchEvery)
 	defer t.Stop()
-	begun := m.log.End()
 	for ctx.Err() == nil {
-		states := m.set.Poll(ctx, epoch.Key{}).Peers
-		switch {
-		case epoch.Outranked(l, states):
-			if m.do(ctx, func() error { return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown) }) == nil {
-				return
-			}
-		case epoch.Contested(l, states):
-			if m.do(ctx, m.stopWrites) == nil {
-				return
-			}
-		default:
-			_ = m.do(ctx, func() error { return m.watched(states, begun) }) // tried again with the next answers
+		_ = m.send(ctx, polled{m.set.Poll(ctx, epoch.Key{})}) // tried again with the next answers
+		if !m.State().leads {
+			return
 		}
 		select {
 		case <-t.C:
@@ -57,11 +44,15 @@ func (m *Manager) watchPeers(ctx context.Context, l epoch.Lineage) {
 	}
 }
 
-// watched takes what the peers of a writable master say of ha.required and of its epoch. begun is an end that the log had when this master had
-// already confirmed puts by its own ha.required, or had not begun to. It runs as an op.
-func (m *Manager) watched(states []epoch.PeerState, begun int64) error {
-	n := m.set.N()
-	next := epoch.Watched(m.lin, m.o.Required, n, states, m.links.Acked(n-1).Load() >= begun)
+// watch takes what the peers of a writable master say of newer epochs, of its own one, and of ha.required.
+func (m *Manager) watch(states []epoch.PeerState) error {
+	switch {
+	case epoch.Outranked(m.lin, states):
+		return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown)
+	case epoch.Contested(m.lin, states):
+		return m.stopWrites()
+	}
+	next := epoch.Watched(m.lin, m.o.Required, m.set.N(), states, m.everywhere())
 	other := map[int64]int{}
 	for _, h := range states {
 		if h.Required > 0 && h.Required != m.o.Required {
@@ -82,7 +73,10 @@ func (m *Manager) watched(states []epoch.PeerState, begun int64) error {
 	return nil
 }
 
-// stopWrites ends an epoch whose number another epoch has too; starting then reports what an operator can do. It runs as an op.
+// everywhere reports whether all peers have what was confirmed before this master began with its own configuration.
+func (m *Manager) everywhere() bool { return m.links.Acked(len(m.o.Peers)).Load() >= m.begun }
+
+// stopWrites ends an epoch whose number another epoch has too; runStart then reports what an operator can do.
 func (m *Manager) stopWrites() error {
 	next := m.lin
 	next.Writable = false

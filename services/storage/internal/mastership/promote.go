@@ -27,13 +27,10 @@ var (
 
 // order is a Promote from the moment at which the node is a master that does not accept writes yet.
 type order struct {
-	// Force: begin the epoch with the own log and with the peers that respond.
-	Force bool
+	// force: begin the epoch with the own log and with the peers that respond.
+	force bool
 	done  chan error
 }
-
-// Settle ends the order: nil when the node accepts writes. It is called once.
-func (o *order) Settle(err error) { o.done <- err }
 
 // Promoted is what came of a Promote.
 type Promoted struct {
@@ -50,9 +47,10 @@ func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
 		return Promoted{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
 	}
 	defer m.promoting.Store(false)
-	if at, open, err := m.owner().LastEpoch(ctx); err != nil || open {
-		at.AlreadyMaster = open
-		return at, err
+	if st := m.State(); st.leads {
+		at := st.promoted()
+		at.AlreadyMaster = true
+		return at, nil
 	}
 	if m.set.N() == 1 && m.o.MasterAddress != "" && !force {
 		return Promoted{}, ErrNotPromoted.With("reason", "NO_PEERS").
@@ -78,18 +76,20 @@ func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
 			m.slog.Warn("the writable master does not hand over, forced", "master", addr, "error", err)
 		}
 	}
-	if err := m.lead(ctx, s, r); err != nil {
+	if err := m.placeOrder(ctx, s, r); err != nil {
 		return Promoted{}, err
 	}
-	at, _, err := m.owner().LastEpoch(ctx)
+	at := m.State().promoted()
 	at.Planned = planned
-	return at, err
+	return at, nil
 }
 
 // assess polls the peers and returns what a promotion is decided on.
 func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, round, error) {
 	r := m.set.Poll(ctx, epoch.Key{})
-	s, err := m.owner().LeadState(ctx)
+	q := &leadQuery{}
+	err := m.send(ctx, q)
+	s := q.state
 	s.Promote, s.Force, s.Waited, s.Peers = true, force, true, r.Peers
 	return s, r, err
 }
@@ -115,12 +115,8 @@ func (m *Manager) drain(ctx context.Context, addr string) (end int64, release fu
 	self, pause := m.set.Self, m.o.backoff()
 	until := time.Now().Add(m.o.CatchUpWait)
 	for {
-		s, err := m.owner().LeadState(ctx)
-		if err != nil {
-			return 0, nil, err
-		}
 		end, release, err = m.set.Drain(ctx, addr, epoch.DrainRequest{
-			Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Epoch: s.Lineage.Epochs.Last(),
+			Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Epoch: m.State().Lineage.Epochs.Last(),
 		})
 		if e := errdefs.As(err); e == nil || e.Meta["reason"] != epoch.ReasonOtherEpoch || time.Now().After(until) || !pause.Wait(ctx) {
 			return end, release, err
@@ -150,14 +146,14 @@ func (m *Manager) waitCaughtUp(ctx context.Context, end int64, most time.Duratio
 	return nil
 }
 
-// lead claims the role, if that was decided, and waits for the rest.
-func (m *Manager) lead(ctx context.Context, s epoch.LeadState, r round) error {
+// placeOrder claims the role, if that was decided, and waits for the rest.
+func (m *Manager) placeOrder(ctx context.Context, s epoch.LeadState, r round) error {
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadWait {
 		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.Absent())
 	}
-	o := &order{Force: s.Force, done: make(chan error, 1)}
-	if err := m.owner().Claim(ctx, s, d, o); err != nil {
+	o := &order{force: s.Force, done: make(chan error, 1)}
+	if err := m.send(ctx, promoteCall{seen: s.Lineage, decision: d, order: o}); err != nil {
 		return err
 	}
 	most := m.o.PromoteWait
@@ -175,9 +171,43 @@ func (m *Manager) lead(ctx context.Context, s epoch.LeadState, r round) error {
 	case <-late.C:
 	case <-ctx.Done():
 	}
-	reason, remedy, err := m.owner().Yield(context.WithoutCancel(ctx), o)
-	if err != nil || reason == "" {
+	m.notify(ctx, operatorLeft{})
+	if st := m.State(); !st.leads {
+		return ErrHalfWay.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
+	}
+	return nil
+}
+
+// claim saves the role of a master. From then on the node goes on as a master that starts.
+func (m *Manager) claim(c promoteCall) error {
+	if m.writable || m.lin.Promised != c.seen.Promised || m.lin.Epochs.Last() != c.seen.Epochs.Last() {
+		return ErrNotPromoted.With("reason", errCandidacy.Reason).WithRemedy("look at Status, then promote again")
+	}
+	next := m.lin
+	next.Role, next.Writable = m.o.MasterRole, false
+	if c.decision.Action == epoch.LeadAsk {
+		next.Candidate = m.withID(c.decision.Epoch)
+	}
+	if err := m.save(next); err != nil {
 		return err
 	}
-	return ErrHalfWay.With("reason", reason).WithRemedy("%s", remedy)
+	m.slog.Info("promotion begins", "force", c.order.force, "candidate_epoch", next.Candidate.Number)
+	m.clean, m.order = false, c.order
+	m.stopTask(ErrPromoting)
+	m.setWritable(false, ErrPromoting.Reason, "wait: this node is about to accept writes")
+	return nil
+}
+
+// settle ends the promotion that is under way, if any; err is nil when the node accepts writes.
+func (m *Manager) settle(err error) {
+	if m.order != nil {
+		m.order.done <- err
+		m.order = nil
+	}
+}
+
+// promoted describes the last epoch of a node that has become master.
+func (s State) promoted() Promoted {
+	last := s.Lineage.Epochs[len(s.Lineage.Epochs)-1]
+	return Promoted{Epoch: last.Epoch, Start: last.Start, Role: s.Role}
 }

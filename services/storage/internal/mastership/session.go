@@ -48,15 +48,15 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
 	}
 	compared := int64(0)
 	for {
-		st, err := m.owner().FollowState(ctx)
-		if err != nil {
+		st := &linkQuery{}
+		if err := m.send(ctx, st); err != nil {
 			return err
 		}
 		own := epoch.Own{
-			Lineage: st.Lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.fileSize(), ComparedTo: compared,
-			Copying: why == toCopy, Path: st.Path,
+			Lineage: st.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.fileSize(), ComparedTo: compared,
+			Copying: why == toCopy, Path: st.path,
 		}
-		fs, a, err := m.ask(ctx, addr, own, st.Downstream)
+		fs, a, err := m.ask(ctx, addr, own, st.downstream)
 		if err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []i
 	if req.TailChecksum, req.TailSize, err = m.sums.Last(ctx, own.First, own.End); err != nil {
 		return nil, epoch.FollowAnswer{}, err
 	}
-	m.owner().Show(func(up *Upstream) { up.Address, up.State = addr, replication.LinkConnecting }, "")
+	m.showLink(func(up *Upstream) { up.Address, up.State = addr, replication.LinkConnecting }, "")
 	fs, err := m.set.Follow(ctx, addr, req)
 	if err != nil {
 		return nil, epoch.FollowAnswer{}, fmt.Errorf("follow: %w", err)
@@ -133,7 +133,7 @@ func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []i
 // saved. A crash anywhere leaves a state from which the next Follow comes to the same end.
 func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan) error {
 	if p.DropLinks {
-		if err := m.owner().DropLinks(ctx, ErrHistoryChanged); err != nil {
+		if err := m.send(ctx, historyChanges{}); err != nil {
 			return err
 		}
 	}
@@ -156,9 +156,9 @@ func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAns
 	if (p.Truncate || p.Reset) && own.End > own.First {
 		dropped := droppedBytes(own, p, kept)
 		m.slog.Warn("log truncated", "from", own.End, "to", p.At, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Number)
-		m.owner().Show(func(up *Upstream) { up.Dropped += dropped }, "")
+		m.showLink(func(up *Upstream) { up.Dropped += dropped }, "")
 	}
-	return m.owner().Adopt(ctx, p.Next, a.Path)
+	return m.send(ctx, linked{p.Next, a.Path})
 }
 
 // droppedBytes returns how much of the log a truncation or a reset removes for good: all but what was kept.
@@ -227,11 +227,11 @@ func (m *Manager) stream(ctx context.Context, addr string, fs FollowStream, a ep
 	defer wg.Wait()
 	defer fs.Close()
 	learned := watermark.New(a.Readable)
-	told := func(epoch.FollowAnswer) {}
+	progress := func(epoch.FollowAnswer) {}
 	if !copying {
-		told = m.followRequired(ctx, a.Required)
+		progress = m.followRequired(ctx, a.Required)
 	}
-	wg.Go(func() { cancel(m.listen(fs, learned, told)) })
+	wg.Go(func() { cancel(m.listen(fs, learned, progress)) })
 	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.Token, Frame: int(a.FrameSize)}
 	if copying {
 		return m.pull(ctx, args, func(ctx context.Context) {
@@ -262,8 +262,8 @@ func (m *Manager) pull(ctx context.Context, args replication.StreamArgs, beside 
 	return err
 }
 
-// listen takes the later answers of an upstream, of which it tells told; it returns why the control stream ended.
-func (m *Manager) listen(fs FollowStream, learned *watermark.Mark, told func(epoch.FollowAnswer)) error {
+// listen takes the later answers of an upstream, and passes them to progress; it returns why the control stream ended.
+func (m *Manager) listen(fs FollowStream, learned *watermark.Mark, progress func(epoch.FollowAnswer)) error {
 	for {
 		a, err := fs.Recv()
 		if err != nil {
@@ -272,10 +272,10 @@ func (m *Manager) listen(fs FollowStream, learned *watermark.Mark, told func(epo
 		switch a.Action {
 		case epoch.ActionProgress:
 			learned.Advance(a.Readable)
-			m.owner().Show(func(up *Upstream) {
+			m.showLink(func(up *Upstream) {
 				up.End, up.Readable, up.LastReceive = max(up.End, a.End), max(up.Readable, a.Readable), time.Now()
 			}, "")
-			told(a)
+			progress(a)
 		case epoch.ActionRevoke, epoch.ActionRefuse:
 			return refusalOf(a.Reason, a.Remedy)
 		default:
@@ -292,11 +292,7 @@ func (m *Manager) followRequired(ctx context.Context, known epoch.Required) func
 		if a.Required == known || time.Since(failed) < time.Second {
 			return
 		}
-		err := m.owner().Save(ctx, func(l epoch.Lineage) epoch.Lineage {
-			l.Required = l.Required.Follows(a.Required, a.WritableMaster)
-			return l
-		})
-		if err != nil {
+		if m.send(ctx, requiredLearned{a}) != nil {
 			failed = time.Now()
 			return
 		}
@@ -316,7 +312,7 @@ func (m *Manager) watchStall(ctx context.Context) {
 			return
 		}
 		end := m.log.End()
-		m.owner().Show(func(up *Upstream) {
+		m.showLink(func(up *Upstream) {
 			if end == last && end < up.End {
 				up.State, up.Reason, up.Remedy = replication.LinkStalled, "STALLED", "look at the network and at the upstream's Status; the link begins again by itself when it breaks"
 			} else {

@@ -16,8 +16,9 @@ import (
 // lasting is how long a link has to hold for the next pause to be short again.
 const lasting = 10 * time.Second
 
-// runSlave finds an upstream, follows it, and begins again, until ctx ends.
+// runSlave is the task of a slave. It finds an upstream, follows it, and begins again, until ctx ends.
 func (m *Manager) runSlave(ctx context.Context) {
+	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send puts to the writable master" })
 	pause := m.o.backoff()
 	last := ""
 	for {
@@ -28,7 +29,7 @@ func (m *Manager) runSlave(ctx context.Context) {
 			return
 		}
 		m.linkDown(err)
-		if m.owner().Unlink(ctx) != nil {
+		if m.send(ctx, linkEnded{}) != nil {
 			return
 		}
 		// The reason is logged once, not at every attempt.
@@ -60,7 +61,7 @@ func (m *Manager) followOnce(ctx context.Context) error {
 	addr := r.Master()
 	switch {
 	case addr != "" && addr != m.o.MasterAddress:
-		m.owner().Show(func(*Upstream) {}, addr)
+		m.showLink(func(*Upstream) {}, addr)
 		return m.follow(ctx, addr, fromMaster)
 	case m.o.MasterAddress != "":
 		return err
@@ -73,12 +74,8 @@ func (m *Manager) followOnce(ctx context.Context) error {
 
 // follow holds one link to addr until it ends; never nil.
 func (m *Manager) follow(ctx context.Context, addr string, why purpose) error {
-	st, err := m.owner().FollowState(ctx)
-	if err != nil {
-		return err
-	}
-	if st.Lineage.Promised.Number == 0 {
-		if err := m.pollFirst(ctx, st.Lineage); err != nil {
+	if l := m.State().Lineage; l.Promised.Number == 0 {
+		if err := m.pollFirst(ctx, l); err != nil {
 			return err
 		}
 	}
@@ -95,7 +92,7 @@ func (m *Manager) pollFirst(ctx context.Context, l epoch.Lineage) error {
 	if !d.Changed {
 		return nil
 	}
-	return m.owner().Save(ctx, func(epoch.Lineage) epoch.Lineage { return d.Next })
+	return m.send(ctx, promiseLearned{d.Next.Promised})
 }
 
 // copyLog fetches what the better-ranked log of node nodeID has more, as a slave would, up to the end that its node names. Its
@@ -123,7 +120,7 @@ func (m *Manager) becomeComplete(ctx context.Context, l epoch.Lineage, want int6
 		err = m.log.MarkComplete()
 	}
 	if err == nil {
-		err = m.owner().Save(ctx, func(l epoch.Lineage) epoch.Lineage { return epoch.CaughtUp(l, flushed, m.o.Required) })
+		err = m.send(ctx, caughtUp{flushed})
 	}
 	if err != nil {
 		m.slog.Warn("node stays incomplete on this link", "error", err)
@@ -134,11 +131,7 @@ func (m *Manager) becomeComplete(ctx context.Context, l epoch.Lineage, want int6
 
 // followLegacy holds a link to a RocketMQ master: no control stream, no epochs, Readable is the own end.
 func (m *Manager) followLegacy(ctx context.Context) error {
-	st, err := m.owner().FollowState(ctx)
-	if err != nil {
-		return err
-	}
-	l := st.Lineage
+	l := m.State().Lineage
 	if len(l.Epochs) > 0 || l.Promised.Number > 0 {
 		return ErrLegacyEpochs.With("last_epoch", l.HighestEpoch().Number)
 	}
@@ -156,7 +149,7 @@ func (m *Manager) followLegacy(ctx context.Context) error {
 	}
 	m.linkUp(m.o.MasterAddress, epoch.FollowAnswer{End: m.log.End()})
 	learned := watermark.New(watermark.Max)
-	err = m.pull(ctx, args, func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) })
+	err := m.pull(ctx, args, func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) })
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // it can never be followed as it is
 		return &refusal{e}
 	}
@@ -169,7 +162,7 @@ func (m *Manager) linkUp(addr string, a epoch.FollowAnswer) {
 	if a.WritableMaster {
 		master = addr
 	}
-	m.owner().Show(func(up *Upstream) {
+	m.showLink(func(up *Upstream) {
 		up.Address, up.State, up.End, up.Readable = addr, replication.LinkCatchingUp, a.End, a.Readable
 		up.ConnectedAt, up.LastReceive, up.Reason, up.Remedy = now, now, "", ""
 		up.Connects++
@@ -182,5 +175,5 @@ func (m *Manager) linkDown(err error) {
 	if r := (*refusal)(nil); errors.As(err, &r) {
 		state = replication.LinkRefused
 	}
-	m.owner().Show(func(up *Upstream) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
+	m.showLink(func(up *Upstream) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
 }

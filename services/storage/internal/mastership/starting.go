@@ -12,9 +12,9 @@ import (
 // errCandidacy: what a decision was made on has changed since.
 var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another candidate or a put came in between")
 
-// starting is the work of a master that does not accept writes yet, after a start or a promotion. It returns when the node accepts
+// runStart is the task of a master that does not accept writes yet, after a start or a promotion. It returns when the node accepts
 // writes or has stepped down.
-func (m *Manager) starting(ctx context.Context) {
+func (m *Manager) runStart(ctx context.Context) {
 	begun := time.Now()
 	pause := m.o.backoff()
 	diverged := false
@@ -26,7 +26,7 @@ func (m *Manager) starting(ctx context.Context) {
 		case ctx.Err() != nil || done:
 			return
 		case err != nil:
-			m.notWritable(ctx, reasonOf(err), remedyOf(err))
+			_ = m.send(ctx, blocked{reasonOf(err), remedyOf(err)}) // fails only when the task ends
 			if once.ShouldLog(err.Error(), time.Now()) {
 				m.slog.Warn("this master cannot accept writes yet", "error", err)
 			}
@@ -42,23 +42,25 @@ func (m *Manager) starting(ctx context.Context) {
 
 // tryOpen asks epoch what to do and does it. again: something has changed, decide anew at once.
 func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, again bool, err error) {
-	s, err := m.leadState(ctx)
-	if err != nil {
+	q := &leadQuery{}
+	if err := m.send(ctx, q); err != nil {
 		return false, false, err
 	}
+	s := q.state
 	if s.Clean {
 		if d := epoch.DecideLead(s); d.Action == epoch.LeadContinue {
 			if err := m.links.Prepare(ctx); err != nil {
 				return false, false, err
 			}
-			return true, false, m.do(ctx, func() error { return m.reopen(d.Epoch) })
+			return true, false, m.send(ctx, won{d, s.End})
 		}
 	}
 	r := m.set.Poll(ctx, epoch.Key{})
 	s.Peers, s.Waited, s.Diverged = r.Peers, waited || s.Promote, diverged
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadAsk {
-		if s.Asked, err = m.candidate(ctx, s.Lineage, d.Epoch); err != nil {
+		s.Asked = m.withID(d.Epoch)
+		if err := m.send(ctx, candidacy{seen: s.Lineage.Promised, key: s.Asked}); err != nil {
 			return false, false, err
 		}
 		s.Lineage.Candidate = s.Asked
@@ -71,52 +73,26 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 	}
 	switch d.Action {
 	case epoch.LeadNow:
-		return m.openNow(ctx, s.End, d)
+		err := m.openNow(ctx, s.End, d)
+		if errors.Is(err, errCandidacy) {
+			return false, true, nil
+		}
+		return err == nil, false, err
 	case epoch.LeadCopy:
 		m.waits("COPYING", "wait: the best-ranked log is being copied from "+r.From[d.From])
 		err := m.copyLog(ctx, r.From[d.From], r.Peers[d.From].NodeID)
 		return false, err == nil, err
 	case epoch.LeadStepDown:
-		err := m.do(ctx, func() error { return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown) })
+		err := m.send(ctx, yielded{})
 		return err == nil, false, err
 	default:
-		m.notWritable(ctx, d.Reason, d.Remedy+r.Absent())
-		return false, false, nil
+		return false, false, m.send(ctx, blocked{d.Reason, d.Remedy + r.Absent()})
 	}
-}
-
-func (m *Manager) leadState(ctx context.Context) (s epoch.LeadState, err error) {
-	err = m.do(ctx, func() error {
-		s = epoch.LeadState{
-			Lineage: m.lin, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(), Sync: m.lin.Role == epoch.RoleSyncMaster,
-			N: m.set.N(), Required: m.o.Required, Clean: m.clean, Force: m.o.AllowDataLoss,
-		}
-		if m.order != nil {
-			s.Promote, s.Force = true, m.order.Force
-		}
-		return nil
-	})
-	return s, err
-}
-
-// candidate saves what the peers are about to be asked to promise, so that a restart knows its own promises again.
-func (m *Manager) candidate(ctx context.Context, l epoch.Lineage, p epoch.Key) (epoch.Key, error) {
-	if p.ID == 0 {
-		p.ID = m.o.NewID()
-	}
-	return p, m.do(ctx, func() error {
-		if m.lin.Promised != l.Promised || !m.lin.Role.Master() {
-			return errCandidacy
-		}
-		next := m.lin
-		next.Candidate = p
-		return m.save(next)
-	})
 }
 
 // openNow begins the epoch of d at the end of the log. It first truncates a record that a slave's stream left incomplete: no other node has
 // more of it, as this log ranks best.
-func (m *Manager) openNow(ctx context.Context, end int64, d epoch.LeadDecision) (done, again bool, err error) {
+func (m *Manager) openNow(ctx context.Context, end int64, d epoch.LeadDecision) error {
 	complete, err := m.log.CompleteEnd()
 	if err == nil && complete < end {
 		m.slog.Info("incomplete record truncated", "end", end, "to", complete)
@@ -133,45 +109,63 @@ func (m *Manager) openNow(ctx context.Context, end int64, d epoch.LeadDecision) 
 		err = m.links.Prepare(ctx)
 	}
 	if err != nil {
-		return false, false, err
-	}
-	err = m.do(ctx, func() error { return m.beginEpoch(end, d) })
-	if errors.Is(err, errCandidacy) {
-		return false, true, nil
-	}
-	return err == nil, false, err
-}
-
-// beginEpoch begins a new epoch. It runs as an op.
-func (m *Manager) beginEpoch(end int64, d epoch.LeadDecision) error {
-	if m.lin.Candidate != d.Epoch || !m.lin.Role.Master() || m.log.End() != end {
-		return errCandidacy
-	}
-	m.dropFollowers(ErrNewEpoch)
-	if err := m.save(epoch.Opened(m.lin, end, d, m.lin.Role)); err != nil {
 		return err
 	}
-	m.slog.Info("accepts writes as master", "epoch", d.Epoch.Number, "start", end, "role", m.lin.Role.String())
-	m.becomesWritable()
-	return nil
+	return m.send(ctx, won{d, end})
 }
 
-// reopen goes on with the last epoch after a clean stop. It runs as an op.
-func (m *Manager) reopen(key epoch.Key) error {
-	if err := m.save(m.lin); err != nil {
+// withID gives a new candidacy its id.
+func (m *Manager) withID(key epoch.Key) epoch.Key {
+	if key.ID == 0 {
+		key.ID = m.o.NewID()
+	}
+	return key
+}
+
+// leadState returns what a start or a promotion is decided on, but for what the peers say.
+func (m *Manager) leadState() epoch.LeadState {
+	s := epoch.LeadState{
+		Lineage: m.lin, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
+		Sync: m.o.MasterRole == epoch.RoleSyncMaster, N: m.set.N(), Required: m.o.Required,
+		Clean: m.clean, Force: m.o.AllowDataLoss,
+	}
+	if m.order != nil {
+		s.Promote, s.Force = true, m.order.force
+	}
+	return s
+}
+
+// showBlocked says why a master does not accept writes.
+func (m *Manager) showBlocked(reason, remedy string) {
+	if m.order != nil {
+		reason, remedy = HalfWay, reason+": "+remedy+". It is tried again by itself; demote the node to give it up"
+	}
+	m.waits(reason, remedy)
+}
+
+// lead begins the epoch of d at end, or goes on with it after a clean stop.
+func (m *Manager) lead(d epoch.LeadDecision, end int64) error {
+	next := m.lin
+	if d.Action == epoch.LeadNow {
+		if m.lin.Candidate != d.Epoch || m.log.End() != end {
+			return errCandidacy
+		}
+		m.dropFollowers(ErrNewEpoch)
+		next = epoch.Opened(m.lin, end, d, m.o.MasterRole)
+	}
+	if err := m.save(next); err != nil {
 		return err
 	}
-	m.slog.Info("accepts writes again as master", "epoch", key.Number, "end", m.log.End(), "role", m.lin.Role.String())
-	m.becomesWritable()
-	return nil
-}
-
-func (m *Manager) becomesWritable() {
-	m.clean = false
-	m.path = []int64{m.o.NodeID}
-	m.links.Open(m.lin.Epochs[len(m.lin.Epochs)-1].Start)
+	if d.Action == epoch.LeadNow {
+		m.slog.Info("accepts writes as master", "epoch", d.Epoch.Number, "start", end, "role", next.Role.String())
+	} else {
+		m.slog.Info("accepts writes again as master", "epoch", d.Epoch.Number, "end", end, "role", next.Role.String())
+	}
+	m.clean, m.begun, m.path = false, end, []int64{m.o.NodeID}
+	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
 	m.log.SetAhead(true)
-	m.metrics.changed(m.lin.Role)
+	m.metrics.changed(next.Role)
 	m.setWritable(true, "", "")
 	m.settle(nil)
+	return nil
 }

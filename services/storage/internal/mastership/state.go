@@ -44,6 +44,8 @@ type State struct {
 	OtherRequired map[int64]int
 	// Duplicates are the remedies for brokerIds that two nodes use, by brokerId.
 	Duplicates map[int64]string
+
+	leads bool // the node is master of the last epoch, whether or not it holds puts back
 }
 
 // State returns a copy of the current state.
@@ -84,9 +86,9 @@ func (s *State) why() (reason, remedy string) {
 	return s.Reason, s.Remedy
 }
 
-// Show implements Owner.
-func (o owner) Show(change func(up *Upstream), master string) {
-	o.m.update(func(s *State) {
+// showLink changes what Status says of the link; master is the address of the writable master where it was learned.
+func (m *Manager) showLink(change func(up *Upstream), master string) {
+	m.update(func(s *State) {
 		change(&s.Upstream)
 		if master != "" {
 			s.Master = master
@@ -139,6 +141,7 @@ func (m *Manager) setWritable(open bool, reason, remedy string) {
 	}
 	m.update(func(s *State) {
 		s.Writable, s.Reason, s.Remedy = open, reason, remedy
+		s.leads = open
 		if open {
 			s.Master, s.Upstream = m.o.Address, Upstream{}
 		} else if s.Master == m.o.Address {

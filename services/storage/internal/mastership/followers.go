@@ -2,95 +2,15 @@ package mastership
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
 
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
-
-// ErrWrongCluster says that the caller is not of this node's set.
-var ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster, "the caller belongs to another cluster or broker").
-	WithRemedy("check cluster, brokerName and ha.peers")
-
-// ErrTooFar says that no promotion can have led to the epoch that a caller wants promised. Metadata: epoch, known.
-var ErrTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar, "the epoch lies too far above every one that this node and its peers know of").
-	WithRemedy("find out who asks: a node of this group asks for one more than its peers know of. Then promote the node that is to be master")
-
-// OnPromise answers a peer. Before it accepts an epoch, it saves the promise and closes all links; a master also becomes a slave
-// and its waiting puts end. An error means that nothing was promised, or that the disk may hold the promise.
-func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoch.PeerState, err error) {
-	if r.Cluster != m.o.Cluster || r.BrokerName != m.o.BrokerName {
-		return h, ErrWrongCluster.With("cluster", m.o.Cluster).With("broker_name", m.o.BrokerName)
-	}
-	if r.NodeID == m.o.NodeID {
-		return h, errdefs.Invalid("node_id", "%d is this node's too", r.NodeID)
-	}
-	h, err = m.answerPromise(ctx, r, nil)
-	if errors.Is(err, ErrTooFar) && m.set.N() > 1 {
-		set := m.set
-		set.Timeout /= 3 // of what the caller gives this node to answer
-		h, err = m.answerPromise(ctx, r, set.Poll(ctx, epoch.Key{}).Peers)
-	}
-	return h, err
-}
-
-// answerPromise promises the epoch of r if the lineage and the peers' states allow it.
-func (m *Manager) answerPromise(ctx context.Context, r epoch.PromiseRequest, states []epoch.PeerState) (h epoch.PeerState, err error) {
-	err = m.do(ctx, func() error {
-		d := epoch.DecidePromise(m.lin, r, states)
-		if d.TooFar {
-			return ErrTooFar.With("epoch", r.Epoch.Number).With("known", epoch.Top(m.lin, states))
-		}
-		if err := m.applyPromise(d); err != nil {
-			return err
-		}
-		h = m.ownState()
-		h.Accepted = d.Accepted
-		return nil
-	})
-	return h, err
-}
-
-// applyPromise carries out d: it saves the promise, then ends what belongs to an older epoch. It runs as an op.
-func (m *Manager) applyPromise(d epoch.PromiseDecision) error {
-	switch {
-	case d.StepDown:
-		if err := m.stepDown(d.Next, ErrSteppedDown); err != nil {
-			return err
-		}
-	case d.Changed:
-		if err := m.save(d.Next); err != nil {
-			return err
-		}
-	}
-	if d.DropLinks {
-		m.dropFollowers(ErrPromised)
-	}
-	if d.StepDown || d.DropLinks {
-		m.stopWork(ErrPromised)
-	}
-	return nil
-}
-
-// ownState returns what this node says of itself.
-func (m *Manager) ownState() epoch.PeerState {
-	return epoch.PeerState{
-		NodeID: m.o.NodeID, Epochs: m.lin.Epochs, Promised: m.lin.Promised, End: m.log.End(), First: m.log.FirstOffset(),
-		Complete: m.lin.Complete(), WritableMaster: m.writable, HAAddress: m.o.HAAddress, FileSize: m.log.FileSize(), Empty: m.lin.Empty,
-		Required: m.o.Required, InForce: m.lin.Required,
-	}
-}
-
-// OnRangeChecksum returns the CRC-32C of each stretch of [from, to), at most 65,536 of them, and how far they go.
-func (m *Manager) OnRangeChecksum(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
-	return m.sums.Range(ctx, from, to, stretch)
-}
 
 // follower is a slave with a link.
 type follower struct {
@@ -140,15 +60,16 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		id: r.NodeID, address: r.Address, downstream: r.Downstream, revoke: cancel, outside: !m.set.Has(ctx, r.Address, r.NodeID),
 		from: r.From, process: r.Process,
 	}
-	var a epoch.FollowAnswer
-	if err := m.do(ctx, func() (err error) { a, err = m.admit(r, tail, f); return err }); err != nil {
+	call := &followCall{request: r, tail: tail, follower: f}
+	if err := m.send(ctx, call); err != nil {
 		return err
 	}
+	a := call.answer
 	m.metrics.answered(a)
 	if f.gone == nil {
 		return send(a)
 	}
-	defer m.release(ctx, f)
+	defer m.notify(ctx, followerLeft{f})
 	if err := send(a); err != nil {
 		return err
 	}
@@ -176,7 +97,7 @@ func (m *Manager) required() epoch.Required {
 	return m.st.Lineage.Required
 }
 
-// admit decides on r and, where it may stream, grants the link. It runs as an op.
+// admit decides on r and, where it may stream, grants the link.
 func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (epoch.FollowAnswer, error) {
 	path := m.path
 	if len(path) == 0 {
@@ -190,7 +111,7 @@ func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (ep
 		if err := m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown); err != nil {
 			return a, err
 		}
-		m.stopWork(ErrSteppedDown)
+		m.stopTask(ErrSteppedDown)
 	}
 	a.HAAddress, a.Readable = m.o.HAAddress, m.log.Readable().Load()
 	switch a.Action {
@@ -242,13 +163,24 @@ func (m *Manager) reportDuplicate(id int64, remedy string) {
 }
 
 // release forgets f and its link, unless another has taken its place.
-func (m *Manager) release(ctx context.Context, f *follower) {
-	_ = m.do(context.WithoutCancel(ctx), func() error {
-		if m.followers[f.id] == f {
-			delete(m.followers, f.id)
-			m.links.Revoke(f.id, ErrLinkEnded)
-			m.reportDuplicate(f.id, "")
-		}
-		return nil
-	})
+func (m *Manager) release(f *follower) {
+	if m.followers[f.id] == f {
+		delete(m.followers, f.id)
+		m.links.Revoke(f.id, ErrLinkEnded)
+		m.reportDuplicate(f.id, "")
+	}
+}
+
+// OnRangeChecksum returns the CRC-32C of each stretch of [from, to), at most 65,536 of them, and how far they go.
+func (m *Manager) OnRangeChecksum(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
+	return m.sums.Range(ctx, from, to, stretch)
+}
+
+// dropFollowers ends all links to slaves and all puts that wait for them.
+func (m *Manager) dropFollowers(reason error) {
+	for id, f := range m.followers {
+		f.revoke(reason)
+		delete(m.followers, id)
+	}
+	m.links.Shut(reason)
 }

@@ -1,0 +1,183 @@
+package mastership
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+// envelope is an input on its way to the actor.
+type envelope struct {
+	in   input
+	done chan error
+}
+
+// task does what takes long or waits for the network. One runs at a time.
+type task struct {
+	cancel context.CancelCauseFunc
+	done   chan struct{}
+}
+
+// Run is the actor. It works until ctx ends, and is called once.
+func (m *Manager) Run(ctx context.Context) error {
+	defer close(m.ended)
+	for ctx.Err() == nil {
+		if m.task == nil {
+			m.startTask(ctx)
+		}
+		select {
+		case e := <-m.inbox:
+			e.done <- m.handle(e.in)
+		case <-m.task.done:
+			m.stopTask(nil)
+		case <-ctx.Done():
+		}
+	}
+	m.stopTask(ErrStopping)
+	return m.finish()
+}
+
+// send returns when the actor has handled in. An error of ctx means that it has not.
+func (m *Manager) send(ctx context.Context, in input) error {
+	e := envelope{in: in, done: make(chan error, 1)}
+	select {
+	case m.inbox <- e:
+		return <-e.done
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-m.ended:
+		return ErrStopping
+	}
+}
+
+// notify sends an input that cannot fail, also after ctx has ended. Tasks do not use it: the actor may wait for them.
+func (m *Manager) notify(ctx context.Context, in input) {
+	_ = m.send(context.WithoutCancel(ctx), in) // an actor that has ended has undone everything
+}
+
+// handle carries out the calls of peers and operators, which may stop the task, and passes on the rest.
+func (m *Manager) handle(in input) (err error) {
+	switch in := in.(type) {
+	case *promiseCall:
+		in.state, err = m.promise(in.request, in.peers)
+	case *followCall:
+		in.answer, err = m.admit(in.request, in.tail, in.follower)
+	case followerLeft:
+		m.release(in.follower)
+	case *holdCall:
+		in.hold, err = m.holdPuts(in.request)
+	case holdEnded:
+		m.endHold(in.hold)
+	case promoteCall:
+		err = m.claim(in)
+	case operatorLeft:
+		if m.order != nil {
+			m.order.force = false
+		}
+	case *demoteCall:
+		in.result, err = m.demote()
+	default:
+		err = m.handleReport(in)
+	}
+	return err
+}
+
+// handleReport carries out what the task reports. It never stops the task, which waits for the answer.
+func (m *Manager) handleReport(in input) error {
+	next := m.lin
+	switch in := in.(type) {
+	case *leadQuery:
+		in.state = m.leadState()
+	case candidacy:
+		if m.lin.Promised != in.seen || !m.lin.Role.Master() {
+			return errCandidacy
+		}
+		next.Candidate = in.key // a restart recognises the promises made to it
+		return m.save(next)
+	case won:
+		return m.lead(in.decision, in.end)
+	case blocked:
+		m.showBlocked(in.reason, in.remedy)
+	case yielded:
+		return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown)
+	case polled:
+		return m.watch(in.round.Peers)
+	case *linkQuery:
+		*in = linkQuery{lineage: m.lin, downstream: m.downstream(), path: m.lastPath}
+	case promiseLearned:
+		next.Promised = in.key
+		return m.save(next)
+	case historyChanges:
+		m.dropFollowers(ErrHistoryChanged)
+	case linked:
+		m.clean = false
+		m.path, m.lastPath = append([]int64{m.o.NodeID}, in.path...), in.path
+		return m.save(in.next)
+	case linkEnded:
+		m.path = nil
+	case caughtUp:
+		return m.save(epoch.CaughtUp(m.lin, in.flushed, m.o.Required))
+	case requiredLearned:
+		next.Required = next.Required.Follows(in.answer.Required, in.answer.WritableMaster)
+		return m.save(next)
+	default:
+		return fmt.Errorf("unknown input %T", in)
+	}
+	return nil
+}
+
+// startTask starts the task of the current role.
+func (m *Manager) startTask(ctx context.Context) {
+	run := m.runSlave
+	m.path = nil
+	switch {
+	case m.writable:
+		run, m.path = m.runMaster, []int64{m.o.NodeID}
+	case m.lin.Role.Master():
+		run = m.runStart
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	t := &task{cancel: cancel, done: make(chan struct{})}
+	m.task = t
+	go func() {
+		defer close(t.done)
+		run(ctx)
+	}()
+}
+
+// stopTask ends the task and waits for it, so that no append or truncation of an old role comes after the input that
+// ends the role. What the task was about to report is not carried out.
+func (m *Manager) stopTask(reason error) {
+	if m.task != nil {
+		m.task.cancel(reason)
+		<-m.task.done
+		m.task = nil
+	}
+}
+
+// finish ends all puts and links at the end of the process; the role stays.
+func (m *Manager) finish() error {
+	m.settle(ErrStopping)
+	m.setWritable(false, ErrStopping.Reason, "start the storage again")
+	m.dropFollowers(ErrStopping)
+	m.log.SetAhead(false)
+	return m.save(m.lin)
+}
+
+// stepDown makes the node a slave: durably first, then puts and links end. Unless the task asked for it, the caller
+// stops that too before it answers.
+func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
+	if err := m.save(next); err != nil {
+		return err
+	}
+	m.clean = false
+	m.settle(reason)
+	m.setWritable(false, errdefs.ReasonOf(reason), "send puts to the writable master")
+	m.log.SetAhead(false)
+	m.dropFollowers(reason)
+	m.metrics.changed(next.Role)
+	m.slog.Info("stepped down", "promise_epoch", next.Promised.Number, "reason", errdefs.ReasonOf(reason))
+	return nil
+}

@@ -1,0 +1,88 @@
+package mastership
+
+import (
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+// input is what the actor is asked to do. Fields after a blank line are its answer, set when send returns.
+type input any
+
+// Calls of peers and operators.
+type (
+	// promiseCall asks for a promise. peers may vouch for an epoch far above those of this node.
+	promiseCall struct {
+		request epoch.PromiseRequest
+		peers   []epoch.PeerState
+
+		state epoch.PeerState
+	}
+	// followCall asks for a link, followerLeft ends it.
+	followCall struct {
+		request  epoch.FollowRequest
+		tail     epoch.Tail
+		follower *follower
+
+		answer epoch.FollowAnswer
+	}
+	followerLeft struct{ follower *follower }
+	// holdCall has a master hold its puts back, for a Drain or, without a request, for a demotion. holdEnded undoes it.
+	holdCall struct {
+		request *epoch.DrainRequest
+
+		hold *hold
+	}
+	holdEnded struct{ hold *hold }
+	// promoteCall makes the node a master that does not accept writes yet, unless its lineage has changed since seen.
+	promoteCall struct {
+		seen     epoch.Lineage
+		decision epoch.LeadDecision
+		order    *order
+	}
+	// operatorLeft takes the force from a promotion that is waited for no longer.
+	operatorLeft struct{}
+	// demoteCall makes the node a slave.
+	demoteCall struct{ result Demoted }
+)
+
+// Reports of the task of a master.
+type (
+	// leadQuery asks what a start or a promotion is decided on.
+	leadQuery struct{ state epoch.LeadState }
+	// candidacy is about to ask the peers to promise key. The node itself had promised seen.
+	candidacy struct{ seen, key epoch.Key }
+	// won may begin, or resume, the epoch of decision on a log that is durable up to end.
+	won struct {
+		decision epoch.LeadDecision
+		end      int64
+	}
+	// blocked cannot accept writes yet.
+	blocked struct{ reason, remedy string }
+	// yielded has found a newer epoch at its start.
+	yielded struct{}
+	// polled has the states of a writable master's peers.
+	polled struct{ round round }
+)
+
+// Reports of a task that follows or copies.
+type (
+	// linkQuery asks what a new link starts with.
+	linkQuery struct {
+		lineage    epoch.Lineage
+		downstream []int64 // node ids below this node, itself included
+		path       []int64 // of the last upstream
+	}
+	// promiseLearned has found what the node may have promised before it lost its lineage.
+	promiseLearned struct{ key epoch.Key }
+	// historyChanges is about to truncate the log, or to take another list of epochs.
+	historyChanges struct{}
+	// linked is about to append what the upstream sends; path is what that named. linkEnded has stopped to.
+	linked struct {
+		next epoch.Lineage
+		path []int64
+	}
+	linkEnded struct{}
+	// caughtUp has on its disk all that the master had when the link began.
+	caughtUp struct{ flushed int64 }
+	// requiredLearned has a new answer of the upstream on ha.required.
+	requiredLearned struct{ answer epoch.FollowAnswer }
+)
