@@ -97,12 +97,13 @@ func (m *Manager) handleReport(in input) error {
 		next.Candidate = in.key // a restart recognises the promises made to it
 		return m.save(next)
 	case won:
-		return m.lead(in.decision, in.end)
+		return m.lead(in)
 	case blocked:
 		m.showBlocked(in.reason, in.remedy)
 	case yielded:
 		return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown)
 	case polled:
+		m.reached(in.round.From...)
 		return m.watch(in.round.Peers)
 	case *linkQuery:
 		*in = linkQuery{lineage: m.lin, downstream: m.downstream(), path: m.lastPath}

@@ -143,6 +143,7 @@ func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (ep
 	}
 	a.Token, f.gone = token, gone
 	m.followers[r.NodeID] = f
+	m.reached(r.Address)
 	return a, nil
 }
 

@@ -52,8 +52,9 @@ type (
 	candidacy struct{ seen, key epoch.Key }
 	// won may begin, or resume, the epoch of decision on a log that is durable up to end.
 	won struct {
-		decision epoch.LeadDecision
-		end      int64
+		decision  epoch.LeadDecision
+		end       int64
+		unreached []string // peers that a master has not asked before it resumes
 	}
 	// blocked cannot accept writes yet.
 	blocked struct{ reason, remedy string }

@@ -1,6 +1,7 @@
 package mastership_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -77,25 +78,6 @@ func opened(t *testing.T, n int) *cluster {
 	c.nodes[0].put("base|")
 	c.same("base|")
 	return c
-}
-
-func TestCleanStopContinuesUnasked(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		c := opened(t, 3)
-		m := c.nodes[0]
-		m.cleanStop()
-		c.nodes[1].isolated.Store(true)
-		c.nodes[2].isolated.Store(true)
-		m.start()
-		wait(0)
-		if l := m.m.State().Lineage; !m.isWritable() || len(l.Epochs) != 1 {
-			t.Fatalf("state %+v", m.m.State())
-		}
-		c.nodes[1].isolated.Store(false)
-		c.nodes[2].isolated.Store(false)
-		m.put("more|")
-		c.same("base|more|")
-	})
 }
 
 func TestAKilledMasterNeedsItsQuorum(t *testing.T) {
@@ -341,5 +323,48 @@ func TestALostLineageIsRelearntFromPeers(t *testing.T) {
 		s.isolated.Store(false)
 		c.until("complete", func() bool { return s.m.State().Lineage.Complete() })
 		c.same("base|")
+	})
+}
+
+func TestCleanStopResumesAloneAndNamesUnreachedPeers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := opened(t, 3)
+		m := c.nodes[0]
+		m.cleanStop()
+		c.nodes[1].isolated.Store(true)
+		c.nodes[2].isolated.Store(true)
+		m.start()
+		wait(0)
+		if l := m.m.State().Lineage; !m.isWritable() || len(l.Epochs) != 1 {
+			t.Fatalf("state %+v", m.m.State())
+		}
+		if got := m.m.State().Unreached; !slices.Equal(got, []string{"1", "2"}) {
+			t.Errorf("unreached: %v", got)
+		}
+		c.nodes[1].isolated.Store(false)
+		c.until("one peer is left", func() bool { return slices.Equal(m.m.State().Unreached, []string{"2"}) })
+		c.nodes[2].isolated.Store(false)
+		m.put("more|")
+		c.same("base|more|")
+	})
+}
+
+func TestCleanStopAsksPeersBeforeItAcceptsWrites(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := opened(t, 3)
+		old := c.nodes[0]
+		old.cleanStop()
+		if _, err := c.nodes[1].m.Promote(t.Context(), false); err != nil {
+			t.Fatal(err)
+		}
+		old.lostPromise = func(string, int64) bool {
+			if old.proc.Load().m.CheckWritable() == nil {
+				t.Error("the old master accepts writes before a peer has answered")
+			}
+			return false
+		}
+		old.start()
+		c.nodes[1].put("more|")
+		c.same("base|more|")
 	})
 }

@@ -47,14 +47,6 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 		return false, false, err
 	}
 	s := q.state
-	if s.Clean {
-		if d := epoch.DecideLead(s); d.Action == epoch.LeadContinue {
-			if err := m.links.Prepare(ctx); err != nil {
-				return false, false, err
-			}
-			return true, false, m.send(ctx, won{d, s.End})
-		}
-	}
 	r := m.set.Poll(ctx, epoch.Key{})
 	s.Peers, s.Waited, s.Diverged = r.Peers, waited || s.Promote, diverged
 	d := epoch.DecideLead(s)
@@ -72,6 +64,11 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 		return false, false, context.Cause(ctx)
 	}
 	switch d.Action {
+	case epoch.LeadContinue:
+		if err = m.links.Prepare(ctx); err == nil {
+			err = m.send(ctx, won{decision: d, end: s.End, unreached: without(m.o.Peers, r.From...)})
+		}
+		return err == nil, false, err
 	case epoch.LeadNow:
 		err := m.openNow(ctx, s.End, d)
 		if errors.Is(err, errCandidacy) {
@@ -111,7 +108,7 @@ func (m *Manager) openNow(ctx context.Context, end int64, d epoch.LeadDecision) 
 	if err != nil {
 		return err
 	}
-	return m.send(ctx, won{d, end})
+	return m.send(ctx, won{decision: d, end: end})
 }
 
 // withID gives a new candidacy its id.
@@ -143,9 +140,9 @@ func (m *Manager) showBlocked(reason, remedy string) {
 	m.waits(reason, remedy)
 }
 
-// lead begins the epoch of d at end, or goes on with it after a clean stop.
-func (m *Manager) lead(d epoch.LeadDecision, end int64) error {
-	next := m.lin
+// lead begins an epoch, or goes on with the last one after a clean stop.
+func (m *Manager) lead(w won) error {
+	d, end, next := w.decision, w.end, m.lin
 	if d.Action == epoch.LeadNow {
 		if m.lin.Candidate != d.Epoch || m.log.End() != end {
 			return errCandidacy
@@ -159,8 +156,10 @@ func (m *Manager) lead(d epoch.LeadDecision, end int64) error {
 	if d.Action == epoch.LeadNow {
 		m.slog.Info("accepts writes as master", "epoch", d.Epoch.Number, "start", end, "role", next.Role.String())
 	} else {
-		m.slog.Info("accepts writes again as master", "epoch", d.Epoch.Number, "end", end, "role", next.Role.String())
+		m.slog.Info("accepts writes again as master", "epoch", d.Epoch.Number, "end", end, "role", next.Role.String(),
+			"unreached_peers", w.unreached)
 	}
+	m.update(func(s *State) { s.Unreached = w.unreached })
 	m.clean, m.begun, m.path = false, end, []int64{m.o.NodeID}
 	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
 	m.log.SetAhead(true)

@@ -1,6 +1,8 @@
 package mastership
 
 import (
+	"slices"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -44,6 +46,8 @@ type State struct {
 	OtherRequired map[int64]int
 	// Duplicates are the remedies for brokerIds that two nodes use, by brokerId.
 	Duplicates map[int64]string
+	// Unreached are the peers that a master has not reached since it resumed its epoch after a clean stop.
+	Unreached []string
 
 	leads bool // the node is master of the last epoch, whether or not it holds puts back
 }
@@ -96,6 +100,15 @@ func (m *Manager) showLink(change func(up *Upstream), master string) {
 	})
 }
 
+// reached takes peers off the list of those that were not.
+func (m *Manager) reached(peers ...string) {
+	m.update(func(s *State) { s.Unreached = without(s.Unreached, peers...) })
+}
+
+func without(all []string, these ...string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(these, s) })
+}
+
 // waits says why the node does not accept writes.
 func (m *Manager) waits(reason, remedy string) {
 	changed := false
@@ -144,7 +157,9 @@ func (m *Manager) setWritable(open bool, reason, remedy string) {
 		s.leads = open
 		if open {
 			s.Master, s.Upstream = m.o.Address, Upstream{}
-		} else if s.Master == m.o.Address {
+			return
+		}
+		if s.Unreached = nil; s.Master == m.o.Address {
 			s.Master = ""
 		}
 	})
