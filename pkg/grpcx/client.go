@@ -35,6 +35,8 @@ type ClientOptions struct {
 	Providers  Providers
 	// MinBackoff and MaxBackoff bound the pause before the next try to connect, ConnectTimeout a try; 0: 100 ms, 5 s, 5 s.
 	MinBackoff, MaxBackoff, ConnectTimeout time.Duration
+	// KeepaliveTimeout ends a connection on which a ping or sent bytes stay without an answer; 0: 5 s.
+	KeepaliveTimeout time.Duration
 	// Dial makes the connections; nil: TCP, or a Unix socket for unix: addresses.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
@@ -75,7 +77,7 @@ func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc
 		grpc.WithDefaultCallOptions(
 			grpc.MaxCallRecvMsgSize(o.MaxMessage), grpc.MaxCallSendMsgSize(o.MaxMessage)),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
-			Time: keepaliveTime, Timeout: keepaliveTimeout, PermitWithoutStream: true,
+			Time: keepaliveTime, Timeout: cmp.Or(o.KeepaliveTimeout, keepaliveTimeout), PermitWithoutStream: true,
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{

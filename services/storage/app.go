@@ -116,12 +116,16 @@ func (a *app) introduce() {
 // lastWait is how long a stop waits for slaves to confirm what was put.
 const lastWait = time.Second
 
-// lastPuts ends the puts before the links end that they wait for. It stops first: no put is taken any more, the slaves in sync
-// get a moment to confirm the last ones, and what then still waits gets its status.
+// lastPuts ends the puts before the links end that they wait for. It stops first: with ha.failover a master hands over;
+// then no put is taken any more, the slaves in sync get a moment to confirm the last ones, and what still waits gets its
+// status.
 func (a *app) lastPuts(ctx context.Context) error {
 	<-ctx.Done()
 	now := time.Now()
 	a.stopped.Store(&now)
+	handOver, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.env.ActorBudget()/2)
+	defer cancel()
+	a.role.Retire(handOver)
 	a.store.Stop()
 	if k := min(a.master.InSync(), a.cfg.HA.Required); k > 0 {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWait)
@@ -258,10 +262,12 @@ func (a *app) openReplication() error {
 // openTopics makes what other nodes are called with, and the view of the topic table.
 func (a *app) openTopics() error {
 	c := a.cfg
+	o := grpcx.ClientOptions{TLS: c.TLS.TLS(), Log: a.env.Logger, MaxMessage: c.maxReply(), Providers: a.providers()}
+	if t := c.HA.FailoverTimeout; c.HA.Failover { // else a link that is back would be used only seconds later
+		o.MaxBackoff, o.ConnectTimeout, o.KeepaliveTimeout = min(t/8, time.Second), max(t/4, time.Second), max(t, time.Second)
+	}
 	var err error
-	a.dialer, err = grpcx.NewDialer(grpcx.ClientOptions{
-		TLS: c.TLS.TLS(), Log: a.env.Logger, MaxMessage: c.maxReply(), Providers: a.providers(),
-	})
+	a.dialer, err = grpcx.NewDialer(o)
 	if err != nil {
 		return err
 	}
@@ -313,6 +319,7 @@ func (a *app) openRole() error {
 		Required: c.HA.Required, RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, SyncFlush: c.FlushDiskType == syncFlush,
 		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, RollbackKeep: int64(c.HA.RollbackKeep),
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset, //nolint:gosec // bounded by Validate
+		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"),
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage}, links{a.master, a}, a.slave, a.peers)

@@ -547,3 +547,7 @@ func pass(d time.Duration) {
 }
 
 func (c *cell) disk() testkit.Store { return testkit.Store{FS: c.fs, Dir: bubbleRoot} }
+
+func (p *process) TakeOver(context.Context, string, epoch.DrainRequest) (int64, error) {
+	return 0, mastership.ErrNotTakenOver // these groups have no ha.failover
+}

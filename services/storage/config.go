@@ -79,6 +79,9 @@ type HA struct {
 	MasterRole            string        `yaml:"masterRole"`
 	Required              int           `yaml:"required"`
 	RefuseWithoutReplicas bool          `yaml:"refuseWithoutReplicas"`
+	Failover              bool          `yaml:"failover"`
+	FailoverTimeout       time.Duration `yaml:"failoverTimeout"`
+	Priority              int           `yaml:"priority"`
 	StartWait             time.Duration `yaml:"startWait"`
 	RollbackKeep          service.Size  `yaml:"rollbackKeep"`
 	FrameSize             service.Size  `yaml:"frameSize"`
@@ -127,13 +130,16 @@ func defaultConfig() *Config {
 		HATransferBatchSize: 32 << 10, HASlaveFallbehindMax: 256 << 20, SlaveTimeout: 5 * time.Second,
 		HA: HA{
 			Required: 1, StartWait: 3 * time.Second, RollbackKeep: 1 << 30, FrameSize: 256 << 10, MaxSlaves: 16, StartFrom: fromFirst,
+			FailoverTimeout: 3 * time.Second, Priority: 1,
 		},
 	}
 }
 
 // Validate checks every key and fills in what follows from others. The error names the key.
 func (c *Config) Validate() error {
-	for _, check := range []func() error{c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkTLS} {
+	for _, check := range []func() error{
+		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkFailover, c.checkTLS,
+	} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -352,6 +358,33 @@ func (c *Config) checkMasterRole() error {
 		return errdefs.Invalid("ha.masterRole", "%q is neither %s nor %s", c.HA.MasterRole, syncMaster, asyncMaster)
 	case c.BrokerRole != slave && c.HA.MasterRole != c.BrokerRole:
 		return errdefs.Invalid("ha.masterRole", "%s contradicts brokerRole %s", c.HA.MasterRole, c.BrokerRole)
+	}
+	return nil
+}
+
+// checkFailover refuses a group that could not elect a master without losing messages.
+func (c *Config) checkFailover() error {
+	ha, n := c.HA, len(c.HA.Peers)
+	switch {
+	case ha.FailoverTimeout < 500*time.Millisecond || ha.FailoverTimeout > 5*time.Minute:
+		return errdefs.Invalid("ha.failoverTimeout", "%v is not within 500ms and 5m", ha.FailoverTimeout)
+	case ha.Priority < 0 || ha.Priority > 100:
+		return errdefs.Invalid("ha.priority", "%d is not within 0 and 100", ha.Priority)
+	case !ha.Failover:
+	case n < 3:
+		return errdefs.Invalid("ha.failover", "needs 3 nodes or more, and ha.peers has %d", n).
+			WithRemedy("add nodes: after the loss of one, two have to store each put")
+	case ha.MasterRole != syncMaster:
+		return errdefs.Invalid("ha.failover", "would lose the last puts of an %s", asyncMaster).
+			WithRemedy("use %s in brokerRole and ha.masterRole; a put with acks 0 waits for no slave", syncMaster)
+	case 2*ha.Required >= n:
+		return errdefs.Invalid("ha.required", "%d is too high for ha.failover with %d nodes", ha.Required, n).
+			WithRemedy("set it to %d at most, or use %d nodes", (n-1)/2, 2*ha.Required+1)
+	case ha.MaxSlaves < n-1:
+		return errdefs.Invalid("ha.maxSlaves", "is %d; with ha.failover all %d peers follow the master", ha.MaxSlaves, n-1)
+	case c.Master.Address != "":
+		return errdefs.Invalid("master.address", "with ha.failover a slave follows the elected master").
+			WithRemedy("leave it out")
 	}
 	return nil
 }

@@ -57,7 +57,8 @@ func (a *app) status() *storagev1.StatusResponse {
 		RequiredInForce: rpc.RequiredInForce(st.Lineage.Required),
 		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(started), Version: a.env.Version,
 	}
-	if saved := st.Role.Master(); saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
+	out.Failover = a.failover()
+	if saved := st.Role.Master(); !a.cfg.HA.Failover && saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
 		is, other := slave, "promote"
 		if saved {
 			is, other = a.cfg.HA.MasterRole, "demote"
@@ -96,6 +97,20 @@ func (a *app) status() *storagev1.StatusResponse {
 		out.DiskFree = free
 	}
 	return out
+}
+
+// failover is nil without ha.failover.
+func (a *app) failover() *storagev1.FailoverStatus {
+	r, on := a.role.Readiness()
+	if !on {
+		return nil
+	}
+	return &storagev1.FailoverStatus{
+		GroupReady: r.GroupReason == "", GroupReason: r.GroupReason, GroupRemedy: r.GroupRemedy,
+		Obstacle: r.Obstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.Candidate,
+		Silence: durationpb.New(r.Silence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
+		Priority: int32(a.cfg.HA.Priority),
+	}
 }
 
 func (a *app) upstream(u mastership.Upstream) *storagev1.UpstreamStatus {

@@ -106,6 +106,8 @@ func TestRulesBite(t *testing.T) {
 		{"own module in pure", message + "/a.go", "package message\n" + imports(in("pkg/errdefs")), checkPure, ""},
 		{"clock in a test of pure", message + "/a_test.go", "package message\n" + imports("time"), checkPure, ""},
 		{"clock in a decision", epoch + "/a.go", "package epoch\n" + imports("time"), checkPure, "pure"},
+		{"time passed in", epoch + "/a.go", "package epoch\n" + imports("time") + "var t time.Time", checkPure, ""},
+		{"time read", epoch + "/a.go", "package epoch\n" + imports("time") + "var t time.Time = time.Now()", checkPure, "pure"},
 		{"os beside durable", epoch + "/a.go", "package epoch\n" + imports("os", in("pkg/durable")), checkPure, ""},
 		{"clock elsewhere", "pkg/durable/a.go", "package durable\n" + imports("time"), checkPure, ""},
 		{"long file", "pkg/vfs/a.go", "package vfs\n" + strings.Repeat("\n", maxFile), checkSizes, "vfs/a.go has 501 lines"},

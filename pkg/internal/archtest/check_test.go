@@ -107,7 +107,9 @@ func parse(tree fs.FS, name string) (source, string, error) {
 		if err != nil {
 			return source{}, "", err
 		}
-		src.imports = append(src.imports, p)
+		if p != "time" || i.Name != nil || !onlyTimeValues(file) {
+			src.imports = append(src.imports, p)
+		}
 	}
 	ast.Inspect(file, func(n ast.Node) bool {
 		fn, ok := n.(*ast.FuncDecl)
@@ -201,6 +203,18 @@ func serviceOf(p string) string {
 		return ""
 	}
 	return "services/" + parts[1]
+}
+
+// onlyTimeValues reports whether a file uses package time for its two types and nothing else: it has no clock then.
+func onlyTimeValues(file *ast.File) (only bool) {
+	for n := range ast.Preorder(file) {
+		if sel, ok := n.(*ast.SelectorExpr); ok && fmt.Sprint(sel.X) == "time" {
+			if only = sel.Sel.Name == "Time" || sel.Sel.Name == "Duration"; !only {
+				break
+			}
+		}
+	}
+	return only
 }
 
 // checkPure holds the pure packages against the world.

@@ -75,7 +75,7 @@ func table() map[string]string {
 		"services/storage/internal/damage":                 "check",
 		"services/storage/internal/repair":                 "message commitlog/overwrite epoch check",
 		"services/storage/internal/epoch":                  "durable vfs identity",
-		"services/storage/internal/mastership":             "epoch vfs watermark controlstream lineagefile rangehash replication backoff",
+		"services/storage/internal/mastership":             "epoch vfs watermark controlstream lineagefile rangehash replication backoff sleep",
 		"services/storage/internal/controlstream":          "epoch watermark",
 		"services/storage/internal/lineagefile":            "epoch durable vfs",
 		"services/storage/internal/rangehash":              "epoch",

@@ -48,6 +48,7 @@ func (l *Log) Append(b *Batch) (Appended, error) {
 	}
 	l.mu.Lock()
 	a, err := l.append(b, total)
+	l.noteAppend(err)
 	m := l.marks.Load()
 	l.mu.Unlock()
 	if err == nil {
@@ -235,6 +236,7 @@ func (l *Log) fillUp(free int64) error {
 func (l *Log) AppendRaw(offset int64, bodies [][]byte) (n int, err error) {
 	l.mu.Lock()
 	n, err = l.appendRaw(offset, bodies)
+	l.noteAppend(err)
 	m, end := l.marks.Load(), l.end
 	l.mu.Unlock()
 	if n > 0 {

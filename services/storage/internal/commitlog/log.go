@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -30,6 +31,8 @@ type Log struct {
 	faulted chan struct{} // closed with the fault
 	closed  atomic.Bool
 	own     atomic.Int64 // see OwnFrom
+
+	noSpace atomic.Pointer[time.Time] // when the last append failed on a full disk; nil: it did not
 
 	ahead   atomic.Bool
 	lost    atomic.Int64  // end of what the disk could not read last

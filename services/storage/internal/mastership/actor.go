@@ -1,8 +1,10 @@
 package mastership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -23,6 +25,11 @@ type task struct {
 // Run is the actor. It works until ctx ends, and is called once.
 func (m *Manager) Run(ctx context.Context) error {
 	defer close(m.ended)
+	var heartbeats sync.WaitGroup
+	defer heartbeats.Wait()
+	if m.o.Failover {
+		heartbeats.Go(func() { m.runHeartbeats(ctx) })
+	}
 	for ctx.Err() == nil {
 		if m.task == nil {
 			m.startTask(ctx)
@@ -30,6 +37,8 @@ func (m *Manager) Run(ctx context.Context) error {
 		select {
 		case e := <-m.inbox:
 			e.done <- m.handle(e.in)
+		case <-m.ticks:
+			m.tick()
 		case <-m.task.done:
 			m.stopTask(nil)
 		case <-ctx.Done():
@@ -76,6 +85,8 @@ func (m *Manager) handle(in input) (err error) {
 		if m.order != nil {
 			m.order.force = false
 		}
+	case *takeOverCall:
+		in.election, err = m.takeOver(in.from)
 	case *demoteCall:
 		in.result, err = m.demote()
 	default:
@@ -101,7 +112,7 @@ func (m *Manager) handleReport(in input) error {
 	case blocked:
 		m.showBlocked(in.reason, in.remedy)
 	case yielded:
-		return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown)
+		return m.yield()
 	case polled:
 		m.reached(in.round.From...)
 		return m.watch(in.round.Peers)
@@ -113,11 +124,12 @@ func (m *Manager) handleReport(in input) error {
 	case historyChanges:
 		m.dropFollowers(ErrHistoryChanged)
 	case linked:
-		m.clean = false
-		m.path, m.lastPath = append([]int64{m.o.NodeID}, in.path...), in.path
+		m.clean, m.lastPath = false, in.path
+		m.setPath(in.path)
+		in.next.Group = m.lin.Group // a tick may have changed it since the task asked
 		return m.save(in.next)
 	case linkEnded:
-		m.path = nil
+		m.setPath(nil)
 	case caughtUp:
 		return m.save(epoch.CaughtUp(m.lin, in.flushed, m.o.Required))
 	case requiredLearned:
@@ -131,13 +143,16 @@ func (m *Manager) handleReport(in input) error {
 
 // startTask starts the task of the current role.
 func (m *Manager) startTask(ctx context.Context) {
-	run := m.runSlave
-	m.path = nil
+	m.setPath(nil)
+	el, master := m.election, m.master.addr
+	run := func(ctx context.Context) { m.runSlave(ctx, master) }
 	switch {
 	case m.writable:
-		run, m.path = m.runMaster, []int64{m.o.NodeID}
+		run = m.runMaster
 	case m.lin.Role.Master():
 		run = m.runStart
+	case el != nil:
+		run = func(ctx context.Context) { el.failure = m.runElection(ctx, el) }
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	t := &task{cancel: cancel, done: make(chan struct{})}
@@ -156,6 +171,19 @@ func (m *Manager) stopTask(reason error) {
 		<-m.task.done
 		m.task = nil
 	}
+	if m.election != nil {
+		m.conclude(cmp.Or(reason, m.election.failure))
+	}
+}
+
+// setPath records the node ids from the upstream to the master; nil: there is no upstream.
+func (m *Manager) setPath(above []int64) {
+	m.path = append([]int64{m.o.NodeID}, above...)
+	m.update(func(s *State) {
+		if s.upstreamID = epoch.None; len(above) > 0 {
+			s.upstreamID = above[0]
+		}
+	})
 }
 
 // finish ends all puts and links at the end of the process; the role stays.
@@ -178,7 +206,15 @@ func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
 	m.setWritable(false, errdefs.ReasonOf(reason), "send puts to the writable master")
 	m.log.SetAhead(false)
 	m.dropFollowers(reason)
-	m.metrics.changed(next.Role)
+	m.metrics.roles.add(next.Role.String())
 	m.slog.Info("stepped down", "promise_epoch", next.Promised.Number, "reason", errdefs.ReasonOf(reason))
 	return nil
+}
+
+// yield steps down without a promise: a peer knows of a newer epoch, or the node has to be elected again.
+func (m *Manager) yield() error {
+	if m.writable {
+		m.consult((*epoch.Elector).Outranked)
+	}
+	return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown)
 }

@@ -22,6 +22,9 @@ type cluster struct {
 	t     *testing.T
 	nodes []*node
 	ids   atomic.Uint64
+	// What confirms has seen.
+	confirmed []string
+	masters   []int64
 }
 
 // proc is what others reach of a running node.
@@ -43,7 +46,8 @@ type node struct {
 	args     []replication.StreamArgs
 	boot     int
 	clean    bool
-	isolated atomic.Bool // from everybody
+	isolated atomic.Bool    // from everybody
+	drops    [5]atomic.Bool // by node: what is sent to it is lost silently
 	dead     atomic.Bool
 	proc     atomic.Pointer[proc]
 	stop     func() error
@@ -102,10 +106,16 @@ var errUnreachable = errors.New("connection refused")
 func (n *node) call(addr string) (*proc, error) {
 	u := n.c.at(addr)
 	p := u.proc.Load()
-	if p == nil || p.ctx.Err() != nil || u.dead.Load() || u.isolated.Load() || n.isolated.Load() {
+	if p == nil || p.ctx.Err() != nil || u.dead.Load() || u.isolated.Load() || n.isolated.Load() || n.drops[u.o.NodeID].Load() {
 		return nil, errUnreachable
 	}
 	return p, nil
+}
+
+// silent reports whether nothing comes back from addr.
+func (n *node) silent(addr string) bool {
+	u := n.c.at(addr)
+	return n.drops[u.o.NodeID].Load() || u.drops[n.o.NodeID].Load()
 }
 
 // start runs the node on what its disk has.

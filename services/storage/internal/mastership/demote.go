@@ -10,11 +10,15 @@ import (
 type Demoted struct {
 	End          int64 // of the log, bytes
 	AlreadySlave bool
+	Successor    string // address of the node that has taken over, if one has
 }
 
 // Demote makes a master a slave, durably: puts are refused, those that wait are given a moment, links end. It also
-// gives a promotion up that has not ended in an epoch.
+// gives a promotion up that has not ended in an epoch. With ha.failover a slave takes over if one can.
 func (m *Manager) Demote(ctx context.Context) (Demoted, error) {
+	if successor := m.handOver(ctx); successor != "" && !m.State().leads {
+		return Demoted{End: m.log.End(), Successor: successor}, nil
+	}
 	held := &holdCall{}
 	if err := m.send(ctx, held); err != nil {
 		return Demoted{}, err
@@ -36,6 +40,7 @@ func (m *Manager) demote() (Demoted, error) {
 	if err := m.stepDown(epoch.SteppedDown(m.lin), ErrDemoted); err != nil {
 		return out, err
 	}
+	m.consult((*epoch.Elector).Demoted)
 	m.stopTask(ErrDemoted)
 	return out, nil
 }

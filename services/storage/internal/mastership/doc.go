@@ -1,31 +1,28 @@
-// Package mastership runs the decisions of package epoch: it owns the lineage file, makes a storage master or slave, answers its
-// peers, and holds the link to the upstream. Package epoch decides; this package saves the decision, acts on it, and only then answers.
+// Package mastership carries out the decisions of package epoch: it owns the lineage file, makes a storage master or
+// slave, answers its peers, and holds the link to the upstream. It saves a decision, acts on it, and only then answers.
 //
-//	         Promise, Follow (from peers)
-//	                    │ ops, one at a time
-//	                    ▼
-//	┌──────────── the goroutine of Run ────────────┐      owns lineage, promise, links granted
-//	│   starting ───────▶ runMaster                │
-//	│      │  ▲              │                     │      one of the three works runs at a time, in a
-//	│      ▼  │ Promote      ▼ Demote              │      goroutine of its own; what it wants changed
-//	│   following ◀──────────┘                     │      it hands in as an op
-//	└──────────────────────────────────────────────┘
+//	peers, operators ── calls ──▶ ┌───────┐ ── starts, stops ──▶ one task: runSlave, runElection, runStart or runMaster
+//	heartbeats ──────── ticks ──▶ │ actor │ ◀───── reports ─────
+//	                              └───────┘ ──▶ State: for puts, Status and the answers to heartbeats
 //
-// starting polls the peers, copies the best-ranked log, has a new epoch promised and begins it. runMaster moves Readable and looks
-// every few seconds for a newer master. following finds the upstream, follows it (rollback kept and synced; checkpoint, then log
-// truncated and synced; list saved; append) and takes its reports: Readable, revocation. A step-down is saved first, then links and
-// waiting puts end (FLUSH_SLAVE_TIMEOUT), then it is answered.
+// The actor (Run) alone changes role, lineage and the links of slaves; inputs.go lists what it is asked. What waits for
+// the network is a task. An input that ends a role stops the task and waits for it, so that no append or truncation of
+// the old role comes after a promise. Enter and Leave give package store the same for its appends.
 //
-// A work that has to end is cancelled and waited for inside the op that ends it, so that no append, truncation or save of an old role
-// can come after a promise. Enter and Leave give store the same for its appends.
+//   - runSlave finds the upstream and follows it, in the order that survives a crash: links below end; what goes is
+//     kept under rollback/ and synced; checkpoint and log are truncated and synced; the list is saved; bytes are appended.
+//   - runStart is a master that does not accept writes yet, after a start or a promotion: it polls the peers, copies
+//     the best-ranked log, has an epoch promised and begins it. It goes on until it has, or is demoted.
+//   - runElection does the same for a slave with ha.failover, once: if it fails, the node follows again.
+//   - runMaster moves Readable and, without heartbeats, polls the peers for a newer master.
 //
-// Orders of an operator, Promote (package change) and Demote, are ops like those of peers. A promoted node is a starting master
-// from the moment at which the order is durable. A planned change asks the writable master to hold its puts back first: Drain is a
-// call that stays open, so that a candidate that dies or gives up lets the puts in again by ending it.
+// A planned change (Promote, OnTakeOver) first asks the master to hold its puts back. Drain is a call that stays open,
+// so that a candidate that dies lets them in again. It only keeps the pause short: what a master takes in spite of it is
+// copied after the promises.
 //
-// In RocketMQ this is ReplicasManager with AutoSwitchHAService; HAClient's loop of reconnects is here, its bytes are in package
-// replication.
+// In RocketMQ this is ReplicasManager with AutoSwitchHAService, and the controller; HAClient's loop of reconnects is
+// here, its bytes are in package replication.
 //
-// What this package does not do: it moves no bytes of the log over the network, knows no gRPC, and truncates nothing that epoch
-// did not ask for.
+// What this package does not do: it moves no bytes of the log over the network, knows no gRPC, and truncates nothing
+// that epoch did not ask for.
 package mastership

@@ -66,8 +66,8 @@ func (m *Manager) quiet(ctx context.Context) int64 {
 // OnDrain holds puts back for a node that is about to be promoted: send gets the end of the log when the waiting puts have ended.
 // It returns when ctx ends, which lets puts in again, or when the epoch has ended.
 func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(end int64) error) error {
-	if r.Cluster != m.o.Cluster || r.BrokerName != m.o.BrokerName {
-		return ErrWrongCluster.With("cluster", m.o.Cluster).With("broker_name", m.o.BrokerName)
+	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
+		return err
 	}
 	call := &holdCall{request: &r}
 	if err := m.send(ctx, call); err != nil {

@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
@@ -30,6 +33,7 @@ type memLog struct {
 	ahead                      bool
 	complete                   int // calls of MarkComplete
 	step                       func(name string) error
+	full, stalled              atomic.Bool
 	steps                      []string
 }
 
@@ -409,6 +413,11 @@ func (n *node) Pull(ctx context.Context, a replication.StreamArgs) error {
 		if err := w.Wait(ctx, n.log.End()+1); err != nil {
 			return err
 		}
+		for n.silent(a.Addr) { // TCP sends again
+			if !sleep.For(ctx, 200*time.Millisecond) {
+				return context.Cause(ctx)
+			}
+		}
 		b, release, err := u.log.View(n.log.End(), 5)
 		if err != nil {
 			return err
@@ -424,6 +433,13 @@ func (n *node) Pull(ctx context.Context, a replication.StreamArgs) error {
 // Promise, Follow and RangeChecksum are what rpc does over gRPC.
 func (n *node) Promise(ctx context.Context, addr string, p epoch.PromiseRequest) (epoch.PeerState, error) {
 	u, err := n.call(addr)
+	if n.silent(addr) {
+		if err == nil { // only the answer is lost
+			u.m.OnPromise(ctx, p)
+		}
+		<-ctx.Done()
+		return epoch.PeerState{}, ctx.Err()
+	}
 	if err != nil || n.lostPromise != nil && n.lostPromise(addr, p.Epoch.Number) {
 		return epoch.PeerState{}, errUnreachable
 	}
@@ -507,3 +523,15 @@ func (s *control) Recv() (epoch.FollowAnswer, error) {
 }
 
 func (s *control) Close() { s.cancel() }
+
+func (n *node) TakeOver(ctx context.Context, addr string, r epoch.DrainRequest) (int64, error) {
+	u, err := n.call(addr)
+	if err != nil {
+		return 0, err
+	}
+	return u.m.OnTakeOver(ctx, r)
+}
+
+func (l *memLog) Health() (full, busy bool, done int64) {
+	return l.full.Load(), l.stalled.Load(), l.End()
+}

@@ -65,7 +65,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		return err
 	}
 	a := call.answer
-	m.metrics.answered(a)
+	m.metrics.answers.add(a.Action.String(), a.Reason)
 	if f.gone == nil {
 		return send(a)
 	}
@@ -99,16 +99,12 @@ func (m *Manager) required() epoch.Required {
 
 // admit decides on r and, where it may stream, grants the link.
 func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (epoch.FollowAnswer, error) {
-	path := m.path
-	if len(path) == 0 {
-		path = []int64{m.o.NodeID}
-	}
 	a, down := epoch.DecideFollow(epoch.Upstream{
 		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Lineage: m.lin, Writable: m.writable,
-		End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(), MaxFrame: m.o.MaxFrame, Path: path, Tail: tail,
+		End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(), MaxFrame: m.o.MaxFrame, Path: m.path, Tail: tail,
 	}, r)
 	if down {
-		if err := m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown); err != nil {
+		if err := m.yield(); err != nil {
 			return a, err
 		}
 		m.stopTask(ErrSteppedDown)

@@ -40,6 +40,12 @@ type (
 	}
 	// operatorLeft takes the force from a promotion that is waited for no longer.
 	operatorLeft struct{}
+	// takeOverCall makes a slave of the epoch from a candidate.
+	takeOverCall struct {
+		from epoch.Key
+
+		election *election
+	}
 	// demoteCall makes the node a slave.
 	demoteCall struct{ result Demoted }
 )
@@ -58,7 +64,7 @@ type (
 	}
 	// blocked cannot accept writes yet.
 	blocked struct{ reason, remedy string }
-	// yielded has found a newer epoch at its start.
+	// yielded does not become master by its start.
 	yielded struct{}
 	// polled has the states of a writable master's peers.
 	polled struct{ round round }

@@ -30,25 +30,31 @@ type Manager struct {
 	promoting atomic.Bool
 
 	inbox chan envelope
+	ticks signal        // the Elector knows something new
+	beats []signal      // by peer: a heartbeat is due
 	ended chan struct{} // closed when Run has returned
 
 	gate    sync.RWMutex // held for reading during an append
 	refusal atomic.Pointer[errdefs.Error]
 
-	mu sync.Mutex // guards st
-	st State
+	mu      sync.Mutex // guards st and elector; never held while waiting
+	st      State
+	elector *epoch.Elector // nil without ha.failover
 
 	// Owned by the actor.
-	lin       epoch.Lineage
-	writable  bool
-	begun     int64 // end of the log when this process last began to accept writes
-	clean     bool  // the last stop was clean, and nothing has happened since
-	task      *task
-	path      []int64 // node ids from this node to the master, while there is a link
-	lastPath  []int64 // of the last upstream
-	followers map[int64]*follower
-	hold      *hold  // puts are held back though the node is a writable master
-	order     *order // a promotion that is under way
+	lin         epoch.Lineage
+	writable    bool
+	begun       int64 // end of the log when this process last began to accept writes
+	clean       bool  // the last stop was clean, and nothing has happened since
+	task        *task
+	path        []int64 // node ids from this node to the master, while there is a link
+	lastPath    []int64 // of the last upstream
+	followers   map[int64]*follower
+	hold        *hold  // puts are held back though the node is a writable master
+	order       *order // a promotion that is under way
+	election    *election
+	master      master
+	refusedVote logOnce
 }
 
 // Open reads the lineage, takes stock of how the last run ended, and saves that: afterwards a second crash cannot hide the
@@ -61,11 +67,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	m := &Manager{
 		o: o, log: log, links: links, set: o.set(calls), sums: rangehash.New(log), saved: lineagefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
-		replicator: replicator, process: uint64(randomID()),
-	}
-	var err error
-	if m.metrics, err = newInstruments(o.Meter, m); err != nil {
-		return nil, err
+		replicator: replicator, process: uint64(randomID()), ticks: newSignal(), st: State{upstreamID: epoch.None},
 	}
 	next, err := m.load()
 	if err != nil {
@@ -75,7 +77,14 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		return nil, err
 	}
 	m.update(func(s *State) { s.Reason, s.Remedy = reasonStarting, "wait, or look at Status again" })
-	return m, nil
+	if o.Failover {
+		m.elector = epoch.NewElector(o.failover(), m.self())
+		for range o.Peers {
+			m.beats = append(m.beats, newSignal())
+		}
+	}
+	m.metrics, err = newInstruments(o.Meter, m)
+	return m, err
 }
 
 // load reads the lineage as it is after this start.
@@ -83,6 +92,9 @@ func (m *Manager) load() (epoch.Lineage, error) {
 	boot := epoch.Boot{
 		Role: m.o.Role, Clean: m.o.Recovery.Clean, ID: m.o.BootID, SyncFlush: m.o.SyncFlush,
 		First: m.log.FirstOffset(), End: m.log.End(), Lost: m.o.Recovery.Lost > 0, Required: m.o.Required,
+	}
+	if m.o.Failover {
+		boot.Peers = epoch.PeersHash(m.o.Peers)
 	}
 	l, found, backup, err := m.saved.Read()
 	if err != nil {
@@ -104,7 +116,7 @@ func (m *Manager) load() (epoch.Lineage, error) {
 		l.Held = max(l.Held, boot.End+lost)
 	}
 	l = epoch.Booted(l, boot)
-	if l.Role.Master() != m.o.Role.Master() {
+	if l.Role.Master() != m.o.Role.Master() && !m.o.Failover {
 		m.slog.Warn("the saved role holds, not the configured one; promote or demote to change it",
 			"role", l.Role.String(), "configured", m.o.Role.String())
 	}

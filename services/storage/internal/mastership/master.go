@@ -21,7 +21,7 @@ func (m *Manager) runMaster(ctx context.Context) {
 			Sync: l.Role == epoch.RoleSyncMaster && m.o.Required > 0, Refuse: m.o.RefuseWithoutReplicas,
 		})
 	})
-	if len(m.o.Peers) > 0 {
+	if len(m.o.Peers) > 0 && !m.o.Failover {
 		m.watchPeers(ctx)
 		cancel()
 	}
@@ -33,7 +33,7 @@ func (m *Manager) watchPeers(ctx context.Context) {
 	t := time.NewTicker(m.o.WatchEvery)
 	defer t.Stop()
 	for ctx.Err() == nil {
-		_ = m.send(ctx, polled{m.set.Poll(ctx, epoch.Key{})}) // tried again with the next answers
+		_ = m.send(ctx, polled{m.set.Poll(ctx)}) // tried again with the next answers
 		if !m.State().leads {
 			return
 		}
@@ -48,7 +48,7 @@ func (m *Manager) watchPeers(ctx context.Context) {
 func (m *Manager) watch(states []epoch.PeerState) error {
 	switch {
 	case epoch.Outranked(m.lin, states):
-		return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown)
+		return m.yield()
 	case epoch.Contested(m.lin, states):
 		return m.stopWrites()
 	}

@@ -2,9 +2,8 @@ package mastership
 
 import (
 	"cmp"
-	"crypto/rand"
-	"encoding/binary"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -56,6 +55,12 @@ type Options struct {
 	Legacy        bool
 	LegacyFirst   int64
 
+	// Failover: the nodes elect a master after FailoverTimeout (3 s) without one. It implies RefuseWithoutReplicas.
+	// Priority 0 is never elected. A disk that ends no write for FlushTimeout (5 s) counts as stalled.
+	Failover                      bool
+	Priority                      int
+	FailoverTimeout, FlushTimeout time.Duration
+
 	Recovery Recovery
 	BootID   string
 
@@ -88,6 +93,13 @@ func (o Options) withDefaults() Options {
 	o.BackoffMin = cmp.Or(o.BackoffMin, 200*time.Millisecond)
 	o.BackoffMax = cmp.Or(o.BackoffMax, 5*time.Second)
 	o.MaxFrame = cmp.Or(o.MaxFrame, 256<<10)
+	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
+	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
+	if f := o.failover(); o.Failover {
+		// Peers wait for a promotion, and a master for its slaves, no longer than FailoverTimeout.
+		o.CallTimeout, o.BackoffMax = min(o.CallTimeout, f.Round()), min(o.BackoffMax, 2*f.Interval())
+		o.RefuseWithoutReplicas = true
+	}
 	if o.MasterRole == epoch.RoleUnset {
 		o.MasterRole = o.defaultMasterRole()
 	}
@@ -145,13 +157,12 @@ func (o Options) backoff() backoff.Backoff {
 	return backoff.Backoff{Min: o.BackoffMin, Max: o.BackoffMax}
 }
 
-// randomID returns a random id, never 0.
-func randomID() epoch.ID {
-	for {
-		var b [8]byte
-		_, _ = rand.Read(b[:]) // never fails
-		if id := epoch.ID(binary.LittleEndian.Uint64(b[:])); id != 0 {
-			return id
-		}
+func (o Options) failover() epoch.Failover {
+	return epoch.Failover{
+		NodeID: o.NodeID, Peers: o.Peers, Required: o.Required, Priority: o.Priority,
+		Timeout: o.FailoverTimeout, StallTimeout: o.FlushTimeout, Jitter: rand.N[time.Duration],
 	}
 }
+
+// randomID returns a random id, never 0.
+func randomID() epoch.ID { return epoch.ID(max(1, rand.Uint64())) }

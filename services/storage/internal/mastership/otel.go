@@ -2,61 +2,91 @@ package mastership
 
 import (
 	"context"
+	"errors"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
-
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
-// Instruments: storage.role.changes ({change}, by role), storage.follow.answers ({answer}, by action and reason),
-// storage.role.epoch ({epoch}), storage.role.open ({master}).
+// instruments are the counters of this package; gauges lists the rest.
 type instruments struct {
-	changes metric.Int64Counter
-	answers metric.Int64Counter
+	roles, answers, elections, masters, refused counter
 }
 
-func newInstruments(meter metric.Meter, m *Manager) (i instruments, err error) {
+// counter counts by the values of its labels.
+type counter struct {
+	metric.Int64Counter
+	labels []string
+}
+
+func (c counter) add(values ...string) { c.addN(1, values...) }
+
+func (c counter) addN(n int64, values ...string) {
+	attrs := make([]attribute.KeyValue, len(values))
+	for i, v := range values {
+		attrs[i] = attribute.String(c.labels[i], v)
+	}
+	c.Add(context.Background(), n, metric.WithAttributes(attrs...))
+}
+
+func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 	if meter == nil {
-		meter = noop.NewMeterProvider().Meter("role")
+		meter = noop.Meter{}
 	}
-	if i.changes, err = meter.Int64Counter("storage.role.changes", metric.WithUnit("{change}"),
-		metric.WithDescription("Openings and step-downs, by the role that came of it.")); err != nil {
-		return i, err //nolint:wrapcheck // names the instrument
+	errs := []error{m.gauges(meter)}
+	count := func(name, unit, about string, labels ...string) counter {
+		c, err := meter.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(about))
+		errs = append(errs, err)
+		return counter{c, labels}
 	}
-	if i.answers, err = meter.Int64Counter("storage.follow.answers", metric.WithUnit("{answer}"),
-		metric.WithDescription("First answers to slaves that want to follow, by action and reason.")); err != nil {
-		return i, err //nolint:wrapcheck // names the instrument
+	i := instruments{
+		roles: count("storage.role.changes", "{change}", "Changes of the role, by the role that came of it.", "role"),
+		answers: count("storage.follow.answers", "{answer}",
+			"First answers to slaves that want to follow, by action and reason.", "action", "reason"),
+		elections: count("storage.elections", "{election}", "Candidacies of this node, by result.", "result"),
+		masters:   count("storage.master.changes", "{change}", "Times that this node became master, by cause.", "cause"),
+		refused:   count("storage.puts.refused", "{put}", "Puts that were answered NOT_MASTER, by reason.", "reason"),
 	}
-	number, err := meter.Int64ObservableGauge("storage.role.epoch", metric.WithUnit("{epoch}"),
-		metric.WithDescription("The last epoch of this node's log."))
-	if err != nil {
-		return i, err //nolint:wrapcheck // names the instrument
+	if err := errors.Join(errs...); err != nil || !m.o.Failover {
+		return i, err
 	}
-	open, err := meter.Int64ObservableGauge("storage.role.open", metric.WithUnit("{master}"),
-		metric.WithDescription("1 on a writable master, else 0."))
-	if err != nil {
-		return i, err //nolint:wrapcheck // names the instrument
+	// A series that begins at 1 shows no increase.
+	for _, result := range []string{"elected", "lost", "yielded"} {
+		i.elections.addN(0, result)
 	}
-	_, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		s := m.State()
-		o.ObserveInt64(number, s.Lineage.Epochs.Last().Number)
-		v := int64(0)
-		if s.Writable {
-			v = 1
-		}
-		o.ObserveInt64(open, v)
-		return nil
-	}, number, open)
-	return i, err //nolint:wrapcheck // names the instrument
+	for _, cause := range []string{"failover", "planned", "operator"} {
+		i.masters.addN(0, cause)
+	}
+	return i, nil
 }
 
-func (i instruments) changed(r epoch.Role) {
-	i.changes.Add(context.Background(), 1, metric.WithAttributes(attribute.String("role", r.String())))
-}
-
-func (i instruments) answered(a epoch.FollowAnswer) {
-	i.answers.Add(context.Background(), 1, metric.WithAttributes(
-		attribute.String("action", a.Action.String()), attribute.String("reason", a.Reason)))
+func (m *Manager) gauges(meter metric.Meter) error {
+	var errs []error
+	gauge := func(name, unit, about string, value func() int64) {
+		_, err := meter.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(about),
+			metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+				o.Observe(value())
+				return nil
+			}))
+		errs = append(errs, err)
+	}
+	one := map[bool]int64{true: 1}
+	gauge("storage.role.epoch", "{epoch}", "The last epoch of this node's log.",
+		func() int64 { return m.State().Lineage.Epochs.Last().Number })
+	gauge("storage.role.open", "{master}", "1 on a writable master, else 0.",
+		func() int64 { return one[m.State().Writable] })
+	if !m.o.Failover {
+		return errors.Join(errs...)
+	}
+	gauge("storage.failover.ready", "{group}", "1 while the group would survive the loss of its master, else 0.",
+		func() int64 { r, _ := m.Readiness(); return one[r.GroupReason == ""] })
+	_, err := meter.Float64ObservableGauge("storage.master.silence", metric.WithUnit("s"),
+		metric.WithDescription("Time since a master was last known to serve."),
+		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
+			r, _ := m.Readiness()
+			o.Observe(r.Silence.Seconds())
+			return nil
+		}))
+	return errors.Join(append(errs, err)...)
 }

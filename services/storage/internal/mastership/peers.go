@@ -35,19 +35,35 @@ type round struct {
 	silent []string // addresses of the others, with what was wrong
 }
 
-// Poll asks all peers at once to promise key; with the zero key it only asks for their state.
-func (s peerSet) Poll(ctx context.Context, key epoch.Key) round {
+// Poll asks all peers for their state.
+func (s peerSet) Poll(ctx context.Context) round {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	req := s.Self
-	req.Epoch = key
+	return s.ask(ctx, s.Self, func(round) {})
+}
+
+// ask sends req to all peers at once. After each answer it calls progress, which may end ctx, with those so far.
+func (s peerSet) ask(ctx context.Context, req epoch.PromiseRequest, progress func(round)) (r round) {
 	states := make([]epoch.PeerState, len(s.Others))
-	errs := make([]error, len(s.Others))
+	errs := slices.Repeat([]error{ErrSilent}, len(s.Others))
+	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for i, addr := range s.Others {
-		wg.Go(func() { states[i], errs[i] = s.Promise(ctx, addr, req) })
+		wg.Go(func() {
+			h, err := s.Promise(ctx, addr, req)
+			mu.Lock()
+			defer mu.Unlock()
+			states[i], errs[i] = h, err
+			r = s.sort(states, errs)
+			progress(r)
+		})
 	}
 	wg.Wait()
+	return r
+}
+
+// sort parts the answers that count from the others.
+func (s peerSet) sort(states []epoch.PeerState, errs []error) round {
 	ids := []int64{s.Self.NodeID}
 	var r round
 	for i, h := range states {
@@ -81,7 +97,7 @@ func (s peerSet) Has(ctx context.Context, addr string, id int64) bool {
 		return true
 	}
 	s.Timeout /= 3
-	s.Poll(ctx, epoch.Key{})
+	s.Poll(ctx)
 	_, seen := s.Seen.Load(id)
 	return seen
 }

@@ -27,6 +27,8 @@ type Log interface {
 	// CompleteEnd returns the end of the last complete record.
 	CompleteEnd() (int64, error)
 	SetAhead(on bool)
+	// Health returns the fields of epoch.Disk without waiting for the disk.
+	Health() (full, busy bool, done int64)
 
 	// The others take bytes away, durably on return.
 
@@ -76,4 +78,6 @@ type Peers interface {
 	RangeChecksum(ctx context.Context, addr string, from, to, stretch int64) (sums []uint32, upTo int64, err error)
 	// Drain returns the end of the master's log, which holds its puts back until release is called or ctx ends.
 	Drain(ctx context.Context, addr string, r epoch.DrainRequest) (end int64, release func(), err error)
+	// TakeOver returns the number of the epoch that the slave has begun in place of that of r.
+	TakeOver(ctx context.Context, addr string, r epoch.DrainRequest) (int64, error)
 }

@@ -3,6 +3,8 @@ package mastership
 import (
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -16,20 +18,31 @@ var ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongC
 var ErrTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar, "the epoch lies too far above every one that this node and its peers know of").
 	WithRemedy("find out who asks: a node of this group asks for one more than its peers know of. Then promote the node that is to be master")
 
+// checkCaller refuses a node of another group.
+func (m *Manager) checkCaller(cluster, broker string) error {
+	if cluster != m.o.Cluster || broker != m.o.BrokerName {
+		return ErrWrongCluster.With("cluster", m.o.Cluster).With("broker_name", m.o.BrokerName)
+	}
+	return nil
+}
+
 // OnPromise answers a peer. Before it accepts an epoch, it saves the promise and closes all links; a master also becomes a slave
 // and its waiting puts end. An error means that nothing was promised, or that the disk may hold the promise.
 func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoch.PeerState, err error) {
-	if r.Cluster != m.o.Cluster || r.BrokerName != m.o.BrokerName {
-		return h, ErrWrongCluster.With("cluster", m.o.Cluster).With("broker_name", m.o.BrokerName)
+	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
+		return h, err
 	}
 	if r.NodeID == m.o.NodeID {
 		return h, errdefs.Invalid("node_id", "%d is this node's too", r.NodeID)
+	}
+	if m.o.Failover && r.Epoch.Number == 0 {
+		return m.onHeartbeat(r), nil
 	}
 	call := &promiseCall{request: r}
 	if err = m.send(ctx, call); errors.Is(err, ErrTooFar) && m.set.N() > 1 {
 		set := m.set
 		set.Timeout /= 3 // of what the caller gives this node to answer
-		call.peers = set.Poll(ctx, epoch.Key{}).Peers
+		call.peers = set.Poll(ctx).Peers
 		err = m.send(ctx, call)
 	}
 	return call.state, err
@@ -37,6 +50,17 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 
 // promise promises the epoch of r if the lineage and the peers' states allow it.
 func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h epoch.PeerState, err error) {
+	refused := ""
+	if r.Automatic {
+		refused = "ha.failover is off"
+		m.consult(func(e *epoch.Elector, s epoch.Self) { refused = e.Refuses(s, r) })
+	}
+	if refused != "" {
+		if m.refusedVote.ShouldLog(fmt.Sprint(r.NodeID, r.Epoch.Number), time.Now()) {
+			m.slog.Info("vote refused", "candidate", r.NodeID, "epoch", r.Epoch.Number, "reason", refused)
+		}
+		return m.ownState(r), nil
+	}
 	d := epoch.DecidePromise(m.lin, r, peers)
 	if d.TooFar {
 		return h, ErrTooFar.With("epoch", r.Epoch.Number).With("known", epoch.Top(m.lin, peers))
@@ -44,7 +68,10 @@ func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h ep
 	if err := m.applyPromise(d); err != nil {
 		return h, err
 	}
-	h = m.ownState()
+	if d.DropLinks {
+		m.consult(func(e *epoch.Elector, s epoch.Self) { e.Promised(s, r.NodeID) })
+	}
+	h = m.ownState(r)
 	h.Accepted = d.Accepted
 	return h, nil
 }
@@ -70,11 +97,19 @@ func (m *Manager) applyPromise(d epoch.PromiseDecision) error {
 	return nil
 }
 
-// ownState returns what this node says of itself.
-func (m *Manager) ownState() epoch.PeerState {
-	return epoch.PeerState{
-		NodeID: m.o.NodeID, Epochs: m.lin.Epochs, Promised: m.lin.Promised, End: m.log.End(), First: m.log.FirstOffset(),
-		Complete: m.lin.Complete(), WritableMaster: m.writable, HAAddress: m.o.HAAddress, FileSize: m.log.FileSize(), Empty: m.lin.Empty,
-		Required: m.o.Required, InForce: m.lin.Required,
+// ownState returns what this node says of itself to the caller of r. It does not wait for the actor.
+func (m *Manager) ownState(r epoch.PromiseRequest) epoch.PeerState {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.self()
+	l := s.Lineage
+	h := epoch.PeerState{
+		NodeID: m.o.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
+		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.o.HAAddress, FileSize: m.log.FileSize(),
+		Empty: l.Empty, Required: m.o.Required, InForce: l.Required,
 	}
+	if m.elector != nil {
+		h.Ballot = m.elector.Ballot(s, r)
+	}
+	return h
 }

@@ -86,7 +86,7 @@ func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
 
 // assess polls the peers and returns what a promotion is decided on.
 func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, round, error) {
-	r := m.set.Poll(ctx, epoch.Key{})
+	r := m.set.Poll(ctx)
 	q := &leadQuery{}
 	err := m.send(ctx, q)
 	s := q.state
@@ -112,15 +112,20 @@ func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (releas
 
 // drain asks the writable master. A node that does not follow its epoch yet, as after a change just now, gets a while to do so.
 func (m *Manager) drain(ctx context.Context, addr string) (end int64, release func(), err error) {
-	self, pause := m.set.Self, m.o.backoff()
+	pause := m.o.backoff()
 	until := time.Now().Add(m.o.CatchUpWait)
 	for {
-		end, release, err = m.set.Drain(ctx, addr, epoch.DrainRequest{
-			Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Epoch: m.State().Lineage.Epochs.Last(),
-		})
+		end, release, err = m.set.Drain(ctx, addr, m.drainRequest())
 		if e := errdefs.As(err); e == nil || e.Meta["reason"] != epoch.ReasonOtherEpoch || time.Now().After(until) || !pause.Wait(ctx) {
 			return end, release, err
 		}
+	}
+}
+
+// drainRequest names this node and the last epoch of its list.
+func (m *Manager) drainRequest() epoch.DrainRequest {
+	return epoch.DrainRequest{
+		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Epoch: m.State().Lineage.Epochs.Last(),
 	}
 }
 

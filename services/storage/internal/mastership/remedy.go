@@ -38,6 +38,10 @@ var general = map[string]string{
 	"BAD_CHECKSUMS":      "run the same version on both nodes",
 	"RANGE_OUTSIDE_LOG":  byItself + "compare the Status of both nodes",
 
+	// A master that cannot serve.
+	"TOO_FEW_SLAVES": "fewer than ha.required slaves follow this master: start them, or look at their Status",
+	"DISK_STALLED":   "look at this node's disk: a write has not ended within syncFlushTimeout",
+
 	// A link.
 	"LINK_ENDED":      byItself + "look at the upstream's log",
 	"LINK_BROKEN":     byItself + "look at the network between the nodes",

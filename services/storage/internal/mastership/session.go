@@ -29,14 +29,14 @@ func refusalOf(reason, remedy string) error {
 	return &refusal{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
 }
 
-// purpose is why a node is followed.
-type purpose uint8
-
-const (
-	fromConfig purpose = iota // the config names it, master or not
-	fromMaster                // it was the writable master when it was polled; a slave below it would confirm nothing to the next one
-	toCopy                    // a starting master fetches what it has more
-)
+// purpose is why a node is followed. The zero value: the config names it, master or not.
+type purpose struct {
+	// master: it was the writable master when it was polled; a slave below it would confirm nothing to the next one.
+	master bool
+	// copying: a node that is about to be master fetches what it has more. source is epoch.Own.Source.
+	copying bool
+	source  *epoch.PeerState
+}
 
 // session is one Follow to its end: ask, compare where the histories have no epochs in common, do what the answer asks for, and
 // stream.
@@ -54,7 +54,7 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
 		}
 		own := epoch.Own{
 			Lineage: st.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.fileSize(), ComparedTo: compared,
-			Copying: why == toCopy, Path: st.path,
+			Copying: why.copying, Source: why.source, Path: st.path,
 		}
 		fs, a, err := m.ask(ctx, addr, own, st.downstream)
 		if err != nil {
@@ -65,7 +65,7 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
 			p = epoch.Plan{Refused: true, Reason: epoch.ReasonFileSize, Remedy: fmt.Sprintf(
 				"mappedFileSizeCommitLog is %d here, and the upstream's files have %d bytes: set it to that, or leave it out to take that", want, a.FileSize)}
 		}
-		gone := why == fromMaster && !a.WritableMaster
+		gone := why.master && !a.WritableMaster
 		if p.Refused || p.Compare || gone {
 			fs.Close()
 		}
@@ -84,7 +84,7 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
 			fs.Close()
 			return err
 		}
-		return m.stream(ctx, addr, fs, a, p, why == toCopy)
+		return m.stream(ctx, addr, fs, a, p, why.copying)
 	}
 }
 

@@ -16,14 +16,15 @@ import (
 // lasting is how long a link has to hold for the next pause to be short again.
 const lasting = 10 * time.Second
 
-// runSlave is the task of a slave. It finds an upstream, follows it, and begins again, until ctx ends.
-func (m *Manager) runSlave(ctx context.Context) {
+// runSlave is the task of a slave. It finds an upstream, follows it, and begins again, until ctx ends. With
+// ha.failover it follows master, if there is one: the actor starts it anew for the next.
+func (m *Manager) runSlave(ctx context.Context, master string) {
 	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send puts to the writable master" })
 	pause := m.o.backoff()
 	last := ""
 	for {
 		begun := time.Now()
-		err := m.followOnce(ctx)
+		err := m.followOnce(ctx, master)
 		if ctx.Err() != nil {
 			m.linkDown(context.Cause(ctx))
 			return
@@ -47,22 +48,29 @@ func (m *Manager) runSlave(ctx context.Context) {
 }
 
 // followOnce follows the configured upstream, or the writable master that the peers name when there is none or it does not serve.
-func (m *Manager) followOnce(ctx context.Context) error {
-	if m.o.Legacy {
+func (m *Manager) followOnce(ctx context.Context, master string) error {
+	switch {
+	case m.o.Legacy:
 		return m.followLegacy(ctx)
+	case master != "":
+		m.showLink(func(*Upstream) {}, master)
+		return m.follow(ctx, master, purpose{master: true})
+	case m.o.Failover:
+		r, _ := m.Readiness()
+		return ErrNoUpstream.WithRemedy("%s", cmp.Or(r.GroupRemedy, errMasterChanged.Remedy))
 	}
 	err := error(ErrNoUpstream)
 	if addr := m.o.MasterAddress; addr != "" {
-		if err = m.follow(ctx, addr, fromConfig); ctx.Err() != nil || m.set.N() == 1 {
+		if err = m.follow(ctx, addr, purpose{}); ctx.Err() != nil || m.set.N() == 1 {
 			return err
 		}
 	}
-	r := m.set.Poll(ctx, epoch.Key{})
+	r := m.set.Poll(ctx)
 	addr := r.Master()
 	switch {
 	case addr != "" && addr != m.o.MasterAddress:
 		m.showLink(func(*Upstream) {}, addr)
-		return m.follow(ctx, addr, fromMaster)
+		return m.follow(ctx, addr, purpose{master: true})
 	case m.o.MasterAddress != "":
 		return err
 	}
@@ -84,7 +92,7 @@ func (m *Manager) follow(ctx context.Context, addr string, why purpose) error {
 
 // pollFirst lets a node that has promised nothing, and may have forgotten a promise, learn what binds it.
 func (m *Manager) pollFirst(ctx context.Context, l epoch.Lineage) error {
-	r := m.set.Poll(ctx, epoch.Key{})
+	r := m.set.Poll(ctx)
 	d := epoch.DecideEmptyFollow(l, r.Peers, m.set.N(), m.o.Required)
 	if !d.Follow {
 		return ErrForgotten.With("missing", d.Missing).WithRemedy("%s%s", ErrForgotten.Remedy, r.Absent())
@@ -98,7 +106,7 @@ func (m *Manager) pollFirst(ctx context.Context, l epoch.Lineage) error {
 // copyLog fetches what the better-ranked log of node nodeID has more, as a slave would, up to the end that its node names. Its
 // list comes with it. An error of reason LOG_DIVERGES: that log does not extend this one.
 func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error {
-	err := m.session(ctx, addr, toCopy)
+	err := m.session(ctx, addr, purpose{copying: true})
 	m.linkDown(err)
 	switch errdefs.ReasonOf(err) {
 	case errCopied.Reason:

@@ -47,7 +47,10 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 		return false, false, err
 	}
 	s := q.state
-	r := m.set.Poll(ctx, epoch.Key{})
+	var r round
+	if epoch.DecideLead(s).Action != epoch.LeadStepDown { // else a silent peer would only hold up the election
+		r = m.set.Poll(ctx)
+	}
 	s.Peers, s.Waited, s.Diverged = r.Peers, waited || s.Promote, diverged
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadAsk {
@@ -56,7 +59,9 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 			return false, false, err
 		}
 		s.Lineage.Candidate = s.Asked
-		r = m.set.Poll(ctx, s.Asked)
+		call, cancel := context.WithTimeout(ctx, m.set.Timeout)
+		r = m.set.ask(call, m.request(s.Asked), func(round) {})
+		cancel()
 		s.Peers = r.Peers
 		d = epoch.DecideLead(s)
 	}
@@ -124,8 +129,9 @@ func (m *Manager) leadState() epoch.LeadState {
 	s := epoch.LeadState{
 		Lineage: m.lin, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
 		Sync: m.o.MasterRole == epoch.RoleSyncMaster, N: m.set.N(), Required: m.o.Required,
-		Clean: m.clean, Force: m.o.AllowDataLoss,
+		Clean: m.clean, Force: m.o.AllowDataLoss && !m.o.Failover,
 	}
+	m.consult(func(e *epoch.Elector, self epoch.Self) { s.Failover, s.Agreed = true, e.Agreed(self) })
 	if m.order != nil {
 		s.Promote, s.Force = true, m.order.force
 	}
@@ -160,11 +166,24 @@ func (m *Manager) lead(w won) error {
 			"unreached_peers", w.unreached)
 	}
 	m.update(func(s *State) { s.Unreached = w.unreached })
-	m.clean, m.begun, m.path = false, end, []int64{m.o.NodeID}
+	m.clean, m.begun = false, end
+	m.setPath(nil)
 	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
 	m.log.SetAhead(true)
-	m.metrics.changed(next.Role)
+	m.metrics.roles.add(next.Role.String())
+	m.consult((*epoch.Elector).Opened)
 	m.setWritable(true, "", "")
-	m.settle(nil)
+	m.beatNow()
+	switch {
+	case m.order != nil:
+		m.metrics.masters.add("operator")
+		m.settle(nil)
+	case m.election != nil && m.election.planned:
+		m.metrics.masters.add("planned")
+		m.conclude(nil)
+	case m.election != nil:
+		m.metrics.masters.add("failover")
+		m.conclude(nil)
+	}
 	return nil
 }

@@ -22,6 +22,9 @@ var (
 	// about to become master.
 	ErrDemoted   = errdefs.New(errdefs.Aborted, "DEMOTED", "an operator has made this node a slave")
 	ErrPromoting = errdefs.New(errdefs.Aborted, "PROMOTING", "this node is being promoted")
+	// errTooFewSlaves is NOT_MASTER, so that clients try again and look elsewhere: the slaves are about to follow this
+	// master, or have elected another one.
+	errTooFewSlaves = ErrNotMaster.With("reason", epoch.ReasonTooFewSlaves).WithRemedy("%s", Remedy(epoch.ReasonTooFewSlaves))
 	// ErrStopping: the process ends.
 	ErrStopping = errdefs.New(errdefs.Unavailable, "STOPPED", "the storage is stopping")
 )
@@ -49,7 +52,10 @@ type State struct {
 	// Unreached are the peers that a master has not reached since it resumed its epoch after a clean stop.
 	Unreached []string
 
-	leads bool // the node is master of the last epoch, whether or not it holds puts back
+	leads       bool   // the node is master of the last epoch, whether or not it holds puts back
+	cannotServe string // why such a master counts as silent
+	upstreamID  int64  // epoch.None without a link
+	stopping    bool
 }
 
 // State returns a copy of the current state.
@@ -58,6 +64,7 @@ func (m *Manager) State() State {
 	defer m.mu.Unlock()
 	s := m.st
 	s.Reason, s.Remedy = s.why()
+	s.Writable = s.takesPuts()
 	if up := &s.Upstream; up.State == replication.LinkCatchingUp && m.log.End() >= up.End {
 		up.State = replication.LinkInSync
 	}
@@ -69,14 +76,24 @@ func (m *Manager) update(f func(s *State)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f(&m.st)
+	m.publish()
+}
+
+// takesPuts: on a full disk puts are tried and answer DISK_FULL, which also shows when there is space again.
+func (s *State) takesPuts() bool {
+	return s.Writable && (s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
+}
+
+// publish sets what CheckWritable answers. m.mu is held.
+func (m *Manager) publish() {
 	s := &m.st
-	if s.Writable {
+	if s.takesPuts() {
 		m.refusal.Store(nil)
 		return
 	}
 	reason, remedy := s.why()
 	e := ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy)
-	if s.Master != "" && reason != ErrNoUpstream.Reason {
+	if s.Master != "" && s.cannotServe == "" && reason != ErrNoUpstream.Reason {
 		e = e.With("master", s.Master)
 	}
 	m.refusal.Store(e)
@@ -84,6 +101,9 @@ func (m *Manager) update(f func(s *State)) {
 
 // why says why the node takes no puts. Of a slave that finds no master the link knows more.
 func (s *State) why() (reason, remedy string) {
+	if s.Writable && s.cannotServe != "" {
+		return s.cannotServe, Remedy(s.cannotServe)
+	}
 	if s.Reason == ReasonSlave && s.Upstream.Reason == ErrNoUpstream.Reason {
 		return s.Upstream.Reason, s.Upstream.Remedy
 	}
@@ -132,12 +152,19 @@ func (m *Manager) CheckWritable() error {
 // Enter is CheckWritable for a caller that is about to append: until Leave, a step-down waits, so that nothing is appended after it.
 // Leave is called only after a nil.
 func (m *Manager) Enter() error {
-	m.gate.RLock()
-	if err := m.CheckWritable(); err != nil {
-		m.gate.RUnlock()
-		return err
+	e := m.refusal.Load() // before the gate, which an append on a stalled disk may block
+	if e == nil && m.o.Failover && m.links.InSync() < m.o.Required {
+		e = errTooFewSlaves
 	}
-	return nil
+	if e == nil {
+		m.gate.RLock()
+		if e = m.refusal.Load(); e == nil {
+			return nil
+		}
+		m.gate.RUnlock()
+	}
+	m.metrics.refused.add(e.Meta["reason"])
+	return e
 }
 
 // Leave ends an Enter.

@@ -52,7 +52,7 @@ func (s *Admin) Demote(ctx context.Context, _ *storagev1.DemoteRequest) (*storag
 	if err != nil {
 		return nil, err
 	}
-	return &storagev1.DemoteResponse{EndOffset: d.End, AlreadySlave: d.AlreadySlave}, nil
+	return &storagev1.DemoteResponse{EndOffset: d.End, AlreadySlave: d.AlreadySlave, Successor: d.Successor}, nil
 }
 
 // ListRollbacks implements StorageAdminService.

@@ -29,7 +29,7 @@ func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: uint64(h.Promised.ID),
 		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
 		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required), //nolint:gosec // a handful of slaves
-		RequiredInForce: RequiredInForce(h.InForce),
+		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot),
 	}
 }
 
@@ -52,13 +52,34 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
 		Required: int(r.GetRequired()), InForce: requiredFromWire(r.GetRequiredInForce()),
+		Ballot: ballotFromWire(r.GetBallot()),
 	}, err
+}
+
+func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
+	if !b.On {
+		return nil
+	}
+	return &storagev1.Ballot{
+		Members: b.Members, Agreed: b.Agreed, Votes: b.Votes, CannotServe: b.CannotServe, FollowsCaller: b.Follows,
+		Priority: int32(b.Priority), CandidateEpoch: b.Candidate, Obstacle: b.Obstacle,
+	}
+}
+
+func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
+	return epoch.Ballot{
+		On: b != nil, Members: b.GetMembers(), Agreed: b.GetAgreed(), Votes: b.GetVotes(),
+		CannotServe: b.GetCannotServe(), Follows: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
+		Candidate: b.GetCandidateEpoch(), Obstacle: b.GetObstacle(),
+	}
 }
 
 func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: uint64(p.Epoch.ID),
-		Required: int32(p.Required), //nolint:gosec // a handful of slaves
+		Required:  int32(p.Required), //nolint:gosec // a handful of slaves
+		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
+		Members: p.Members,
 	}
 }
 
@@ -66,6 +87,8 @@ func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 	return epoch.PromiseRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
 		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetId())}, Required: int(r.GetRequired()),
+		Automatic: r.GetAutomatic(), Known: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
+		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(),
 	}
 }
 

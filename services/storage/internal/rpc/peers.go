@@ -103,3 +103,15 @@ func (p *Peers) Drain(ctx context.Context, addr string, r epoch.DrainRequest) (e
 	}
 	return resp.GetEndOffset(), cancel, nil
 }
+
+// TakeOver has the slave at addr become master, and returns the number of its epoch.
+func (p *Peers) TakeOver(ctx context.Context, addr string, r epoch.DrainRequest) (int64, error) {
+	c, err := p.client(addr)
+	if err != nil {
+		return 0, err
+	}
+	resp, err := c.TakeOver(ctx, &storagev1.TakeOverRequest{
+		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Epoch: r.Epoch.Number, Id: uint64(r.Epoch.ID),
+	})
+	return resp.GetEpoch(), err
+}

@@ -1,6 +1,7 @@
 package rpc_test
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -23,6 +24,10 @@ func TestPeersLoseNothing(t *testing.T) {
 			NodeID: 2, Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
 			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true,
 			Required: 2, InForce: epoch.Required{Least: 1, Most: 2},
+			Ballot: epoch.Ballot{
+				On: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
+				Candidate: 5, Obstacle: "O",
+			},
 		},
 		answer: epoch.FollowAnswer{
 			Action: epoch.ActionTruncate, Offset: 7, Reason: "R", Remedy: "do", Epochs: list, FileSize: 4096, FrameSize: 32768,
@@ -30,13 +35,16 @@ func TestPeersLoseNothing(t *testing.T) {
 			Required: epoch.Required{Least: 1, Most: 2}, Elected: true,
 		},
 	}
-	promise := epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epoch.Key{Number: 4, ID: 9}, Required: 2}
+	promise := epoch.PromiseRequest{
+		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epoch.Key{Number: 4, ID: 9}, Required: 2,
+		Automatic: true, Known: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2},
+	}
 	follow := epoch.FollowRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 10,
 		First: 2, FileSize: 4096, TailChecksum: 77, TailSize: 8, MaxFrame: 9, Flushes: true, Downstream: []int64{1, 5}, ComparedTo: -1,
 		Process: 5, From: "127.0.0.1",
 	}
-	for _, v := range []any{l.state, l.answer, promise, follow} {
+	for _, v := range []any{l.state, l.state.Ballot, l.answer, promise, follow} {
 		for rv, i := reflect.ValueOf(v), 0; i < rv.NumField(); i++ {
 			if rv.Field(i).IsZero() {
 				t.Fatalf("%T.%s is not set, so its loss would not be seen", v, rv.Type().Field(i).Name)
@@ -59,6 +67,9 @@ func TestPeersLoseNothing(t *testing.T) {
 	}
 	if _, err := s.Recv(); !errors.Is(err, io.EOF) {
 		t.Errorf("the end of the link: %v", err)
+	}
+	if n, err := p.TakeOver(t.Context(), "x", epoch.DrainRequest{Epoch: promise.Epoch}); err != nil || n != 5 {
+		t.Errorf("take over: %d, %v", n, err)
 	}
 	sums, to, err := p.RangeChecksum(t.Context(), "x", 1, 2, 3)
 	if err != nil || to != 2 || !reflect.DeepEqual(sums, []uint32{1, 2, 3}) {
@@ -89,4 +100,8 @@ func dialPeers(t *testing.T, l rpc.Lineage) *rpc.Peers {
 		}
 	})
 	return p
+}
+
+func (*lineage) OnTakeOver(_ context.Context, r epoch.DrainRequest) (int64, error) {
+	return r.Epoch.Number + 1, nil
 }

@@ -216,7 +216,7 @@ const postponed store.Status = 0
 
 var errNewTopic = errdefs.New(errdefs.Unavailable, "TOPIC_NEW", "the topic is new: put the message by a call of its own")
 
-// reasonNotMaster is the reason of the guard's error (role.ErrNotMaster).
+// reasonNotMaster is the reason of the guard's error (mastership.ErrNotMaster).
 const reasonNotMaster = "NOT_MASTER"
 
 // begin appends one message. What is wrong with the message or with this node's role is its status, so that the stream

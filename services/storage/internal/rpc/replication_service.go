@@ -20,6 +20,8 @@ type Lineage interface {
 	OnRangeChecksum(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error)
 	// OnDrain calls send once, when no put waits any more, and holds puts back until it returns.
 	OnDrain(ctx context.Context, r epoch.DrainRequest, send func(end int64) error) error
+	// OnTakeOver returns the number of the epoch that this node has begun in place of that of r.
+	OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, error)
 }
 
 // Replication implements ReplicationService.
@@ -76,4 +78,16 @@ func (s *Replication) Drain(req *storagev1.DrainRequest, stream grpc.ServerStrea
 		Cluster: req.GetCluster(), BrokerName: req.GetBrokerName(), NodeID: req.GetNodeId(),
 		Epoch: epoch.Key{Number: req.GetEpoch(), ID: epoch.ID(req.GetId())},
 	}, func(end int64) error { return stream.Send(&storagev1.DrainResponse{EndOffset: end}) })
+}
+
+// TakeOver implements ReplicationService.
+func (s *Replication) TakeOver(ctx context.Context, r *storagev1.TakeOverRequest) (*storagev1.TakeOverResponse, error) {
+	number, err := s.lineage.OnTakeOver(ctx, epoch.DrainRequest{
+		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
+		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetId())},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &storagev1.TakeOverResponse{Epoch: number}, nil
 }

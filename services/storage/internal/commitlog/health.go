@@ -1,0 +1,39 @@
+package commitlog
+
+import (
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+// fullFor is how long a failed append alone shows a full disk. After that the free space decides, as no further append
+// may come.
+const fullFor = time.Second
+
+// noteAppend remembers whether the last append found space. l.mu is held.
+func (l *Log) noteAppend(err error) {
+	switch {
+	case err != nil && vfs.IsScarce(err):
+		now := time.Now()
+		l.noSpace.Store(&now)
+	case err == nil && l.noSpace.Load() != nil:
+		l.noSpace.Store(nil)
+	}
+}
+
+// Health says how appends fare, without waiting for one. full: the last one found no space, and the next one is not
+// likely to. busy: one is under way, or with SyncFlush its flush. done is the offset up to which these have ended.
+func (l *Log) Health() (full, busy bool, done int64) {
+	if at := l.noSpace.Load(); at != nil {
+		free, err := l.fsys.FreeSpace(l.root)
+		full = time.Since(*at) < fullFor || err == nil && free < l.FileSize()
+	}
+	if busy = !l.mu.TryLock(); !busy {
+		l.mu.Unlock()
+	}
+	if !l.o.SyncFlush {
+		return full, busy, l.End()
+	}
+	done = l.Flushed().Load()
+	return full, busy || done < l.End(), done
+}

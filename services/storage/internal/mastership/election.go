@@ -1,0 +1,193 @@
+package mastership
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+// Why a link or a candidacy ends with ha.failover.
+var (
+	errMasterChanged = errdefs.New(errdefs.Aborted, "MASTER_CHANGED", "the upstream is silent or no longer the master").
+				WithRemedy("none is needed: this node follows the next master")
+	errCandidate = errdefs.New(errdefs.Aborted, "CANDIDATE", "this node is a candidate for master").
+			WithRemedy("wait: a master is being elected")
+	errTooFewPromises = errdefs.New(errdefs.Unavailable, "TOO_FEW_PROMISES", "too few peers have promised the epoch").
+				WithRemedy("none is needed: the group elects again")
+)
+
+// election is the candidacy of a slave. Unlike a promotion it ends when it fails.
+type election struct {
+	key epoch.Key
+	// planned: the master has asked for it, so it needs no votes.
+	planned bool
+	begun   time.Time
+	silence time.Duration // of the master, then
+	failure error         // set by the task before it returns
+	done    chan error    // gets the outcome
+}
+
+// master is the writable master that the heartbeats have found; the zero value is none.
+type master struct {
+	addr string
+	key  epoch.Key
+}
+
+// tick acts on what the heartbeats have found. What cannot be saved is tried again at a later tick.
+func (m *Manager) tick() {
+	m.agree()
+	var (
+		peers  []epoch.PeerState
+		stand  epoch.Stand
+		stands bool
+		found  master
+	)
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		peers = e.Current(s)
+		stand, stands = e.DecideStand(s)
+		if peer, h := e.Master(s); peer != epoch.None {
+			found = master{m.o.Peers[peer], h.Epochs.Last()}
+		}
+	})
+	was := m.master
+	if m.master = found; found.addr == "" && was.addr != "" && m.lin.Promised == was.key {
+		r, _ := m.Readiness()
+		m.slog.Warn("master lost", "master", was.addr, "silence", r.Silence, "last_epoch", was.key.Number)
+	}
+	switch {
+	case m.writable:
+		if m.watch(peers) == nil && !m.writable {
+			m.stopTask(ErrSteppedDown)
+		}
+	case m.lin.Role.Master(), m.election != nil:
+	case stands:
+		m.stand(stand, false)
+	case found != was:
+		m.stopTask(errMasterChanged)
+	}
+}
+
+// agree saves a change of the agreed members.
+func (m *Manager) agree() {
+	next, changed, everywhere := m.lin, false, m.writable && m.everywhere()
+	m.consult(func(e *epoch.Elector, s epoch.Self) { next.Group, changed = e.DecideGroup(s, everywhere) })
+	if changed && m.save(next) == nil {
+		m.slog.Info("agreed members changed", "members", next.Group.Members)
+	}
+}
+
+// stand makes the slave a candidate.
+func (m *Manager) stand(d epoch.Stand, planned bool) *election {
+	m.stopTask(errCandidate)
+	m.dropFollowers(errCandidate)
+	r, _ := m.Readiness()
+	el := &election{
+		key: epoch.Key{Number: d.Epoch, ID: m.o.NewID()}, planned: planned,
+		begun: time.Now(), silence: r.Silence, done: make(chan error, 1),
+	}
+	m.election = el
+	next := m.lin
+	next.Candidate = el.key
+	if err := m.save(next); err != nil {
+		m.conclude(err)
+		return el
+	}
+	m.consult(func(e *epoch.Elector, _ epoch.Self) { e.Stands() })
+	m.update(func(s *State) { s.Reason, s.Remedy, s.Master = errCandidate.Reason, errCandidate.Remedy, "" })
+	m.slog.Info("candidate for master", "epoch", d.Epoch, "planned", planned, "votes", d.Votes, "place", d.Place)
+	return el
+}
+
+// conclude ends the election; err is nil when the node accepts writes.
+func (m *Manager) conclude(err error) {
+	el := m.election
+	m.election = nil
+	el.done <- err
+	switch {
+	case err == nil:
+		m.metrics.elections.add("elected")
+		m.slog.Info("elected", "epoch", el.key.Number, "silence", el.silence, "took", time.Since(el.begun))
+	case errors.Is(err, ErrPromised):
+		m.metrics.elections.add("yielded")
+		m.slog.Info("yielded to another candidate", "epoch", el.key.Number)
+	default:
+		var pause time.Duration
+		m.consult(func(e *epoch.Elector, s epoch.Self) { pause = e.Lost(s) })
+		m.metrics.elections.add("lost")
+		m.slog.Warn("election lost", "epoch", el.key.Number, "error", err, "next_try", pause)
+	}
+	if m.lin.Candidate == el.key {
+		_ = m.save(epoch.SteppedDown(m.lin)) // a candidacy that stays on the disk of a slave binds no node
+	}
+}
+
+// runElection is the task of a candidate: it collects promises, takes the best log among them, and begins the epoch.
+func (m *Manager) runElection(ctx context.Context, el *election) error {
+	r := m.collectPromises(ctx, el)
+	for {
+		d := m.decideElected(el, r)
+		switch d.Action {
+		case epoch.LeadNow:
+			return m.openNow(ctx, m.log.End(), d)
+		case epoch.LeadCopy:
+			if err := m.takeLog(ctx, r.From[d.From], r.Peers[d.From]); err != nil {
+				return err
+			}
+		default:
+			return errTooFewPromises.WithMsg("%s%s", errTooFewPromises.Msg, r.Absent())
+		}
+	}
+}
+
+func (m *Manager) decideElected(el *election, r round) epoch.LeadDecision {
+	var state epoch.LeadState
+	m.consult(func(e *epoch.Elector, s epoch.Self) { state = e.LeadState(s) })
+	state.Asked, state.Peers = el.key, r.Peers
+	return epoch.DecideElected(state)
+}
+
+// collectPromises asks all peers. Once it has a quorum it waits only briefly, and only for peers that respond to
+// heartbeats: their logs need not be truncated then.
+func (m *Manager) collectPromises(ctx context.Context, el *election) round {
+	req := m.request(el.key)
+	req.Automatic = !el.planned
+	alive := 0
+	m.consult(func(e *epoch.Elector, s epoch.Self) { alive = len(e.Current(s)) })
+	ctx, cancel := context.WithTimeout(ctx, m.elector.Round())
+	defer cancel()
+	return m.set.ask(ctx, req, func(r round) {
+		switch {
+		case m.decideElected(el, r).Action == epoch.LeadWait:
+		case len(r.Peers) >= alive:
+			cancel()
+		default:
+			time.AfterFunc(m.elector.Interval(), cancel)
+		}
+	})
+}
+
+// takeLog makes this log equal to that of a peer that has promised. It gives up when the log stands still for as long
+// as the peers wait for that.
+func (m *Manager) takeLog(ctx context.Context, addr string, source epoch.PeerState) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel(nil)
+	wg.Go(func() {
+		for end := m.log.End(); sleep.For(ctx, m.o.FailoverTimeout); end = m.log.End() {
+			if m.log.End() == end {
+				cancel(ErrSilent.With("upstream", addr).With("after", m.o.FailoverTimeout))
+			}
+		}
+	})
+	err := m.session(ctx, addr, purpose{copying: true, source: &source})
+	if m.linkDown(err); errors.Is(err, errCopied) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,84 @@
+package mastership
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+// handOverWait is how long a master waits for a successor before it stops or is demoted without one.
+const handOverWait = 5 * time.Second
+
+// ErrNotTakenOver says that this node does not succeed the caller.
+var ErrNotTakenOver = errdefs.New(errdefs.FailedPrecondition, "NOT_TAKEN_OVER", "this node does not take over").
+	WithRemedy("look at its Status: it has to follow the caller, with ha.failover, and reach a quorum")
+
+// Retire prepares the end of the process: the node is no candidate any more, and a master hands over until ctx ends.
+// Without ha.failover it changes nothing.
+func (m *Manager) Retire(ctx context.Context) {
+	m.update(func(s *State) { s.stopping = true })
+	m.handOver(ctx)
+}
+
+// handOver asks one slave after the other to take over, and returns the address of the one that did, or "".
+func (m *Manager) handOver(ctx context.Context) string {
+	var successors []int
+	m.consult(func(e *epoch.Elector, s epoch.Self) { successors = e.Successors(s) })
+	ctx, cancel := context.WithTimeout(ctx, handOverWait)
+	defer cancel()
+	begun := time.Now()
+	for _, peer := range successors {
+		if !m.State().leads || ctx.Err() != nil {
+			break
+		}
+		addr := m.o.Peers[peer]
+		number, err := m.set.TakeOver(ctx, addr, m.drainRequest())
+		if err == nil {
+			m.slog.Info("handed over", "to", addr, "epoch", number, "took", time.Since(begun))
+			return addr
+		}
+		m.slog.Warn("not handed over", "to", addr, "error", err)
+	}
+	return ""
+}
+
+// OnTakeOver makes this slave master in place of the caller, and returns the number of the new epoch.
+func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, error) {
+	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
+		return 0, err
+	}
+	if _, ok := m.decideTakeOver(r.Epoch); !ok {
+		return 0, ErrNotTakenOver
+	}
+	up := m.State().Upstream
+	release, err := m.fetchRest(ctx, up.Address, up.End)
+	if err != nil {
+		return 0, err
+	}
+	defer release()
+	call := &takeOverCall{from: r.Epoch}
+	if err := m.send(ctx, call); err != nil {
+		return 0, err
+	}
+	select {
+	case err := <-call.election.done:
+		return call.election.key.Number, err
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	}
+}
+
+func (m *Manager) decideTakeOver(from epoch.Key) (d epoch.Stand, ok bool) {
+	m.consult(func(e *epoch.Elector, s epoch.Self) { d, ok = e.DecideTakeOver(s, from) })
+	return d, ok
+}
+
+func (m *Manager) takeOver(from epoch.Key) (*election, error) {
+	d, ok := m.decideTakeOver(from)
+	if !ok {
+		return nil, ErrNotTakenOver
+	}
+	return m.stand(d, true), nil
+}

@@ -1,0 +1,150 @@
+package mastership
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+// Heartbeats are sent, taken and answered beside the actor, which may wait for the disk. They only fill the Elector's
+// table; whatever follows from it is the actor's to do, at its next tick.
+
+// signal is a wake-up call that does not pile up.
+type signal chan struct{}
+
+func newSignal() signal { return make(signal, 1) }
+
+func (s signal) raise() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// self returns the node as it is now. m.mu is held.
+func (m *Manager) self() epoch.Self {
+	s := &m.st
+	return epoch.Self{
+		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID, Stopping: s.stopping,
+		Writable: s.leads && s.Lineage.Writable, // a step-down is saved before puts end
+	}
+}
+
+// consult calls f, which must not wait, with the Elector. Without ha.failover it does nothing.
+func (m *Manager) consult(f func(e *epoch.Elector, s epoch.Self)) {
+	if m.elector != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		f(m.elector, m.self())
+	}
+}
+
+// Readiness says whether the group would survive the loss of its master; false without ha.failover.
+func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
+	m.consult(func(e *epoch.Elector, s epoch.Self) { r, on = e.Readiness(s), true })
+	return r, on
+}
+
+// request asks a peer to promise key, or with the zero key for its state.
+func (m *Manager) request(key epoch.Key) epoch.PromiseRequest {
+	r := m.set.Self
+	r.Epoch = key
+	m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.Request(s, r) })
+	return r
+}
+
+// runHeartbeats is the clock of the Elector, until ctx ends.
+func (m *Manager) runHeartbeats(ctx context.Context) {
+	// Below a span that is not sampled: a trace of each heartbeat would bury those of puts.
+	ctx = trace.ContextWithSpanContext(ctx,
+		trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for peer := range m.beats {
+		wg.Go(func() { m.beat(ctx, peer) })
+	}
+	t := time.NewTicker(m.elector.Interval())
+	defer t.Stop()
+	for ctx.Err() == nil {
+		var d epoch.Disk
+		d.Full, d.Busy, d.Done = m.log.Health()
+		m.consult(func(e *epoch.Elector, s epoch.Self) { e.Tick(s, d) })
+		m.beatNow()
+		m.review()
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// beatNow has a heartbeat sent to each peer, after the one that is under way.
+func (m *Manager) beatNow() {
+	for _, b := range m.beats {
+		b.raise()
+	}
+}
+
+// beat sends the heartbeats to one peer.
+func (m *Manager) beat(ctx context.Context, peer int) {
+	addr, responded := m.o.Peers[peer], true
+	for {
+		select {
+		case <-m.beats[peer]:
+		case <-ctx.Done():
+			return
+		}
+		sent := time.Now()
+		call, cancel := context.WithTimeout(ctx, 2*m.elector.Interval())
+		h, err := m.set.Promise(call, addr, m.request(epoch.Key{}))
+		cancel()
+		if err = cmp.Or(err, h.Check()); err == nil {
+			m.set.Seen.Store(h.NodeID, true)
+			m.consult(func(e *epoch.Elector, s epoch.Self) { e.Observe(s, peer, sent, h) })
+			m.review()
+		}
+		switch {
+		case err == nil && !responded:
+			m.slog.Info("peer responds", "peer", addr, "node", h.NodeID)
+		case err != nil && responded && ctx.Err() == nil:
+			m.slog.Warn("peer does not respond", "peer", addr, "error", brief(err))
+		}
+		responded = err == nil
+	}
+}
+
+// onHeartbeat answers a heartbeat. One from a master that is new here is returned at once, so that the master has its
+// slaves without waiting for their next ones.
+func (m *Manager) onHeartbeat(r epoch.PromiseRequest) epoch.PeerState {
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		if _, h := e.Master(s); r.WritableMaster && !s.Writable && r.Known > h.HighestEpoch().Number {
+			m.beatNow()
+		}
+	})
+	return m.ownState(r)
+}
+
+// review publishes whether a master can serve, and has the actor look at the Elector.
+func (m *Manager) review() {
+	var was, is string
+	leads := false
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		if was, is, leads = m.st.cannotServe, e.CannotServe(s), s.Writable; was != is {
+			m.st.cannotServe = is
+			m.publish()
+		}
+	})
+	switch {
+	case was == is || !leads:
+	case is != "":
+		m.slog.Warn("cannot serve", "reason", is, "remedy", Remedy(is))
+	default:
+		m.slog.Info("serves again", "reason", was)
+	}
+	m.ticks.raise()
+}
