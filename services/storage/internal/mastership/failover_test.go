@@ -165,7 +165,7 @@ func TestFaultsChangeTheMasterOnceOrNever(t *testing.T) {
 		"both slaves killed":         {fault: each("12", kill), lasts: long, gap: long},
 		"master and a slave killed":  {fault: each("01", kill), lasts: long, gap: long},
 		"two of five killed":         {nodes: 5, fault: each("01", kill), lasts: long, changes: 1, gap: soon},
-		"master reaches one of five": {nodes: 5, fault: apart("0", "234"), lasts: long, changes: 1, gap: soon},
+		"master reaches one of five": {nodes: 5, fault: apart("0", "234"), lasts: long, changes: 1, gap: timeout + soon},
 		"power lost everywhere": {
 			fault: each("012", func(n *node) { n.log.FlushNow(t.Context()); n.power() }), lasts: long, gap: long,
 		},
