@@ -83,6 +83,12 @@ ha:
   required: 1
   # refuse puts while fewer than ha.required slaves are in sync
   refuseWithoutReplicas: false
+  # the nodes elect a new master by themselves; needs 3 ha.peers or more and SYNC_MASTER; the same on all nodes
+  failover: false
+  # how long a master may be silent before it is replaced, 500ms to 5m; the same on all nodes
+  failoverTimeout: 3s
+  # 0 to 100: of slaves with nearly equal logs the highest is elected; 0 never is
+  priority: 1
   # how long a starting ASYNC_MASTER waits for its peers
   startWait: 3s
   # bytes truncated from the log that may be kept under rollback/
