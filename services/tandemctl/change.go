@@ -78,7 +78,8 @@ func (a *app) promoteCommand() *cobra.Command {
 		Use:   "promote NODE",
 		Short: "Make a node the master that accepts writes",
 		Long: "Make a node the master that accepts writes, durably: it stays master over restarts, whatever brokerRole its config\n" +
-			"names.\n\n" +
+			"names. A group with ha.failover replaces a lost master by itself: there this is for choosing the\n" +
+			"master, and for when too few nodes are left to elect one.\n\n" +
 			"While another master accepts writes this is a planned change: that master holds its puts back for the moment that\n" +
 			"NODE needs to have all of its log, then follows NODE as a slave. Nothing is lost and nothing is truncated.\n\n" +
 			"Without such a master NODE takes over when enough of the nodes in ha.peers have responded (all, or all but\n" +
@@ -106,7 +107,7 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 			return err
 		}
 		question := promoteQuestion(addr, st, force)
-		if st.GetOpen() && st.GetRole() != storagev1.Role_ROLE_SLAVE {
+		if writable(st) {
 			yes = true // it will say that there is nothing to do
 		}
 		if err := a.confirm(yes, "%s", question); err != nil {
@@ -144,6 +145,9 @@ func promoteQuestion(addr string, s *client.NodeStatus, force bool) string {
 	if !s.GetWhole() {
 		what += "It may lack messages that it once had, as its machine went down or its folder is new.\n"
 	}
+	if groupReason(s) == reasonNoMaster {
+		what += "The group is about to elect a master by itself (ha.failover): no promotion is needed.\n"
+	}
 	if force {
 		return what + "By force it becomes master with this log and whichever nodes respond: what only others have is truncated there,\n" +
 			"and messages that were answered PUT_OK can be lost. Force it?"
@@ -155,10 +159,12 @@ func (a *app) demoteCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "demote NODE",
-		Short: "Make a master a slave; no node takes puts then until a node is promoted",
+		Short: "Make a master a slave; with ha.failover another node takes over",
 		Long: "Make a master a slave, durably: puts are refused, links to slaves end, puts that still wait end as\n" +
-			"FLUSH_SLAVE_TIMEOUT. No other node takes over by itself. To change the master without a pause promote the new one\n" +
-			"instead. It also gives up a promotion that has stopped half-way.",
+			"FLUSH_SLAVE_TIMEOUT. It also gives up a promotion that has stopped half-way.\n\n" +
+			"With ha.failover the master first hands over to a slave that is in sync; if none takes over, the group\n" +
+			"elects a master, which can be NODE again. Without it no node takes puts until one is promoted: to\n" +
+			"change the master without a pause promote the new one instead.",
 		Example: "  tandemctl demote 10.0.0.1:10911",
 		Args:    oneNode,
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.demote(cmd, args[0], yes) },
@@ -176,8 +182,7 @@ func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
 		if st.GetRole() == storagev1.Role_ROLE_SLAVE {
 			yes = true
 		}
-		if err := a.confirm(yes, "%s (%s/%d, %s) will take no more puts, and no node takes over by itself. Demote it?", addr,
-			st.GetBrokerName(), st.GetNodeId(), client.RoleName(st.GetRole())); err != nil {
+		if err := a.confirm(yes, "%s", demoteQuestion(addr, st)); err != nil {
 			return err
 		}
 		ctx, cancel := a.changing(cmd)
@@ -192,7 +197,31 @@ func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
 			sayf(a.out, "%s is a slave already, its log ends at %d\n", addr, d.GetEndOffset())
 			return nil
 		}
-		sayf(a.out, "%s is a slave now, its log ends at %d; `tandemctl promote NODE` makes a node master\n", addr, d.GetEndOffset())
+		sayf(a.out, "%s is a slave now, its log ends at %d; %s\n", addr, d.GetEndOffset(),
+			commands(successorText(st, d.GetSuccessor()), a.name()))
 		return nil
 	})
+}
+
+// demoteQuestion says what is about to happen.
+func demoteQuestion(addr string, s *client.NodeStatus) string {
+	then := "no node takes over by itself"
+	if f := s.GetFailover(); f.GetGroupReady() {
+		then = "a slave takes over"
+	} else if f != nil {
+		then = "the group may be left without a master (" + f.GetGroupReason() + ")"
+	}
+	return fmt.Sprintf("%s (%s/%d, %s) will take no more puts, and %s. Demote it?", addr, s.GetBrokerName(),
+		s.GetNodeId(), client.RoleName(s.GetRole()), then)
+}
+
+// successorText says who is master after a demotion, or how the group gets one.
+func successorText(s *client.NodeStatus, successor string) string {
+	switch {
+	case successor != "":
+		return successor + " has taken over"
+	case s.GetFailover() != nil:
+		return "no node has taken over yet: `tandemctl status -w` shows the election"
+	}
+	return "`tandemctl promote NODE` makes a node master"
 }

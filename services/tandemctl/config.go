@@ -78,7 +78,7 @@ func configAdvice(e *errdefs.Error) []string {
 		}
 		return []string{"is a config sync node running there? `tandemctl playground` starts one beside each storage", "name other addresses with --addr or " + configAddrVar}
 	case config.ErrNoMaster.Reason:
-		return []string{"`tandemctl config status` shows each node's role; it is that of its storage (`tandemctl status`, `tandemctl promote NODE`)"}
+		return []string{"`tandemctl config status` shows each node's role; it is that of its storage (`tandemctl status`)"}
 	case config.ErrNotMaster.Reason:
 		if m := e.Meta["master"]; m != "" {
 			return []string{"the master is " + m + ": use --addr " + m}

@@ -36,7 +36,7 @@ func (a *app) configNodes(c *config.Client) nodes[*config.NodeStatus] {
 			return nil, err
 		}
 		return admin.Status(ctx)
-	}, page.config, nil}
+	}, page.config, nil, nil}
 }
 
 func (p page) config(n configNode) {

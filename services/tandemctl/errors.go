@@ -237,14 +237,16 @@ func storageAdvice(e *errdefs.Error) []string {
 // noMasterAdvice offers another master only where none is on its way: not where a master waits for others, or where a node that was
 // not reached may be one.
 func noMasterAdvice(msg string) []string {
+	const elects = "with ha.failover the group elects a master by itself"
 	next := []string{"`tandemctl status` shows each node's role and what keeps it from being master"}
 	switch {
 	case strings.Contains(msg, "is a master but not writable"):
 		return next
 	case strings.Contains(msg, "is not reached"):
-		return append(next, "start the nodes that are not reached: a master resumes its role by itself; only if it will not come back, `tandemctl promote NODE` makes another node the master")
+		return append(next, "start the nodes that are not reached: a master resumes its role by itself", elects,
+			"without it, if the master is lost for good, `tandemctl promote NODE` makes another node the master")
 	}
-	return append(next, "`tandemctl promote NODE` makes a node the master")
+	return append(next, elects, "without it, `tandemctl promote NODE` makes a node the master")
 }
 
 // unknownCommand is the root's check of arguments: there are none but commands.

@@ -47,7 +47,7 @@ func (a *app) members(c *ledger.Client) nodes[*ledger.NodeStatus] {
 			return nil, err
 		}
 		return admin.Status(ctx)
-	}, page.member, contradicts}
+	}, page.member, contradicts, nil}
 }
 
 // contradicts is the error of a node that has committed other entries than another member.

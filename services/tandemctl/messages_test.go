@@ -132,7 +132,7 @@ func TestPutWithoutAMaster(t *testing.T) {
 		}
 		return r
 	}
-	if r := put(); !strings.Contains(r.err, "no node takes puts: A is a slave without a link to B, B is a slave\n") || !strings.Contains(r.err, "  -> "+offer+" makes a node the master\n") {
+	if r := put(); !strings.Contains(r.err, "no node takes puts: A is a slave without a link to B, B is a slave\n") || !strings.Contains(r.err, "without it, "+offer+" makes a node the master\n") {
 		t.Errorf("slaves only: %s", r.err)
 	}
 	follows(storagev1.LinkState_LINK_STATE_IN_SYNC)
@@ -146,7 +146,7 @@ func TestPutWithoutAMaster(t *testing.T) {
 		t.Errorf("a master that waits: %s", r.err)
 	}
 	b.Stop()
-	if r := put(); !strings.Contains(r.err, "B is not reached") || !strings.Contains(r.err, "  -> start the nodes that are not reached") || !strings.Contains(r.err, offer+" makes another node") {
+	if r := put(); !strings.Contains(r.err, "B is not reached") || !strings.Contains(r.err, "  -> start the nodes that are not reached") || !strings.Contains(r.err, "lost for good, "+offer) {
 		t.Errorf("a node that is away: %s", r.err)
 	}
 }
@@ -154,7 +154,9 @@ func TestPutWithoutAMaster(t *testing.T) {
 func TestPutErrors(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{Slave: true})
 	ctl(t, s.Addr(), "", "put", "--topic", "t", "--timeout", "100ms", "x").want(t, exitFailed, "",
-		"tandemctl: no node takes puts: ADDR is a slave\n  -> `tandemctl status` shows each node's role and what keeps it from being master\n  -> `tandemctl promote NODE` makes a node the master\n", s.Addr())
+		"tandemctl: no node takes puts: ADDR is a slave\n  -> `tandemctl status` shows each node's role and what keeps it from being master\n"+
+			"  -> with ha.failover the group elects a master by itself\n"+
+			"  -> without it, `tandemctl promote NODE` makes a node the master\n", s.Addr())
 	s.SetMaster(true, "")
 	s.OnPut(func(*client.Message) (storagev1.PutStatus, error) {
 		return 0, errdefs.Invalid("message.topic", "is bad")

@@ -47,7 +47,8 @@ type nodes[S nodeStatus] struct {
 	addresses []string
 	status    func(ctx context.Context, addr string) (S, error)
 	draw      func(page, view[S])
-	wrong     func(S) error // what makes the exit code 1 although the node answers; nil: nothing
+	wrong     func(S) error         // what makes the exit code 1 although the node answers; nil: nothing
+	summary   func(page, []view[S]) // what is written below all nodes; nil: nothing
 }
 
 // statusCommand adds to a command that it may go on. every is 0 for once.
@@ -167,6 +168,7 @@ func (n nodes[S]) drawAll(all []view[S], inPlace bool, every time.Duration) erro
 
 // show writes nodes as asked for.
 func (n nodes[S]) show(w io.Writer, all []view[S], now time.Time) error {
+	p := page{w: w, width: width(n.app.out), line: lineWidth(n.app.out), now: now, ctl: n.app.name()}
 	for i, v := range all {
 		if n.app.json() {
 			if err := v.print(w); err != nil {
@@ -177,7 +179,10 @@ func (n nodes[S]) show(w io.Writer, all []view[S], now time.Time) error {
 		if i > 0 {
 			say(w)
 		}
-		n.draw(page{w: w, width: width(n.app.out), line: lineWidth(n.app.out), now: now, ctl: n.app.name()}, v)
+		n.draw(p, v)
+	}
+	if n.summary != nil && !n.app.json() {
+		n.summary(p, all)
 	}
 	return nil
 }

@@ -21,7 +21,10 @@ func (a *app) statusCommand() *cobra.Command {
 		Long: "Show role, log and links of each node of --addr. Lines with ! say what is wrong, those with -> what to do.\n\n" +
 			"Exit code 0: all nodes answer, masters accept writes, and nothing keeps a node or a link from replicating. 1: a node does not\n" +
 			"answer, or has a reason that keeps it from that, such as NOT_ENOUGH_NODES or WRONG_CLUSTER. 2: wrong command line.\n" +
-			"Damage, a full disk and what was truncated and kept are shown and do not count. With -w it is 0 after Ctrl-C.",
+			"Damage, a full disk and what was truncated and kept are shown and do not count. With -w it is 0 after Ctrl-C.\n\n" +
+			"FAILOVER is off, ready, waiting 1.2s/3s (the master's silence, and ha.failoverTimeout), candidate for\n" +
+			"epoch 7, or what keeps the node from taking over. The last lines say whether the group would survive\n" +
+			"the loss of its master now. With ha.failover the exit code is also 1 when it would not.",
 		Example: "  tandemctl status --addr 10.0.0.1:10911,10.0.0.2:10911\n" +
 			"  tandemctl status -w",
 	}, func(ctx context.Context, every time.Duration) error {
@@ -30,7 +33,8 @@ func (a *app) statusCommand() *cobra.Command {
 				return a.watch(ctx, c, every)
 			}
 			views, err := a.storages(c).once(ctx)
-			if err == nil && slices.ContainsFunc(views, func(v storageNode) bool { return hindered(v.status) }) {
+			wrong := slices.ContainsFunc(views, func(v storageNode) bool { return hindered(v.status) })
+			if err == nil && (wrong || unprotected(views)) {
 				return errReported
 			}
 			return err
@@ -49,7 +53,7 @@ func (a *app) storages(c *client.Client) nodes[*client.NodeStatus] {
 			return nil, err
 		}
 		return admin.Status(ctx)
-	}, page.storage, nil}
+	}, page.storage, nil, page.failover}
 }
 
 // reasonSlave is why a slave that follows takes no puts, which is no news.
@@ -162,6 +166,11 @@ func (p page) storage(v storageNode) {
 		p.slaves(s)
 	}
 	p.required(s)
+	p.obstacle(s.GetFailover())
+	if peers := s.GetUnreachedPeers(); len(peers) > 0 {
+		p.reason("no answer from "+strings.Join(peers, ", ")+" since this master started",
+			"start them, or let this node reach them: one of them may have become master meanwhile")
+	}
 	p.losses(v.addr, s)
 }
 
@@ -223,9 +232,12 @@ func (p page) log(s *client.NodeStatus) {
 	if s.GetRole() != storagev1.Role_ROLE_SLAVE {
 		acked = itoa(m.GetAckedOffset())
 	}
-	p.rows([]string{"FIRST", "WRITTEN", "FLUSHED", "READABLE", "DISPATCHED", "ACKED", "EPOCH", "DISK FREE"}, []string{
+	header := []string{
+		"FIRST", "WRITTEN", "FLUSHED", "READABLE", "DISPATCHED", "ACKED", "EPOCH", "DISK FREE", "FAILOVER",
+	}
+	p.rows(header, []string{
 		itoa(m.GetFirstOffset()), itoa(m.GetWrittenOffset()), itoa(m.GetFlushedOffset()), itoa(m.GetReadableOffset()),
-		itoa(m.GetDispatchedOffset()), acked, epochText(s), sizeText(s.GetDiskFree()),
+		itoa(m.GetDispatchedOffset()), acked, epochText(s), sizeText(s.GetDiskFree()), failoverText(s),
 	})
 }
 

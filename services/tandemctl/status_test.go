@@ -87,8 +87,8 @@ func TestStatusTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `10.0.0.1:10911  broker-a/0  SYNC_MASTER, writable  (cluster c, tandem 1.2.3, up 1h30m)
-  FIRST  WRITTEN  FLUSHED  READABLE  DISPATCHED  ACKED  EPOCH  DISK FREE
-  0      5000     4000     4500      4500        4500   2@300  3.0 GiB
+  FIRST  WRITTEN  FLUSHED  READABLE  DISPATCHED  ACKED  EPOCH  DISK FREE  FAILOVER
+  0      5000     4000     4500      4500        4500   2@300  3.0 GiB    off
   SLAVE     ADDRESS        STATE    IN SYNC  ACKED  LAG      LAG TIME  LAST REPORT
   1         10.0.0.2:5000  in sync  yes      5000   0 B      0s        1.5s ago
   RocketMQ  10.0.0.3:5000  stalled  no       100    4.8 KiB  40s       never
@@ -104,8 +104,8 @@ func TestStatusTable(t *testing.T) {
     -> ` + "`tandemctl rollback list --addr 10.0.0.1:10911` lists what is kept;\n       `tandemctl rollback --help` says more" + `
 
 10.0.0.2:10911  broker-a/1  SLAVE  (cluster c, tandem 1.2.3)
-  FIRST  WRITTEN  FLUSHED  READABLE  DISPATCHED  ACKED  EPOCH  DISK FREE
-  0      5000     5000     4500      4500        -      0      0 B
+  FIRST  WRITTEN  FLUSHED  READABLE  DISPATCHED  ACKED  EPOCH  DISK FREE  FAILOVER
+  0      5000     5000     4500      4500        -      0      0 B        off
   follows 10.0.0.1:10911: refused, how far behind is unknown, last bytes 3s ago, 1 connection so far
   ! 3.0 MiB removed from this log and not kept, as the upstream's log begins later or loss was allowed
   ! EPOCH
