@@ -21,19 +21,20 @@ import (
 
 // playFlags are those of playground.
 type playFlags struct {
-	slaves    int
-	acks      int
-	async     bool
-	dir       string
-	from      string
-	bin       string
-	ledger    bool
-	ledgerBin string
-	configBin string
-	noConfig  bool
-	ready     time.Duration
-	runsFor   time.Duration
-	fileSize  int64
+	slaves     int
+	acks       int
+	async      bool
+	dir        string
+	from       string
+	bin        string
+	ledger     bool
+	ledgerBin  string
+	configBin  string
+	noConfig   bool
+	noFailover bool
+	ready      time.Duration
+	runsFor    time.Duration
+	fileSize   int64
 }
 
 func (a *app) playgroundCommand() *cobra.Command {
@@ -44,7 +45,8 @@ func (a *app) playgroundCommand() *cobra.Command {
 		Long: "Start a master and its slaves as child processes on free loopback ports, each with a config sync node beside it, wait\n" +
 			"until they are in sync, and print their addresses and what to try; with --ledger a ledger's group of three nodes\n" +
 			"instead. Ctrl-C stops all; the data stays where the last line says. The same --dir again goes on with its data, on the\n" +
-			"same ports.",
+			"same ports.\n\n" +
+			"ha.failover is on where the group qualifies: a sync master, and at least twice as many slaves as --acks.",
 		Example: "  tandemctl playground\n" +
 			"  tandemctl playground --ledger\n" +
 			"  tandemctl playground --slaves 3 --acks 2 --dir ./play\n" +
@@ -61,6 +63,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.IntVar(&f.slaves, "slaves", 2, "slaves, 0 to 8; without this flag as many as --dir has")
 	fs.IntVar(&f.acks, "acks", 1, "slaves that PUT_OK needs (ha.required)")
 	fs.BoolVar(&f.async, "async", false, "an async master: PUT_OK waits for no slave")
+	fs.BoolVar(&f.noFailover, "no-failover", false, "leave ha.failover off: a slave becomes master only by promote")
 	fs.StringVar(&f.dir, "dir", "", "`folder` for data, configs and logs; empty: a new one among the temporary files")
 	fs.StringVar(&f.from, "from", "", "begin with a copy of this `store` folder that RocketMQ (or Tandem) wrote")
 	fs.BoolVar(&f.ledger, "ledger", false, "a ledger's group of three nodes instead of storages")
@@ -83,6 +86,11 @@ func slavesIn(dir string, otherwise int) int {
 	return len(slices.DeleteFunc(names, func(d os.DirEntry) bool { return !strings.HasPrefix(d.Name(), "slave-") }))
 }
 
+// failover reports whether the storages run with ha.failover.
+func (f *playFlags) failover() bool {
+	return !f.noFailover && !f.ledger && !f.async && f.slaves >= 2*max(f.acks, 1)
+}
+
 func (f *playFlags) check() error {
 	switch {
 	case f.slaves < 0 || f.slaves > 8:
@@ -93,6 +101,8 @@ func (f *playFlags) check() error {
 		return usagef("--file-size %d is below 4096", f.fileSize)
 	case f.ledger && f.fileSize%ledgerFileUnit != 0:
 		return usagef("--file-size %d is not a multiple of %d", f.fileSize, ledgerFileUnit)
+	case f.ledger && f.noFailover:
+		return usagef("--no-failover is about storages: a ledger always elects its leader")
 	case f.ledger && (f.from != "" || f.async):
 		return usagef("--from and --async are about storages: they do not go with --ledger")
 	}
@@ -128,7 +138,7 @@ func (a *app) playground(ctx context.Context, f *playFlags) error {
 		prepare = p.prepareGroup
 	}
 	if err = prepare(); err == nil {
-		err = errors.Join(p.play(ctx), p.stop())
+		err = errors.Join(p.play(ctx), p.stop(context.WithoutCancel(ctx)))
 		p.leave()
 	}
 	return errors.Join(err, lock.Close())
@@ -148,6 +158,9 @@ func (p *playground) leave() {
 	}
 	if p.f.async {
 		how += " --async"
+	}
+	if p.f.noFailover {
+		how += " --no-failover"
 	}
 	if p.f.noConfig {
 		how += " --no-configsync"
@@ -287,7 +300,7 @@ func (p *playground) introduce() {
 	say(w)
 	table(w, []string{"NODE", "GRPC", "RAW", "DEBUG", "PID", "FOLDER"}, rows)
 	if p.master != p.nodes[0] {
-		sayf(w, "\n%s is the master: it was promoted.\n", p.master.name)
+		sayf(w, "\n%s is the master: it has taken over.\n", p.master.name)
 	}
 	p.listConfigs(w)
 	sayf(w, "\nTry, in another terminal:\n\n  export %s=%s\n", addrVar, p.addresses())
@@ -296,7 +309,11 @@ func (p *playground) introduce() {
 	if i := slices.IndexFunc(p.nodes, func(n *playNode) bool { return n != p.master }); i >= 0 {
 		slave := p.nodes[i]
 		sayf(w, "  %[1]s verify %[2]s %[3]s\n  %[1]s get --addr %[3]s --topic demo   # read from a slave\n", ctl, p.master.listen, slave.listen)
-		sayf(w, "  kill -9 %d   # %s; then put, and look at status\n", slave.PID(), slave.name)
+		victim, then := slave, "then put, and look at status"
+		if p.f.failover() {
+			victim, then = p.master, "then put: a slave takes over by itself in about 4 s"
+		}
+		sayf(w, "  kill -9 %d   # %s; %s\n", victim.PID(), victim.name, then)
 	}
 	p.introduceConfigs(w)
 	sayf(w, "  curl -s http://%s/metrics\n\nCtrl-C stops everything.\n", p.master.debugListen)

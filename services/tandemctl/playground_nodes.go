@@ -139,13 +139,15 @@ type telemetrySection struct {
 type haSection struct {
 	Peers    []string `yaml:"peers"`
 	Required int      `yaml:"required"`
+	Failover bool     `yaml:"failover,omitempty"`
 }
 
 func (p *playground) configOf(n *playNode) nodeConfig {
 	c := nodeConfig{
 		BrokerClusterName: "playground", BrokerName: "broker-a", BrokerID: n.id, BrokerRole: "SLAVE",
 		StorePathRootDir: n.dir, Listen: n.listen, HAListen: n.haListen,
-		HA: haSection{Required: max(p.f.acks, 1)}, Telemetry: telemetrySection{DebugListen: n.debugListen},
+		HA:        haSection{Required: max(p.f.acks, 1), Failover: p.f.failover()},
+		Telemetry: telemetrySection{DebugListen: n.debugListen},
 	}
 	if len(p.configs) > 0 {
 		c.ConfigSync = &addressSection{Address: p.configs[n.id].listen}
@@ -255,7 +257,9 @@ func (p *playground) awaitSync(ctx context.Context) error {
 	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
 	return p.await(ctx, "not all nodes were in sync in time", func(shown string) (string, error) {
 		all := p.a.storages(c).ask(ctx)
-		if longest, none := masterless(all); none {
+		if longest, none := masterless(all); none && p.f.failover() {
+			return "the nodes elect a master", nil
+		} else if none {
 			return p.promote(ctx, c, longest)
 		}
 		return p.progress(all, shown), nil
@@ -297,11 +301,13 @@ func (p *playground) progress(all []storageNode, shown string) string {
 		case v.err != nil || st.GetRole() == storagev1.Role_ROLE_SLAVE:
 		case !st.GetOpen():
 			shown = strings.TrimSpace("the master accepts no writes yet " + st.GetReason())
-		case int(st.GetInSyncSlaves()) >= len(p.nodes)-1:
+		case int(st.GetInSyncSlaves()) < len(p.nodes)-1:
+			shown = linkProgress(st, len(p.nodes)-1)
+		case slices.ContainsFunc(all, func(v storageNode) bool { return groupReason(v.status) != "" }):
+			shown = "failover is not ready yet"
+		default:
 			p.master = p.nodes[i]
 			return ""
-		default:
-			shown = linkProgress(st, len(p.nodes)-1)
 		}
 	}
 	return shown
@@ -343,10 +349,36 @@ func (p *playground) promote(ctx context.Context, c *client.Client, v storageNod
 	return fmt.Sprintf("%s/%d was promoted, as no node was master", v.status.GetBrokerName(), v.status.GetNodeId()), nil
 }
 
-// stop ends all nodes, those of config sync first, then slaves, and waits for each. What has not stopped is killed when the user
-// asks a second time.
-func (p *playground) stop() error {
-	ctx, cancel := context.WithCancelCause(context.Background())
+// masterSearch is how long a stop waits for the nodes to say which of them is the master.
+const masterSearch = 500 * time.Millisecond
+
+// stopOrder is config sync, slaves, then the present master: so that has nobody to hand over to, and is master again
+// at the next start.
+func (p *playground) stopOrder(ctx context.Context) []*playNode {
+	order := p.all()
+	if p.f.failover() {
+		i := max(p.findMaster(ctx), 0)
+		order[0], order[i] = order[i], order[0]
+	}
+	slices.Reverse(order)
+	return order
+}
+
+// findMaster returns the index of the storage that accepts writes now, -1 when none says so.
+func (p *playground) findMaster(ctx context.Context) int {
+	ctx, cancel := context.WithTimeout(ctx, masterSearch)
+	defer cancel()
+	c, err := p.a.dial(ctx, strings.Split(p.addresses(), ",")...)
+	if err != nil {
+		return -1
+	}
+	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
+	return slices.IndexFunc(p.a.storages(c).ask(ctx), func(v storageNode) bool { return writable(v.status) })
+}
+
+// stop ends all nodes and waits for each. What has not stopped is killed when the user asks a second time.
+func (p *playground) stop(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
 		select {
@@ -356,7 +388,7 @@ func (p *playground) stop() error {
 		}
 	}()
 	var failed error
-	for _, n := range slices.Backward(p.all()) {
+	for _, n := range p.stopOrder(ctx) {
 		if n.Process == nil || n.Ended() {
 			continue
 		}

@@ -67,6 +67,22 @@ telemetry:
 	}
 }
 
+func TestPlaygroundHasFailoverWhereTheGroupQualifies(t *testing.T) {
+	for f, want := range map[playFlags]bool{
+		{slaves: 0, acks: 0}:                   false,
+		{slaves: 1, acks: 1}:                   false,
+		{slaves: 2, acks: 1}:                   true,
+		{slaves: 3, acks: 2}:                   false,
+		{slaves: 4, acks: 2}:                   true,
+		{slaves: 2, acks: 1, async: true}:      false,
+		{slaves: 2, acks: 1, noFailover: true}: false,
+	} {
+		if got := (&playground{f: &f}).configOf(&playNode{id: 1}).HA.Failover; got != want {
+			t.Errorf("%+v: %v", f, got)
+		}
+	}
+}
+
 func self(t *testing.T) string {
 	t.Helper()
 	path, err := os.Executable()
