@@ -3,8 +3,8 @@
 # docker compose -f deploy/compose.yaml run --rm bootstrap; until then it takes no appends.
 #
 # Data lies in named volumes, or in the folders that TANDEM_MASTER_DATA and the like name; TANDEM_UID and TANDEM_GID are their owner.
-# A config sync node has the folder of its storage, as in RocketMQ. The nodes know each other by their names here, so put through
-# the master's port, and name all three ledgers to tandemctl ledger.
+# A config sync node has the folder of its storage, as in RocketMQ. The storages run with ha.failover: "master" is only
+# the first master. The nodes know each other by their names here, so give clients on the host all three ports of a service.
 # `make compose-demo` runs the demo's story on this file. Ports on the host, gRPC and debug:
 #
 #   master 10911 10913    config-master 10921 10923    ledger0 20911 20913

@@ -11,5 +11,6 @@ haAdvertise: master:10912
 ha:
   peers: [master:10911, slave1:10911, slave2:10911]
   required: 1
+  failover: true
 telemetry:
   debugListen: 0.0.0.0:10913

@@ -13,6 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -93,6 +94,15 @@ func (c *cluster) stopEverything() {
 		_ = conn.Close() // nothing is sent any more
 	}
 	c.stopAll()
+}
+
+// dialStorages returns a client that finds the master among all storages, as an application's does.
+func (c *cluster) dialStorages(ctx context.Context) (*client.Client, error) {
+	var o client.Options
+	for _, n := range c.names {
+		o.Addresses = append(o.Addresses, c.addr(n))
+	}
+	return client.Dial(ctx, o)
 }
 
 func (c *cluster) admin(name string) storagev1.StorageAdminServiceClient {

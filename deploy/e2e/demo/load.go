@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
@@ -67,7 +69,7 @@ func (l *book) takeStatuses() string {
 		out = append(out, fmt.Sprintf("%s %d", k, n))
 	}
 	clear(l.statuses)
-	return strings.Join(out, ", ")
+	return cmp.Or(strings.Join(out, ", "), "puts wait")
 }
 
 // load puts messages from several workers until it is stopped.
@@ -80,8 +82,9 @@ const workers = 8
 
 var nextNumber atomic.Int64
 
-func startLoad(ctx context.Context, c storagev1.MessageServiceClient, l *book) *load {
+func startLoad(ctx context.Context, c *client.Producer, l *book) *load {
 	ctx, cancel := context.WithCancel(ctx)
+	l.takeStatuses() // those of the last load's end
 	ld := &load{cancel: cancel}
 	for range workers {
 		ld.wg.Go(func() {
@@ -93,7 +96,7 @@ func startLoad(ctx context.Context, c storagev1.MessageServiceClient, l *book) *
 					l.note(n, nil, err)
 					return
 				}
-				l.note(n, r.GetResult(), err)
+				l.note(n, r, err)
 				if err != nil {
 					sleep.For(ctx, 20*time.Millisecond) // else it hammers a node that is down
 				}
@@ -103,12 +106,8 @@ func startLoad(ctx context.Context, c storagev1.MessageServiceClient, l *book) *
 	return ld
 }
 
-func putOne(ctx context.Context, c storagev1.MessageServiceClient, n int) (*storagev1.PutResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	return c.Put(ctx, &storagev1.PutRequest{Message: &storagev1.Message{
-		Topic: topic, Body: body(n), Keys: []string{"n" + strconv.Itoa(n)}, Tag: "demo",
-	}})
+func putOne(ctx context.Context, c *client.Producer, n int) (*client.Result, error) {
+	return c.Put(ctx, &client.Message{Topic: topic, Body: body(n), Keys: []string{"n" + strconv.Itoa(n)}, Tag: "demo"})
 }
 
 func body(n int) []byte { return fmt.Appendf(nil, "message %d %s", n, strings.Repeat("x", 180)) }

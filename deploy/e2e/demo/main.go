@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/client"
 )
 
 func main() {
@@ -50,7 +52,15 @@ func run(ctx context.Context, bin, archive, compose, dir string) error {
 		return err
 	}
 	defer c.stopEverything()
-	s := &story{cluster: c, golden: golden, sent: newBook(), leads: "master", reader: newConsumer(c)}
+	storages, err := c.dialStorages(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = storages.Close() }() // nothing is sent any more
+	s := &story{
+		cluster: c, golden: golden, sent: newBook(), leads: "master", reader: newConsumer(c),
+		writer: storages.Producer(client.ProducerOptions{}),
+	}
 	g := &group{cluster: c}
 	for _, act := range []func(context.Context) error{
 		s.takeOver, s.transfer, s.killSlaves, s.killMaster, s.changeMaster, s.readFromSlave, s.verify, s.verifyTables, g.run,

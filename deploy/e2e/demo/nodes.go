@@ -78,6 +78,7 @@ haListen: 127.0.0.1:%d
 ha:
   peers: %s
   required: 1
+  failover: true
 telemetry:
   debugListen: %s
 `, i, role, u.folder, u.addr, ha, c.list(c.names, noPrefix), u.debug), nil

@@ -11,6 +11,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
@@ -23,6 +24,7 @@ type story struct {
 	sent    *book
 	leads   string // the master: a storage's name
 	reader  *consumer
+	writer  *client.Producer
 }
 
 func (s *story) takeOver(ctx context.Context) error {
@@ -77,7 +79,10 @@ const phase = time.Second
 
 func (s *story) killSlaves(ctx context.Context) error {
 	step("Synchronous puts while each slave in turn is killed with -9")
-	ld := startLoad(ctx, s.cluster.message("master"), s.sent)
+	if err := s.inSync(ctx); err != nil {
+		return err
+	}
+	ld := startLoad(ctx, s.writer, s.sent)
 	defer ld.stop()
 	if err := s.during(ctx, "both slaves there"); err != nil {
 		return err
@@ -92,7 +97,7 @@ func (s *story) killSlaves(ctx context.Context) error {
 		if err := s.cluster.start(n); err != nil {
 			return err
 		}
-		if err := s.inSync(ctx, 2); err != nil {
+		if err := s.inSync(ctx); err != nil {
 			return err
 		}
 		if err := s.during(ctx, n+" is back"); err != nil {
@@ -103,8 +108,8 @@ func (s *story) killSlaves(ctx context.Context) error {
 }
 
 func (s *story) killMaster(ctx context.Context) error {
-	step("The master is killed with -9 and restarted")
-	ld := startLoad(ctx, s.cluster.message("master"), s.sent)
+	step("The master is killed with -9 and restarted a second later")
+	ld := startLoad(ctx, s.writer, s.sent)
 	defer ld.stop()
 	if err := s.during(ctx, "before"); err != nil {
 		return err
@@ -119,18 +124,13 @@ func (s *story) killMaster(ctx context.Context) error {
 	if err := s.cluster.start("master"); err != nil {
 		return err
 	}
-	var epoch int64
-	err := s.cluster.await(ctx, "master", "accepting writes again", func(st *storagev1.StatusResponse) bool {
-		if e := st.GetEpochs(); len(e) > 0 {
-			epoch = e[len(e)-1].GetEpoch()
-		}
-		return st.GetOpen()
-	})
+	epoch, err := s.awaitMaster(ctx) // a slave, where the restart takes longer than ha.failoverTimeout
 	if err != nil {
 		return err
 	}
-	say("accepts writes again after %v: it polled its peers, took the best log and began epoch %d", time.Since(began).Round(time.Millisecond), epoch)
-	if err := s.inSync(ctx, 2); err != nil {
+	say("%s accepts writes after %v: it was elected, took the best log and began epoch %d", s.leads,
+		time.Since(began).Round(time.Millisecond), epoch)
+	if err := s.inSync(ctx); err != nil {
 		return err
 	}
 	return s.during(ctx, "after")
@@ -144,14 +144,29 @@ func (s *story) during(ctx context.Context, what string) error {
 	return nil
 }
 
-func (s *story) inSync(ctx context.Context, slaves int32) error {
-	return s.cluster.await(ctx, s.leads, fmt.Sprintf("%d slaves in sync", slaves), func(st *storagev1.StatusResponse) bool {
-		return st.GetInSyncSlaves() >= slaves
+// inSync waits until all slaves are in sync, and one of them would take over.
+func (s *story) inSync(ctx context.Context) error {
+	return s.cluster.await(ctx, s.leads, "slaves in sync, failover ready", func(st *storagev1.StatusResponse) bool {
+		return int(st.GetInSyncSlaves()) == len(s.cluster.names)-1 && st.GetFailover().GetGroupReady()
 	})
 }
 
+// awaitMaster asks the storages in turn until one accepts writes, notes it as the master, and returns its epoch.
+func (s *story) awaitMaster(ctx context.Context) (int64, error) {
+	names := s.cluster.names
+	st, err := await(ctx, "an election", func(ctx context.Context) (*storagev1.StatusResponse, error) {
+		s.leads = names[(slices.Index(names, s.leads)+1)%len(names)]
+		return s.cluster.admin(s.leads).Status(ctx, &storagev1.StatusRequest{})
+	}, (*storagev1.StatusResponse).GetOpen)
+	return st.GetPromisedEpoch(), err
+}
+
 func (s *story) readFromSlave(ctx context.Context) error {
-	step("A reader on slave2 sees every acknowledged message once")
+	slave := "slave2"
+	if slave == s.leads {
+		slave = "slave1"
+	}
+	step("A reader on " + slave + " sees every acknowledged message once")
 	st, err := s.cluster.admin(s.leads).Status(ctx, &storagev1.StatusRequest{})
 	if err != nil {
 		return err
@@ -166,19 +181,19 @@ func (s *story) readFromSlave(ctx context.Context) error {
 			return err
 		}
 	}
-	seen, err := s.readAll(ctx, "slave2")
+	seen, err := s.readAll(ctx, slave)
 	if err != nil {
 		return err
 	}
 	for n, r := range s.sent.ok {
 		at, ok := seen[n]
 		if !ok || len(at) != 1 || at[0] != r.GetOffset() {
-			return fmt.Errorf("message %d was acknowledged at offset %d, slave2 shows it at %v", n, r.GetOffset(), at)
+			return fmt.Errorf("message %d was acknowledged at offset %d, %s shows it at %v", n, r.GetOffset(), slave, at)
 		}
 	}
 	for n := range seen {
 		if s.sent.ok[n] == nil && !s.sent.unknown[n] {
-			return fmt.Errorf("slave2 shows message %d, which no client sent", n)
+			return fmt.Errorf("%s shows message %d, which no client sent", slave, n)
 		}
 	}
 	say("%d acknowledged, all there; %d more that were not answered PUT_OK", len(s.sent.ok), len(seen)-len(s.sent.ok))

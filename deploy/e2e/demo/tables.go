@@ -11,6 +11,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // tableFiles are RocketMQ's.
@@ -32,42 +33,22 @@ func (s *story) takeOverTables(ctx context.Context) error {
 
 // changeMaster has a consumer group go on at its committed offsets on the node that becomes master.
 func (s *story) changeMaster(ctx context.Context) error {
-	step("The master's machine dies, a slave is promoted, and a consumer goes on where it stood")
+	step("The master's machine dies, a slave takes over by itself, and a consumer goes on where it stood")
 	if err := s.consumeHalf(ctx); err != nil {
 		return err
 	}
-	if err := s.cluster.kill("master", configOf("master")); err != nil {
+	old := s.leads
+	if err := s.failOver(ctx); err != nil {
 		return err
 	}
-	began := time.Now()
-	p, err := await(ctx, "promote slave1", func(ctx context.Context) (*storagev1.PromoteResponse, error) {
-		return s.cluster.admin("slave1").Promote(ctx, &storagev1.PromoteRequest{})
-	}, func(*storagev1.PromoteResponse) bool { return true })
-	if err != nil {
-		return err
-	}
-	s.leads = "slave1"
-	if err := s.cluster.await(ctx, s.leads, "accepting writes", (*storagev1.StatusResponse).GetOpen); err != nil {
-		return err
-	}
-	if err := s.cluster.awaitConfig(ctx, configOf(s.leads), "accepting writes", (*configsyncv1.StatusResponse).GetOpen); err != nil {
-		return err
-	}
-	say("the master is dead; slave1 is promoted, log and tables are open in epoch %d after %v", p.GetEpoch(), time.Since(began).Round(time.Millisecond))
 	at, err := s.reader.committed(ctx, s.leads)
 	if err != nil {
 		return err
 	}
 	if !maps.Equal(at, s.reader.at) {
-		return fmt.Errorf("the group had committed %v, slave1 knows %v", s.reader.at, at)
+		return fmt.Errorf("the group had committed %v, %s knows %v", s.reader.at, s.leads, at)
 	}
 	s.reader.at = at
-	ld := startLoad(ctx, s.cluster.message(s.leads), s.sent)
-	err = s.during(ctx, "slave1 is master")
-	ld.stop()
-	if err != nil {
-		return err
-	}
 	err = s.cluster.await(ctx, s.leads, "having it all in its queues", func(st *storagev1.StatusResponse) bool {
 		return st.GetWatermarks().GetDispatchedOffset() >= st.GetWatermarks().GetWrittenOffset()
 	})
@@ -78,15 +59,53 @@ func (s *story) changeMaster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	say("the consumer goes on at its offsets in %d queues of slave1 and reads the other %d", len(s.reader.at), n)
+	say("the consumer goes on at its offsets in %d queues of %s and reads the other %d", len(s.reader.at), s.leads, n)
 	if err := s.readOnce(); err != nil {
 		return err
 	}
-	return s.bringBack(ctx)
+	return s.bringBack(ctx, old)
+}
+
+// failOver kills the master and its config sync node under load, and only watches until puts are confirmed again.
+func (s *story) failOver(ctx context.Context) error {
+	ld := startLoad(ctx, s.writer, s.sent)
+	defer ld.stop()
+	if !sleep.For(ctx, phase) {
+		return ctx.Err()
+	}
+	if err := s.cluster.kill(s.leads, configOf(s.leads)); err != nil {
+		return err
+	}
+	began := time.Now()
+	since := func() time.Duration { return time.Since(began).Round(time.Millisecond) }
+	epoch, err := s.awaitMaster(ctx)
+	if err != nil {
+		return err
+	}
+	before := s.sent.acknowledged()
+	say("%-20s %s", "until the election:", s.sent.takeStatuses())
+	say("no operator acts: %s is elected for epoch %d, %v after the kill", s.leads, epoch, since())
+	err = s.cluster.await(ctx, s.leads, "confirming puts", func(*storagev1.StatusResponse) bool {
+		return s.sent.acknowledged() > before
+	})
+	if err != nil {
+		return err
+	}
+	found := since()
+	err = s.cluster.awaitConfig(ctx, configOf(s.leads), "opening", (*configsyncv1.StatusResponse).GetOpen)
+	if err != nil {
+		return err
+	}
+	say("the same producer gets PUT_OK again after %v; the tables accept writes after %v", found, since())
+	return s.during(ctx, s.leads+" is master")
 }
 
 // consumeHalf has the consumer read half of all messages from the master, and waits until the slaves know how far it is.
 func (s *story) consumeHalf(ctx context.Context) error {
+	err := s.cluster.awaitConfig(ctx, configOf(s.leads), "opening", (*configsyncv1.StatusResponse).GetOpen)
+	if err != nil {
+		return err
+	}
 	n, err := s.reader.consume(ctx, s.leads, half)
 	if err != nil {
 		return err
@@ -104,14 +123,14 @@ func (s *story) consumeHalf(ctx context.Context) error {
 }
 
 // bringBack starts the old master, which follows.
-func (s *story) bringBack(ctx context.Context) error {
-	if err := s.cluster.start("master", configOf("master")); err != nil {
+func (s *story) bringBack(ctx context.Context, old string) error {
+	if err := s.cluster.start(old, configOf(old)); err != nil {
 		return err
 	}
-	if err := s.inSync(ctx, 2); err != nil {
+	if err := s.inSync(ctx); err != nil {
 		return err
 	}
-	say("the old master is back and follows slave1")
+	say("the old master is back and follows %s", s.leads)
 	return nil
 }
 
