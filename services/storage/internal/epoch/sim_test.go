@@ -31,7 +31,7 @@ const (
 
 // Rules of the neighbours, which only the simulation can switch off: they sit in commitlog.
 const (
-	ruleClipCheckpoint rule = 1 << (iota + 24) // the checkpoint is lowered at cut and start
+	ruleClipCheckpoint rule = 1 << (iota + 48) // the checkpoint is lowered at cut and start
 	ruleNewReadable                            // a restart begins a new Readable
 )
 
