@@ -99,12 +99,7 @@ func (e *Elector) allFollow(s Self) bool {
 
 // countMembers lets a node without agreed members wait for all others, unless an operator promotes it.
 func (w disabledRules) countMembers(s LeadState) (LeadDecision, bool) {
-	nodes := 1
-	for _, h := range s.Peers {
-		if s.Asked.Number == 0 || h.Accepted {
-			nodes++
-		}
-	}
+	nodes := s.nodes()
 	if !s.Failover || s.Agreed || s.Promote || nodes >= s.N || !w.enabled(ruleAgree) {
 		return LeadDecision{}, false
 	}

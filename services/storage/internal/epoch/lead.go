@@ -89,9 +89,20 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 		return d
 	}
 	if s.Asked.Number > 0 {
-		return LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: s.opened()}
+		return LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: s.opened(), Elected: 2*s.nodes() > s.N}
 	}
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
+}
+
+// nodes counts this node and the peers that have responded, or have promised once they were asked to.
+func (s LeadState) nodes() int {
+	nodes := 1
+	for _, h := range s.Peers {
+		if s.Asked.Number == 0 || h.Accepted {
+			nodes++
+		}
+	}
+	return nodes
 }
 
 // resumes reports whether a master goes on in its epoch: it was stopped cleanly, and no peer that responds knows of a

@@ -1,0 +1,19 @@
+package epoch
+
+import "testing"
+
+// startingMaster is node 0 of three, which was master of epoch 1.
+func startingMaster(peers ...PeerState) LeadState {
+	l := Lineage{Role: RoleSyncMaster, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Required: Required{1, 1}}
+	return LeadState{Lineage: l, End: 100, Sync: true, N: 3, Required: 1, Peers: peers}
+}
+
+func TestAPromotionByMostNodesIsElected(t *testing.T) {
+	for n, want := range map[int]bool{2: true, 3: true, 4: false, 5: false} {
+		s := startingMaster(PeerState{Accepted: true}, PeerState{})
+		s.N, s.Promote, s.Force, s.Asked = n, true, true, Key{2, 2}
+		if d := DecideLead(s); d.Action != LeadNow || d.Elected != want {
+			t.Errorf("two of %d nodes: %+v", n, d)
+		}
+	}
+}
