@@ -174,6 +174,9 @@ func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 	if s.Force {
 		return LeadDecision{}, false
 	}
+	if s.Failover {
+		return LeadDecision{Action: LeadStepDown, Epoch: h.HighestEpoch()}, true // the group may need it as a slave
+	}
 	return Diverges(h.NodeID), true
 }
 

@@ -17,3 +17,13 @@ func TestAPromotionByMostNodesIsElected(t *testing.T) {
 		}
 	}
 }
+
+func TestWithFailoverADivergedMasterStepsDown(t *testing.T) {
+	for failover, want := range map[bool]LeadAction{false: LeadWait, true: LeadStepDown} {
+		s := startingMaster(PeerState{Epochs: List{{1, 0, 1}, {2, 40, 2}}, End: 50, Complete: true})
+		s.Promote, s.Failover = true, failover
+		if d := DecideLead(s); d.Action != want {
+			t.Errorf("failover %t: %+v", failover, d)
+		}
+	}
+}
