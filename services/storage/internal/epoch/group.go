@@ -97,10 +97,21 @@ func (e *Elector) allFollow(s Self) bool {
 	return true
 }
 
-// countMembers lets a node without agreed members wait for all others, unless an operator promotes it.
+// agreedQuorum reports whether the nodes that have this node's agreed members are a quorum by themselves. A peer that
+// has ended the agreement may have promised a master with other members, whose slaves this node does not count.
+func (w disabledRules) agreedQuorum(s LeadState) bool {
+	s.Lineage.Required = s.required()
+	s.Peers = slices.DeleteFunc(slices.Clone(s.Peers), func(h PeerState) bool {
+		return !h.Ballot.Agreed || !sameMembers(h.Ballot.Members, s.Lineage.Group.Members)
+	})
+	_, waits := w.countNodes(s)
+	return s.Agreed && (!waits || !w.enabled(ruleAgreedPeers))
+}
+
+// countMembers lets a node without an agreed quorum wait for all others, unless an operator promotes it.
 func (w disabledRules) countMembers(s LeadState) (LeadDecision, bool) {
 	nodes := s.nodes()
-	if !s.Failover || s.Agreed || s.Promote || nodes >= s.N || !w.enabled(ruleAgree) {
+	if !s.Failover || s.Promote || nodes >= s.N || w.agreedQuorum(s) || !w.enabled(ruleAgree) {
 		return LeadDecision{}, false
 	}
 	return LeadDecision{

@@ -27,3 +27,22 @@ func TestWithFailoverADivergedMasterStepsDown(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
+	members := []int64{0, 1, 2}
+	for name, tc := range map[string]struct {
+		ballot Ballot
+		reason string
+	}{
+		"agreed":           {Ballot{On: true, Agreed: true, Members: members}, ""},
+		"no longer agreed": {Ballot{On: true, Members: members}, ReasonNotAgreed},
+		"other members":    {Ballot{On: true, Agreed: true, Members: []int64{0, 1, 3}}, ReasonNotAgreed},
+		"no failover":      {Ballot{}, ReasonNotAgreed},
+	} {
+		s := startingMaster(PeerState{Accepted: true, Complete: true, Ballot: tc.ballot})
+		s.Failover, s.Agreed, s.Lineage.Group.Members, s.Asked = true, true, members, Key{2, 2}
+		if d := DecideElected(s); d.Reason != tc.reason {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+}

@@ -73,7 +73,7 @@ func (e *Elector) obstacle(s Self) string {
 		return ""
 	case differs:
 		return ReasonConfigDiffers
-	case !e.Agreed(s):
+	case !e.Agreed(s), slices.ContainsFunc(voters, func(h PeerState) bool { return h.Complete && !h.Ballot.Agreed }):
 		return ReasonNotAgreed
 	case !s.Lineage.Complete():
 		return ReasonNotComplete

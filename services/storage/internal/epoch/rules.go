@@ -31,21 +31,22 @@ const (
 
 	// Rules of automatic failover. Without most of them no data is lost, but a master is replaced needlessly or late.
 
-	rulePrevote   // a candidate first has the votes of a quorum
-	ruleSticky    // a peer promises an automatic candidate only if it votes for it
-	rulePatience  // a node that has promised, or is a candidate, votes for no other one for a while
-	ruleYield     // except for one that comes first in the order of candidates
-	ruleAwake     // after a start, a pause or an isolation a node counts silence anew and has no vote until then
-	ruleAble      // a master that cannot serve says so, and counts as silent
-	ruleOrder     // the best log is a candidate first
-	ruleCopy      // a candidate takes the best log of those who promised
-	ruleAdopt     // and truncates what that log does not have
-	ruleSource    // but only while that node still has what it promised with
-	ruleCopying   // a candidate whose log grows does not count as silent
-	ruleFirst     // the last master is a candidate without waiting
-	ruleAllVote   // a node that is not complete is a candidate once all vote for it
-	ruleAgree     // without agreed members it takes all nodes
-	ruleUndecided // a node that has forgotten its promises waits for the end of a peer's candidacy
+	rulePrevote     // a candidate first has the votes of a quorum
+	ruleSticky      // a peer promises an automatic candidate only if it votes for it
+	rulePatience    // a node that has promised, or is a candidate, votes for no other one for a while
+	ruleYield       // except for one that comes first in the order of candidates
+	ruleAwake       // after a start, a pause or an isolation a node counts silence anew and has no vote until then
+	ruleAble        // a master that cannot serve says so, and counts as silent
+	ruleOrder       // the best log is a candidate first
+	ruleCopy        // a candidate takes the best log of those who promised
+	ruleAdopt       // and truncates what that log does not have
+	ruleSource      // but only while that node still has what it promised with
+	ruleCopying     // a candidate whose log grows does not count as silent
+	ruleFirst       // the last master is a candidate without waiting
+	ruleAllVote     // a node that is not complete is a candidate once all vote for it
+	ruleAgree       // without agreed members it takes all nodes
+	ruleAgreedPeers // and only peers that still have that agreement count for a quorum
+	ruleUndecided   // a node that has forgotten its promises waits for the end of a peer's candidacy
 )
 
 // disabledRules is a set of rules. Production code uses the zero value: every rule is enabled.
