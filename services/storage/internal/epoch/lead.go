@@ -71,6 +71,9 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if s.Failover && s.Agreed && !s.Promote {
 		return LeadDecision{Action: LeadStepDown} // it needs votes, as every other candidate
 	}
+	if d, done := overtaken(s); done {
+		return d
+	}
 	if w.resumes(s) {
 		return LeadDecision{Action: LeadContinue, Epoch: s.Lineage.Promised}
 	}
@@ -92,6 +95,18 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 		return LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: s.opened(), Elected: 2*s.nodes() > s.N}
 	}
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
+}
+
+// overtaken ends a promotion when the group has elected another master since it began. It would copy that master's
+// growing log without end, or depose it long after the order.
+func overtaken(s LeadState) (LeadDecision, bool) {
+	begun := s.Failover && s.Promote && !s.Force && s.Lineage.Role.Master()
+	for _, h := range s.Peers {
+		if k := h.HighestEpoch(); begun && h.WritableMaster && k.Number >= s.Lineage.Candidate.Number {
+			return LeadDecision{Action: LeadStepDown, Epoch: k}, true
+		}
+	}
+	return LeadDecision{}, false
 }
 
 // nodes counts this node and the peers that have responded, or have promised once they were asked to.
