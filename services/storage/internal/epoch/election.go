@@ -158,7 +158,7 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 	if e.standing || s.within(e.Timeout, since) || s.Now.Before(e.notBefore) || e.priority(s) == 0 {
 		return Stand{}, false
 	}
-	if since = latest(since, e.started); e.rules.enabled(rulePatience) {
+	if since = latest(since, e.started, e.futile); e.rules.enabled(rulePatience) {
 		since = latest(since, e.promised)
 	}
 	if e.rules.enabled(ruleAwake) {

@@ -96,6 +96,7 @@ type Elector struct {
 	awake           time.Time // since when the node has run and reached peers without a break
 	opened          time.Time // the beginning of its epoch as master
 	served          time.Time // the last tick at which it served
+	futile          time.Time // the last tick at which lacksSlaves
 
 	disk             Disk
 	hadSpace, moving time.Time // the last ticks at which the disk was not full, and not stalled
@@ -141,6 +142,27 @@ func (e *Elector) Tick(s Self, d Disk) {
 	if e.serves(s) {
 		e.served = s.Now
 	}
+	if e.lacksSlaves(s) && e.rules.enabled(ruleFutile) {
+		e.futile = s.Now
+	}
+}
+
+// lacksSlaves reports whether a master responds and too few other nodes can append. No other master would serve either.
+func (e *Elector) lacksSlaves(s Self) bool {
+	master, slaves := false, 0
+	if e.diskFault() == "" {
+		slaves++
+	}
+	for i := range e.peers {
+		switch c := &e.peers[i]; {
+		case !e.Responds(s, i):
+		case c.WritableMaster && !master:
+			master = true
+		case !diskFails(c.PeerState):
+			slaves++
+		}
+	}
+	return master && slaves < e.Required
 }
 
 func (e *Elector) paused(s Self) bool { return !s.within(e.Round(), e.ticked) }
@@ -253,10 +275,17 @@ func (e *Elector) Request(s Self, r PromiseRequest) PromiseRequest {
 
 // Ballot returns what the node adds to its answer to r.
 func (e *Elector) Ballot(s Self, r PromiseRequest) Ballot {
+	b := e.ballot(s, r)
+	b.Obstacle = e.obstacle(s)
+	return b
+}
+
+// ballot returns the part of a Ballot that elections depend on.
+func (e *Elector) ballot(s Self, r PromiseRequest) Ballot {
 	return Ballot{
 		On: true, Members: e.members(s), Agreed: e.Agreed(s), Votes: e.withholds(s, r) == "",
 		Follows: s.Upstream == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
-		Candidate: e.candidacy(s), Obstacle: e.obstacle(s),
+		Candidate: e.candidacy(s), Obstacle: e.diskFault(),
 	}
 }
 

@@ -37,6 +37,7 @@ const (
 	ruleYield       // except for one that comes first in the order of candidates
 	ruleAwake       // after a start, a pause or an isolation a node counts silence anew and has no vote until then
 	ruleAble        // a master that cannot serve says so, and counts as silent
+	ruleFutile      // but is not replaced while no other master would have enough slaves
 	ruleOrder       // the best log is a candidate first
 	ruleCopy        // a candidate takes the best log of those who promised
 	ruleAdopt       // and truncates what that log does not have
