@@ -14,6 +14,7 @@ const (
 	voteOtherMembers   = "the candidate has other members"
 	voteNotAwake       = "this node has not reached its peers for long enough"
 	voteMasterServes   = "a master serves"
+	voteDiskStalled    = "the disk of this node is stalled"
 	voteOtherCandidate = "another candidate comes first"
 )
 
@@ -39,6 +40,8 @@ func (e *Elector) withholds(s Self, r PromiseRequest) string {
 	switch {
 	case s.within(e.Timeout, e.lastServed(s, r.NodeID)):
 		return voteMasterServes
+	case e.diskFault() == ReasonDiskStalled: // a candidate would wait for its promise in vain
+		return voteDiskStalled
 	case !sameMembers(r.Members, e.members(s)) && e.rules.enabled(ruleAgree):
 		return voteOtherMembers
 	case unsure && e.rules.enabled(ruleAwake):
