@@ -1,0 +1,216 @@
+package epoch
+
+import (
+	"math/bits"
+	"slices"
+)
+
+// Bounds of P8 and P5, ticks.
+const (
+	quorumTicks = 100
+	settleTicks = 200
+)
+
+// In place of a node an event may name these.
+const (
+	theMaster    = 7 // of the newest epoch
+	theCandidate = 8 // or the master where there is none
+	everyNode    = 9
+)
+
+// apply does one event of a trace: its name, the node, an argument, and the ticks that pass after it.
+func (w *world) apply(a simAct) {
+	id := a.a
+	if id == theCandidate {
+		id = slices.IndexFunc(w.nodes, func(n *timedNode) bool { return n.phase != idle })
+	}
+	if id == theMaster || id == None {
+		id = w.master
+	}
+	for _, n := range w.nodes {
+		if n.id == id || id == everyNode {
+			n.note("* " + a.what)
+			timedEvents[a.what](n, a.b)
+		}
+	}
+	w.run(a.c)
+}
+
+var timedEvents = map[string]func(n *timedNode, arg int){
+	"wait":    func(*timedNode, int) {},
+	"measure": func(n *timedNode, _ int) { n.w.gap, n.w.lastOK = 0, n.w.step },
+	"start":   func(n *timedNode, _ int) { n.start() },
+	"kill":    func(n *timedNode, _ int) { n.stop(false) },
+	"restart": func(n *timedNode, _ int) { n.stop(false); n.start() },
+	"power":   func(n *timedNode, _ int) { n.loseFrom(n.synced) },
+	"shorten": func(n *timedNode, _ int) { n.loseFrom(len(n.log) - 1) }, // a power loss that costs one record
+	"pause":   func(n *timedNode, _ int) { n.paused = n.up },
+	"suspend": func(n *timedNode, _ int) { n.paused, n.suspended = n.up, n.up }, // its clock stops too
+	"resume":  func(n *timedNode, _ int) { n.paused, n.suspended = false, false },
+	"full":    func(n *timedNode, _ int) { n.full = true },
+	"stall":   func(n *timedNode, _ int) { n.stalled = true },
+	"free":    func(n *timedNode, _ int) { n.full, n.stalled = false, false },
+	"mute":    func(n *timedNode, to int) { n.block(nodeSet(to), 0) },
+	"deafen":  func(n *timedNode, from int) { n.block(0, nodeSet(from)) },
+	"part":    func(n *timedNode, from int) { n.block(nodeSet(from), nodeSet(from)) },
+	"isolate": func(n *timedNode, _ int) { n.block(-1, -1) },
+	"heal":    func(n *timedNode, _ int) { n.block(0, 0) },
+	"recover": func(n *timedNode, _ int) { n.recover() },
+	"wipe":    func(n *timedNode, _ int) { n.wipe() },
+	"split": func(n *timedNode, side int) {
+		for _, p := range n.w.nodes {
+			if nodeSet(side).has(p.id) {
+				p.block(^nodeSet(side), ^nodeSet(side))
+			}
+		}
+	},
+	"burst": func(n *timedNode, puts int) {
+		for ; puts > 0 && n.runs() && n.writable && n.appends(); puts-- {
+			n.put()
+		}
+	},
+	"stop": func(n *timedNode, _ int) {
+		if n.stopsAt = n.clock + timedTimeout; !n.handOver() {
+			n.stop(true)
+			n.stopsAt = 0
+		}
+	},
+	"demote": func(n *timedNode, _ int) {
+		if n.runs() && n.writable && !n.handOver() {
+			n.e.Demoted(n.self())
+			n.stepDown()
+			n.served = 0
+		}
+	},
+	"promote": func(n *timedNode, _ int) {
+		if n.w.before.members == n.w.after.members { // a promotion trusts the ha.peers of its node
+			n.promote()
+		}
+	},
+	"configure": func(n *timedNode, kill int) { n.configure(n.w.after, kill%2 == 0) },
+	"revert":    func(n *timedNode, kill int) { n.configure(n.w.before, kill%2 == 0) },
+	"await":     func(n *timedNode, steps int) { n.w.awaitCandidate(steps) },
+}
+
+// awaitCandidate lets time pass until some steps into a candidacy, so that the next event meets it.
+func (w *world) awaitCandidate(steps int) {
+	asks := func(n *timedNode) bool { return n.runs() && n.phase == asking }
+	for k := 0; k < 2*timeoutSteps && !slices.ContainsFunc(w.nodes, asks); k++ {
+		w.runSteps(1)
+	}
+	w.runSteps(steps % tickSteps)
+}
+
+// block sets to which nodes and from which ones no message passes.
+func (n *timedNode) block(to, from nodeSet) {
+	for i := range n.w.nodes {
+		n.w.blocked[n.id][i], n.w.blocked[i][n.id] = to.has(i), from.has(i)
+	}
+}
+
+func (n *timedNode) recover() {
+	n.paused, n.suspended, n.full, n.stalled = false, false, false, false
+	if n.block(0, 0); n.stopsAt > 0 {
+		n.stop(true)
+	}
+	n.start()
+}
+
+// wipe restarts the node on a new disk, unless another node is still empty: that is more than the group survives.
+func (n *timedNode) wipe() {
+	if !slices.ContainsFunc(n.w.nodes, func(p *timedNode) bool { return p.lin.Empty || p.lin.Role == RoleUnset }) {
+		n.loseFrom(0)
+		n.lin = Lineage{}
+		n.start()
+	}
+}
+
+// configure restarts the node with other settings. One that is no member by them only stops.
+func (n *timedNode) configure(s settings, clean bool) {
+	if n.settings != s {
+		n.stop(clean)
+	}
+	if s.members.has(n.id) {
+		n.settings = s
+		n.start()
+	}
+}
+
+// keepQuorum checks P8: some quorum recovers, and the other nodes get faults that last.
+func (w *world) keepQuorum() {
+	s := w.nodes[w.master].settings
+	quorum := s.members
+	for range s.required {
+		quorum &^= 1 << w.intN(len(w.nodes))
+	}
+	for _, n := range w.nodes {
+		if quorum.has(n.id) {
+			n.recover()
+		}
+	}
+	faults := []string{"kill", "pause", "start", "resume", "wait", "full"}
+	for _, n := range w.nodes {
+		if !quorum.has(n.id) {
+			w.apply(simAct{what: faults[w.intN(len(faults))], a: n.id})
+			to := w.intN(1 << simMost)
+			n.block(nodeSet(to), nodeSet(to&w.intN(1<<simMost)))
+		}
+	}
+	w.loss = 0
+	for from := w.step; w.violation == "" && w.canElect(quorum, s); w.run(1) {
+		if w.lastPut > from {
+			w.count["quorum serves"]++
+			return
+		}
+		if w.step-from > quorumTicks*tickSteps {
+			w.fail("P8: the nodes %05b are connected and confirm no put", quorum)
+		}
+	}
+}
+
+// canElect reports whether these nodes are to have a master without the others, and without an operator.
+func (w *world) canElect(quorum nodeSet, s settings) (can bool) {
+	absent := bits.OnesCount(uint(s.members &^ quorum))
+	for _, n := range w.nodes {
+		if s.members.has(n.id) && (n.settings != s || n.lin.Required.known() && n.lin.Required.Least < absent) {
+			return false
+		}
+		if quorum.has(n.id) {
+			if !n.lin.Complete() || !n.lin.Group.agreed() {
+				return false
+			}
+			can = can || w.priority[n.id] > 0
+		}
+	}
+	return can
+}
+
+// settle checks P5.
+func (w *world) settle() {
+	if w.violation != "" {
+		return
+	}
+	w.loss = 0
+	w.apply(simAct{what: "recover", a: everyNode})
+	w.apply(simAct{what: "configure", a: everyNode})
+	for from := w.step; w.violation == "" && (w.lastPut <= from || !w.settled()); w.run(1) {
+		if w.step-from > settleTicks*tickSteps {
+			w.fail("P5: all is well and the group does not settle")
+		}
+	}
+}
+
+// settled reports whether all members have what the master has confirmed, and could replace it.
+func (w *world) settled() bool {
+	m := w.nodes[w.master]
+	for _, n := range m.peers {
+		if n.link != m.id || len(n.log) < m.readable || n.lin.Required != (Required{m.required, m.required}) {
+			return false
+		}
+		if obstacle := n.e.obstacle(n.self()); obstacle != "" && obstacle != ReasonPriorityZero {
+			return false
+		}
+	}
+	reason := m.e.Readiness(m.self()).GroupReason
+	return m.writable && (reason == "" || reason == ReasonPriorityZero)
+}

@@ -1,0 +1,196 @@
+package epoch
+
+import "slices"
+
+// unlink ends the link to the upstream.
+func (n *timedNode) unlink() {
+	if n.link != None {
+		n.w.nodes[n.link].acked[n.id], n.link = None, None
+	}
+}
+
+func (n *timedNode) dropLinks() {
+	n.unlink()
+	for _, p := range n.w.nodes {
+		if p.link == n.id {
+			p.unlink()
+		}
+	}
+}
+
+func (n *timedNode) follow(s Self) {
+	peer, _ := n.e.Master(s)
+	if peer != None && n.peers[peer].id == n.link || n.link != None && !n.w.rules.enabled(ruleNewest) {
+		return
+	}
+	if n.unlink(); peer == None || !n.reaches(n.peers[peer]) {
+		return
+	}
+	d := n.w.rules.decideEmptyFollow(n.lin, n.e.Current(s), len(n.peers)+1, n.required)
+	if n.lin = d.Next; d.Follow && n.connect(n.peers[peer], Own{}) {
+		n.note("follows")
+	}
+}
+
+func (n *timedNode) copyFrom(id int64, source *PeerState) {
+	u := n.w.nodes[id]
+	if n.unlink(); !n.reaches(u) || !n.connect(u, Own{Copying: true, Source: source}) {
+		n.lose()
+		return
+	}
+	n.phase, n.want, n.deadline = copying, u.end(), n.clock+timedTimeout
+	n.note("copies")
+}
+
+// connect is a Follow call and what the node does about its first answer.
+func (n *timedNode) connect(u *timedNode, o Own) bool {
+	w, l := n.w, n.lin
+	if o.Copying {
+		l = CopyLineage(l, n.end())
+	}
+	up := Upstream{NodeID: int64(u.id), Lineage: u.lin, Writable: u.writable, End: u.end(), FileSize: timedFile}
+	for p := u; p.link != None; p = w.nodes[p.link] {
+		up.Path = append(up.Path, int64(p.link))
+	}
+	r := FollowRequest{NodeID: int64(n.id), Epochs: l.Epochs, Promised: l.Promised, End: n.end()}
+	a, down := w.rules.decideFollow(up, r)
+	if down {
+		u.outranked()
+	}
+	o.Lineage, o.End, o.FileSize = n.lin, n.end(), timedFile
+	p := w.rules.decideAnswer(o, a)
+	if p.Refused || p.Compare || p.Keep && !n.appends() {
+		return false
+	}
+	if p.Truncate || p.Reset {
+		n.truncate(p)
+	}
+	if p.DropLinks {
+		n.dropLinks()
+	}
+	if len(n.log) > len(u.log) || !slices.Equal(n.log, u.log[:len(n.log)]) {
+		w.fail("P1: node %d streams from node %d, whose log differs", n.id, u.id)
+		return false
+	}
+	n.lin, n.link, n.want, n.linked = p.Next, u.id, p.Want, w.step
+	return true
+}
+
+func (n *timedNode) truncate(p Plan) {
+	to := int(p.At / recordBytes)
+	if !p.Keep || p.KeepFrom > p.At {
+		n.w.fail("P4: node %d truncates what it has not kept", n.id)
+	}
+	for at := to; at < n.readable; at++ {
+		if n.w.records[n.log[at]].protected() {
+			n.w.fail("P6: node %d truncates record %d, which it has shown", n.id, at)
+		}
+	}
+	n.log, n.synced, n.readable = n.log[:to], min(n.synced, to), min(n.readable, to)
+	n.note("truncates")
+}
+
+// loseFrom is the end of the machine, which loses the records from an index on.
+func (n *timedNode) loseFrom(at int) {
+	n.stop(false)
+	for _, id := range n.log[at:] {
+		n.w.records[id].lost++
+	}
+	n.log, n.synced = n.log[:at], at
+	n.boots++
+}
+
+// replicate is one step of the log: a flush, and puts or the stream from the upstream.
+func (n *timedNode) replicate() {
+	w := n.w
+	if n.synced < len(n.log) && !n.stalled && (n.lin.SyncFlush || w.chance(5)) {
+		n.synced = len(n.log)
+	}
+	if n.writable {
+		n.serve()
+	}
+	if n.link == None {
+		return
+	}
+	u := w.nodes[n.link]
+	if (w.blocked[n.id][u.id] || w.blocked[u.id][n.id]) && w.chance(4) {
+		n.unlink()
+		return
+	}
+	if !w.blocked[u.id][n.id] && u.runs() && n.appends() {
+		n.receive(u)
+	}
+	if !w.blocked[n.id][u.id] && u.members.has(n.id) && w.chance(80) {
+		if u.acked[n.id] = len(n.log); n.lin.SyncFlush {
+			u.acked[n.id] = n.synced
+		}
+	}
+}
+
+func (n *timedNode) receive(u *timedNode) {
+	if len(n.log) < len(u.log) && n.w.chance(80) {
+		if n.log = append(n.log, u.log[len(n.log)]); n.phase == copying {
+			n.deadline = n.clock + timedTimeout
+		}
+	}
+	if n.phase == copying {
+		return
+	}
+	n.readable = max(n.readable, min(u.readable, len(n.log)))
+	n.lin.Required = n.lin.Required.Follows(u.lin.Required, u.writable)
+	if (n.lin.Empty || n.lin.Unclean) && n.want >= 0 && n.end() >= n.want {
+		n.lin, n.synced = CaughtUp(n.lin, n.end(), n.required), len(n.log)
+		n.note("complete")
+	}
+}
+
+// confirmed returns how many records k slaves have reported; None with fewer slaves.
+func (n *timedNode) confirmed(k int) int {
+	acked := n.acked
+	slices.Sort(acked[:])
+	return acked[simMost-k]
+}
+
+func (n *timedNode) put() {
+	w := n.w
+	r := timedRecord{at: len(n.log), put: w.step, stale: w.newest > n.lin.Promised.Number}
+	if n.members&^(w.before.members&w.after.members) != 0 {
+		r.lost++
+	}
+	w.records = append(w.records, r)
+	n.log = append(n.log, len(w.records)-1)
+}
+
+// serve takes a put at each tick, and confirms and shows what Readable allows.
+func (n *timedNode) serve() {
+	w, acked := n.w, n.confirmed(n.required)
+	p := Progress{
+		Written: n.end(), Flushed: int64(n.synced) * recordBytes, Acked: int64(acked) * recordBytes, Required: n.required,
+		OwnStart: n.lin.Epochs[len(n.lin.Epochs)-1].Start,
+		Sync:     true, SyncFlush: n.lin.SyncFlush, Refuse: w.rules.enabled(ruleRefuse),
+	}
+	if acked != None {
+		p.InSync = n.required
+	}
+	for to, _ := w.rules.readable(p); n.readable < int(to/recordBytes); n.readable++ {
+		n.show(n.log[n.readable], n.readable >= n.begun && n.readable < acked)
+	}
+	takes := w.step%tickSteps == 0 && n.appends() && n.clock >= n.drainEnd && (acked != None || !p.Refuse)
+	if takes && (!n.failover || n.e.CannotServe(n.self()) == "") {
+		n.put()
+	}
+}
+
+// show lets readers see a record. ok: its put gets PUT_OK.
+func (n *timedNode) show(id int, ok bool) {
+	w, r := n.w, &n.w.records[id]
+	if r.epoch == 0 {
+		r.epoch, r.required = n.lin.Promised.Number, n.required
+	}
+	if ok {
+		r.ok, w.lastPut, w.lastOK = true, r.put, w.step
+	}
+	if w.checkHas(w.newest, w.newestLog, id); ok && r.stale {
+		w.fail("P7: node %d confirms a put that began after epoch %d", n.id, w.newest)
+	}
+}

@@ -1,0 +1,407 @@
+package epoch
+
+import (
+	"strconv"
+	"time"
+)
+
+// phase is how far a node has come on its way to be master.
+type phase uint8
+
+const (
+	idle phase = iota
+	draining
+	asking
+	copying
+)
+
+type timedNode struct {
+	settings
+	process
+	w     *world
+	id    int
+	clock time.Duration
+
+	lin           Lineage
+	log           []int // ids of records
+	synced, boots int
+	clean         bool
+	full, stalled bool // a full disk takes no append, a stalled one no lineage either
+}
+
+// process is what a node forgets when it stops.
+type process struct {
+	up, paused, suspended bool
+	// e is only the table of the last answers on a node without ha.failover.
+	e        *Elector
+	peers    []*timedNode
+	beats    []call
+	nextTick time.Duration
+
+	writable          bool
+	begun, readable   int
+	acked             [simMost]int // by each slave; None: it has no link
+	drainEnd, stopsAt time.Duration
+	link              int
+	want              int64
+	linked, served    int // steps: since when its link works, and when it last served
+
+	phase               phase
+	automatic, promoted bool
+	deadline            time.Duration
+	promises            []PeerState
+	pending             int // requests for a promise
+}
+
+func (n *timedNode) runs() bool     { return n.up && !n.paused }
+func (n *timedNode) appends() bool  { return !n.full && !n.stalled }
+func (n *timedNode) end() int64     { return int64(len(n.log)) * recordBytes }
+func (n *timedNode) now() time.Time { return n.w.origin.Add(n.clock) }
+
+func (n *timedNode) reaches(p *timedNode) bool {
+	return n.runs() && p.runs() && !n.w.blocked[n.id][p.id] && !n.w.blocked[p.id][n.id]
+}
+
+func (n *timedNode) self() Self {
+	return Self{
+		Now: n.now(), Lineage: n.lin, End: n.end(), Writable: n.writable, Upstream: int64(n.link), Stopping: n.stopsAt > 0,
+	}
+}
+
+// start begins a process. The config of node 0 names it as master.
+func (n *timedNode) start() {
+	if n.up {
+		return
+	}
+	w := n.w
+	f := Failover{
+		NodeID: int64(n.id), Required: n.required, Priority: w.priority[n.id], Timeout: timedTimeout,
+		StallTimeout: timedTimeout, Jitter: func(d time.Duration) time.Duration { return d * time.Duration(w.intN(64)) / 64 },
+	}
+	for _, p := range w.nodes {
+		if p != n && n.members.has(p.id) {
+			n.peers, f.Peers = append(n.peers, p), append(f.Peers, strconv.Itoa(p.id))
+		}
+	}
+	b := Boot{
+		Role: RoleSlave, Clean: n.clean, Required: n.required, ID: strconv.Itoa(n.boots), SyncFlush: w.syncFlush.has(n.id),
+		End: n.end(),
+	}
+	if n.id == 0 {
+		b.Role = RoleSyncMaster
+	}
+	if n.failover {
+		b.Peers = PeersHash(f.Peers)
+	}
+	if n.lin.Role == RoleUnset {
+		n.lin = NewLineage(b)
+	} else {
+		n.lin = Booted(n.lin, b)
+	}
+	n.up, n.beats, n.e = true, make([]call, len(n.peers)), w.rules.newElector(f, n.self())
+	n.nextTick = n.clock + f.Jitter(f.Interval())
+}
+
+func (n *timedNode) stop(clean bool) {
+	if !n.up {
+		return
+	}
+	n.dropLinks()
+	if n.process, n.clean = (process{link: None}), clean; clean {
+		n.synced = len(n.log)
+	}
+}
+
+// act is one step of a running node.
+func (n *timedNode) act() {
+	tick := n.clock >= n.nextTick
+	if tick {
+		n.nextTick += (1 + (n.clock-n.nextTick)/n.e.Interval()) * n.e.Interval()
+		n.e.Tick(n.self(), Disk{Full: n.full, Busy: n.stalled, Done: n.end()})
+	}
+	if observed := n.heartbeats(tick); (observed || tick) && !n.stalled {
+		n.decide(tick)
+	}
+	if n.phase != idle && !n.stalled {
+		n.campaign()
+	}
+	n.replicate()
+	if n.stopsAt > 0 && (n.clock >= n.stopsAt || !n.writable && n.clock >= n.drainEnd) {
+		n.stop(true)
+	}
+}
+
+func (n *timedNode) heartbeats(tick bool) (observed bool) {
+	var r PromiseRequest
+	if tick {
+		r = n.request()
+	}
+	for i, p := range n.peers {
+		c := &n.beats[i]
+		if c.active && n.clock-c.sent >= timedTimeout/4 {
+			c.active = false
+		}
+		if tick && !c.active && p.up {
+			c.from, c.to, c.active, c.answered, c.sent, c.request, c.due = n, p, true, false, n.clock, r, n.w.arrival(n, p)
+		}
+		if c.active && n.w.carry(c) {
+			n.e.Observe(n.self(), i, n.w.origin.Add(c.sent), c.answer)
+			c.active, observed = false, true
+		}
+	}
+	return observed
+}
+
+func (n *timedNode) request() PromiseRequest {
+	r := PromiseRequest{NodeID: int64(n.id), Required: n.required}
+	if n.failover {
+		return n.e.Request(n.self(), r)
+	}
+	return r
+}
+
+func (n *timedNode) answer(r PromiseRequest) PeerState {
+	accepted := r.Epoch.Number > 0 && n.promise(r)
+	h := PeerState{
+		NodeID: int64(n.id), Epochs: n.lin.Epochs, Promised: n.lin.Promised, End: n.end(), Accepted: accepted,
+		Complete: n.w.rules.complete(n.lin), WritableMaster: n.writable, Empty: n.lin.Empty, Required: n.required,
+		InForce: n.lin.Required,
+	}
+	if n.failover {
+		h.Ballot = n.e.ballot(n.self(), r)
+	}
+	return h
+}
+
+func (n *timedNode) promise(r PromiseRequest) bool {
+	if r.Automatic && (!n.failover || n.e.Refuses(n.self(), r) != "") {
+		n.note("refuses")
+		return false
+	}
+	d := n.w.rules.decidePromise(n.lin, r, nil)
+	if !d.Accepted {
+		return false
+	}
+	if d.StepDown {
+		n.stepDown()
+	}
+	if d.DropLinks {
+		n.dropLinks()
+		n.phase, d.Next.Candidate = idle, Key{}
+		n.e.Promised(n.self(), r.NodeID)
+	}
+	n.lin = d.Next
+	n.note("promises")
+	return true
+}
+
+func (n *timedNode) stepDown() {
+	n.lin, n.writable, n.promoted, n.clean, n.phase = SteppedDown(n.lin), false, false, false, idle
+	n.dropLinks()
+	n.note("steps down")
+}
+
+func (n *timedNode) outranked() {
+	if n.writable {
+		n.e.Outranked(n.self())
+	}
+	n.stepDown()
+}
+
+// decide follows a tick or an answer to a heartbeat.
+func (n *timedNode) decide(tick bool) {
+	s := n.self()
+	everywhere := n.writable && n.confirmed(len(n.peers)) >= n.begun
+	if g, changed := n.e.DecideGroup(s, everywhere); changed && n.failover {
+		n.lin.Group, s.Lineage.Group = g, g
+		n.note("members")
+	}
+	switch {
+	case n.writable:
+		if peers := n.e.Current(s); Outranked(n.lin, peers) {
+			n.outranked()
+		} else {
+			n.lin = n.w.rules.watched(n.lin, n.required, len(n.peers)+1, peers, everywhere)
+		}
+	case n.phase != idle:
+	case n.lin.Role.Master():
+		if tick {
+			n.lead(Key{}, n.poll())
+		}
+	default:
+		if d, ok := n.e.DecideStand(s); ok && n.failover {
+			n.stand(d.Epoch, true)
+		} else {
+			n.follow(s)
+		}
+	}
+}
+
+func (n *timedNode) poll() (peers []PeerState) {
+	for _, p := range n.peers {
+		if n.reaches(p) {
+			peers = append(peers, p.answer(n.request()))
+		}
+	}
+	return peers
+}
+
+func (n *timedNode) leadState(asked Key, peers []PeerState) LeadState {
+	s := n.e.LeadState(n.self())
+	s.Asked, s.Peers, s.FileSize = asked, peers, timedFile
+	s.Failover, s.Clean, s.Promote = n.failover, n.clean, n.promoted
+	return s
+}
+
+// lead is one attempt of a master that starts, or that an operator promotes.
+func (n *timedNode) lead(asked Key, peers []PeerState) {
+	n.phase, n.automatic = idle, false
+	switch d := n.w.rules.decideLead(n.leadState(asked, peers)); d.Action {
+	case LeadContinue:
+		n.acceptWrites()
+	case LeadAsk:
+		n.ask(d.Epoch)
+	case LeadNow:
+		n.beginEpoch(d)
+	case LeadCopy:
+		n.copyFrom(peers[d.From].NodeID, nil)
+	case LeadStepDown:
+		n.stepDown()
+	case LeadWait:
+	}
+}
+
+func (n *timedNode) stand(number int64, automatic bool) {
+	n.dropLinks()
+	n.automatic = automatic
+	n.e.Stands()
+	n.ask(Key{Number: number})
+}
+
+func (n *timedNode) ask(epoch Key) {
+	w := n.w
+	if epoch.ID == 0 {
+		w.ids++
+		epoch.ID = w.ids
+	}
+	n.lin.Candidate, n.phase, n.deadline, n.promises = epoch, asking, n.clock+n.e.Round(), nil
+	r := n.request()
+	r.Epoch, r.Automatic, n.pending = epoch, n.automatic, 0
+	for _, p := range n.peers {
+		if p.up || w.chance(50) { // else the connection is refused at once
+			w.asks = append(w.asks, &call{from: n, to: p, request: r, due: w.arrival(n, p)})
+			n.pending++
+		}
+	}
+	n.note("candidate")
+}
+
+// campaign ends a phase whose work is done or whose time is over.
+func (n *timedNode) campaign() {
+	late := n.clock >= n.deadline
+	switch {
+	case n.phase == draining:
+		n.drain(late)
+	case n.phase == copying && n.end() < n.want:
+		if late || n.link == None {
+			n.lose()
+		}
+	case !n.lin.Role.Master():
+		n.elect(late || n.phase == copying || n.pending == 0)
+	case n.phase == copying:
+		n.unlink()
+		n.phase = idle
+	case late || n.pending == 0:
+		n.lead(n.lin.Candidate, n.promises)
+	}
+}
+
+// elect decides on the promises so far. final: no more will come.
+func (n *timedNode) elect(final bool) {
+	switch d := n.w.rules.decideElected(n.leadState(n.lin.Candidate, n.promises)); {
+	case d.Action == LeadWait:
+		if final {
+			n.lose()
+		}
+	case !final && len(n.promises) < len(n.e.Current(n.self())):
+		n.deadline = min(n.deadline, n.clock+n.e.Interval())
+	case d.Action == LeadNow:
+		n.beginEpoch(d)
+	default:
+		n.copyFrom(n.promises[d.From].NodeID, &n.promises[d.From])
+	}
+}
+
+func (n *timedNode) lose() {
+	n.unlink()
+	switch n.phase = idle; {
+	case n.lin.Role.Master():
+	case n.w.rules.enabled(ruleRelease):
+		n.lin.Candidate = Key{}
+		n.e.Lost(n.self())
+		n.note("loses")
+	default:
+		n.stand(n.lin.Candidate.Number+1, n.automatic)
+	}
+}
+
+func (n *timedNode) beginEpoch(d LeadDecision) {
+	n.lin, n.synced = n.w.rules.opened(n.lin, n.end(), d, RoleSyncMaster), len(n.log)
+	n.acceptWrites()
+	n.note("epoch")
+	n.w.epochBegins(n)
+}
+
+func (n *timedNode) acceptWrites() {
+	n.dropLinks()
+	n.e.Opened(n.self())
+	n.writable, n.promoted, n.clean, n.phase, n.begun = true, false, false, idle, len(n.log)
+	n.acked = [simMost]int{None, None, None, None, None}
+}
+
+// handOver has the first successor that agrees drain this master.
+func (n *timedNode) handOver() bool {
+	if !n.failover || !n.writable {
+		return false
+	}
+	for _, i := range n.e.Successors(n.self()) {
+		p := n.peers[i]
+		if !n.reaches(p) || !p.failover || p.phase != idle {
+			continue
+		}
+		_, ok := p.e.DecideTakeOver(p.self(), n.lin.Epochs.Last())
+		if reason, _ := DecideDrain(n.lin, n.writable, DrainRequest{Epoch: p.lin.Epochs.Last()}); ok && reason == "" {
+			p.phase, p.deadline, n.drainEnd = draining, p.clock+timedTimeout/2, n.clock+timedTimeout/2
+			return true
+		}
+	}
+	return false
+}
+
+// drain makes a successor a candidate once it has the log of its master.
+func (n *timedNode) drain(late bool) {
+	d, ok := n.e.DecideTakeOver(n.self(), n.lin.Epochs.Last())
+	switch {
+	case late || !ok || n.link == None:
+		n.phase = idle
+	case n.end() == n.w.nodes[n.link].end():
+		n.note("takes over")
+		n.stand(d.Epoch, false)
+	}
+}
+
+// promote is an operator's order, without force.
+func (n *timedNode) promote() {
+	if !n.runs() || n.writable || n.promoted || !n.appends() {
+		return
+	}
+	s := n.leadState(Key{}, n.poll())
+	if s.Promote = true; n.w.rules.decideLead(s).Action != LeadWait {
+		if n.unlink(); n.e.standing {
+			n.e.Lost(n.self())
+		}
+		n.lin.Role, n.lin.Writable, n.promoted, n.clean = RoleSyncMaster, false, true, false
+		n.note("promoted")
+		n.lead(Key{}, s.Peers)
+	}
+}
