@@ -56,3 +56,32 @@ func TestAnElectionOvertakesAPromotion(t *testing.T) {
 		}
 	}
 }
+
+func TestResumes(t *testing.T) {
+	same := PeerState{Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, End: 100, Complete: true}
+	peer := func(h PeerState) func(*LeadState) { return func(s *LeadState) { s.Peers = []PeerState{same, h} } }
+	for name, tc := range map[string]struct {
+		change func(*LeadState)
+		want   LeadAction
+	}{
+		"no peer responds":       {func(s *LeadState) { s.Peers = nil }, LeadContinue},
+		"peers of its epoch":     {peer(same), LeadContinue},
+		"an empty peer":          {peer(PeerState{Empty: true}), LeadContinue},
+		"a promise to a loser":   {peer(PeerState{Promised: Key{1, 9}}), LeadContinue},
+		"a newer promise":        {peer(PeerState{Promised: Key{2, 2}}), LeadStepDown},
+		"a master of its number": {peer(PeerState{Epochs: List{{1, 0, 9}}, WritableMaster: true}), LeadWait},
+		"a crash":                {func(s *LeadState) { s.Clean = false }, LeadAsk},
+		"a lower ha.required":    {func(s *LeadState) { s.Lineage.Required = Required{2, 2} }, LeadWait},
+		"failover is new":        {func(s *LeadState) { s.Failover = true }, LeadWait},
+		"and all respond":        {func(s *LeadState) { s.Failover, s.Peers = true, []PeerState{same, same} }, LeadAsk},
+		"and it is promoted":     {func(s *LeadState) { s.Failover, s.Promote = true, true }, LeadAsk},
+		"failover is agreed":     {func(s *LeadState) { s.Failover, s.Agreed = true, true }, LeadStepDown},
+	} {
+		s := startingMaster(same)
+		s.Clean, s.Lineage.Writable = true, true
+		tc.change(&s)
+		if d := DecideLead(s); d.Action != tc.want {
+			t.Errorf("%s: %+v, want action %d", name, d, tc.want)
+		}
+	}
+}

@@ -1,0 +1,236 @@
+package epoch
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// view is slave 1 of the nodes 0, 1 and 2, whose members are agreed. A tick takes a second, the timeout eight.
+type view struct {
+	e *Elector
+	Self
+	disk Disk
+	// master and slave are what the nodes 0 and 2 answer; nil: nothing.
+	master, slave *PeerState
+}
+
+const viewEnd = 10 * nearBest
+
+func agreedPeer(id int64) *PeerState {
+	return &PeerState{
+		NodeID: id, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, End: viewEnd, Complete: true,
+		Ballot: Ballot{On: true, Members: []int64{0, 1, 2}, Agreed: true, Votes: true, Priority: 1},
+	}
+}
+
+func newView() *view {
+	v := &view{Self: Self{Now: time.Unix(1, 0), End: viewEnd}, master: agreedPeer(0), slave: agreedPeer(2)}
+	v.master.WritableMaster, v.master.Ballot.Priority, v.master.Ballot.Votes = true, 0, false
+	v.Lineage = SteppedDown(startingMaster().Lineage)
+	v.restart()
+	v.Lineage.Group = Group{Peers: PeersHash(v.e.Peers), Members: []int64{0, 1, 2}}
+	v.pass(20)
+	return v
+}
+
+func (v *view) restart() {
+	v.e = NewElector(Failover{
+		NodeID: 1, Peers: []string{"node0", "node2"}, Required: 1, Priority: 1, Timeout: 8 * time.Second,
+		StallTimeout: 4 * time.Second, Jitter: func(time.Duration) time.Duration { return 0 },
+	}, v.Self)
+}
+
+func (v *view) pass(ticks int) {
+	for range ticks {
+		v.Now = v.Now.Add(time.Second)
+		v.e.Tick(v.Self, v.disk)
+		for i, h := range []*PeerState{v.master, v.slave} {
+			if h != nil {
+				v.e.Observe(v.Self, i, v.Now, *h)
+			}
+		}
+	}
+}
+
+// leads makes the node the master of both others.
+func (v *view) leads() {
+	v.Writable, v.Lineage.Role, v.master = true, RoleSyncMaster, agreedPeer(0)
+	v.master.Ballot.Follows, v.slave.Ballot.Follows = true, true
+	v.e.Opened(v.Self)
+}
+
+func TestTheQuorumOfAnElection(t *testing.T) {
+	for _, tc := range []struct {
+		n, required int
+		peers       string // c: complete, i: incomplete, r: has refused
+		want        LeadAction
+	}{
+		{3, 1, "", LeadWait},
+		{3, 1, "c", LeadNow},
+		{3, 1, "rr", LeadWait},
+		{3, 1, "ir", LeadWait},
+		{3, 1, "ii", LeadNow},
+		{4, 1, "c", LeadWait},
+		{4, 1, "cc", LeadNow},
+		{5, 1, "cc", LeadWait},
+		{5, 1, "ccc", LeadNow},
+		{5, 2, "cii", LeadWait},
+		{5, 2, "ccrr", LeadNow},
+	} {
+		v := newView()
+		s := v.e.LeadState(v.Self)
+		s.N, s.Required, s.Lineage.Required, s.Asked = tc.n, tc.required, Required{tc.required, tc.required}, Key{2, 2}
+		for _, kind := range tc.peers {
+			v.slave.Accepted, v.slave.Complete = kind != 'r', kind != 'i'
+			s.Peers = append(s.Peers, *v.slave)
+		}
+		if d := DecideElected(s); d.Action != tc.want || d.Elected != (tc.want == LeadNow) {
+			t.Errorf("%+v: %+v", tc, d)
+		}
+	}
+}
+
+// TestVotes has node 2 ask for a promise when the master has been silent for longer than the timeout.
+func TestVotes(t *testing.T) {
+	var v *view
+	var r PromiseRequest
+	serves := func() { v.master = newView().master; v.pass(1); v.master = nil }
+	starts := func() { v.restart(); v.pass(2) }
+	for name, tc := range map[string]struct {
+		change func()
+		want   string
+	}{
+		"silence":                   {func() {}, ""},
+		"a master a timeout ago":    {func() { serves(); v.pass(8) }, voteMasterServes},
+		"the caller was that":       {func() { serves(); r.NodeID = 0 }, ""},
+		"an outdated master":        {func() { serves(); v.Lineage.Promised = Key{2, 9} }, ""},
+		"an operator's order":       {func() { serves(); r.Automatic = false }, ""},
+		"it serves":                 {func() { v.leads(); v.pass(9) }, voteMasterServes},
+		"it cannot serve":           {func() { v.leads(); v.disk.Full = true; v.pass(9) }, ""},
+		"its disk is stalled":       {func() { v.disk.Busy = true; v.pass(6) }, voteDiskStalled},
+		"other members":             {func() { r.Members = []int64{1, 2, 3} }, voteOtherMembers},
+		"after a start":             {starts, voteNotAwake},
+		"the last master is back":   {func() { starts(); r.WasMaster = true }, ""},
+		"an earlier master is back": {func() { starts(); r.WasMaster, r.Known = true, 0 }, voteNotAwake},
+		"in a pause":                {func() { v.Now = v.Now.Add(5 * time.Second) }, voteNotAwake},
+		"after a pause":             {func() { v.Now = v.Now.Add(4 * time.Second); v.pass(8) }, voteNotAwake},
+		"isolated":                  {func() { v.slave = nil; v.pass(7) }, voteNotAwake},
+		"promised to another":       {func() { v.e.Promised(v.Self, 0); v.pass(8) }, voteOtherCandidate},
+		"promised long ago":         {func() { v.e.Promised(v.Self, 0); v.pass(9) }, ""},
+		"promised to the caller":    {func() { v.e.Promised(v.Self, 2) }, ""},
+		"it is a candidate":         {func() { v.e.Stands() }, voteOtherCandidate},
+		"with a shorter log":        {func() { v.e.Stands(); v.End-- }, ""},
+		"but a higher number":       {func() { v.e.Stands(); v.End--; v.Lineage.Candidate.Number = 4 }, voteOtherCandidate},
+	} {
+		v, r = newView(), PromiseRequest{NodeID: 2, Epoch: Key{3, 3}, Automatic: true, Known: 1, Members: []int64{0, 1, 2}}
+		v.master = nil
+		v.pass(9)
+		tc.change()
+		if got := v.e.Refuses(v.Self, r); got != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+func TestWhenASlaveIsACandidate(t *testing.T) {
+	const first, second, not = 9, 12, 40 // ticks of silence
+	for name, tc := range map[string]struct {
+		change func(*view)
+		want   int
+	}{
+		"the lower id":             {func(*view) {}, first},
+		"a shorter log":            {func(v *view) { v.End-- }, second},
+		"a lower priority":         {func(v *view) { v.End++; v.slave.Ballot.Priority = 2 }, second},
+		"priority, near the best":  {func(v *view) { v.End -= nearBest; v.e.Priority = 2 }, first},
+		"priority, far behind":     {func(v *view) { v.End -= nearBest + 1; v.e.Priority = 2 }, second},
+		"priority, an older epoch": {func(v *view) { v.slave.Epochs = List{{2, 0, 2}}; v.e.Priority = 2 }, second},
+		"the best has priority 0":  {func(v *view) { v.End, v.slave.Ballot.Priority = 0, 0 }, first},
+		"priority 0":               {func(v *view) { v.e.Priority = 0 }, not},
+		"a full disk":              {func(v *view) { v.disk.Full = true }, not},
+		"not complete":             {func(v *view) { v.Lineage.Unclean = true }, not},
+		"stopping":                 {func(v *view) { v.Stopping = true }, not},
+		"no vote":                  {func(v *view) { v.slave.Ballot.Votes = false }, not},
+		"not agreed":               {func(v *view) { v.Lineage.Group = Group{} }, not},
+		"demoted":                  {func(v *view) { v.e.Demoted(v.Self) }, 24},
+		"the last master":          {func(v *view) { v.Lineage.Role = RoleSyncMaster; v.restart(); v.Lineage.Role = RoleSlave }, 1},
+	} {
+		v, ticks := newView(), 0
+		v.master = nil
+		tc.change(v)
+		for ok := false; !ok && ticks < not; ticks++ {
+			v.pass(1)
+			_, ok = v.e.DecideStand(v.Self)
+		}
+		if ticks != tc.want {
+			t.Errorf("%s: after %d ticks, want %d", name, ticks, tc.want)
+		}
+	}
+}
+
+func TestACandidateTakesTheBestLog(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(a, b *PeerState)
+		from   int
+	}{
+		"its own":           {func(a, _ *PeerState) { a.End-- }, None},
+		"the longest":       {func(a, b *PeerState) { a.End++; b.End += 2 }, 1},
+		"the newest epoch":  {func(a, b *PeerState) { a.Epochs, a.End = List{{2, 5, 2}}, 5; b.End++ }, 0},
+		"which it reached":  {func(a, _ *PeerState) { a.Epochs, a.End = List{{2, 5, 2}}, 4 }, None},
+		"an incomplete one": {func(a, _ *PeerState) { a.End++; a.Complete = false }, 0},
+		"without a promise": {func(a, _ *PeerState) { a.End++; a.Accepted = false }, None},
+	} {
+		v := newView()
+		s := v.e.LeadState(v.Self)
+		v.slave.Accepted = true
+		s.Asked, s.Peers = Key{3, 3}, []PeerState{*v.slave, *v.slave}
+		tc.change(&s.Peers[0], &s.Peers[1])
+		want := LeadDecision{Action: LeadCopy, From: tc.from}
+		if tc.from == None {
+			want = LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: Required{1, 1}, Elected: true}
+		}
+		if d := DecideElected(s); d != want {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+}
+
+func TestACandidateTruncatesOnlyForThePromisedLog(t *testing.T) {
+	list := List{{1, 0, 1}, {2, 40, 2}}
+	a := FollowAnswer{Action: ActionTruncate, Offset: 40, Epochs: list, End: 50, FileSize: 1000}
+	for name, tc := range map[string]struct {
+		source *PeerState
+		reason string
+	}{
+		"as promised":  {&PeerState{Epochs: list, End: 50}, ""},
+		"shorter":      {&PeerState{Epochs: list, End: 51}, ReasonSourceChanged},
+		"other epochs": {&PeerState{Epochs: list[:1], End: 50}, ReasonSourceChanged},
+		"no election":  {nil, ReasonLogDiverges},
+	} {
+		p := DecideAnswer(Own{Lineage: newView().Lineage, End: 100, Copying: true, Source: tc.source}, a)
+		if p.Reason != tc.reason || (p.Truncate && p.Keep && p.KeepFrom == 40) != (tc.reason == "") {
+			t.Errorf("%s: %+v", name, p)
+		}
+	}
+}
+
+func TestSuccessors(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*view)
+		want   []int
+	}{
+		"equal":         {func(*view) {}, []int{0, 1}},
+		"preferred":     {func(v *view) { v.slave.Ballot.Priority = 2 }, []int{1, 0}},
+		"priority 0":    {func(v *view) { v.slave.Ballot.Priority = 0 }, []int{0}},
+		"silent":        {func(v *view) { v.slave = nil }, []int{0}},
+		"another epoch": {func(v *view) { v.slave.Epochs = nil }, []int{0}},
+	} {
+		v := newView()
+		v.leads()
+		tc.change(v)
+		v.pass(5)
+		if got := v.e.Successors(v.Self); !slices.Equal(got, tc.want) {
+			t.Errorf("%s: %v, want %v", name, got, tc.want)
+		}
+	}
+}
