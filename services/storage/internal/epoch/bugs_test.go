@@ -59,7 +59,7 @@ func TestANewEpochOnTheSameMaster(t *testing.T) {
 }
 
 // TestACopiedEpochIsNotContinued: a master that had stopped cleanly copies the log of another one and takes over its list. That it
-// was open itself must not make it go on with the other's epoch.
+// was writable itself must not make it go on with the other's epoch.
 func TestACopiedEpochIsNotContinued(t *testing.T) {
 	l := Lineage{Role: RoleSyncMaster, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Writable: true}
 	p := DecideAnswer(Own{Lineage: l, End: 10, FileSize: 1 << 20, Copying: true}, FollowAnswer{

@@ -146,7 +146,7 @@ func TestDecideLead(t *testing.T) {
 		{"required 2: itself", func(s *LeadState) { s.Required = 2 }, LeadAsk, "", Key{2, 0}},
 		{"required above n", func(s *LeadState) { s.Required = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, Key{}},
 		{"clean stop", func(s *LeadState) { s.Clean, s.Lineage.Writable = true, true }, LeadContinue, "", Key{1, 1}},
-		{"clean stop, was not open", func(s *LeadState) { s.Clean = true }, LeadWait, ReasonNotEnoughNodes, Key{}},
+		{"clean stop, was not writable", func(s *LeadState) { s.Clean = true }, LeadWait, ReasonNotEnoughNodes, Key{}},
 		{"clean stop, incomplete", func(s *LeadState) { s.Clean, s.Lineage.Writable, s.Lineage.Unclean = true, true, true }, LeadWait, ReasonNotEnoughNodes, Key{}},
 		{"clean stop, newer promise", func(s *LeadState) {
 			s.Clean, s.Lineage.Writable, s.Lineage.Promised = true, true, Key{7, 7}
@@ -265,12 +265,12 @@ func TestReadable(t *testing.T) {
 func TestBooted(t *testing.T) {
 	l := Lineage{Role: RoleSyncMaster, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Writable: true, Boot: "x", Held: 50}
 	for _, tc := range []struct {
-		name           string
-		b              Boot
-		sync           bool
-		unclean, open  bool
-		wantRole       Role
-		wantForgetting bool
+		name              string
+		b                 Boot
+		sync              bool
+		unclean, writable bool
+		wantRole          Role
+		wantForgetting    bool
 	}{
 		{"clean", Boot{Role: RoleSyncMaster, Clean: true, ID: "y", End: 50}, false, false, true, RoleSyncMaster, false},
 		{"killed", Boot{Role: RoleSyncMaster, ID: "x", End: 50}, false, false, false, RoleSyncMaster, false},
@@ -284,7 +284,7 @@ func TestBooted(t *testing.T) {
 	} {
 		l.SyncFlush = tc.sync
 		got := Booted(l, tc.b)
-		if got.Unclean != tc.unclean || got.Writable != tc.open || got.Role != tc.wantRole || got.Boot != tc.b.ID || got.Empty != tc.wantForgetting ||
+		if got.Unclean != tc.unclean || got.Writable != tc.writable || got.Role != tc.wantRole || got.Boot != tc.b.ID || got.Empty != tc.wantForgetting ||
 			(got.Promised == Key{}) != tc.wantForgetting {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
@@ -310,12 +310,12 @@ func TestBooted(t *testing.T) {
 func TestOutrankedAndContested(t *testing.T) {
 	l := Lineage{Epochs: List{{3, 0, 3}}, Promised: Key{3, 3}}
 	same, newer, twin := PeerState{Promised: Key{3, 3}}, PeerState{Promised: Key{4, 4}}, PeerState{Promised: Key{3, 9}}
-	open := twin
-	open.WritableMaster = true
+	writable := twin
+	writable.WritableMaster = true
 	if Outranked(l, []PeerState{same, twin}) || !Outranked(l, []PeerState{same, newer}) {
 		t.Error("outranked by the wrong one")
 	}
-	if Contested(l, []PeerState{same, newer, twin}) || !Contested(l, []PeerState{open}) {
+	if Contested(l, []PeerState{same, newer, twin}) || !Contested(l, []PeerState{writable}) {
 		t.Error("contested by the wrong one")
 	}
 }
@@ -325,18 +325,18 @@ func TestDecideDrain(t *testing.T) {
 	slave := l
 	slave.Role = RoleSlave
 	for name, tc := range map[string]struct {
-		l    Lineage
-		open bool
-		key  Key
-		want string
+		l        Lineage
+		writable bool
+		key      Key
+		want     string
 	}{
-		"its follower":       {l, true, Key{3, 3}, ""},
+		"its slave":          {l, true, Key{3, 3}, ""},
 		"of an older epoch":  {l, true, Key{1, 1}, ReasonOtherEpoch},
 		"of another epoch 3": {l, true, Key{3, 4}, ReasonOtherEpoch},
-		"not open":           {l, false, Key{3, 3}, ReasonNotWritableMaster},
+		"not writable":       {l, false, Key{3, 3}, ReasonNotWritableMaster},
 		"a slave":            {slave, true, Key{3, 3}, ReasonNotWritableMaster},
 	} {
-		reason, remedy := DecideDrain(tc.l, tc.open, DrainRequest{Epoch: tc.key})
+		reason, remedy := DecideDrain(tc.l, tc.writable, DrainRequest{Epoch: tc.key})
 		if reason != tc.want || (reason == "") != (remedy == "") {
 			t.Errorf("%s: %q, %q", name, reason, remedy)
 		}

@@ -35,5 +35,5 @@
 // In RocketMQ's controller mode EpochFileCache and its findConsistentPoint do this; SyncStateSet and the controller do what promises
 // do here.
 //
-// What this package does not do: it saves nothing (package role owns the file), knows no addresses and starts nothing.
+// What this package does not do: it saves nothing (package mastership owns the file), knows no addresses and starts nothing.
 package epoch

@@ -17,9 +17,9 @@ type DrainRequest struct {
 // DecideDrain says whether a node drains for the caller: it has to be the writable master of the epoch that the caller follows. A
 // reason other than "" means that it does not. Draining decides nothing about who may be master: a master that takes puts
 // again too early is one whose log ranks best, and is copied from.
-func DecideDrain(l Lineage, open bool, r DrainRequest) (reason, remedy string) {
+func DecideDrain(l Lineage, writable bool, r DrainRequest) (reason, remedy string) {
 	switch {
-	case !l.Role.Master() || !open:
+	case !l.Role.Master() || !writable:
 		return ReasonNotWritableMaster, "promote again: this node is not the writable master any more"
 	case l.Epochs.Last() != r.Epoch:
 		return ReasonOtherEpoch, "wait until the node to be promoted follows this master, or force it"

@@ -84,7 +84,7 @@ func TestDecideFollow(t *testing.T) {
 		{"cycle below", func(_ *Upstream, r *FollowRequest) { r.Downstream = []int64{1, 2} }, ActionRefuse, 0, ReasonCycle, false},
 		{"cycle above", func(u *Upstream, _ *FollowRequest) { u.Path = []int64{1, 2, 5} }, ActionRefuse, 0, ReasonCycle, false},
 		{"bad list", func(_ *Upstream, r *FollowRequest) { r.Epochs = List{{2, 0, 1}, {1, 0, 1}} }, ActionRefuse, 0, ReasonBadRequest, false},
-		{"not open", func(u *Upstream, _ *FollowRequest) { u.Writable = false }, ActionRefuse, 0, ReasonNotWritable, false},
+		{"not writable", func(u *Upstream, _ *FollowRequest) { u.Writable = false }, ActionRefuse, 0, ReasonNotWritable, false},
 		{"the slave knows of a newer one", func(_ *Upstream, r *FollowRequest) { r.Promised = Key{3, 3} }, ActionRefuse, 0, ReasonStaleEpoch, true},
 		{"the slave knows of its candidacy", func(u *Upstream, r *FollowRequest) {
 			u.Writable, u.Lineage.Candidate, r.Promised = false, Key{3, 3}, Key{3, 3}
@@ -147,7 +147,7 @@ func TestDecideAnswer(t *testing.T) {
 		change func(o *Own, a *FollowAnswer)
 		reason string
 	}{
-		{"a cut that is too deep", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionTruncate, 300 }, ReasonBadAnswer},
+		{"a truncation that is too deep", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionTruncate, 300 }, ReasonBadAnswer},
 		{"a reset for nothing", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionReset, 200 }, ReasonBadAnswer},
 		{"from elsewhere", func(_ *Own, a *FollowAnswer) { a.Offset = 799 }, ReasonBadAnswer},
 		{"no decision", func(_ *Own, a *FollowAnswer) { a.Action = ActionProgress }, ReasonBadAnswer},
@@ -159,10 +159,10 @@ func TestDecideAnswer(t *testing.T) {
 		}, ReasonStaleEpoch},
 		{"compare again", func(o *Own, a *FollowAnswer) { o.ComparedTo, a.Action, a.Offset = 700, ActionCompare, 800 }, ReasonBadAnswer},
 		{"compare beyond", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionCompare, 900 }, ReasonBadAnswer},
-		{"a slave cuts one ahead", func(o *Own, a *FollowAnswer) {
+		{"a slave truncates one ahead", func(o *Own, a *FollowAnswer) {
 			o.End, a.WritableMaster, a.Action, a.Offset = 1100, false, ActionTruncate, 1000
 		}, ReasonAhead},
-		{"a copy that cuts", func(o *Own, a *FollowAnswer) { o.Copying, o.End, a.Action, a.Offset = true, 1100, ActionTruncate, 1000 }, ReasonLogDiverges},
+		{"a copy that truncates", func(o *Own, a *FollowAnswer) { o.Copying, o.End, a.Action, a.Offset = true, 1100, ActionTruncate, 1000 }, ReasonLogDiverges},
 		{"revoked at once", func(_ *Own, a *FollowAnswer) { *a = FollowAnswer{Action: ActionRevoke, Reason: "STOPPED"} }, "STOPPED"},
 	} {
 		u, r := testUpstream(), testRequest()

@@ -134,7 +134,7 @@ func (w disabledRules) countQuorum(s LeadState) (LeadDecision, bool) {
 	if d, done := w.countNodes(s); done {
 		return d, true
 	}
-	if d, done := w.countTold(s); done {
+	if d, done := w.countInformed(s); done {
 		return d, true
 	}
 	return w.countMembers(s)
@@ -256,7 +256,7 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 		need = s.N
 	case complete >= need:
 		return LeadDecision{}, false
-	case s.Promote && !w.enabled(ruleQuorum), !s.Promote && !w.enabled(ruleOpenQuorum) && w.complete(s.Lineage):
+	case s.Promote && !w.enabled(ruleQuorum), !s.Promote && !w.enabled(ruleStartQuorum) && w.complete(s.Lineage):
 		return LeadDecision{}, false
 	}
 	reason, why := ReasonNotEnoughNodes, ""

@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 )
 
-// Role of a storage. Sync and async masters differ in what a put waits for and in what opening needs.
+// Role of a storage. Sync and async masters differ in what a put waits for and in what a new epoch needs.
 type Role uint8
 
 // Roles.
@@ -61,7 +61,7 @@ type Lineage struct {
 	// Group is zero unless the members of a group with ha.failover are agreed.
 	Group Group
 	// Cluster, BrokerName and FileSize, bytes, of the store when this was saved; zero values: not known. Nothing here is decided by
-	// them; a start of another broker is refused by package role/lineagefile.
+	// them; a start of another broker is refused by package lineagefile.
 	Cluster, BrokerName string
 	FileSize            int64
 }
@@ -166,7 +166,7 @@ func AsCareful(saved, next Lineage) bool {
 	return reflect.DeepEqual(saved, next)
 }
 
-// Opened returns the lineage of a node that begins the epoch of d, an LeadNow, at the end of its log.
+// Opened returns the lineage of a node that begins the epoch of d, a LeadNow, at the end of its log.
 func Opened(l Lineage, end int64, d LeadDecision, r Role) Lineage {
 	return disabledRules(0).opened(l, end, d, r)
 }

@@ -8,7 +8,7 @@ const ReasonRequiredChanged = "REQUIRED_CHANGED"
 // Required is what a node knows of the values of ha.required that its group goes by. Both are the same but for the time of a change.
 // The zero value: nothing is known, as of a node of release 1 or of one that has not followed yet.
 //
-//	raised  1 ─▶ 2    (1, 1)  the master tells all nodes of Most     (1, 2)  all nodes have all that was confirmed by 1     (2, 2)
+//	raised  1 ─▶ 2    (1, 1)  the master reports Most to all nodes   (1, 2)  all nodes have all that was confirmed by 1     (2, 2)
 //	lowered 2 ─▶ 1    (2, 2)  Most + 1 nodes promise the new master  (1, 2)  no node has a Least above 1 any more           (1, 1)
 type Required struct {
 	// Least: every message that was answered PUT_OK, and that not all nodes have, was confirmed by so many slaves or more. So one
@@ -39,7 +39,7 @@ func (r Required) lowered(n int) Required {
 	return r
 }
 
-// Follows returns what a node knows that is told o by its upstream. The master of its epoch decides; a slave may have heard of an older
+// Follows returns what a node knows whose upstream reports o. The master of its epoch decides; a slave may know of an older
 // decision than this node.
 func (r Required) Follows(o Required, master bool) Required {
 	if master && o.known() {
@@ -72,30 +72,30 @@ func (s LeadState) opened() Required {
 	return r
 }
 
-// countTold lets a master whose ha.required is lower than that of the group wait until so many nodes know of it that the others are too few to
+// countInformed lets a master whose ha.required is lower than that of the group wait until so many nodes know of it that the others are too few to
 // become master by the higher one. A node that is not complete has to follow a master first, and learns it then.
-func (w disabledRules) countTold(s LeadState) (LeadDecision, bool) {
+func (w disabledRules) countInformed(s LeadState) (LeadDecision, bool) {
 	most := min(s.required().Most, s.N-1)
-	if !s.Sync || s.Force || s.N == 1 || s.Required >= most || !w.enabled(ruleTold) {
+	if !s.Sync || s.Force || s.N == 1 || s.Required >= most || !w.enabled(ruleInformed) {
 		return LeadDecision{}, false
 	}
-	told, old := 1, ""
+	informed, old := 1, ""
 	for _, h := range s.Peers {
 		switch {
 		case s.Asked.Number > 0 && !h.Accepted:
 		case h.InForce.known() || !h.Complete:
-			told++
+			informed++
 		default:
 			old += fmt.Sprintf("; node %d runs an older version: upgrade it first", h.NodeID)
 		}
 	}
-	if told > most {
+	if informed > most {
 		return LeadDecision{}, false
 	}
 	return LeadDecision{
 		Action: LeadWait, Reason: ReasonRequiredChanged,
 		Remedy: fmt.Sprintf("ha.required is %d here and was %d in the group: start more nodes, as %d have to know of the lower one, and %d can now; "+
-			"or set it to %d again on this node%s. Only where the others are lost for good: `tandemctl promote NODE --force`", s.Required, most, most+1, told, most, old),
+			"or set it to %d again on this node%s. Only where the others are lost for good: `tandemctl promote NODE --force`", s.Required, most, most+1, informed, most, old),
 	}, true
 }
 
@@ -108,20 +108,20 @@ func Watched(l Lineage, required, n int, peers []PeerState, everywhere bool) Lin
 func (w disabledRules) watched(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
 	r, last := l.Required, l.Epochs.Last()
 	least, most := r.Least, r.Most // the highest Least and the lowest Most of all nodes
-	promised, told := 1, 1
+	promised, informed := 1, 1
 	for _, h := range peers {
 		if h.Promised != last {
 			continue
 		}
 		promised++
 		if h.InForce.known() && h.Epochs.Last() == last {
-			told++
+			informed++
 			least, most = max(least, h.InForce.Least), min(most, h.InForce.Most)
 		}
 	}
 	l.Elected = l.Elected || 2*promised > n
 	switch {
-	case l.Role != RoleSyncMaster || told < n:
+	case l.Role != RoleSyncMaster || informed < n:
 	case r.Most < required:
 		l.Required.Most = required
 	case r.Least < required && (everywhere || !w.enabled(ruleEverywhere)) && (most >= required || !w.enabled(ruleMostFirst)):

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestOpeningWithAnotherRequired: N is 5, the group goes by 2, and each peer that answers is complete.
-func TestOpeningWithAnotherRequired(t *testing.T) {
+// TestLeadingWithAnotherRequired: N is 5, the group goes by 2, and each peer that answers is complete.
+func TestLeadingWithAnotherRequired(t *testing.T) {
 	list := List{{1, 0, 1}}
 	for _, tc := range []struct {
 		name     string
@@ -60,7 +60,7 @@ func TestOpeningWithAnotherRequired(t *testing.T) {
 	}
 }
 
-// TestWhatANewMasterGoesBy: the lowest of all that it has heard; by force, nobody else counts.
+// TestWhatANewMasterGoesBy: the lowest of all that its peers report; by force, nobody else counts.
 func TestWhatANewMasterGoesBy(t *testing.T) {
 	peer := PeerState{NodeID: 1, Complete: true, Accepted: true, InForce: Required{2, 4}}
 	for _, tc := range []struct {
@@ -93,8 +93,8 @@ func TestWatched(t *testing.T) {
 		want       Required
 	}{
 		{"the same", 1, Required{1, 1}, Required{1, 1}, Required{1, 1}, true, Required{1, 1}},
-		{"raised: all are told first", 2, Required{1, 1}, Required{1, 1}, Required{1, 1}, true, Required{1, 2}},
-		{"raised: one was not told", 2, Required{1, 2}, Required{1, 2}, Required{1, 1}, true, Required{1, 2}},
+		{"raised: all learn it first", 2, Required{1, 1}, Required{1, 1}, Required{1, 1}, true, Required{1, 2}},
+		{"raised: one has not learned it", 2, Required{1, 2}, Required{1, 2}, Required{1, 1}, true, Required{1, 2}},
 		{"raised: one lacks something", 2, Required{1, 2}, Required{1, 2}, Required{1, 2}, false, Required{1, 2}},
 		{"raised: it holds", 2, Required{1, 2}, Required{1, 2}, Required{1, 2}, true, Required{2, 2}},
 		{"lowered: one goes by the old one", 1, Required{1, 2}, Required{1, 2}, Required{2, 2}, true, Required{1, 2}},
@@ -119,12 +119,12 @@ func TestWatched(t *testing.T) {
 	}
 }
 
-// TestWhatASlaveIsTold: the master decides, another slave may know less.
-func TestWhatASlaveIsTold(t *testing.T) {
+// TestWhatASlaveLearns: the master decides, another slave may know less.
+func TestWhatASlaveLearns(t *testing.T) {
 	for _, tc := range []struct {
-		own, told Required
-		master    bool
-		want      Required
+		own, reported Required
+		master        bool
+		want          Required
 	}{
 		{Required{1, 2}, Required{2, 2}, true, Required{2, 2}},
 		{Required{1, 2}, Required{2, 2}, false, Required{1, 2}},
@@ -132,7 +132,7 @@ func TestWhatASlaveIsTold(t *testing.T) {
 		{Required{}, Required{1, 3}, false, Required{1, 3}},
 		{Required{1, 2}, Required{}, true, Required{1, 2}},
 	} {
-		if got := tc.own.Follows(tc.told, tc.master); got != tc.want {
+		if got := tc.own.Follows(tc.reported, tc.master); got != tc.want {
 			t.Errorf("%+v: %v", tc, got)
 		}
 	}

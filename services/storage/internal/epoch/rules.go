@@ -15,16 +15,16 @@ const (
 	ruleChainAhead                   // a slave never truncates a node that is merely ahead of it
 	ruleOwnStart                     // reports below the start of the own epoch confirm nothing
 	ruleFlushed                      // Readable never passes Flushed with sync flush
-	ruleDropNew                      // opening closes the links
+	ruleDropNew                      // a new epoch closes the links
 	ruleDropEmpty                    // a new epoch drops every entry at or past the end
 	ruleKeep                         // what cannot be kept is not truncated
 	ruleMaxE                         // a new number is above those of all peers
-	ruleOpenQuorum                   // a starting master needs the quorum as well
+	ruleStartQuorum                  // a starting master needs the quorum as well
 	ruleEmpty                        // a node that has forgotten its promises polls its peers and promises first
 	ruleEndPuts                      // a step-down ends the waiting puts
 	ruleLeast                        // a quorum counts by the lowest ha.required that messages were confirmed by
 	ruleLowered                      // a lower ha.required needs a new epoch
-	ruleTold                         // and so many nodes that know of it that the others are too few to become master
+	ruleInformed                     // and so many nodes that know of it that the others are too few to become master
 	ruleEverywhere                   // a higher one counts when all nodes have what was confirmed before
 	ruleMostFirst                    // and when all nodes know that others may count by it
 	ruleElected                      // who has promised another epoch of the same number follows the one that most nodes have promised

@@ -32,12 +32,12 @@ func ruleCases() []ruleCase {
 		{"REACHED", ruleReached, "P2", conf(1, true, 0), "put 0; catchup 1 1; promote 0 5; power 0", 10000},
 		{"STARTORDER", ruleStartOrder, "P2", conf(1, true, 0), "put 0; catchup 1 1; promote 0 5; power 0", 10000},
 		{"QUORUM", ruleQuorum, "P2", conf(1, true, 0), "put 0; catchup 1; promote 2 4", 5000},
-		{"NOTOPEN", ruleNotWritable, "P2", conf(1, false, 4), "put 0; catchup 1 1; power 0; restart 0; follow 1 0", 20000},
+		{"NOTWRITABLE", ruleNotWritable, "P2", conf(1, false, 4), "put 0; catchup 1 1; power 0; restart 0; follow 1 0", 20000},
 		{"CHAINAHEAD", ruleChainAhead, "P2", conf(1, true, 0), "put 0; catchup 1 1 2; power 0; follow 1 2", 5000},
 		{"COMPLETE", ruleComplete, "P2", conf(1, true, 0), "put 0; catchup 1; crash 1; power 0; boot 0", 10000},
 		{"OWNSTART", ruleOwnStart, "P2", conf(1, false, 0), "put 0; put 0; promote 2 6; put 2; promote 0 3; follow 1 0; deliver 1; ack 1; wipe 0", 0},
 		{
-			"OPENQ", ruleOpenQuorum, "P2", conf(1, false, 7),
+			"STARTQUORUM", ruleStartQuorum, "P2", conf(1, false, 7),
 			"promote 2 6; cut 1 0; power 0; cut 0 2; follow 1 2; catchup 1 1 2; boot 0 2 3; put 0; put 2", 400000,
 		},
 		{"DROPNEW", ruleDropNew, "P2", conf(1, true, 0), "promote 0 3; put 0 2; catchup 2 1; power 0", 25000},
@@ -60,7 +60,7 @@ func ruleCases() []ruleCase {
 			"cut 0 2; required 0 0; follow 1 0; ack 1; put 0; catchup 1; crash 0; crash 1; promote 2 4", 10000,
 		},
 		{
-			"TOLD", ruleTold, "P2", group(3, 2),
+			"INFORMED", ruleInformed, "P2", group(3, 2),
 			"cut 0 2; required 0 0; follow 1 0; ack 1; put 0; catchup 1; crash 0; crash 1; promote 2 4", 25000,
 		},
 		{

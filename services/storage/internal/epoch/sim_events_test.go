@@ -36,14 +36,14 @@ func (s *simState) event(a simAct) bool {
 		return s.configure(a)
 	case "agree":
 		return s.agree(a.a, a.b)
-	case "open":
-		return s.tryOpen(a.a, -1)
+	case "lead":
+		return s.tryLead(a.a, -1)
 	case "half":
-		return s.tryOpen(a.a, a.b)
+		return s.tryLead(a.a, a.b)
 	case "halfcopy":
 		s.stop = a.b
 		defer func() { s.stop = -1 }()
-		return s.tryOpen(a.a, -1)
+		return s.tryLead(a.a, -1)
 	case "retain":
 		return s.retain(a.a, a.b)
 	case "promote":
@@ -77,7 +77,7 @@ func (s *simState) event(a simAct) bool {
 		return s.join(a)
 	case "boot":
 		ok := s.apply(simAct{what: "restart", a: a.a})
-		return s.apply(simAct{what: "open", a: a.a}) || ok
+		return s.apply(simAct{what: "lead", a: a.a}) || ok
 	default:
 		return s.small(a)
 	}
@@ -99,7 +99,7 @@ func (s *simState) small(a simAct) bool {
 		n.ck = n.r
 	case "degraded":
 		p := s.progress(a.a)
-		if !n.up || !n.open || p.InSync >= p.Required {
+		if !n.up || !n.writable || p.InSync >= p.Required {
 			return false
 		}
 		r, _ := s.w.readable(p)
@@ -118,7 +118,7 @@ func (s *simState) small(a simAct) bool {
 // put appends a record that waits for acks slaves, or for what the group requires (-1).
 func (s *simState) put(m, acks int) bool {
 	n := &s.n[m]
-	if !n.up || !n.open || s.recs >= simRecords || n.end >= simRecords {
+	if !n.up || !n.writable || s.recs >= simRecords || n.end >= simRecords {
 		return false
 	}
 	if s.c.refuse && s.inSync(m) < n.required {
@@ -168,11 +168,11 @@ func (s *simState) overLink(a simAct) bool {
 		}
 		s.report(a.a, v)
 	case "readable":
-		v, told := min(u.r, n.end), n.lin.Required.Follows(u.lin.Required, u.open)
-		if v <= n.r && told == n.lin.Required {
+		v, reported := min(u.r, n.end), n.lin.Required.Follows(u.lin.Required, u.writable)
+		if v <= n.r && reported == n.lin.Required {
 			return false
 		}
-		n.r, n.lin.Required = max(n.r, v), told
+		n.r, n.lin.Required = max(n.r, v), reported
 	}
 	return true
 }
@@ -236,7 +236,7 @@ func (s *simState) agree(m, again int) (changed bool) {
 
 func (s *simState) watch(m int) bool {
 	n := &s.n[m]
-	if !n.up || !n.open {
+	if !n.up || !n.writable {
 		return false
 	}
 	next := s.w.watched(n.lin, n.required, s.c.nodes, s.poll(m), s.confirmed(m, s.c.nodes-1) >= n.begun)
@@ -248,7 +248,7 @@ func (s *simState) watch(m int) bool {
 // join has a node follow a master that accepts writes, with whatever it has, and catch up.
 func (s *simState) join(a simAct) (ok bool) {
 	for m := range s.n {
-		if s.n[m].open && s.reach(a.a, m) {
+		if s.n[m].writable && s.reach(a.a, m) {
 			ok = s.follow(a.a, m, 0) || ok
 		}
 	}
@@ -291,7 +291,7 @@ func (s *simState) restart(i int) {
 	}
 }
 
-// settle heals everything; an operator promotes the best-ranked node where nobody opens by itself.
+// settle heals everything; an operator promotes the best-ranked node where nobody becomes master by itself.
 func (s *simState) settle() {
 	s.cut = [simMost][simMost]bool{}
 	for i := range s.n {
@@ -301,7 +301,7 @@ func (s *simState) settle() {
 	for range 80 {
 		progress := false
 		for i := range s.n {
-			progress = s.apply(simAct{what: "open", a: i}) || progress
+			progress = s.apply(simAct{what: "lead", a: i}) || progress
 		}
 		m, again := s.oneMaster()
 		if again {
@@ -346,7 +346,7 @@ func (s *simState) settle() {
 func (s *simState) oneMaster() (m int, again bool) {
 	m = -1
 	for i := range s.n {
-		if !s.n[i].open {
+		if !s.n[i].writable {
 			continue
 		}
 		if peers := s.poll(i); Outranked(s.n[i].lin, peers) || Contested(s.n[i].lin, peers) {

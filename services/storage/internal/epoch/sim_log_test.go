@@ -1,7 +1,7 @@
 package epoch
 
-// cutTo is the log's Truncate or Reset after Rollback, in favour of what node u serves; false: what goes does not fit.
-func (s *simState) cutTo(i, u int, p Plan) bool {
+// truncateTo is the log's Truncate or Reset after Rollback, in favour of what node u serves; false: what goes does not fit.
+func (s *simState) truncateTo(i, u int, p Plan) bool {
 	n, t := &s.n[i], p.At
 	if p.Keep && n.end-p.KeepFrom > s.c.keep && s.w.enabled(ruleKeep) {
 		return false
@@ -14,7 +14,7 @@ func (s *simState) cutTo(i, u int, p Plan) bool {
 		kept := p.Keep && k >= p.KeepFrom && n.end-p.KeepFrom <= s.c.keep
 		gone := p.Reset && k < t && epochAt(s.n[u].lin.Epochs, k) == s.rec[n.log[k]].key // there, by retention
 		if !kept && !gone {
-			s.viol = "P4: cut without being kept"
+			s.viol = "P4: truncated without being kept"
 		}
 	}
 	s.dropSlaves(i)
@@ -27,7 +27,7 @@ func (s *simState) cutTo(i, u int, p Plan) bool {
 		}
 		return true
 	}
-	s.cuts++
+	s.truncations++
 	n.synced, n.r, n.seen = min(n.synced, t), min(n.r, t), min(n.seen, t)
 	if s.w.enabled(ruleClipCheckpoint) {
 		n.ck = min(n.ck, t)

@@ -14,7 +14,7 @@ import (
 // storages: puts with acks of their own, deliveries, acks, flushes, killed processes, power losses, wiped disks, cut networks,
 // clean stops, promotions, half a promise round, half a copy, truncations of the log that stop half-way, old files removed and the
 // RESET that follows, chains, and a settling at the end. A record is one byte of the log. What slaves have confirmed is counted by
-// the tracker of package acks, as it runs. What the runner (package role), the log and the streams do around a decision is modelled here
+// the tracker of package acks, as it runs. What the runner (package mastership), the log and the streams do around a decision is modelled here
 // in one line each.
 //
 // P1 a common prefix by the epochs is the same bytes; P2 a record that was PUT_OK with n acks survives while at most n copies
@@ -31,7 +31,7 @@ const (
 
 // Rules of the neighbours, which only the simulation can switch off: they sit in commitlog.
 const (
-	ruleClipCheckpoint rule = 1 << (iota + 48) // the checkpoint is lowered at cut and start
+	ruleClipCheckpoint rule = 1 << (iota + 48) // the checkpoint is lowered at a truncation and a start
 	ruleNewReadable                            // a restart begins a new Readable
 )
 
@@ -45,24 +45,24 @@ const (
 )
 
 type simNode struct {
-	lin    Lineage // durable
-	boot   int     // of the machine
-	up     bool
-	clean  bool // the last stop was clean, and it has not opened since
-	open   bool
-	lag    bool
-	log    [simRecords]int8
-	first  int64
-	end    int64
-	synced int64
-	r, ck  int64 // Readable, its checkpoint
-	seen   int64 // what readers have seen
-	link   int   // upstream, -1
-	acked  int64 // reported on the link, -1
-	member *acks.Member
-	acks   *acks.Tracker // of the process
-	want   int64
-	sync   bool
+	lin      Lineage // durable
+	boot     int     // of the machine
+	up       bool
+	clean    bool // the last stop was clean, and it has accepted no writes since
+	writable bool
+	lag      bool
+	log      [simRecords]int8
+	first    int64
+	end      int64
+	synced   int64
+	r, ck    int64 // Readable, its checkpoint
+	seen     int64 // what readers have seen
+	link     int   // upstream, -1
+	acked    int64 // reported on the link, -1
+	member   *acks.Member
+	acks     *acks.Tracker // of the process
+	want     int64
+	sync     bool
 	// required is the node's ha.required, begun the end of its log when it began to confirm puts by it.
 	required int
 	begun    int64
@@ -98,20 +98,20 @@ type simRecord struct {
 }
 
 type simState struct {
-	w      disabledRules
-	c      simConfig
-	n      []simNode
-	cut    [simMost][simMost]bool
-	recs   int8
-	ids    ID
-	rec    [simRecords]simRecord
-	begun  []Key // all epochs
-	stop   int   // records after which a copy is interrupted, -1: never
-	forced bool
-	cuts   uint64
-	resets uint64
-	viol   string
-	polled []PeerState
+	w           disabledRules
+	c           simConfig
+	n           []simNode
+	cut         [simMost][simMost]bool
+	recs        int8
+	ids         ID
+	rec         [simRecords]simRecord
+	begun       []Key // all epochs
+	stop        int   // records after which a copy is interrupted, -1: never
+	forced      bool
+	truncations uint64
+	resets      uint64
+	viol        string
+	polled      []PeerState
 }
 
 func newSim(w disabledRules, c simConfig) *simState {
@@ -132,7 +132,7 @@ func newSim(w disabledRules, c simConfig) *simState {
 			s.report(i, 0)
 		}
 	}
-	s.n[0].lin.Role, s.n[0].lin.Writable, s.n[0].open = RoleSyncMaster, true, true
+	s.n[0].lin.Role, s.n[0].lin.Writable, s.n[0].writable = RoleSyncMaster, true, true
 	s.openTracker(0)
 	return s
 }
@@ -172,17 +172,17 @@ func (s *simState) endPuts(i int) {
 // down is a process that ends.
 func (s *simState) down(i int) {
 	n := &s.n[i]
-	n.up, n.open = false, false
+	n.up, n.writable = false, false
 	n.acks.Shut(errSim)
 	s.unlink(i)
 	s.dropSlaves(i)
 	s.endPuts(i)
 }
 
-// stepDown is role's: durable first, then the links, the waiting puts.
+// stepDown is mastership's: durable first, then the links, the waiting puts.
 func (s *simState) stepDown(i int) {
 	n := &s.n[i]
-	n.lin, n.open = SteppedDown(n.lin), false
+	n.lin, n.writable = SteppedDown(n.lin), false
 	if s.w.enabled(ruleEndPuts) { // else a put waits on, for the marks of whatever epoch
 		n.acks.Shut(errSim)
 	}
@@ -196,7 +196,7 @@ func (s *simState) ownState(j int) PeerState {
 	n := &s.n[j]
 	return PeerState{
 		NodeID: int64(j), Epochs: n.lin.Epochs, Promised: n.lin.Promised, First: n.first, End: n.end, Complete: s.w.complete(n.lin),
-		WritableMaster: n.open, FileSize: 1 << 20, Empty: n.lin.Empty, Required: n.required, InForce: n.lin.Required,
+		WritableMaster: n.writable, FileSize: 1 << 20, Empty: n.lin.Empty, Required: n.required, InForce: n.lin.Required,
 	}
 }
 
@@ -216,15 +216,15 @@ func (s *simState) leadState(m int) LeadState {
 	return LeadState{Lineage: n.lin, First: n.first, End: n.end, Sync: true, N: s.c.nodes, Required: n.required, Clean: n.clean}
 }
 
-// tryOpen is role's starting loop; half stops it after so many promises (-1: never).
-func (s *simState) tryOpen(m, half int) bool {
+// tryLead is mastership's starting loop; half stops it after so many promises (-1: never).
+func (s *simState) tryLead(m, half int) bool {
 	n := &s.n[m]
-	if !n.up || n.open || !n.lin.Role.Master() || s.ids > 100 {
+	if !n.up || n.writable || !n.lin.Role.Master() || s.ids > 100 {
 		return false
 	}
 	st := s.leadState(m)
 	if d := s.w.decideLead(st); d.Action == LeadContinue {
-		n.open, n.clean = true, false
+		n.writable, n.clean = true, false
 		s.openTracker(m)
 		return true
 	}
@@ -242,7 +242,7 @@ func (s *simState) tryOpen(m, half int) bool {
 		}
 		switch d.Action {
 		case LeadNow:
-			s.openNow(m, d)
+			s.leadNow(m, d)
 			return true
 		case LeadStepDown:
 			s.stepDown(m)
@@ -268,7 +268,7 @@ func (s *simState) round(m int, st LeadState, p Key, mask, half int) (LeadDecisi
 	if s.w.enabled(rulePromise) {
 		s.n[m].lin.Candidate = p
 	}
-	if st.Promote && !s.n[m].open { // the order is durable before anybody is asked
+	if st.Promote && !s.n[m].writable { // the order is durable before anybody is asked
 		s.n[m].lin.Role, s.n[m].clean = RoleSyncMaster, false
 		s.unlink(m)
 	}
@@ -301,7 +301,7 @@ func (s *simState) round(m int, st LeadState, p Key, mask, half int) (LeadDecisi
 	return s.w.decideLead(st), false
 }
 
-func (s *simState) openNow(m int, d LeadDecision) {
+func (s *simState) leadNow(m int, d LeadDecision) {
 	n := &s.n[m]
 	if n.sync {
 		n.synced = n.end
@@ -311,7 +311,7 @@ func (s *simState) openNow(m int, d LeadDecision) {
 		s.dropSlaves(m)
 	}
 	s.unlink(m)
-	n.open, n.clean = true, false
+	n.writable, n.clean = true, false
 	s.openTracker(m)
 	s.epochBegins(m)
 }
@@ -323,7 +323,7 @@ func (s *simState) copyLog(m, b int) bool {
 	r := s.request(m, l)
 	a, _ := s.w.decideFollow(s.upstream(b), r)
 	plan := s.w.decideAnswer(Own{Lineage: n.lin, First: n.first, End: n.end, FileSize: 1 << 20, Copying: true}, a)
-	if plan.Refused || plan.Truncate || plan.Reset && !s.cutTo(m, b, plan) {
+	if plan.Refused || plan.Truncate || plan.Reset && !s.truncateTo(m, b, plan) {
 		return false
 	}
 	n.lin = plan.Next
@@ -339,10 +339,10 @@ func (s *simState) copyLog(m, b int) bool {
 	return true
 }
 
-// promote is role's Promote by an operator who reaches the nodes of mask; half stops it after so many promises (-1: never). A
-// node that has been promoted half-way goes on by the event "open", or is promoted again.
+// promote is mastership's Promote by an operator who reaches the nodes of mask; half stops it after so many promises (-1: never). A
+// node that has been promoted half-way goes on by the event "lead", or is promoted again.
 func (s *simState) promote(t, mask, half int, force bool) bool {
-	if mask&(1<<t) == 0 || !s.n[t].up || s.ids > 100 || half >= 0 && s.n[t].open {
+	if mask&(1<<t) == 0 || !s.n[t].up || s.ids > 100 || half >= 0 && s.n[t].writable {
 		return false
 	}
 	st := s.leadState(t)
@@ -356,7 +356,7 @@ func (s *simState) promote(t, mask, half int, force bool) bool {
 		}
 	}
 	d := s.w.decideLead(st)
-	if d.Action == LeadCopy && !s.n[t].open {
+	if d.Action == LeadCopy && !s.n[t].writable {
 		return s.copyLog(t, int(st.Peers[d.From].NodeID))
 	}
 	if d.Action != LeadAsk {
@@ -364,7 +364,7 @@ func (s *simState) promote(t, mask, half int, force bool) bool {
 	}
 	s.forced = s.forced || force
 	if d, _ = s.round(t, st, d.Epoch, mask, half); d.Action == LeadNow {
-		s.openNow(t, d)
+		s.leadNow(t, d)
 	}
 	return true
 }
@@ -379,7 +379,7 @@ func (s *simState) path(u int) (ids []int64) {
 
 func (s *simState) upstream(u int) Upstream {
 	p := &s.n[u]
-	return Upstream{NodeID: int64(u), Lineage: p.lin, Writable: p.open, First: p.first, End: p.end, FileSize: 1 << 20, MaxFrame: 1, Path: s.path(u)}
+	return Upstream{NodeID: int64(u), Lineage: p.lin, Writable: p.writable, First: p.first, End: p.end, FileSize: 1 << 20, MaxFrame: 1, Path: s.path(u)}
 }
 
 func (s *simState) request(i int, l Lineage) FollowRequest {
@@ -396,7 +396,7 @@ const (
 	stopPower     = 8 // in that the machine goes down, not only the process
 )
 
-// follow is role's slave path.
+// follow is mastership's slave path.
 func (s *simState) follow(i, u, stop int) bool {
 	n := &s.n[i]
 	if !s.reach(i, u) || n.lin.Role.Master() || n.link >= 0 {
@@ -415,16 +415,16 @@ func (s *simState) follow(i, u, stop int) bool {
 	if plan.Refused || plan.Compare {
 		return down || e.Changed
 	}
-	at, cuts := stop&^stopPower, plan.Truncate || plan.Reset
-	if cuts && at == stopAhead {
+	at, truncates := stop&^stopPower, plan.Truncate || plan.Reset
+	if truncates && at == stopAhead {
 		s.dropSlaves(i)
 		s.stopped(i, stop)
 		return true
 	}
-	if cuts && !s.cutTo(i, u, plan) {
+	if truncates && !s.truncateTo(i, u, plan) {
 		return down || e.Changed
 	}
-	if at == stopTruncated || cuts && at == stopKept {
+	if at == stopTruncated || truncates && at == stopKept {
 		s.stopped(i, stop)
 		return true
 	}
@@ -517,7 +517,7 @@ func (s *simState) progress(m int) Progress {
 // eager lets watermarks grow, puts end and readers see.
 func (s *simState) eager() {
 	for m := range s.n {
-		if n := &s.n[m]; n.up && n.open {
+		if n := &s.n[m]; n.up && n.writable {
 			if p := s.progress(m); p.InSync >= p.Required {
 				r, _ := s.w.readable(p)
 				for k := max(n.r, n.first); k < r; k++ {
@@ -543,7 +543,7 @@ func (s *simState) eager() {
 		}
 		v := min(n.r, n.end)
 		if v < n.seen {
-			s.viol = "P6: Readable went back without a cut"
+			s.viol = "P6: Readable went back without a truncation"
 		}
 		n.seen = v
 		for k := n.first; k < v; k++ {
@@ -638,11 +638,11 @@ func (s *simState) suits(a simAct) bool {
 	n := &s.n[a.a]
 	switch a.what {
 	case "put", "degraded", "demote", "agree":
-		return n.up && n.open
+		return n.up && n.writable
 	case "deliver", "ack", "readable", "catchup", "lag":
 		return n.link >= 0
-	case "open", "half", "halfcopy":
-		return n.up && n.lin.Role.Master() && !n.open
+	case "lead", "half", "halfcopy":
+		return n.up && n.lin.Role.Master() && !n.writable
 	case "join":
 		return n.up && !n.lin.Role.Master()
 	case "boot", "restart":
@@ -731,7 +731,7 @@ var simWeights = []struct {
 	{"power", 4},
 	{"clean", 2},
 	{"restart", 6},
-	{"open", 4},
+	{"lead", 4},
 	{"promote", 5},
 	{"demote", 1},
 	{"cut", 2},

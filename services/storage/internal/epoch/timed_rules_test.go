@@ -32,7 +32,7 @@ func TestScenesFindMissingRules(t *testing.T) {
 		{"UNDECIDED", ruleUndecided, "voter wiped", "P2"},
 		{"NEWEST", ruleNewest, "master paused, slave killed", "changes gap"},
 		{"REFUSE", ruleRefuse, "master isolated", "P3"},
-		{"QUORUM", ruleOpenQuorum, "slave isolated", "P2"},
+		{"QUORUM", ruleStartQuorum, "slave isolated", "P2"},
 	} {
 		v := scenes[tc.scene].check(disabledRules(tc.rule), sceneSeeds)
 		if broken, _, found := strings.Cut(v, ":"); !found || !strings.Contains(tc.breaks, broken) {

@@ -136,7 +136,7 @@ func describe(w disabledRules, c simConfig, tr []simAct) string {
 		fmt.Fprintf(&b, "%-18s %-5t", a, ok)
 		for i := range s.n {
 			n := &s.n[i]
-			fmt.Fprintf(&b, "  %d %s open=%t up=%t log=%v synced=%d %v promise=%v link=%d acked=%d R=%d", i, n.lin.Role, n.open, n.up,
+			fmt.Fprintf(&b, "  %d %s writable=%t up=%t log=%v synced=%d %v promise=%v link=%d acked=%d R=%d", i, n.lin.Role, n.writable, n.up,
 				n.log[n.first:n.end], n.synced, n.lin.Epochs, n.lin.Promised, n.link, n.acked, n.r)
 		}
 		b.WriteString("  ")
@@ -170,7 +170,7 @@ func TestWalks(t *testing.T) {
 				steps += len(tr)
 				did[fmt.Sprintf("%d nodes", s.c.nodes)]++
 				did["reset"] += s.resets
-				did["truncate"] += s.cuts
+				did["truncate"] += s.truncations
 				for _, a := range tr {
 					did[kindOf(a)]++
 				}
@@ -187,7 +187,7 @@ func TestWalks(t *testing.T) {
 
 // simEvents are the kinds of events that must not be missing.
 var simEvents = []string{
-	"put", "put with acks", "deliver", "ack", "readable", "sync", "crash", "power", "wipe", "clean", "restart", "open", "half",
+	"put", "put with acks", "deliver", "ack", "readable", "sync", "crash", "power", "wipe", "clean", "restart", "lead", "half",
 	"halfcopy", "promote", "promote half", "force", "demote", "cut", "heal", "follow", "follow stopped 1", "follow stopped 2",
 	"follow stopped 3", "follow stopped 4", "follow stopped 9", "retain", "reset", "truncate", "settle", "degraded", "timeout",
 	"3 nodes", "4 nodes", "5 nodes",
