@@ -1,5 +1,5 @@
 // Package epoch decides which node may be master, which epochs a node promises, where two logs part, and what is truncated.
-// Every decision is a pure function of what its caller has read; the package touches no disk, network, clock or lock, so that a
+// Every decision depends only on what its caller passes in; the package touches no disk, network, clock or lock, so that a
 // simulation can run the production code.
 //
 // An epoch is the period of one master: a number, a random id, and the offset at which it began. A log's list of epochs
@@ -35,5 +35,32 @@
 // In RocketMQ's controller mode EpochFileCache and its findConsistentPoint do this; SyncStateSet and the controller do what promises
 // do here.
 //
-// What this package does not do: it saves nothing (package mastership owns the file), knows no addresses and starts nothing.
+// What this package does not do: it saves nothing (package mastership owns the file), calls no peer and starts nothing.
+//
+// # Automatic failover
+//
+// With ha.failover each node has an Elector: the last answers to its heartbeats, with times that the caller passes in.
+// Time decides who tries to be master, and when. Promises decide who may be.
+//
+//	      no master serves for the timeout,            a quorum has promised, and
+//	      and a quorum votes (DecideStand)             it has their best log (DecideElected)
+//	slave ───────────────────────────────▶ candidate ──────────────────────────────────────▶ writable master
+//	  ▲                                        │                                                    │
+//	  └──────────── Lost, Promised ────────────┴──────────────── Outranked, Promised ───────────────┘
+//
+// A vote (Ballot) binds no node and raises no epoch, so a node that was isolated deposes no master. A peer checks its
+// vote again when it is asked to promise (Refuses). A master that cannot confirm puts counts as silent (CannotServe).
+// One that stops asks its Successors, which need no votes (DecideTakeOver). Readiness tells an operator whether the
+// group would survive the loss of its master.
+//
+// A quorum is N - required complete nodes that have the same agreed members (Group). After a change of ha.peers or
+// ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers
+// counts as a lost copy until then, so remove one node at a time. An operator's promotion trusts its node's ha.peers.
+//
+// # Simulations
+//
+// Two seeded simulations run these functions: sim_test.go without time, timed_test.go with clocks, heartbeats and
+// elections. Each rule of rules.go is switched off once in one of them, and has to be missed. For a long run:
+//
+//	go test -run 'TestTimedWalks$|TestScenes$' -timeout 1h -walks 200000
 package epoch
