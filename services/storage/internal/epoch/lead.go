@@ -71,7 +71,7 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if s.Failover && s.Agreed && !s.Promote {
 		return LeadDecision{Action: LeadStepDown} // it needs votes, as every other candidate
 	}
-	if d, done := overtaken(s); done {
+	if d, done := w.overtaken(s); done {
 		return d
 	}
 	if w.resumes(s) {
@@ -97,12 +97,13 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
 }
 
-// overtaken ends a promotion when the group has elected another master since it began. It would copy that master's
-// growing log without end, or depose it long after the order.
-func overtaken(s LeadState) (LeadDecision, bool) {
+// overtaken ends a promotion when the group has elected another master since it began, or a master has taken
+// more puts. It would copy that master's growing log without end, or depose it long after the order.
+func (w disabledRules) overtaken(s LeadState) (LeadDecision, bool) {
 	begun := s.Failover && s.Promote && !s.Force && s.Lineage.Role.Master()
 	for _, h := range s.Peers {
-		if k := h.HighestEpoch(); begun && h.WritableMaster && k.Number >= s.Lineage.Candidate.Number {
+		behind := Less(w.rank(s.Lineage.Epochs, s.End), w.rank(h.Epochs, h.End))
+		if k := h.HighestEpoch(); begun && h.WritableMaster && (behind || k.Number >= s.Lineage.Candidate.Number) {
 			return LeadDecision{Action: LeadStepDown, Epoch: k}, true
 		}
 	}

@@ -48,11 +48,15 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 }
 
 func TestAnElectionOvertakesAPromotion(t *testing.T) {
-	for candidate, want := range map[int64]LeadAction{2: LeadStepDown, 3: LeadStepDown, 4: LeadCopy} {
-		s := startingMaster(PeerState{Epochs: List{{1, 0, 1}, {3, 100, 3}}, End: 150, WritableMaster: true})
-		s.Promote, s.Failover, s.Lineage.Candidate = true, true, Key{candidate, 9}
-		if d := DecideLead(s); d.Action != want {
-			t.Errorf("a promotion to epoch %d meets the master of 3: %+v", candidate, d)
+	list := List{{1, 0, 1}, {3, 50, 3}}
+	for _, tc := range []struct {
+		candidate, masterEnd int64
+		want                 LeadAction
+	}{{2, 100, LeadStepDown}, {3, 100, LeadStepDown}, {4, 100, LeadAsk}, {4, 101, LeadStepDown}} {
+		s := startingMaster(PeerState{Epochs: list, End: tc.masterEnd, Complete: true, WritableMaster: true})
+		s.Promote, s.Failover, s.Lineage.Epochs, s.Lineage.Candidate = true, true, list, Key{tc.candidate, 9}
+		if d := DecideLead(s); d.Action != tc.want {
+			t.Errorf("%+v: %+v", tc, d)
 		}
 	}
 }
