@@ -116,9 +116,10 @@ func (n *timedNode) recover() {
 	n.start()
 }
 
-// wipe restarts the node on a new disk, unless another node is still empty: that is more than the group survives.
+// wipe restarts the node on a new disk, unless a node is empty or leaves: that is more than the group survives.
 func (n *timedNode) wipe() {
-	if !slices.ContainsFunc(n.w.nodes, func(p *timedNode) bool { return p.lin.Empty || p.lin.Role == RoleUnset }) {
+	lost := func(p *timedNode) bool { return p.lin.Empty || p.lin.Role == RoleUnset || !n.w.after.members.has(p.id) }
+	if !slices.ContainsFunc(n.w.nodes, lost) {
 		n.loseFrom(0)
 		n.lin = Lineage{}
 		n.start()
