@@ -44,7 +44,7 @@ var releasedNames = []string{
 // uncheckedWords are the paths in which words are not checked.
 var uncheckedWords = []string{
 	".git", ".bin", "bin", "gen", "pkg/internal/archtest/words_test.go",
-	"services/storage/internal/role", "services/storage/internal/epoch", "services/configsync/internal/role",
+	"services/configsync/internal/role",
 }
 
 var (

@@ -1044,7 +1044,7 @@ type FailoverStatus struct {
 	GroupReason string `protobuf:"bytes,2,opt,name=group_reason,json=groupReason,proto3" json:"group_reason,omitempty"`
 	GroupRemedy string `protobuf:"bytes,3,opt,name=group_remedy,json=groupRemedy,proto3" json:"group_remedy,omitempty"`
 	// Why this slave could not take over: NO_QUORUM, CONFIG_DIFFERS, NOT_AGREED, NOT_COMPLETE, DISK_FULL, DISK_STALLED,
-	// PRIORITY_0 or STOPPING. Empty: it could, or it is the master.
+	// NOT_FOLLOWING, PRIORITY_0 or STOPPING. Empty: it could, or it is the master.
 	Obstacle       string `protobuf:"bytes,4,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
 	ObstacleRemedy string `protobuf:"bytes,5,opt,name=obstacle_remedy,json=obstacleRemedy,proto3" json:"obstacle_remedy,omitempty"`
 	// Time since a master was last known to serve, or since the start; up to a quarter of `timeout` while all is well.

@@ -12,6 +12,7 @@ const (
 	ReasonNoQuorum      = "NO_QUORUM"
 	ReasonConfigDiffers = "CONFIG_DIFFERS"
 	ReasonNotComplete   = "NOT_COMPLETE"
+	ReasonNotFollowing  = "NOT_FOLLOWING"
 	ReasonPriorityZero  = "PRIORITY_0"
 	ReasonStopping      = "STOPPING"
 	ReasonNoMaster      = "NO_MASTER"
@@ -22,6 +23,7 @@ var obstacleRemedies = map[string]string{
 	ReasonConfigDiffers: "give all nodes the same ha.peers and ha.failover: true, and restart them, the master last",
 	ReasonNotAgreed:     "ha.failover or ha.peers is new: all nodes have to be in sync with a master once",
 	ReasonNotComplete:   "wait until the slave has caught up with the master",
+	ReasonNotFollowing:  "look at the link of the slave that does not follow the master",
 	ReasonPriorityZero:  "give a slave an ha.priority above 0",
 	ReasonStopping:      "start the node again",
 	ReasonDiskFull:      "free some space on the slave's disk, or enlarge it",
@@ -51,6 +53,13 @@ func diskFails(h PeerState) bool {
 	return h.Ballot.Obstacle == ReasonDiskFull || h.Ballot.Obstacle == ReasonDiskStalled
 }
 
+// unlinked reports whether a master responds that this slave does not follow. What keeps it from that, such as a full
+// rollback folder, would keep it from following the next one too.
+func (e *Elector) unlinked(s Self) bool {
+	peer, _ := e.Master(s)
+	return peer != None && e.Responds(s, peer) && e.peers[peer].upstream == None && s.Upstream == None
+}
+
 // obstacle returns why this slave could not take over if the master were lost now.
 func (e *Elector) obstacle(s Self) string {
 	switch {
@@ -60,13 +69,16 @@ func (e *Elector) obstacle(s Self) string {
 		return e.diskFault()
 	case s.Stopping:
 		return ReasonStopping
+	case e.unlinked(s):
+		return ReasonNotFollowing
 	case e.Priority == 0:
 		return ReasonPriorityZero
 	}
 	peers, members := e.Current(s), e.members(s)
 	differs := slices.ContainsFunc(peers, e.differs)
 	voters := slices.DeleteFunc(peers, func(h PeerState) bool {
-		return h.WritableMaster || !sameMembers(h.Ballot.Members, members) || diskFails(h)
+		return h.WritableMaster || !sameMembers(h.Ballot.Members, members) || diskFails(h) ||
+			h.Ballot.Obstacle == ReasonNotFollowing
 	})
 	switch {
 	case e.quorum(s, voters) && (s.Lineage.Complete() || len(voters) == len(e.peers)):
@@ -114,8 +126,8 @@ func (e *Elector) Readiness(s Self) Readiness {
 // rootCause returns the obstacle that explains the others, "" when one slave has none.
 func rootCause(obstacles []string) string {
 	for _, reason := range []string{
-		"", ReasonConfigDiffers, ReasonDiskFull, ReasonDiskStalled, ReasonNotAgreed, ReasonNotComplete, ReasonNoQuorum,
-		ReasonStopping, ReasonPriorityZero,
+		"", ReasonConfigDiffers, ReasonDiskFull, ReasonDiskStalled, ReasonNotFollowing, ReasonNotAgreed,
+		ReasonNotComplete, ReasonNoQuorum, ReasonStopping, ReasonPriorityZero,
 	} {
 		if slices.Contains(obstacles, reason) {
 			return reason
@@ -138,7 +150,7 @@ func (e *Elector) remedy(s Self, reason string) string {
 			parts = append(parts, addr+" has no ha.failover")
 		case e.differs(c.PeerState):
 			parts = append(parts, fmt.Sprintf("ha.peers of %s are the nodes %v", addr, c.Ballot.Members))
-		case diskFails(c.PeerState):
+		case diskFails(c.PeerState), c.Ballot.Obstacle == ReasonNotFollowing:
 			parts = append(parts, addr+" reports "+c.Ballot.Obstacle)
 		case !c.Complete:
 			parts = append(parts, addr+" is not complete")

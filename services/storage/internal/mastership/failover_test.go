@@ -299,3 +299,17 @@ func TestACandidateThatCannotSaveLetsTheOthersTry(t *testing.T) {
 		c.nodes[1].kill()
 	})
 }
+
+func TestASlaveThatCannotFollowIsNotCountedOn(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := electing(t, 3, func(c *cluster) { c.nodes[0].o.RollbackKeep = 1 })
+		apart("0", "12")(c)
+		c.load(2 * timeout)
+		c.heal()
+		wait(timeout)
+		c.ready(epoch.ReasonNotFollowing)
+		if up := c.nodes[0].m.State().Upstream; up.Reason != epoch.ReasonRollbackFull {
+			t.Errorf("%+v", up)
+		}
+	})
+}

@@ -7,9 +7,11 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
-// instruments are the counters of this package; gauges lists the rest.
+// instruments are the counters of this package.
 type instruments struct {
 	roles, answers, elections, masters, refused counter
 }
@@ -34,11 +36,13 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 	if meter == nil {
 		meter = noop.Meter{}
 	}
-	errs := []error{m.gauges(meter)}
+	set := instrument.New(meter)
+	set.Gauge("storage.role.epoch", "{epoch}", "The last epoch of this node's log.",
+		func() int64 { return m.State().Lineage.Epochs.Last().Number })
+	set.Gauge("storage.role.open", "{master}", "1 on a writable master, else 0.",
+		func() int64 { return instrument.OneIf(m.State().Writable) })
 	count := func(name, unit, about string, labels ...string) counter {
-		c, err := meter.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(about))
-		errs = append(errs, err)
-		return counter{c, labels}
+		return counter{set.Counter(name, unit, about), labels}
 	}
 	i := instruments{
 		roles: count("storage.role.changes", "{change}", "Changes of the role, by the role that came of it.", "role"),
@@ -48,7 +52,7 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 		masters:   count("storage.master.changes", "{change}", "Times that this node became master, by cause.", "cause"),
 		refused:   count("storage.puts.refused", "{put}", "Puts that were answered NOT_MASTER, by reason.", "reason"),
 	}
-	if err := errors.Join(errs...); err != nil || !m.o.Failover {
+	if err := set.Err(); err != nil || !m.o.Failover {
 		return i, err
 	}
 	// A series that begins at 1 shows no increase.
@@ -58,29 +62,8 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 	for _, cause := range []string{"failover", "planned", "operator"} {
 		i.masters.addN(0, cause)
 	}
-	return i, nil
-}
-
-func (m *Manager) gauges(meter metric.Meter) error {
-	var errs []error
-	gauge := func(name, unit, about string, value func() int64) {
-		_, err := meter.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(about),
-			metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-				o.Observe(value())
-				return nil
-			}))
-		errs = append(errs, err)
-	}
-	one := map[bool]int64{true: 1}
-	gauge("storage.role.epoch", "{epoch}", "The last epoch of this node's log.",
-		func() int64 { return m.State().Lineage.Epochs.Last().Number })
-	gauge("storage.role.open", "{master}", "1 on a writable master, else 0.",
-		func() int64 { return one[m.State().Writable] })
-	if !m.o.Failover {
-		return errors.Join(errs...)
-	}
-	gauge("storage.failover.ready", "{group}", "1 while the group would survive the loss of its master, else 0.",
-		func() int64 { r, _ := m.Readiness(); return one[r.GroupReason == ""] })
+	set.Gauge("storage.failover.ready", "{group}", "1 while the group would survive the loss of its master, else 0.",
+		func() int64 { r, _ := m.Readiness(); return instrument.OneIf(r.GroupReason == "") })
 	_, err := meter.Float64ObservableGauge("storage.master.silence", metric.WithUnit("s"),
 		metric.WithDescription("Time since a master was last known to serve."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
@@ -88,5 +71,5 @@ func (m *Manager) gauges(meter metric.Meter) error {
 			o.Observe(r.Silence.Seconds())
 			return nil
 		}))
-	return errors.Join(append(errs, err)...)
+	return i, errors.Join(set.Err(), err)
 }
