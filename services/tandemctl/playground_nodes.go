@@ -352,7 +352,7 @@ func (p *playground) promote(ctx context.Context, c *client.Client, v storageNod
 // masterSearch is how long a stop waits for the nodes to say which of them is the master.
 const masterSearch = 500 * time.Millisecond
 
-// stopOrder is config sync, slaves, then the present master: so that has nobody to hand over to, and is master again
+// stopOrder is config sync, slaves, then the present master: so that has no node to hand over to, and is master again
 // at the next start.
 func (p *playground) stopOrder(ctx context.Context) []*playNode {
 	order := p.all()

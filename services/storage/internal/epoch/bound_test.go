@@ -66,7 +66,7 @@ func TestNoNumberIsTheLast(t *testing.T) {
 	}
 }
 
-// TestThePromotionAfterAJump: callers that nobody knows take nodes as far as they can, again and again. Whoever is promoted afterwards is
+// TestThePromotionAfterAJump: unknown callers take nodes as far as they can, again and again. Whoever is promoted afterwards is
 // believed by every node that asks its peers, as OnPromise does.
 func TestThePromotionAfterAJump(t *testing.T) {
 	for seed := range uint64(200) {

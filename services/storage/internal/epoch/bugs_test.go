@@ -39,7 +39,7 @@ func TestSwitchesWithoutWrites(t *testing.T) {
 	}
 }
 
-// TestFastLeaderChanges: three masters in a row write a record that nobody else gets.
+// TestFastLeaderChanges: three masters in a row write a record that no other node gets.
 func TestFastLeaderChanges(t *testing.T) {
 	settledAfter(t, conf(2, false, 0),
 		"put 0; catchup 1; catchup 2; put 0; cut 0 1; cut 0 2; promote 1 6; put 1; cut 1 2; promote 2 4; put 2")

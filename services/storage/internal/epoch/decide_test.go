@@ -185,7 +185,7 @@ func TestDecideLead(t *testing.T) {
 		}, LeadAsk, "", Key{2, 0}},
 		{"promotion with too few", func(s *LeadState) { s.Promote, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, Key{}},
 		{"forced promotion with too few", func(s *LeadState) { s.Promote, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", Key{2, 0}},
-		{"forced promotion that nobody promises", func(s *LeadState) {
+		{"forced promotion that no node promises", func(s *LeadState) {
 			s.Promote, s.Force, s.Asked, s.Peers = true, true, Key{2, 20}, []PeerState{peer(1, 100, nil)}
 		}, LeadNow, "", Key{2, 20}},
 		{"promotion above a newer promise", func(s *LeadState) {

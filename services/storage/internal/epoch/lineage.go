@@ -111,7 +111,7 @@ func NewLineage(b Boot) Lineage {
 	return l.knowsRequired(b.Required)
 }
 
-// knowsRequired takes the node's ha.required for what the group goes by where nobody has said more: the lineage or the upstream is of
+// knowsRequired takes the node's ha.required for what the group goes by where no node has said more: the lineage or the upstream is of
 // release 1, or RocketMQ's.
 func (l Lineage) knowsRequired(required int) Lineage {
 	if !l.Required.known() && !l.Empty {

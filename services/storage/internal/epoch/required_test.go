@@ -60,7 +60,7 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 	}
 }
 
-// TestWhatANewMasterGoesBy: the lowest of all that its peers report; by force, nobody else counts.
+// TestWhatANewMasterGoesBy: the lowest of all that its peers report; by force, no other node counts.
 func TestWhatANewMasterGoesBy(t *testing.T) {
 	peer := PeerState{NodeID: 1, Complete: true, Accepted: true, InForce: Required{2, 4}}
 	for _, tc := range []struct {

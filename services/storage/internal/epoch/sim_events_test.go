@@ -291,7 +291,7 @@ func (s *simState) restart(i int) {
 	}
 }
 
-// settle heals everything; an operator promotes the best-ranked node where nobody becomes master by itself.
+// settle heals everything; an operator promotes the best-ranked node where no node becomes master by itself.
 func (s *simState) settle() {
 	s.cut = [simMost][simMost]bool{}
 	for i := range s.n {

@@ -25,7 +25,7 @@ func TestAnEnormousEpochIsNotPromised(t *testing.T) {
 			}
 		}
 		if !c.nodes[0].isWritable() {
-			t.Fatal("the master is not open any more")
+			t.Fatal("the master is not writable any more")
 		}
 		c.nodes[0].put("more|")
 		c.same("base|more|")

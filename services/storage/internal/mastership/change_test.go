@@ -383,7 +383,7 @@ func TestAPromotionIsGivenUp(t *testing.T) {
 	})
 }
 
-// TestDemote: durable, links and waiting puts end, and nobody takes over by itself.
+// TestDemote: durable, links and waiting puts end, and no node takes over by itself.
 func TestDemote(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := opened(t, 3)
@@ -518,7 +518,7 @@ func TestTheKindOfMaster(t *testing.T) {
 		c.nodes[1].put("b|")
 		wait(0)
 		if r := c.nodes[1].log.Readable().Load(); r != 4 {
-			t.Errorf("Readable %d: an async master waits for nobody", r)
+			t.Errorf("Readable %d: an async master waits for no node", r)
 		}
 		c.nodes[1].cleanStop()
 		c.nodes[1].o.MasterRole = epoch.RoleSyncMaster // the group has become a sync one

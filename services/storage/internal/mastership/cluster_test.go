@@ -62,7 +62,7 @@ type logWriter struct{ t *testing.T }
 
 func (w logWriter) Write(b []byte) (int, error) { w.t.Logf("%s", b); return len(b), nil }
 
-// newCluster makes a sync master and slaves, n in all, and starts nobody.
+// newCluster makes a sync master and slaves, n in all, and starts no node.
 func newCluster(t *testing.T, n int) *cluster {
 	c := &cluster{t: t}
 	for i := range n {

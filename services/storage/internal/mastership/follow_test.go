@@ -421,7 +421,7 @@ func TestAMasterWithAnotherLogWaits(t *testing.T) {
 			t.Errorf("state %+v", s)
 		}
 		if m.log.text() != "base|mine|" {
-			t.Errorf("a starting master cut its log to %q", m.log.text())
+			t.Errorf("a starting master truncated its log to %q", m.log.text())
 		}
 	})
 }

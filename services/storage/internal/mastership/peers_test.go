@@ -39,7 +39,7 @@ func TestAbsent(t *testing.T) {
 	}
 }
 
-// shy answers nobody before it is up.
+// shy answers no node before it is up.
 type shy struct {
 	Peers
 	up atomic.Bool

@@ -45,7 +45,7 @@ type State struct {
 	Upstream       Upstream
 	// Master is the gRPC address of the writable master where it is known.
 	Master string
-	// OtherRequired is ha.required of the peers that have another one than this node, by brokerId, as a writable master has heard it last.
+	// OtherRequired is ha.required of the peers that have another one than this node, by brokerId, at the last poll of a master.
 	OtherRequired map[int64]int
 	// Duplicates are the remedies for brokerIds that two nodes use, by brokerId.
 	Duplicates map[int64]string
