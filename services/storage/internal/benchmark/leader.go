@@ -30,6 +30,8 @@ type leader struct {
 // guard lets everybody put; it costs what an epoch's lock costs.
 type guard struct{ mu sync.RWMutex }
 
+func (*guard) CheckWritable() error { return nil }
+
 func (g *guard) Enter() error {
 	g.mu.RLock()
 	return nil

@@ -32,7 +32,7 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 		}
 		cursors[k] = commitlog.NewCursor(next)
 	}
-	s.epoch.Store(&epoch{cursors: cursors})
+	s.epoch.Store(&epoch{cursors: cursors, inherited: tail})
 	return nil
 }
 

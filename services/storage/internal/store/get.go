@@ -69,7 +69,7 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	}
 	if q == nil {
 		r := GetResult{Status: NoQueue}
-		if s.mayLag() {
+		if s.mayLag(g, 0) {
 			r.Next = g.QueueOffset
 		}
 		return r, nil
@@ -84,7 +84,7 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	case g.QueueOffset < lo:
 		r.Status, r.Next = OffsetTooSmall, lo
 		return r, nil
-	case g.QueueOffset > hi && !s.mayLag():
+	case g.QueueOffset > hi && !s.mayLag(g, q.Max()):
 		r.Status, r.Next = OffsetOverflow, hi
 		return r, nil
 	case g.QueueOffset >= hi:
@@ -102,13 +102,14 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	return r, nil
 }
 
-// mayLag reports whether the queues may end later elsewhere: on every node but the writable master.
-func (s *Store) mayLag() bool {
-	if s.guard.Enter() != nil {
+// mayLag reports whether the caller may have read up to its offset on another node. The writable master knows: then its
+// log has these messages, in the queue, which ends at queued, or in what it has taken over with its epoch.
+func (s *Store) mayLag(g *Get, queued int64) bool {
+	r := s.epoch.Load()
+	if r == nil || s.guard.CheckWritable() != nil {
 		return true
 	}
-	s.guard.Leave()
-	return false
+	return g.QueueOffset >= 0 && g.QueueOffset <= max(queued, r.inherited[queueKey{g.Topic, g.QueueID}])
 }
 
 // collect fills r.Records and moves r.Next.

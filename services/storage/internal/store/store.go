@@ -60,6 +60,7 @@ type Topics interface {
 // Guard says whether this node takes puts. Between an Enter that returned nil and its Leave that stays true: the end of an
 // epoch waits. The error of Enter names the reason, the remedy and, where known, the master.
 type Guard interface {
+	CheckWritable() error
 	Enter() error
 	Leave()
 }
@@ -133,6 +134,8 @@ func (s *Store) SlaveTimeout() time.Duration { return s.o.SlaveTimeout }
 type epoch struct {
 	mu      sync.RWMutex // guards cursors
 	cursors map[queueKey]*commitlog.Cursor
+	// inherited are the ends of the queues that lacked messages of the log when the epoch began.
+	inherited map[queueKey]int64
 }
 
 type queueKey struct {

@@ -55,8 +55,9 @@ func (s *slaves) newEpoch() {
 
 type guard struct{ err error }
 
-func (g *guard) Enter() error { return g.err }
-func (g *guard) Leave()       {}
+func (g *guard) CheckWritable() error { return g.err }
+func (g *guard) Enter() error         { return g.err }
+func (g *guard) Leave()               {}
 
 // rig is a store on a real log and real queues in memory.
 type rig struct {
@@ -199,6 +200,27 @@ func TestGetOutside(t *testing.T) {
 	g.HardBytes = 1 << 20
 	if got, err := r.Get(t.Context(), g); err != nil || len(got.Records) != 1 {
 		t.Errorf("the first message goes whatever its size: %d, %v", len(got.Records), err)
+	}
+}
+
+// A consumer may have read on the old master what the new one has in its log and does not show yet.
+func TestANewMasterSendsNoConsumerBack(t *testing.T) {
+	for shown := range 2 {
+		r := newRig(t, store.Options{}, newSlaves(0))
+		for i := range 3 {
+			if _, err := r.Put(t.Context(), msg("x"), byStore); err != nil {
+				t.Fatal(err)
+			}
+			if i < shown {
+				r.show(t)
+			}
+		}
+		if err := r.BeginEpoch(0, r.log.End()); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := r.Get(t.Context(), get(3)); err != nil || got.Next != 3 {
+			t.Errorf("%d of 3 messages are shown: %+v, %v", shown, got, err)
+		}
 	}
 }
 
