@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"log/slog"
 
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -43,6 +42,10 @@ func (l roleLog) Rollback(to, epoch, keep int64) error {
 
 func (l roleLog) RecordStart(offset int64) (int64, error) { return l.dispatch.RecordStart(offset) }
 
+func (l roleLog) CompleteEnd() (int64, error) {
+	return l.CompleteEndFrom(l.dispatch.Dispatched().Load())
+}
+
 func (l roleLog) Ready() error { return l.dispatch.Ready() }
 
 func (l roleLog) Truncate(to int64) error {
@@ -67,17 +70,13 @@ type links struct {
 	*app
 }
 
-// Prepare builds the queues from all that is readable: a folder that RocketMQ wrote is read through once.
+// Prepare builds the queues from all that is readable: a folder that RocketMQ wrote is read through once. Then it
+// reads the queue offsets that puts go on with.
 func (l links) Prepare(ctx context.Context) error {
-	return l.dispatch.CatchUp(ctx, l.log.Readable().Load())
-}
-
-// Open begins an epoch: the queue offsets are read before the first put can come.
-func (l links) Open(ownStart int64) {
-	if err := l.store.BeginEpoch(l.dispatch.Dispatched().Load(), l.log.End()); err != nil {
-		l.env.Logger.Error("queue offsets cannot be read, puts are refused", slog.Any("error", err))
+	if err := l.dispatch.CatchUp(ctx, l.log.Readable().Load()); err != nil {
+		return err
 	}
-	l.master.Open(ownStart)
+	return l.store.BeginEpoch(l.dispatch.Dispatched().Load(), l.log.End())
 }
 
 // flusher flushes log and queues.

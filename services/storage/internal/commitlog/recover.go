@@ -63,7 +63,11 @@ func (l *Log) recover(r *Recovery) error {
 
 // CompleteEnd returns the offset after the last complete record. It is below End where a slave's stream has stopped inside a
 // record: before this node writes records of its own the log must be truncated there.
-func (l *Log) CompleteEnd() (int64, error) {
+func (l *Log) CompleteEnd() (int64, error) { return l.CompleteEndFrom(0) }
+
+// CompleteEndFrom is CompleteEnd for a caller that knows where a record near the end begins. That spares the walk through
+// the last file when the log is complete; no truncation relies on it.
+func (l *Log) CompleteEndFrom(record int64) (int64, error) {
 	end := l.End()
 	f := l.queue.Find(end - 1)
 	if f == nil {
@@ -74,7 +78,14 @@ func (l *Log) CompleteEnd() (int64, error) {
 	}
 	defer f.Release()
 	b, n := f.Bytes()[:end-f.Start()], 0
-	mappedfile.Guard([]*mappedfile.File{f}, func() { n = recovery.CompleteRecords(b, f.Start()) })
+	mappedfile.Guard([]*mappedfile.File{f}, func() {
+		from := int(record - f.Start())
+		if from > 0 && from <= len(b) && recovery.CompleteRecords(b[from:], record) == len(b)-from {
+			n = len(b)
+		} else {
+			n = recovery.CompleteRecords(b, f.Start())
+		}
+	})
 	if len(b)-n < message.BlankSize && end == f.End() {
 		return end, nil // too small a rest for a blank record
 	}

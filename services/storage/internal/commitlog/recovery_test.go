@@ -103,6 +103,11 @@ func TestFileEnds(t *testing.T) {
 				}
 				want := l.End()
 				flushNow(t, l)
+				for _, from := range []int64{want, want - 1, l.End() + 1} {
+					if complete, err := l.CompleteEndFrom(from); err != nil || complete != want {
+						t.Fatalf("from %d: complete to %d, want %d: %v", from, complete, want, err)
+					}
+				}
 				if complete, err := l.CompleteEnd(); err != nil || complete != want {
 					t.Errorf("complete end %d, want %d, %v", complete, want, err)
 				}

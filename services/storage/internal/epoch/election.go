@@ -206,6 +206,9 @@ func (w disabledRules) decideElected(s LeadState) LeadDecision {
 	return LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: s.opened(), Elected: true}
 }
 
+// Deadline is how long a candidate waits for promises: a Round, and more after it has lost, as disks may be slow.
+func (e *Elector) Deadline() time.Duration { return e.Round() << min(e.losses, 2) }
+
 // Stands records that the node has saved its candidacy.
 func (e *Elector) Stands() { e.standing = true }
 

@@ -42,6 +42,8 @@ type Self struct {
 	Writable bool
 	// Upstream is the id of the node that it has a link to, or None.
 	Upstream int64
+	// FewInSync: fewer than ha.required slaves report on their raw connections.
+	FewInSync bool
 	// Stopping: the process is about to end.
 	Stopping bool
 }
@@ -187,7 +189,7 @@ func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
 	}
 	// A link says little: its bytes may be lost on the way, or find a full disk.
 	linked := h.Ballot.Follows || !h.Ballot.On && h.Epochs.Last() == s.Lineage.Epochs.Last()
-	if linked && (h.End > c.End || h.End >= c.ownEnd) {
+	if linked && (h.End > c.End || h.End >= c.ownEnd && !s.FewInSync) {
 		c.followed = sent
 	}
 	copying := h.Ballot.Candidate == s.Lineage.Promised.Number && h.End != c.End

@@ -55,7 +55,8 @@ type node struct {
 	lostPromise func(addr string, number int64) bool
 	// beforeFollow, if set before the start, runs between the choice of an upstream and the request to it.
 	beforeFollow func()
-	release1     atomic.Bool // see old
+	promiseTakes time.Duration // until this node has the answer to its request for a promise
+	release1     atomic.Bool   // see old
 }
 
 type logWriter struct{ t *testing.T }

@@ -3,6 +3,7 @@ package mastership
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -64,6 +65,8 @@ func (m *Manager) tick() {
 		if m.watch(peers) == nil && !m.writable {
 			m.stopTask(ErrSteppedDown)
 		}
+	case m.election != nil && found.key.Number >= m.election.key.Number:
+		m.stopTask(errMasterChanged)
 	case m.lin.Role.Master(), m.election != nil:
 	case stands:
 		m.stand(stand, false)
@@ -128,7 +131,17 @@ func (m *Manager) conclude(err error) {
 
 // runElection is the task of a candidate: it collects promises, takes the best log among them, and begins the epoch.
 func (m *Manager) runElection(ctx context.Context, el *election) error {
-	r := m.collectPromises(ctx, el)
+	// A node that rebuilds its queues gives up before it binds a peer, and leaves the turn to the next one.
+	ready, cancel := context.WithTimeout(ctx, m.elector.Round())
+	defer cancel()
+	if err := m.links.Prepare(ready); err != nil {
+		return fmt.Errorf("build queues: %w", err)
+	}
+	req := m.request(el.key)
+	req.Automatic = !el.planned
+	var deadline time.Duration
+	m.consult(func(e *epoch.Elector, _ epoch.Self) { deadline = e.Deadline() })
+	r := m.collectPromises(ctx, req, deadline, func(r round) epoch.LeadDecision { return m.decideElected(el, r) })
 	for {
 		d := m.decideElected(el, r)
 		switch d.Action {
@@ -151,21 +164,30 @@ func (m *Manager) decideElected(el *election, r round) epoch.LeadDecision {
 	return epoch.DecideElected(state)
 }
 
-// collectPromises asks all peers. Once it has a quorum it waits only briefly, and only for peers that respond to
-// heartbeats: their logs need not be truncated then.
-func (m *Manager) collectPromises(ctx context.Context, el *election) round {
-	req := m.request(el.key)
-	req.Automatic = !el.planned
-	alive := 0
-	m.consult(func(e *epoch.Elector, s epoch.Self) { alive = len(e.Current(s)) })
-	ctx, cancel := context.WithTimeout(ctx, m.elector.Round())
+// collectPromises asks all peers. With ha.failover, as those that have promised do not wait long, it does not wait for
+// peers that answer no heartbeats, and only briefly for the others once decide has enough.
+func (m *Manager) collectPromises(
+	ctx context.Context, req epoch.PromiseRequest, deadline time.Duration, decide func(round) epoch.LeadDecision,
+) round {
+	var alive []string
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		for peer, addr := range m.o.Peers {
+			if e.Responds(s, peer) {
+				alive = append(alive, addr)
+			}
+		}
+	})
+	ctx, cancel := context.WithTimeout(ctx, deadline)
 	defer cancel()
 	return m.set.ask(ctx, req, func(r round) {
+		if !m.o.Failover {
+			return
+		}
+		enough := decide(r).Action != epoch.LeadWait
 		switch {
-		case m.decideElected(el, r).Action == epoch.LeadWait:
-		case len(r.Peers) >= alive:
+		case len(without(alive, r.From...)) == 0 && (enough || req.Automatic):
 			cancel()
-		default:
+		case enough:
 			time.AfterFunc(m.elector.Interval(), cancel)
 		}
 	})

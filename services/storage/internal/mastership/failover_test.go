@@ -313,3 +313,58 @@ func TestASlaveThatCannotFollowIsNotCountedOn(t *testing.T) {
 		}
 	})
 }
+
+func TestAMasterWithoutItsRawPortIsReplaced(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := electing(t, 3)
+		links := c.nodes[0].links
+		links.filtered.Store(true)
+		links.Revoke(1, errUnreachable)
+		links.Revoke(2, errUnreachable)
+		if gap := c.load(4 * timeout); gap > 2*timeout+time.Second {
+			t.Errorf("no put was confirmed for %v", gap)
+		}
+	})
+}
+
+// Its log goes on in a file that is reserved, but it could save no promise.
+func TestASlaveWithoutAFreeByteIsNotCountedOn(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := electing(t, 3)
+		fs := c.nodes[2].fs
+		fs.SetQuota(fs.Used())
+		c.ready(epoch.ReasonDiskFull)
+		fs.SetQuota(0)
+		c.ready("")
+	})
+}
+
+func TestSlowPromisesElectAMaster(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := electing(t, 3, each("12", func(n *node) { n.promiseTakes = timeout * 2 / 3 }))
+		c.nodes[0].kill()
+		c.served()
+	})
+}
+
+func TestACandidateThatRebuildsItsQueuesLetsTheOthersTry(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := electing(t, 3)
+		c.nodes[1].links.rebuilding.Store(true)
+		c.nodes[0].kill()
+		if gap := c.load(5 * timeout); gap > 3*timeout {
+			t.Errorf("no put was confirmed for %v", gap)
+		}
+	})
+}
+
+func TestASlaveBecomesCompleteAfterAFailedAttempt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := electing(t, 3)
+		n, failure := c.nodes[1], errors.New("no space")
+		n.power()
+		n.log.step = func(string) (err error) { err, failure = failure, nil; return err }
+		n.start()
+		c.until("complete", func() bool { return n.m.State().Lineage.Complete() })
+	})
+}

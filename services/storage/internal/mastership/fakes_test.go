@@ -226,7 +226,9 @@ func (l *memLog) Adopt(size int64) error {
 
 // memLinks is the master's side of the links.
 type memLinks struct {
-	log *memLog
+	log        *memLog
+	rebuilding atomic.Bool // its queues, without end
+	filtered   atomic.Bool // connections to the raw port get no answer
 
 	mu      sync.Mutex
 	open    bool
@@ -261,7 +263,12 @@ func newLinks(l *memLog) *memLinks {
 	}
 }
 
-func (s *memLinks) Prepare(ctx context.Context) error { return ctx.Err() }
+func (s *memLinks) Prepare(ctx context.Context) error {
+	if s.rebuilding.Load() {
+		<-ctx.Done()
+	}
+	return ctx.Err()
+}
 
 func (s *memLinks) Open(ownStart int64) {
 	s.mu.Lock()
@@ -396,6 +403,10 @@ func (n *node) Pull(ctx context.Context, a replication.StreamArgs) error {
 	if err != nil {
 		return err
 	}
+	if u.links.filtered.Load() {
+		sleep.For(ctx, 5*time.Second)
+		return errUnreachable
+	}
 	k := u.links.take(*a.Token)
 	if k == nil {
 		return errors.New("bad token")
@@ -444,6 +455,9 @@ func (n *node) Promise(ctx context.Context, addr string, p epoch.PromiseRequest)
 		return epoch.PeerState{}, errUnreachable
 	}
 	h, err := u.m.OnPromise(ctx, n.promiseTo(addr, p))
+	if p.Epoch.Number > 0 && n.promiseTakes > 0 && !sleep.For(ctx, n.promiseTakes) {
+		return epoch.PeerState{}, ctx.Err()
+	}
 	return n.stateFrom(addr, h), err
 }
 

@@ -31,7 +31,8 @@ func (m *Manager) self() epoch.Self {
 	s := &m.st
 	return epoch.Self{
 		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID, Stopping: s.stopping,
-		Writable: s.leads && s.Lineage.Writable, // a step-down is saved before puts end
+		Writable:  s.leads && s.Lineage.Writable, // a step-down is saved before puts end
+		FewInSync: s.leads && m.links.InSync() < m.o.Required,
 	}
 }
 
@@ -71,8 +72,7 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 	t := time.NewTicker(m.elector.Interval())
 	defer t.Stop()
 	for ctx.Err() == nil {
-		var d epoch.Disk
-		d.Full, d.Busy, d.Done = m.log.Health()
+		d := m.disk()
 		m.consult(func(e *epoch.Elector, s epoch.Self) { e.Tick(s, d) })
 		m.beatNow()
 		m.review()
@@ -81,6 +81,19 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// lineageRoom is the free space that a save of the lineage is sure to find enough, bytes.
+const lineageRoom = 64 << 10
+
+// disk says how the disk fares. A log goes on in its reserved file when the disk is full, and a master serves with
+// that; a slave could save no promise.
+func (m *Manager) disk() (d epoch.Disk) {
+	if d.Full, d.Busy, d.Done = m.log.Health(); !d.Full && !m.State().leads {
+		free, err := m.o.FS.FreeSpace(m.o.Root)
+		d.Full = err == nil && free < lineageRoom
+	}
+	return d
 }
 
 // beatNow has a heartbeat sent to each peer, after the one that is under way.

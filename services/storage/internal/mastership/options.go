@@ -96,8 +96,7 @@ func (o Options) withDefaults() Options {
 	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
 	if f := o.failover(); o.Failover {
-		// Peers wait for a promotion, and a master for its slaves, no longer than FailoverTimeout.
-		o.CallTimeout, o.BackoffMax = min(o.CallTimeout, f.Round()), min(o.BackoffMax, 2*f.Interval())
+		o.BackoffMax = min(o.BackoffMax, 2*f.Interval()) // a master waits for its slaves for FailoverTimeout only
 		o.RefuseWithoutReplicas = true
 	}
 	if o.MasterRole == epoch.RoleUnset {
@@ -139,6 +138,9 @@ func (o Options) validate() error {
 }
 
 func (o Options) set(p Peers) peerSet {
+	if o.Failover { // a silent peer must not hold up a slave for as long as its master waits for it
+		o.CallTimeout = min(o.CallTimeout, o.failover().Round())
+	}
 	return peerSet{
 		Peers: p, Others: o.Peers, Timeout: o.CallTimeout, Seen: new(sync.Map),
 		Self: epoch.PromiseRequest{Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.confirmedBy()},

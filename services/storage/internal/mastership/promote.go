@@ -99,6 +99,9 @@ func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (releas
 	if err := m.waitCaughtUp(ctx, end, m.o.CatchUpWait); err != nil {
 		return nil, err
 	}
+	if _, err := m.log.FlushNow(ctx); err != nil { // leaves less to flush while puts are held
+		return nil, err
+	}
 	end, release, err = m.drain(ctx, addr)
 	if err != nil {
 		return nil, drainRefused(addr, err)

@@ -123,18 +123,23 @@ func (m *Manager) becomeComplete(ctx context.Context, l epoch.Lineage, want int6
 	if want < 0 || l.Complete() || m.log.Written().Wait(ctx, want) != nil {
 		return
 	}
-	flushed, err := m.log.FlushNow(ctx)
-	if err == nil {
-		err = m.log.MarkComplete()
+	var once logOnce
+	for pause := m.o.backoff(); ctx.Err() == nil; pause.Wait(ctx) {
+		flushed, err := m.log.FlushNow(ctx)
+		if err == nil {
+			err = m.log.MarkComplete()
+		}
+		if err == nil {
+			err = m.send(ctx, caughtUp{flushed})
+		}
+		if err == nil {
+			m.slog.Info("node is complete", "end", flushed)
+			return
+		}
+		if once.ShouldLog(err.Error(), time.Now()) {
+			m.slog.Warn("node is not complete yet", "error", err)
+		}
 	}
-	if err == nil {
-		err = m.send(ctx, caughtUp{flushed})
-	}
-	if err != nil {
-		m.slog.Warn("node stays incomplete on this link", "error", err)
-		return
-	}
-	m.slog.Info("node is complete", "end", flushed)
 }
 
 // followLegacy holds a link to a RocketMQ master: no control stream, no epochs, Readable is the own end.

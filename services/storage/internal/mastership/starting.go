@@ -59,11 +59,12 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 			return false, false, err
 		}
 		s.Lineage.Candidate = s.Asked
-		call, cancel := context.WithTimeout(ctx, m.set.Timeout)
-		r = m.set.ask(call, m.request(s.Asked), func(round) {})
-		cancel()
-		s.Peers = r.Peers
-		d = epoch.DecideLead(s)
+		decide := func(r round) epoch.LeadDecision {
+			s.Peers = r.Peers
+			return epoch.DecideLead(s)
+		}
+		r = m.collectPromises(ctx, m.request(s.Asked), m.o.CallTimeout, decide)
+		d = decide(r)
 	}
 	if ctx.Err() != nil {
 		return false, false, context.Cause(ctx)
