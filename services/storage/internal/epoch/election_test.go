@@ -153,7 +153,9 @@ func TestWhenASlaveIsACandidate(t *testing.T) {
 		"no vote":                  {func(v *view) { v.slave.Ballot.Votes = false }, not},
 		"not agreed":               {func(v *view) { v.Lineage.Group = Group{} }, not},
 		"demoted":                  {func(v *view) { v.e.Demoted(v.Self) }, 24},
-		"the last master":          {func(v *view) { v.Lineage.Role = RoleSyncMaster; v.restart(); v.Lineage.Role = RoleSlave }, 1},
+		"the last master": {
+			func(v *view) { v.Lineage.Role = RoleSyncMaster; v.restart(); v.Lineage.Role = RoleSlave }, 1,
+		},
 	} {
 		v, ticks := newView(), 0
 		v.master = nil
