@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/register"
@@ -138,20 +139,22 @@ func (a *app) openStorage() error {
 
 func (a *app) openRole() error {
 	c := a.cfg
+	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
+	lineages := lineage.Open(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
 	a.syncer = syncer.New(syncer.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
-		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
+		SaveLineage: lineages.Save, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
 	}, a.registry, a.client)
 	if err := a.newMasters(); err != nil {
 		return err
 	}
-	epochs, err := epochfile.Open(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir)) // the registry has it locked
+	epochs, err := epochfile.Open(a.fs, dir)
 	if err != nil {
 		return err
 	}
 	a.role = role.New(role.Options{
-		Address: c.Advertise, Peers: c.others(), StartWait: c.StartWait, Log: a.env.Logger,
+		Address: c.Advertise, Peers: c.others(), StartWait: c.StartWait, Lineages: lineages, Log: a.env.Logger,
 	}, a.source, a.registry, a.syncer, a.masters, epochs, a.roleQueues())
 	return nil
 }

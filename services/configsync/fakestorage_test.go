@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -31,6 +32,10 @@ type fakeStorage struct {
 	queues  map[string]queueEnds // by topic/queue
 	changed chan struct{}
 	lists   int // ListQueues calls
+
+	// With a lineage, each message is one byte of the log, and the last `hidden` ones are not readable yet.
+	lineage     []*storagev1.Epoch
+	end, hidden int64
 }
 
 // newFakeStorage serves at its own address until the test ends.
@@ -83,10 +88,20 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 	if f.epoch > 0 {
 		st.Epochs = []*storagev1.Epoch{{Epoch: f.epoch, StartOffset: 1000, Id: 7}}
 	}
+	st.Watermarks = &storagev1.Watermarks{ReadableOffset: 1000, DispatchedOffset: 1000}
+	if f.lineage != nil {
+		st.Epochs = f.lineage
+		st.Watermarks = &storagev1.Watermarks{ReadableOffset: f.end - f.hidden, DispatchedOffset: f.end - f.hidden}
+	}
 	if f.master {
 		st.Role, st.Open = storagev1.Role_ROLE_SYNC_MASTER, true
 	}
 	return st, f.changed
+}
+
+func (f *fakeStorage) Status(context.Context, *storagev1.StatusRequest) (*storagev1.StatusResponse, error) {
+	st, _ := f.status()
+	return st, nil
 }
 
 func (f *fakeStorage) WatchStatus(_ *storagev1.WatchStatusRequest, stream grpc.ServerStreamingServer[storagev1.WatchStatusResponse]) error {
@@ -124,8 +139,12 @@ func (f *fakeStorage) ListQueues(_ context.Context, req *storagev1.ListQueuesReq
 		if req.GetBelowOffset() > 0 {
 			q.MaxQueueOffset = e.before
 		}
+		if f.lineage != nil {
+			q.MaxQueueOffset = min(cmp.Or(req.GetBelowOffset(), f.end), f.end-f.hidden)
+		}
 		resp.Queues = append(resp.Queues, q)
 	}
+	f.hidden = 0 // its slaves have caught up by the next call
 	return resp, nil
 }
 

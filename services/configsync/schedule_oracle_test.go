@@ -177,6 +177,9 @@ func (n *simNode) look() {
 		if before := n.seen[k]; before != nil {
 			n.w.compare(n.id, before, now)
 		}
+		if k.Offsets() && now != n.seen[k] {
+			n.w.logs.checkNoneSkipped(n.id, now)
+		}
 		n.seen[k] = now
 	}
 }
@@ -299,6 +302,8 @@ func (w *world) equal() string {
 func (w *world) check() {
 	r := w.nodes[0].parts().registry
 	w.counts.Topics, w.counts.Unsure, w.counts.Offsets = len(w.acked), len(w.unsure), len(w.offsets)
+	w.logs.checkLowered(r.Snapshot(entry.ConsumerOffsets))
+	w.logs.checkLowered(r.Snapshot(entry.DelayOffsets))
 	for name, last := range w.acked {
 		if _, there := r.Snapshot(entry.Topics).Get(name); there != last.created && !w.unsure[name] {
 			w.t.Errorf("schedule %d: topic %s: answered %+v, there %v", w.seed, name, last, there)

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/role"
 	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
@@ -32,6 +33,7 @@ import (
 // TestRandomSchedules runs three complete nodes without sockets and on virtual time. They go through crashes at any step of saving, full
 // disks, changes of the master that not all nodes learn of, broken links, and lost, damaged and repeated answers. No node's table loses
 // an entry, and no offset goes back without a reset. In the end all nodes have the same tables, with everything that was acknowledged.
+// In every other schedule new epochs truncate the log: no offset ever skips a message. In the others none is lowered.
 func TestRandomSchedules(t *testing.T) {
 	t.Parallel()
 	count := scaled(250, 10000)
@@ -50,13 +52,14 @@ func TestRandomSchedules(t *testing.T) {
 		}
 	}
 	t.Logf("%d schedules: %+v", count, all)
-	if all.Opened < count || all.Polled < all.Opened || all.Full < count/2 || all.Crashed < count/2 || all.Changes < 5*count || all.Unsure > all.Topics/2 {
+	if all.Opened < count || all.Polled < all.Opened || all.Full < count/2 || all.Crashed < count/2 || all.Changes < 5*count || all.Unsure > all.Topics/2 ||
+		all.Lowered < count/4 {
 		t.Errorf("the schedules do not show what they should: %+v", all)
 	}
 }
 
 // counts say what the schedules were made of.
-type counts struct{ Opened, Polled, Crashed, InWrite, Full, Changes, Topics, Unsure, Offsets int }
+type counts struct{ Opened, Polled, Crashed, InWrite, Full, Changes, Topics, Unsure, Offsets, Lowered int }
 
 func (c *counts) add(o *counts) {
 	c.Opened += o.Opened
@@ -68,6 +71,7 @@ func (c *counts) add(o *counts) {
 	c.Topics += o.Topics
 	c.Unsure += o.Unsure
 	c.Offsets += o.Offsets
+	c.Lowered += o.Lowered
 }
 
 // world is one schedule.
@@ -82,6 +86,7 @@ type world struct {
 	nodes [3]*simNode
 	epoch int64 // the last epoch given out
 	owner map[int64]*simNode
+	logs  *simLogs
 	oracle
 	counts counts
 	events servicetest.Record
@@ -144,6 +149,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 1)), //nolint:gosec // by seed
 		owner: map[int64]*simNode{}, oracle: newOracle(),
 	}
+	w.logs = newSimLogs(w)
 	w.net = &simNet{w: w, streams: map[*simStream]bool{}, old: map[simKey][]*simAnswer{}}
 	for i := range w.nodes {
 		w.nodes[i] = &simNode{w: w, id: i, fs: memfs.New(), role: &simRole{changed: watermark.New(0)}, seen: map[entry.Kind]*table.Table{}}
@@ -189,16 +195,19 @@ func (n *simNode) start() {
 		}
 		return nil, errors.New("no such node")
 	}
+	lineages := lineage.Open(n.fs, "/config/tandem", p.registry.HasOffsetsOf, log)
 	p.syncer = syncer.New(syncer.Options{
 		Cluster: "c", BrokerName: "b", NodeID: int64(n.id), Address: simAddr(n.id), Peers: peers,
-		Epoch: func() int64 { return p.role.Floor() }, Log: log,
+		Epoch: func() int64 { return p.role.Floor() }, SaveLineage: lineages.Save, Log: log,
 	}, tables, dial)
 	epochs, err := epochfile.Open(n.fs, "/config/tandem")
 	if err != nil {
 		n.w.t.Errorf("node %d: %v", n.id, err)
 		return
 	}
-	p.role = role.New(role.Options{Address: simAddr(n.id), Peers: peers, StartWait: 3 * time.Second, Log: log}, n.role, tables, p.syncer, p.syncer, epochs, nil)
+	p.role = role.New(role.Options{
+		Address: simAddr(n.id), Peers: peers, StartWait: 3 * time.Second, Lineages: lineages, Log: log,
+	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
 	p.sync = rpc.NewSync(rpc.Self{Cluster: "c", BrokerName: "b", NodeID: int64(n.id), Address: simAddr(n.id)}, p.registry, p.role, p.role)
 	p.topics = rpc.NewTopic(tables, p.role)
 	p.offsets = offset.New(p.registry, p.registry, p.role, nil)
@@ -288,13 +297,13 @@ func (w *world) promote(to int, dark bool) {
 	w.note("promote", "node", to, "epoch", w.epoch, "dark", dark)
 	for i, n := range w.nodes {
 		if i != to && (!dark || !n.role.Role().Master) {
-			n.role.set(storage.Role{Epoch: w.epoch, Start: -1})
+			n.role.set(storage.Role{Epoch: w.epoch})
 		}
 	}
 	w.nodes[to].mu.Lock()
 	w.nodes[to].promised = promised{} // its own epoch is the higher one
 	w.nodes[to].mu.Unlock()
-	w.nodes[to].role.set(storage.Role{Master: true, Epoch: w.epoch, Start: -1})
+	w.nodes[to].role.set(storage.Role{Master: true, Epoch: w.epoch, Lineage: w.logs.begin(w.epoch)})
 }
 
 // act does something on a node that leads.
@@ -311,6 +320,7 @@ func (w *world) act(n *simNode) {
 	}
 	w.counts.Changes++
 	name := fmt.Sprintf("Topic%d", w.dice(12))
+	key := entry.OffsetKey(name, "G")
 	switch w.dice(7) {
 	case 0, 1:
 		var resp *configsyncv1.CreateTopicResponse
@@ -321,22 +331,24 @@ func (w *world) act(n *simNode) {
 		resp, err = p.topics.DeleteTopic(ctx, &configsyncv1.DeleteTopicRequest{Name: name})
 		w.answered(n, name, false, err, epoch, wire.VersionOf(resp.GetTableVersion()))
 	case 3, 4:
-		c := &configsyncv1.ConsumerOffset{Topic: name, Group: "G", Offset: int64(w.dice(1000))}
+		c := &configsyncv1.ConsumerOffset{Topic: name, Group: "G", Offset: w.logs.consume(epoch, key)}
 		durable := w.dice(2) == 0
 		if _, err = p.offsets.Commit(ctx, &configsyncv1.CommitRequest{Offset: c, Durable: durable}); err == nil && durable {
 			w.holds(n, name)
 		}
 	case 5:
+		w.logs.reset[key] = true
 		_, err = p.offsets.Reset(ctx, &configsyncv1.ResetRequest{
-			Topic: name, Group: "G", QueueId: new(int32), To: &configsyncv1.ResetRequest_Offset{Offset: int64(w.dice(1000))},
+			Topic: name, Group: "G", QueueId: new(int32), To: &configsyncv1.ResetRequest_Offset{Offset: w.logs.consume(epoch, key)},
 		})
 		if err == nil {
 			w.holds(n, name)
 		}
 	case 6:
 		level := int32(1 + w.dice(3)) //nolint:gosec // small
-		d := &configsyncv1.DelayOffset{Level: level, Offset: int64(w.dice(1000))}
+		d := &configsyncv1.DelayOffset{Level: level, Offset: w.logs.consume(epoch, entry.DelayKey(level))}
 		if w.dice(4) == 0 {
+			w.logs.reset[entry.DelayKey(level)] = true
 			_, err = p.offsets.ResetDelay(ctx, &configsyncv1.ResetDelayRequest{Level: level, Offset: d.GetOffset()})
 		} else {
 			_, err = p.offsets.CommitDelay(ctx, &configsyncv1.CommitDelayRequest{Offsets: []*configsyncv1.DelayOffset{d}})
@@ -455,7 +467,7 @@ func (w *world) heal() {
 	}
 	for i, n := range w.nodes {
 		if i != last {
-			n.role.set(storage.Role{Epoch: w.epoch, Start: -1})
+			n.role.set(storage.Role{Epoch: w.epoch})
 		}
 	}
 }

@@ -185,7 +185,9 @@ type CheckRequest struct {
 	// What the caller has, one version a kind; a kind that is missing is not asked about.
 	Versions []*TableVersion `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty"`
 	// What has changed may come with the answer, where it is little.
-	Deltas        bool `protobuf:"varint,3,opt,name=deltas,proto3" json:"deltas,omitempty"`
+	Deltas bool `protobuf:"varint,3,opt,name=deltas,proto3" json:"deltas,omitempty"`
+	// The caller has offsets of an earlier epoch that are ahead of the master's, and waits until the master polls it.
+	OffsetsAhead  bool `protobuf:"varint,4,opt,name=offsets_ahead,json=offsetsAhead,proto3" json:"offsets_ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -237,6 +239,13 @@ func (x *CheckRequest) GetVersions() []*TableVersion {
 func (x *CheckRequest) GetDeltas() bool {
 	if x != nil {
 		return x.Deltas
+	}
+	return false
+}
+
+func (x *CheckRequest) GetOffsetsAhead() bool {
+	if x != nil {
+		return x.OffsetsAhead
 	}
 	return false
 }
@@ -317,9 +326,14 @@ type CheckResponse struct {
 	// One for each version of the request.
 	Kinds []*KindCheck `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	// The node's epoch: its own where it leads, else the highest that it knows.
-	Epoch         int64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Leading       bool  `protobuf:"varint,3,opt,name=leading,proto3" json:"leading,omitempty"`
-	NodeId        int64 `protobuf:"varint,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Epoch   int64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Leading bool  `protobuf:"varint,3,opt,name=leading,proto3" json:"leading,omitempty"`
+	NodeId  int64 `protobuf:"varint,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// Lineages of the epochs that the node's offsets belong to, as far as it has saved them. Only for a caller that asks
+	// any role about offsets.
+	Lineages []*Lineage `protobuf:"bytes,5,rep,name=lineages,proto3" json:"lineages,omitempty"`
+	// The caller is among the node's peers, so the node polls it after `offsets_ahead`. Only with `lineages`.
+	PollsCaller   bool `protobuf:"varint,6,opt,name=polls_caller,json=pollsCaller,proto3" json:"polls_caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -382,6 +396,66 @@ func (x *CheckResponse) GetNodeId() int64 {
 	return 0
 }
 
+func (x *CheckResponse) GetLineages() []*Lineage {
+	if x != nil {
+		return x.Lineages
+	}
+	return nil
+}
+
+func (x *CheckResponse) GetPollsCaller() bool {
+	if x != nil {
+		return x.PollsCaller
+	}
+	return false
+}
+
+// Lineage identifies the log of an epoch.
+type Lineage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The newest epochs that wrote the log, oldest first; the last one is the epoch itself.
+	Epochs        []*Lineage_Epoch `protobuf:"bytes,1,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lineage) Reset() {
+	*x = Lineage{}
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lineage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lineage) ProtoMessage() {}
+
+func (x *Lineage) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lineage.ProtoReflect.Descriptor instead.
+func (*Lineage) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Lineage) GetEpochs() []*Lineage_Epoch {
+	if x != nil {
+		return x.Epochs
+	}
+	return nil
+}
+
 type FetchRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Caller *Caller                `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
@@ -394,7 +468,7 @@ type FetchRequest struct {
 
 func (x *FetchRequest) Reset() {
 	*x = FetchRequest{}
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[4]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -406,7 +480,7 @@ func (x *FetchRequest) String() string {
 func (*FetchRequest) ProtoMessage() {}
 
 func (x *FetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[4]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -419,7 +493,7 @@ func (x *FetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchRequest.ProtoReflect.Descriptor instead.
 func (*FetchRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FetchRequest) GetCaller() *Caller {
@@ -457,7 +531,7 @@ type FetchResponse struct {
 
 func (x *FetchResponse) Reset() {
 	*x = FetchResponse{}
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[5]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +543,7 @@ func (x *FetchResponse) String() string {
 func (*FetchResponse) ProtoMessage() {}
 
 func (x *FetchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[5]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +556,7 @@ func (x *FetchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchResponse.ProtoReflect.Descriptor instead.
 func (*FetchResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FetchResponse) GetHeader() *TransferHeader {
@@ -515,7 +589,7 @@ type TransferHeader struct {
 
 func (x *TransferHeader) Reset() {
 	*x = TransferHeader{}
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[6]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -527,7 +601,7 @@ func (x *TransferHeader) String() string {
 func (*TransferHeader) ProtoMessage() {}
 
 func (x *TransferHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[6]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -540,7 +614,7 @@ func (x *TransferHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferHeader.ProtoReflect.Descriptor instead.
 func (*TransferHeader) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TransferHeader) GetVersion() *TableVersion {
@@ -583,7 +657,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[7]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -595,7 +669,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[7]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -608,7 +682,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *WatchRequest) GetCaller() *Caller {
@@ -643,7 +717,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +729,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +742,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WatchResponse) GetHeader() *TransferHeader {
@@ -685,6 +759,68 @@ func (x *WatchResponse) GetChunk() []byte {
 	return nil
 }
 
+// Epoch is the period of one master, as the storage lists it.
+type Lineage_Epoch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Epoch int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// First offset of the log that belongs to it, bytes.
+	StartOffset   int64  `protobuf:"varint,2,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
+	Id            uint64 `protobuf:"fixed64,3,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lineage_Epoch) Reset() {
+	*x = Lineage_Epoch{}
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lineage_Epoch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lineage_Epoch) ProtoMessage() {}
+
+func (x *Lineage_Epoch) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lineage_Epoch.ProtoReflect.Descriptor instead.
+func (*Lineage_Epoch) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{4, 0}
+}
+
+func (x *Lineage_Epoch) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Lineage_Epoch) GetStartOffset() int64 {
+	if x != nil {
+		return x.StartOffset
+	}
+	return 0
+}
+
+func (x *Lineage_Epoch) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
 var File_tandem_configsync_v1_config_sync_service_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
@@ -698,21 +834,30 @@ const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x19\n" +
 	"\bany_role\x18\x05 \x01(\bR\aanyRole\x12\x18\n" +
 	"\aaddress\x18\x06 \x01(\tR\aaddress\x12\x18\n" +
-	"\aopening\x18\a \x01(\bR\aopening\"\x9c\x01\n" +
+	"\aopening\x18\a \x01(\bR\aopening\"\xc1\x01\n" +
 	"\fCheckRequest\x124\n" +
 	"\x06caller\x18\x01 \x01(\v2\x1c.tandem.configsync.v1.CallerR\x06caller\x12>\n" +
 	"\bversions\x18\x02 \x03(\v2\".tandem.configsync.v1.TableVersionR\bversions\x12\x16\n" +
-	"\x06deltas\x18\x03 \x01(\bR\x06deltas\"\xca\x01\n" +
+	"\x06deltas\x18\x03 \x01(\bR\x06deltas\x12#\n" +
+	"\roffsets_ahead\x18\x04 \x01(\bR\foffsetsAhead\"\xca\x01\n" +
 	"\tKindCheck\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x129\n" +
 	"\x06result\x18\x02 \x01(\x0e2!.tandem.configsync.v1.CheckResultR\x06result\x12<\n" +
 	"\aversion\x18\x03 \x01(\v2\".tandem.configsync.v1.TableVersionR\aversion\x12\x14\n" +
-	"\x05delta\x18\x04 \x01(\fR\x05delta\"\x8f\x01\n" +
+	"\x05delta\x18\x04 \x01(\fR\x05delta\"\xed\x01\n" +
 	"\rCheckResponse\x125\n" +
 	"\x05kinds\x18\x01 \x03(\v2\x1f.tandem.configsync.v1.KindCheckR\x05kinds\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12\x18\n" +
 	"\aleading\x18\x03 \x01(\bR\aleading\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\x03R\x06nodeId\"\xac\x01\n" +
+	"\anode_id\x18\x04 \x01(\x03R\x06nodeId\x129\n" +
+	"\blineages\x18\x05 \x03(\v2\x1d.tandem.configsync.v1.LineageR\blineages\x12!\n" +
+	"\fpolls_caller\x18\x06 \x01(\bR\vpollsCaller\"\x98\x01\n" +
+	"\aLineage\x12;\n" +
+	"\x06epochs\x18\x01 \x03(\v2#.tandem.configsync.v1.Lineage.EpochR\x06epochs\x1aP\n" +
+	"\x05Epoch\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
+	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\xac\x01\n" +
 	"\fFetchRequest\x124\n" +
 	"\x06caller\x18\x01 \x01(\v2\x1c.tandem.configsync.v1.CallerR\x06caller\x12.\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x126\n" +
@@ -756,48 +901,52 @@ func file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_config_sync_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_configsync_v1_config_sync_service_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_tandem_configsync_v1_config_sync_service_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_tandem_configsync_v1_config_sync_service_proto_goTypes = []any{
 	(CheckResult)(0),       // 0: tandem.configsync.v1.CheckResult
 	(*Caller)(nil),         // 1: tandem.configsync.v1.Caller
 	(*CheckRequest)(nil),   // 2: tandem.configsync.v1.CheckRequest
 	(*KindCheck)(nil),      // 3: tandem.configsync.v1.KindCheck
 	(*CheckResponse)(nil),  // 4: tandem.configsync.v1.CheckResponse
-	(*FetchRequest)(nil),   // 5: tandem.configsync.v1.FetchRequest
-	(*FetchResponse)(nil),  // 6: tandem.configsync.v1.FetchResponse
-	(*TransferHeader)(nil), // 7: tandem.configsync.v1.TransferHeader
-	(*WatchRequest)(nil),   // 8: tandem.configsync.v1.WatchRequest
-	(*WatchResponse)(nil),  // 9: tandem.configsync.v1.WatchResponse
-	(*TableVersion)(nil),   // 10: tandem.configsync.v1.TableVersion
-	(Kind)(0),              // 11: tandem.configsync.v1.Kind
+	(*Lineage)(nil),        // 5: tandem.configsync.v1.Lineage
+	(*FetchRequest)(nil),   // 6: tandem.configsync.v1.FetchRequest
+	(*FetchResponse)(nil),  // 7: tandem.configsync.v1.FetchResponse
+	(*TransferHeader)(nil), // 8: tandem.configsync.v1.TransferHeader
+	(*WatchRequest)(nil),   // 9: tandem.configsync.v1.WatchRequest
+	(*WatchResponse)(nil),  // 10: tandem.configsync.v1.WatchResponse
+	(*Lineage_Epoch)(nil),  // 11: tandem.configsync.v1.Lineage.Epoch
+	(*TableVersion)(nil),   // 12: tandem.configsync.v1.TableVersion
+	(Kind)(0),              // 13: tandem.configsync.v1.Kind
 }
 var file_tandem_configsync_v1_config_sync_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.configsync.v1.CheckRequest.caller:type_name -> tandem.configsync.v1.Caller
-	10, // 1: tandem.configsync.v1.CheckRequest.versions:type_name -> tandem.configsync.v1.TableVersion
-	11, // 2: tandem.configsync.v1.KindCheck.kind:type_name -> tandem.configsync.v1.Kind
+	12, // 1: tandem.configsync.v1.CheckRequest.versions:type_name -> tandem.configsync.v1.TableVersion
+	13, // 2: tandem.configsync.v1.KindCheck.kind:type_name -> tandem.configsync.v1.Kind
 	0,  // 3: tandem.configsync.v1.KindCheck.result:type_name -> tandem.configsync.v1.CheckResult
-	10, // 4: tandem.configsync.v1.KindCheck.version:type_name -> tandem.configsync.v1.TableVersion
+	12, // 4: tandem.configsync.v1.KindCheck.version:type_name -> tandem.configsync.v1.TableVersion
 	3,  // 5: tandem.configsync.v1.CheckResponse.kinds:type_name -> tandem.configsync.v1.KindCheck
-	1,  // 6: tandem.configsync.v1.FetchRequest.caller:type_name -> tandem.configsync.v1.Caller
-	11, // 7: tandem.configsync.v1.FetchRequest.kind:type_name -> tandem.configsync.v1.Kind
-	10, // 8: tandem.configsync.v1.FetchRequest.have:type_name -> tandem.configsync.v1.TableVersion
-	7,  // 9: tandem.configsync.v1.FetchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
-	10, // 10: tandem.configsync.v1.TransferHeader.version:type_name -> tandem.configsync.v1.TableVersion
-	1,  // 11: tandem.configsync.v1.WatchRequest.caller:type_name -> tandem.configsync.v1.Caller
-	11, // 12: tandem.configsync.v1.WatchRequest.kind:type_name -> tandem.configsync.v1.Kind
-	10, // 13: tandem.configsync.v1.WatchRequest.have:type_name -> tandem.configsync.v1.TableVersion
-	7,  // 14: tandem.configsync.v1.WatchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
-	2,  // 15: tandem.configsync.v1.ConfigSyncService.Check:input_type -> tandem.configsync.v1.CheckRequest
-	5,  // 16: tandem.configsync.v1.ConfigSyncService.Fetch:input_type -> tandem.configsync.v1.FetchRequest
-	8,  // 17: tandem.configsync.v1.ConfigSyncService.Watch:input_type -> tandem.configsync.v1.WatchRequest
-	4,  // 18: tandem.configsync.v1.ConfigSyncService.Check:output_type -> tandem.configsync.v1.CheckResponse
-	6,  // 19: tandem.configsync.v1.ConfigSyncService.Fetch:output_type -> tandem.configsync.v1.FetchResponse
-	9,  // 20: tandem.configsync.v1.ConfigSyncService.Watch:output_type -> tandem.configsync.v1.WatchResponse
-	18, // [18:21] is the sub-list for method output_type
-	15, // [15:18] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	5,  // 6: tandem.configsync.v1.CheckResponse.lineages:type_name -> tandem.configsync.v1.Lineage
+	11, // 7: tandem.configsync.v1.Lineage.epochs:type_name -> tandem.configsync.v1.Lineage.Epoch
+	1,  // 8: tandem.configsync.v1.FetchRequest.caller:type_name -> tandem.configsync.v1.Caller
+	13, // 9: tandem.configsync.v1.FetchRequest.kind:type_name -> tandem.configsync.v1.Kind
+	12, // 10: tandem.configsync.v1.FetchRequest.have:type_name -> tandem.configsync.v1.TableVersion
+	8,  // 11: tandem.configsync.v1.FetchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
+	12, // 12: tandem.configsync.v1.TransferHeader.version:type_name -> tandem.configsync.v1.TableVersion
+	1,  // 13: tandem.configsync.v1.WatchRequest.caller:type_name -> tandem.configsync.v1.Caller
+	13, // 14: tandem.configsync.v1.WatchRequest.kind:type_name -> tandem.configsync.v1.Kind
+	12, // 15: tandem.configsync.v1.WatchRequest.have:type_name -> tandem.configsync.v1.TableVersion
+	8,  // 16: tandem.configsync.v1.WatchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
+	2,  // 17: tandem.configsync.v1.ConfigSyncService.Check:input_type -> tandem.configsync.v1.CheckRequest
+	6,  // 18: tandem.configsync.v1.ConfigSyncService.Fetch:input_type -> tandem.configsync.v1.FetchRequest
+	9,  // 19: tandem.configsync.v1.ConfigSyncService.Watch:input_type -> tandem.configsync.v1.WatchRequest
+	4,  // 20: tandem.configsync.v1.ConfigSyncService.Check:output_type -> tandem.configsync.v1.CheckResponse
+	7,  // 21: tandem.configsync.v1.ConfigSyncService.Fetch:output_type -> tandem.configsync.v1.FetchResponse
+	10, // 22: tandem.configsync.v1.ConfigSyncService.Watch:output_type -> tandem.configsync.v1.WatchResponse
+	20, // [20:23] is the sub-list for method output_type
+	17, // [17:20] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_config_sync_service_proto_init() }
@@ -812,7 +961,7 @@ func file_tandem_configsync_v1_config_sync_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_config_sync_service_proto_rawDesc), len(file_tandem_configsync_v1_config_sync_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -145,3 +146,5 @@ func (follower) Serves() error                                 { return nil }
 func (follower) Epoch() int64                                  { return 1 }
 func (follower) Promise(context.Context, string, int64) error  { return nil }
 func (follower) PollSoon(string)                               {}
+func (follower) IsPeer(string) bool                            { return false }
+func (follower) Lineages() []lineage.List                      { return nil }

@@ -146,25 +146,3 @@ func (r *Registry) ResetDelays(ctx context.Context, offsets map[int32]int64) (ui
 	})
 	return epoch, err
 }
-
-// ClampOffsets follows a truncation of the log: it lowers consumer and delay offsets that lie beyond the end of their queue,
-// with a new epoch. limit returns the end, or false for a queue that stays as it is; delay level n is queue n-1 of
-// rocketmq.TopicSchedule. The result is the number of offsets that were lowered; gathered commits are saved before.
-func (r *Registry) ClampOffsets(ctx context.Context, limit func(topic string, queue int32) (int64, bool)) (int, error) {
-	if err := r.saveCommits(ctx); err != nil {
-		return 0, err
-	}
-	lowered := 0
-	for _, kind := range []entry.Kind{entry.ConsumerOffsets, entry.DelayOffsets} {
-		n := 0
-		err := r.edit(ctx, kind, func(e *table.Edit) (err error) {
-			n, err = e.Clamp(limit)
-			return err
-		})
-		if err != nil {
-			return lowered, err
-		}
-		lowered += n
-	}
-	return lowered, nil
-}

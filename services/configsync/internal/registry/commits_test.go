@@ -205,10 +205,16 @@ func TestClampAfterTruncation(t *testing.T) {
 	must(t, err)
 	_, err = r.CommitDelays(t.Context(), map[int32]int64{1: 90})
 	must(t, err)
-	limit := func(topic string, queue int32) (int64, bool) {
-		return 70, topic == "T" || topic == rocketmq.TopicSchedule && queue == 0
+	limit := func(topic string, queue int32) int64 {
+		if topic == "T" || topic == rocketmq.TopicSchedule && queue == 0 {
+			return 70
+		}
+		return 1000
 	}
-	n, err := r.ClampOffsets(t.Context(), limit)
+	n, err := r.Adopt(t.Context(), entry.ConsumerOffsets, 4, limit, nil)
+	must(t, err)
+	delays, err := r.Adopt(t.Context(), entry.DelayOffsets, 4, limit, nil)
+	n += delays
 	d, _ := r.Snapshot(entry.DelayOffsets).Delay(1)
 	must(t, r.saveCommits(t.Context()))
 	if q, _ := r.Offset("T", "New", 0); n != 3 || err != nil || offsetOf(r) != 70 || d.Offset != 70 || q.Offset != 70 {
@@ -217,6 +223,21 @@ func TestClampAfterTruncation(t *testing.T) {
 	again := reopen(t, r, memfs.OnlySynced)
 	if q, _ := again.Offset("T", "G", 0); q != (entry.QueueOffset{Epoch: 1, Offset: 70}) {
 		t.Errorf("after a crash: %+v", q)
+	}
+}
+
+// TestAdoptUnderTheOwnVersion: offsets that a peer has ahead under the same version reach the journal.
+func TestAdoptUnderTheOwnVersion(t *testing.T) {
+	r := open(t, newDisk(t))
+	commit(t, r, at(100))
+	own := r.Snapshot(entry.ConsumerOffsets)
+	peer, err := withGathered(own, map[queueKey][]entry.QueueOffset{{topic: "T", group: "G"}: {{Offset: 120}}})
+	must(t, err)
+	_, err = r.Adopt(t.Context(), own.Kind(), own.Version().State, nil, []table.Source{{Table: peer}})
+	must(t, err)
+	again := reopen(t, r, memfs.OnlySynced)
+	if v := again.Snapshot(own.Kind()).Version(); offsetOf(again) != 120 || v == own.Version() {
+		t.Errorf("after a crash: offset %d at version %v", offsetOf(again), v)
 	}
 }
 

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -26,6 +27,11 @@ func (r *Registry) merge(ctx context.Context, kind entry.Kind, heals func(own *t
 
 // Follow takes a Tandem master's delta, see table.Follow; it is saved on return. A full one repairs a broken table.
 func (r *Registry) Follow(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.Report, error) {
+	if o.NoneAhead && d.Kind == entry.ConsumerOffsets { // gathered commits may be ahead too
+		if err := r.saveCommits(ctx); err != nil {
+			return table.Report{}, err
+		}
+	}
 	return r.merge(ctx, d.Kind, func(*table.Table) bool { return d.Full }, func(own *table.Table) (*table.Table, table.Report, error) {
 		return table.Follow(own, d, o)
 	})
@@ -34,12 +40,40 @@ func (r *Registry) Follow(ctx context.Context, d *table.Delta, o table.FollowOpt
 // Join takes the table of a peer before this node leads, see table.Join. It completes a table that was broken, unless the
 // peer has nothing, or less than what is left here.
 func (r *Registry) Join(ctx context.Context, peer *table.Table) (table.Report, error) {
-	heals := func(own *table.Table) bool {
-		return (peer.Len() > 0 || !peer.Version().IsZero()) && peer.Version().Compare(own.Version()) >= 0
-	}
+	heals := func(own *table.Table) bool { return completes(peer, own) }
 	return r.merge(ctx, peer.Kind(), heals, func(own *table.Table) (*table.Table, table.Report, error) {
 		return table.Join(own, peer, r.epoch.Load(), r.nowMS())
 	})
+}
+
+// completes reports whether a peer's table can stand in for the own one that is broken.
+func completes(peer, own *table.Table) bool {
+	return (peer.Len() > 0 || !peer.Version().IsZero()) && peer.Version().Compare(own.Version()) >= 0
+}
+
+// Adopt joins peers' offsets into the own ones, resets those of truncated messages and gives the table a version of the
+// epoch, all in one saved change; see table.Adopt. limit is that of the own offsets, gathered commits included. It
+// completes a broken table as Join does, and returns the number of offsets that were lowered.
+func (r *Registry) Adopt(
+	ctx context.Context, kind entry.Kind, epoch int64, limit table.Limit, peers []table.Source,
+) (int, error) {
+	if err := r.saveCommits(ctx); err != nil {
+		return 0, err
+	}
+	heals := func(own *table.Table) bool {
+		return slices.ContainsFunc(peers, func(p table.Source) bool { return completes(p.Table, own) })
+	}
+	report, err := r.merge(ctx, kind, heals, func(own *table.Table) (*table.Table, table.Report, error) {
+		next, lowered, err := table.Adopt(table.Source{Table: own, Limit: limit}, peers, epoch, r.nowMS())
+		return next, table.Report{Updated: lowered}, err
+	})
+	return report.Updated, err
+}
+
+// HasOffsetsOf reports whether a table of offsets has a version of an epoch.
+func (r *Registry) HasOffsetsOf(epoch int64) bool {
+	return r.Snapshot(entry.ConsumerOffsets).Version().State == epoch ||
+		r.Snapshot(entry.DelayOffsets).Version().State == epoch
 }
 
 // FollowJava takes a Java master's table, see table.FollowJava. With TakeLower it is what an operator's import does: the

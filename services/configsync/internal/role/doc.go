@@ -9,10 +9,10 @@
 //
 // An opening node takes no change before it has done this, in this order:
 //
-//  1. It polls each peer and joins what differs into its own tables: the higher offset, the newer topic or group. It waits for
-//     peers up to StartWait. If both copies of one of its own tables are broken, it waits until a peer has sent a complete one.
-//  2. If no table carries this epoch yet, it resets offsets beyond the end that their queue had where the epoch began. The bytes
-//     after that end were truncated and will be written anew, so consumers must read them.
+//  1. It polls each peer, takes the newer table of topics and of groups, and pulls offsets that differ. It waits for
+//     peers up to StartWait. If both copies of one of its own tables are broken, it waits for a complete one.
+//  2. It adopts its own offsets and the pulled ones. Each table counts up to where the log of its epoch and the present
+//     log part (package lineage). The messages after that point are other ones now, so consumers must read them.
 //  3. It stamps all tables with the epoch. Nodes that followed it then refuse masters of lower epochs.
 //
 // The poll reports the new epoch to the peer. The peer answers when no lower epoch can change anything there any more: no client's
@@ -22,7 +22,7 @@
 // epoch yet, and still leads in a lower one, would take changes of topics and groups that are lost when it follows.
 //
 // While it leads, the node goes on polling peers that did not answer, and polls a slave that shows higher offsets than its own.
-// It joins what they have when they answer. So an offset that was committed anywhere counts everywhere in the end.
+// It adopts their offsets when they respond. So an offset that was committed anywhere counts everywhere in the end.
 //
 // What this package does not do: it promotes no node. The storage does, or the configuration of a node that runs without one.
 package role

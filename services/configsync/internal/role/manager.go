@@ -3,13 +3,13 @@ package role
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -27,10 +27,9 @@ type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	CheckComplete(k entry.Kind) error
 	Join(ctx context.Context, peer *table.Table) (table.Report, error)
-	ClampOffsets(ctx context.Context, limit func(topic string, queue int32) (int64, bool)) (int, error)
-	// SetEpoch stamps later changes with an epoch. Lead stamps all tables, topics first; it fails where one is not complete. Resign
-	// ends both.
-	SetEpoch(epoch int64)
+	// Adopt joins and limits offsets, and stamps their table with the epoch. It returns how many it has lowered.
+	Adopt(ctx context.Context, k entry.Kind, epoch int64, own table.Limit, peers []table.Source) (int, error)
+	// Lead stamps all tables, topics first, and later changes; it fails where a table is not complete. Resign ends it.
 	Lead(ctx context.Context, epoch int64) error
 	Resign()
 	// Flush saves what was gathered.
@@ -55,7 +54,8 @@ type Follower interface {
 
 // Queues are those of the node's storage.
 type Queues interface {
-	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
+	// Below returns their ends below an offset of the log. Ends that are not final may still grow.
+	Below(ctx context.Context, offset int64) (ends storage.Ends, final bool, err error)
 	Forget()
 }
 
@@ -66,11 +66,18 @@ type EpochStore interface {
 	Save(epoch int64) error
 }
 
+// LineageStore keeps the lineages of the epochs that the node's offsets belong to, over restarts.
+type LineageStore interface {
+	All() []lineage.List
+	Save(l lineage.List) error
+}
+
 // Options of a Manager.
 type Options struct {
 	Address   string   // of this node
 	Peers     []string // the other nodes
 	StartWait time.Duration
+	Lineages  LineageStore
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
 	MinBackoff, MaxBackoff time.Duration
 	Log                    *slog.Logger
@@ -133,7 +140,7 @@ type Manager struct {
 	promised int64 // lowest epoch in which this node may lead
 	now      *leadership
 
-	asked     chan struct{} // a peer was added to unpolled
+	asked     map[string]chan struct{} // by peer: it was added to unpolled
 	leadCount *watermark.Mark
 }
 
@@ -158,8 +165,11 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 	}
 	m := &Manager{
 		o: o, source: s, tables: t, peers: p, follower: f, epochs: epochs, queues: q, promised: epochs.Epoch(),
-		st: State{Reason: reasonStarting}, unpolled: map[string]bool{}, asked: make(chan struct{}, 1),
+		st: State{Reason: reasonStarting}, unpolled: map[string]bool{}, asked: map[string]chan struct{}{},
 		leadCount: watermark.New(0), now: &leadership{ended: make(chan struct{})},
+	}
+	for _, p := range o.Peers {
+		m.asked[p] = make(chan struct{}, 1)
 	}
 	close(m.now.ended) // nothing yet
 	m.refuse(reasonStarting, "try again in a moment")
@@ -206,7 +216,7 @@ func (m *Manager) role() storage.Role {
 func (m *Manager) due() storage.Role {
 	r := m.source.Role()
 	if r.Master && r.Epoch < m.promised {
-		return storage.Role{Epoch: m.promised, Start: -1, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promised)}
+		return storage.Role{Epoch: m.promised, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promised)}
 	}
 	return r
 }
@@ -256,7 +266,7 @@ const maxEpochJump = 1 << 53
 // and none from a master of a lower one. What it took before is saved and visible. The promise holds over restarts, unless the disk
 // was full. Callers that are not among the configured peers are ignored. An epoch out of range is ErrEpochTooFar.
 func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
-	if !slices.Contains(m.o.Peers, peer) {
+	if !m.IsPeer(peer) {
 		return nil
 	}
 	m.mu.Lock()

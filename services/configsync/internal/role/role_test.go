@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -56,7 +57,6 @@ type fakeTables struct{ n *node }
 func (fakeTables) Snapshot(k entry.Kind) *table.Table { return table.New(k) }
 func (fakeTables) CheckComplete(entry.Kind) error     { return nil }
 func (fakeTables) Fault() error                       { return nil }
-func (fakeTables) SetEpoch(int64)                     {}
 func (t fakeTables) Resign()                          { t.n.resigned = true }
 func (fakeTables) Lead(context.Context, int64) error  { return nil }
 
@@ -64,7 +64,7 @@ func (fakeTables) Join(context.Context, *table.Table) (table.Report, error) {
 	return table.Report{}, nil
 }
 
-func (fakeTables) ClampOffsets(context.Context, func(string, int32) (int64, bool)) (int, error) {
+func (fakeTables) Adopt(context.Context, entry.Kind, int64, table.Limit, []table.Source) (int, error) {
 	return 0, nil
 }
 
@@ -101,6 +101,12 @@ func (f fakeFollower) Follow(ctx context.Context) error {
 func (fakeFollower) Master() string { return "" }
 func (fakeFollower) Epoch() int64   { return 0 }
 
+// noLineages is the LineageStore of a node without a storage.
+type noLineages struct{}
+
+func (noLineages) All() []lineage.List     { return nil }
+func (noLineages) Save(lineage.List) error { return nil }
+
 // fakeEpochStore is an EpochStore in memory.
 type fakeEpochStore struct {
 	epoch int64
@@ -121,6 +127,7 @@ func (n *node) run(t *testing.T, r storage.Role) {
 	t.Helper()
 	n.role, n.changed, n.ended = r, watermark.New(0), make(chan error, 1)
 	o := Options{Address: "own:1", Peers: []string{peer}, StartWait: time.Second, MinBackoff: 10 * time.Millisecond, MaxBackoff: 100 * time.Millisecond}
+	o.Lineages = noLineages{}
 	n.Manager = New(o, n, fakeTables{n}, fakePeers{n}, fakeFollower{n}, &n.epochs, nil)
 	go func() { n.ended <- n.Run(t.Context()) }()
 }
@@ -161,7 +168,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 				}
 				return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
 			}
-			n.run(t, storage.Role{Master: true, Epoch: 4, Start: -1})
+			n.run(t, storage.Role{Master: true, Epoch: 4})
 			if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
 				t.Fatal(err)
 			}
@@ -194,7 +201,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 func TestPromiseAwaitsTheSlavesTransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := node{followed: make(chan struct{})}
-		n.run(t, storage.Role{Epoch: 4, Start: -1})
+		n.run(t, storage.Role{Epoch: 4})
 		synctest.Wait()
 		first := n.promise(t, 5)
 		again := n.promise(t, 5)
@@ -216,7 +223,7 @@ func TestPromiseAwaitsTheSlavesTransfer(t *testing.T) {
 func TestPromiseEndsWithItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := node{followed: make(chan struct{})}
-		n.run(t, storage.Role{Epoch: 4, Start: -1})
+		n.run(t, storage.Role{Epoch: 4})
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -236,7 +243,7 @@ func TestPromiseEndsWithItsCaller(t *testing.T) {
 // the peer cannot be asked.
 func TestPromiseHoldsAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		before := storage.Role{Master: true, Epoch: 4, Start: -1}
+		before := storage.Role{Master: true, Epoch: 4}
 		var n node
 		n.run(t, before)
 		<-time.After(2 * time.Second)
@@ -252,7 +259,7 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 		if _, _, err := again.LeadingEpoch(); !errors.Is(err, ErrNotMaster) || errdefs.As(err).Meta["reason"] != "OUTLIVED" || again.Floor() != 5 {
 			t.Errorf("a change after the restart: %v; it follows from epoch %d on", err, again.Floor())
 		}
-		again.become(storage.Role{Master: true, Epoch: 6, Start: -1})
+		again.become(storage.Role{Master: true, Epoch: 6})
 		<-time.After(time.Minute)
 		if epoch, _, err := again.LeadingEpoch(); epoch != 6 || err != nil {
 			t.Errorf("leads in %d, %v", epoch, err)
@@ -264,7 +271,7 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var n node
-		n.run(t, storage.Role{Master: true, Epoch: 4, Start: -1})
+		n.run(t, storage.Role{Master: true, Epoch: 4})
 		<-time.After(2 * time.Second)
 		for _, epoch := range []int64{math.MaxInt64, 4 + maxEpochJump + 1} {
 			if err := n.Promise(t.Context(), peer, epoch); !errors.Is(err, ErrEpochTooFar) {
@@ -287,7 +294,7 @@ func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
 func TestPromiseOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := node{epochs: fakeEpochStore{err: errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no room")}}
-		n.run(t, storage.Role{Master: true, Epoch: 4, Start: -1})
+		n.run(t, storage.Role{Master: true, Epoch: 4})
 		<-time.After(2 * time.Second)
 		if _, _, err := n.LeadingEpoch(); err != nil {
 			t.Fatal(err)
@@ -309,7 +316,7 @@ func TestPromiseKeepsAHigherEpoch(t *testing.T) {
 			<-time.After(500 * time.Millisecond)
 			return syncer.Answer{}, nil
 		}
-		n.run(t, storage.Role{Master: true, Epoch: 5, Start: -1})
+		n.run(t, storage.Role{Master: true, Epoch: 5})
 		synctest.Wait()
 		<-n.promise(t, 4)
 		<-time.After(time.Second)
@@ -326,7 +333,7 @@ func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 		n.ask = func(bool) (syncer.Answer, error) {
 			return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
 		}
-		n.run(t, storage.Role{Master: true, Epoch: 5, Start: -1})
+		n.run(t, storage.Role{Master: true, Epoch: 5})
 		<-time.After(2 * time.Second)
 		select {
 		case err := <-n.ended:
@@ -343,12 +350,12 @@ func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 func TestAFullDiskAtTheEndOfAnEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := node{flush: func() error { return errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no room") }}
-		n.run(t, storage.Role{Master: true, Epoch: 4, Start: -1})
+		n.run(t, storage.Role{Master: true, Epoch: 4})
 		<-time.After(2 * time.Second)
 		if _, _, err := n.LeadingEpoch(); err != nil {
 			t.Fatal(err)
 		}
-		n.become(storage.Role{Epoch: 5, Start: -1})
+		n.become(storage.Role{Epoch: 5})
 		synctest.Wait()
 		select {
 		case err := <-n.ended:

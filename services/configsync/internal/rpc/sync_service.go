@@ -11,6 +11,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/chunk"
@@ -36,6 +37,10 @@ type Succession interface {
 	// Promise ends this node's epoch if it is lower. PollSoon schedules a poll of a peer whose offsets differ.
 	Promise(ctx context.Context, peer string, epoch int64) error
 	PollSoon(peer string)
+	// IsPeer reports whether Promise and PollSoon heed a caller.
+	IsPeer(addr string) bool
+	// Lineages are those of the epochs that the node's offsets belong to.
+	Lineages() []lineage.List
 }
 
 // SyncTables are the node's tables as others follow them.
@@ -117,6 +122,7 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 	if leading, _, err := s.role.LeadingEpoch(); err == nil {
 		resp.Leading, resp.Epoch = true, leading
 	}
+	offsets := false
 	for i, v := range req.GetVersions() {
 		k, err := wire.KindOf("versions.kind", v.GetKind())
 		if err != nil {
@@ -130,6 +136,13 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 			s.next.PollSoon(c.GetAddress())
 		}
 		resp.Kinds = append(resp.Kinds, check)
+		offsets = offsets || k.Offsets()
+	}
+	if offsets && c.GetAnyRole() { // after the versions, as a lineage is saved before a table gets its epoch
+		resp.Lineages, resp.PollsCaller = wire.Lineages(s.next.Lineages()), s.next.IsPeer(c.GetAddress())
+	}
+	if req.GetOffsetsAhead() && resp.GetLeading() {
+		s.next.PollSoon(c.GetAddress())
 	}
 	return resp, nil
 }

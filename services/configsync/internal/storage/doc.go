@@ -4,7 +4,7 @@
 // There is one promotion, that of the storage: the tables' master is where the log's master is. Link watches the storage's status;
 // its role counts until the storage has been silent for a while, so that a restart of the storage is no change of role.
 //
-//	answer: a master that accepts writes ─▶ Master, epoch, offset where the epoch began
+//	answer: a master that accepts writes ─▶ Master, epoch, lineage of the log
 //	answer: anything else ────────────────▶ slave, with the reason
 //	no answer for Timeout ────────────────▶ slave, STORAGE_UNREACHABLE
 //

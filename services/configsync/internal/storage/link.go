@@ -14,6 +14,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 )
 
 // Errors of the link.
@@ -35,9 +36,9 @@ var errStarting = errdefs.New(errdefs.Unavailable, ReasonStarting, "the node's s
 type Role struct {
 	Master bool  // accepts writes
 	Epoch  int64 // its epoch where it is one, else the highest epoch that it knows of
-	// Start is the offset of the log where the epoch began, bytes; -1 where there is no storage to ask.
-	Start int64
-	Err   error // why it is no master; nil for an ordinary slave
+	// Lineage is that of a master's log, and ends with Epoch; empty where there is no storage to ask.
+	Lineage lineage.List
+	Err     error // why it is no master; nil for an ordinary slave
 }
 
 // Options of a Link. Zero times get the defaults that are named.
@@ -73,7 +74,7 @@ func NewLink(o Options, conn grpc.ClientConnInterface) *Link {
 	}
 	return &Link{
 		o: o, client: storagev1.NewStorageAdminServiceClient(conn), changed: watermark.New(0),
-		role: Role{Start: -1, Err: errStarting},
+		role: Role{Err: errStarting},
 	}
 }
 
@@ -153,9 +154,9 @@ func (l *Link) silent() {
 
 func (l *Link) roleOf(st *storagev1.StatusResponse) Role {
 	if st.GetCluster() != l.o.Cluster || st.GetBrokerName() != l.o.BrokerName || st.GetNodeId() != l.o.NodeID {
-		return Role{Start: -1, Err: ErrOther.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).With("node_id", st.GetNodeId())}
+		return Role{Err: ErrOther.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).With("node_id", st.GetNodeId())}
 	}
-	r := Role{Epoch: st.GetPromisedEpoch(), Start: -1}
+	r := Role{Epoch: st.GetPromisedEpoch()}
 	var last *storagev1.Epoch
 	if es := st.GetEpochs(); len(es) > 0 {
 		last = es[len(es)-1]
@@ -164,7 +165,10 @@ func (l *Link) roleOf(st *storagev1.StatusResponse) Role {
 	isMaster := st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER
 	switch {
 	case isMaster && st.GetOpen() && last != nil:
-		r.Master, r.Epoch, r.Start = true, last.GetEpoch(), last.GetStartOffset()
+		r.Master, r.Epoch = true, last.GetEpoch()
+		for _, e := range st.GetEpochs() {
+			r.Lineage = append(r.Lineage, lineage.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: e.GetId()})
+		}
 	case isMaster:
 		r.Err = ErrNotOpen.With("storage_reason", st.GetReason())
 		if st.GetRemedy() != "" {
@@ -177,14 +181,15 @@ func (l *Link) roleOf(st *storagev1.StatusResponse) Role {
 // lost takes the mastership away and keeps what is known of epochs.
 func (l *Link) lost(err error) {
 	r := l.Role()
-	l.set(Role{Epoch: r.Epoch, Start: -1, Err: err})
+	l.set(Role{Epoch: r.Epoch, Err: err})
 }
 
 func (l *Link) set(r Role) {
 	l.mu.Lock()
 	old := l.role
 	l.role = r
-	same := old.Master == r.Master && old.Epoch == r.Epoch && old.Start == r.Start && errdefs.ReasonOf(old.Err) == errdefs.ReasonOf(r.Err)
+	same := old.Master == r.Master && old.Epoch == r.Epoch && old.Lineage.Last() == r.Lineage.Last() &&
+		errdefs.ReasonOf(old.Err) == errdefs.ReasonOf(r.Err)
 	l.mu.Unlock()
 	if same {
 		return
@@ -203,7 +208,7 @@ type Static struct {
 
 // NewStatic returns the role that the configuration names.
 func NewStatic(master bool, epoch int64) *Static {
-	return &Static{role: Role{Master: master, Epoch: epoch, Start: -1}, changed: watermark.New(0)}
+	return &Static{role: Role{Master: master, Epoch: epoch}, changed: watermark.New(0)}
 }
 
 // Role returns the role.

@@ -26,6 +26,7 @@ func (e Ends) Max(topic string, queue int32) int64 { return e[topic][queue].Max 
 // Queues asks a storage for its queues and keeps their ends. Safe for concurrent use.
 type Queues struct {
 	client storagev1.MessageServiceClient
+	admin  storagev1.StorageAdminServiceClient
 
 	mu         sync.Mutex
 	generation int64 // grows with Forget: answers from before are not kept
@@ -42,7 +43,10 @@ type lookup struct {
 
 // NewQueues asks over conn.
 func NewQueues(conn grpc.ClientConnInterface) *Queues {
-	return &Queues{client: storagev1.NewMessageServiceClient(conn), ends: Ends{}, running: map[string]*lookup{}}
+	return &Queues{
+		client: storagev1.NewMessageServiceClient(conn), admin: storagev1.NewStorageAdminServiceClient(conn),
+		ends: Ends{}, running: map[string]*lookup{},
+	}
 }
 
 // Forget drops what is known: the log may have been truncated.
@@ -130,6 +134,21 @@ func (q *Queues) List(ctx context.Context, topic string, below int64) (Ends, err
 			return ends, nil
 		}
 	}
+}
+
+// Below returns the ends that all queues have below an offset of the log. They are final when all messages below it are
+// readable and in their queues; until then they may be too low.
+func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool, err error) {
+	if offset <= 0 { // to List, 0 means the complete log
+		return Ends{}, true, nil
+	}
+	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
+	if err != nil {
+		return nil, false, err
+	}
+	marks := st.GetWatermarks()
+	ends, err = q.List(ctx, "", offset)
+	return ends, min(marks.GetReadableOffset(), marks.GetDispatchedOffset()) >= offset, err
 }
 
 // Search returns the queue offset of the first message that was stored at or after a time, ms since 1970.

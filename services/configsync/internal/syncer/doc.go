@@ -10,6 +10,9 @@
 // transfer is refused, counted by its reason, and leaves the table unchanged. A refused kind is requested again with backoff; if a delta
 // did not fit, the complete table is requested.
 //
+// Offsets of a new epoch are also refused while own ones are ahead of them. The master then polls this node, and resets
+// those that count truncated messages.
+//
 // A round without change is one small request and one small answer. The slave requests only what it lacks, and the master keeps no state
 // about it.
 //

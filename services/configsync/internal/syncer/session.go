@@ -11,6 +11,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -24,6 +25,8 @@ type session struct {
 	addr   string
 	again  chan struct{} // a round is wanted soon
 	end    context.CancelCauseFunc
+	// lineage is that of the master's epoch; nil where the master has no storage, or does not poll this node.
+	lineage lineage.List
 }
 
 func newSession(s *Syncer, c configsyncv1.ConfigSyncServiceClient, addr string) *session {
@@ -95,7 +98,7 @@ func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took boo
 	}
 	recv := func() (part, error) { return stream.Recv() }
 	for {
-		if err := se.s.take(ctx, k, recv, dog); err != nil {
+		if err := se.take(ctx, k, recv, dog); err != nil {
 			return took, dog.cause(err)
 		}
 		took = true
@@ -175,11 +178,11 @@ func (se *session) fetch(ctx context.Context, k entry.Kind, c *configsyncv1.Kind
 	var err error
 	switch r := c.GetResult(); r {
 	case configsyncv1.CheckResult_CHECK_RESULT_CHANGED:
-		if err = se.s.takeDelta(ctx, k, c, epoch); errors.Is(err, table.ErrGap) {
-			err = se.s.fetch(ctx, se.client, k, se.s.have(k))
+		if err = se.takeDelta(ctx, k, c, epoch); errors.Is(err, table.ErrGap) {
+			err = se.transfer(ctx, k, se.s.have(k))
 		}
 		if errors.Is(err, table.ErrGap) || errors.Is(err, table.ErrOtherContent) {
-			err = se.s.fetch(ctx, se.client, k, nil)
+			err = se.transfer(ctx, k, nil)
 		}
 	case configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT:
 		switch own := se.s.tables.Snapshot(k); {
@@ -188,7 +191,7 @@ func (se *session) fetch(ctx context.Context, k entry.Kind, c *configsyncv1.Kind
 		case st.differedAt(own.Version(), own.Sum()):
 			st.Succeeded(progress.Unchanged) // the master asks for what is ahead here; there is nothing else
 		default:
-			err = se.s.fetch(ctx, se.client, k, nil)
+			err = se.transfer(ctx, k, nil)
 		}
 	case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
 		err = errBrokenThere.With("kind", k)

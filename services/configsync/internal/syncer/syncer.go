@@ -13,6 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
@@ -44,8 +45,10 @@ type Options struct {
 	MinBackoff, MaxBackoff time.Duration
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
-	Log   *slog.Logger
-	Meter metric.Meter
+	// SaveLineage saves the lineage of a master's epoch.
+	SaveLineage func(lineage.List) error
+	Log         *slog.Logger
+	Meter       metric.Meter
 }
 
 // Syncer keeps the tables of a slave. Follow is for one goroutine at a time; the rest may be called concurrently.
@@ -99,10 +102,10 @@ var (
 func (s *Syncer) Follow(ctx context.Context) error {
 	pause := backoff.Backoff{Min: s.o.MinBackoff, Max: min(s.o.MaxBackoff, 2*time.Second)}
 	for {
-		addr, epoch, err := s.find(ctx)
+		addr, a, err := s.find(ctx)
 		if err == nil {
 			pause.Reset()
-			err = s.follow(ctx, addr, epoch)
+			err = s.follow(ctx, addr, a)
 		}
 		if fault := s.tables.Fault(); fault != nil && ctx.Err() == nil {
 			return fault
@@ -119,14 +122,20 @@ func (s *Syncer) Follow(ctx context.Context) error {
 }
 
 // follow holds a session with one master.
-func (s *Syncer) follow(ctx context.Context, addr string, epoch int64) error {
+func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	client, err := s.dial(addr)
 	if err != nil {
 		return err
 	}
-	s.o.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", epoch))
-	s.followed.Store(max(s.followed.Load(), epoch))
+	s.o.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", a.Epoch))
+	s.followed.Store(max(s.followed.Load(), a.Epoch))
 	se := newSession(s, client, addr)
+	if a.PollsCaller {
+		se.lineage = lineage.Find(a.Lineages, a.Epoch)
+		if err := s.o.SaveLineage(se.lineage); err != nil { // merge tries again where it needs it
+			s.o.Log.Debug("the master's lineage is not saved yet", slog.Any("error", err))
+		}
+	}
 	s.set(addr, se)
 	defer s.set("", nil)
 	return se.run(ctx)
@@ -164,6 +173,9 @@ type Answer struct {
 	// Differ are the kinds whose content is not the own one, with the peer's versions; Broken those that the peer has lost itself.
 	Differ map[entry.Kind]entry.Version
 	Broken []entry.Kind
+	// Lineages are those of the epochs that the peer's offsets belong to, as far as it knows them.
+	Lineages    []lineage.List
+	PollsCaller bool // this node is among its peers
 }
 
 // Ask asks a peer, whatever its role. opening: this node is about to lead; a peer of a lower epoch takes no change any more.
@@ -181,6 +193,7 @@ func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, er
 		return Answer{}, err
 	}
 	a := Answer{NodeID: resp.GetNodeId(), Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differ: map[entry.Kind]entry.Version{}}
+	a.Lineages, a.PollsCaller = wire.LineagesOf(resp.GetLineages()), resp.GetPollsCaller()
 	for _, c := range resp.GetKinds() {
 		switch k := entry.Kind(c.GetKind()); c.GetResult() { //nolint:gosec // an unknown number is no kind
 		case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
@@ -194,7 +207,7 @@ func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, er
 }
 
 // find asks all peers at once who leads, and returns the one of the highest epoch.
-func (s *Syncer) find(ctx context.Context) (string, int64, error) {
+func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
 	type reply struct {
 		addr string
 		a    Answer
@@ -221,9 +234,9 @@ func (s *Syncer) find(ctx context.Context) (string, int64, error) {
 		}
 	}
 	if best.addr == "" {
-		return "", 0, ErrNoMaster.Wrap(errors.Join(errs...))
+		return "", Answer{}, ErrNoMaster.Wrap(errors.Join(errs...))
 	}
-	return best.addr, best.a.Epoch, nil
+	return best.addr, best.a, nil
 }
 
 // Epoch is the highest epoch that this node knows of.

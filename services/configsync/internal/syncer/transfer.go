@@ -31,8 +31,8 @@ type part interface {
 }
 
 // take receives one transfer and merges it. nil: the table is at least what was sent, and saved.
-func (s *Syncer) take(ctx context.Context, k entry.Kind, recv func() (part, error), dog *watchdog) error {
-	st := s.kinds[k]
+func (se *session) take(ctx context.Context, k entry.Kind, recv func() (part, error), dog *watchdog) error {
+	s, st := se.s, se.s.kinds[k]
 	h, d, err := receive(k, recv, dog)
 	if err == nil {
 		err = s.checkEpoch(h.GetEpoch())
@@ -47,7 +47,7 @@ func (s *Syncer) take(ctx context.Context, k entry.Kind, recv func() (part, erro
 		st.Succeeded(progress.Unchanged)
 		return nil
 	}
-	report, err := s.tables.Follow(ctx, d, table.FollowOptions{})
+	report, err := se.merge(ctx, d)
 	if err != nil {
 		return err
 	}
@@ -57,18 +57,9 @@ func (s *Syncer) take(ctx context.Context, k entry.Kind, recv func() (part, erro
 		st.Succeeded(progress.Delta)
 	}
 	if report.Ahead > 0 || report.OtherContent {
-		s.compare()
+		se.want() // offsets here are not the master's, which fetches what is ahead
 	}
 	return nil
-}
-
-// compare has a round run soon: offsets here are not the master's, which fetches what is ahead.
-func (s *Syncer) compare() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.session != nil {
-		s.session.want()
-	}
 }
 
 // receive reads one transfer; the delta is nil where the sender says that nothing has changed.
@@ -122,27 +113,28 @@ func ended(err error) error {
 	return err
 }
 
-// fetch asks for one table and merges it.
-func (s *Syncer) fetch(ctx context.Context, c configsyncv1.ConfigSyncServiceClient, k entry.Kind, have *configsyncv1.TableVersion) error {
-	ctx, dog := newWatchdog(ctx, s.o.Timeout)
+// transfer asks for one table and merges it.
+func (se *session) transfer(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion) error {
+	ctx, dog := newWatchdog(ctx, se.s.o.Timeout)
 	defer dog.end()
 	dog.start()
-	stream, err := c.Fetch(ctx, &configsyncv1.FetchRequest{Caller: s.caller(false), Kind: wire.Kind(k), Have: have})
+	req := &configsyncv1.FetchRequest{Caller: se.s.caller(false), Kind: wire.Kind(k), Have: have}
+	stream, err := se.client.Fetch(ctx, req)
 	if err != nil {
 		return dog.cause(err)
 	}
-	return dog.cause(s.take(ctx, k, func() (part, error) { return stream.Recv() }, dog))
+	return dog.cause(se.take(ctx, k, func() (part, error) { return stream.Recv() }, dog))
 }
 
 // takeDelta merges the delta that came with the answer of Check. ErrGap: there is none, or it does not begin at what is here now.
-func (s *Syncer) takeDelta(ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64) error {
+func (se *session) takeDelta(ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64) error {
 	if len(c.GetDelta()) == 0 {
 		return table.ErrGap
 	}
-	ctx, dog := newWatchdog(ctx, s.o.Timeout)
+	ctx, dog := newWatchdog(ctx, se.s.o.Timeout)
 	defer dog.end()
 	p := &configsyncv1.FetchResponse{Header: &configsyncv1.TransferHeader{Version: c.GetVersion(), Epoch: epoch}, Chunk: c.GetDelta()}
-	return dog.cause(s.take(ctx, k, func() (part, error) { return p, nil }, dog))
+	return dog.cause(se.take(ctx, k, func() (part, error) { return p, nil }, dog))
 }
 
 // Pull returns a peer's table, whatever the peer's role.

@@ -4,6 +4,9 @@ import "github.com/tandemlog/tandem/pkg/errdefs"
 
 // Reasons not to take what another node has; the own table stays as it is.
 var (
+	// ErrAhead: a slave has offsets of an earlier epoch that its master has not adopted yet.
+	ErrAhead = errdefs.New(errdefs.FailedPrecondition, "OFFSETS_AHEAD", "this node has offsets that the master lacks").
+			WithRemedy("wait until the master has polled this node; if this lasts, check that the master can reach it")
 	// ErrKind: a table or an entry of another kind.
 	ErrKind = errdefs.New(errdefs.InvalidArgument, "WRONG_KIND", "not of this kind")
 	// ErrOlder: the version is older than the own one.

@@ -19,14 +19,28 @@ type Report struct {
 	LowerCount int
 }
 
-// FollowOptions are for the operator.
+// FollowOptions change what Follow accepts.
 type FollowOptions struct {
 	// Force takes the full table of the master as it is: be it older, empty, or with lower offsets.
 	Force bool
+	// NoneAhead refuses a transfer of offsets after which own ones would be ahead of the master's: ErrAhead, or
+	// ErrOtherContent where only the full table can show it.
+	NoneAhead bool
 }
 
 // Follow is what becomes of a slave's table when its Tandem master's delta comes. On an error the table stays as it is.
 func Follow(own *Table, d *Delta, o FollowOptions) (*Table, Report, error) {
+	next, r, err := followAny(own, d, o.Force)
+	switch {
+	case o.NoneAhead && r.Ahead > 0:
+		return own, Report{}, ErrAhead.With("kind", own.kind).With("offsets", r.Ahead)
+	case o.NoneAhead && r.OtherContent && !d.Full:
+		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
+	}
+	return next, r, err
+}
+
+func followAny(own *Table, d *Delta, force bool) (*Table, Report, error) {
 	if d.Kind != own.kind {
 		return own, Report{}, ErrKind.With("kind", own.kind).With("got", d.Kind)
 	}
@@ -37,7 +51,7 @@ func Follow(own *Table, d *Delta, o FollowOptions) (*Table, Report, error) {
 	if err != nil {
 		return own, Report{}, err
 	}
-	if o.Force {
+	if force {
 		return master, compare(own, master), nil
 	}
 	order := d.To.Compare(own.version)

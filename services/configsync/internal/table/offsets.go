@@ -1,7 +1,6 @@
 package table
 
 import (
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -186,37 +185,4 @@ func (e *Edit) ResetDelay(level int32, offset int64, epoch uint32) error {
 	}
 	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, Epoch: epoch})
 	return nil
-}
-
-// Clamp resets every offset beyond what limit says to that, with a new epoch; limit returns false for queues it does not
-// know, which stay. The result is the number of offsets that were lowered.
-func (e *Edit) Clamp(limit func(topic string, queue int32) (int64, bool)) (int, error) {
-	lowered := 0
-	epoch, err := e.NewEpoch()
-	for i := range e.base.tree.Ascend("") {
-		switch v := i.Value.(type) {
-		case *entry.Offsets:
-			topic, _, _ := entry.SplitOffsetKey(i.Key)
-			var low []entry.QueueOffset
-			for q := range v.All() {
-				if end, ok := limit(topic, q.Queue); ok && q.Offset > end {
-					low = append(low, entry.QueueOffset{Queue: q.Queue, Epoch: epoch, Offset: end})
-				}
-			}
-			if len(low) > 0 {
-				lowered += len(low)
-				e.join(i.Key, low...)
-			}
-		case *entry.Delay:
-			level, _ := entry.ParseDelayKey(i.Key)
-			if end, ok := limit(rocketmq.TopicSchedule, level-1); ok && v.Offset > end {
-				lowered++
-				e.set(i.Key, &entry.Delay{Offset: end, Epoch: epoch})
-			}
-		}
-	}
-	if lowered > 0 && err != nil {
-		return 0, err
-	}
-	return lowered, nil
 }

@@ -247,12 +247,13 @@ func TestDelays(t *testing.T) {
 // TestClampAfterTruncation: what lies beyond the end of a queue after a truncation is lowered, and stays down.
 func TestClampAfterTruncation(t *testing.T) {
 	slave := offsets(t, at(100), Commit{Topic: "T", Group: "H", Queue: 1, Offset: 40}, Commit{Topic: "U", Group: "G", Offset: 100})
-	limit := func(topic string, queue int32) (int64, bool) {
-		return 70, topic == "T" || topic == rocketmq.TopicSchedule && queue == 0
+	limit := func(topic string, queue int32) int64 {
+		if topic == "T" || topic == rocketmq.TopicSchedule && queue == 0 {
+			return 70
+		}
+		return 1000
 	}
-	e := slave.Edit(2, 5)
-	n, err := e.Clamp(limit)
-	clamped, _ := e.Done()
+	clamped, n, err := Adopt(Source{slave, limit}, nil, 2, 5)
 	q, _ := clamped.Offset("T", "G", 0)
 	u, _ := clamped.Offset("U", "G", 0)
 	if n != 1 || err != nil || q != (entry.QueueOffset{Epoch: 1, Offset: 70}) || u.Offset != 100 {
@@ -275,15 +276,13 @@ func TestClampAfterTruncation(t *testing.T) {
 		_, err = e.CommitDelay(2, 90)
 		must(t, err)
 	})
-	e = delays.Edit(1, 1)
-	n, err = e.Clamp(limit)
-	delays, _ = e.Done()
+	delays, n, err = Adopt(Source{delays, limit}, nil, 1, 1)
 	one, _ := delays.Delay(1)
 	two, _ := delays.Delay(2)
 	if n != 1 || err != nil || one != (entry.Delay{Offset: 70, Epoch: 1}) || two.Offset != 90 {
 		t.Errorf("%d %v: %+v %+v", n, err, one, two)
 	}
-	if n, err := clamped.Edit(1, 1).Clamp(limit); n != 0 || err != nil {
+	if _, n, err := Adopt(Source{clamped, limit}, nil, 2, 1); n != 0 || err != nil {
 		t.Errorf("again: %d %v", n, err)
 	}
 }
@@ -295,10 +294,10 @@ func TestEpochsEnd(t *testing.T) {
 	if _, err := own.Edit(1, 1).NewEpoch(); !errors.Is(err, ErrEpochs) {
 		t.Errorf("%v", err)
 	}
-	if _, err := own.Edit(1, 1).Clamp(func(string, int32) (int64, bool) { return 10, true }); !errors.Is(err, ErrEpochs) {
+	if _, _, err := Adopt(Source{own, func(string, int32) int64 { return 10 }}, nil, 1, 1); !errors.Is(err, ErrEpochs) {
 		t.Errorf("%v", err)
 	}
-	if _, err := own.Edit(1, 1).Clamp(func(string, int32) (int64, bool) { return 60, true }); err != nil {
+	if _, _, err := Adopt(Source{own, func(string, int32) int64 { return 60 }}, nil, 1, 1); err != nil {
 		t.Errorf("nothing to lower: %v", err)
 	}
 }

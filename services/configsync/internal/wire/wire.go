@@ -3,6 +3,7 @@ package wire
 import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -55,4 +56,28 @@ func TableVersion(t *table.Table) *configsyncv1.TableVersion {
 	return &configsyncv1.TableVersion{
 		Kind: Kind(t.Kind()), DataVersion: Version(t.Version()), Sum: t.Sum(), Entries: int64(t.Len()),
 	}
+}
+
+// Lineages is the wire form of lineages.
+func Lineages(lists []lineage.List) []*configsyncv1.Lineage {
+	out := make([]*configsyncv1.Lineage, len(lists))
+	for i, l := range lists {
+		epochs := make([]*configsyncv1.Lineage_Epoch, len(l))
+		for j, e := range l {
+			epochs[j] = &configsyncv1.Lineage_Epoch{Epoch: e.Epoch, StartOffset: e.Start, Id: e.ID}
+		}
+		out[i] = &configsyncv1.Lineage{Epochs: epochs}
+	}
+	return out
+}
+
+// LineagesOf is the way back.
+func LineagesOf(lists []*configsyncv1.Lineage) []lineage.List {
+	out := make([]lineage.List, len(lists))
+	for i, l := range lists {
+		for _, e := range l.GetEpochs() {
+			out[i] = append(out[i], lineage.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: e.GetId()})
+		}
+	}
+	return out
 }

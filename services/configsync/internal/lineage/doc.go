@@ -1,0 +1,8 @@
+// Package lineage says which log a table of offsets counts messages of, and how much of that log another one shares.
+//
+// A table's version names its epoch. The number alone does not identify the log: an epoch that the present lineage
+// lacks may have been empty, or may have written other messages than the log has now. So a node saves the lineage of an
+// epoch (File) before its offsets get a version of that epoch.
+//
+// What this package does not do: it knows no queues and changes no offset.
+package lineage

@@ -1,0 +1,70 @@
+package lineage
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+// File keeps the lineages of the epochs that a node's offsets belong to. Safe for concurrent use.
+type File struct {
+	fsys vfs.FS
+	path string
+	used func(epoch int64) bool
+
+	saving sync.Mutex
+	lists  atomic.Pointer[[]List]
+}
+
+// Open reads the file in dir, which exists and is locked by this process. used reports whether a table of offsets has a
+// version of an epoch. A file that cannot be read is logged and counts as empty, see List.Shared.
+func Open(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger) *File {
+	f := &File{fsys: fsys, path: filepath.Join(dir, "lineage"), used: used}
+	var lists []List
+	data, _, err := durable.ReadChecked(fsys, f.path)
+	if err == nil {
+		err = json.Unmarshal(data, &lists)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		lists = nil
+		log.Warn("the lineage of the offsets cannot be read, the number of their epoch is used instead",
+			slog.String("file", f.path), slog.Any("error", err))
+	}
+	f.lists.Store(&lists)
+	return f
+}
+
+// All returns the saved lineages. The caller must not change them.
+func (f *File) All() []List { return *f.lists.Load() }
+
+// Save returns nil once the tail of l is saved. It drops the other lineages that are not used.
+func (f *File) Save(l List) error {
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	epoch := l.Last().Epoch
+	if slices.Equal(Find(f.All(), epoch), l.Tail()) {
+		return nil
+	}
+	lists := slices.DeleteFunc(slices.Clone(f.All()), func(old List) bool {
+		return old.Last().Epoch == epoch || !f.used(old.Last().Epoch)
+	})
+	lists = append(lists, l.Tail())
+	data, err := json.Marshal(lists)
+	if err == nil {
+		err = durable.WriteChecked(f.fsys, f.path, append(data, '\n'))
+	}
+	if err != nil {
+		return fmt.Errorf("save the lineage of epoch %d: %w", epoch, err)
+	}
+	f.lists.Store(&lists)
+	return nil
+}

@@ -1,0 +1,108 @@
+package role
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+const (
+	// unlimited is the shared length of a log of which nothing was truncated.
+	unlimited = math.MaxInt64
+	// readableInterval is the pause before a storage is asked again whether its queues have caught up with its log.
+	readableInterval = 25 * time.Millisecond
+)
+
+func offsetKinds() []entry.Kind { return []entry.Kind{entry.ConsumerOffsets, entry.DelayOffsets} }
+
+// peerOffsets is a peer's table of offsets, with the lineages that the peer has saved.
+type peerOffsets struct {
+	table    *table.Table
+	lineages []lineage.List
+}
+
+// adopt joins the peers' tables of kind k into the own one, and gives it a version of this epoch. Each table counts as
+// far as the log of its epoch is the present one. imported: an operator has just brought the own table.
+func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
+	own, start := m.tables.Snapshot(k), r.Lineage.Last().Start
+	current := own.Version().State == r.Epoch
+	var peers []table.Source
+	for _, p := range pulled {
+		if p.table.Kind() != k {
+			continue
+		}
+		below := shared(r, p.table, p.lineages)
+		if current && m.tables.CheckComplete(k) == nil {
+			// This node has all offsets of its epoch. Higher ones are older, whatever the version of the peer's table.
+			below = min(below, start)
+		}
+		limit, err := m.limit(ctx, p.table, below)
+		if err != nil {
+			return err
+		}
+		peers = append(peers, table.Source{Table: p.table, Limit: limit})
+	}
+	below := shared(r, own, m.Lineages())
+	if imported || current {
+		if below = start; m.begun(r.Epoch) {
+			below = unlimited
+		}
+	}
+	if current && below == unlimited && len(peers) == 0 {
+		return nil // the epoch goes on, also on a full disk
+	}
+	limit, err := m.limit(ctx, own, below)
+	if err != nil {
+		return err
+	}
+	n, err := m.tables.Adopt(ctx, k, r.Epoch, limit, peers)
+	if n > 0 {
+		m.o.Log.Warn("offsets beyond the end of the log have been reset",
+			slog.String("kind", k.String()), slog.Int("offsets", n), slog.Int64("epoch", r.Epoch))
+	}
+	return err
+}
+
+// shared returns the offset below which the log that the offsets of t count in is the present one.
+func shared(r storage.Role, t *table.Table, known []lineage.List) int64 {
+	epoch := t.Version().State
+	below := r.Lineage.Shared(epoch, known)
+	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table
+		return r.Lineage.Last().Start
+	}
+	return below
+}
+
+// limit returns the ends that the queues have below an offset of the log, as the limit of t.
+//
+// A new master's queues show the last messages of its log only when slaves have confirmed them. Where that would lower
+// an offset of t, limit waits for them, for StartWait at most.
+func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table.Limit, error) {
+	var none table.Limit
+	if m.queues == nil || below == unlimited {
+		return none, nil
+	}
+	for deadline := time.Now().Add(m.o.StartWait); ; {
+		ends, final, err := m.queues.Below(ctx, below)
+		switch {
+		case err != nil:
+			return nil, err
+		case final && len(ends) == 0 && t.Version().State == 0:
+			return none, nil // RocketMQ's tables beside an empty log: the storage says nothing about them
+		case final || !time.Now().Before(deadline) || !(table.Source{Table: t, Limit: ends.Max}).Exceeds():
+			return ends.Max, nil
+		case !sleep.For(ctx, readableInterval):
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// Lineages returns those of the epochs that this node's offsets belong to.
+func (m *Manager) Lineages() []lineage.List { return m.o.Lineages.All() }

@@ -1,0 +1,188 @@
+package role
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+var errOldAnswer = errdefs.New(errdefs.DataLoss, "OLD_ANSWER", "the table is not the one that the peer reported")
+
+// pollAll polls all peers that have not responded yet, and returns their offsets, also with an error. An error: this
+// node must not lead.
+func (m *Manager) pollAll(ctx context.Context, r storage.Role) ([]peerOffsets, error) {
+	pulled, errs := make([][]peerOffsets, len(m.o.Peers)), make([]error, len(m.o.Peers))
+	var all sync.WaitGroup
+	for i, p := range m.o.Peers {
+		if m.pending(p) {
+			all.Go(func() { pulled[i], errs[i] = m.pollFirst(ctx, p, r) })
+		}
+	}
+	all.Wait()
+	return slices.Concat(pulled...), cmp.Or(errs...)
+}
+
+// pollFirst polls a peer until it responds, for StartWait at most.
+func (m *Manager) pollFirst(ctx context.Context, peer string, r storage.Role) ([]peerOffsets, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.o.StartWait)
+	defer cancel()
+	for pause := m.backoff(); ; {
+		pulled, err := m.poll(ctx, peer, r, false)
+		if err == nil {
+			m.polled(peer)
+			return pulled, nil
+		}
+		if m.tables.Fault() != nil || errors.Is(err, ErrAnotherMaster) || errors.Is(err, ErrSuperseded) {
+			return nil, err
+		}
+		m.o.Log.Debug("a peer did not respond", slog.String("peer", peer), slog.Any("error", err))
+		if !pause.Wait(ctx) {
+			return nil, nil
+		}
+	}
+}
+
+// pending reports whether a peer is still to be polled.
+func (m *Manager) pending(peer string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.unpolled[peer]
+}
+
+func (m *Manager) polled(peer string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.unpolled, peer)
+}
+
+// poll joins a peer's topics and groups into the own ones, and returns its offsets where they differ. writable: this
+// node accepts writes already, so only the offsets count.
+func (m *Manager) poll(ctx context.Context, peer string, r storage.Role, writable bool) ([]peerOffsets, error) {
+	a, err := m.peers.Ask(ctx, peer, !writable)
+	if err == nil {
+		err = m.checkAnswer(peer, a, r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var pulled []peerOffsets
+	for _, k := range entry.Kinds() {
+		said, differs := a.Differ[k]
+		if !differs || writable && !k.Offsets() {
+			continue
+		}
+		t, err := m.peers.Pull(ctx, peer, k)
+		switch {
+		case err != nil:
+		case t.Version().Compare(said) < 0, t.Version().State != said.State: // the answer holds for that epoch only
+			err = errOldAnswer.With("peer", peer).With("kind", k).With("said", said).With("got", t.Version())
+		case k.Offsets():
+			pulled = append(pulled, peerOffsets{t, a.Lineages})
+		default:
+			_, err = m.tables.Join(ctx, t)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if len(a.Broken) > 0 {
+		m.o.Log.Warn("a peer's own tables are broken", slog.String("peer", peer), slog.Any("kinds", a.Broken))
+	}
+	return pulled, nil
+}
+
+// checkAnswer returns an error where a peer leads, or has tables of a higher epoch.
+func (m *Manager) checkAnswer(peer string, a syncer.Answer, r storage.Role) error {
+	if a.Leading && a.Epoch > r.Epoch {
+		m.supersede(a.Epoch)
+	}
+	if a.Leading && a.Epoch >= r.Epoch {
+		return ErrAnotherMaster.With("peer", peer).With("epoch", a.Epoch).With("own", r.Epoch)
+	}
+	for k, v := range a.Differ {
+		if v.State > r.Epoch { // a join would make changes here under that higher epoch
+			m.supersede(v.State)
+			return ErrSuperseded.With("peer", peer).With("kind", k).With("epoch", r.Epoch).With("table_epoch", v.State)
+		}
+	}
+	return nil
+}
+
+// pollLate polls peers that have not responded, and those that PollSoon adds, until ctx ends. A silent peer delays no
+// other one.
+func (m *Manager) pollLate(ctx context.Context, r storage.Role) {
+	var all sync.WaitGroup
+	for _, p := range m.o.Peers {
+		all.Go(func() {
+			for pause := m.backoff(); ctx.Err() == nil; {
+				if m.pending(p) {
+					m.pollOffsets(ctx, p, r)
+				}
+				if m.rest(ctx, p, pause.Next()) {
+					pause.Reset()
+				}
+			}
+		})
+	}
+	<-ctx.Done()
+	all.Wait()
+}
+
+// pollOffsets polls a peer once and adopts its offsets, while this node accepts writes.
+func (m *Manager) pollOffsets(ctx context.Context, peer string, r storage.Role) {
+	pulled, err := m.poll(ctx, peer, r, true)
+	for _, p := range pulled {
+		err = cmp.Or(err, m.adopt(ctx, r, p.table.Kind(), pulled, false))
+	}
+	switch {
+	case err == nil:
+		m.polled(peer)
+	case ctx.Err() != nil:
+	case errors.Is(err, ErrAnotherMaster):
+		m.o.Log.Warn("a peer leads too", slog.String("peer", peer), slog.Any("error", err))
+	default:
+		m.o.Log.Debug("a peer did not respond", slog.String("peer", peer), slog.Any("error", err))
+	}
+}
+
+// rest waits for the next poll of a peer: at once after PollSoon, after a pause where it did not respond.
+func (m *Manager) rest(ctx context.Context, peer string, pause time.Duration) (asked bool) {
+	var again <-chan time.Time
+	if m.pending(peer) {
+		again = time.After(pause)
+	}
+	select {
+	case <-again:
+		return false
+	case <-m.asked[peer]:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// IsPeer reports whether an address is that of a configured peer.
+func (m *Manager) IsPeer(addr string) bool { return slices.Contains(m.o.Peers, addr) }
+
+// PollSoon schedules a poll of a configured peer whose offsets differ from the own ones. Other callers are ignored.
+func (m *Manager) PollSoon(peer string) {
+	if !m.IsPeer(peer) {
+		return
+	}
+	m.mu.Lock()
+	m.unpolled[peer] = true
+	m.mu.Unlock()
+	select {
+	case m.asked[peer] <- struct{}{}:
+	default:
+	}
+}

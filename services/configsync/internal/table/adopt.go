@@ -1,0 +1,112 @@
+package table
+
+import (
+	"math"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// Limit returns the highest offset of a queue that counts only messages of the present log. Delay level n is queue n-1
+// of rocketmq.TopicSchedule. A nil Limit allows every offset.
+type Limit func(topic string, queue int32) int64
+
+// of returns the limit of a queue of the entry with this key.
+func (l Limit) of(kind entry.Kind, key string, queue int32) int64 {
+	if l == nil {
+		return math.MaxInt64
+	}
+	if kind == entry.DelayOffsets {
+		level, _ := entry.ParseDelayKey(key)
+		return l(rocketmq.TopicSchedule, level-1)
+	}
+	topic, _, _ := entry.SplitOffsetKey(key)
+	return l(topic, queue)
+}
+
+// Source is a node's table of offsets, with the limit of the epoch that it belongs to.
+type Source struct {
+	Table *Table
+	Limit Limit
+}
+
+// Exceeds reports whether an offset lies beyond the limit.
+func (s Source) Exceeds() bool {
+	for e := range s.Table.Ascend("") {
+		for q := range asOffsets(e.Value).All() {
+			if q.Offset > s.Limit.of(s.Table.kind, e.Key, q.Queue) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// asOffsets returns the offsets of a value, or nil. A delay level is one queue.
+func asOffsets(v entry.Value) *entry.Offsets {
+	if d, ok := v.(*entry.Delay); ok {
+		return entry.NewOffsets(entry.QueueOffset{Epoch: d.Epoch, Offset: d.Offset})
+	}
+	o, _ := v.(*entry.Offsets)
+	return o
+}
+
+// Adopt makes a master's table of offsets of its own one and those of peers, with a version of its epoch. The offsets
+// are joined. One that no source has reached within its limit counts truncated messages: it is reset to the highest
+// offset that a source has reached within its limit. lowered counts these.
+func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered int, err error) {
+	joined := own.Table
+	for _, p := range peers {
+		if joined, _, err = Join(joined, p.Table, epoch, nowMS); err != nil {
+			return own.Table, 0, err
+		}
+	}
+	e := joined.Edit(epoch, nowMS)
+	if lowered, err = e.clamp(append([]Source{own}, peers...)); err != nil {
+		return own.Table, 0, err
+	}
+	if joined != own.Table || joined.version.State < epoch {
+		e.Touch()
+	}
+	next = e.table()
+	if joined != own.Table && joined.version.Counter <= own.Table.version.Counter {
+		next.floor = next.version.Counter // a delta since the own version would lack what was joined
+	}
+	return next, lowered, nil
+}
+
+// clamp resets the offsets that no source has reached within its limit, and returns their number.
+func (e *Edit) clamp(sources []Source) (int, error) {
+	lowered := 0
+	epoch, err := e.NewEpoch()
+	for i := range e.base.tree.Ascend("") {
+		var low []entry.QueueOffset
+		for q := range asOffsets(i.Value).All() {
+			if end := reached(sources, i.Key, q.Queue); q.Offset > end {
+				low = append(low, entry.QueueOffset{Queue: q.Queue, Epoch: epoch, Offset: end})
+			}
+		}
+		switch lowered += len(low); {
+		case len(low) == 0:
+		case err != nil:
+			return 0, err
+		case e.base.kind == entry.DelayOffsets:
+			e.set(i.Key, &entry.Delay{Offset: low[0].Offset, Epoch: epoch})
+		default:
+			e.join(i.Key, low...)
+		}
+	}
+	return lowered, nil
+}
+
+// reached returns the highest offset of a queue that a source has reached within its limit.
+func reached(sources []Source, key string, queue int32) int64 {
+	end := int64(entry.NoOffset)
+	for _, s := range sources {
+		e, _ := s.Table.Get(key)
+		if q, ok := asOffsets(e.Value).Get(queue); ok && q.Offset > end {
+			end = max(end, min(q.Offset, s.Limit.of(s.Table.kind, key, queue)))
+		}
+	}
+	return end
+}
