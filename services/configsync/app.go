@@ -110,7 +110,9 @@ func (a *app) openTables() error {
 }
 
 func (a *app) openConns() error {
-	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, Providers: a.providers()})
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
+		TLS: a.cfg.TLS.TLS(), MaxBackoff: role.Reconnect, Log: a.env.Logger, Providers: a.providers(),
+	})
 	if err != nil {
 		return err
 	}
@@ -155,6 +157,7 @@ func (a *app) openRole() error {
 	}
 	a.role = role.New(role.Options{
 		Address: c.Advertise, Peers: c.others(), StartWait: c.StartWait, Lineages: lineages, Log: a.env.Logger,
+		Probe: a.queues != nil, // without a storage a node becomes master only at its start
 	}, a.source, a.registry, a.syncer, a.masters, epochs, a.roleQueues())
 	return nil
 }

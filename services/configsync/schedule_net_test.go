@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -18,11 +19,13 @@ var errNet = errdefs.New(errdefs.Unavailable, "UNREACHABLE", "the network of the
 
 // simNet carries calls between the nodes of a world; it loses, delays, breaks off and repeats.
 type simNet struct {
-	w *world
+	w       *world
+	noWatch atomic.Bool // watch streams fail, so slaves fall behind
 
 	mu      sync.Mutex
 	calm    bool
 	cut     [3][3]bool
+	silent  [3][3]bool // messages are lost without an error
 	streams map[*simStream]bool
 	old     map[simKey][]*simAnswer // earlier answers
 }
@@ -75,8 +78,12 @@ func (n *simNet) pass(ctx context.Context, from, to int) error {
 		return ctx.Err()
 	}
 	n.mu.Lock()
-	cut := n.cut[from][to]
+	cut, silent := n.cut[from][to], n.silent[from][to]
 	n.mu.Unlock()
+	if silent {
+		<-ctx.Done()
+		return ctx.Err()
+	}
 	if cut || !n.w.nodes[from].alive() || !n.w.nodes[to].alive() || n.chance(25) {
 		return errNet
 	}
@@ -163,6 +170,9 @@ func (c *simClient) Fetch(ctx context.Context, req *configsyncv1.FetchRequest, _
 }
 
 func (c *simClient) Watch(ctx context.Context, req *configsyncv1.WatchRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[configsyncv1.WatchResponse], error) {
+	if c.net.noWatch.Load() {
+		return nil, errNet
+	}
 	return open(ctx, c, func(n *simParts, s grpc.ServerStreamingServer[configsyncv1.WatchResponse]) error {
 		return n.sync.Watch(req, s)
 	})

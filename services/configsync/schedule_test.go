@@ -207,6 +207,7 @@ func (n *simNode) start() {
 	}
 	p.role = role.New(role.Options{
 		Address: simAddr(n.id), Peers: peers, StartWait: 3 * time.Second, Lineages: lineages, Log: log,
+		Probe: n.w.seed%3 == 0, // probes are most of a schedule's calls
 	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
 	p.sync = rpc.NewSync(rpc.Self{Cluster: "c", BrokerName: "b", NodeID: int64(n.id), Address: simAddr(n.id)}, p.registry, p.role, p.role)
 	p.topics = rpc.NewTopic(tables, p.role)

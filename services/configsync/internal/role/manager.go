@@ -41,7 +41,10 @@ type Tables interface {
 // Peers are asked whatever their role.
 type Peers interface {
 	Ask(ctx context.Context, addr string, opening bool) (syncer.Answer, error)
+	Probe(ctx context.Context, addr string) syncer.Probe
 	Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error)
+	// Following returns the epoch of the peer that this node follows, or 0.
+	Following() int64
 }
 
 // Follower keeps the tables of a slave until ctx ends.
@@ -78,6 +81,8 @@ type Options struct {
 	Peers     []string // the other nodes
 	StartWait time.Duration
 	Lineages  LineageStore
+	// Probe has the peers probed all the time, so that a new master does not wait StartWait for a dead one.
+	Probe bool
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
 	MinBackoff, MaxBackoff time.Duration
 	Log                    *slog.Logger
@@ -142,6 +147,7 @@ type Manager struct {
 
 	asked     map[string]chan struct{} // by peer: it was added to unpolled
 	leadCount *watermark.Mark
+	live      liveness
 }
 
 // leadership is one period in which the node is the master of an epoch, or a slave.
@@ -168,7 +174,9 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 		st: State{Reason: reasonStarting}, unpolled: map[string]bool{}, asked: map[string]chan struct{}{},
 		leadCount: watermark.New(0), now: &leadership{ended: make(chan struct{})},
 	}
+	m.live.peers = map[string]peerState{}
 	for _, p := range o.Peers {
+		m.live.peers[p] = peerState{responded: time.Now()}
 		m.asked[p] = make(chan struct{}, 1)
 	}
 	close(m.now.ended) // nothing yet
@@ -178,6 +186,15 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 
 // Run leads or follows as the source says until ctx ends or the tables fail for good.
 func (m *Manager) Run(ctx context.Context) error {
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if m.o.Probe {
+		for _, p := range m.o.Peers {
+			probes.Go(func() { m.probe(ctx, p, probeInterval) })
+		}
+	}
 	for ctx.Err() == nil {
 		seen := m.source.Changed().Load()
 		rctx, cancel := context.WithCancel(ctx)
@@ -221,7 +238,7 @@ func (m *Manager) due() storage.Role {
 	return r
 }
 
-// awaitChange returns when the node's role is not r any more.
+// awaitChange returns when the node's role is not r any more, or the epoch that it follows is over.
 func (m *Manager) awaitChange(ctx context.Context, seen int64, r storage.Role) {
 	for m.source.Changed().Wait(ctx, seen+1) == nil {
 		seen = m.source.Changed().Load()
@@ -230,6 +247,9 @@ func (m *Manager) awaitChange(ctx context.Context, seen int64, r storage.Role) {
 			return
 		}
 		if !now.Master {
+			if followed := m.peers.Following(); followed > 0 && followed < now.Epoch {
+				return // a master that is silent or cut off does not end the session itself
+			}
 			m.refuseSlave(now)
 		}
 	}

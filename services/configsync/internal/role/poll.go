@@ -31,10 +31,19 @@ func (m *Manager) pollAll(ctx context.Context, r storage.Role) ([]peerOffsets, e
 	return slices.Concat(pulled...), cmp.Or(errs...)
 }
 
-// pollFirst polls a peer until it responds, for StartWait at most.
+// pollFirst polls a peer until it responds or is dead, for StartWait at most.
 func (m *Manager) pollFirst(ctx context.Context, peer string, r storage.Role) ([]peerOffsets, error) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	ctx, cancel := context.WithTimeout(ctx, m.o.StartWait)
 	defer cancel()
+	if m.o.Probe {
+		watching.Go(func() { m.probe(ctx, peer, takeOverProbeInterval) })
+		watching.Go(func() {
+			defer cancel()
+			m.awaitDead(ctx, peer)
+		})
+	}
 	for pause := m.backoff(); ; {
 		pulled, err := m.poll(ctx, peer, r, false)
 		if err == nil {

@@ -84,6 +84,9 @@ func (p fakePeers) Ask(_ context.Context, _ string, opening bool) (syncer.Answer
 	return p.n.ask(opening)
 }
 
+func (fakePeers) Probe(context.Context, string) syncer.Probe { return syncer.Probe{} }
+func (fakePeers) Following() int64                           { return 0 }
+
 func (fakePeers) Pull(_ context.Context, _ string, k entry.Kind) (*table.Table, error) {
 	return table.New(k), nil
 }

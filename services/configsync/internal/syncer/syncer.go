@@ -2,7 +2,6 @@ package syncer
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -100,11 +99,10 @@ var (
 
 // Follow keeps the tables as the master's are until ctx ends or the registry fails for good.
 func (s *Syncer) Follow(ctx context.Context) error {
-	pause := backoff.Backoff{Min: s.o.MinBackoff, Max: min(s.o.MaxBackoff, 2*time.Second)}
+	pause := backoff.Backoff{Min: s.o.MinBackoff, Max: s.o.MinBackoff} // between two sessions
 	for {
 		addr, a, err := s.find(ctx)
 		if err == nil {
-			pause.Reset()
 			err = s.follow(ctx, addr, a)
 		}
 		if fault := s.tables.Fault(); fault != nil && ctx.Err() == nil {
@@ -152,6 +150,14 @@ func (s *Syncer) Master() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.master
+}
+
+// Following returns the epoch of the master that is followed, or 0.
+func (s *Syncer) Following() int64 {
+	if s.Master() == "" {
+		return 0
+	}
+	return s.followed.Load()
 }
 
 // Round runs a round now and returns when it is over; ErrNoMaster without a master.
@@ -204,39 +210,6 @@ func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, er
 		}
 	}
 	return a, nil
-}
-
-// find asks all peers at once who leads, and returns the one of the highest epoch.
-func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
-	type reply struct {
-		addr string
-		a    Answer
-		err  error
-	}
-	answers := make(chan reply, len(s.o.Peers))
-	for _, addr := range s.o.Peers {
-		go func() {
-			a, err := s.Ask(ctx, addr, false)
-			answers <- reply{addr, a, err}
-		}()
-	}
-	var best reply
-	var errs []error
-	for range s.o.Peers {
-		h := <-answers
-		switch {
-		case h.err != nil:
-			errs = append(errs, h.err)
-		case h.a.Leading && s.checkEpoch(h.a.Epoch) != nil:
-			errs = append(errs, s.checkEpoch(h.a.Epoch))
-		case h.a.Leading && (best.addr == "" || h.a.Epoch > best.a.Epoch):
-			best = h
-		}
-	}
-	if best.addr == "" {
-		return "", Answer{}, ErrNoMaster.Wrap(errors.Join(errs...))
-	}
-	return best.addr, best.a, nil
 }
 
 // Epoch is the highest epoch that this node knows of.

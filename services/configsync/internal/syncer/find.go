@@ -1,0 +1,136 @@
+package syncer
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+)
+
+const (
+	// findPause is the longest pause before the peers are asked again who leads.
+	findPause = 200 * time.Millisecond
+	// stragglerWait is how long the other peers are awaited after the first reply.
+	stragglerWait = 50 * time.Millisecond
+)
+
+// reply is the result of asking one peer.
+type reply struct {
+	addr string
+	a    Answer
+	err  error
+}
+
+// find asks the peers who leads until one does, and returns the one of the highest epoch. It fails when ctx ends or the
+// tables fail for good. A silent peer delays nothing: its call stays open while the others are asked again.
+func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	replies, asking := make(chan reply, len(s.o.Peers)), map[string]bool{}
+	for pause := (backoff.Backoff{Min: s.o.MinBackoff, Max: min(s.o.MaxBackoff, findPause)}); ; {
+		for _, addr := range s.o.Peers {
+			if !asking[addr] {
+				asking[addr] = true
+				calls.Go(func() {
+					a, err := s.Ask(ctx, addr, false)
+					replies <- reply{addr, a, err}
+				})
+			}
+		}
+		best, err := s.choose(collect(replies, asking))
+		if err == nil || ctx.Err() != nil || s.tables.Fault() != nil {
+			return best.addr, best.a, err
+		}
+		for _, k := range s.kinds {
+			k.Failed(err)
+		}
+		if !pause.Wait(ctx) {
+			return "", Answer{}, ctx.Err()
+		}
+	}
+}
+
+// collect returns the replies that come up to stragglerWait after the first, and removes their peers from asking.
+func collect(replies <-chan reply, asking map[string]bool) []reply {
+	var out []reply
+	var enough <-chan time.Time
+	for len(asking) > 0 {
+		select {
+		case r := <-replies:
+			delete(asking, r.addr)
+			if out = append(out, r); enough == nil {
+				enough = time.After(stragglerWait)
+			}
+		case <-enough:
+			return out
+		}
+	}
+	return out
+}
+
+// choose returns the reply of the master of the highest epoch, or ErrNoMaster.
+func (s *Syncer) choose(replies []reply) (reply, error) {
+	var best reply
+	var errs []error
+	for _, r := range replies {
+		switch {
+		case r.err != nil:
+			errs = append(errs, r.err)
+		case r.a.Leading && s.checkEpoch(r.a.Epoch) != nil:
+			errs = append(errs, s.checkEpoch(r.a.Epoch))
+		case r.a.Leading && (best.addr == "" || r.a.Epoch > best.a.Epoch):
+			best = r
+		}
+	}
+	if best.addr == "" {
+		return best, ErrNoMaster.Wrap(errors.Join(errs...))
+	}
+	return best, nil
+}
+
+// Probe says whether a peer is alive. One that has neither responded nor is unreachable was silent or failed.
+type Probe struct {
+	Responded   bool
+	Unreachable bool // there is no connection to it
+	Leading     bool
+	Versions    map[entry.Kind]entry.Version // of its topics and groups; zero where they are the own ones
+}
+
+// Probe asks a peer for the versions of its topics and groups, whatever its role. It changes nothing there.
+func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
+	client, err := s.dial(addr)
+	if err != nil {
+		return Probe{Unreachable: true}
+	}
+	ctx, cancel := context.WithTimeout(untraced(ctx), s.o.Timeout)
+	defer cancel()
+	versions := s.versions([]entry.Kind{entry.Topics, entry.Groups})
+	resp, err := client.Check(ctx, &configsyncv1.CheckRequest{Caller: s.caller(true), Versions: versions})
+	if err != nil {
+		return Probe{Unreachable: errdefs.ReasonOf(err) == grpcx.ReasonUnreachable}
+	}
+	p := Probe{Responded: true, Leading: resp.GetLeading(), Versions: map[entry.Kind]entry.Version{}}
+	for _, c := range resp.GetKinds() {
+		if k, err := wire.KindOf("kind", c.GetKind()); err == nil {
+			p.Versions[k] = wire.VersionOf(c.GetVersion().GetDataVersion())
+		}
+	}
+	return p
+}
+
+// untraced gives calls a parent span that is not sampled: the traces of probes would outnumber all others.
+func untraced(ctx context.Context) context.Context {
+	parent := trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}
+	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(parent))
+}
