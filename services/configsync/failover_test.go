@@ -6,7 +6,9 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -134,5 +136,35 @@ func TestStartWaitKeepsNewerTables(t *testing.T) {
 		behind(w)
 		<-time.After(time.Minute)
 		w.returnLate(200 * time.Millisecond)
+	})
+}
+
+// TestSlaveAwaitsThePoll: offsets that are ahead keep their epoch until the new master has adopted them.
+func TestSlaveAwaitsThePoll(t *testing.T) {
+	t.Parallel()
+	scene(t, "the old master follows", func(w *world) {
+		w.logs.write(1, 200)
+		w.nodes[1].kill()
+		w.nodes[2].kill()
+		old := w.nodes[0].parts()
+		commit := table.Commit{Topic: "Topic0", Group: "G", Offset: w.logs.consume(1, "Topic0@G")}
+		if _, err := old.registry.CommitOffsets(w.t.Context(), []table.Commit{commit}, true); err != nil {
+			w.t.Fatal(err)
+		}
+		w.logs.messages[2] = w.logs.messages[1][:150]
+		w.net.deaf[0].Store(true)
+		w.nodes[0].role.set(storage.Role{Epoch: 2})
+		l := lineage.List{w.logs.lineages[1].Last(), {Epoch: 2, Start: 150, ID: 7}}
+		w.nodes[1].role.set(storage.Role{Master: true, Epoch: 2, Lineage: l})
+		w.nodes[1].start()
+		<-time.After(5 * time.Second)
+		if v := old.registry.Snapshot(entry.ConsumerOffsets).Version(); old.syncer.Following() != 2 || v.State != 1 {
+			w.t.Errorf("it follows epoch %d, with offsets at %v", old.syncer.Following(), v)
+		}
+		w.net.deaf[0].Store(false)
+		<-time.After(20 * time.Second)
+		if q, _ := old.registry.Offset("Topic0", "G", 0); q.Offset != 150 {
+			w.t.Errorf("offset %d after the poll, want 150", q.Offset)
+		}
 	})
 }

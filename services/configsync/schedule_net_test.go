@@ -20,7 +20,8 @@ var errNet = errdefs.New(errdefs.Unavailable, "UNREACHABLE", "the network of the
 // simNet carries calls between the nodes of a world; it loses, delays, breaks off and repeats.
 type simNet struct {
 	w       *world
-	noWatch atomic.Bool // watch streams fail, so slaves fall behind
+	deaf    [3]atomic.Bool // the node cannot be polled, while its own calls work
+	noWatch atomic.Bool    // watch streams fail, so slaves fall behind
 
 	mu      sync.Mutex
 	calm    bool
@@ -101,7 +102,7 @@ func (c *simClient) Check(ctx context.Context, req *configsyncv1.CheckRequest, _
 		return nil, err
 	}
 	service := c.net.w.nodes[c.to].parts()
-	if service == nil {
+	if service == nil || c.net.deaf[c.to].Load() {
 		return nil, errNet
 	}
 	resp, err := service.sync.Check(ctx, req)

@@ -363,7 +363,7 @@ func (w *world) act(n *simNode) {
 // step does one thing.
 func (w *world) step() {
 	n := w.nodes[w.dice(3)]
-	switch w.dice(15) {
+	switch w.dice(16) {
 	case 0:
 		if n.alive() {
 			n.crashSoon()
@@ -380,6 +380,8 @@ func (w *world) step() {
 		w.net.sever(func(from, other int) bool { return from == n.id && other == to || from == to && other == n.id })
 	case 5:
 		n.fill(!n.full)
+	case 6:
+		w.net.deaf[n.id].Store(!w.net.deaf[n.id].Load())
 	default:
 		for range 1 + w.dice(4) {
 			w.act(w.nodes[w.dice(3)])
@@ -460,6 +462,7 @@ func (w *world) heal() {
 			n.start()
 		}
 		n.fill(false)
+		w.net.deaf[n.id].Store(false)
 	}
 	last := slices.IndexFunc(w.nodes[:], func(n *simNode) bool { r := n.role.Role(); return r.Master && r.Epoch == w.epoch })
 	if w.dice(2) == 0 || last < 0 {
