@@ -20,7 +20,7 @@ var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neith
 // ready says whether the node does its work: it leads, or follows a master.
 func (a *app) ready(context.Context) error {
 	st := a.role.State()
-	if st.Open || st.MasterAddress != "" {
+	if st.Writable || st.MasterAddress != "" {
 		return nil
 	}
 	return errNotReady.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
@@ -31,7 +31,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	st := a.role.State()
 	out := &configsyncv1.StatusResponse{
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeId: a.cfg.BrokerID,
-		Master: st.Master, Open: st.Open, Reason: st.Reason, Remedy: st.Remedy, Epoch: st.Epoch,
+		Master: st.Master, Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy, Epoch: st.Epoch,
 		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.Unsaved()),
 		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(started), Version: a.env.Version,
@@ -40,7 +40,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		out.StorageError = st.StorageErr.Error()
 	}
 	for _, k := range entry.Kinds() {
-		out.Kinds = append(out.Kinds, a.kindStatus(k, st.Open))
+		out.Kinds = append(out.Kinds, a.kindStatus(k, st.Writable))
 	}
 	return out
 }

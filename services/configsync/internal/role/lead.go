@@ -13,16 +13,16 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
-// lead opens the node and leads until ctx ends. An error stops the process.
+// lead takes over and accepts writes until ctx ends. An error stops the process.
 func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 	m.mu.Lock()
-	m.opening = true
+	m.takingOver = true
 	for _, p := range m.o.Peers {
 		m.unpolled[p] = true
 	}
 	m.mu.Unlock()
-	m.refuse(reasonPolling, "wait until the peers have answered, for startWait at most")
-	defer m.notOpening()
+	m.refuse(reasonPolling, "wait until the peers have responded, for startWait at most")
+	defer m.endTakeOver()
 	var pulled []peerOffsets
 	broken := slices.DeleteFunc(offsetKinds(), func(k entry.Kind) bool { return m.tables.CheckComplete(k) == nil })
 	for pause := m.backoff(); ; {
@@ -39,11 +39,11 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			if !m.open(r.Epoch) {
+			if !m.acceptWrites(r.Epoch) {
 				return nil
 			}
 			m.pollLate(ctx, r)
-			m.shut()
+			m.stopWrites()
 			return nil
 		case m.tables.Fault() != nil:
 			return m.tables.Fault()
@@ -58,10 +58,10 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 	}
 }
 
-func (m *Manager) notOpening() {
+func (m *Manager) endTakeOver() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.opening = false
+	m.takingOver = false
 }
 
 // checkSuperseded returns ErrSuperseded when a table carries a higher epoch: its master may be using the next versions too.

@@ -40,7 +40,7 @@ type Tables interface {
 
 // Peers are asked whatever their role.
 type Peers interface {
-	Ask(ctx context.Context, addr string, opening bool) (syncer.Answer, error)
+	Ask(ctx context.Context, addr string, takingOver bool) (syncer.Answer, error)
 	Probe(ctx context.Context, addr string) syncer.Probe
 	Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error)
 	// Following returns the epoch of the peer that this node follows, or 0.
@@ -106,7 +106,7 @@ var (
 			WithRetry(200 * time.Millisecond)
 )
 
-// Reasons of a node that is not open.
+// Reasons of a node that is not writable.
 const (
 	reasonStarting = storage.ReasonStarting
 	reasonSlave    = "SLAVE"
@@ -116,12 +116,12 @@ const (
 
 // State is what Status shows.
 type State struct {
-	Master, Open   bool
-	Epoch          int64 // its own where open, else the highest known one
-	Reason, Remedy string
-	MasterAddress  string // whom a slave follows, or this node
-	Unpolled       []string
-	StorageErr     error
+	Master, Writable bool
+	Epoch            int64 // its own where writable, else the highest known one
+	Reason, Remedy   string
+	MasterAddress    string // whom a slave follows, or this node
+	Unpolled         []string
+	StorageErr       error
 }
 
 // Manager holds the role. Run is called once.
@@ -134,16 +134,16 @@ type Manager struct {
 	epochs   EpochStore
 	queues   Queues // nil: none
 
-	refusal atomic.Pointer[errdefs.Error] // nil while open
+	refusal atomic.Pointer[errdefs.Error] // nil while writable
 	gate    sync.RWMutex                  // held for reading by changes on their way
 
-	mu       sync.Mutex // guards the following
-	st       State
-	over     chan struct{} // closed at the end of the epoch; nil while not open
-	opening  bool          // about to lead
-	unpolled map[string]bool
-	promised int64 // lowest epoch in which this node may lead
-	now      *leadership
+	mu         sync.Mutex // guards the following
+	st         State
+	over       chan struct{} // closed at the end of the epoch; nil while not writable
+	takingOver bool          // about to lead
+	unpolled   map[string]bool
+	promised   int64 // lowest epoch in which this node may lead
+	now        *leadership
 
 	asked     map[string]chan struct{} // by peer: it was added to unpolled
 	leadCount *watermark.Mark
@@ -323,7 +323,7 @@ func (m *Manager) State() State {
 	defer m.mu.Unlock()
 	st := m.st
 	st.Master, st.StorageErr = r.Master, r.Err
-	if !st.Open {
+	if !st.Writable {
 		st.Epoch, st.MasterAddress = epoch, master
 	}
 	for _, p := range m.o.Peers {
@@ -355,7 +355,7 @@ func (m *Manager) Floor() int64 {
 func (m *Manager) Serves() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.st.Open && (m.st.Reason == reasonStarting || m.opening) {
+	if !m.st.Writable && (m.st.Reason == reasonStarting || m.takingOver) {
 		return ErrOpening.With("reason", m.st.Reason)
 	}
 	return nil
@@ -404,15 +404,15 @@ func (m *Manager) refuse(reason, remedy string) {
 	}
 }
 
-// open begins to take changes, unless a peer has reported a higher epoch meanwhile.
-func (m *Manager) open(epoch int64) bool {
+// acceptWrites begins to take changes, unless a peer has reported a higher epoch meanwhile.
+func (m *Manager) acceptWrites(epoch int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if epoch < m.promised {
 		return false
 	}
-	m.opening = false
-	m.st.Open, m.st.Epoch, m.st.MasterAddress, m.st.Reason, m.st.Remedy = true, epoch, m.o.Address, "", ""
+	m.takingOver = false
+	m.st.Writable, m.st.Epoch, m.st.MasterAddress, m.st.Reason, m.st.Remedy = true, epoch, m.o.Address, "", ""
 	m.over = make(chan struct{})
 	m.refusal.Store(nil)
 	m.leadCount.Advance(m.leadCount.Load() + 1)
@@ -423,8 +423,8 @@ func (m *Manager) open(epoch int64) bool {
 // LeadCount grows each time this node begins to lead.
 func (m *Manager) LeadCount() *watermark.Mark { return m.leadCount }
 
-// shut ends the epoch. When it returns, no change is under way.
-func (m *Manager) shut() {
+// stopWrites ends the epoch. When it returns, no change is under way.
+func (m *Manager) stopWrites() {
 	m.mu.Lock()
 	epoch := m.st.Epoch
 	m.mu.Unlock()
@@ -436,7 +436,7 @@ func (m *Manager) shut() {
 	m.gate.Lock()
 	defer m.gate.Unlock()
 	m.mu.Lock()
-	m.st.Open = false
+	m.st.Writable = false
 	close(m.over)
 	m.over = nil
 	clear(m.unpolled)

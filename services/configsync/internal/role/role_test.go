@@ -28,8 +28,8 @@ type node struct {
 	mu       sync.Mutex
 	role     storage.Role
 	changed  *watermark.Mark
-	flush    func() error                              // of the tables
-	ask      func(opening bool) (syncer.Answer, error) // the peer
+	flush    func() error                                 // of the tables
+	ask      func(takingOver bool) (syncer.Answer, error) // the peer
 	epochs   fakeEpochStore
 	followed chan struct{} // what a slave still does at its end
 	ended    chan error    // Run's
@@ -77,11 +77,11 @@ func (t fakeTables) Flush(context.Context) error {
 
 type fakePeers struct{ n *node }
 
-func (p fakePeers) Ask(_ context.Context, _ string, opening bool) (syncer.Answer, error) {
+func (p fakePeers) Ask(_ context.Context, _ string, takingOver bool) (syncer.Answer, error) {
 	if p.n.ask == nil {
 		return syncer.Answer{}, nil
 	}
-	return p.n.ask(opening)
+	return p.n.ask(takingOver)
 }
 
 func (fakePeers) Probe(context.Context, string) syncer.Probe { return syncer.Probe{} }
@@ -165,8 +165,8 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var n node
 			var late atomic.Bool
-			n.ask = func(opening bool) (syncer.Answer, error) {
-				if !opening && late.Load() {
+			n.ask = func(takingOver bool) (syncer.Answer, error) {
+				if !takingOver && late.Load() {
 					return syncer.Answer{Epoch: 5, Differ: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}}}, nil
 				}
 				return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
