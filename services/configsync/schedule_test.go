@@ -52,8 +52,8 @@ func TestRandomSchedules(t *testing.T) {
 		}
 	}
 	t.Logf("%d schedules: %+v", count, all)
-	if all.Opened < count || all.Polled < all.Opened || all.Full < count/2 || all.Crashed < count/2 || all.Changes < 5*count || all.Unsure > all.Topics/2 ||
-		all.Lowered < count/4 {
+	if all.Opened < count || all.Polled < all.Opened || all.Full < count/2 || all.Crashed < count/2 ||
+		all.Changes < 5*count || all.Unsure > all.Topics/2 || all.Lowered < count/4 {
 		t.Errorf("the schedules do not show what they should: %+v", all)
 	}
 }
@@ -340,7 +340,8 @@ func (w *world) act(n *simNode) {
 	case 5:
 		w.logs.reset[key] = true
 		_, err = p.offsets.Reset(ctx, &configsyncv1.ResetRequest{
-			Topic: name, Group: "G", QueueId: new(int32), To: &configsyncv1.ResetRequest_Offset{Offset: w.logs.consume(epoch, key)},
+			Topic: name, Group: "G", QueueId: new(int32),
+			To: &configsyncv1.ResetRequest_Offset{Offset: w.logs.consume(epoch, key)},
 		})
 		if err == nil {
 			w.holds(n, name)

@@ -16,14 +16,16 @@
 //     log part (package lineage). The messages after that point are other ones now, so consumers must read them.
 //  3. It stamps all tables with the epoch. Nodes that followed it then refuse masters of lower epochs.
 //
-// The poll reports the new epoch to the peer. The peer answers when no lower epoch can change anything there any more: no client's
-// change, no transfer from a master, no other takeover. So the answer shows everything that this node has to know of the peer.
+// The poll reports the new epoch to the peer. The peer answers when no lower epoch can change anything there any more:
+// no client's change, no transfer from a master, no other takeover. So the answer shows everything that this node has
+// to know of the peer.
 //
 // The peer saves the epoch before it answers (package epochfile). Without that, a restarted peer whose storage does not know the
 // epoch yet, and still leads in a lower one, would take changes of topics and groups that are lost when it follows.
 //
-// While it leads, the node goes on polling peers that did not respond, and polls a slave that shows higher offsets than its own.
-// It adopts their offsets when they respond. So an offset that was committed anywhere counts everywhere in the end.
+// While it leads, the node goes on polling peers that did not respond, and polls a slave that shows higher offsets than
+// its own. It adopts their offsets when they respond. So an offset that was committed anywhere counts everywhere in the
+// end.
 //
 // What this package does not do: it promotes no node. The storage does, or the configuration of a node that runs without one.
 package role

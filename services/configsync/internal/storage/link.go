@@ -154,7 +154,8 @@ func (l *Link) silent() {
 
 func (l *Link) roleOf(st *storagev1.StatusResponse) Role {
 	if st.GetCluster() != l.o.Cluster || st.GetBrokerName() != l.o.BrokerName || st.GetNodeId() != l.o.NodeID {
-		return Role{Err: ErrOther.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).With("node_id", st.GetNodeId())}
+		return Role{Err: ErrOther.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).
+			With("node_id", st.GetNodeId())}
 	}
 	r := Role{Epoch: st.GetPromisedEpoch()}
 	var last *storagev1.Epoch
