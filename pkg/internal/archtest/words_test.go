@@ -45,7 +45,6 @@ var releasedNames = []string{
 // uncheckedWords are the paths in which words are not checked.
 var uncheckedWords = []string{
 	".git", ".bin", "bin", "gen", "pkg/internal/archtest/words_test.go",
-	"services/configsync/internal/role",
 }
 
 var (

@@ -92,7 +92,7 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 // Errors of finding a master.
 var (
 	ErrNoMaster = errdefs.New(errdefs.Unavailable, "NO_MASTER", "no peer leads").
-			WithRemedy("start the master, or promote a node: `tandemctl promote`")
+			WithRemedy("start the master; without ha.failover, `tandemctl promote` makes another one")
 	ErrStaleEpoch = errdefs.New(errdefs.FailedPrecondition, "STALE_EPOCH", "the epoch of the node that answered is over")
 	errMasterGone = errdefs.New(errdefs.Aborted, "MASTER_GONE", "the master no longer leads")
 )
