@@ -32,7 +32,7 @@ var retiredWords = []struct {
 
 // releasedNames keep a retired word: release 1 has them on disks, on wires or in metrics.
 var releasedNames = []string{
-	"tandem/reign", "reign.bak", // files
+	"/reign", `name = "reign"`, "reign.bak", // files
 	"REIGN_BROKEN", "REIGN_OVER", "NO_OPEN_MASTER", "TABLE_NOT_WHOLE", "LOG_CUT", // reasons
 	"NOT_OPEN_MASTER", "OTHER_REIGN", "TOO_FEW_PEERS_HEARD",
 	"open_master", "OpenMaster:", "GetOpenMaster", // fields of the protos, and their names in Go

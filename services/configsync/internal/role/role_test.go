@@ -329,7 +329,7 @@ func TestPromiseKeepsAHigherEpoch(t *testing.T) {
 	})
 }
 
-// TestAPeersFaultIsNotTheOwn: a peer whose disk has failed keeps nobody from leading.
+// TestAPeersFaultIsNotTheOwn: a peer whose disk has failed keeps no node from leading.
 func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var n node
