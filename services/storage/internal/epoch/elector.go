@@ -81,6 +81,7 @@ type contact struct {
 	at       time.Time
 	ownEnd   int64     // of this node's log, then
 	upstream int64     // of this node, then
+	missed   bool      // a later heartbeat got no answer
 	followed time.Time // it followed this node and kept up
 	served   time.Time // it served as master
 	epoch    int64     // of which it was master then
@@ -196,7 +197,7 @@ func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
 	if h.NodeID == e.promisedTo && copying && e.rules.enabled(ruleCopying) {
 		e.promised = latest(e.promised, sent)
 	}
-	c.PeerState, c.at, c.ownEnd, c.upstream = h, sent, s.End, s.Upstream
+	c.PeerState, c.at, c.ownEnd, c.upstream, c.missed = h, sent, s.End, s.Upstream, false
 }
 
 // Responds reports whether the last answer of the peer is current.

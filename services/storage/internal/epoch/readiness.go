@@ -93,6 +93,11 @@ func (e *Elector) obstacle(s Self) string {
 	return ReasonNoQuorum
 }
 
+// Missed records a heartbeat without an answer. Elections go by time; Readiness shows it at once.
+func (e *Elector) Missed(peer int) { e.peers[peer].missed = true }
+
+func (e *Elector) absent(s Self, peer int) bool { return !e.Responds(s, peer) || e.peers[peer].missed }
+
 // Readiness says whether the group would survive the loss of its master, and if not, why.
 func (e *Elector) Readiness(s Self) Readiness {
 	r := Readiness{Obstacle: e.obstacle(s), Candidate: e.candidacy(s)}
@@ -101,14 +106,13 @@ func (e *Elector) Readiness(s Self) Readiness {
 		served = latest(served, e.peers[i].served)
 	}
 	r.Silence = s.Now.Sub(served)
-	var obstacles []string // of all slaves
+	var obstacles []string // of the slaves that respond
 	if !s.Writable {
 		obstacles = append(obstacles, r.Obstacle)
 	}
 	for i := range e.peers {
 		switch c := &e.peers[i]; {
-		case !e.Responds(s, i):
-			obstacles = append(obstacles, ReasonNoQuorum)
+		case e.absent(s, i):
 		case e.differs(c.PeerState):
 			obstacles = append(obstacles, ReasonConfigDiffers)
 		case !c.WritableMaster:
@@ -116,7 +120,12 @@ func (e *Elector) Readiness(s Self) Readiness {
 		}
 	}
 	r.GroupReason = rootCause(obstacles)
-	if r.GroupReason == "" && !s.within(e.Round(), e.lastServed(s, None)) {
+	master, _ := e.Master(s)
+	switch {
+	case len(obstacles) < len(e.peers)+1-e.Required: // the others may not have noticed yet
+		r.GroupReason = ReasonNoQuorum
+	case r.GroupReason != "":
+	case !s.within(e.Round(), e.lastServed(s, None)), !s.Writable && (master == None || e.absent(s, master)):
 		r.GroupReason = ReasonNoMaster
 	}
 	r.GroupRemedy, r.ObstacleRemedy = e.remedy(s, r.GroupReason), e.remedy(s, r.Obstacle)
@@ -144,7 +153,7 @@ func (e *Elector) remedy(s Self, reason string) string {
 	parts := []string{obstacleRemedies[reason]}
 	for i, addr := range e.Peers {
 		switch c := &e.peers[i]; {
-		case !e.Responds(s, i):
+		case e.absent(s, i):
 			parts = append(parts, "no answer from "+addr)
 		case !c.Ballot.On:
 			parts = append(parts, addr+" has no ha.failover")

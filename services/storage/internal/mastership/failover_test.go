@@ -368,3 +368,22 @@ func TestASlaveBecomesCompleteAfterAFailedAttempt(t *testing.T) {
 		c.until("complete", func() bool { return n.m.State().Lineage.Complete() })
 	})
 }
+
+// A script that restarts node after node relies on it, while the last answers of the slaves still say otherwise.
+func TestAGroupWithoutANodeIsNeverReady(t *testing.T) {
+	for lost := range 2 {
+		bubble(t, func(t *testing.T) {
+			c := electing(t, 3)
+			c.nodes[lost].kill()
+			wait(timeout / 8)
+			for range 500 {
+				for _, n := range c.nodes {
+					if r, _ := n.m.Readiness(); !n.dead.Load() && r.GroupReason == "" {
+						t.Fatalf("node %d calls the group ready without node %d", n.o.NodeID, lost)
+					}
+				}
+				wait(10 * time.Millisecond)
+			}
+		})
+	}
+}

@@ -120,6 +120,8 @@ func (m *Manager) beat(ctx context.Context, peer int) {
 			m.set.Seen.Store(h.NodeID, true)
 			m.consult(func(e *epoch.Elector, s epoch.Self) { e.Observe(s, peer, sent, h) })
 			m.review()
+		} else {
+			m.consult(func(e *epoch.Elector, _ epoch.Self) { e.Missed(peer) })
 		}
 		switch {
 		case err == nil && !responded:
