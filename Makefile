@@ -54,7 +54,7 @@ failover: build ## How soon the next leader acknowledges after a kill -9, and wh
 
 # The race detector does not see mapped files, and makes sweeps in one goroutine ten times as long without seeing more in them:
 # with it they are -short, and what is shorter so, or not built at all, is tested without it in full.
-MAPPED := ./pkg/vfs/... ./pkg/mappedfile/... ./services/storage ./services/storage/internal/{commitlog,consumequeue,dispatch,check}/...
+MAPPED := ./pkg/vfs/... ./pkg/mappedfile/... ./services/storage ./services/storage/internal/{commitlog,derived,check}/...
 SHORT  := grep -rlE --include='*_test.go' 'testing\.Short\(\)|^//go:build !race' pkg services | xargs -n 1 dirname | sort -u | sed 's,^,./,'
 
 .PHONY: test

@@ -6,9 +6,9 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
-	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
@@ -31,7 +31,7 @@ func (s sink) Report() *watermark.Mark {
 // roleLog is the log for package mastership. Its truncations also truncate the queues and the known damage.
 type roleLog struct {
 	commitlog.Intact
-	dispatch *dispatch.Dispatcher
+	dispatch *derived.Dispatcher
 	damage   *damage.Registry
 }
 
@@ -82,7 +82,7 @@ func (l links) Prepare(ctx context.Context) error {
 // flusher flushes log and queues.
 type flusher struct {
 	log    *commitlog.Log
-	queues *consumequeue.Set
+	queues *queue.Set
 }
 
 func (f flusher) FlushNow(ctx context.Context) (int64, error) {

@@ -21,9 +21,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
-	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/guard"
 	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
@@ -46,8 +46,8 @@ type app struct {
 	damage   *damage.Registry
 	log      *commitlog.Log
 	recovery *commitlog.Recovery
-	queues   *consumequeue.Set
-	dispatch *dispatch.Dispatcher
+	queues   *queue.Set
+	dispatch *derived.Dispatcher
 	master   *replication.Master
 	slave    *replication.Slave
 	dialer   *grpcx.Dialer
@@ -219,7 +219,7 @@ const scope = "github.com/tandemlog/tandem/storage/"
 func (a *app) openQueues() error {
 	c := a.cfg
 	var err error
-	a.queues, err = consumequeue.Open(a.fs, c.StorePathRootDir, consumequeue.Options{
+	a.queues, err = queue.Open(a.fs, c.StorePathRootDir, queue.Options{
 		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean, Taken: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "consumequeue"),
 	})
@@ -227,7 +227,7 @@ func (a *app) openQueues() error {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	a.env.Defer("consumequeue", func(error) error { return a.queues.Close() })
-	a.dispatch, err = dispatch.New(dispatch.Options{
+	a.dispatch, err = derived.New(derived.Options{
 		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observer(),
 		Bad: func(offset, next int64) { a.damage.Record(damage.ByDispatch, offset, next) },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),

@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
-	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -30,7 +30,7 @@ import (
 const (
 	bubbleRoot      = "/store"
 	bubbleFileSize  = 16 << 10
-	bubbleQueueSize = 20 * consumequeue.UnitSize
+	bubbleQueueSize = 20 * queue.UnitSize
 )
 
 // bubble is a sync master and slaves in one bubble of time, on disks in memory. Log, queues, dispatch, store, role and the count of
@@ -77,8 +77,8 @@ type process struct {
 	closed     bool
 	log        *commitlog.Log
 	recovery   *commitlog.Recovery
-	queues     *consumequeue.Set
-	dispatch   *dispatch.Dispatcher
+	queues     *queue.Set
+	dispatch   *derived.Dispatcher
 	tracker    *acks.Tracker
 	role       *mastership.Manager
 	store      *store.Store
@@ -169,13 +169,13 @@ func (p *process) open() (err error) {
 	if err != nil {
 		return err
 	}
-	p.queues, err = consumequeue.Open(c.fs, bubbleRoot, consumequeue.Options{
+	p.queues, err = queue.Open(c.fs, bubbleRoot, queue.Options{
 		FileSize: bubbleQueueSize, Clean: p.recovery.Clean, Checkpoint: p.log.Checkpoint(),
 	})
 	if err != nil {
 		return err
 	}
-	if p.dispatch, err = dispatch.New(dispatch.Options{}, p.log, p.queues); err != nil {
+	if p.dispatch, err = derived.New(derived.Options{}, p.log, p.queues); err != nil {
 		return err
 	}
 	p.tracker = acks.New(8, 1<<30, p.log.End)

@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
-	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -153,7 +153,7 @@ func (l *life) inspect(p *process, r remains) {
 	l.promises(c, left)
 	before := rawLog(l.t, left)
 	var bytesOf [2][]byte
-	var units [2]map[string][]consumequeue.Unit
+	var units [2]map[string][]queue.Unit
 	for round := range 2 {
 		log, rec, err := commitlog.Open(left, bubbleRoot, commitlog.Options{FileSize: bubbleFileSize, BootID: "another", SyncFlush: l.sync})
 		if err != nil {
@@ -216,20 +216,20 @@ func (l *life) promises(c *cell, f *memfs.FS) {
 }
 
 // queuesOf lets the queues on a disk catch up with a log and returns their units.
-func (l *life) queuesOf(f *memfs.FS, log *commitlog.Log) map[string][]consumequeue.Unit {
+func (l *life) queuesOf(f *memfs.FS, log *commitlog.Log) map[string][]queue.Unit {
 	l.t.Helper()
-	q, err := consumequeue.Open(f, bubbleRoot, consumequeue.Options{FileSize: bubbleQueueSize})
+	q, err := queue.Open(f, bubbleRoot, queue.Options{FileSize: bubbleQueueSize})
 	if err != nil {
 		l.errorf("open queues: %v", err)
 		return nil
 	}
-	d, err := dispatch.New(dispatch.Options{}, log, q)
+	d, err := derived.New(derived.Options{}, log, q)
 	if err == nil {
 		err = d.CatchUp(context.Background(), log.End())
 	}
-	all := map[string][]consumequeue.Unit{}
+	all := map[string][]queue.Unit{}
 	for _, one := range q.List() {
-		units := make([]consumequeue.Unit, one.Max()-one.Min())
+		units := make([]queue.Unit, one.Max()-one.Min())
 		n, rerr := one.Read(one.Min(), units)
 		if err = errors.Join(err, rerr); n < len(units) || one.Min() != 0 {
 			l.errorf("%d of [%d, %d) of queue %s/%d can be read", n, one.Min(), one.Max(), one.Topic(), one.ID())
@@ -244,7 +244,7 @@ func (l *life) queuesOf(f *memfs.FS, log *commitlog.Log) map[string][]consumeque
 	return all
 }
 
-func (l *life) sameUnits(what string, a, b map[string][]consumequeue.Unit) {
+func (l *life) sameUnits(what string, a, b map[string][]queue.Unit) {
 	l.t.Helper()
 	if fmt.Sprint(a) != fmt.Sprint(b) {
 		l.errorf("the queues are %v, by %s %v", a, what, b)

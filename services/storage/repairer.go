@@ -2,8 +2,8 @@ package main
 
 import (
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
-	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/repair"
 )
@@ -26,8 +26,8 @@ func (a *app) newRepairer() (*repair.Repairer, error) {
 
 // mender writes units anew, durably.
 type mender struct {
-	dispatch *dispatch.Dispatcher
-	queues   *consumequeue.Set
+	dispatch *derived.Dispatcher
+	queues   *queue.Set
 }
 
 func (m mender) Mend(from, to int64) (int, error) {

@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
-	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
@@ -21,8 +21,8 @@ import (
 type node struct {
 	dir    string
 	log    *commitlog.Log
-	queues *consumequeue.Set
-	disp   *dispatch.Dispatcher
+	queues *queue.Set
+	disp   *derived.Dispatcher
 	cancel context.CancelFunc
 	ended  errgroup.Group
 }
@@ -73,7 +73,7 @@ func openNode(dir string, size int64) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	queues, err := consumequeue.Open(fsys, dir, consumequeue.Options{Checkpoint: log.Checkpoint()})
+	queues, err := queue.Open(fsys, dir, queue.Options{Checkpoint: log.Checkpoint()})
 	if err != nil {
 		return nil, errors.Join(err, log.Close(false))
 	}
@@ -81,7 +81,7 @@ func openNode(dir string, size int64) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	disp, err := dispatch.New(dispatch.Options{DelayLevels: levels}, log, queues)
+	disp, err := derived.New(derived.Options{DelayLevels: levels}, log, queues)
 	if err != nil {
 		return nil, err
 	}

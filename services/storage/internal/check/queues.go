@@ -5,18 +5,18 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
-// Queue is the units of one queue, as consumequeue.Queue has them.
+// Queue is the units of one queue, as queue.Queue has them.
 type Queue interface {
 	Topic() string
 	ID() int32
 	Min() int64
 	Max() int64
-	// Read returns how many units from a queue offset on it has read; consumequeue.ErrOutOfRange outside of Min and Max.
-	Read(from int64, dst []consumequeue.Unit) (int, error)
+	// Read returns how many units from a queue offset on it has read; queue.ErrOutOfRange outside of Min and Max.
+	Read(from int64, dst []queue.Unit) (int, error)
 }
 
 // Queues are all queues of a store.
@@ -46,7 +46,7 @@ type track struct {
 	made     bool // a record of it was met
 	reported bool // that the queue belongs to others
 	skip     bool // its topic is of type BatchCQ
-	buf      [unitsRead]consumequeue.Unit
+	buf      [unitsRead]queue.Unit
 }
 
 func newMatcher(w *walk) *matcher { return &matcher{w: w, tracks: map[string]map[int32]*track{}} }
@@ -91,7 +91,7 @@ func (m *matcher) record(ctx context.Context, offset int64, v *message.View) err
 	}
 	t.next = k + 1
 	m.w.res.Units++
-	want := consumequeue.Unit{Offset: offset, Size: v.Size, TagsCode: v.TagsCode(m.w.o.Levels)}
+	want := queue.Unit{Offset: offset, Size: v.Size, TagsCode: v.TagsCode(m.w.o.Levels)}
 	switch {
 	case u == want || k < t.q.Min():
 		return nil
@@ -161,15 +161,15 @@ func (m *matcher) add(topic string, id int32, q Queue) *track {
 }
 
 // unit returns the unit with a queue offset, zeros where there is none.
-func (t *track) unit(k int64) (consumequeue.Unit, error) {
+func (t *track) unit(k int64) (queue.Unit, error) {
 	if k < t.at || k >= t.at+int64(t.n) {
 		n, err := t.q.Read(k, t.buf[:])
-		if err != nil && !errors.Is(err, consumequeue.ErrOutOfRange) {
-			return consumequeue.Unit{}, fmt.Errorf("read queue %s/%d: %w", t.q.Topic(), t.q.ID(), err)
+		if err != nil && !errors.Is(err, queue.ErrOutOfRange) {
+			return queue.Unit{}, fmt.Errorf("read queue %s/%d: %w", t.q.Topic(), t.q.ID(), err)
 		}
 		t.at, t.n = k, n
 		if n == 0 {
-			return consumequeue.Unit{}, nil
+			return queue.Unit{}, nil
 		}
 	}
 	return t.buf[k-t.at], nil
@@ -196,7 +196,7 @@ func (m *matcher) strays(ctx context.Context, t *track, to int64) error {
 const BehindEnd = "it points behind the end of the log"
 
 // stray judges a unit that no record has met; last: the entire log was read. more: units after it may be looked at, too.
-func (m *matcher) stray(ctx context.Context, t *track, u consumequeue.Unit, last bool) (more bool, err error) {
+func (m *matcher) stray(ctx context.Context, t *track, u queue.Unit, last bool) (more bool, err error) {
 	w := m.w
 	switch {
 	case u.Offset < w.o.From:
@@ -207,7 +207,7 @@ func (m *matcher) stray(ctx context.Context, t *track, u consumequeue.Unit, last
 	if w.isDamaged(u.Offset) {
 		return true, nil // the record is what is damaged
 	}
-	if !t.made || consumequeue.IsLight(t.q.Topic()) {
+	if !t.made || queue.IsLight(t.q.Topic()) {
 		if ok, err := w.soundAt(ctx, u.Offset); ok || err != nil {
 			return true, errors.Join(err, m.reportOther(t))
 		}
@@ -224,7 +224,7 @@ func (m *matcher) stray(ctx context.Context, t *track, u consumequeue.Unit, last
 
 // reportOther reports once a queue whose units point to records of others: the log does not explain it, and it is left alone.
 func (m *matcher) reportOther(t *track) error {
-	if t.reported || consumequeue.IsLight(t.q.Topic()) { // the form of the folder says it of light queues
+	if t.reported || queue.IsLight(t.q.Topic()) { // the form of the folder says it of light queues
 		return nil
 	}
 	t.reported = true

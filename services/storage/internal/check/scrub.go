@@ -11,7 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
@@ -33,7 +33,7 @@ type Live interface {
 // Scrubber checks a log in use.
 type Scrubber struct {
 	log        Live
-	queues     *consumequeue.Set
+	queues     *queue.Set
 	dispatched func() int64
 	levels     message.DelayLevels
 	metrics    *metrics
@@ -41,7 +41,7 @@ type Scrubber struct {
 
 // NewScrubber makes a Scrubber; dispatched returns the offset below which every record has its unit, levels are those that the
 // units were made with.
-func NewScrubber(log Live, queues *consumequeue.Set, dispatched func() int64, levels message.DelayLevels, m metric.Meter) (*Scrubber, error) {
+func NewScrubber(log Live, queues *queue.Set, dispatched func() int64, levels message.DelayLevels, m metric.Meter) (*Scrubber, error) {
 	ms, err := newMetrics(m)
 	if err != nil {
 		return nil, err
@@ -209,7 +209,7 @@ func (l *live) pace(ctx context.Context, n int64) error {
 }
 
 // liveQueues are the queues of a store in use.
-type liveQueues struct{ set *consumequeue.Set }
+type liveQueues struct{ set *queue.Set }
 
 // Lookup implements Queues.
 func (q liveQueues) Lookup(topic string, id int32) Queue {

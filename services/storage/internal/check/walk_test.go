@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
@@ -227,16 +227,16 @@ type memQueue struct {
 	topic string
 	id    int32
 	lo    int64
-	units []consumequeue.Unit
+	units []queue.Unit
 }
 
 func (q *memQueue) Topic() string { return q.topic }
 func (q *memQueue) ID() int32     { return q.id }
 func (q *memQueue) Min() int64    { return q.lo }
 func (q *memQueue) Max() int64    { return q.lo + int64(len(q.units)) }
-func (q *memQueue) Read(from int64, dst []consumequeue.Unit) (int, error) {
+func (q *memQueue) Read(from int64, dst []queue.Unit) (int, error) {
 	if from < q.lo || from > q.Max() {
-		return 0, consumequeue.ErrOutOfRange
+		return 0, queue.ErrOutOfRange
 	}
 	return copy(dst, q.units[from-q.lo:]), nil
 }
@@ -269,11 +269,11 @@ func TestUnits(t *testing.T) {
 		for i := range 250 {
 			q := qs[i%2]
 			from, to := l.add("Topic", q.id, int64(len(q.units)), 50)
-			q.units = append(q.units, consumequeue.Unit{Offset: from, Size: int32(to - from), TagsCode: message.TagsCode([]byte("TagA"))})
+			q.units = append(q.units, queue.Unit{Offset: from, Size: int32(to - from), TagsCode: message.TagsCode([]byte("TagA"))})
 		}
 		return l, qs
 	}
-	blank := consumequeue.Unit{Size: 1<<31 - 1}
+	blank := queue.Unit{Size: 1<<31 - 1}
 	for name, c := range map[string]struct {
 		damage func(l *memLog, qs *memQueues)
 		want   []string
@@ -283,7 +283,7 @@ func TestUnits(t *testing.T) {
 		"a size":          {func(_ *memLog, q *memQueues) { (*q)[0].units[50].Size++ }, []string{"2 Topic/0 unit 50: size"}},
 		"tags":            {func(_ *memLog, q *memQueues) { (*q)[0].units[50].TagsCode++ }, []string{"2 Topic/0 unit 50: tagsCode"}},
 		"a blank":         {func(_ *memLog, q *memQueues) { (*q)[0].units[50] = blank }, []string{"3 Topic/0 unit 50:"}},
-		"zeros":           {func(_ *memLog, q *memQueues) { (*q)[0].units[0] = consumequeue.Unit{} }, []string{"3 Topic/0 unit 0:"}},
+		"zeros":           {func(_ *memLog, q *memQueues) { (*q)[0].units[0] = queue.Unit{} }, []string{"3 Topic/0 unit 0:"}},
 		"the last gone":   {func(_ *memLog, q *memQueues) { (*q)[1].units = (*q)[1].units[:124] }, []string{"3 Topic/1 unit 124:"}},
 		"a stray":         {func(l *memLog, q *memQueues) { (*q)[1].units = append((*q)[1].units, (*q)[1].units[3]) }, []string{"4 Topic/1 unit 125: offset"}},
 		"one too many":    {func(l *memLog, q *memQueues) { (*q)[1].units = append((*q)[1].units, blank) }, nil},
@@ -293,7 +293,7 @@ func TestUnits(t *testing.T) {
 			*q = append(*q, &memQueue{topic: "%LMQ%New", units: (*q)[0].units[5:9]})
 		}, nil},
 		"outlived": {func(_ *memLog, q *memQueues) {
-			*q = append(*q, &memQueue{topic: "Old", units: []consumequeue.Unit{{Offset: -1, Size: 5}}})
+			*q = append(*q, &memQueue{topic: "Old", units: []queue.Unit{{Offset: -1, Size: 5}}})
 		}, nil},
 		"a rotten record": {func(l *memLog, q *memQueues) { l.data[(*q)[0].units[50].Offset+90] ^= 1 }, []string{"bodyCRC"}},
 		"a twin": {func(l *memLog, q *memQueues) {

@@ -6,7 +6,7 @@
 //	  checksums of the bytes before and after         ── differ?                          HISTORY_DIFFERS
 //	  fetch a piece of complete records                  ── not sound, not at their place?   SOURCE_DAMAGED
 //	  its checksum, asked for apart                   ── differs?                         SOURCE_CHANGED
-//	  commitlog.Overwrite: the old bytes kept, the new ones durable ─▶ dispatch.Mend: units ─▶ flush
+//	  commitlog.Overwrite: the old bytes kept, the new ones durable ─▶ derived.Mend: units ─▶ flush
 //
 // Pieces are done one by one, each for good; a refusal leaves the rest of its range as it is and goes on with the next range.
 // The histories agree by their epochs; where both are RocketMQ's (epoch 0, without a name) the equal bytes around the damage,

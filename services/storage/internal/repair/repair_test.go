@@ -18,9 +18,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
-	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/repair"
@@ -33,8 +33,8 @@ type store struct {
 	t        *testing.T
 	fs       *memfs.FS
 	log      *commitlog.Log
-	queues   *consumequeue.Set
-	dispatch *dispatch.Dispatcher
+	queues   *queue.Set
+	dispatch *derived.Dispatcher
 	epochs   epoch.List
 	said     bytes.Buffer // what repairs log
 }
@@ -71,9 +71,9 @@ func (s *store) open() {
 	var err error
 	s.log, r, err = commitlog.Open(s.fs, "/s", commitlog.Options{FileSize: fileSize, BootID: "boot"})
 	must(s.t, err)
-	s.queues, err = consumequeue.Open(s.fs, "/s", consumequeue.Options{FileSize: 2000, Clean: r.Clean, Checkpoint: s.log.Checkpoint()})
+	s.queues, err = queue.Open(s.fs, "/s", queue.Options{FileSize: 2000, Clean: r.Clean, Checkpoint: s.log.Checkpoint()})
 	must(s.t, err)
-	s.dispatch, err = dispatch.New(dispatch.Options{}, s.log, s.queues)
+	s.dispatch, err = derived.New(derived.Options{}, s.log, s.queues)
 	must(s.t, err)
 }
 
@@ -351,18 +351,18 @@ func TestRepairOfARange(t *testing.T) {
 func TestRepairOfUnits(t *testing.T) {
 	well, _ := newStore(t)
 	sick := well.rotten()
-	one := func(id int32, at int64) consumequeue.Unit {
-		var u [1]consumequeue.Unit
+	one := func(id int32, at int64) queue.Unit {
+		var u [1]queue.Unit
 		_, err := sick.queues.Lookup("Topic", id).Read(at, u[:])
 		must(t, err)
 		return u[0]
 	}
-	never := func(consumequeue.Unit) bool { return false }
+	never := func(queue.Unit) bool { return false }
 	for _, w := range []struct {
 		id int32
 		at int64
-		u  consumequeue.Unit
-	}{{0, 0, consumequeue.Unit{Offset: 1 << 40, Size: 5}}, {0, 99, one(0, 7)}, {1, 40, consumequeue.Unit{Size: 1<<31 - 1}}} {
+		u  queue.Unit
+	}{{0, 0, queue.Unit{Offset: 1 << 40, Size: 5}}, {0, 99, one(0, 7)}, {1, 40, queue.Unit{Size: 1<<31 - 1}}} {
 		want := one(w.id, w.at)
 		if did, err := sick.queues.Mend([]byte("Topic"), w.id, w.at, w.u, never); !did || err != nil {
 			t.Fatalf("%+v: %v, %v", w, did, err)
@@ -383,7 +383,7 @@ func TestRepairOfUnits(t *testing.T) {
 	if err != nil || sum.Left != 1 || errdefs.ReasonOf(all[0].Err) != "UNIT_WITHOUT_RECORD" {
 		t.Errorf("%+v, %+v, %v", sum, all, err)
 	}
-	if _, err := sick.queues.Mend([]byte("Topic"), 1, 500, one(1, 7), never); !errors.Is(err, consumequeue.ErrQueueGap) {
+	if _, err := sick.queues.Mend([]byte("Topic"), 1, 500, one(1, 7), never); !errors.Is(err, queue.ErrQueueGap) {
 		t.Errorf("over a gap: %v", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
@@ -113,8 +113,8 @@ func (s *Store) mayLag(g *Get, queued int64) bool {
 }
 
 // collect fills r.Records and moves r.Next.
-func (s *Store) collect(ctx context.Context, q *consumequeue.Queue, g *Get, r *GetResult) error {
-	var units [64]consumequeue.Unit
+func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResult) error {
+	var units [64]queue.Unit
 	used := 0
 	for scanned := 0; scanned < maxScan && r.Next < r.Max && ctx.Err() == nil; {
 		want := min(int64(len(units)), r.Max-r.Next)
@@ -153,7 +153,7 @@ func (s *Store) collect(ctx context.Context, q *consumequeue.Queue, g *Get, r *G
 	return ctx.Err()
 }
 
-func fmtQueue(err error, q *consumequeue.Queue, at int64) error {
+func fmtQueue(err error, q *queue.Queue, at int64) error {
 	if e := errdefs.As(err); e != nil {
 		return e.With("topic", q.Topic()).With("queue_id", q.ID()).With("queue_offset", at)
 	}
@@ -182,7 +182,7 @@ func (s *Store) record(offset int64, size int) (Record, error) {
 
 // bounds are the first and the next queue offset of what lies completely below readable. Right after a restart a queue may
 // hold units beyond it.
-func bounds(q *consumequeue.Queue, readable int64) (lo, hi int64, err error) {
+func bounds(q *queue.Queue, readable int64) (lo, hi int64, err error) {
 	lo, hi = q.Min(), q.Max()
 	if hi <= lo {
 		return lo, hi, nil
@@ -207,8 +207,8 @@ func bounds(q *consumequeue.Queue, readable int64) (lo, hi int64, err error) {
 }
 
 // unitEnd is the log offset behind the message of the unit, 0 where there is none.
-func unitEnd(q *consumequeue.Queue, at int64) (int64, error) {
-	var u [1]consumequeue.Unit
+func unitEnd(q *queue.Queue, at int64) (int64, error) {
+	var u [1]queue.Unit
 	if _, err := q.Read(at, u[:]); err != nil || u[0].Blank() {
 		return 0, err
 	}

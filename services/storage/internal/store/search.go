@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
@@ -44,8 +44,8 @@ func (s *Store) SearchOffset(topic string, queueID int32, storeTime int64) (offs
 }
 
 // storedFrom returns the first unit of [at, end) whose message can be read, and its store time; end where there is none.
-func (s *Store) storedFrom(q *consumequeue.Queue, at, end int64) (int64, int64, error) {
-	var units [16]consumequeue.Unit
+func (s *Store) storedFrom(q *queue.Queue, at, end int64) (int64, int64, error) {
+	var units [16]queue.Unit
 	for at < end {
 		n, err := q.Read(at, units[:min(int64(len(units)), end-at)])
 		if err != nil {
@@ -65,7 +65,7 @@ func (s *Store) storedFrom(q *consumequeue.Queue, at, end int64) (int64, int64, 
 }
 
 // storeTime reads when the unit's message was stored; false where it is not in the log any more, or is damaged.
-func (s *Store) storeTime(u consumequeue.Unit) (int64, bool, error) {
+func (s *Store) storeTime(u queue.Unit) (int64, bool, error) {
 	if u.Blank() {
 		return 0, false, nil
 	}

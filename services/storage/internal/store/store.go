@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
@@ -41,8 +41,8 @@ type Replicas interface {
 
 // Queues are the consume queues.
 type Queues interface {
-	Lookup(topic string, queueID int32) *consumequeue.Queue
-	List() []*consumequeue.Queue
+	Lookup(topic string, queueID int32) *queue.Queue
+	List() []*queue.Queue
 	// Batched reports whether the topic's messages are packed in batches, which have no queues here.
 	Batched(topic string) bool
 }

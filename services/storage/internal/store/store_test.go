@@ -15,8 +15,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
-	"github.com/tandemlog/tandem/services/storage/internal/dispatch"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
@@ -63,8 +63,8 @@ func (g *guard) Leave()               {}
 type rig struct {
 	fs     *memfs.FS
 	log    *commitlog.Log
-	queues *consumequeue.Set
-	disp   *dispatch.Dispatcher
+	queues *queue.Set
+	disp   *derived.Dispatcher
 	slaves *slaves
 	guard  *guard
 	*store.Store
@@ -83,10 +83,10 @@ func (r *rig) open(t *testing.T, o store.Options) {
 	if r.log, _, err = commitlog.Open(r.fs, "data", commitlog.Options{FileSize: fileSize, SyncFlush: o.SyncFlush, BootID: "b"}); err != nil {
 		t.Fatal(err)
 	}
-	if r.queues, err = consumequeue.Open(r.fs, "data", consumequeue.Options{FileSize: 2000}); err != nil {
+	if r.queues, err = queue.Open(r.fs, "data", queue.Options{FileSize: 2000}); err != nil {
 		t.Fatal(err)
 	}
-	if r.disp, err = dispatch.New(dispatch.Options{}, r.log, r.queues); err != nil {
+	if r.disp, err = derived.New(derived.Options{}, r.log, r.queues); err != nil {
 		t.Fatal(err)
 	}
 	o.StoreHost = netip.MustParseAddrPort("10.1.2.3:10911")

@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue/queuefile"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 // maxOpen bounds the queue files that are open at a time.
@@ -72,14 +72,14 @@ func (f *folder) openQueues() (*queueFiles, error) {
 			s.size = max(s.size, file.Size)
 		}
 	}
-	s.size = max(s.size, consumequeue.UnitSize) // a crash may leave nothing but empty files
+	s.size = max(s.size, queue.UnitSize) // a crash may leave nothing but empty files
 	for _, d := range found {
 		q := &queueFile{set: s, topic: d.Topic, id: d.ID, start: -1}
 		for _, file := range d.Files {
 			name := filepath.Join("consumequeue", d.Topic, strconv.Itoa(int(d.ID)), mappedfile.Name(file.Start))
 			var err error
 			switch {
-			case file.Start%s.size != 0 || s.size%consumequeue.UnitSize != 0:
+			case file.Start%s.size != 0 || s.size%queue.UnitSize != 0:
 				err = f.damaged(name, "the name or the length does not fit the queue file size %d", s.size)
 			case file.Size < s.size && f.r.Clean && f.state.summary == nil:
 				err = f.note(name, "has %d bytes, the others have %d: the next start completes it from the log", file.Size, s.size)
@@ -133,7 +133,7 @@ func (q *queueFile) Min() int64 {
 	if len(q.starts) == 0 {
 		return 0
 	}
-	return q.starts[0] / consumequeue.UnitSize
+	return q.starts[0] / queue.UnitSize
 }
 
 // Max implements Queue.
@@ -141,12 +141,12 @@ func (q *queueFile) Max() int64 {
 	if len(q.starts) == 0 {
 		return 0
 	}
-	return (q.starts[len(q.starts)-1] + q.set.size) / consumequeue.UnitSize
+	return (q.starts[len(q.starts)-1] + q.set.size) / queue.UnitSize
 }
 
 // Read implements Queue.
-func (q *queueFile) Read(from int64, dst []consumequeue.Unit) (int, error) {
-	pos := from * consumequeue.UnitSize
+func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {
+	pos := from * queue.UnitSize
 	start := pos - pos%max(q.set.size, 1)
 	if _, ok := slices.BinarySearch(q.starts, start); !ok {
 		return 0, nil
@@ -154,13 +154,13 @@ func (q *queueFile) Read(from int64, dst []consumequeue.Unit) (int, error) {
 	if err := q.turnTo(start); err != nil || q.file == nil {
 		return 0, err
 	}
-	n := min(int64(len(dst)), (start+q.set.size-pos)/consumequeue.UnitSize)
-	b := make([]byte, n*consumequeue.UnitSize)
+	n := min(int64(len(dst)), (start+q.set.size-pos)/queue.UnitSize)
+	b := make([]byte, n*queue.UnitSize)
 	if err := readAll(q.file, b, pos-start); err != nil {
 		return 0, fmt.Errorf("read queue file: %w", err)
 	}
 	for i := range n {
-		dst[i] = consumequeue.DecodeUnit(b[i*consumequeue.UnitSize:])
+		dst[i] = queue.DecodeUnit(b[i*queue.UnitSize:])
 	}
 	return int(n), nil
 }

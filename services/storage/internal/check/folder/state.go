@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/overwrite"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue"
-	"github.com/tandemlog/tandem/services/storage/internal/consumequeue/summary"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -265,7 +265,7 @@ func (f *folder) judgeSummary(queues *queueFiles) error {
 		}
 		q := queues.by[e.Topic][e.ID]
 		if q != nil {
-			var last [1]consumequeue.Unit
+			var last [1]queue.Unit
 			if _, err := q.Read(e.Max-1, last[:]); err != nil {
 				return err
 			}

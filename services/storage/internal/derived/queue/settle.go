@@ -1,0 +1,237 @@
+package queue
+
+import (
+	"fmt"
+	"log/slog"
+)
+
+// Resume says where the log must be read from, given the log's first offset and its end: from the result on every
+// message has to be gathered, though it may have been before. What the queues have of messages behind the end is truncated.
+func (s *Set) Resume(first, end int64) (int64, error) {
+	s.writing.Lock()
+	s.first, s.logEnd = first, end
+	if s.o.Taken && s.o.Clean && s.built == 0 {
+		s.built = end
+	}
+	from := s.resume
+	beyond := from > end
+	for _, q := range s.all() {
+		beyond = beyond || q.doneEnd > end
+	}
+	s.writing.Unlock()
+	if err := s.truncateUnclaimed(first, end); err != nil {
+		return None, err
+	}
+	if beyond {
+		s.o.Log.Warn("the queues are ahead of the log and are truncated", slog.Int64("dispatched", from), slog.Int64("log_end", end))
+		if err := s.Truncate(end); err != nil {
+			return None, err
+		}
+	}
+	if err := s.CorrectMin(first); err != nil {
+		return None, err
+	}
+	return max(min(from, end), first), nil
+}
+
+// Settle is called when the queues have caught up with the readable part of the log. It zeroes the bytes behind the end of each queue, which
+// are not part of it. A queue of which the log has no message keeps its old units, which hold its next queue offset. Until the entire log
+// is read, a queue whose units point into the rest of the log stays unknown: otherwise readers would skip messages that follow.
+func (s *Set) Settle(complete bool) error {
+	s.flushing.Lock()
+	defer s.flushing.Unlock()
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if err := s.spill(); err != nil {
+		return err
+	}
+	for _, q := range s.all() {
+		if err := q.settle(complete); err != nil {
+			return fmt.Errorf("settle queue %s/%d: %w", q.topic, q.id, err)
+		}
+	}
+	s.logOthers()
+	return nil
+}
+
+func (q *Queue) settle(complete bool) error {
+	if !q.old {
+		return nil
+	}
+	if !complete && !q.known && q.row.Any() {
+		if ahead, err := q.ahead(); ahead || err != nil {
+			return err
+		}
+	}
+	q.old = false
+	switch {
+	case q.set.Batched(q.topic) && q.row.Any(): // a broker would not start beside it, so it is not a broker's
+		q.set.saved = None // the summary names it
+		return q.truncate(0)
+	case !q.known && !q.row.Any():
+		return nil
+	case !q.known:
+		return q.judge()
+	case IsLight(q.topic):
+		return q.join()
+	}
+	return q.shorten(q.next)
+}
+
+// CorrectMin sets the Min of every queue for a log that begins at first (RocketMQ: correctMinOffset).
+func (s *Set) CorrectMin(first int64) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.first = first
+	for _, q := range s.all() {
+		if !q.known || q.min == q.max {
+			continue
+		}
+		lo := q.max
+		if q.doneEnd > s.first {
+			u, err := q.unit(q.min)
+			if err != nil {
+				return fmt.Errorf("correct first offset of queue %s/%d: %w", q.topic, q.id, err)
+			}
+			if !u.Blank() && u.Offset >= s.first {
+				continue
+			}
+			if lo, err = q.search(q.min, q.max, s.first); err != nil {
+				return fmt.Errorf("correct first offset of queue %s/%d: %w", q.topic, q.id, err)
+			}
+		}
+		q.mu.Lock()
+		q.min = lo
+		q.mu.Unlock()
+	}
+	return nil
+}
+
+// Truncate removes every unit of a message that ends after the log offset; the log must have been truncated there first. What
+// is gathered is forgotten. On return the truncation is durable and the summary knows it. 0 removes all queues.
+func (s *Set) Truncate(offset int64) error { return s.truncate(offset, offset) }
+
+// Reset removes all queues, for a log that was emptied and goes on at the log offset start. Those that another program has made keep the
+// units of messages in front of it, for their number.
+func (s *Set) Reset(start int64) error { return s.truncate(0, start) }
+
+func (s *Set) truncate(offset, others int64) error {
+	s.flushing.Lock()
+	defer s.flushing.Unlock()
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.discard()
+	s.built, s.logEnd = min(s.built, others), min(s.logEnd, others)
+	if err := s.spill(); err != nil {
+		return err
+	}
+	if err := s.truncateOthers(others); err != nil {
+		return err
+	}
+	truncations, err := s.planTruncation(offset)
+	if err != nil {
+		return err
+	}
+	lowered := max(s.dispatched, s.saved) > offset // saved alone: the one before could not be saved
+	if len(truncations) == 0 && !lowered {
+		return s.syncNames()
+	}
+	s.dispatched = min(s.dispatched, offset)
+	s.resume = min(s.resume, offset)
+	s.stamp = 0
+	if s.owed > others {
+		s.owed = 0
+	}
+	if err := s.syncAll(s.takeDirty()); err != nil { // the summary claims what stays
+		return s.fail(err)
+	}
+	if err := s.saveTruncation(truncations); err != nil {
+		return err
+	}
+	for q, at := range truncations {
+		if err := q.truncate(at); err != nil {
+			return s.fail(fmt.Errorf("truncate queue %s/%d: %w", q.topic, q.id, err))
+		}
+	}
+	if err := s.syncAll(s.takeDirty()); err != nil {
+		return s.fail(err)
+	}
+	s.o.Log.Info("consume queues truncated", slog.Int64("offset", offset), slog.Int("queues", len(truncations)))
+	return nil
+}
+
+// planTruncation finds the new length of every queue that is too long.
+func (s *Set) planTruncation(offset int64) (map[*Queue]int64, error) {
+	truncations := map[*Queue]int64{}
+	for _, q := range s.all() {
+		switch {
+		case q.other():
+		case offset == 0:
+			truncations[q] = 0
+		case q.known && q.doneEnd > offset:
+			at, err := q.search(q.min, q.max, offset)
+			if err == nil {
+				at, err = q.clear(q.min, at, offset)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("truncate queue %s/%d: %w", q.topic, q.id, err)
+			}
+			truncations[q] = at
+		}
+	}
+	return truncations, nil
+}
+
+// clear lowers at, but not below lo, by the unit of a message that the truncation splits, which should not happen.
+func (q *Queue) clear(lo, at, offset int64) (int64, error) {
+	for at > lo {
+		u, err := q.unit(at - 1)
+		if err != nil || (!u.Blank() && u.End() <= offset) {
+			return at, err
+		}
+		at--
+	}
+	return at, nil
+}
+
+// saveTruncation writes the lengths after the truncation before it is made, twice, so that the backup knows it too.
+func (s *Set) saveTruncation(truncations map[*Queue]int64) error {
+	u := s.summarize()
+	u.Dispatched = max(u.Dispatched, 0)
+	kept := u.Queues[:0]
+	for _, e := range u.Queues {
+		if at, ok := truncations[s.topics[e.Topic][e.ID]]; ok {
+			e.Max, e.Min = at, min(e.Min, at)
+		}
+		if e.Max > 0 {
+			kept = append(kept, e)
+		}
+	}
+	u.Queues = kept
+	if s.dispatched == None { // nothing to claim yet: the queues are built from the log's start anyway
+		return nil
+	}
+	for range 2 {
+		if err := u.Save(s.fsys, s.root); err != nil {
+			return err //nolint:wrapcheck // says what it did
+		}
+	}
+	s.saved = u.Dispatched
+	return nil
+}
+
+func (q *Queue) truncate(at int64) error {
+	if at == 0 {
+		q.next, q.written, q.lastEnd, q.doneEnd, q.searched = 0, 0, 0, 0, None
+		q.show(0, 0, false)
+		return q.row.Clear() //nolint:wrapcheck // says what it did
+	}
+	q.next, q.searched = at, None
+	q.show(min(q.min, at), at, true)
+	if err := q.shorten(at); err != nil {
+		return err
+	}
+	end, err := q.endBefore(at)
+	q.lastEnd, q.doneEnd = end, end
+	return err
+}
