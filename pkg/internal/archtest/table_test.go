@@ -84,7 +84,7 @@ func table() map[string]string {
 		"services/storage/internal/derived/queue/summary":   "durable vfs",
 		"services/storage/internal/derived/queue/unit":      "",
 		"services/storage/internal/keyindex":                "mappedfile vfs",
-		"services/storage/internal/derived":                 "message watermark derived/queue",
+		"services/storage/internal/derived":                 "message watermark vfs derived/queue",
 		"services/storage/internal/schedule":                "",
 		"services/storage/internal/replication":             "replication/wire replication/link replication/acks watermark backoff",
 		"services/storage/internal/replication/wire":        "",

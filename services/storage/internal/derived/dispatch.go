@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -34,9 +35,7 @@ var ErrFileSize = errdefs.New(errdefs.FailedPrecondition, "FILE_SIZE_DIFFERS", "
 // called, exactly once. The marks are replaced when the log is truncated; the old ones are closed with watermark.ErrTruncated
 // after that.
 type Log interface {
-	View(offset int64, limit int) (b []byte, release func(), err error)
-	FirstOffset() int64
-	FileSize() int64
+	Viewer
 	// OwnFrom returns the offset from which on this process made all records itself.
 	OwnFrom() int64
 	Written() *watermark.Mark
@@ -86,12 +85,13 @@ type Options struct {
 	Meter metric.Meter // may be nil
 }
 
-// Dispatcher builds the queues. Its methods may be called concurrently, CatchUp while Run runs too.
+// Dispatcher builds the queues and the indexes. Its methods may be called concurrently, CatchUp while Run runs too.
 type Dispatcher struct {
 	o       Options
 	log     Log
 	queues  Queues
 	metrics *metrics
+	feeds   []*Feed
 
 	mu              sync.Mutex // held for one window of the log; guards what follows
 	begun           bool
@@ -111,6 +111,8 @@ type Dispatcher struct {
 
 	markMu sync.Mutex
 	mark   *watermark.Mark
+	// examined is the value of Readable that the queues have caught up with; unlike mark it may be inside a record.
+	examined atomic.Pointer[watermark.Mark]
 }
 
 // New makes a Dispatcher. Nothing is read before CatchUp or Run.
@@ -121,10 +123,12 @@ func New(o Options, log Log, queues Queues) (*Dispatcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Dispatcher{
+	d := &Dispatcher{
 		o: o, log: log, queues: queues, metrics: m, mark: watermark.New(0), reported: none,
 		bad: badSpot{at: none}, interrupt: func() {},
-	}, nil
+	}
+	d.examined.Store(watermark.New(0))
+	return d, nil
 }
 
 // Dispatched returns the mark of the log offset below which every message is in its queue. It is replaced, and the old
@@ -144,6 +148,20 @@ func (d *Dispatcher) CatchUp(ctx context.Context, to int64) error {
 
 // Run dispatches what becomes readable until ctx ends; then it returns nil. Any other end is an error.
 func (d *Dispatcher) Run(ctx context.Context) error {
+	gauges := observeIndexes(d.o.Meter, d.Indexes)
+	gauges.LogErr(d.o.Log)
+	ctx, cancel := context.WithCancel(ctx)
+	var feeds sync.WaitGroup
+	for _, f := range d.feeds {
+		feeds.Go(func() { f.run(ctx) })
+	}
+	err := d.runQueues(ctx)
+	cancel()
+	feeds.Wait()
+	return cmp.Or(err, gauges.Close())
+}
+
+func (d *Dispatcher) runQueues(ctx context.Context) error {
 	waiting, cancel := context.WithCancel(ctx)
 	defer func() { cancel() }()
 	full := false
@@ -238,6 +256,7 @@ func (d *Dispatcher) stretch(to int64) (need int64, more bool, err error) {
 		}
 		d.settled, d.complete = true, complete
 	}
+	d.examined.Load().Advance(to)
 	return need, false, nil
 }
 
@@ -279,7 +298,13 @@ func (d *Dispatcher) begin() error {
 
 // Finish dispatches all that the log holds, readable or not, as the next program that opens the folder may expect it. Run has returned, and
 // there are no more appends. The result is the log offset from which on messages lack their units; the log's end when none does.
+// The indexes follow the queues, and are flushed.
 func (d *Dispatcher) Finish(ctx context.Context) (int64, error) {
+	defer func() {
+		for _, f := range d.feeds {
+			f.finish(ctx)
+		}
+	}()
 	end := d.log.Written().Load()
 	if _, err := d.advance(ctx, end); err != nil {
 		d.mu.Lock()
@@ -345,6 +370,7 @@ func (d *Dispatcher) Truncated(to int64) error {
 			d.moveTo(min(d.done, to))
 			d.held = min(d.held, to)
 		}
+		d.truncateIndexes(to)
 		return nil
 	})
 }
@@ -367,6 +393,7 @@ func (d *Dispatcher) Reset(start int64) error {
 		}
 		d.begun, d.held = true, start
 		d.moveTo(start)
+		d.truncateIndexes(0)
 		return nil
 	})
 }
@@ -386,5 +413,6 @@ func (d *Dispatcher) moveTo(pos int64) {
 	if old != nil {
 		old.Close(watermark.ErrTruncated)
 	}
+	d.examined.Swap(watermark.New(pos)).Close(watermark.ErrTruncated)
 	d.interrupt()
 }

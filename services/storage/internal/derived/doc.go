@@ -1,4 +1,5 @@
-// Package derived follows the log's Readable mark and builds what is derived from the log: the consume queues.
+// Package derived follows the log's Readable mark and builds what is derived from the log: the consume queues,
+// and a list of indexes.
 //
 //	log ~> Readable                    Gather            Commit
 //	  [ record | record | half.. ] -- per message ---> ---- per stretch ---> queues ~> Dispatched
@@ -19,9 +20,16 @@
 //
 // A full disk is waited out by Run; every other error of the queues ends it.
 //
+// Puts need the queues, so a start and a truncation wait for them. They wait for no Index: each one has a Feed, which
+// follows Dispatched from the index's own resume point, and truncates, drops and retries in the background. Readers go
+// through Feed.Read, which never shows them an index that is behind or wrong. A new index is a package below this one
+// and a call of Dispatcher.Add.
+//
+//	Dispatched ~> Feed -- Add, per record; Commit, per MiB or 20 ms; Flush, every 30 s --> Index
+//
 // RocketMQ's names: ReputMessageService, CommitLogDispatcherBuildConsumeQueue, DispatchRequest,
 // CommitLog#checkMessageAndReturnSize, rollNextFile.
 //
-// What this package does not do: it holds no files, builds no key index, delivers no delayed messages, and builds neither
+// What this package does not do: it holds no files, delivers no delayed messages, and builds neither
 // the queues of inner batches nor light queues (LMQ): Units.Skip gets the messages that belong there.
 package derived

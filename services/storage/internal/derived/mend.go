@@ -17,9 +17,11 @@ type Mender interface {
 
 // Mend rewrites the wrong units of the records in [from, to), after the log or a queue was damaged there and the log is sound again. from is
 // the start of a record. It returns how many units it wrote. Records after Dispatched are left to Run, which tries again where it stopped.
+// The indexes are built anew from there on.
 func (d *Dispatcher) Mend(m Mender, from, to int64) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.truncateIndexes(from)
 	if !d.begun {
 		return 0, nil // all is still to come
 	}

@@ -1,0 +1,303 @@
+package derived
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+)
+
+const (
+	// gatherTime is how long records gather before an index gets them, so that a put wakes no further goroutine. A
+	// reader ends it.
+	gatherTime = 20 * time.Millisecond
+	flushEvery = 30 * time.Second
+	maxPause   = time.Minute     // between two attempts of an index that fails
+	patience   = 2 * time.Second // of a reader, and of a stop, with an index that is behind
+)
+
+// Feed hands the records below Dispatched to one Index, in a goroutine of its own. Only readers of the index and a
+// stop wait for it.
+type Feed struct {
+	d     *Dispatcher
+	name  string
+	index Index
+	log   *slog.Logger
+	wake  chan struct{}
+
+	// Of the goroutine that feeds.
+	pos         int64 // log offset of the next record
+	uncommitted bool
+	flushAt     time.Time // zero: all is flushed
+
+	mu         sync.Mutex // never held across a call of the index
+	started    bool
+	stale      bool  // Resume is due
+	truncateAt int64 // none: no truncation is due
+	dropAt     int64 // 0: nothing to drop
+	version    int64 // grows whenever what the index holds may have become wrong
+	indexed    int64 // all records below are visible; none: the index must not be read
+	err        error
+	changed    chan struct{} // closed and replaced after each step
+	interrupt  func()        // ends the wait for the log
+}
+
+// IndexState says how far an index is.
+type IndexState struct {
+	Name    string
+	Started bool
+	Lag     int64 // bytes of the log that the queues have and the index lacks
+	Err     error // of the last attempt
+}
+
+// State returns the state of the index.
+func (f *Feed) State() IndexState {
+	first, dispatched := f.d.log.FirstOffset(), f.d.Dispatched().Load()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return IndexState{Name: f.name, Started: f.started, Lag: max(dispatched-max(f.indexed, first), 0), Err: f.err}
+}
+
+// request changes what is due and wakes the goroutine.
+func (f *Feed) request(change func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change()
+	f.interrupt()
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+// invalidate keeps readers away until the next step. f.mu is held.
+func (f *Feed) invalidate() {
+	f.version++
+	f.indexed = none
+}
+
+// Read calls read once the index has every record that is readable now; ErrIndexBehind when that takes more than two
+// seconds. It calls read again when the index was truncated meanwhile, and after ErrIndexDamaged, for which the index
+// is resumed. While the log is empty it does not call read.
+func (f *Feed) Read(ctx context.Context, read func() error) error {
+	wait, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for wait.Err() == nil {
+		if f.d.examined.Load().Wait(wait, f.d.log.Readable().Load()) != nil {
+			continue
+		}
+		target := f.d.Dispatched().Load()
+		if target <= f.d.log.FirstOffset() {
+			return nil
+		}
+		version, ok := f.await(wait, target)
+		if !ok {
+			continue
+		}
+		err := read()
+		f.mu.Lock()
+		valid := version == f.version
+		f.mu.Unlock()
+		if valid && !errors.Is(err, ErrIndexDamaged) {
+			return err
+		}
+		if valid {
+			f.log.Warn("the index is damaged and is compared with the log", slog.Any("error", err))
+			f.request(func() { f.stale = true; f.invalidate() })
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	state := f.State()
+	behind := ErrIndexBehind.With("index", f.name).With("lag_bytes", state.Lag)
+	if state.Err != nil {
+		return behind.WithMsg("the index cannot be built: %v", state.Err)
+	}
+	return behind
+}
+
+// await waits until the index has reached the log offset target, and returns its version then.
+func (f *Feed) await(ctx context.Context, target int64) (version int64, ok bool) {
+	for asked := false; ; asked = true {
+		f.mu.Lock()
+		version, indexed, changed := f.version, f.indexed, f.changed
+		f.mu.Unlock()
+		if indexed >= min(target, f.d.Dispatched().Load()) {
+			return version, true
+		}
+		if !asked {
+			f.request(func() { f.started = true })
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return 0, false
+		}
+	}
+}
+
+// run feeds the index until ctx ends.
+func (f *Feed) run(ctx context.Context) {
+	for retry := pause; ctx.Err() == nil; {
+		dispatched := f.d.Dispatched()
+		seen := dispatched.Load()
+		more, err := f.step(ctx)
+		switch {
+		case errors.Is(err, errTruncated):
+			sleep(ctx, gatherTime)
+		case vfs.IsScarce(err):
+			sleep(ctx, pause)
+		case err != nil:
+			sleep(ctx, retry)
+			retry = min(2*retry, maxPause)
+		case !more:
+			retry = pause
+			f.idle(ctx, dispatched, seen)
+		}
+	}
+}
+
+// idle waits for a request, for the next flush, or until records after the log offset seen have gathered.
+func (f *Feed) idle(ctx context.Context, dispatched *watermark.Mark, seen int64) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	f.mu.Lock()
+	f.interrupt = cancel
+	started := f.started
+	f.mu.Unlock()
+	select {
+	case <-f.wake:
+		return
+	default:
+	}
+	if !started {
+		<-ctx.Done()
+	} else if dispatched.WaitUntil(ctx, seen+1, f.flushAt) == nil {
+		sleep(ctx, gatherTime)
+	}
+}
+
+// step does what is due and one window of the log, and publishes the result. more: another step is due at once.
+func (f *Feed) step(ctx context.Context) (more bool, err error) {
+	f.mu.Lock()
+	started, stale, truncateAt, dropAt, version := f.started, f.stale, f.truncateAt, f.dropAt, f.version
+	f.mu.Unlock()
+	// An empty log is no reason to remove an index: its files may be on a disk that is not mounted.
+	if !started || stale && f.d.Dispatched().Load() <= f.d.log.FirstOffset() {
+		return false, nil
+	}
+	err = f.align(ctx, stale, truncateAt, dropAt)
+	aligned := err == nil
+	if aligned {
+		more, err = f.advance()
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if aligned && version == f.version {
+		f.stale, f.truncateAt = false, none
+		if f.dropAt == dropAt {
+			f.dropAt = 0
+		}
+		if !f.uncommitted {
+			f.indexed = f.pos
+		}
+	}
+	if !aligned || err != nil && !vfs.IsScarce(err) && !errors.Is(err, errTruncated) {
+		f.stale = true
+		f.invalidate()
+	}
+	if ctx.Err() == nil && !errors.Is(err, errTruncated) {
+		f.report(err)
+	}
+	close(f.changed)
+	f.changed = make(chan struct{})
+	return more, err
+}
+
+// report logs when the index begins and ceases to fail. f.mu is held.
+func (f *Feed) report(err error) {
+	switch {
+	case err != nil && f.err == nil:
+		f.log.Error("the index cannot be written and is tried again; puts and queues go on", slog.Any("error", err))
+	case err == nil && f.err != nil:
+		f.log.Info("the index is written again")
+	}
+	f.err = err
+}
+
+// align makes the index agree with both ends of the log.
+func (f *Feed) align(ctx context.Context, stale bool, truncateAt, dropAt int64) error {
+	log := f.d.log
+	if stale {
+		pos, err := f.index.Resume(ctx, Records{log, func() int64 { return log.Written().Load() }})
+		if err != nil {
+			return err
+		}
+		f.pos, f.uncommitted = pos, false
+	}
+	if truncateAt != none && truncateAt < f.pos {
+		if err := f.index.Truncate(ctx, truncateAt); err != nil {
+			return err
+		}
+		f.pos = truncateAt
+	}
+	if dropAt > 0 {
+		return f.index.DropBefore(min(dropAt, log.FirstOffset()))
+	}
+	return nil
+}
+
+// advance adds and commits one window of the log, and flushes when it is time.
+func (f *Feed) advance() (more bool, err error) {
+	to := f.d.Dispatched().Load()
+	if f.pos = max(f.pos, f.d.log.FirstOffset()); !f.uncommitted && f.pos < to {
+		next, err := Records{f.d.log, func() int64 { return to }}.Scan(f.pos, f.index.Add)
+		if err != nil { // the log is losing one of its ends
+			return false, errTruncated.Wrap(err)
+		}
+		if next == f.pos { // the queues have passed it, so it is damage
+			next = to
+		}
+		f.pos, f.uncommitted = next, true
+	}
+	if f.uncommitted {
+		if err := f.index.Commit(f.pos); err != nil {
+			return false, err
+		}
+		if f.uncommitted = false; f.flushAt.IsZero() {
+			f.flushAt = time.Now().Add(flushEvery)
+		}
+	}
+	if !f.flushAt.IsZero() && !time.Now().Before(f.flushAt) {
+		if err := f.index.Flush(); err != nil {
+			return false, err
+		}
+		f.flushAt = time.Time{}
+	}
+	return f.pos < to, nil
+}
+
+// finish lets the index catch up for a moment, and flushes it. run has returned.
+func (f *Feed) finish(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var err error
+	for more := true; more && ctx.Err() == nil; {
+		more, err = f.step(ctx)
+	}
+	f.mu.Lock()
+	valid := f.indexed != none
+	f.mu.Unlock()
+	if valid {
+		err = errors.Join(err, f.index.Flush())
+	}
+	if state := f.State(); state.Started && (err != nil || state.Lag > 0) {
+		f.log.Warn("the index lacks the last messages: Tandem's next start adds them, RocketMQ's does not",
+			slog.Int64("lag_bytes", state.Lag), slog.Any("error", err))
+	}
+}
