@@ -64,6 +64,12 @@ autoCreateTopicEnable: true
 messageDelayLevel: 1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h
 # records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on
 enabledAppendPropCRC: true
+# build the key index: true, false, or auto: once the folder has one or a search asks for it
+messageIndexEnable: auto
+# slots of an index file, 4 bytes of memory each; 0: as the files, else 5000000
+maxHashSlotNum: 0
+# keys in an index file; 0: as the files, else 20000000. A change of either rebuilds the index
+maxIndexNum: 0
 # time between two signs of life on a link without records
 haSendHeartbeatInterval: 5s
 # silence after which a link is given up; above haSendHeartbeatInterval

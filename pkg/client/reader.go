@@ -52,6 +52,22 @@ func (r *Reader) GetByOffset(ctx context.Context, offset int64) (m *StoredMessag
 	return m, err
 }
 
+// GetByKeyRequest says what to search for; Topic and Key are required.
+type GetByKeyRequest = storagev1.GetByKeyRequest
+
+// GetByKeyResponse is what was found and where to go on.
+type GetByKeyResponse = storagev1.GetByKeyResponse
+
+// GetByKey finds messages of a topic by key or message id, newest first. A node that is still building its key index
+// is passed over; when all are, the error has the class Unavailable and the call can be repeated.
+func (r *Reader) GetByKey(ctx context.Context, req *GetByKeyRequest) (resp *GetByKeyResponse, err error) {
+	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) (err error) {
+		resp, err = n.Msg.GetByKey(ctx, req)
+		return err
+	})
+	return resp, err
+}
+
 // Queues lists the queues of a topic, or all for "", with first and next queue offset.
 func (r *Reader) Queues(ctx context.Context, topic string) (qs []*Queue, err error) {
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) (err error) {

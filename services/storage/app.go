@@ -331,6 +331,7 @@ func (a *app) openRole() error {
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC,
 		Limits: message.Limits{MaxBody: int(c.MaxMessageSize)},
+		Keys:   a.addKeyIndex(),
 		Log:    a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
 	}, a.log, a.master, a.queues, a.topics, a.role)
 	return err
@@ -352,8 +353,11 @@ func (a *app) openServer() error {
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
 		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, MaxMessage: a.maxMessage(), Providers: a.providers(), Ready: a.ready,
 		LargeRequests: []string{storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName},
-		LargeReplies:  []string{storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetByOffset_FullMethodName},
-		SlowCall:      -1, // a put that waits for a slave is no news, one a message would flood the log
+		LargeReplies: []string{
+			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetByOffset_FullMethodName,
+			storagev1.MessageService_GetByKey_FullMethodName,
+		},
+		SlowCall: -1, // a put that waits for a slave is no news, one a message would flood the log
 	})
 	if err != nil {
 		return err

@@ -54,6 +54,11 @@ type Config struct {
 	MessageDelayLevel     string       `yaml:"messageDelayLevel"`
 	AppendPropCRC         bool         `yaml:"enabledAppendPropCRC"`
 
+	// The key index.
+	MessageIndexEnable string `yaml:"messageIndexEnable"`
+	MaxHashSlotNum     int    `yaml:"maxHashSlotNum"`
+	MaxIndexNum        int    `yaml:"maxIndexNum"`
+
 	// Replication.
 	HASendHeartbeatInterval time.Duration `yaml:"haSendHeartbeatInterval"`
 	HAHousekeepingInterval  time.Duration `yaml:"haHousekeepingInterval"`
@@ -126,6 +131,7 @@ func defaultConfig() *Config {
 		MaxMessageSize: message.DefaultMaxBody, DefaultTopicQueueNums: 8, AutoCreateTopicEnable: true,
 		MessageDelayLevel:       message.DefaultDelayLevels,
 		AppendPropCRC:           true,
+		MessageIndexEnable:      indexAuto,
 		HASendHeartbeatInterval: 5 * time.Second, HAHousekeepingInterval: 20 * time.Second,
 		HATransferBatchSize: 32 << 10, HASlaveFallbehindMax: 256 << 20, SlaveTimeout: 5 * time.Second,
 		HA: HA{
@@ -139,6 +145,7 @@ func defaultConfig() *Config {
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
 		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkFailover, c.checkTLS,
+		c.checkIndex,
 	} {
 		if err := check(); err != nil {
 			return err

@@ -29,6 +29,10 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"messageDelayLevel":     "delays of the levels 1, 2, ... of delayed messages",
 	"enabledAppendPropCRC":  "records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on",
 
+	"messageIndexEnable": "build the key index: true, false, or auto: once the folder has one or a search asks for it",
+	"maxHashSlotNum":     "slots of an index file, 4 bytes of memory each; 0: as the files, else 5000000",
+	"maxIndexNum":        "keys in an index file; 0: as the files, else 20000000. A change of either rebuilds the index",
+
 	"haSendHeartbeatInterval": "time between two signs of life on a link without records",
 	"haHousekeepingInterval":  "silence after which a link is given up; above haSendHeartbeatInterval",
 	"haTransferBatchSize":     "largest piece sent to a RocketMQ slave at once",

@@ -74,23 +74,33 @@ func (f *readFlags) start(first, next int64) (int64, error) {
 
 func (a *app) getCommand() *cobra.Command {
 	var f readFlags
+	var k keyFlags
 	offset := int64(-1)
 	cmd := &cobra.Command{
-		Use:   "get --topic TOPIC | --offset OFFSET",
-		Short: "Read messages of a topic, or the record at an offset of the log",
+		Use:   "get --topic TOPIC [--key KEY | --id ID] | --offset OFFSET",
+		Short: "Read messages of a topic, in order or by key, or the record at an offset of the log",
 		Example: "  tandemctl get --topic demo\n" +
 			"  tandemctl get --topic demo --queue 0 --from 1000 --max 5\n" +
 			"  tandemctl get --topic demo --from -3 --raw\n" +
+			"  tandemctl get --topic demo --key order-17 --since 2h\n" +
 			"  tandemctl get --offset 4096 -o json",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if firstGiven(cmd, "key", "id", "since", "until") != "" {
+				req, err := k.request(cmd, &f)
+				if err != nil {
+					return err
+				}
+				return a.getKey(cmd.Context(), &f, req)
+			}
 			if cmd.Flags().Changed("offset") {
 				return a.getOffset(cmd.Context(), &f, offset)
 			}
 			return a.get(cmd.Context(), &f)
 		},
 	}
-	f.register(cmd, "first", "messages at most of each queue", 32)
+	f.register(cmd, "first", "messages at most of each queue, or of a search", 32)
+	k.register(cmd)
 	cmd.Flags().Int64Var(&offset, "offset", -1, "offset in the log, bytes, at which a record starts")
 	return cmd
 }

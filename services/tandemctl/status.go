@@ -202,9 +202,24 @@ func (p page) damage(addr string, d *storagev1.KnownDamage) {
 		"`%[1]s scrub %[2]s` looks for more", p.ctl, addr))
 }
 
+// indexes names the indexes that fail, or lag more than they do under load.
+func (p page) indexes(all []*storagev1.IndexStatus) {
+	const usualLag = 64 << 20
+	for _, x := range all {
+		lacks := fmt.Sprintf("the index of %s lacks %s of the log", x.GetName(), sizeText(x.GetLagBytes()))
+		switch {
+		case x.GetError() != "":
+			p.reason(lacks+" and cannot be written: "+x.GetError(), "remove the cause; the node keeps trying")
+		case x.GetLagBytes() > usualLag:
+			p.reason(lacks, "wait: it is being built")
+		}
+	}
+}
+
 // losses tells what the log lacks, or may lack.
 func (p page) losses(addr string, s *client.NodeStatus) {
 	p.damage(addr, s.GetDamage())
+	p.indexes(s.GetIndexes())
 	if n := s.GetWaitingMessages(); n > 0 {
 		p.reason("a broker left "+plural(int(n), "message")+" waiting in the folder; nothing delivers that here", "RocketMQ delivers them when it has the folder back")
 	}

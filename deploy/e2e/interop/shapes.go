@@ -89,7 +89,13 @@ func (j *judge) shows(ctx context.Context, b *broker, sh shape) error {
 			return fmt.Errorf("the broker has the offsets %s in %s, due are %s", got, queue, want)
 		}
 	}
-	j.say("%s: the consumer received all %d messages", sh.folder, sh.messages)
+	for i := range sh.puts {
+		key := message(i+1, sh.topics[0]).GetKeys()[0]
+		if got, _, err := j.client.Ask(ctx, "find %s %s", sh.topics[0], key); err != nil || got != "1" {
+			return errors.Join(fmt.Errorf("the broker finds %q messages with the key %s, due is 1", got, key), err)
+		}
+	}
+	j.say("%s: the consumer received all %d messages; %d puts are found by key", sh.folder, sh.messages, sh.puts)
 	return nil
 }
 

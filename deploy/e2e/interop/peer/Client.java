@@ -46,6 +46,7 @@ import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
  *   route TOPIC                  waits until the name server knows the topic and answers its master's address
  *   broker NAME                  waits until the name server knows the broker and answers its master's address
  *   offsets ADDRESS TOPIC QUEUE  answers the first offset of a broker's queue and the one behind its last
+ *   find TOPIC KEY               answers how many messages a search by key finds
  *   tables ADDRESS FOLDER        writes a broker's answers to the codes 21, 43, 45 and 201 as files of their names
  *   group NAME                   names the consumer group of what follows
  *   receive COUNT TOPIC...       consumes these topics by the group for a minute at most and prints each message
@@ -157,6 +158,8 @@ public class Client {
                 return awaitBroker(word[1]);
             case "offsets":
                 return offset(word[1], MIN_OFFSET, word[2], word[3]) + " " + offset(word[1], MAX_OFFSET, word[2], word[3]);
+            case "find":
+                return String.valueOf(admin.queryMessage(word[1], word[2], 32, 0, Long.MAX_VALUE).getMessageList().size());
             case "tables":
                 tables(word[1], Path.of(word[2]));
                 return "";

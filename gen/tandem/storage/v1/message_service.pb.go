@@ -1650,6 +1650,165 @@ func (x *SearchOffsetResponse) GetMaxQueueOffset() int64 {
 	return 0
 }
 
+type GetByKeyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// One of the keys of the message, or its message id (UNIQ_KEY).
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// Match only the message id.
+	Unique bool `protobuf:"varint,3,opt,name=unique,proto3" json:"unique,omitempty"`
+	// Earliest and latest store time, both included, milliseconds since 1970; 0: no bound.
+	FromTimestamp int64 `protobuf:"varint,4,opt,name=from_timestamp,json=fromTimestamp,proto3" json:"from_timestamp,omitempty"`
+	ToTimestamp   int64 `protobuf:"varint,5,opt,name=to_timestamp,json=toTimestamp,proto3" json:"to_timestamp,omitempty"`
+	// As in GetRequest.
+	MaxMessages int32 `protobuf:"varint,6,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
+	MaxBytes    int32 `protobuf:"varint,7,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	// Only messages that start before this offset of the log; 0: no bound.
+	BeforeOffset  int64 `protobuf:"varint,8,opt,name=before_offset,json=beforeOffset,proto3" json:"before_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetByKeyRequest) Reset() {
+	*x = GetByKeyRequest{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetByKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetByKeyRequest) ProtoMessage() {}
+
+func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetByKeyRequest.ProtoReflect.Descriptor instead.
+func (*GetByKeyRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *GetByKeyRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *GetByKeyRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *GetByKeyRequest) GetUnique() bool {
+	if x != nil {
+		return x.Unique
+	}
+	return false
+}
+
+func (x *GetByKeyRequest) GetFromTimestamp() int64 {
+	if x != nil {
+		return x.FromTimestamp
+	}
+	return 0
+}
+
+func (x *GetByKeyRequest) GetToTimestamp() int64 {
+	if x != nil {
+		return x.ToTimestamp
+	}
+	return 0
+}
+
+func (x *GetByKeyRequest) GetMaxMessages() int32 {
+	if x != nil {
+		return x.MaxMessages
+	}
+	return 0
+}
+
+func (x *GetByKeyRequest) GetMaxBytes() int32 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
+func (x *GetByKeyRequest) GetBeforeOffset() int64 {
+	if x != nil {
+		return x.BeforeOffset
+	}
+	return 0
+}
+
+type GetByKeyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Newest first.
+	Messages []*StoredMessage `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	// The before_offset that returns the older matches, on any node of the group; 0: there are none.
+	NextBeforeOffset int64 `protobuf:"varint,2,opt,name=next_before_offset,json=nextBeforeOffset,proto3" json:"next_before_offset,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *GetByKeyResponse) Reset() {
+	*x = GetByKeyResponse{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetByKeyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetByKeyResponse) ProtoMessage() {}
+
+func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetByKeyResponse.ProtoReflect.Descriptor instead.
+func (*GetByKeyResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *GetByKeyResponse) GetMessages() []*StoredMessage {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
+func (x *GetByKeyResponse) GetNextBeforeOffset() int64 {
+	if x != nil {
+		return x.NextBeforeOffset
+	}
+	return 0
+}
+
 var File_tandem_storage_v1_message_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
@@ -1780,7 +1939,19 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x14SearchOffsetResponse\x12!\n" +
 	"\fqueue_offset\x18\x01 \x01(\x03R\vqueueOffset\x12(\n" +
 	"\x10min_queue_offset\x18\x02 \x01(\x03R\x0eminQueueOffset\x12(\n" +
-	"\x10max_queue_offset\x18\x03 \x01(\x03R\x0emaxQueueOffset*\xaa\x02\n" +
+	"\x10max_queue_offset\x18\x03 \x01(\x03R\x0emaxQueueOffset\"\x80\x02\n" +
+	"\x0fGetByKeyRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x16\n" +
+	"\x06unique\x18\x03 \x01(\bR\x06unique\x12%\n" +
+	"\x0efrom_timestamp\x18\x04 \x01(\x03R\rfromTimestamp\x12!\n" +
+	"\fto_timestamp\x18\x05 \x01(\x03R\vtoTimestamp\x12!\n" +
+	"\fmax_messages\x18\x06 \x01(\x05R\vmaxMessages\x12\x1b\n" +
+	"\tmax_bytes\x18\a \x01(\x05R\bmaxBytes\x12#\n" +
+	"\rbefore_offset\x18\b \x01(\x03R\fbeforeOffset\"~\n" +
+	"\x10GetByKeyResponse\x12<\n" +
+	"\bmessages\x18\x01 \x03(\v2 .tandem.storage.v1.StoredMessageR\bmessages\x12,\n" +
+	"\x12next_before_offset\x18\x02 \x01(\x03R\x10nextBeforeOffset*\xaa\x02\n" +
 	"\tPutStatus\x12\x1a\n" +
 	"\x16PUT_STATUS_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11PUT_STATUS_PUT_OK\x10\x01\x12!\n" +
@@ -1798,14 +1969,15 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x19GET_STATUS_NO_NEW_MESSAGE\x10\x03\x12\x1f\n" +
 	"\x1bGET_STATUS_OFFSET_TOO_SMALL\x10\x04\x12\x1e\n" +
 	"\x1aGET_STATUS_OFFSET_OVERFLOW\x10\x05\x12\x17\n" +
-	"\x13GET_STATUS_NO_QUEUE\x10\x062\xc1\x05\n" +
+	"\x13GET_STATUS_NO_QUEUE\x10\x062\x96\x06\n" +
 	"\x0eMessageService\x12D\n" +
 	"\x03Put\x12\x1d.tandem.storage.v1.PutRequest\x1a\x1e.tandem.storage.v1.PutResponse\x12S\n" +
 	"\bPutBatch\x12\".tandem.storage.v1.PutBatchRequest\x1a#.tandem.storage.v1.PutBatchResponse\x12Z\n" +
 	"\tPutStream\x12#.tandem.storage.v1.PutStreamRequest\x1a$.tandem.storage.v1.PutStreamResponse(\x010\x01\x12D\n" +
 	"\x03Get\x12\x1d.tandem.storage.v1.GetRequest\x1a\x1e.tandem.storage.v1.GetResponse\x12X\n" +
 	"\tGetStream\x12#.tandem.storage.v1.GetStreamRequest\x1a$.tandem.storage.v1.GetStreamResponse0\x01\x12\\\n" +
-	"\vGetByOffset\x12%.tandem.storage.v1.GetByOffsetRequest\x1a&.tandem.storage.v1.GetByOffsetResponse\x12Y\n" +
+	"\vGetByOffset\x12%.tandem.storage.v1.GetByOffsetRequest\x1a&.tandem.storage.v1.GetByOffsetResponse\x12S\n" +
+	"\bGetByKey\x12\".tandem.storage.v1.GetByKeyRequest\x1a#.tandem.storage.v1.GetByKeyResponse\x12Y\n" +
 	"\n" +
 	"ListQueues\x12$.tandem.storage.v1.ListQueuesRequest\x1a%.tandem.storage.v1.ListQueuesResponse\x12_\n" +
 	"\fSearchOffset\x12&.tandem.storage.v1.SearchOffsetRequest\x1a'.tandem.storage.v1.SearchOffsetResponseB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
@@ -1823,7 +1995,7 @@ func file_tandem_storage_v1_message_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_message_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(PutStatus)(0),               // 0: tandem.storage.v1.PutStatus
 	(GetStatus)(0),               // 1: tandem.storage.v1.GetStatus
@@ -1847,49 +2019,54 @@ var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(*ListQueuesResponse)(nil),   // 19: tandem.storage.v1.ListQueuesResponse
 	(*SearchOffsetRequest)(nil),  // 20: tandem.storage.v1.SearchOffsetRequest
 	(*SearchOffsetResponse)(nil), // 21: tandem.storage.v1.SearchOffsetResponse
-	nil,                          // 22: tandem.storage.v1.Message.PropertiesEntry
-	(*durationpb.Duration)(nil),  // 23: google.protobuf.Duration
+	(*GetByKeyRequest)(nil),      // 22: tandem.storage.v1.GetByKeyRequest
+	(*GetByKeyResponse)(nil),     // 23: tandem.storage.v1.GetByKeyResponse
+	nil,                          // 24: tandem.storage.v1.Message.PropertiesEntry
+	(*durationpb.Duration)(nil),  // 25: google.protobuf.Duration
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
-	22, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
+	24, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
 	2,  // 1: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
-	23, // 2: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
+	25, // 2: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
 	0,  // 3: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
 	4,  // 4: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
 	2,  // 5: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
-	23, // 6: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
+	25, // 6: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
 	4,  // 7: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
 	2,  // 8: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
-	23, // 9: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
+	25, // 9: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
 	4,  // 10: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	23, // 11: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	25, // 11: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
 	2,  // 12: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
 	1,  // 13: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
 	11, // 14: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
 	11, // 15: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
 	11, // 16: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
 	18, // 17: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	3,  // 18: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	6,  // 19: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	8,  // 20: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	10, // 21: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	13, // 22: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	15, // 23: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	17, // 24: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	20, // 25: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	5,  // 26: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	7,  // 27: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	9,  // 28: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	12, // 29: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	14, // 30: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	16, // 31: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	19, // 32: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	21, // 33: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	26, // [26:34] is the sub-list for method output_type
-	18, // [18:26] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	11, // 18: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	3,  // 19: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	6,  // 20: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	8,  // 21: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	10, // 22: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	13, // 23: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	15, // 24: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	22, // 25: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	17, // 26: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	20, // 27: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	5,  // 28: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	7,  // 29: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	9,  // 30: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	12, // 31: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	14, // 32: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	16, // 33: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	23, // 34: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	19, // 35: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	21, // 36: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	28, // [28:37] is the sub-list for method output_type
+	19, // [19:28] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }
@@ -1907,7 +2084,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_message_service_proto_rawDesc), len(file_tandem_storage_v1_message_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	MessageService_Get_FullMethodName          = "/tandem.storage.v1.MessageService/Get"
 	MessageService_GetStream_FullMethodName    = "/tandem.storage.v1.MessageService/GetStream"
 	MessageService_GetByOffset_FullMethodName  = "/tandem.storage.v1.MessageService/GetByOffset"
+	MessageService_GetByKey_FullMethodName     = "/tandem.storage.v1.MessageService/GetByKey"
 	MessageService_ListQueues_FullMethodName   = "/tandem.storage.v1.MessageService/ListQueues"
 	MessageService_SearchOffset_FullMethodName = "/tandem.storage.v1.MessageService/SearchOffset"
 )
@@ -51,6 +52,10 @@ type MessageServiceClient interface {
 	// GetByOffset reads the one record that starts at an offset of the log. INVALID_ARGUMENT with NO_RECORD: none starts there; DATA_LOSS
 	// with RECORD_CORRUPT: one does, and it is damaged.
 	GetByOffset(ctx context.Context, in *GetByOffsetRequest, opts ...grpc.CallOption) (*GetByOffsetResponse, error)
+	// GetByKey finds messages of a topic by key or message id, among all that the node lets consumers read. It gives no
+	// partial answer: UNAVAILABLE with INDEX_BEHIND when the key index has not caught up within two seconds.
+	// FAILED_PRECONDITION with KEY_INDEX_DISABLED on a node with messageIndexEnable: false.
+	GetByKey(ctx context.Context, in *GetByKeyRequest, opts ...grpc.CallOption) (*GetByKeyResponse, error)
 	// ListQueues lists queues with their first and next queue offset.
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
@@ -137,6 +142,16 @@ func (c *messageServiceClient) GetByOffset(ctx context.Context, in *GetByOffsetR
 	return out, nil
 }
 
+func (c *messageServiceClient) GetByKey(ctx context.Context, in *GetByKeyRequest, opts ...grpc.CallOption) (*GetByKeyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetByKeyResponse)
+	err := c.cc.Invoke(ctx, MessageService_GetByKey_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *messageServiceClient) ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListQueuesResponse)
@@ -179,6 +194,10 @@ type MessageServiceServer interface {
 	// GetByOffset reads the one record that starts at an offset of the log. INVALID_ARGUMENT with NO_RECORD: none starts there; DATA_LOSS
 	// with RECORD_CORRUPT: one does, and it is damaged.
 	GetByOffset(context.Context, *GetByOffsetRequest) (*GetByOffsetResponse, error)
+	// GetByKey finds messages of a topic by key or message id, among all that the node lets consumers read. It gives no
+	// partial answer: UNAVAILABLE with INDEX_BEHIND when the key index has not caught up within two seconds.
+	// FAILED_PRECONDITION with KEY_INDEX_DISABLED on a node with messageIndexEnable: false.
+	GetByKey(context.Context, *GetByKeyRequest) (*GetByKeyResponse, error)
 	// ListQueues lists queues with their first and next queue offset.
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
@@ -210,6 +229,9 @@ func (UnimplementedMessageServiceServer) GetStream(*GetStreamRequest, grpc.Serve
 }
 func (UnimplementedMessageServiceServer) GetByOffset(context.Context, *GetByOffsetRequest) (*GetByOffsetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetByOffset not implemented")
+}
+func (UnimplementedMessageServiceServer) GetByKey(context.Context, *GetByKeyRequest) (*GetByKeyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetByKey not implemented")
 }
 func (UnimplementedMessageServiceServer) ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListQueues not implemented")
@@ -328,6 +350,24 @@ func _MessageService_GetByOffset_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MessageService_GetByKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetByKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MessageServiceServer).GetByKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MessageService_GetByKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MessageServiceServer).GetByKey(ctx, req.(*GetByKeyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MessageService_ListQueues_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListQueuesRequest)
 	if err := dec(in); err != nil {
@@ -386,6 +426,10 @@ var MessageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetByOffset",
 			Handler:    _MessageService_GetByOffset_Handler,
+		},
+		{
+			MethodName: "GetByKey",
+			Handler:    _MessageService_GetByKey_Handler,
 		},
 		{
 			MethodName: "ListQueues",

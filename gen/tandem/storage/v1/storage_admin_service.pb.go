@@ -812,8 +812,10 @@ type StatusResponse struct {
 	// On a master that has resumed its epoch after a clean stop: the peers that it has not reached since. One of them may
 	// have been promoted meanwhile.
 	UnreachedPeers []string `protobuf:"bytes,27,rep,name=unreached_peers,json=unreachedPeers,proto3" json:"unreached_peers,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The indexes that the node builds beside its queues.
+	Indexes       []*IndexStatus `protobuf:"bytes,35,rep,name=indexes,proto3" json:"indexes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -1031,6 +1033,13 @@ func (x *StatusResponse) GetFailover() *FailoverStatus {
 func (x *StatusResponse) GetUnreachedPeers() []string {
 	if x != nil {
 		return x.UnreachedPeers
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetIndexes() []*IndexStatus {
+	if x != nil {
+		return x.Indexes
 	}
 	return nil
 }
@@ -2150,6 +2159,70 @@ func (x *RollbackGap) GetReason() string {
 	return ""
 }
 
+// IndexStatus describes an index that the node builds from its log.
+type IndexStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// `keys` for the key index.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Bytes of the log that it lacks.
+	LagBytes int64 `protobuf:"varint,2,opt,name=lag_bytes,json=lagBytes,proto3" json:"lag_bytes,omitempty"`
+	// Why it cannot be written; empty when it can. The node keeps trying.
+	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IndexStatus) Reset() {
+	*x = IndexStatus{}
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IndexStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IndexStatus) ProtoMessage() {}
+
+func (x *IndexStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IndexStatus.ProtoReflect.Descriptor instead.
+func (*IndexStatus) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *IndexStatus) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *IndexStatus) GetLagBytes() int64 {
+	if x != nil {
+		return x.LagBytes
+	}
+	return 0
+}
+
+func (x *IndexStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
@@ -2212,7 +2285,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\x8f\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xc9\n" +
 	"\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
@@ -2247,7 +2320,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x0eother_required\x18\x18 \x03(\v24.tandem.storage.v1.StatusResponse.OtherRequiredEntryR\rotherRequired\x12N\n" +
 	"\x11required_in_force\x18\x19 \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x12=\n" +
 	"\bfailover\x18\x1a \x01(\v2!.tandem.storage.v1.FailoverStatusR\bfailover\x12'\n" +
-	"\x0funreached_peers\x18\x1b \x03(\tR\x0eunreachedPeers\x1a@\n" +
+	"\x0funreached_peers\x18\x1b \x03(\tR\x0eunreachedPeers\x128\n" +
+	"\aindexes\x18# \x03(\v2\x1e.tandem.storage.v1.IndexStatusR\aindexes\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xeb\x02\n" +
@@ -2325,7 +2399,11 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\vfrom_offset\x18\x01 \x01(\x03R\n" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason*Y\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"T\n" +
+	"\vIndexStatus\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tlag_bytes\x18\x02 \x01(\x03R\blagBytes\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error*Y\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11ROLE_ASYNC_MASTER\x10\x01\x12\x14\n" +
@@ -2366,7 +2444,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_storage_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(Role)(0),                     // 0: tandem.storage.v1.Role
 	(LinkState)(0),                // 1: tandem.storage.v1.LinkState
@@ -2397,74 +2475,76 @@ var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(*ReadRollbackRequest)(nil),   // 26: tandem.storage.v1.ReadRollbackRequest
 	(*ReadRollbackResponse)(nil),  // 27: tandem.storage.v1.ReadRollbackResponse
 	(*RollbackGap)(nil),           // 28: tandem.storage.v1.RollbackGap
-	nil,                           // 29: tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	(*durationpb.Duration)(nil),   // 30: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
-	(*Epoch)(nil),                 // 32: tandem.storage.v1.Epoch
-	(*RequiredInForce)(nil),       // 33: tandem.storage.v1.RequiredInForce
-	(*StoredMessage)(nil),         // 34: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 35: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 36: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 37: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 38: tandem.storage.v1.RepairResponse
+	(*IndexStatus)(nil),           // 29: tandem.storage.v1.IndexStatus
+	nil,                           // 30: tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	(*durationpb.Duration)(nil),   // 31: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
+	(*Epoch)(nil),                 // 33: tandem.storage.v1.Epoch
+	(*RequiredInForce)(nil),       // 34: tandem.storage.v1.RequiredInForce
+	(*StoredMessage)(nil),         // 35: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),          // 36: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),         // 37: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),         // 38: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),        // 39: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
-	30, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
-	31, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
-	31, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
+	31, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
+	32, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
+	32, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: tandem.storage.v1.UpstreamStatus.state:type_name -> tandem.storage.v1.LinkState
-	31, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
-	31, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
+	32, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
+	32, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
 	8,  // 7: tandem.storage.v1.KnownDamage.places:type_name -> tandem.storage.v1.DamagedPlace
 	0,  // 8: tandem.storage.v1.StatusResponse.role:type_name -> tandem.storage.v1.Role
 	3,  // 9: tandem.storage.v1.StatusResponse.watermarks:type_name -> tandem.storage.v1.Watermarks
-	32, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	33, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
 	4,  // 11: tandem.storage.v1.StatusResponse.slaves:type_name -> tandem.storage.v1.SlaveStatus
 	5,  // 12: tandem.storage.v1.StatusResponse.upstream:type_name -> tandem.storage.v1.UpstreamStatus
 	6,  // 13: tandem.storage.v1.StatusResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	31, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	32, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	7,  // 15: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
 	11, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
-	29, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	33, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	30, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	34, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
 	10, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
-	30, // 20: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	30, // 21: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	31, // 22: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	30, // 23: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 24: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 25: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 26: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	34, // 27: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	28, // 28: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	2,  // 29: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	12, // 30: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	14, // 31: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	16, // 32: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	18, // 33: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	20, // 34: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	22, // 35: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	24, // 36: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	26, // 37: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	35, // 38: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	36, // 39: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 40: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	13, // 41: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	15, // 42: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	17, // 43: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	19, // 44: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	21, // 45: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	23, // 46: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	25, // 47: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	27, // 48: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	37, // 49: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	38, // 50: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	40, // [40:51] is the sub-list for method output_type
-	29, // [29:40] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	29, // 20: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
+	31, // 21: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	31, // 22: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	32, // 23: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	31, // 24: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 25: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 26: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 27: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	35, // 28: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	28, // 29: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	2,  // 30: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	12, // 31: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	14, // 32: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	16, // 33: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	18, // 34: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	20, // 35: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	22, // 36: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	24, // 37: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	26, // 38: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	36, // 39: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	37, // 40: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 41: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	13, // 42: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	15, // 43: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	17, // 44: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	19, // 45: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	21, // 46: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	23, // 47: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	25, // 48: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	27, // 49: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	38, // 50: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	39, // 51: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	41, // [41:52] is the sub-list for method output_type
+	30, // [30:41] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -2481,7 +2561,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_storage_admin_service_proto_rawDesc), len(file_tandem_storage_v1_storage_admin_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

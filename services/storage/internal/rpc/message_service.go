@@ -35,6 +35,7 @@ type Reader interface {
 	Get(ctx context.Context, g *store.Get) (store.GetResult, error)
 	WaitNew(ctx context.Context, topic string, queueID int32, queueOffset int64, dispatched func() *watermark.Mark) error
 	GetByOffset(offset int64, size int) (store.Record, error)
+	GetByKey(ctx context.Context, g *store.KeyGet) (found []store.Record, more bool, err error)
 	ListQueues(topic string, after store.QueueInfo, below int64, limit int) ([]store.QueueInfo, error)
 	SearchOffset(topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
 }

@@ -79,6 +79,10 @@ func (r *recorder) GetByOffset(int64, int) (store.Record, error) {
 	return store.Record{}, store.ErrNoRecord
 }
 
+func (r *recorder) GetByKey(context.Context, *store.KeyGet) ([]store.Record, bool, error) {
+	return nil, false, store.ErrNoKeyIndex
+}
+
 func (r *recorder) ListQueues(_ string, after store.QueueInfo, _ int64, limit int) ([]store.QueueInfo, error) {
 	i := 0
 	for i < len(r.queues) && after.Topic != "" && (r.queues[i].Topic < after.Topic || r.queues[i].Topic == after.Topic && r.queues[i].ID <= after.ID) {

@@ -67,6 +67,8 @@ type Guard interface {
 
 // Options of a Store; zero values get the defaults that are named.
 type Options struct {
+	// Keys is the key index; nil: there is none.
+	Keys       Keys
 	StoreHost  netip.AddrPort // stored in each record and in offset message ids
 	SyncMaster bool           // PUT_OK needs Required slaves
 	SyncFlush  bool           // PUT_OK needs the flush

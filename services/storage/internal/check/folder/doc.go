@@ -8,5 +8,5 @@
 // after what was durable, units after the log and records without units are notes then. Ranges kept below rollback/ and repair/
 // are listed as notes.
 //
-// What this package does not do: it looks into neither key index nor ConsumeQueueExt, config tables nor the ranges that are kept.
+// What this package does not do: it looks into neither ConsumeQueueExt, config tables nor the ranges that are kept.
 package folder

@@ -154,6 +154,7 @@ func (f *folder) check(ctx context.Context) (err error) {
 	f.r.End, f.r.Records, f.r.Units, f.r.Undone = res.End, res.Records, res.Units, res.Behind
 	for _, judge := range []func() error{
 		f.reportBeyond, func() error { return f.judgeEnd(res) }, f.judgeState, func() error { return f.judgeSummary(queues) }, f.listKept,
+		func() error { return f.judgeKeys(ctx) },
 	} {
 		if err := judge(); err != nil {
 			return err
