@@ -19,6 +19,7 @@
 //	11, 13    a ledger of three beside hashicorp/raft with its write-ahead log, and NATS JetStream R3
 //	15        plain calls of Put and Append beside the stream API
 //	rmq       clients beside RocketMQ with a slave
+//	key       searches by key among 20,000 messages beside RocketMQ
 //	commit    commits of offsets, by call and by stream
 //	config    nine config sync nodes with 100,000 topics and 1,000,000 offsets: takes minutes, measured once
 //

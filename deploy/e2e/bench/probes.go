@@ -63,6 +63,8 @@ const (
 	addCall1, addCall64, addCall512      = "append by call, 1", "append by call, 64", "append by call, 512"
 	redis64, redis512                    = "Redis SET+WAIT, 64", "Redis SET+WAIT, 512"
 	rocket1, rocket64                    = "RocketMQ send, 1", "RocketMQ send, 64"
+	search1, search64                    = "search by key, 1", "search by key, 64"
+	rocketSearch1, rocketSearch64        = "RocketMQ query, 1", "RocketMQ query, 64"
 	nats1, nats64, nats512               = "NATS publish, 1", "NATS publish, 64", "NATS publish, 512"
 	raft1, raft64, raft512               = "hashicorp/raft, 1", "hashicorp/raft, 64", "hashicorp/raft, 512"
 	checkOf1, checkOf100k                = "config round without change, 1 topic", "config round without change, 100,000"
@@ -76,8 +78,7 @@ const (
 
 // probes are all measurements in the order of a round.
 func probes() []probe {
-	const touched, plain = "touched=1", "yes"
-	const few, many = 1, 100_000
+	const touched, plain, few, many = "touched=1", "yes", 1, 100_000
 	return []probe{
 		{plainTCP, plainStream, inside},
 		{frames32Cached, catchUp(plainFrame, touched), inside},
@@ -112,6 +113,10 @@ func probes() []probe {
 		{putStreamAsync, putBy("", 512, 0), outside},
 		{putCall512, putBy(plain, 512, 1), outside},
 		{redis512, redisPut(512), besideRedis},
+		{search1, searchBy(1), outside},
+		{rocketSearch1, rocketSearch(1), besideRocketMQ},
+		{search64, searchBy(64), outside},
+		{rocketSearch64, rocketSearch(64), besideRocketMQ},
 		{addStream1, appendBy("", 1), outside},
 		{addCall1, appendBy(plain, 1), outside},
 		{nats1, replicated("nats", 1), besideNATS},

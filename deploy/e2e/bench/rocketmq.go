@@ -17,6 +17,7 @@ const rocketVersion = "5.3.3"
 
 // rocket is a name server, a sync master, its slave, and RocketMQ's own client.
 type rocket struct {
+	keyed                        bool // the messages that are searched for have been sent
 	names, master, slave, client *child
 	load                         *rocketmq.Program
 }
@@ -123,7 +124,12 @@ func (q *rocket) end() {
 }
 
 func (q *rocket) put(ctx context.Context, callers int, d time.Duration) (worker.Answer, error) {
-	got, _, err := q.load.Ask(ctx, "load %d %d %d", callers, d.Milliseconds(), bodySize)
+	return q.measure(ctx, "load", callers, d, bodySize)
+}
+
+// measure has the client run a command that answers with a count and percentiles.
+func (q *rocket) measure(ctx context.Context, do string, callers int, d time.Duration, n int) (worker.Answer, error) {
+	got, _, err := q.load.Ask(ctx, "%s %d %d %d", do, callers, d.Milliseconds(), n)
 	if err != nil {
 		return worker.Answer{}, err
 	}

@@ -103,6 +103,8 @@ func storageRows() []row {
 		compare("rmq", putCall64, rocket64, perSecond, 10),
 		compare("rmq", putStream1, rocket1, p50, 0.25),
 		compare("rmq", putCall1, rocket1, p50, 0),
+		compare("key", search1, rocketSearch1, p50, 0),
+		compare("key", search64, rocketSearch64, perSecond, 0),
 	}
 }
 
@@ -150,10 +152,10 @@ func configRows() []row {
 }
 
 // choose returns the rows of a list as 3,4; all for an empty one, but for those of minutes where another revision is measured
-// twice beside this one.
+// twice beside this one, and for searches, which it may lack.
 func choose(all []row, list string, revisions bool) ([]row, error) {
 	if list == "" {
-		return slices.DeleteFunc(all, func(r row) bool { return revisions && r.id == "config" }), nil
+		return slices.DeleteFunc(all, func(r row) bool { return revisions && (r.id == "config" || r.id == "key") }), nil
 	}
 	var chosen []row
 	for id := range strings.SplitSeq(list, ",") {

@@ -5,6 +5,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.concurrent.ThreadLocalRandom;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
@@ -18,6 +19,8 @@ import org.apache.rocketmq.common.message.Message;
  *   load THREADS MILLIS BYTES    threads that each wait for SEND_OK before they send the next message of that size; answers
  *                                COUNT P50 P99, durations in microseconds. What it does in the first tenth of the time, which
  *                                is on top, does not count.
+ *   keys COUNT BYTES             sends so many messages, each with a key of its own
+ *   search THREADS MILLIS COUNT  as load, with searches for one of these keys after the other
  *
  * Its argument is the name server's address. It ends with its input.
  */
@@ -58,18 +61,64 @@ public class Load {
                     return "none: " + e.getErrorMessage() + " " + e.getResponseCode();
                 }
             case "load":
-                return load(Integer.parseInt(word[1]), Long.parseLong(word[2]), Integer.parseInt(word[3]));
+                int bytes = Integer.parseInt(word[3]);
+                return load(Integer.parseInt(word[1]), Long.parseLong(word[2]), () -> sent(producer.send(new Message(TOPIC, new byte[bytes]))));
+            case "keys":
+                keys(Integer.parseInt(word[1]), Integer.parseInt(word[2]));
+                return "";
+            case "search":
+                int count = Integer.parseInt(word[3]);
+                return load(Integer.parseInt(word[1]), Long.parseLong(word[2]), () -> find(ThreadLocalRandom.current().nextInt(count)));
             default:
                 throw new IllegalArgumentException(word[0]);
         }
     }
 
-    private String load(int threads, long millis, int bytes) throws Exception {
+    private interface Call {
+        void run() throws Exception;
+    }
+
+    private static void sent(SendResult r) {
+        if (r.getSendStatus() != SendStatus.SEND_OK) {
+            throw new IllegalStateException("a message is answered " + r.getSendStatus());
+        }
+    }
+
+    /** Sends in batches, and waits until the last key is in the index. */
+    private void keys(int count, int bytes) throws Exception {
+        List<Message> batch = new ArrayList<>();
+        for (int i = 0; i < count; i++) {
+            batch.add(new Message(TOPIC, "", "key" + i, new byte[bytes]));
+            if (batch.size() == 100 || i == count - 1) {
+                sent(producer.send(batch));
+                batch.clear();
+            }
+        }
+        for (int tries = 1; ; tries++) {
+            try {
+                find(count - 1);
+                return;
+            } catch (MQClientException e) {
+                if (tries == 600) {
+                    throw e;
+                }
+                Thread.sleep(100);
+            }
+        }
+    }
+
+    /** Throws where no message has the key. */
+    @SuppressWarnings("deprecation")
+    private void find(int i) throws Exception {
+        producer.queryMessage(TOPIC, "key" + i, 32, 0, Long.MAX_VALUE);
+    }
+
+    private String load(int threads, long millis, Call call) throws Exception {
         long warm = System.nanoTime() + millis * 100_000;
         long end = warm + millis * 1_000_000;
         List<Sender> senders = new ArrayList<>();
         for (int i = 0; i < threads; i++) {
-            senders.add(new Sender(bytes, warm, end));
+            senders.add(new Sender(call, warm, end));
         }
         for (Sender s : senders) {
             s.start();
@@ -96,15 +145,15 @@ public class Load {
     }
 
     private final class Sender extends Thread {
-        private final int bytes;
+        private final Call call;
         private final long warm;
         private final long end;
         private long[] took = new long[1 << 12];
         private int count;
         private Exception failed;
 
-        private Sender(int bytes, long warm, long end) {
-            this.bytes = bytes;
+        private Sender(Call call, long warm, long end) {
+            this.call = call;
             this.warm = warm;
             this.end = end;
         }
@@ -113,10 +162,7 @@ public class Load {
         public void run() {
             try {
                 for (long began = System.nanoTime(); began < end;) {
-                    SendResult r = producer.send(new Message(TOPIC, new byte[bytes]));
-                    if (r.getSendStatus() != SendStatus.SEND_OK) {
-                        throw new IllegalStateException("a message is answered " + r.getSendStatus());
-                    }
+                    call.run();
                     long now = System.nanoTime();
                     if (began >= warm) {
                         note(now - began);

@@ -143,6 +143,7 @@ func table() map[string]string {
 		"deploy/e2e/demo":                                "pkg gen",
 		"deploy/e2e/bench":                               "pkg gen rocketmq",
 		"deploy/e2e/bench/load":                          "client client/ledger testkit/worker",
+		"deploy/e2e/bench/search":                        "client client/ledger testkit/worker",
 		"deploy/e2e/interop":                             "pkg gen faults rocketmq",
 		"deploy/e2e/rocketmq":                            "",
 		"deploy/e2e/torture":                             "pkg gen faults",
