@@ -64,6 +64,8 @@ autoCreateTopicEnable: true
 messageDelayLevel: 1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h
 # records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on
 enabledAppendPropCRC: true
+# a put enters the light queues (%LMQ%) that its property INNER_MULTI_DISPATCH names
+enableLmq: false
 # build the key index: true, false, or auto: once the folder has one or a search asks for it
 messageIndexEnable: auto
 # slots of an index file, 4 bytes of memory each; 0: as the files, else 5000000

@@ -331,8 +331,8 @@ func (a *app) openRole() error {
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC,
 		Limits: message.Limits{MaxBody: int(c.MaxMessageSize)},
-		Keys:   a.addKeyIndex(),
-		Log:    a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
+		Keys:   a.addKeyIndex(), LightQueues: c.EnableLmq,
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
 	}, a.log, a.master, a.queues, a.topics, a.role)
 	return err
 }

@@ -53,6 +53,7 @@ type Config struct {
 	AutoCreateTopicEnable bool         `yaml:"autoCreateTopicEnable"`
 	MessageDelayLevel     string       `yaml:"messageDelayLevel"`
 	AppendPropCRC         bool         `yaml:"enabledAppendPropCRC"`
+	EnableLmq             bool         `yaml:"enableLmq"`
 
 	// The key index.
 	MessageIndexEnable string `yaml:"messageIndexEnable"`

@@ -28,6 +28,7 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"autoCreateTopicEnable": "a put to a topic that is not in the topic table creates it; else it is refused",
 	"messageDelayLevel":     "delays of the levels 1, 2, ... of delayed messages",
 	"enabledAppendPropCRC":  "records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on",
+	"enableLmq":             "a put enters the light queues (%LMQ%) that its property INNER_MULTI_DISPATCH names",
 
 	"messageIndexEnable": "build the key index: true, false, or auto: once the folder has one or a search asks for it",
 	"maxHashSlotNum":     "slots of an index file, 4 bytes of memory each; 0: as the files, else 5000000",
@@ -79,6 +80,7 @@ var rocketMQ = map[string]string{ //nolint:gochecknoglobals // a table
 	"storePathDLedgerCommitLog":   noDLedger,
 	"enableDLegerCommitLog":       noDLedger,
 	"storeType":                   "leave it out where it is default; the folder of a broker with defaultRocksDB is refused, `storage check` says what to do",
+	"enableMultiDispatch":         "leave it out: enableLmq is enough",
 	"enableControllerMode":        "leave it out: the storages of a group need no controller, see ha.peers",
 	"namesrvAddr":                 "leave it out: a storage registers with no name server; the config sync service does, see its remoting.nameServers",
 	"listenPort":                  "write listen: HOST:PORT, the address of gRPC",

@@ -21,7 +21,7 @@ import (
 // A node on a broker's folder with queues of other kinds: `check` and a scrub find it sound, and every byte of its queues stays.
 func TestFoldersWithQueuesOfOtherKinds(t *testing.T) {
 	t.Parallel()
-	for name, foreign := range map[string]float64{"light-queues": 2, "batch-queues": 0, "extended-queues": 0} {
+	for _, name := range []string{"light-queues", "batch-queues", "extended-queues"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := alone(t).takeOver(testkit.Folder(t, name))
@@ -39,8 +39,8 @@ func TestFoldersWithQueuesOfOtherKinds(t *testing.T) {
 				}
 				n.start().awaitWritable()
 				n.clean()
-				if got, ok := n.metric("storage_queue_foreign"); !ok || got != foreign {
-					t.Errorf("%v foreign queues, want %v", got, foreign)
+				if got, ok := n.metric("storage_queue_foreign"); !ok || got != 0 {
+					t.Errorf("%v foreign queues", got)
 				}
 				if name == "batch-queues" {
 					_, err := n.message().Get(t.Context(), &storagev1.GetRequest{Topic: "TopicQ"})
@@ -61,7 +61,7 @@ func TestFoldersWithQueuesOfOtherKinds(t *testing.T) {
 	}
 }
 
-// A log whose disk is not mounted does not cost the light queues, which only RocketMQ could build again.
+// A log whose disk is not mounted does not cost the light queues.
 func TestLightQueuesWhileTheLogIsAway(t *testing.T) {
 	t.Parallel()
 	n := alone(t).at(testkit.Folder(t, "light-queues"))

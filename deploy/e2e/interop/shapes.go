@@ -19,13 +19,13 @@ type shape struct {
 	puts     int      // to the first topic, by Tandem's client
 	topics   []string
 	messages int            // in all topics
-	units    map[string]int // of light queues
+	units    map[string]int // of light queues; Tandem's client puts one message into each
 }
 
 var allShapes = []shape{
 	{
 		folder: "light-queues", settings: []string{"enableLmq=true", "enableMultiDispatch=true"},
-		topics: []string{"TopicL"}, messages: 100, units: map[string]int{"%LMQ%a": 100, "%LMQ%b": 100},
+		topics: []string{"TopicL"}, messages: 100 + 2, units: map[string]int{"%LMQ%a": 100 + 1, "%LMQ%b": 100 + 1},
 	},
 	{folder: "batch-queues", topics: []string{"TopicQ", "TopicS"}, messages: 50 + 5},
 	{folder: "queue-numbers", puts: 80, topics: []string{"TopicA"}, messages: 40 + 80},
@@ -101,13 +101,20 @@ func (j *judge) shows(ctx context.Context, b *broker, sh shape) error {
 
 // had lets Tandem's storage have a folder for a while.
 func (j *judge) had(ctx context.Context, store string, sh shape) error {
-	n, err := j.writable(ctx, store, "brokerRole: ASYNC_MASTER")
+	n, err := j.writable(ctx, store, "brokerRole: ASYNC_MASTER", "enableLmq: true")
 	if err != nil {
 		return err
 	}
 	p := &putter{p: n.Producer(client.ProducerOptions{}), topic: sh.topics[0]}
 	if err := p.all(ctx, sh.puts, client.StatusOK); err != nil {
 		return err
+	}
+	for queue := range sh.units {
+		m := message(0, sh.topics[0])
+		m.Properties["INNER_MULTI_DISPATCH"] = queue
+		if _, err := p.p.Put(ctx, m); err != nil {
+			return err
+		}
 	}
 	return n.Stop(ctx)
 }

@@ -162,7 +162,7 @@ func (s *store) noteServed() error {
 		s.note("topics of type BatchCQ are left out, and stay as they are for RocketMQ: %s", names(topics))
 	}
 	if s.light > 0 {
-		s.note("%d light queues (%%LMQ%%) stay as they are; what is put here is not added to them", s.light)
+		s.note("%d light queues (%%LMQ%%) can be read; puts enter them only with enableLmq: true", s.light)
 	}
 	if len(s.log.files) > 0 && s.topics == 0 {
 		s.note("there are no queues: they are built from the log in consumequeue/; a broker that gets the folder back must read them there, without storePathConsumeQueue")

@@ -224,7 +224,7 @@ func (m *matcher) stray(ctx context.Context, t *track, u queue.Unit, last bool) 
 
 // reportOther reports once a queue whose units point to records of others: the log does not explain it, and it is left alone.
 func (m *matcher) reportOther(t *track) error {
-	if t.reported || queue.IsLight(t.q.Topic()) { // the form of the folder says it of light queues
+	if t.reported || queue.IsLight(t.q.Topic()) { // that is what light queues are for
 		return nil
 	}
 	t.reported = true

@@ -17,6 +17,12 @@ type Cursor struct{ next int64 }
 // NewCursor makes a cursor at next.
 func NewCursor(next int64) *Cursor { return &Cursor{next: next} }
 
+// Next returns the next queue offset. No Append with this cursor may run meanwhile.
+func (c *Cursor) Next() int64 { return c.next }
+
+// Skip passes over n queue offsets that records of other queues have taken. The rule of Next holds.
+func (c *Cursor) Skip(n int64) { c.next += n }
+
 // Batch is what one Append writes side by side into one file.
 type Batch struct {
 	// Records are complete records as message.Append makes them; Append stamps them in place.

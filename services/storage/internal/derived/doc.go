@@ -8,7 +8,7 @@
 // Until Finish, at the end, it never looks beyond Readable, and a record is dispatched only when all of it lies below: frames split records anywhere.
 // The rules are RocketMQ's: a unit for messages without a transaction and for commits, none for prepared and rollback
 // records; the tags code is the hash of TAGS, or in the schedule topic the time when the message is due; a blank record
-// leads to the next file.
+// leads to the next file. A record also gets a unit in each light queue (%LMQ%) that its properties name.
 //
 // Records are checked here, with their checksums and their own offset, not when they arrive. A bad one with a sound one
 // after it is rot: it is reported once, counted and passed over, and the log is left as it is. A bad one with nothing
@@ -30,6 +30,6 @@
 // RocketMQ's names: ReputMessageService, CommitLogDispatcherBuildConsumeQueue, DispatchRequest,
 // CommitLog#checkMessageAndReturnSize, rollNextFile.
 //
-// What this package does not do: it holds no files, delivers no delayed messages, and builds neither
-// the queues of inner batches nor light queues (LMQ): Units.Skip gets the messages that belong there.
+// What this package does not do: it holds no files, delivers no delayed messages, and does not build
+// the queues of inner batches: Units.Skip gets the messages that belong there.
 package derived

@@ -1,6 +1,7 @@
 package derived
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -84,6 +85,14 @@ func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
 	}
 	if err != nil {
 		return false, fmt.Errorf("mend unit of record at %d: %w", at, err)
+	}
+	light, _ := v.LightUnits()
+	for _, l := range light { // where the record was damaged, its unit is blank
+		mended, err := m.Mend(l.Queue, 0, l.Offset, u, func(queue.Unit) bool { return true })
+		if err != nil && errdefs.ClassOf(err) != errdefs.InvalidArgument && !errors.Is(err, queue.ErrQueueGap) {
+			return did, fmt.Errorf("mend light queue of record at %d: %w", at, err)
+		}
+		did = did || mended
 	}
 	return did, nil
 }

@@ -63,7 +63,7 @@ func allFiles(t *testing.T, root string) map[string][]byte {
 
 // Light queues, batches, extended units: what somebody else has made stays, whether the stop before was clean or not.
 func TestQueuesOfOthersKeepEveryByte(t *testing.T) {
-	for name, foreign := range map[string]int{"light-queues": 2, "batch-queues": 0, "extended-queues": 0, "waiting": 0} {
+	for _, name := range []string{"light-queues", "batch-queues", "extended-queues", "waiting"} {
 		for _, clean := range []bool{true, false} {
 			root := testkit.Folder(t, name)
 			if !clean {
@@ -72,8 +72,8 @@ func TestQueuesOfOthersKeepEveryByte(t *testing.T) {
 			want := allFiles(t, root)
 			for range 3 {
 				s := openStore(t, root)
-				if got := s.said.count(leftAlone); got != min(foreign, 1) {
-					t.Errorf("%s: %d lines about queues of others, want %d", name, got, min(foreign, 1))
+				if got := s.said.count(leftAlone); got != 0 {
+					t.Errorf("%s: %d lines about queues of others", name, got)
 				}
 				s.close(t)
 				sameFiles(t, name, allFiles(t, root), want)
@@ -82,7 +82,7 @@ func TestQueuesOfOthersKeepEveryByte(t *testing.T) {
 	}
 }
 
-const leftAlone = "queues of which the log has no message are left alone, and get none here; light queues grow again under RocketMQ"
+const leftAlone = "queues of which the log has no message are left alone, and get none here"
 
 // unitsOf decodes the queue file with the given name below root.
 func unitsOf(t *testing.T, root, name string) []queue.Unit {
@@ -142,20 +142,52 @@ func TestLightQueuesAreTruncatedWithTheLog(t *testing.T) {
 	}
 }
 
-// A log that is emptied and goes on later leaves light queues their number, one that begins anew does not.
+// Light queues go with a log that is emptied, as all queues do that it explains.
 func TestLightQueuesAfterAReset(t *testing.T) {
-	for start, want := range map[int64]int{0: 0, 1 << 18: 100} {
+	for _, start := range []int64{0, 1 << 18} {
 		root := testkit.Folder(t, "light-queues")
 		s := openStore(t, root)
 		check(t, s.log.Reset(start))
 		check(t, s.d.Reset(start))
-		if got := unitsOf(t, root, light); len(got) != want {
-			t.Errorf("reset to %d: %d units left, want %d", start, len(got), want)
+		if got := unitsOf(t, root, light); len(got) != 0 {
+			t.Errorf("reset to %d: %d units left", start, len(got))
 		}
 		if q := s.q.Lookup("TopicL", 0); q != nil {
 			t.Errorf("reset to %d: a queue of the log has units %d to %d", start, q.Min(), q.Max())
 		}
 		s.close(t)
+	}
+}
+
+// A power loss can leave units that no summary lists, with a hole in them and beyond the end of the log.
+func TestLightQueuesAfterAPowerLoss(t *testing.T) {
+	root := testkit.Folder(t, "light-queues")
+	all := unitsOf(t, root, light)
+	b, err := os.ReadFile(filepath.Join(root, light))
+	check(t, err)
+	clear(b[10*queue.UnitSize : 20*queue.UnitSize])
+	check(t, os.WriteFile(filepath.Join(root, light), b, 0o600))
+	l, _, err := commitlog.Open(vfs.OS(), root, commitlog.Options{BootID: "boot"})
+	check(t, err)
+	check(t, l.Truncate(all[60].Offset))
+	check(t, l.Close(false))
+	openStore(t, root).close(t)
+	if got := unitsOf(t, root, light); !slices.Equal(got, all[:60]) {
+		t.Errorf("%d units, want 60", len(got))
+	}
+}
+
+func TestLightQueuesAreMendedAfterARepair(t *testing.T) {
+	root := testkit.Folder(t, "light-queues")
+	all, l, q := unitsOf(t, root, light), loadLog(t, root), memQueues(t)
+	l.show()
+	d := newDispatcher(t, l, q)
+	l.data[all[5].Offset+4] ^= 0xff
+	catchUp(t, d, l)
+	l.data[all[5].Offset+4] ^= 0xff
+	_, err := d.Mend(q, all[5].Offset, all[5].End())
+	if got := units(t, q, "%LMQ%a", 0); err != nil || !slices.Equal(got, all) {
+		t.Errorf("units %v, %v", got, err)
 	}
 }
 

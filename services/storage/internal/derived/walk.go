@@ -1,7 +1,6 @@
 package derived
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,9 +16,6 @@ const (
 )
 
 var strict = message.CheckOptions{CRC: true, Offset: true}
-
-// lightOffsets begins the property in which a broker names the units that a record has in light queues.
-var lightOffsets = []byte(message.PropertyInnerMultiQueueOffset)
 
 // own is for records that this process has just made: their checksums would be compared with what made them.
 var own = message.CheckOptions{Offset: true}
@@ -196,10 +192,20 @@ func (d *Dispatcher) gather() (back int64, err error) {
 		d.queues.Skip(v.Topic, true, d.pos+int64(v.Size))
 		return none, nil
 	}
-	if bytes.Contains(v.Properties, lightOffsets) {
+	light, others := v.LightUnits()
+	if others {
 		d.queues.Skip(v.Topic, false, d.pos+int64(v.Size))
 	}
-	back, err = d.queues.Gather(v.Topic, v.QueueID, v.QueueOffset, d.pos, v.Size, v.TagsCode(d.o.DelayLevels))
+	code := v.TagsCode(d.o.DelayLevels)
+	for _, u := range light {
+		back, err := d.queues.Gather(u.Queue, 0, u.Offset, d.pos, v.Size, code)
+		if errdefs.ClassOf(err) == errdefs.InvalidArgument {
+			d.reportUnfit(err)
+		} else if err != nil || back != none {
+			return back, err
+		}
+	}
+	back, err = d.queues.Gather(v.Topic, v.QueueID, v.QueueOffset, d.pos, v.Size, code)
 	if err != nil {
 		if errdefs.ClassOf(err) != errdefs.InvalidArgument {
 			return none, fmt.Errorf("gather unit of record at %d: %w", d.pos, err)

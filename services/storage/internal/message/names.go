@@ -41,6 +41,7 @@ const (
 	PropertyDelay                 = "DELAY"
 	PropertyTransactionMessage    = "TRAN_MSG"
 	PropertyUniqueKey             = "UNIQ_KEY"
+	PropertyInnerMultiDispatch    = "INNER_MULTI_DISPATCH"
 	PropertyInnerMultiQueueOffset = "INNER_MULTI_QUEUE_OFFSET"
 	PropertyTimerDelaySec         = "TIMER_DELAY_SEC"
 	PropertyTimerDelayMs          = "TIMER_DELAY_MS"

@@ -75,7 +75,7 @@ func (s *Store) encodeBatch(ctx context.Context, ms []Message, sc *scratch, p *P
 	for i := range ms {
 		m := ms[i]
 		m.QueueID = queue
-		if err := s.draft(ctx, &m, sc, p); err != nil {
+		if err := s.draft(ctx, &m, i, sc, p); err != nil {
 			if e := errdefs.As(err); e != nil {
 				return nil, e.With("message", i)
 			}

@@ -56,6 +56,11 @@ func tailOffsets(b []byte, at int64, v *message.View, tail map[queueKey]int64) i
 		if kind == message.Record && message.Queued(v.SysFlag) {
 			k := queueKey{string(v.Topic), v.QueueID}
 			tail[k] = max(tail[k], v.QueueOffset+1)
+			units, _ := v.LightUnits()
+			for _, u := range units {
+				k := queueKey{string(u.Queue), 0}
+				tail[k] = max(tail[k], u.Offset+1)
+			}
 		}
 		done += size
 	}

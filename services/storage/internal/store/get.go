@@ -146,6 +146,9 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 			if tag, _ := rec.View.Property(message.PropertyTags); !g.Filter.Match(tag) {
 				continue // another tag of the same hash
 			}
+			if message.IsLight(g.Topic) { // consumers go on, and commit, by the place that a message states
+				rec.View.Topic, rec.View.QueueID, rec.View.QueueOffset = []byte(g.Topic), g.QueueID, r.Next-1
+			}
 			used += size
 			r.Records = append(r.Records, rec)
 		}

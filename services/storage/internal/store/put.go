@@ -75,6 +75,7 @@ type Pending struct {
 	flushed, acked *watermark.Mark // nil: not waited for
 	began          time.Time       // when all that may wait before the append was behind
 	deadline       time.Time       // of the wait for slaves
+	light          []lightDraft    // until the append
 }
 
 // scratch is the memory of one Begin. Where hundreds of goroutines put, that of the pool is in the CPU's cache and their stacks
@@ -94,7 +95,7 @@ const maxScratch = 1 << 20
 
 func putScratch(s *scratch) {
 	if cap(s.rec) <= maxScratch {
-		s.draft, s.batch = message.Draft{}, commitlog.Batch{}
+		s.draft, s.batch, s.records[0] = message.Draft{}, commitlog.Batch{}, nil
 		scratchPool.Put(s)
 	}
 }
@@ -131,7 +132,7 @@ func (s *Store) Prepare(topic string) func(context.Context) {
 func (s *Store) begin(ctx context.Context, m *Message, w Wait, p *Pending) error {
 	sc := scratchPool.Get().(*scratch) //nolint:errcheck,forcetypeassert // the pool holds nothing else
 	defer putScratch(sc)
-	if err := s.draft(ctx, m, sc, p); err != nil {
+	if err := s.draft(ctx, m, 0, sc, p); err != nil {
 		return err
 	}
 	sc.rec = message.Append(sc.rec[:0], &sc.draft, s.o.AppendPropCRC)
@@ -154,8 +155,8 @@ func (s *Store) checkWait(w Wait) error {
 	return nil
 }
 
-// draft checks m and makes it sc.draft, with its properties completed in sc.
-func (s *Store) draft(ctx context.Context, m *Message, sc *scratch, p *Pending) error {
+// draft checks m, a record of the batch, and makes it sc.draft, with its properties completed in sc.
+func (s *Store) draft(ctx context.Context, m *Message, record int, sc *scratch, p *Pending) error {
 	if err := message.CheckTopic(m.Topic); err != nil {
 		return err
 	}
@@ -198,7 +199,7 @@ func (s *Store) draft(ctx context.Context, m *Message, sc *scratch, p *Pending) 
 		return err
 	}
 	p.QueueID, p.StoreHost = d.QueueID, s.o.StoreHost
-	return nil
+	return s.draftLight(d, record, p)
 }
 
 func (s *Store) addID(props []byte, sc *scratch, p *Pending) []byte {
@@ -336,6 +337,10 @@ func (s *Store) appendInEpoch(p *Pending, b *commitlog.Batch, topic string) (com
 		p.acked = s.replicas.Acked(p.acks)
 	}
 	b.Cursor, b.Now = s.cursor(r, topic, p.QueueID), p.began
+	if drafts := p.light; drafts != nil || message.IsLight(topic) {
+		p.light = nil
+		return s.appendLight(r, b, drafts)
+	}
 	return s.log.Append(b)
 }
 

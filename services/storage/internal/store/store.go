@@ -67,6 +67,8 @@ type Guard interface {
 
 // Options of a Store; zero values get the defaults that are named.
 type Options struct {
+	// LightQueues says that a message enters the light queues that it names.
+	LightQueues bool
 	// Keys is the key index; nil: there is none.
 	Keys       Keys
 	StoreHost  netip.AddrPort // stored in each record and in offset message ids
@@ -134,6 +136,8 @@ func (s *Store) SlaveTimeout() time.Duration { return s.o.SlaveTimeout }
 
 // epoch is the state of one period in which this node accepts writes.
 type epoch struct {
+	light sync.Mutex // held while cursors of light queues are used
+
 	mu      sync.RWMutex // guards cursors
 	cursors map[queueKey]*commitlog.Cursor
 	// inherited are the ends of the queues that lacked messages of the log when the epoch began.

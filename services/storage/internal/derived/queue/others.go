@@ -92,7 +92,7 @@ func (q *Queue) judge() error {
 	return q.shorten(hi)
 }
 
-// join takes over the units after the end of a light queue that has messages of its own too.
+// join takes over the units after the end of a light queue that a broker has built: 4.9 adds retries to it.
 func (q *Queue) join() error {
 	_, hi, err := q.reach()
 	if err != nil || hi <= q.next {
@@ -217,13 +217,13 @@ func (s *Set) logOthers() {
 		}
 	}
 	if logged := s.others.Swap(int64(count)); count > 0 && logged != int64(count) {
-		s.o.Log.Warn("queues of which the log has no message are left alone, and get none here; light queues grow again under RocketMQ",
+		s.o.Log.Warn("queues of which the log has no message are left alone, and get none here",
 			slog.Int("count", count), slog.Int("light", light), slog.String("one", example))
 	}
 }
 
-// Skip notes a message of which a unit belongs into a queue that only RocketMQ builds: that of a topic of type BatchCQ, or light queues
-// beside the one of its own topic. end is where it ends in the log.
+// Skip notes a message of which a unit belongs into a queue that only RocketMQ builds: that of a topic of type BatchCQ, or a further
+// queue that is not light. end is where it ends in the log.
 func (s *Set) Skip(topic []byte, batch bool, end int64) {
 	s.writing.Lock()
 	defer s.writing.Unlock()

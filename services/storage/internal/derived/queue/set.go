@@ -212,7 +212,8 @@ func (s *Set) gather(q *Queue, at int64, u Unit) (int64, error) {
 }
 
 func (s *Set) take(q *Queue, at int64, u Unit) (int64, error) {
-	if !q.known && IsLight(q.topic) && q.row.Any() { // the log has some of its messages, but not all
+	// A summary of an earlier version does not list light queues: their units before it are not read again.
+	if !q.known && IsLight(q.topic) && q.row.Any() && at > 0 && s.resume > s.first {
 		if err := q.judge(); err != nil {
 			return None, err
 		}

@@ -72,7 +72,7 @@ func (q *Queue) settle(complete bool) error {
 		return nil
 	case !q.known:
 		return q.judge()
-	case IsLight(q.topic):
+	case IsLight(q.topic) && (q.foreign || q.set.o.Taken && q.set.o.Clean):
 		return q.join()
 	}
 	return q.shorten(q.next)
