@@ -95,6 +95,7 @@ func TestEveryMetricIsDescribed(t *testing.T) {
 func TestEveryInstrumentIsDescribed(t *testing.T) {
 	root := testkit.ModuleRoot(t)
 	kinds := regexp.MustCompile("^(Int64|Float64)(Observable)?(Counter|UpDownCounter|Gauge|Histogram)$")
+	ofSet := regexp.MustCompile("^(Counter|Seconds|Gauges?|Totals)$") // of pkg/instrument, which takes both as texts
 	found := 0
 	walk := func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
@@ -106,6 +107,14 @@ func TestEveryInstrumentIsDescribed(t *testing.T) {
 			call, ok := n.(*ast.CallExpr)
 			if !ok || call.Ellipsis.IsValid() { // passes on what it was called with
 				return true
+			}
+			if sel, ok := call.Fun.(*ast.SelectorExpr); ok && len(call.Args) > 2 && ofSet.MatchString(sel.Sel.Name) {
+				found++
+				for _, arg := range call.Args[:3] {
+					if text, ok := arg.(*ast.BasicLit); ok && text.Value == `""` {
+						t.Errorf("%s has no unit or no description", fset.Position(call.Pos()))
+					}
+				}
 			}
 			if sel, ok := call.Fun.(*ast.SelectorExpr); ok && len(call.Args) > 0 && kinds.MatchString(sel.Sel.Name) {
 				found++
