@@ -43,10 +43,14 @@
 // the highest epoch among the addresses (and the upstreams of the slaves found there; FindMaster names it). Reads go to the first address
 // that answers. Admin speaks to exactly one node.
 //
+// A node whose puts and reads bring nothing for about a second is asked for its status. If it is silent or cut off
+// from a group with ha.failover, and another node is master, these calls end as if the connection had broken.
+//
 // Messages, results and statuses are the generated types of tandem.storage.v1: their comments say what each field means.
 //
 // Packages below this one: config for topics, groups and offsets, consumer for consuming as a group, ledger for a ledger.
 //
 // What this package does not do: it keeps no consumer offsets (package consumer does), starts no goroutine outside Run, Stream, a call of
-// yours and gRPC itself but those of shared streams, which end a second after the last put, and compresses nothing.
+// yours and gRPC itself but those of shared streams, which end a second after the last put, and of that question,
+// and compresses nothing.
 package client

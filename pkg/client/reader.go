@@ -98,6 +98,9 @@ func (r *Reader) each(ctx context.Context, f func(context.Context, *nodes.Node) 
 			return err
 		}
 		if err = nodes.Explain(f(ctx, n), n.Addr); !elsewhere(err) {
+			if n.LeftBehind() {
+				r.turn(n)
+			}
 			return err
 		}
 		all = nodes.Join(all, err)

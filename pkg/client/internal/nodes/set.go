@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // ErrClosed is what calls of a closed client end with; pkg/client has it under its own name too.
@@ -24,6 +26,8 @@ type Kind[N comparable, S any] struct {
 	Timeout time.Duration // bounds a survey
 	New     func(addr string, conn *grpc.ClientConn) N
 	Status  func(context.Context, N) (S, error)
+	// Elects says that the node's group replaces its master by itself, and that an old one confirms nothing; may be nil.
+	Elects func(S) bool
 }
 
 // Set holds the connections to nodes, and which one takes changes, as far as that is known. All methods may be called
@@ -171,7 +175,7 @@ func (s *Set[N, S]) Survey(ctx context.Context, addrs []string) []Reply[N, S] {
 func (s *Set[N, S]) Search(
 	ctx context.Context, addrs []string, takes func(S) (epoch int64, ok bool), named func(S) string,
 ) (best N, replies []Reply[N, S]) {
-	replies = s.Survey(ctx, addrs)
+	replies = s.poll(ctx, addrs, takes)
 	if best = newest(replies, takes); best != *new(N) {
 		return best, replies
 	}
@@ -181,8 +185,50 @@ func (s *Set[N, S]) Search(
 			more = append(more, a)
 		}
 	}
+	if len(more) == 0 {
+		return best, replies
+	}
+	for _, r := range replies {
+		if s.elects(r) { // may be elected while a node that was named is silent
+			replies = s.poll(ctx, slices.Concat(addrs, more), takes)
+			return newest(replies, takes), replies
+		}
+	}
 	replies = append(replies, s.Survey(ctx, more)...)
 	return newest(replies, takes), replies
+}
+
+func (s *Set[N, S]) elects(r Reply[N, S]) bool {
+	return r.Err == nil && s.kind.Elects != nil && s.kind.Elects(r.Status)
+}
+
+// pollEvery is the pause before a node is asked again, and what the others have left when a master has responded.
+const pollEvery = 200 * time.Millisecond
+
+// poll is a Survey that a silent node does not hold up where the group elects: the others are asked again meanwhile,
+// until one of them takes changes.
+func (s *Set[N, S]) poll(ctx context.Context, addrs []string, takes func(S) (int64, bool)) []Reply[N, S] {
+	ctx, cancel := context.WithTimeout(ctx, s.kind.Timeout)
+	defer cancel()
+	replies := make([]Reply[N, S], len(addrs))
+	var replied atomic.Int64
+	var all sync.WaitGroup
+	for i, addr := range addrs {
+		all.Go(func() {
+			if replies[i] = s.Ask(ctx, addr); replied.Add(1) == int64(len(addrs)) {
+				cancel()
+			}
+			for s.elects(replies[i]) && sleep.For(ctx, pollEvery) {
+				if _, ok := takes(replies[i].Status); ok {
+					cancel()
+				} else if r := s.Ask(ctx, addr); r.Err == nil {
+					replies[i] = r
+				}
+			}
+		})
+	}
+	all.Wait()
+	return replies
 }
 
 func newest[N, S any](replies []Reply[N, S], takes func(S) (int64, bool)) (best N) {

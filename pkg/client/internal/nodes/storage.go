@@ -20,8 +20,14 @@ import (
 // ErrNoMaster says that none of the nodes that answered is a writable master; pkg/client has it under its own name too.
 var ErrNoMaster = errdefs.New(errdefs.Unavailable, "NO_OPEN_MASTER", "no writable master")
 
-// surveyTimeout bounds the question who is master.
-const surveyTimeout = 3 * time.Second
+const (
+	// surveyTimeout bounds the question who is master.
+	surveyTimeout = 3 * time.Second
+	// checkTimeout bounds the question to a silent node whether it is there; while it is, it is asked that often.
+	checkTimeout = time.Second
+	// checkRarely is how often a silent node without ha.failover is asked.
+	checkRarely = 30 * time.Second
+)
 
 // Storages are the storages of one broker.
 type Storages struct {
@@ -36,7 +42,12 @@ type Node struct {
 	Puts  share.Lanes[Waits, *storagev1.Message, *storagev1.PutResult]
 	// SlaveTimeout is how long puts wait for slaves that do not say it, nanoseconds; 0: not known yet.
 	SlaveTimeout atomic.Int64
+
+	watch *watch // carries the calls of Msg
 }
+
+// LeftBehind reports whether the node was just found silent or cut off from a group that has another master.
+func (n *Node) LeftBehind() bool { return n.watch.leftBehind.Load() }
 
 // Waits is what puts wait for. Answers on a stream come in order: only puts that wait for the same share one.
 type Waits struct {
@@ -47,18 +58,51 @@ type Waits struct {
 
 // NewStorages is New for storages.
 func NewStorages(addresses []string, dialer *grpcx.Dialer) (Storages, error) {
-	set, err := New(addresses, dialer, Kind[*Node, *storagev1.StatusResponse]{
+	var s Storages
+	var err error
+	s.Set, err = New(addresses, dialer, Kind[*Node, *storagev1.StatusResponse]{
 		Example: "storage, such as 127.0.0.1:10911", Timeout: surveyTimeout,
 		New: func(addr string, conn *grpc.ClientConn) *Node {
+			w := &watch{
+				conn: conn, calls: map[context.Context]context.CancelCauseFunc{},
+				check: func() (bool, time.Duration) { return s.leftBehind(addr) },
+			}
 			return &Node{
-				Addr: addr, Msg: storagev1.NewMessageServiceClient(conn), Admin: storagev1.NewStorageAdminServiceClient(conn),
+				Addr: addr, Msg: storagev1.NewMessageServiceClient(w), Admin: storagev1.NewStorageAdminServiceClient(conn),
+				watch: w,
 			}
 		},
+		Elects: func(st *storagev1.StatusResponse) bool { return st.GetFailover() != nil },
 		Status: func(ctx context.Context, n *Node) (*storagev1.StatusResponse, error) {
 			return n.Admin.Status(ctx, &storagev1.StatusRequest{})
 		},
 	})
-	return Storages{set}, err
+	return s, err
+}
+
+// leftBehind reports whether the node at addr does not respond or has lost its group, while another one is the master
+// of a group with ha.failover. Puts go to that one from then on.
+func (s Storages) leftBehind(addr string) (is bool, next time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
+	defer cancel()
+	if r := s.Ask(ctx, addr); r.Err == nil {
+		f := r.Status.GetFailover()
+		if f == nil {
+			return false, checkRarely
+		}
+		follows := f.GetSilence().AsDuration() <= f.GetTimeout().AsDuration() && f.GetObstacle() != "DISK_FULL"
+		if follows && r.Status.GetRole() == storagev1.Role_ROLE_SLAVE || isWritableMaster(r.Status) {
+			return false, checkTimeout
+		}
+	}
+	best, replies := s.search(context.Background())
+	for _, r := range replies {
+		if r.Node == best && r.Status.GetFailover() != nil && best.Addr != addr {
+			s.Moved(best.Addr)
+			return true, watchEvery
+		}
+	}
+	return false, watchEvery
 }
 
 // Queues reads all pages of ListQueues.
@@ -110,7 +154,7 @@ func (s Storages) WritableMaster(ctx context.Context) (*Node, error) {
 	}
 	ask, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	st, err := n.Admin.Status(ask, &storagev1.StatusRequest{})
+	st, err := storagev1.NewStorageAdminServiceClient(n.watch).Status(ask, &storagev1.StatusRequest{})
 	if err == nil && isWritableMaster(st) {
 		return n, nil
 	}
@@ -119,14 +163,18 @@ func (s Storages) WritableMaster(ctx context.Context) (*Node, error) {
 
 // Find asks all addresses, and the upstreams of the slaves among them, who is the writable master, and notes it.
 func (s Storages) Find(ctx context.Context) (*Node, error) {
-	best, replies := s.Search(ctx, s.Candidates(),
-		func(st *storagev1.StatusResponse) (int64, bool) { return lastEpoch(st), isWritableMaster(st) },
-		func(st *storagev1.StatusResponse) string { return st.GetUpstream().GetAddress() })
+	best, replies := s.search(ctx)
 	if best == nil {
 		return nil, noMaster(replies)
 	}
 	s.Moved(best.Addr)
 	return best, nil
+}
+
+func (s Storages) search(ctx context.Context) (*Node, []Reply[*Node, *storagev1.StatusResponse]) {
+	return s.Search(ctx, s.Candidates(),
+		func(st *storagev1.StatusResponse) (int64, bool) { return lastEpoch(st), isWritableMaster(st) },
+		func(st *storagev1.StatusResponse) string { return st.GetUpstream().GetAddress() })
 }
 
 // noMaster says of each node, in one sentence, why it takes no puts. The remedy is that of the first master that is not
