@@ -244,3 +244,13 @@ func TestProcessThatEndsByItself(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+func TestTranslateChangesOnlyWhatComesDown(t *testing.T) {
+	r := newRig(t)
+	r.link.Translate("host:1", "link:2")
+	near, far := r.pair()
+	send(t, near, "is it host:1?")
+	receive(t, far, "is it host:1?")
+	send(t, far, "dial host:1 now")
+	receive(t, near, "dial link:2 now")
+}

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"net"
@@ -32,6 +33,8 @@ type Link struct {
 	delay  time.Duration       // of each piece of at most 32 KiB
 	limit  int64               // bytes down before the next cut; below 0: none
 	open   [ways]chan struct{} // closed while bytes may pass
+
+	name, alias []byte // see Translate
 }
 
 // NewLink listens on a port of this machine, 0 for any.
@@ -128,6 +131,9 @@ func (l *Link) pass(from io.Reader, to io.Writer, w Way) {
 func (l *Link) take(b []byte, w Way) ([]byte, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if w == Down && l.name != nil {
+		b = bytes.ReplaceAll(b, l.name, l.alias)
+	}
 	if w != Down || l.limit < 0 {
 		return b, false
 	}
@@ -137,6 +143,14 @@ func (l *Link) take(b []byte, w Way) ([]byte, bool) {
 	}
 	b, l.limit = b[:l.limit], -1
 	return b, true
+}
+
+// Translate replaces an address in what comes down by another one of the same length, so that the caller reaches a
+// port that the target names through a link of its own. An address that is split between two pieces stays as it is.
+func (l *Link) Translate(name, alias string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.name, l.alias = []byte(name), []byte(alias)
 }
 
 // Cut ends all connections; no new ones come until Heal.

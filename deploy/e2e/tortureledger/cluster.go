@@ -46,7 +46,7 @@ type cluster struct {
 	nodes  []*node
 	links  map[[2]int]*faults.Link // from a node to another
 	conns  []*grpc.ClientConn
-	disk   *disk // of n0; nil: its disk is that of all
+	disk   *faults.Disk // of n0; nil: its disk is that of all
 	served sync.WaitGroup
 }
 
@@ -77,7 +77,7 @@ func newCluster(ctx context.Context, bin, dir string, p *spawn.Ports, t timing, 
 		}
 	}
 	if small {
-		if c.disk, err = mountDisk(c.data(0)); err != nil {
+		if c.disk, err = faults.MountDisk(c.data(0)); err != nil {
 			return nil, err
 		}
 	}
@@ -227,7 +227,7 @@ func (c *cluster) heal() error {
 		p.Heal()
 	}
 	if c.disk != nil {
-		if err := c.disk.free(); err != nil {
+		if err := c.disk.Free(); err != nil {
 			return err
 		}
 	}
@@ -349,7 +349,7 @@ func (c *cluster) close() error {
 	}
 	c.served.Wait()
 	if c.disk != nil {
-		return c.disk.close()
+		return c.disk.Close()
 	}
 	return nil
 }

@@ -55,9 +55,9 @@ func (f fault) carryOut(ctx context.Context, c *cluster, count func(string)) {
 		}
 	case fullDisk:
 		c.nodes[0].Excuse(true)
-		_ = c.disk.fill() // heal reports what is wrong with the disk
+		_ = c.disk.Fill() // heal reports what is wrong with the disk
 		sleep.For(ctx, f.lasts)
-		_ = c.disk.free()
+		_ = c.disk.Free()
 	case cutOff, isolate, deafen, mute, slow:
 		links := f.disturb(c, id)
 		sleep.For(ctx, f.lasts)

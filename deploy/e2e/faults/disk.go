@@ -1,4 +1,4 @@
-package main
+package faults
 
 import (
 	"errors"
@@ -9,28 +9,28 @@ import (
 	"syscall"
 )
 
-// disk is a small file system of its own, for the node that is to find it full.
-type disk struct{ dir string }
+// Disk is a small file system of its own, for the node that is to find it full.
+type Disk struct{ dir string }
 
-// diskSize has room for what a node writes in a window, many times.
+// diskSize has room for what a node writes between two checks.
 const diskSize = 64 << 20
 
-// mountDisk mounts a tmpfs on dir. Where that is not allowed there is none, and no error: full says so.
-func mountDisk(dir string) (*disk, error) {
+// MountDisk mounts a tmpfs on dir. Where that is not allowed there is none, and no error.
+func MountDisk(dir string) (*Disk, error) {
 	err := syscall.Mount("tandem", dir, "tmpfs", 0, fmt.Sprintf("size=%d", diskSize))
 	switch {
 	case err == nil:
-		return &disk{dir}, nil
+		return &Disk{dir}, nil
 	case errors.Is(err, syscall.EPERM), errors.Is(err, syscall.EACCES), errors.Is(err, syscall.ENODEV):
 		return nil, nil //nolint:nilnil // no disk is an answer
 	}
 	return nil, fmt.Errorf("mount a tmpfs on %s: %w", dir, err)
 }
 
-func (d *disk) ballast() string { return filepath.Join(d.dir, "ballast") }
+func (d *Disk) ballast() string { return filepath.Join(d.dir, "ballast") }
 
-// fill takes all the room that is left, to the last byte.
-func (d *disk) fill() error {
+// Fill takes all the room that is left, to the last byte.
+func (d *Disk) Fill() error {
 	f, err := os.OpenFile(d.ballast(), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
@@ -43,13 +43,13 @@ func (d *disk) fill() error {
 	return errors.Join(err, f.Close())
 }
 
-// free gives the room back.
-func (d *disk) free() error {
+// Free gives the room back.
+func (d *Disk) Free() error {
 	if err := os.Remove(d.ballast()); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// close unmounts the disk. Nothing of it is left.
-func (d *disk) close() error { return syscall.Unmount(d.dir, 0) }
+// Close unmounts the disk. Nothing of it is left.
+func (d *Disk) Close() error { return syscall.Unmount(d.dir, 0) }
