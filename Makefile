@@ -41,6 +41,16 @@ torture: build ## Whole nodes killed, frozen, cut off and promoted under load; h
 
 DURATION ?= 10m
 
+.PHONY: torture-failover
+torture-failover: build ## Storages killed, frozen and cut off under load, and no operator promotes; histories and pauses checked (DURATION=10m SEED=n).
+	@go run ./deploy/e2e/torture -bin $(BIN) -failover $(DURATION) -seed $(or $(SEED),0)
+
+SCENES ?= all
+
+.PHONY: failover-scenes
+failover-scenes: build ## Automatic failover of three and five storages, one kind of fault at a time (SCENES=kill,pause/5; all: 7 minutes).
+	@go run ./deploy/e2e/torture -bin $(BIN) -scenes $(SCENES)
+
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off and with a full disk under load; histories checked (DURATION=10m SEED=n).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
@@ -93,10 +103,11 @@ lint: $(BUF) $(LINT) ## Lint protos and code; check that the protos keep what re
 	go test -count=1 ./pkg/internal/archtest
 
 .PHONY: ci
-ci: lint test build ## What CI runs: lint, tests, builds, the demo, 20 rounds of torture, one version of RocketMQ beside it (Java 17, Maven).
+ci: lint test build ## What CI runs: lint, tests, builds, the demo, 20 rounds of torture, automatic failover, one version of RocketMQ beside it (Java 17, Maven).
 	@go run ./deploy/e2e/demo -bin $(BIN)
 	go test -timeout 5m ./deploy/e2e/...
 	@go run ./deploy/e2e/torture -bin $(BIN)
+	@go run ./deploy/e2e/torture -bin $(BIN) -failover 60s -scenes all -short -noisy -parallel 4
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
 	@go run ./deploy/e2e/interop -bin $(BIN)
 

@@ -19,6 +19,7 @@ type history struct {
 	bad      []string
 	vanished int // seen by a reader without PUT_OK, and gone: allowed without refuseWithoutReplicas
 	maybes   int // no PUT_OK, and there
+	reads    int
 }
 
 // most violations that one round reports; the rest is counted.

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"sync"
@@ -18,27 +20,27 @@ import (
 )
 
 const (
-	copies = 3
 	queues = 4
 	topic  = "Torture"
 )
 
-// cluster is three nodes, the proxies between them and the connections of the clients.
+// cluster is the nodes, the proxies between them and the connections of the clients.
 type cluster struct {
 	settings
-	ports  *spawn.Ports
-	nodes  []*node
-	links  map[[2]int]*faults.Link // gRPC, from a node to another
-	raw    []*faults.Link          // raw port of a node
-	conns  []*grpc.ClientConn
-	client *client.Client
-	served sync.WaitGroup
+	nodes   []*node
+	links   map[[2]int]*faults.Link // gRPC, from a node to another
+	raw     []*faults.Link          // raw port of a node
+	streams map[[2]int]*faults.Link // with failover: from a node to the raw port of another
+	disk    *faults.Disk            // of n0; nil: it has none of its own
+	conns   []*grpc.ClientConn
+	client  *client.Client
+	served  sync.WaitGroup
 }
 
 func newCluster(ctx context.Context, bin, dir string, p *spawn.Ports, s settings) (*cluster, error) {
-	c := &cluster{settings: s, ports: p, links: map[[2]int]*faults.Link{}}
-	for id := range copies {
-		port, err := p.Take(1)
+	c := &cluster{settings: s, links: map[[2]int]*faults.Link{}, streams: map[[2]int]*faults.Link{}}
+	for id := range s.copies {
+		port, err := p.Take(portsOfNode)
 		if err != nil {
 			return nil, err
 		}
@@ -56,33 +58,41 @@ func newCluster(ctx context.Context, bin, dir string, p *spawn.Ports, s settings
 		}
 		addrs = append(addrs, n.addr)
 	}
-	var err error
-	if c.client, err = client.Dial(ctx, client.Options{Addresses: addrs, Timeout: 2 * time.Second}); err != nil {
+	if err := c.start(ctx, addrs); err != nil {
 		c.close()
 		return nil, err
-	}
-	for _, n := range c.nodes {
-		if err := n.Start(); err != nil {
-			c.close()
-			return nil, err
-		}
 	}
 	return c, nil
 }
 
-// wire makes what leads to and from one node.
-func (c *cluster) wire(n *node) error {
-	port, err := c.ports.Take(1)
-	if err != nil {
+var errNoDisk = errors.New("no tmpfs may be mounted here")
+
+func (c *cluster) start(ctx context.Context, addrs []string) (err error) {
+	o := client.Options{Addresses: addrs}
+	if !c.failover {
+		o.Timeout = 2 * time.Second
+	} else if err := c.wireStreams(); err != nil {
 		return err
 	}
-	ha := spawn.Loopback(port)
-	raw, err := c.proxy(ha)
+	if c.client, err = client.Dial(ctx, o); err != nil {
+		return err
+	}
+	if c.smallDisk {
+		if c.disk, err = faults.MountDisk(c.nodes[0].dir); c.disk == nil {
+			return cmp.Or(err, errNoDisk)
+		}
+	}
+	return c.heal()
+}
+
+// wire makes what leads to and from one node.
+func (c *cluster) wire(n *node) error {
+	raw, err := c.proxy(n.ha)
 	if err != nil {
 		return err
 	}
 	c.raw = append(c.raw, raw)
-	peers := []string{n.addr}
+	n.haAdvertise, n.peers = raw.Addr(), []string{n.addr}
 	for _, other := range c.nodes {
 		if other == n {
 			continue
@@ -92,22 +102,45 @@ func (c *cluster) wire(n *node) error {
 			return err
 		}
 		c.links[[2]int{n.id, other.id}] = p
-		peers = append(peers, p.Addr())
+		n.peers = append(n.peers, p.Addr())
 	}
-	conn, err := grpcx.Dial(n.addr, grpcx.ClientOptions{})
+	conn, err := grpcx.Dial(n.addr, grpcx.ClientOptions{MaxBackoff: 100 * time.Millisecond})
 	if err != nil {
 		return err
 	}
 	c.conns = append(c.conns, conn)
-	return n.writeConfig(c.settings, ha, raw.Addr(), peers)
+	if c.configSync {
+		if err := n.writeSyncConfig(c.syncAddrs()); err != nil {
+			return err
+		}
+	}
+	return n.configure(c.settings)
+}
+
+// wireStreams gives each pair of nodes a proxy for the raw stream, so that one slave can be cut off.
+func (c *cluster) wireStreams() error {
+	for pair, link := range c.links {
+		to := c.nodes[pair[1]]
+		p, err := c.proxy(to.ha)
+		if err != nil {
+			return err
+		}
+		c.streams[pair] = p
+		link.Translate(to.haAdvertise, p.Addr())
+	}
+	return nil
+}
+
+func (c *cluster) syncAddrs() []string {
+	var addrs []string
+	for _, n := range c.nodes {
+		addrs = append(addrs, n.syncAddr)
+	}
+	return addrs
 }
 
 func (c *cluster) proxy(target string) (*faults.Link, error) {
-	port, err := c.ports.Take(1)
-	if err != nil {
-		return nil, err
-	}
-	p, err := faults.NewLink(port, target)
+	p, err := faults.NewLink(0, target)
 	if err == nil {
 		c.served.Go(p.Run)
 	}
@@ -118,6 +151,10 @@ func (c *cluster) close() {
 	for _, n := range c.nodes {
 		n.Freeze(false)
 		n.Kill()
+		n.sync.Kill()
+	}
+	if c.disk != nil {
+		_ = c.disk.Close() // the removal of its folder reports it
 	}
 	if c.client != nil {
 		_ = c.client.Close() // nothing is sent any more
@@ -129,6 +166,9 @@ func (c *cluster) close() {
 		p.Close()
 	}
 	for _, p := range c.raw {
+		p.Close()
+	}
+	for _, p := range c.streams {
 		p.Close()
 	}
 	c.served.Wait()
@@ -143,7 +183,11 @@ func (c *cluster) admin(id int) storagev1.StorageAdminServiceClient {
 }
 
 func (c *cluster) status(ctx context.Context, id int) (*storagev1.StatusResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+	limit := 300 * time.Millisecond
+	if c.failover { // groups side by side share the machine
+		limit = timeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return c.admin(id).Status(ctx, &storagev1.StatusRequest{}, grpc.WaitForReady(true))
 }
@@ -182,12 +226,23 @@ func (c *cluster) heal() error {
 		p.Heal()
 	}
 	for _, n := range c.nodes {
-		n.Freeze(false)
-		if err := n.Start(); err != nil {
-			return err
+		for _, p := range c.machine(n.id) {
+			p.Freeze(false)
+			if err := p.Start(); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+// machine returns the processes of a node, the storage first.
+func (c *cluster) machine(id int) []*faults.Process {
+	n := c.nodes[id]
+	if c.configSync {
+		return []*faults.Process{&n.Process, &n.sync}
+	}
+	return []*faults.Process{&n.Process}
 }
 
 // inSync waits until all nodes have and serve the same. It returns the end of the log and the master.
@@ -198,17 +253,17 @@ func (c *cluster) inSync(ctx context.Context) (int64, int, error) {
 	for next := 0; ; {
 		end, master, why := c.unsettled(ctx)
 		for _, n := range c.nodes {
-			if err := n.Death(); err != nil {
+			if err := errors.Join(n.Death(), n.sync.Death()); err != nil {
 				return 0, 0, err
 			}
 		}
 		if why == "" {
 			return end, master, nil
 		}
-		if _, ok := c.master(ctx); !ok && time.Now().After(promote) {
+		if _, ok := c.master(ctx); !ok && !c.failover && time.Now().After(promote) {
 			// A demotion may have left the cluster without a master.
 			_ = c.promote(ctx, next)
-			next, promote = (next+1)%copies, time.Now().Add(3*time.Second)
+			next, promote = (next+1)%c.copies, time.Now().Add(3*time.Second)
 		}
 		if !sleep.For(ctx, 20*time.Millisecond) {
 			return 0, 0, fmt.Errorf("not in sync %v after everything was healed: %s", healTime, why)
@@ -233,7 +288,7 @@ func (c *cluster) unsettled(ctx context.Context) (end int64, master int, why str
 		}
 		if st.GetOpen() {
 			writable, master = writable+1, id
-			if st.GetInSyncSlaves() != copies-1 {
+			if int(st.GetInSyncSlaves()) != c.copies-1 {
 				return 0, 0, fmt.Sprintf("%s: master with %d slaves in sync: %v", n.Name, st.GetInSyncSlaves(), st)
 			}
 		} else if s := st.GetUpstream().GetState(); s != storagev1.LinkState_LINK_STATE_IN_SYNC {

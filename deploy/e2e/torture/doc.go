@@ -18,4 +18,19 @@
 // A cluster lives for a few rounds, then a fresh one follows, with refuseWithoutReplicas in every second one. The seed is printed;
 // -seed repeats the same plan of faults, not the same interleaving. It exits with 0 only when everything held; otherwise the data
 // folder is kept. It loses no disks and forces nothing: the in-process simulations do.
+//
+// # Without an operator
+//
+// With -failover or -scenes the nodes have ha.failover and the default times, in groups of three (required 1) and five
+// (required 2). The load is paced, so that groups run side by side, and each pair of nodes has its own proxy for the
+// raw stream. Beside the history, each step of a scene is held to bounds:
+//
+//   - how often the master changes: a probe puts to every node up to ten times a second, and notes who answers PUT_OK
+//   - the longest time without such an answer while N - required nodes are under no fault
+//   - the longest pause of a producer of pkg/client (2 s more; no more at a planned change) and of a reader (5 s more)
+//
+// -scenes plays one kind of fault to each group; scenes.go lists them with their bounds. -failover plays random faults
+// that overlap and last up to three timeouts to one group of each size. There each storage has its config sync node,
+// which is killed and frozen with it, and consumers of pkg/client/consumer may skip nothing. The links between config
+// sync nodes are not disturbed. faults.log, beside the logs of a group's nodes, says what was done when; -v prints it.
 package main

@@ -81,23 +81,27 @@ func (l *ledger) note(n int, r *client.Result, err error) {
 
 // load puts messages until it is stopped.
 type load struct {
-	stop chan struct{}
-	wg   sync.WaitGroup
+	stop    chan struct{}
+	wg      sync.WaitGroup
+	pace    time.Duration // pause after each put, or each eight of a stream
+	writers []*timeline   // when each was answered PUT_OK
 }
-
-const (
-	unaryWriters  = 4
-	streamWriters = 2
-)
 
 func startLoad(ctx context.Context, c *cluster, l *ledger) *load {
 	ld := &load{stop: make(chan struct{})}
-	p := c.client.Producer(client.ProducerOptions{RetryFor: 200 * time.Millisecond, MaxInFlight: 128, MaxBatch: 16})
-	for range unaryWriters {
-		ld.wg.Go(func() { ld.unary(ctx, p, l) })
+	o := client.ProducerOptions{RetryFor: 200 * time.Millisecond, MaxInFlight: 128, MaxBatch: 16}
+	unary, streams := 4, 2
+	if c.failover {
+		o, unary, streams, ld.pace = client.ProducerOptions{MaxInFlight: 128}, 2, 1, 150*time.Millisecond
 	}
-	for range streamWriters {
-		ld.wg.Go(func() { ld.stream(ctx, p, l) })
+	p := c.client.Producer(o)
+	for i := range unary + streams {
+		write, progress := ld.unary, &timeline{}
+		if i >= unary {
+			write = ld.stream
+		}
+		ld.writers = append(ld.writers, progress)
+		ld.wg.Go(func() { write(ctx, p, l, progress) })
 	}
 	return ld
 }
@@ -111,14 +115,17 @@ func (ld *load) ended(ctx context.Context) bool {
 	}
 }
 
-func (ld *load) unary(ctx context.Context, p *client.Producer, l *ledger) {
+func (ld *load) unary(ctx context.Context, p *client.Producer, l *ledger, progress *timeline) {
 	for !ld.ended(ctx) {
 		n, m := l.next()
 		r, err := p.Put(ctx, m)
 		l.note(n, r, err)
 		if l.refused(n) {
 			sleep.For(ctx, 10*time.Millisecond)
+		} else {
+			progress.mark()
 		}
+		sleep.For(ctx, ld.pace)
 	}
 }
 
@@ -129,18 +136,23 @@ func (l *ledger) refused(n int) bool {
 	return l.puts[n].fate != stored
 }
 
-func (ld *load) stream(ctx context.Context, p *client.Producer, l *ledger) {
+func (ld *load) stream(ctx context.Context, p *client.Producer, l *ledger, progress *timeline) {
 	for !ld.ended(ctx) {
 		// The error is that of the last message, which its callback has noted.
 		_ = p.Stream(ctx, func(s *client.Sender) error {
 			for sent := 1; !ld.ended(ctx); sent++ {
 				n, m := l.next()
-				if _, err := s.Send(ctx, m, func(o client.Outcome) { l.note(n, o.Result, o.Err) }); err != nil {
+				done := func(o client.Outcome) {
+					if l.note(n, o.Result, o.Err); !l.refused(n) {
+						progress.mark()
+					}
+				}
+				if _, err := s.Send(ctx, m, done); err != nil {
 					l.note(n, nil, err)
 					return err
 				}
 				if sent%8 == 0 {
-					sleep.For(ctx, 5*time.Millisecond)
+					sleep.For(ctx, max(ld.pace, 5*time.Millisecond))
 				}
 			}
 			return nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,19 +19,34 @@ type node struct {
 	id   int
 	dir  string // of the data
 	addr string // gRPC, not through a link
+
+	program         string // the storage of this tree
+	ha, haAdvertise string
+	peers           []string
+
+	sync     faults.Process // the config sync node beside it, where the cluster has them
+	syncAddr string
 }
 
 // settings are what differs between clusters.
 type settings struct {
-	refuse bool
-	flush  string
+	refuse           bool
+	flush            string
+	copies, required int
+
+	failover   bool // no operator promotes, all times are the defaults, and the load is paced
+	configSync bool
+	smallDisk  bool   // n0 has a disk that can be filled
+	release1   string // the storage of release 1, to be run in place of this tree's
 }
 
 // slaveGone is the silence after which a master gives a slave up.
 const slaveGone = 700 * time.Millisecond
 
-// writeConfig writes a node's config. Times are short, so that a round sees links being given up.
-func (n *node) writeConfig(s settings, ha, haAdvertise string, peers []string) error {
+// configure sets a node up for its next start. Without failover times are short, so that a round sees links being
+// given up.
+func (n *node) configure(s settings) error {
+	n.Bin = cmp.Or(s.release1, n.program)
 	role := "SLAVE"
 	if n.id == 0 {
 		role = "SYNC_MASTER"
@@ -48,26 +64,51 @@ mappedFileSizeCommitLog: 1MiB
 mappedFileSizeConsumeQueue: 6000
 maxMessageSize: 64KiB
 defaultTopicQueueNums: %d
-haSendHeartbeatInterval: 100ms
-haHousekeepingInterval: %v
-slaveTimeout: 500ms
+telemetry:
+  debugListen: 127.0.0.1:0
 ha:
   peers: [%s]
   masterRole: SYNC_MASTER
-  required: 1
+  required: %d
   refuseWithoutReplicas: %t
-telemetry:
-  debugListen: 127.0.0.1:0
-`, n.id, role, n.dir, n.addr, ha, haAdvertise, s.flush, queues, slaveGone, strings.Join(peers, ", "), s.refuse)
+`, n.id, role, n.dir, n.addr, n.ha, n.haAdvertise, s.flush, queues, strings.Join(n.peers, ", "), s.required, s.refuse)
+	if !s.failover {
+		text += fmt.Sprintf("haSendHeartbeatInterval: 100ms\nhaHousekeepingInterval: %v\nslaveTimeout: 500ms\n", slaveGone)
+	} else if s.release1 == "" {
+		text += "  failover: true\n"
+	}
+	if s.configSync {
+		text += "configsync:\n  address: " + n.syncAddr + "\n"
+	}
 	return os.WriteFile(n.Config, []byte(text), 0o600)
 }
 
+func (n *node) writeSyncConfig(peers []string) error {
+	return os.WriteFile(n.sync.Config, fmt.Appendf(nil, `brokerClusterName: torture
+brokerName: broker-a
+brokerId: %d
+storePathRootDir: %s
+listen: %s
+peers: [%s]
+storage:
+  address: %s
+telemetry:
+  debugListen: 127.0.0.1:0
+`, n.id, n.dir, n.syncAddr, strings.Join(peers, ", "), n.addr), 0o600)
+}
+
+// portsOfNode are gRPC, the raw port, and gRPC of config sync.
+const portsOfNode = 3
+
 func newNode(bin, dir string, id, port int) *node {
 	name := "n" + strconv.Itoa(id)
+	path := filepath.Join(dir, name)
 	return &node{
-		Process: faults.Process{
-			Name: name, Bin: filepath.Join(bin, "storage"), Config: filepath.Join(dir, name+".yaml"), Log: filepath.Join(dir, name+".log"),
+		Process: faults.Process{Name: name, Config: path + ".yaml", Log: path + ".log"},
+		sync: faults.Process{
+			Name: name + "-sync", Bin: filepath.Join(bin, "configsync"), Config: path + "-sync.yaml", Log: path + "-sync.log",
 		},
-		id: id, dir: filepath.Join(dir, name), addr: spawn.Loopback(port),
+		id: id, dir: path, program: filepath.Join(bin, "storage"),
+		addr: spawn.Loopback(port), ha: spawn.Loopback(port + 1), syncAddr: spawn.Loopback(port + 2),
 	}
 }

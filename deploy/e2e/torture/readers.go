@@ -29,6 +29,8 @@ type reader struct {
 	from []int64    // first queue offset, by queue
 	seen [][]record // by queue, without a gap from there
 	bad  []string
+
+	progress timeline // of queue 0
 }
 
 func newReader(name string, from []int64, follow func(context.Context, *reader, int32)) *reader {
@@ -55,6 +57,9 @@ func (r *reader) take(queue int32, m *storagev1.StoredMessage) {
 		return
 	}
 	r.seen[queue] = append(r.seen[queue], record{number, m.GetOffset()})
+	if queue == 0 {
+		r.progress.mark()
+	}
 }
 
 // parse returns the number of a message whose body is complete.
@@ -74,18 +79,26 @@ type reading struct {
 }
 
 // startReaders starts a reader per node, one that asks whichever node answers, and one that has a stream open.
+// With config sync a consumer comes last.
 func startReaders(ctx context.Context, c *cluster, from []int64) *reading {
 	ctx, cancel := context.WithCancel(ctx)
 	rd := &reading{cancel: cancel}
+	pause, few := 5*time.Millisecond, 0
+	if c.failover {
+		pause, few = time.Second, 200
+	}
 	for id := range c.nodes {
 		m := c.message(id)
-		rd.all = append(rd.all, newReader("reader of "+c.nodes[id].Name, from, poll(func(ctx context.Context, req *client.GetRequest) (*client.GetResponse, error) {
+		rd.all = append(rd.all, newReader("reader of "+c.nodes[id].Name, from, poll(pause, few, func(ctx context.Context, req *client.GetRequest) (*client.GetResponse, error) {
 			return m.Get(ctx, req)
 		})))
 	}
 	rd.all = append(rd.all,
-		newReader("roaming reader", from, poll(c.client.Reader().Get)),
+		newReader("roaming reader", from, poll(pause, few, c.client.Reader().Get)),
 		newReader("streaming reader", from, func(ctx context.Context, r *reader, queue int32) { tail(ctx, c, r, queue) }))
+	if c.configSync {
+		rd.all = append(rd.all, newReader("consumer", from, c.consume))
+	}
 	for _, r := range rd.all {
 		for q := range int32(queues) {
 			rd.wg.Go(func() { r.follow(ctx, r, q) })
@@ -94,7 +107,10 @@ func startReaders(ctx context.Context, c *cluster, from []int64) *reading {
 	return rd
 }
 
-func poll(get func(context.Context, *client.GetRequest) (*client.GetResponse, error)) func(context.Context, *reader, int32) {
+// poll asks again and again, with a pause after an answer with few messages.
+func poll(
+	pause time.Duration, few int, get func(context.Context, *client.GetRequest) (*client.GetResponse, error),
+) func(context.Context, *reader, int32) {
 	return func(ctx context.Context, r *reader, queue int32) {
 		for ctx.Err() == nil {
 			call, cancel := context.WithTimeout(ctx, 400*time.Millisecond)
@@ -103,8 +119,8 @@ func poll(get func(context.Context, *client.GetRequest) (*client.GetResponse, er
 			for _, m := range resp.GetMessages() {
 				r.take(queue, m)
 			}
-			if err != nil || len(resp.GetMessages()) == 0 {
-				sleep.For(ctx, 5*time.Millisecond)
+			if err != nil || len(resp.GetMessages()) <= few {
+				sleep.For(ctx, pause)
 			}
 		}
 	}
@@ -128,10 +144,14 @@ func tail(ctx context.Context, c *cluster, r *reader, queue int32) {
 	}
 }
 
+func (rd *reading) stop() {
+	rd.cancel()
+	rd.wg.Wait()
+}
+
 // end waits until every reader has come to the ends of the queues, then stops them.
 func (rd *reading) end(ctx context.Context, ends []int64) error {
-	defer rd.wg.Wait()
-	defer rd.cancel()
+	defer rd.stop()
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for _, r := range rd.all {

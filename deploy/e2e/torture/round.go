@@ -45,7 +45,7 @@ func (t *torture) count(what string) {
 func (t *torture) life(ctx context.Context, first, last int) error {
 	t.born = first
 	age := (first - 1) / roundsOfLife
-	s := settings{refuse: age%2 == 1, flush: "ASYNC_FLUSH"}
+	s := settings{refuse: age%2 == 1, flush: "ASYNC_FLUSH", copies: roles, required: 1}
 	if age%4 >= 2 {
 		s.flush = "SYNC_FLUSH"
 	}
@@ -98,13 +98,7 @@ func (t *torture) round(ctx context.Context, c *cluster, l *ledger, p plan, from
 		fmt.Println("   plan of", p)
 	}
 	rd := startReaders(ctx, c, from)
-	stopped := false
-	defer func() {
-		if !stopped {
-			rd.cancel()
-			rd.wg.Wait()
-		}
-	}()
+	defer rd.stop()
 	ld := startLoad(ctx, c, l)
 	p.carryOut(ctx, c, t.count)
 	err := c.heal()
@@ -112,16 +106,24 @@ func (t *torture) round(ctx context.Context, c *cluster, l *ledger, p plan, from
 	if err != nil {
 		return h, nil, err
 	}
+	ends, err := h.check(ctx, c, l, rd)
+	t.reads += h.reads
+	return h, ends, err
+}
+
+// check waits until a healed cluster without writers is in sync, ends the readers and checks the history. It returns
+// the ends of the queues.
+func (h *history) check(ctx context.Context, c *cluster, l *ledger, rd *reading) ([]int64, error) {
 	end, _, err := c.inSync(ctx)
 	if err != nil {
-		return h, nil, err
+		return nil, err
 	}
 	var ends []int64
 	var img image
 	for id, n := range c.nodes {
 		got, err := c.readAll(ctx, id)
 		if err != nil {
-			return h, nil, err
+			return nil, err
 		}
 		h.checkPuts(n.Name, got, l.puts, id == 0)
 		if id == 0 {
@@ -131,19 +133,18 @@ func (t *torture) round(ctx context.Context, c *cluster, l *ledger, p plan, from
 		}
 	}
 	if err := h.checkBytes(ctx, c, end); err != nil {
-		return h, nil, err
+		return nil, err
 	}
-	stopped = true
 	if err := rd.end(ctx, ends); err != nil {
 		h.violation("%v", err)
 	}
 	for _, r := range rd.all {
 		h.checkReader(r, img, l.puts, c.refuse)
 		for _, s := range r.seen {
-			t.reads += len(s)
+			h.reads += len(s)
 		}
 	}
-	return h, ends, nil
+	return ends, nil
 }
 
 func (t *torture) report(round int, c *cluster, h *history, from, ends []int64, began time.Time) {

@@ -1,0 +1,245 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+// release1 is the commit of the first release.
+const release1 = "495fd2d"
+
+// failover is a run without an operator.
+type failover struct {
+	*torture
+	duration     time.Duration // of random faults
+	scenes       string
+	parallel     int
+	short, noisy bool
+
+	began      time.Time
+	oldStorage string
+	// Guarded by mu, by the titles of scenes.
+	running  map[string]*trial
+	outcomes map[string]*outcome
+}
+
+func (s scene) title() string { return fmt.Sprintf("%s/%d", s.name, s.copies) }
+
+// choose returns the scenes of a list of names, each with or without a number of nodes.
+func choose(list string, short bool) (chosen []scene, err error) {
+	words := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+	known, names := []string{"all"}, []string{"all"}
+	for _, s := range allScenes() {
+		names = append(names, s.name)
+		for _, s.copies = range []int{3, 5} {
+			if s.only != 0 && s.only != s.copies {
+				continue
+			}
+			known = append(known, s.name, s.title())
+			if slices.Contains(words, s.name) || slices.Contains(words, s.title()) ||
+				slices.Contains(words, "all") && (!short || s.ci == s.copies) {
+				chosen = append(chosen, s)
+			}
+		}
+	}
+	for _, w := range words {
+		if !slices.Contains(known, w) {
+			return nil, fmt.Errorf("there is no scene %q; there are: %s", w, strings.Join(names, ", "))
+		}
+	}
+	return chosen, nil
+}
+
+// run says whether everything held; an error is one of the harness.
+func (f *failover) run(ctx context.Context) (bool, error) {
+	scenes, err := choose(f.scenes, f.short)
+	if err != nil {
+		return false, err
+	}
+	if f.dir, err = os.MkdirTemp("", "tandem-failover-"); err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(scenes, func(s scene) bool { return s.old }) {
+		if f.oldStorage, err = buildRelease1(ctx, f.dir); err != nil {
+			return false, err
+		}
+	}
+	f.began, f.running, f.outcomes = time.Now(), map[string]*trial{}, map[string]*outcome{}
+	three, five := randomScenes(f.seed, 3, f.duration), randomScenes(f.seed, 5, f.duration)
+	fmt.Printf("%d scenes, and random faults for %v (replay their plan: -seed %d)\n", len(scenes), f.duration, f.seed)
+	var all, shown sync.WaitGroup
+	f.start(ctx, &all, three, 1)
+	f.start(ctx, &all, five, 1)
+	f.start(ctx, &all, scenes, max(f.parallel, 1))
+	showing, stop := context.WithCancel(ctx)
+	shown.Go(func() { f.showProgress(showing) })
+	all.Wait()
+	stop()
+	shown.Wait()
+	if ctx.Err() != nil {
+		return false, ctx.Err()
+	}
+	return f.table(scenes, slices.Concat(three, five)), nil
+}
+
+// buildRelease1 builds the storage of release 1 from the repository that this program is run in.
+func buildRelease1(ctx context.Context, dir string) (string, error) {
+	fmt.Println("building the storage of release 1,", release1)
+	archive, tree := filepath.Join(dir, "release1.tar"), filepath.Join(dir, "release1")
+	for _, words := range [][]string{
+		{"git", "archive", "--prefix=release1/", "-o", archive, release1},
+		{"tar", "xf", archive, "-C", dir},
+		{"go", "build", "-C", tree, "-trimpath", "-o", "storage", "./services/storage"},
+	} {
+		cmd := exec.CommandContext(ctx, words[0], words[1:]...) //nolint:gosec // listed above
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return "", fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, out)
+		}
+	}
+	return filepath.Join(tree, "storage"), nil
+}
+
+// start plays scenes in their order, so many at a time.
+func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scene, parallel int) {
+	next := make(chan scene, len(scenes))
+	for _, s := range scenes {
+		next <- s
+	}
+	close(next)
+	for range parallel {
+		all.Go(func() {
+			for s := range next {
+				o := &outcome{}
+				switch err := f.stage(ctx, s, o); {
+				case ctx.Err() != nil:
+					return
+				case errors.Is(err, errNoDisk):
+					o.skipped = err.Error()
+				case err != nil:
+					o.violation("%v", err)
+				}
+				f.finish(s, o)
+			}
+		})
+	}
+}
+
+// stage plays a scene on a fresh cluster.
+func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
+	s.failover, s.refuse, s.required, s.flush = true, true, s.copies/2, cmp.Or(s.flush, "ASYNC_FLUSH")
+	if s.old {
+		s.release1 = f.oldStorage
+	}
+	dir := filepath.Join(f.dir, s.title())
+	c, err := newCluster(ctx, f.bin, dir, f.ports, s.settings)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	file, err := os.Create(filepath.Join(dir, "faults.log"))
+	if err != nil {
+		return err
+	}
+	t := &trial{
+		cluster: c, outcome: o, short: f.short, noisy: f.noisy, log: log.New(file, s.title()+" ", log.Lmicroseconds),
+		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0},
+	}
+	if f.verbose {
+		t.log.SetOutput(io.MultiWriter(file, os.Stdout))
+	}
+	t.ctx, t.abort = context.WithCancelCause(ctx)
+	defer t.abort(nil)
+	f.mu.Lock()
+	f.running[s.title()] = t
+	f.mu.Unlock()
+	t.play(s.play)
+	return file.Close()
+}
+
+func (f *failover) showProgress(ctx context.Context) {
+	for sleep.For(ctx, 30*time.Second) {
+		f.mu.Lock()
+		var parts []string
+		for _, title := range slices.Sorted(maps.Keys(f.running)) {
+			parts = append(parts, fmt.Sprintf("%s (%d)", title, f.running[title].masterCount()-1))
+		}
+		fmt.Printf("%4.0f s  running (changes of the master): %s\n", time.Since(f.began).Seconds(), strings.Join(parts, ", "))
+		f.mu.Unlock()
+	}
+}
+
+func (f *failover) finish(s scene, o *outcome) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.running, s.title())
+	f.outcomes[s.title()] = o
+	fmt.Printf("%4.0f s  %-14s %s\n", time.Since(f.began).Seconds(), s.title(), o.verdict())
+	for _, b := range o.bad[:min(len(o.bad), mostBad)] {
+		fmt.Println("   VIOLATION:", b)
+	}
+}
+
+func (o *outcome) verdict() string {
+	switch {
+	case len(o.bad) > 0:
+		return fmt.Sprintf("%d VIOLATIONS", len(o.bad))
+	case o.skipped != "":
+		return "NOT RUN: " + o.skipped
+	default:
+		return "ok"
+	}
+}
+
+// table prints the outcomes and says whether everything held.
+func (f *failover) table(scenes, random []scene) bool {
+	fmt.Println("\n                               no master, s   longest pause, s")
+	fmt.Println("scene/nodes    steps changes     p50     max  producer  reader   PUT_OK    reads")
+	bad, elections, longest := 0, 0, time.Duration(0)
+	for i, s := range slices.Concat(scenes, random) {
+		o := f.outcomes[s.title()]
+		fmt.Printf("%-14s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
+			quantile(o.pauses, 0.5).Seconds(), quantile(o.pauses, 1).Seconds(), o.producers.Seconds(), o.readers.Seconds(),
+			o.confirmed, o.reads, o.verdict())
+		if bad += len(o.bad); i >= len(scenes) {
+			elections, longest = elections+o.changes, max(longest, quantile(o.pauses, 1))
+		}
+	}
+	if len(random) > 0 {
+		fmt.Printf("random faults, seed %d: %d elections of another master, at most %.2f s without one\n",
+			f.seed, elections, longest.Seconds())
+		// Chance decides too much in a run of one life.
+		if least := int(f.duration / electionEvery); elections < least && f.duration > lifeOfCluster {
+			fmt.Println("   VIOLATION: fewer elections than", least)
+			bad++
+		}
+	}
+	verdict := "OK"
+	if bad > 0 {
+		verdict = "FAILED"
+	}
+	fmt.Printf("FAILOVER %s: %d violations (%.0f s)\n", verdict, bad, time.Since(f.began).Seconds())
+	return bad == 0
+}
+
+func quantile(all []time.Duration, q float64) time.Duration {
+	if len(all) == 0 {
+		return 0
+	}
+	return slices.Sorted(slices.Values(all))[min(int(q*float64(len(all))), len(all)-1)]
+}

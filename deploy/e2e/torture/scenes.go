@@ -1,0 +1,224 @@
+package main
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+// scene is what happens to one cluster with ha.failover.
+type scene struct {
+	name string
+	play func(*trial)
+	only int  // nodes; 0: three and five
+	ci   int  // nodes with -short; 0: left out
+	old  bool // all nodes begin as release 1
+	settings
+}
+
+// Bounds of the time without a master.
+const (
+	unnoticed = time.Second
+	replaced  = 2 * timeout             // the master is gone
+	resigned  = 2*timeout + time.Second // it may have to notice first that it cannot serve
+	// medianOfKills bounds the median after kills of the master.
+	medianOfKills = 4 * time.Second
+)
+
+// allScenes has the longest first.
+func allScenes() []scene {
+	undisturbed := bounds{pause: unnoticed, sameEpoch: true}
+	return []scene{
+		{name: "kill", ci: 3, play: kills},
+		{name: "flap-slave", play: func(t *trial) { t.flap(undisturbed, masterless, 33, t.role(1)) }},
+		{name: "flap-master", ci: 3, play: func(t *trial) {
+			t.flap(bounds{changes: 1, pause: resigned}, isolated, 33, t.role(0))
+		}},
+		{name: "cut-slave", ci: 3, play: func(t *trial) {
+			t.step(undisturbed, func() { t.suffer(isolated, pick(t, time.Minute, 3*timeout), t.role(1)) })
+		}},
+		{name: "flap-all", play: func(t *trial) { t.flap(bounds{pause: timeout}, isolated, 6, t.everyone()...) }},
+		{name: "cut-master", ci: 5, play: func(t *trial) { t.replace(resigned, 4*timeout, isolated, rejected) }},
+		{name: "one-way", ci: 3, play: oneWay},
+		{name: "freeze", ci: 3, play: func(t *trial) { t.replace(replaced, 30*time.Second, frozen) }},
+		{name: "required", only: 5, ci: 5, play: changeRequired},
+		{name: "mixed", old: true, play: mixedVersions},
+		{name: "upgrade", old: true, play: upgrade},
+		{name: "full-disk", ci: 3, settings: settings{smallDisk: true}, play: func(t *trial) {
+			t.replace(resigned, 0, diskFull)
+		}},
+		{name: "kill-two", only: 5, ci: 5, play: killTwo},
+		{name: "kill-all", ci: 3, play: func(t *trial) {
+			t.repeat(bounds{pause: replaced}, func() { t.suffer(dead, time.Second, t.everyone()...) })
+		}},
+		{name: "restart", ci: 3, play: func(t *trial) {
+			t.repeat(bounds{pause: timeout}, func() { t.suffer(dead, rand.N(time.Second), t.role(0)) })
+		}},
+		{name: "pause", ci: 3, play: func(t *trial) {
+			t.repeat(bounds{pause: time.Second + unnoticed, sameEpoch: true}, func() {
+				t.suffer(frozen, time.Second, t.role(0))
+				t.wait(timeout)
+			})
+		}},
+		{name: "rolling", ci: 3, play: rollingRestart},
+		{name: "demote", ci: 5, play: func(t *trial) {
+			t.repeat(bounds{changes: 1, pause: unnoticed, planned: true}, func() {
+				old := t.role(0)
+				t.must(t.demote(t.ctx, old))
+				t.awaitSuccessor(old)
+			})
+		}},
+	}
+}
+
+func pick[V any](t *trial, full, short V) V {
+	if t.short {
+		return short
+	}
+	return full
+}
+
+// everyone returns all nodes, the master last.
+func (t *trial) everyone() (ids []int) {
+	for r := range t.copies {
+		ids = append(ids, t.role(r+1))
+	}
+	return ids
+}
+
+func (t *trial) repeat(b bounds, do func()) {
+	for range pick(t, 5, 2) {
+		t.step(b, do)
+	}
+}
+
+// replace harms the master for a time, and at least until another one serves the clients; one step for each harm.
+func (t *trial) replace(pause, lasts time.Duration, harms ...harm) {
+	for _, h := range harms {
+		t.step(bounds{changes: 1, pause: pause}, func() {
+			old := t.role(0)
+			defer t.inflict(h, old)()
+			t.wait(pick(t, lasts, 0))
+			t.awaitSuccessor(old)
+			t.awaitClients()
+		})
+	}
+}
+
+// flap begins and ends a fault every one and a half timeouts.
+func (t *trial) flap(b bounds, h harm, times int, ids ...int) {
+	t.step(b, func() {
+		for range pick(t, times, 3) {
+			t.suffer(h, timeout*3/2, ids...)
+			t.wait(timeout * 3 / 2)
+		}
+	})
+}
+
+func kills(t *trial) {
+	for range pick(t, 50, 5) {
+		t.awaitGroup()
+		t.wait(rand.N(timeout / 8)) // anywhere between two heartbeats
+		t.replace(replaced, 0, dead)
+	}
+	t.within("the median time without a master", quantile(t.pauses, 0.5), medianOfKills)
+}
+
+func killTwo(t *trial) {
+	t.repeat(bounds{changes: 1, pause: replaced}, func() {
+		old := t.role(0)
+		defer t.inflict(dead, old, t.role(1+rand.N(t.copies-1)))()
+		t.awaitSuccessor(old)
+	})
+}
+
+func oneWay(t *trial) {
+	t.replace(resigned, 3*timeout, mute, deaf, noCallsIn)
+	// Its slaves still stream from this master, so it may stay.
+	t.step(bounds{changes: 1, pause: resigned}, func() { t.suffer(noCallsOut, 4*timeout, t.role(0)) })
+}
+
+func rollingRestart(t *trial) {
+	for range pick(t, 3, 1) {
+		for id := range t.nodes {
+			t.restart(id)
+		}
+	}
+}
+
+// restart stops a node with SIGTERM and starts it again.
+func (t *trial) restart(id int) {
+	b := bounds{pause: unnoticed, planned: true}
+	master := id == t.role(0)
+	if master {
+		b.changes = 1
+	}
+	t.step(b, func() {
+		defer t.inflict(stopped, id)()
+		t.must(t.nodes[id].configure(t.settings))
+		if master {
+			t.awaitSuccessor(id)
+		}
+	})
+}
+
+// changeRequired lowers ha.required and raises it again. Each node gets it by a kill, the master last. Halfway and
+// after each change the master is killed too.
+func changeRequired(t *trial) {
+	for _, t.required = range []int{1, 2} {
+		t.awaitGroup()
+		for i, id := range t.everyone() {
+			t.measure(bounds{changes: 1, pause: replaced}, func() {
+				t.must(t.nodes[id].configure(t.settings))
+				t.suffer(dead, 0, id)
+				t.wait(time.Second)
+			})
+			if i == 1 { // the group need not elect now, but may lose nothing
+				t.measure(bounds{changes: 1, pause: 2*timeout + replaced}, func() { t.suffer(dead, 2*timeout, t.role(0)) })
+			}
+		}
+		t.replace(replaced, 0, dead)
+	}
+}
+
+// upgradeSlaves restarts the slaves with this tree's storage and ha.failover, and returns the master.
+func (t *trial) upgradeSlaves() int {
+	t.release1 = ""
+	for _, id := range t.everyone()[:t.copies-1] {
+		t.restart(id)
+	}
+	return t.role(0)
+}
+
+// moveMaster promotes a slave, as an operator does.
+func (t *trial) moveMaster() {
+	t.step(bounds{changes: 1, pause: unnoticed, planned: true}, func() {
+		old := t.role(0)
+		t.must(t.promote(t.ctx, t.role(1)))
+		t.awaitSuccessor(old)
+	})
+}
+
+func upgrade(t *trial) {
+	last := t.upgradeSlaves()
+	t.moveMaster()
+	t.restart(last)
+	t.replace(replaced, 0, dead)
+}
+
+// mixedVersions kills the master while one node is of release 1: first that node, then another one.
+func mixedVersions(t *trial) {
+	noElection := func() {
+		t.step(bounds{pause: unnoticed, sameEpoch: true}, func() { t.wait(2 * timeout) })
+		t.step(bounds{changes: 1, pause: 3*timeout + replaced}, func() {
+			epoch := t.promised()
+			defer t.inflict(dead, t.role(0))()
+			if t.wait(3 * timeout); t.promised() > epoch {
+				t.violation("a group of mixed versions has begun an election")
+			}
+		})
+	}
+	t.upgradeSlaves()
+	noElection()
+	t.moveMaster()
+	noElection()
+}

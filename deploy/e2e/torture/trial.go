@@ -1,0 +1,269 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+const (
+	// timeout is the default of ha.failoverTimeout.
+	timeout = 3 * time.Second
+	// probeEvery is the pause between two puts to each node, and so the resolution of the time without a master.
+	probeEvery = 100 * time.Millisecond
+	// What a producer and a reader of pkg/client may take, beyond the bound of the group, to find the next master.
+	producerLag, readerLag = 2 * time.Second, 5 * time.Second
+)
+
+// trial is a cluster under load on which one goroutine plays a scene. After abort all waits return at once, so scenes
+// handle no errors.
+type trial struct {
+	*cluster
+	*outcome
+	ctx          context.Context //nolint:containedctx // the trial is one call
+	abort        context.CancelCauseFunc
+	short, noisy bool
+	log          *log.Logger // what was done when, beside the logs of the nodes
+
+	probes  timeline
+	writers []*timeline
+	reader  *timeline
+
+	hit       map[int]bool         // nodes under a fault
+	disturbed map[*faults.Link]int // by so many faults
+	quorate   []span               // of this step: when a quorum was under no fault; the last may have no end yet
+	// When a master that served was harmed. A client may miss a master that lasts a moment: its pause counts anew.
+	felled []time.Time
+
+	mu      sync.Mutex
+	masters []int // the nodes that answered PUT_OK, one after the other
+	newest  int64 // offset of the last such put
+}
+
+// outcome is what a scene has shown.
+type outcome struct {
+	history
+	pauses             []time.Duration // longest time without a master, by step
+	producers, readers time.Duration   // longest pause of any
+	changes, confirmed int
+	skipped            string // why
+}
+
+// play runs a scene under load and checks the history.
+func (t *trial) play(scene func(*trial)) {
+	if _, _, err := t.inSync(t.ctx); err != nil {
+		t.violation("a fresh cluster: %v", err)
+		return
+	}
+	l := newLedger()
+	rd := startReaders(t.ctx, t.cluster, make([]int64, queues))
+	defer rd.stop()
+	ld := startLoad(t.ctx, t.cluster, l)
+	t.writers, t.reader = ld.writers, &rd.all[len(rd.all)-1].progress
+	for id := range t.nodes {
+		ld.wg.Go(func() {
+			for i := 0; !ld.ended(t.ctx); i++ {
+				if i%5 == 0 || id == t.role(0) || !t.serves() { // refusals cost CPU too
+					t.probe(l, id)
+				}
+				sleep.For(t.ctx, probeEvery)
+			}
+		})
+	}
+	t.awaitClients()
+	scene(t)
+	ld.end()
+	t.confirmed = l.statuses[client.StatusName(client.StatusOK)]
+	err := context.Cause(t.ctx)
+	if err == nil {
+		_, err = t.check(t.ctx, t.cluster, l, rd)
+	}
+	if err != nil {
+		t.violation("%v", err)
+	}
+}
+
+// probe puts a message to one node, master or not. So the time without a master does not depend on how clients search,
+// and a master that was replaced keeps getting puts.
+func (t *trial) probe(l *ledger, id int) {
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
+	defer cancel()
+	n, m := l.next()
+	r, err := t.message(id).Put(ctx, &storagev1.PutRequest{Message: m})
+	if err != nil && errdefs.ReasonOf(grpcx.FromStatus(err)) != "NOT_MASTER" {
+		err = client.ErrOutcomeUnknown.Wrap(err)
+	}
+	if l.note(n, r.GetResult(), err); l.refused(n) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if at := r.GetResult().GetOffset(); at >= t.newest {
+		if t.newest = at; t.masters[len(t.masters)-1] != id {
+			t.masters = append(t.masters, id)
+			t.log.Printf("n%d answers PUT_OK", id)
+		}
+	}
+	t.probes.mark()
+}
+
+func (t *trial) serves() bool { return t.probes.movedSince(time.Now().Add(-probeEvery * 3 / 2)) }
+
+// role returns the node that answered PUT_OK last for 0, and the others for 1 and up.
+func (t *trial) role(r int) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return (t.masters[len(t.masters)-1] + r) % t.copies
+}
+
+func (t *trial) masterCount() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.masters)
+}
+
+func (t *trial) must(err error) {
+	if err != nil {
+		t.abort(err)
+	}
+}
+
+func (t *trial) wait(d time.Duration) { sleep.For(t.ctx, d) }
+
+// await ends the trial unless something comes true within healTime.
+func (t *trial) await(what string, done func() bool) {
+	for began := time.Now(); !done() && sleep.For(t.ctx, probeEvery); {
+		for _, n := range t.nodes {
+			t.must(errors.Join(n.Death(), n.sync.Death()))
+		}
+		if time.Since(began) > healTime {
+			for id := range t.nodes {
+				st, err := t.status(t.ctx, id)
+				t.log.Printf("n%d: %v, error %v", id, st, err)
+			}
+			t.abort(fmt.Errorf("waited %v for %s", healTime, what))
+		}
+	}
+}
+
+func (t *trial) awaitClients() {
+	now := time.Now()
+	t.await("a master", func() bool { return t.probes.movedSince(now) })
+	for _, w := range t.writers {
+		t.await("the producers", func() bool { return w.movedSince(now) })
+	}
+	t.await("the readers", func() bool { return t.reader.movedSince(now) })
+}
+
+func (t *trial) awaitSuccessor(old int) {
+	t.await("another master", func() bool { return t.role(0) != old })
+}
+
+// awaitGroup waits until all nodes follow the master and, unless one is of release 1, the group says that it is ready.
+func (t *trial) awaitGroup() {
+	mixed := slices.ContainsFunc(t.nodes, func(n *node) bool { return n.Bin != n.program })
+	t.await("all slaves and group_ready", func() bool {
+		for id := range t.nodes {
+			st, _ := t.status(t.ctx, id) // without an answer it is not ready
+			if id != t.role(0) {
+				if st.GetUpstream().GetState() != storagev1.LinkState_LINK_STATE_IN_SYNC {
+					return false
+				}
+			} else if int(st.GetInSyncSlaves()) != t.copies-1 || !mixed && !st.GetFailover().GetGroupReady() {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// promised returns the highest epoch that a node has promised, of those that respond.
+func (t *trial) promised() (epoch int64) {
+	for id := range t.nodes {
+		if !t.hit[id] {
+			st, _ := t.status(t.ctx, id)
+			epoch = max(epoch, st.GetPromisedEpoch())
+		}
+	}
+	return epoch
+}
+
+// bounds are what a step may do to the group.
+type bounds struct {
+	changes   int           // of the master
+	pause     time.Duration // without a master while a quorum is under no fault
+	sameEpoch bool
+	planned   bool // producers keep to pause too
+}
+
+// step does something to a group that is ready, waits until it is so again, and holds what happened against the bounds.
+func (t *trial) step(b bounds, do func()) {
+	t.awaitGroup()
+	t.measure(b, func() {
+		epoch := t.promised()
+		do()
+		t.awaitGroup()
+		if now := t.promised(); b.sameEpoch && now > epoch && !t.noisy {
+			t.violation("step %d: epoch %d became %d", len(t.pauses)+1, epoch, now)
+		}
+	})
+}
+
+// measure is step for a group in any state.
+func (t *trial) measure(b bounds, do func()) {
+	if t.ctx.Err() != nil {
+		return
+	}
+	masters := t.masterCount()
+	t.quorate = []span{{from: time.Now()}}
+	do()
+	t.awaitClients()
+	t.quorate[len(t.quorate)-1].to = time.Now()
+	t.judge(b, t.masterCount()-masters)
+}
+
+func (t *trial) judge(b bounds, changes int) {
+	group, readers, producers := t.probes.pause(t.quorate), t.reader.pause(t.quorate, t.felled...), time.Duration(0)
+	for _, w := range t.writers {
+		producers = max(producers, w.pause(t.quorate, t.felled...))
+	}
+	t.pauses, t.changes = append(t.pauses, group), t.changes+changes
+	t.producers, t.readers = max(t.producers, producers), max(t.readers, readers)
+	step := fmt.Sprintf("step %d", len(t.pauses))
+	t.log.Printf("%s: %d changes; pauses: group %v, producers %v, readers %v", step, changes, group, producers, readers)
+	if t.noisy {
+		b.changes++
+	}
+	if changes > b.changes {
+		t.violation("%s: the master changed %d times, at most %d are allowed", step, changes, b.changes)
+	}
+	t.within(step+": the time without a master", group, b.pause)
+	t.within(step+": the pause of a reader", readers, b.pause+readerLag)
+	if !b.planned {
+		b.pause += producerLag
+	}
+	t.within(step+": the pause of a producer", producers, b.pause)
+}
+
+func (t *trial) within(what string, took, bound time.Duration) {
+	if t.noisy {
+		bound += noise
+	}
+	if took > bound {
+		t.violation("%s is %v, at most %v are allowed", what, took.Round(time.Millisecond), bound)
+	}
+}
+
+// noise is what a busy machine may add to any time.
+const noise = 20 * time.Second
