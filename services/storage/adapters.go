@@ -48,6 +48,12 @@ func (l roleLog) CompleteEnd() (int64, error) {
 
 func (l roleLog) Ready() error { return l.dispatch.Ready() }
 
+// Health counts the disk as full once the queues find no space: the log's reserved file may last for hours more.
+func (l roleLog) Health() (full, busy bool, done int64) {
+	full, busy, done = l.Log.Health()
+	return full || l.dispatch.Full(), busy, done
+}
+
 func (l roleLog) Truncate(to int64) error {
 	if err := l.Log.Truncate(to); err != nil {
 		return err

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 func TestFailoverNeedsAGroupThatCanElect(t *testing.T) {
@@ -52,4 +54,29 @@ func TestAMasterThatStopsHandsOver(t *testing.T) {
 	g[2].awaitSlaves(1)
 	g[2].fill(10)
 	same(t, g[2], g[1], g[0].start())
+}
+
+// The log's file is reserved and takes puts long after the disk is full, but they cannot be read on this master.
+func TestAMasterWithoutSpaceForItsQueuesIsReplaced(t *testing.T) {
+	t.Parallel()
+	g := group(t, syncMaster, 2, func(c *Config) { c.HA.Failover, c.HA.FailoverTimeout = true, 2*time.Second })
+	disk := memfs.New()
+	g[0].fs = disk
+	for _, n := range g {
+		n.start()
+	}
+	g[0].await("failover", func(s *storagev1.StatusResponse) bool { return s.GetFailover().GetGroupReady() })
+	g[0].awaitSlaves(2)
+	disk.SetHook(func(op memfs.Op) memfs.Action {
+		if op.Kind != memfs.KindSync && strings.Contains(op.Name, "consumequeue/") {
+			return memfs.FailBefore(vfs.ErrNoSpace)
+		}
+		return memfs.Proceed
+	})
+	g[0].fill(2000) // more units than the queues keep in memory
+	g[0].await("a slave with a full disk", func(s *storagev1.StatusResponse) bool {
+		return s.GetRole() == storagev1.Role_ROLE_SLAVE && s.GetFailover().GetObstacle() == "DISK_FULL"
+	})
+	disk.SetHook(nil)
+	g[0].await("space", func(s *storagev1.StatusResponse) bool { return s.GetFailover().GetObstacle() == "" })
 }

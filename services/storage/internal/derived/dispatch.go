@@ -92,6 +92,7 @@ type Dispatcher struct {
 	queues  Queues
 	metrics *metrics
 	feeds   []*Feed
+	full    atomic.Bool
 
 	mu              sync.Mutex // held for one window of the log; guards what follows
 	begun           bool
@@ -164,7 +165,6 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 func (d *Dispatcher) runQueues(ctx context.Context) error {
 	waiting, cancel := context.WithCancel(ctx)
 	defer func() { cancel() }()
-	full := false
 	for {
 		if waiting.Err() != nil {
 			cancel()
@@ -179,10 +179,9 @@ func (d *Dispatcher) runQueues(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case errdefs.ClassOf(err) == errdefs.ResourceExhausted:
-			if !full {
+			if !d.full.Swap(true) {
 				d.o.Log.Error("no space for queue units, dispatching waits", slog.Any("error", err))
 			}
-			full = true
 			sleep(ctx, pause)
 			continue
 		case err != nil && errors.Is(readable.Err(), watermark.ErrTruncated):
@@ -194,7 +193,7 @@ func (d *Dispatcher) runQueues(ctx context.Context) error {
 		case err != nil:
 			return err
 		}
-		full = false
+		d.full.Store(false)
 		err = readable.Wait(waiting, need)
 		if err == nil || waiting.Err() != nil || errors.Is(err, watermark.ErrTruncated) {
 			continue
@@ -202,6 +201,9 @@ func (d *Dispatcher) runQueues(ctx context.Context) error {
 		return fmt.Errorf("follow the log: %w", err)
 	}
 }
+
+// Full reports whether Run waits for space for queue units.
+func (d *Dispatcher) Full() bool { return d.full.Load() }
 
 // passes returns how soon an error may be gone; 0: never.
 func passes(err error) time.Duration {
