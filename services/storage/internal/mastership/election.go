@@ -53,6 +53,8 @@ func (m *Manager) tick() {
 		stand, stands = e.DecideStand(s)
 		if peer, h := e.Master(s); peer != epoch.None {
 			found = master{m.o.Peers[peer], h.Epochs.Last()}
+		} else if s.Upstream != epoch.None && s.Now.Sub(m.st.Upstream.LastReceive) < e.Round() {
+			found = m.master // only its heartbeats are late
 		}
 	})
 	was := m.master

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -386,4 +387,17 @@ func TestAGroupWithoutANodeIsNeverReady(t *testing.T) {
 			}
 		})
 	}
+}
+
+// On an overloaded machine heartbeats are late while the log still flows.
+func TestASlaveKeepsALinkThatWorks(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var late atomic.Bool
+		c := electing(t, 3, each("1", func(n *node) { n.lostPromise = func(string, int64) bool { return late.Load() } }))
+		c.nodes[2].kill()
+		late.Store(true)
+		if gap := c.load(3 * timeout); gap > 0 {
+			t.Errorf("no put was confirmed for %v", gap)
+		}
+	})
 }
