@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
@@ -199,3 +200,21 @@ func (q *Queue) DropBefore(offset int64) (int, error) {
 	}
 	return dropped, q.syncDir()
 }
+
+// Unlink removes the first file durably if it ends at or before offset and is not the last one; otherwise it returns
+// nil. It waits for no lease: the file stays readable, and keeps its space, until the caller closes it. The caller has
+// to do so also when the file comes with an error, which is that of the sync.
+func (q *Queue) Unlink(offset int64) (*File, error) {
+	files := q.Files()
+	if len(files) < 2 || files[0].End() > offset {
+		return nil, nil //nolint:nilnil // nothing to remove, no error
+	}
+	if err := q.dispose(files[0], nil); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	q.change(func(files []*File) []*File { return files[1:] })
+	return files[0], q.syncDir()
+}
+
+// CloseUnlinked closes a file that Unlink has returned. ErrBusy: a lease has outlasted grace; try again.
+func (f *File) CloseUnlinked(grace time.Duration) error { return f.close(grace) }

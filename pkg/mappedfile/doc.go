@@ -17,6 +17,7 @@
 //
 // One owner calls Create, RemoveFrom, Truncate, DropBefore and Close, one at a time; only Create and DropBefore, which work at
 // the two ends, may run side by side. Find, First, Last, Files and the leases may be used by anybody at any time.
+// Unlink is a DropBefore that leaves the file open for its readers.
 //
 // Read the memory under Guard, or after Touch, and write to it with Store. Then a page that the disk cannot read, or has no space for,
 // is an error and does not end the process. A write to such a page makes it readable again.

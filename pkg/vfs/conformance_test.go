@@ -432,6 +432,20 @@ func TestFreeSpace(t *testing.T) {
 	})
 }
 
+func TestUsedSpace(t *testing.T) {
+	both(t, func(t *testing.T, d disk) {
+		if err := d.open(t, "a", create).Allocate(1 << 20); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := d.UsedSpace(d.dir); n < 1<<20 || err != nil {
+			t.Errorf("%d %v", n, err)
+		}
+		if _, err := d.UsedSpace(d.path("none")); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("of what is not there: %v", err)
+		}
+	})
+}
+
 func TestDisjointUseInParallel(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
 		f := d.open(t, "a", create)

@@ -157,6 +157,14 @@ func (osFS) FreeSpace(dir string) (int64, error) {
 	return freeOf(&st), nil
 }
 
+func (osFS) UsedSpace(dir string) (int64, error) {
+	var st unix.Statfs_t
+	if err := retry(func() error { return unix.Statfs(dir, &st) }); err != nil {
+		return 0, &fs.PathError{Op: "statfs", Path: dir, Err: err}
+	}
+	return int64(st.Blocks-st.Bfree) * cmp.Or(st.Frsize, st.Bsize), nil //nolint:gosec // below 2^63
+}
+
 // freeOf returns the free bytes. They are counted in fragments, which are not always the blocks that are best written at once.
 func freeOf(st *unix.Statfs_t) int64 {
 	return int64(st.Bavail) * cmp.Or(st.Frsize, st.Bsize) //nolint:gosec // below 2^63

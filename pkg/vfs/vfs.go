@@ -63,6 +63,8 @@ type FS interface {
 	LockShared(name string) (io.Closer, error)
 	// FreeSpace returns the bytes that an unprivileged process can still write below dir.
 	FreeSpace(dir string) (int64, error)
+	// UsedSpace returns the bytes that all files take up on the disk of dir.
+	UsedSpace(dir string) (int64, error)
 }
 
 // Info describes one directory entry.

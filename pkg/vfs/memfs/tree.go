@@ -382,6 +382,14 @@ func (f *FS) FreeSpace(name string) (int64, error) {
 	return 1 << 40, nil
 }
 
+// UsedSpace implements vfs.FS.
+func (f *FS) UsedSpace(name string) (int64, error) {
+	if _, err := f.Stat(name); err != nil {
+		return 0, err
+	}
+	return f.Used(), nil
+}
+
 // Lock implements vfs.FS.
 func (f *FS) Lock(name string) (io.Closer, error) { return f.lock(name, os.O_RDWR|os.O_CREATE, false) }
 

@@ -7,6 +7,7 @@
 //	                                             Run: next file ahead, checkpoint
 //	View, FileAt: leases on files                SetReadable ──▶ Readable ──▶ dispatch, readers
 //	Truncate, Reset: marks closed with ErrTruncated, new ones made
+//	DropBefore: the oldest files removed, without a wait for their readers
 //	Overwrite: rotten bytes replaced in place, while the file has no readers
 //
 // A master copies records once, into pages that were filled with zeros before (SetAhead), or with sync flush writes them

@@ -58,6 +58,9 @@ type Log struct {
 
 	makeMu sync.Mutex // one file is made at a time
 	made   int64      // start of a file that was made ahead and not used yet, or -1
+
+	droppedMu sync.Mutex
+	dropped   []*mappedfile.File // removed from the folder, and still open
 }
 
 // marks are what others wait for. A truncation replaces all of them.

@@ -245,7 +245,7 @@ func (l *Log) release() error {
 		errs = append(errs, l.metrics.Close())
 	}
 	if l.queue != nil {
-		errs = append(errs, l.queue.Close())
+		errs = append(errs, l.queue.Close(), l.closeDropped(l.o.Grace))
 	}
 	if l.cp != nil {
 		errs = append(errs, l.cp.Close())

@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"errors"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
@@ -70,26 +69,6 @@ func (l *Log) Adopt(fileSize int64) error {
 	l.makeMu.Lock()
 	defer l.makeMu.Unlock()
 	return l.queue.SetFileSize(fileSize)
-}
-
-// DropBefore removes entire files that end at or before offset, never the last one, and returns the new first offset.
-func (l *Log) DropBefore(offset int64) (int64, error) {
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
-	if err := l.usable(); err != nil {
-		return 0, err
-	}
-	n, err := l.queue.DropBefore(min(offset, l.Flushed().Load()))
-	if err != nil {
-		if !errors.Is(err, mappedfile.ErrBusy) {
-			err = l.fail(err)
-		}
-		return l.FirstOffset(), err
-	}
-	if n > 0 {
-		l.o.Log.Info("old files removed", "files", n, "first", l.FirstOffset())
-	}
-	return l.FirstOffset(), nil
 }
 
 // truncate carries out c. flushMu and mu are held.

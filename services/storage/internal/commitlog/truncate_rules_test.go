@@ -158,6 +158,26 @@ func TestDropBefore(t *testing.T) {
 	closeLog(t, l, true)
 }
 
+func TestAReaderDoesNotDelayDropBefore(t *testing.T) {
+	fsys, l, full, _ := prepared(t)
+	b, release, err := l.View(0, 100)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if first, err := l.DropBefore(fileSize); err != nil || first != fileSize {
+		t.Fatalf("first %d, %v", first, err)
+	}
+	if !bytes.Equal(b, full[:100]) {
+		t.Error("the bytes have changed under a view")
+	}
+	held := fsys.Used()
+	release()
+	if _, err := l.DropBefore(0); err != nil || fsys.Used() >= held {
+		t.Errorf("%d bytes used, %d with the reader, %v", fsys.Used(), held, err)
+	}
+	closeLog(t, l, true)
+}
+
 // TestAdopt: only an empty log takes another file size, and keeps it.
 func TestAdopt(t *testing.T) {
 	fsys := memfs.New()

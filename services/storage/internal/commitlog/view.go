@@ -75,7 +75,8 @@ func (l *Log) acquire(offset int64, limit int) (*mappedfile.File, int64, error) 
 		f := l.queue.Find(offset)
 		leased := f != nil && f.Acquire()
 		// The log was truncated in between, and these bytes may be zeros now. Or a write was under way, and has ended.
-		if m != l.marks.Load() || !leased && l.writer.Wait(writes) {
+		// Or the file was dropped.
+		if m != l.marks.Load() || !leased && (offset < l.FirstOffset() || l.writer.Wait(writes)) {
 			if leased {
 				f.Release()
 			}
