@@ -31,8 +31,11 @@ func (s *store) countTimed() error {
 	}
 	return s.each(timerTopic, func(_ int32, q *queue, first int64) error {
 		next, err := q.from(first, last+1)
+		if err != nil {
+			return err
+		}
 		s.Waiting.Timed += q.max - next
-		return err
+		return s.waits(q, next)
 	})
 }
 
@@ -64,17 +67,19 @@ func (s *store) timerLog(now int64) (last int64, err error) {
 					break
 				}
 				due := int64(binary.BigEndian.Uint64(part[16:])) + int64(int32(binary.BigEndian.Uint32(part[24:]))) //nolint:gosec // bit patterns
-				last = max(last, int64(binary.BigEndian.Uint64(part[28:])))                                         //nolint:gosec // as above
+				offset := int64(binary.BigEndian.Uint64(part[28:]))                                                 //nolint:gosec // as above
+				last = max(last, offset)
 				count := &s.Waiting.Timed
 				if pops[binary.BigEndian.Uint32(part[40:])] {
 					count = &s.Waiting.Popped
 				}
 				switch {
-				case due < now:
+				case due < now, offset < max(s.from, s.log.first()):
 				case flags&4 != 0: // takes one back that waits
 					*count = max(*count-1, 0)
 				default:
 					*count++
+					s.oldest = min(s.oldest, offset)
 				}
 			}
 		}

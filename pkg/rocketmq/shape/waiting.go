@@ -3,10 +3,12 @@ package shape
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // Topics in which RocketMQ keeps what it has to deliver later.
@@ -48,6 +50,29 @@ func (w Waiting) String() string {
 	return strings.Join(parts, ", ")
 }
 
+// FirstWaiting returns the log offset of the first message from the offset from on that RocketMQ would deliver by
+// itself; math.MaxInt64 when there is none. A storage may be running in the folder root: the answer then holds for the
+// messages whose queue units it has flushed.
+func FirstWaiting(fsys vfs.FS, root string, from int64) (offset int64, err error) {
+	s := &store{Folder: &Folder{}, dir: dir{fsys, root}, from: from, oldest: math.MaxInt64}
+	if s.log, err = openRow(s.sub(logDir)); err != nil {
+		return 0, err
+	}
+	defer s.log.close()
+	err = s.countWaiting()
+	return s.oldest, err
+}
+
+// waits notes that the message of unit i waits, if the queue has one there.
+func (s *store) waits(q *queue, i int64) error {
+	if i >= q.max {
+		return nil
+	}
+	u, err := q.unit(i)
+	s.oldest = min(s.oldest, max(u.offset, s.from))
+	return err
+}
+
 // countWaiting counts what lies in the queues after what RocketMQ has noted as done.
 func (s *store) countWaiting() error {
 	for _, count := range []func() error{s.countDelayed, s.countTimed, s.countHalf, s.countPopped} {
@@ -71,7 +96,7 @@ func (s *store) each(topic string, visit func(id int32, q *queue, first int64) e
 		q, err := openQueue(d)
 		if err == nil {
 			var first int64
-			if first, err = q.from(q.min, s.log.first()); err == nil {
+			if first, err = q.from(q.min, max(s.from, s.log.first())); err == nil {
 				err = visit(d.id, q, first)
 			}
 			q.close()
@@ -98,8 +123,9 @@ func (s *store) countDelayed() error {
 		return err
 	}
 	return s.each(delayTopic, func(id int32, q *queue, first int64) error {
-		s.Waiting.Delayed += max(q.max-max(first, done[int64(id)+1]), 0)
-		return nil
+		next := max(first, done[int64(id)+1])
+		s.Waiting.Delayed += max(q.max-next, 0)
+		return s.waits(q, next)
 	})
 }
 
@@ -142,6 +168,7 @@ func (s *store) countPopped() error {
 				}
 				if u.tags == receipt {
 					s.Waiting.Popped++
+					s.oldest = min(s.oldest, u.offset)
 				}
 			}
 			return nil
@@ -182,8 +209,12 @@ func (s *store) countHalf() error {
 	}
 	return s.each(halfTopic, func(id int32, q *queue, first int64) error {
 		for i := max(first, done[halfTopic][int64(id)]); i < q.max; i++ {
-			if !ended[[2]int64{int64(id), i}] {
-				s.Waiting.Half++
+			if ended[[2]int64{int64(id), i}] {
+				continue
+			}
+			s.Waiting.Half++
+			if err := s.waits(q, i); err != nil {
+				return err
 			}
 		}
 		return nil
