@@ -55,6 +55,9 @@ func (d *Dispatcher) step(to int64) (need int64, err error) {
 	for {
 		from := d.pos
 		b, release, err := d.viewTo(d.pos, to, limit)
+		if err != nil && d.pos < d.log.FirstOffset() { // the file went just now
+			return d.pos, nil
+		}
 		if err != nil {
 			return 0, err
 		}

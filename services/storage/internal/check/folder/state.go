@@ -36,7 +36,7 @@ type state struct {
 }
 
 func (f *folder) readState() error {
-	for _, read := range []func() error{f.readCheckpoint, f.readLineage, f.readSummary, f.readPending} {
+	for _, read := range []func() error{f.readCheckpoint, f.readLineage, f.readSummary, f.readStarts, f.readPending} {
 		if err := read(); err != nil {
 			return err
 		}
@@ -129,6 +129,17 @@ func (f *folder) readSummary() error {
 		return f.damaged(summaryFile, "%v; the queues are built anew from the log", err)
 	}
 	f.state.summary, f.r.Summary = s, true
+	return nil
+}
+
+func (f *folder) readStarts() error {
+	data, err := f.readSealed(summary.StartsFile)
+	if err != nil || data == nil {
+		return err
+	}
+	if _, err := summary.Decode(data); err != nil {
+		return f.damaged(summary.StartsFile, "%v", err)
+	}
 	return nil
 }
 

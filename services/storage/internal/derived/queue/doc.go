@@ -29,6 +29,6 @@
 // as a position in the log, an empty file is not a unit, and the summary replaces the highest offset of all queues, which
 // says nothing about the others.
 //
-// What this package does not do: it reads no records, knows no tags and no transactions, does not delete what retention
-// has outlived, and writes neither ConsumeQueueExt nor BatchConsumeQueue.
+// What this package does not do: it reads no records, knows no tags and no transactions, and
+// writes neither ConsumeQueueExt nor BatchConsumeQueue.
 package queue

@@ -71,7 +71,8 @@ func (s *Set) flush() error {
 	}
 	work := s.takeDirty()
 	var u *summary.Summary
-	if s.dispatched != None && s.dispatched != s.saved {
+	first, dropped := s.first, s.dropped && s.settled
+	if s.dispatched != None && (s.dispatched != s.saved || dropped) {
 		u = s.summarize()
 	}
 	stamp := s.stamp
@@ -92,6 +93,9 @@ func (s *Set) flush() error {
 		s.saved = u.Dispatched
 		if s.o.Checkpoint != nil && stamp > 0 {
 			s.o.Checkpoint.SetLogics(stamp)
+		}
+		if dropped {
+			return s.finishDrop(u, first)
 		}
 	}
 	return nil

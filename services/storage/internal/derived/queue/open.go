@@ -80,7 +80,7 @@ func (s *Set) load(u *summary.Summary) error {
 			return err
 		}
 	}
-	if err := s.findBatched(); err != nil {
+	if err := errors.Join(s.findBatched(), s.loadStarts()); err != nil {
 		return err
 	}
 	s.metrics, err = newMetrics(s.o.Meter, s.pool.Count, s.others.Load)

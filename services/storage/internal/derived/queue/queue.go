@@ -79,7 +79,7 @@ func (q *Queue) Read(from int64, dst []Unit) (int, error) {
 		n := int(min(int64(len(dst)), hi-from))
 		err := q.load(from, dst[:n])
 		q.mu.RLock()
-		same := truncations == q.truncations
+		same := truncations == q.truncations && from >= q.min
 		q.mu.RUnlock()
 		if same {
 			return n, err

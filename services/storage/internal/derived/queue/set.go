@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
@@ -104,8 +105,14 @@ type Set struct {
 	held       []*Queue // those with a chunk
 	dirty      []*Queue
 
+	starts  *summary.Summary // the queues at the first offset of the log, as saved; nil: not saved. Guarded by writing
+	settled bool             // Settle has run. Guarded by writing
+	dropped bool             // Flush has to finish a DropBefore. Guarded by writing
+
 	batched atomic.Pointer[map[string]bool] // topics of type BatchCQ; nil: none
 	others  atomic.Int64                    // queues that another program has made
+
+	corrected atomic.Int64 // first offset of the log for which the Min of every queue holds
 
 	mu     sync.RWMutex // guards topics; changed with writing held too
 	topics map[string]map[int32]*Queue
@@ -219,7 +226,7 @@ func (s *Set) take(q *Queue, at int64, u Unit) (int64, error) {
 		}
 	}
 	switch {
-	case !q.known, at != q.next && q.lastEnd <= s.first: // nothing that the log still has comes before it
+	case !q.known, q.lastEnd <= s.first && (at != q.next || !q.row.Holds(at*UnitSize)): // its first message in the log
 		if err := q.begin(at); err != nil {
 			return None, err
 		}

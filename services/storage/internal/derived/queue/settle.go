@@ -51,7 +51,8 @@ func (s *Set) Settle(complete bool) error {
 		}
 	}
 	s.logOthers()
-	return nil
+	s.settled = true
+	return s.applyStarts()
 }
 
 func (q *Queue) settle(complete bool) error {
@@ -82,6 +83,10 @@ func (q *Queue) settle(complete bool) error {
 func (s *Set) CorrectMin(first int64) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	return s.correctMin(first)
+}
+
+func (s *Set) correctMin(first int64) error {
 	s.first = first
 	for _, q := range s.all() {
 		if !q.known || q.min == q.max {
@@ -104,6 +109,7 @@ func (s *Set) CorrectMin(first int64) error {
 		q.min = lo
 		q.mu.Unlock()
 	}
+	s.corrected.Store(first)
 	return nil
 }
 
@@ -113,7 +119,12 @@ func (s *Set) Truncate(offset int64) error { return s.truncate(offset, offset) }
 
 // Reset removes all queues, for a log that was emptied and goes on at the log offset start. Those that another program has made keep the
 // units of messages in front of it, for their number.
-func (s *Set) Reset(start int64) error { return s.truncate(0, start) }
+func (s *Set) Reset(start int64) error {
+	if err := s.truncate(0, start); err != nil {
+		return err
+	}
+	return s.forgetStarts()
+}
 
 func (s *Set) truncate(offset, others int64) error {
 	s.flushing.Lock()

@@ -229,6 +229,17 @@ func (r *Row) remove(run Run) error {
 	return nil
 }
 
+// DropBefore removes the files that end at or before pos, the first one first, and never the last one.
+func (r *Row) DropBefore(pos int64) error {
+	for next := r.Files.Lo + r.size; next <= pos && next < r.Files.Hi; next += r.size {
+		if err := r.remove(Run{r.Files.Lo, next}); err != nil {
+			return err
+		}
+		r.Files.Lo = next
+	}
+	return nil
+}
+
 // Shorten ends the row at pos, which is above 0: files after it go, and what lies after it in its own file becomes zeros.
 // A file that begins at pos stays only when it is the first: it is the last trace of where the row has got to. The result
 // says whether bytes were changed.

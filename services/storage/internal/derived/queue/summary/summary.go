@@ -37,8 +37,10 @@ func name(root string) string { return filepath.Join(root, "tandem", "queues") }
 
 // Load reads the summary of the store folder root. The error is fs.ErrNotExist, durable.ErrCorrupt, ErrFormat, or the
 // disk's.
-func Load(fsys vfs.FS, root string) (*Summary, error) {
-	data, _, err := durable.ReadChecked(fsys, name(root))
+func Load(fsys vfs.FS, root string) (*Summary, error) { return load(fsys, name(root)) }
+
+func load(fsys vfs.FS, file string) (*Summary, error) {
+	data, _, err := durable.ReadChecked(fsys, file)
 	if err != nil {
 		return nil, fmt.Errorf("read summary of queues: %w", err)
 	}
@@ -46,11 +48,13 @@ func Load(fsys vfs.FS, root string) (*Summary, error) {
 }
 
 // Save writes the summary durably. The one before stays as its backup.
-func (s *Summary) Save(fsys vfs.FS, root string) error {
-	if err := durable.MkdirAll(fsys, filepath.Dir(name(root))); err != nil {
+func (s *Summary) Save(fsys vfs.FS, root string) error { return s.save(fsys, name(root)) }
+
+func (s *Summary) save(fsys vfs.FS, file string) error {
+	if err := durable.MkdirAll(fsys, filepath.Dir(file)); err != nil {
 		return fmt.Errorf("write summary of queues: %w", err)
 	}
-	if err := durable.WriteChecked(fsys, name(root), s.Encode()); err != nil {
+	if err := durable.WriteChecked(fsys, file, s.Encode()); err != nil {
 		return fmt.Errorf("write summary of queues: %w", err)
 	}
 	return nil
