@@ -18,7 +18,7 @@ import (
 // DefaultRate is how much of the log a scrub reads in a second by default, bytes.
 const DefaultRate = 64 << 20
 
-// ErrLogTruncated says that the log was truncated, or has lost its oldest files, while it was read.
+// ErrLogTruncated says that the log was truncated while it was read.
 var ErrLogTruncated = errdefs.New(errdefs.Aborted, "LOG_CUT", "the log was truncated while it was checked").WithRemedy("run it again")
 
 // Live is a log in use. Its written mark is closed, and replaced, when the log is truncated.
@@ -68,6 +68,7 @@ type Scrubbed struct {
 }
 
 // Run checks [From, To) and the units of its records. Errors: ErrLogTruncated, those of ctx and of Emit, those of reading.
+// When retention overtakes it, it goes on at the first offset of the log, which is then the From of the result.
 func (s *Scrubber) Run(ctx context.Context, o Scrub) (Scrubbed, error) {
 	began := time.Now()
 	l := s.live(o.Rate)
@@ -82,7 +83,7 @@ func (s *Scrubber) Run(ctx context.Context, o Scrub) (Scrubbed, error) {
 			if err := l.valid(); err != nil {
 				return err // it was not there, the log was truncated
 			}
-			if f.Note {
+			if f.Note || f.Offset >= out.From && f.Offset < s.log.FirstOffset() {
 				return nil
 			}
 			out.Damages++
@@ -94,6 +95,11 @@ func (s *Scrubber) Run(ctx context.Context, o Scrub) (Scrubbed, error) {
 		opts.Progress = func(offset int64) { o.Progress(offset, out.To) }
 	}
 	out.Result, err = Records(ctx, l, opts)
+	for errors.Is(err, ErrLogTruncated) && l.valid() == nil && out.From < min(s.log.FirstOffset(), out.To) {
+		out.From = min(s.log.FirstOffset(), out.To)
+		opts.From, opts.Complete = out.From, out.From < out.To
+		out.Result, err = Records(ctx, l, opts)
+	}
 	out.Took = time.Since(began)
 	if errors.Is(err, errOutside) {
 		err = ErrLogTruncated

@@ -75,7 +75,7 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 		return r, nil
 	}
 	readable := s.log.Readable().Load()
-	lo, hi, err := bounds(q, readable)
+	lo, hi, err := s.bounds(q, readable)
 	if err != nil {
 		return GetResult{}, err
 	}
@@ -92,6 +92,9 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 		return r, nil
 	}
 	if err := s.collect(ctx, q, g, &r); err != nil {
+		if s.removed(q, r.Next) {
+			return s.Get(ctx, g) // OffsetTooSmall now
+		}
 		return GetResult{}, err
 	}
 	r.Status = NoMatchedMessage
@@ -100,6 +103,12 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	}
 	s.metrics.got(ctx, len(r.Records))
 	return r, nil
+}
+
+// removed reports whether retention has removed the message at a queue offset.
+func (s *Store) removed(q *queue.Queue, at int64) bool {
+	lo, err := q.MinFrom(s.log.FirstOffset())
+	return err == nil && at < lo
 }
 
 // mayLag reports whether the caller may have read up to its offset on another node. The writable master knows: then its
@@ -185,10 +194,10 @@ func (s *Store) record(offset int64, size int) (Record, error) {
 
 // bounds are the first and the next queue offset of what lies completely below readable. Right after a restart a queue may
 // hold units beyond it.
-func bounds(q *queue.Queue, readable int64) (lo, hi int64, err error) {
-	lo, hi = q.Min(), q.Max()
-	if hi <= lo {
-		return lo, hi, nil
+func (s *Store) bounds(q *queue.Queue, readable int64) (lo, hi int64, err error) {
+	lo, err = q.MinFrom(s.log.FirstOffset())
+	if hi = q.Max(); err != nil || hi <= lo {
+		return lo, hi, err
 	}
 	end, err := unitEnd(q, hi-1)
 	if err != nil || end <= readable {
@@ -213,6 +222,9 @@ func bounds(q *queue.Queue, readable int64) (lo, hi int64, err error) {
 func unitEnd(q *queue.Queue, at int64) (int64, error) {
 	var u [1]queue.Unit
 	if _, err := q.Read(at, u[:]); err != nil || u[0].Blank() {
+		if at < q.Min() {
+			return 0, nil // retention has just removed it
+		}
 		return 0, err
 	}
 	return u[0].End(), nil
@@ -232,7 +244,7 @@ func (s *Store) WaitNew(ctx context.Context, topic string, queueID int32, queueO
 		} else if grown := q.Grown(); grown.Load() <= queueOffset {
 			err = grown.Wait(ctx, queueOffset+1)
 		} else {
-			_, hi, berr := bounds(q, seenReadable)
+			_, hi, berr := s.bounds(q, seenReadable)
 			if berr != nil {
 				return berr
 			}
@@ -325,7 +337,7 @@ func (s *Store) ListQueues(topic string, after QueueInfo, below int64, limit int
 		if c := cmp.Or(cmp.Compare(q.Topic(), after.Topic), cmp.Compare(q.ID(), after.ID)); after.Topic != "" && c <= 0 {
 			continue
 		}
-		lo, hi, err := bounds(q, readable)
+		lo, hi, err := s.bounds(q, readable)
 		if err != nil {
 			return nil, err
 		}

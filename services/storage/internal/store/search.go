@@ -23,7 +23,7 @@ func (s *Store) SearchOffset(topic string, queueID int32, storeTime int64) (offs
 	if q == nil {
 		return 0, info, ErrNoQueue.With("topic", topic).With("queue_id", queueID)
 	}
-	if info.Min, info.Max, err = bounds(q, s.log.Readable().Load()); err != nil {
+	if info.Min, info.Max, err = s.bounds(q, s.log.Readable().Load()); err != nil {
 		return 0, info, err
 	}
 	first, last := info.Min, info.Max
@@ -48,6 +48,10 @@ func (s *Store) storedFrom(q *queue.Queue, at, end int64) (int64, int64, error) 
 	var units [16]queue.Unit
 	for at < end {
 		n, err := q.Read(at, units[:min(int64(len(units)), end-at)])
+		if lo := q.Min(); at < lo { // retention has just removed it
+			at = lo
+			continue
+		}
 		if err != nil {
 			return end, 0, err
 		}

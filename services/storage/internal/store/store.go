@@ -25,6 +25,7 @@ type Log interface {
 	View(offset int64, limit int) (b []byte, release func(), err error)
 	// Unreadable returns an error when the disk could not read some of the n bytes from offset on for a View.
 	Unreadable(offset int64, n int) error
+	FirstOffset() int64
 	Flushed() *watermark.Mark
 	Readable() *watermark.Mark
 }
