@@ -43,7 +43,8 @@ type Lineage struct {
 	// Candidate is the epoch that the node has asked others to promise and has not begun yet.
 	Candidate Key
 	// Empty and Unclean say why the node may lack something that it once confirmed. Empty: it has no history yet or has lost its
-	// lineage. Unclean: its machine went down under an async flush. Both end when it has caught up with a master that accepts writes.
+	// lineage. Unclean: its machine went down under an async flush, or it has emptied its log.
+	// Both end when it has caught up with a master that accepts writes.
 	Empty, Unclean bool
 	// Writable says that the node accepted writes as master of the last epoch when this was saved.
 	Writable bool
@@ -186,6 +187,12 @@ func (w disabledRules) opened(l Lineage, end int64, d LeadDecision, r Role) Line
 // begun that epoch.
 func SteppedDown(l Lineage) Lineage {
 	l.Role, l.Writable, l.Candidate = RoleSlave, false, Key{}
+	return l
+}
+
+// Emptied returns the lineage of a node that is about to empty its log: it no longer has what it has confirmed.
+func Emptied(l Lineage) Lineage {
+	l.Unclean = l.Unclean || !l.Empty
 	return l
 }
 

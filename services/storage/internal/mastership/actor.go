@@ -122,7 +122,9 @@ func (m *Manager) handleReport(in input) error {
 		next.Promised = in.key
 		return m.save(next)
 	case historyChanges:
-		m.dropFollowers(ErrHistoryChanged)
+		if m.dropFollowers(ErrHistoryChanged); in.reset {
+			return m.save(epoch.Emptied(next))
+		}
 	case linked:
 		m.clean, m.lastPath = false, in.path
 		m.setPath(in.path)

@@ -80,8 +80,8 @@ type (
 	}
 	// promiseLearned has found what the node may have promised before it lost its lineage.
 	promiseLearned struct{ key epoch.Key }
-	// historyChanges is about to truncate the log, or to take another list of epochs.
-	historyChanges struct{}
+	// historyChanges is about to truncate the log, or to take another list of epochs. With reset it empties the log.
+	historyChanges struct{ reset bool }
 	// linked is about to append what the upstream sends; path is what that named. linkEnded has stopped to.
 	linked struct {
 		next epoch.Lineage

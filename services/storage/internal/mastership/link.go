@@ -21,6 +21,14 @@ type Upstream struct {
 	Connects int64
 	// Dropped counts the bytes removed from the log since the start and not kept.
 	Dropped int64
+	// Gap is the last one since the start; the zero value: none.
+	Gap Gap
+}
+
+// Gap is a range of the log that the upstream had removed before this node got it, so that it started anew at To.
+type Gap struct {
+	From, To int64
+	At       time.Time
 }
 
 // neverMaster is the remedy of ErrNoUpstream where no log has begun.

@@ -63,6 +63,7 @@ type Options struct {
 
 	Recovery Recovery
 	BootID   string
+	Seeder   Seeder // may be nil
 
 	CallTimeout time.Duration // of a call to a peer, 3 s
 	SumTimeout  time.Duration // of a RangeChecksum call, 30 s

@@ -2,6 +2,7 @@ package mastership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -80,12 +81,30 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
 			}
 			continue
 		}
-		if err := m.carryOut(ctx, own, a, p); err != nil {
-			fs.Close()
-			return err
-		}
-		return m.stream(ctx, addr, fs, a, p, why.copying)
+		return m.replicate(ctx, addr, fs, own, a, p)
 	}
+}
+
+// replicate carries out the plan and streams. A node that empties its log is incomplete until it has caught up.
+func (m *Manager) replicate(
+	ctx context.Context, addr string, fs FollowStream, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan,
+) error {
+	if p.Reset {
+		p.Next = epoch.Emptied(p.Next)
+	}
+	err := m.carryOut(ctx, own, a, p)
+	if first := m.log.FirstOffset(); err == nil && first > 0 && first == m.log.End() && m.o.Seeder != nil {
+		err = m.o.Seeder.Seed(ctx, addr, first)
+	}
+	if err != nil {
+		fs.Close()
+		return err
+	}
+	err = m.stream(ctx, addr, fs, a, p, own.Copying)
+	if errors.Is(err, errCopied) && own.Lineage.Complete() { // it has exchanged its log for a better-ranked one
+		m.becomeComplete(ctx, p.Next, a.End)
+	}
+	return err
 }
 
 // fileSize is 0 for a log without files.
@@ -150,8 +169,17 @@ func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAns
 			return fmt.Errorf("keep what is truncated: %w", err)
 		}
 	}
+	if p.Reset {
+		if err := m.send(ctx, historyChanges{reset: true}); err != nil {
+			return err
+		}
+	}
 	if err := m.truncate(p); err != nil {
 		return fmt.Errorf("truncate log: %w", err)
+	}
+	if p.Reset && 0 < own.End && own.End < p.At {
+		m.slog.Warn("the upstream has removed what this log lacks: it starts anew", "end", own.End, "first", p.At)
+		m.showLink(func(up *Upstream) { up.Gap = Gap{own.End, p.At, time.Now()} }, "")
 	}
 	if (p.Truncate || p.Reset) && own.End > own.First {
 		dropped := droppedBytes(own, p, kept)
