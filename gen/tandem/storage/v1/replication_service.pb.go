@@ -1356,6 +1356,158 @@ func (x *RangeChecksumResponse) GetToOffset() int64 {
 	return 0
 }
 
+type QueueStartsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// First offset of the upstream's log as Follow has named it, bytes; HISTORY_GONE when it is another one now.
+	FirstOffset   int64 `protobuf:"varint,1,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueStartsRequest) Reset() {
+	*x = QueueStartsRequest{}
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueStartsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueStartsRequest) ProtoMessage() {}
+
+func (x *QueueStartsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueStartsRequest.ProtoReflect.Descriptor instead.
+func (*QueueStartsRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *QueueStartsRequest) GetFirstOffset() int64 {
+	if x != nil {
+		return x.FirstOffset
+	}
+	return 0
+}
+
+type QueueStartsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The next part of the list. Queues that start at 0 are left out.
+	Queues        []*QueueStart `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueStartsResponse) Reset() {
+	*x = QueueStartsResponse{}
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueStartsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueStartsResponse) ProtoMessage() {}
+
+func (x *QueueStartsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueStartsResponse.ProtoReflect.Descriptor instead.
+func (*QueueStartsResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *QueueStartsResponse) GetQueues() []*QueueStart {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+// QueueStart is the queue offset of the first message that the log has, or will get, of a queue.
+type QueueStart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Bytes, as a log may have topics that are not UTF-8.
+	Topic         []byte `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	QueueId       int32  `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
+	QueueOffset   int64  `protobuf:"varint,3,opt,name=queue_offset,json=queueOffset,proto3" json:"queue_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueStart) Reset() {
+	*x = QueueStart{}
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueStart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueStart) ProtoMessage() {}
+
+func (x *QueueStart) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueStart.ProtoReflect.Descriptor instead.
+func (*QueueStart) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *QueueStart) GetTopic() []byte {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+func (x *QueueStart) GetQueueId() int32 {
+	if x != nil {
+		return x.QueueId
+	}
+	return 0
+}
+
+func (x *QueueStart) GetQueueOffset() int64 {
+	if x != nil {
+		return x.QueueOffset
+	}
+	return 0
+}
+
 var File_tandem_storage_v1_replication_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
@@ -1488,7 +1640,16 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\fstretch_size\x18\x03 \x01(\x03R\vstretchSize\"R\n" +
 	"\x15RangeChecksumResponse\x12\x1c\n" +
 	"\tchecksums\x18\x01 \x03(\aR\tchecksums\x12\x1b\n" +
-	"\tto_offset\x18\x02 \x01(\x03R\btoOffset*\xe7\x01\n" +
+	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\"7\n" +
+	"\x12QueueStartsRequest\x12!\n" +
+	"\ffirst_offset\x18\x01 \x01(\x03R\vfirstOffset\"L\n" +
+	"\x13QueueStartsResponse\x125\n" +
+	"\x06queues\x18\x01 \x03(\v2\x1d.tandem.storage.v1.QueueStartR\x06queues\"`\n" +
+	"\n" +
+	"QueueStart\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x19\n" +
+	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12!\n" +
+	"\fqueue_offset\x18\x03 \x01(\x03R\vqueueOffset*\xe7\x01\n" +
 	"\fFollowAction\x12\x1d\n" +
 	"\x19FOLLOW_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14FOLLOW_ACTION_STREAM\x10\x01\x12\x1a\n" +
@@ -1497,13 +1658,14 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x14FOLLOW_ACTION_REFUSE\x10\x04\x12\x18\n" +
 	"\x14FOLLOW_ACTION_REVOKE\x10\x05\x12\x1a\n" +
 	"\x16FOLLOW_ACTION_PROGRESS\x10\x06\x12\x19\n" +
-	"\x15FOLLOW_ACTION_COMPARE\x10\a2\xbe\x03\n" +
+	"\x15FOLLOW_ACTION_COMPARE\x10\a2\x9e\x04\n" +
 	"\x12ReplicationService\x12P\n" +
 	"\aPromise\x12!.tandem.storage.v1.PromiseRequest\x1a\".tandem.storage.v1.PromiseResponse\x12O\n" +
 	"\x06Follow\x12 .tandem.storage.v1.FollowRequest\x1a!.tandem.storage.v1.FollowResponse0\x01\x12L\n" +
 	"\x05Drain\x12\x1f.tandem.storage.v1.DrainRequest\x1a .tandem.storage.v1.DrainResponse0\x01\x12S\n" +
 	"\bTakeOver\x12\".tandem.storage.v1.TakeOverRequest\x1a#.tandem.storage.v1.TakeOverResponse\x12b\n" +
-	"\rRangeChecksum\x12'.tandem.storage.v1.RangeChecksumRequest\x1a(.tandem.storage.v1.RangeChecksumResponseB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
+	"\rRangeChecksum\x12'.tandem.storage.v1.RangeChecksumRequest\x1a(.tandem.storage.v1.RangeChecksumResponse\x12^\n" +
+	"\vQueueStarts\x12%.tandem.storage.v1.QueueStartsRequest\x1a&.tandem.storage.v1.QueueStartsResponse0\x01B=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
 
 var (
 	file_tandem_storage_v1_replication_service_proto_rawDescOnce sync.Once
@@ -1518,7 +1680,7 @@ func file_tandem_storage_v1_replication_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_replication_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_storage_v1_replication_service_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_tandem_storage_v1_replication_service_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_tandem_storage_v1_replication_service_proto_goTypes = []any{
 	(FollowAction)(0),             // 0: tandem.storage.v1.FollowAction
 	(*Epoch)(nil),                 // 1: tandem.storage.v1.Epoch
@@ -1534,6 +1696,9 @@ var file_tandem_storage_v1_replication_service_proto_goTypes = []any{
 	(*DrainResponse)(nil),         // 11: tandem.storage.v1.DrainResponse
 	(*RangeChecksumRequest)(nil),  // 12: tandem.storage.v1.RangeChecksumRequest
 	(*RangeChecksumResponse)(nil), // 13: tandem.storage.v1.RangeChecksumResponse
+	(*QueueStartsRequest)(nil),    // 14: tandem.storage.v1.QueueStartsRequest
+	(*QueueStartsResponse)(nil),   // 15: tandem.storage.v1.QueueStartsResponse
+	(*QueueStart)(nil),            // 16: tandem.storage.v1.QueueStart
 }
 var file_tandem_storage_v1_replication_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
@@ -1543,21 +1708,24 @@ var file_tandem_storage_v1_replication_service_proto_depIdxs = []int32{
 	0,  // 4: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
 	1,  // 5: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
 	3,  // 6: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	2,  // 7: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
-	8,  // 8: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
-	10, // 9: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
-	6,  // 10: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
-	12, // 11: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
-	4,  // 12: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
-	9,  // 13: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
-	11, // 14: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
-	7,  // 15: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
-	13, // 16: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
-	12, // [12:17] is the sub-list for method output_type
-	7,  // [7:12] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	16, // 7: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
+	2,  // 8: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
+	8,  // 9: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
+	10, // 10: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
+	6,  // 11: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
+	12, // 12: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
+	14, // 13: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
+	4,  // 14: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
+	9,  // 15: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
+	11, // 16: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
+	7,  // 17: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
+	13, // 18: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
+	15, // 19: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
+	14, // [14:20] is the sub-list for method output_type
+	8,  // [8:14] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_replication_service_proto_init() }
@@ -1571,7 +1739,7 @@ func file_tandem_storage_v1_replication_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_replication_service_proto_rawDesc), len(file_tandem_storage_v1_replication_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   13,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	ReplicationService_Drain_FullMethodName         = "/tandem.storage.v1.ReplicationService/Drain"
 	ReplicationService_TakeOver_FullMethodName      = "/tandem.storage.v1.ReplicationService/TakeOver"
 	ReplicationService_RangeChecksum_FullMethodName = "/tandem.storage.v1.ReplicationService/RangeChecksum"
+	ReplicationService_QueueStarts_FullMethodName   = "/tandem.storage.v1.ReplicationService/QueueStarts"
 )
 
 // ReplicationServiceClient is the client API for ReplicationService service.
@@ -51,6 +52,9 @@ type ReplicationServiceClient interface {
 	// RangeChecksum returns the checksums of consecutive stretches of the log, for the bisection of histories
 	// that have no common epochs (folders that RocketMQ wrote).
 	RangeChecksum(ctx context.Context, in *RangeChecksumRequest, opts ...grpc.CallOption) (*RangeChecksumResponse, error)
+	// QueueStarts returns how many messages each queue has had before the first offset of the log. A slave that starts
+	// there needs it for the queues of which the log has no message any more.
+	QueueStarts(ctx context.Context, in *QueueStartsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueueStartsResponse], error)
 }
 
 type replicationServiceClient struct {
@@ -129,6 +133,25 @@ func (c *replicationServiceClient) RangeChecksum(ctx context.Context, in *RangeC
 	return out, nil
 }
 
+func (c *replicationServiceClient) QueueStarts(ctx context.Context, in *QueueStartsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueueStartsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ReplicationService_ServiceDesc.Streams[2], ReplicationService_QueueStarts_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[QueueStartsRequest, QueueStartsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ReplicationService_QueueStartsClient = grpc.ServerStreamingClient[QueueStartsResponse]
+
 // ReplicationServiceServer is the server API for ReplicationService service.
 // All implementations must embed UnimplementedReplicationServiceServer
 // for forward compatibility.
@@ -154,6 +177,9 @@ type ReplicationServiceServer interface {
 	// RangeChecksum returns the checksums of consecutive stretches of the log, for the bisection of histories
 	// that have no common epochs (folders that RocketMQ wrote).
 	RangeChecksum(context.Context, *RangeChecksumRequest) (*RangeChecksumResponse, error)
+	// QueueStarts returns how many messages each queue has had before the first offset of the log. A slave that starts
+	// there needs it for the queues of which the log has no message any more.
+	QueueStarts(*QueueStartsRequest, grpc.ServerStreamingServer[QueueStartsResponse]) error
 	mustEmbedUnimplementedReplicationServiceServer()
 }
 
@@ -178,6 +204,9 @@ func (UnimplementedReplicationServiceServer) TakeOver(context.Context, *TakeOver
 }
 func (UnimplementedReplicationServiceServer) RangeChecksum(context.Context, *RangeChecksumRequest) (*RangeChecksumResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RangeChecksum not implemented")
+}
+func (UnimplementedReplicationServiceServer) QueueStarts(*QueueStartsRequest, grpc.ServerStreamingServer[QueueStartsResponse]) error {
+	return status.Error(codes.Unimplemented, "method QueueStarts not implemented")
 }
 func (UnimplementedReplicationServiceServer) mustEmbedUnimplementedReplicationServiceServer() {}
 func (UnimplementedReplicationServiceServer) testEmbeddedByValue()                            {}
@@ -276,6 +305,17 @@ func _ReplicationService_RangeChecksum_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ReplicationService_QueueStarts_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(QueueStartsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ReplicationServiceServer).QueueStarts(m, &grpc.GenericServerStream[QueueStartsRequest, QueueStartsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ReplicationService_QueueStartsServer = grpc.ServerStreamingServer[QueueStartsResponse]
+
 // ReplicationService_ServiceDesc is the grpc.ServiceDesc for ReplicationService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -305,6 +345,11 @@ var ReplicationService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Drain",
 			Handler:       _ReplicationService_Drain_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "QueueStarts",
+			Handler:       _ReplicationService_QueueStarts_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -812,6 +812,10 @@ type StatusResponse struct {
 	// On a master that has resumed its epoch after a clean stop: the peers that it has not reached since. One of them may
 	// have been promoted meanwhile.
 	UnreachedPeers []string `protobuf:"bytes,27,rep,name=unreached_peers,json=unreachedPeers,proto3" json:"unreached_peers,omitempty"`
+	// Unset: retention is off, and every file is kept.
+	Retention *RetentionStatus `protobuf:"bytes,28,opt,name=retention,proto3" json:"retention,omitempty"`
+	// Unset: this process has not had to start its log anew.
+	StartedAnew *StartedAnew `protobuf:"bytes,29,opt,name=started_anew,json=startedAnew,proto3" json:"started_anew,omitempty"`
 	// The indexes that the node builds beside its queues.
 	Indexes       []*IndexStatus `protobuf:"bytes,35,rep,name=indexes,proto3" json:"indexes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1033,6 +1037,20 @@ func (x *StatusResponse) GetFailover() *FailoverStatus {
 func (x *StatusResponse) GetUnreachedPeers() []string {
 	if x != nil {
 		return x.UnreachedPeers
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetRetention() *RetentionStatus {
+	if x != nil {
+		return x.Retention
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetStartedAnew() *StartedAnew {
+	if x != nil {
+		return x.StartedAnew
 	}
 	return nil
 }
@@ -2227,7 +2245,7 @@ var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescript
 
 const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1etandem/storage/v1/damage.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\"\x0f\n" +
+	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1etandem/storage/v1/damage.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\"\x0f\n" +
 	"\rStatusRequest\"\xf6\x01\n" +
 	"\n" +
 	"Watermarks\x12!\n" +
@@ -2285,8 +2303,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xc9\n" +
-	"\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xce\v\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2320,7 +2337,9 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x0eother_required\x18\x18 \x03(\v24.tandem.storage.v1.StatusResponse.OtherRequiredEntryR\rotherRequired\x12N\n" +
 	"\x11required_in_force\x18\x19 \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x12=\n" +
 	"\bfailover\x18\x1a \x01(\v2!.tandem.storage.v1.FailoverStatusR\bfailover\x12'\n" +
-	"\x0funreached_peers\x18\x1b \x03(\tR\x0eunreachedPeers\x128\n" +
+	"\x0funreached_peers\x18\x1b \x03(\tR\x0eunreachedPeers\x12@\n" +
+	"\tretention\x18\x1c \x01(\v2\".tandem.storage.v1.RetentionStatusR\tretention\x12A\n" +
+	"\fstarted_anew\x18\x1d \x01(\v2\x1e.tandem.storage.v1.StartedAnewR\vstartedAnew\x128\n" +
 	"\aindexes\x18# \x03(\v2\x1e.tandem.storage.v1.IndexStatusR\aindexes\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
@@ -2481,11 +2500,13 @@ var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
 	(*Epoch)(nil),                 // 33: tandem.storage.v1.Epoch
 	(*RequiredInForce)(nil),       // 34: tandem.storage.v1.RequiredInForce
-	(*StoredMessage)(nil),         // 35: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 36: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 37: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 38: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 39: tandem.storage.v1.RepairResponse
+	(*RetentionStatus)(nil),       // 35: tandem.storage.v1.RetentionStatus
+	(*StartedAnew)(nil),           // 36: tandem.storage.v1.StartedAnew
+	(*StoredMessage)(nil),         // 37: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),          // 38: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),         // 39: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),         // 40: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),        // 41: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
@@ -2508,43 +2529,45 @@ var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	30, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
 	34, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
 	10, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
-	29, // 20: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
-	31, // 21: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	31, // 22: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	32, // 23: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	31, // 24: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 25: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 26: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 27: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	35, // 28: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	28, // 29: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	2,  // 30: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	12, // 31: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	14, // 32: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	16, // 33: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	18, // 34: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	20, // 35: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	22, // 36: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	24, // 37: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	26, // 38: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	36, // 39: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	37, // 40: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 41: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	13, // 42: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	15, // 43: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	17, // 44: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	19, // 45: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	21, // 46: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	23, // 47: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	25, // 48: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	27, // 49: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	38, // 50: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	39, // 51: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	41, // [41:52] is the sub-list for method output_type
-	30, // [30:41] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	35, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
+	36, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
+	29, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
+	31, // 23: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	31, // 24: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	32, // 25: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	31, // 26: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 27: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 28: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 29: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	37, // 30: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	28, // 31: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	2,  // 32: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	12, // 33: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	14, // 34: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	16, // 35: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	18, // 36: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	20, // 37: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	22, // 38: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	24, // 39: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	26, // 40: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	38, // 41: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	39, // 42: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 43: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	13, // 44: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	15, // 45: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	17, // 46: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	19, // 47: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	21, // 48: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	23, // 49: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	25, // 50: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	27, // 51: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	40, // 52: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	41, // 53: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	43, // [43:54] is the sub-list for method output_type
+	32, // [32:43] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -2555,6 +2578,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 	file_tandem_storage_v1_damage_proto_init()
 	file_tandem_storage_v1_message_service_proto_init()
 	file_tandem_storage_v1_replication_service_proto_init()
+	file_tandem_storage_v1_retention_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
