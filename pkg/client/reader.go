@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strconv"
 	"sync"
 	"time"
 
@@ -140,13 +141,16 @@ type TailOptions struct {
 	Filter string
 	// OnRetry is called with the reason why the stream broke and how long Tail pauses before the next; may be nil.
 	OnRetry func(err error, pause time.Duration)
+	// OnSkip, where it is set, lets Tail go on when retention has removed the next messages on every node that answers.
+	// It is called with their queue offsets, [from, to).
+	OnSkip func(from, to int64)
 }
 
 // Tail calls f with each message of a queue, old and new, and goes on over outages: a broken stream is made anew, on the next
 // address, from the message after the last one. What ends it:
 //   - f returns an error, or ctx ends: that is its result.
 //   - A node refuses: the request is wrong, the caller may not, a message is larger than this client takes, or the first
-//     one to answer says that the offset is outside of the queue, or later all addresses in turn do.
+//     one to answer says that the offset is outside of the queue, or later all addresses in turn do. See OnSkip.
 //   - No address could be reached in the first round. Once a node has taken the stream, be it that no message came, Tail goes on
 //     until one takes it again.
 func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage) error) error {
@@ -174,6 +178,9 @@ func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage)
 			continue
 		}
 		r.turn(n)
+		if t.skips(err) {
+			continue
+		}
 		if !t.connected {
 			if first = nodes.Join(first, err); !elsewhere(err) || try+1 >= len(r.c.nodes.Addresses()) {
 				return first
@@ -202,6 +209,34 @@ type tail struct {
 	most      int32 // messages an answer; 0: as many as the storage likes
 	connected bool  // a node has taken the stream once
 	outside   int   // addresses in a row that said OutOfRange, or are another service's
+
+	// The search for a node that still has a removed message.
+	missing int64 // its queue offset
+	asked   int   // addresses so far; 0: there is no search
+	lowest  int64 // first queue offset among them
+}
+
+// skips reports whether to ask the next address at once, as one has removed the next message. Nodes remove files at
+// different times: only after a round of all does the tail move on, to the lowest first offset.
+func (t *tail) skips(err error) bool {
+	if t.missing != t.next {
+		t.asked = 0
+	}
+	first := int64(0)
+	if e := errdefs.As(err); e != nil && e.Class == errdefs.OutOfRange && t.o.OnSkip != nil {
+		first, _ = strconv.ParseInt(e.Meta["min"], 10, 64) // without it nothing is skipped
+	}
+	switch {
+	case first > t.next && (t.asked == 0 || first < t.lowest):
+		t.missing, t.lowest, t.connected = t.next, first, true
+	case t.asked == 0:
+		return false
+	}
+	if t.asked++; t.asked >= len(t.r.c.nodes.Addresses()) {
+		t.o.OnSkip(t.next, t.lowest)
+		t.next = t.lowest
+	}
+	return true
 }
 
 // mends reports whether a stream that broke with err is worth making anew. A replica that lags behind the one before says

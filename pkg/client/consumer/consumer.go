@@ -258,7 +258,12 @@ func (c *Consumer) handled(q *queue, generation int, next int64) {
 func (c *Consumer) fetch(ctx context.Context, id int32, next int64, buf *buffer) error {
 	for try := 0; ; try++ {
 		before := next
-		err := c.reader.Tail(ctx, client.TailOptions{Topic: c.o.Topic, QueueID: id, From: next, Filter: c.o.Filter, OnRetry: c.o.OnRetry}, func(m *Message) error {
+		o := client.TailOptions{Topic: c.o.Topic, QueueID: id, From: next, Filter: c.o.Filter, OnRetry: c.o.OnRetry}
+		o.OnSkip = func(from, to int64) {
+			next = to
+			c.moved(id, from, to)
+		}
+		err := c.reader.Tail(ctx, o, func(m *Message) error {
 			if err := buf.put(ctx, m); err != nil {
 				return err
 			}
