@@ -55,6 +55,10 @@ failover-scenes: build ## Automatic failover of three and five storages, one kin
 torture-ledger: build ## Whole ledgers killed, frozen, cut off and with a full disk under load; histories checked (DURATION=10m SEED=n).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
+.PHONY: retention
+retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m; root, 15 GiB of memory).
+	@go run ./deploy/e2e/retention -bin $(BIN) -duration $(DURATION)
+
 KILLS ?= 100
 
 .PHONY: failover

@@ -54,6 +54,18 @@ flushCommitLogLeastPages: 4
 flushCommitLogThoroughInterval: 10s
 # SYNC_FLUSH: longest wait of a put, then FLUSH_DISK_TIMEOUT
 syncFlushTimeout: 5s
+# age at which a file of the log expires, hours or with a unit, such as 72h; 0: never
+fileReservedTime: "0"
+# local hours in which expired files are removed, such as 04;16; empty: all
+deleteWhen: ""
+# percent of the disk above which expired files are removed in any hour; 0: off
+diskMaxUsedSpaceRatio: 0
+# percent of the disk above which the oldest files are removed, expired or not; 0: off
+diskSpaceCleanForciblyRatio: 0
+# size of the log above which its oldest files are removed, expired or not; 0: off
+maxLogSize: "0"
+# time between two looks for files to remove
+cleanResourceInterval: 1s
 # largest body of a message
 maxMessageSize: 4MiB
 # queues of a topic that a put creates, and of every topic without a topic table

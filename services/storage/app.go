@@ -30,6 +30,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
+	"github.com/tandemlog/tandem/services/storage/internal/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -55,6 +56,7 @@ type app struct {
 	peers    *rpc.Peers
 	role     *mastership.Manager
 	store    *store.Store
+	cleaner  *retention.Cleaner // nil: retention is off
 	server   *grpcx.Server
 	built    bool
 
@@ -80,7 +82,9 @@ func (a *app) build() ([]service.Actor, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, open := range []func() error{a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRole, a.openServer} {
+	for _, open := range []func() error{
+		a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRole, a.openRetention, a.openServer,
+	} {
 		if err := open(); err != nil {
 			return nil, err
 		}
@@ -100,6 +104,9 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	if a.cfg.ConfigSync.Address != "" {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "topics", Run: a.topics.Run}) // puts need it to the end
+	}
+	if a.cleaner != nil {
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "retention", Run: a.cleaner.Run})
 	}
 	return actors, nil
 }
@@ -321,7 +328,7 @@ func (a *app) openRole() error {
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset, //nolint:gosec // bounded by Validate
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
-		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"),
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage}, links{a.master, a}, a.slave, a.peers)
 	if err != nil {
 		return err
@@ -369,7 +376,7 @@ func (a *app) openServer() error {
 	}
 	storagev1.RegisterStorageAdminServiceServer(a.server, rpc.NewAdmin(commitlog.Intact{Log: a.log}, flusher{a.log, a.queues}, a.status,
 		a.role, rollback.New(a.fs, a.cfg.StorePathRootDir)).WithRepairer(repairer))
-	storagev1.RegisterReplicationServiceServer(a.server, rpc.NewReplication(a.role))
+	storagev1.RegisterReplicationServiceServer(a.server, rpc.NewReplication(a.role).WithStarts(a.queueStarts))
 	return nil
 }
 

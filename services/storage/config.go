@@ -47,6 +47,8 @@ type Config struct {
 	FlushCommitLogThoroughInterval time.Duration `yaml:"flushCommitLogThoroughInterval"`
 	SyncFlushTimeout               time.Duration `yaml:"syncFlushTimeout"`
 
+	Retention
+
 	// Messages.
 	MaxMessageSize        service.Size `yaml:"maxMessageSize"`
 	DefaultTopicQueueNums int          `yaml:"defaultTopicQueueNums"`
@@ -135,6 +137,7 @@ func defaultConfig() *Config {
 		MessageIndexEnable:      indexAuto,
 		HASendHeartbeatInterval: 5 * time.Second, HAHousekeepingInterval: 20 * time.Second,
 		HATransferBatchSize: 32 << 10, HASlaveFallbehindMax: 256 << 20, SlaveTimeout: 5 * time.Second,
+		Retention: Retention{CleanResourceInterval: time.Second},
 		HA: HA{
 			Required: 1, StartWait: 3 * time.Second, RollbackKeep: 1 << 30, FrameSize: 256 << 10, MaxSlaves: 16, StartFrom: fromFirst,
 			FailoverTimeout: 3 * time.Second, Priority: 1,
@@ -146,6 +149,7 @@ func defaultConfig() *Config {
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
 		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkFailover, c.checkTLS,
+		c.checkRetention,
 		c.checkIndex,
 	} {
 		if err := check(); err != nil {

@@ -23,6 +23,13 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"flushCommitLogThoroughInterval": "ASYNC_FLUSH: time after which any byte is flushed",
 	"syncFlushTimeout":               "SYNC_FLUSH: longest wait of a put, then FLUSH_DISK_TIMEOUT",
 
+	"fileReservedTime":            "age at which a file of the log expires, hours or with a unit, such as 72h; 0: never",
+	"deleteWhen":                  "local hours in which expired files are removed, such as 04;16; empty: all",
+	"diskMaxUsedSpaceRatio":       "percent of the disk above which expired files are removed in any hour; 0: off",
+	"diskSpaceCleanForciblyRatio": "percent of the disk above which the oldest files are removed, expired or not; 0: off",
+	"maxLogSize":                  "size of the log above which its oldest files are removed, expired or not; 0: off",
+	"cleanResourceInterval":       "time between two looks for files to remove",
+
 	"maxMessageSize":        "largest body of a message",
 	"defaultTopicQueueNums": "queues of a topic that a put creates, and of every topic without a topic table",
 	"autoCreateTopicEnable": "a put to a topic that is not in the topic table creates it; else it is refused",
@@ -72,9 +79,8 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 
 // rocketMQ are keys of broker.conf that a storage does not have, and what takes their place.
 var rocketMQ = map[string]string{ //nolint:gochecknoglobals // a table
-	"fileReservedTime":            noRetention,
-	"deleteWhen":                  noRetention,
-	"diskMaxUsedSpaceRatio":       noRetention,
+	"cleanFileForciblyEnable":     "leave it out: diskSpaceCleanForciblyRatio turns that on, and is off unless it is set",
+	"diskSpaceWarningLevelRatio":  "leave it out: puts answer DISK_FULL when the disk has no room for the next file",
 	"storePathCommitLog":          "leave it out where it is commitlog/ below storePathRootDir; else link that to the broker's folder first: `ln -s FOLDER commitlog`, or move its files there",
 	"storePathConsumeQueue":       "leave it out: the queues are built in consumequeue/ below storePathRootDir; where the broker had them elsewhere it must read them there when it has the folder back",
 	"storePathDLedgerCommitLog":   noDLedger,
@@ -92,5 +98,3 @@ var rocketMQ = map[string]string{ //nolint:gochecknoglobals // a table
 }
 
 const noDLedger = "leave it out: only the broker can go on with a log in DLedger; give the storage an empty folder"
-
-const noRetention = "leave it out: a storage removes no files of the log by age yet"

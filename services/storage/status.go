@@ -91,6 +91,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	}
 	out.Rollbacks = rpc.RollbacksOf(kept)
 	out.Damage = knownDamage(a.damage.Known())
+	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
 	out.Indexes = a.indexes()
 	out.TopicTable = topicTable(a.topics.State())
 	out.WaitingMessages, out.UnreachedPeers = a.waiting, st.Unreached

@@ -29,6 +29,7 @@ type Replication struct {
 	storagev1.UnimplementedReplicationServiceServer
 
 	lineage Lineage
+	starts  Starts
 }
 
 // NewReplication makes the service.

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/spawn"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+// longestPause is from where on puts or reads count as stopped.
+const longestPause = 5 * time.Second
+
+// run is the settings and the measurements of one run.
+type run struct {
+	cluster
+
+	duration      time.Duration
+	rate, reached float64 // MB a second
+	put, read     flow
+	peak          int64 // bytes on the fullest disk
+}
+
+func main() {
+	r := &run{}
+	flag.StringVar(&r.bin, "bin", "bin", "folder of the binaries (make build)")
+	flag.DurationVar(&r.duration, "duration", 10*time.Minute, "time at the full rate")
+	flag.Float64Var(&r.rate, "rate", 200, "MB a second")
+	mib := flag.Int64("size", 4096, "maxLogSize, MiB")
+	flag.Parse()
+	r.size = *mib << 20
+	if err := r.all(); err != nil {
+		fmt.Fprintln(os.Stderr, "FAILED:", err)
+		os.Exit(1)
+	}
+	fmt.Println("OK")
+}
+
+func (r *run) all() (err error) {
+	if r.rate*1e6*r.duration.Seconds() < 1.25*float64(r.size) {
+		return errors.New("-duration at -rate has to fill more than a disk, which is a quarter larger than -size")
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	ports := spawn.NewPorts()
+	defer ports.Release()
+	if r.port, err = ports.Take(2*nodes + 1); err != nil {
+		return err
+	}
+	if r.dir, err = os.MkdirTemp("", "tandem-retention-"); err != nil {
+		return err
+	}
+	if err = r.start(ctx); err == nil {
+		err = r.measure(ctx)
+	}
+	if err = errors.Join(err, r.close()); err != nil {
+		return fmt.Errorf("%w; the logs are in %s", err, r.dir)
+	}
+	return os.RemoveAll(r.dir)
+}
+
+func (r *run) measure(ctx context.Context) error {
+	if err := produce(ctx, &r.cluster, r.rate, &r.put, func() bool { return r.put.count.Load() > 100 }); err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	beside, cancel := context.WithCancel(ctx)
+	defer cancel()
+	g.Go(func() error { return consume(beside, &r.cluster, &r.read) })
+	g.Go(func() error { return r.watchDisks(beside) })
+	g.Go(func() error {
+		defer cancel()
+		return r.story(ctx)
+	})
+	err := g.Wait()
+	fmt.Printf("%d messages put, longest pause %v; %d read, longest pause %v\n", r.put.count.Load(),
+		r.put.pause.Round(time.Millisecond), r.read.count.Load(), r.read.pause.Round(time.Millisecond))
+	fmt.Printf("fullest disk: %d MiB of %d, with maxLogSize %d\n", r.peak>>20, (r.size+r.size/4)>>20, r.size>>20)
+	switch {
+	case err != nil:
+		return err
+	case r.peak > r.size+3*r.size/files:
+		return errors.New("a disk held more than maxLogSize and three files")
+	case max(r.put.pause, r.read.pause) > longestPause:
+		return errors.New("puts or reads stopped")
+	case r.reached < 0.9*r.rate:
+		return errors.New("all else held, but this machine did not reach the rate")
+	}
+	return nil
+}
+
+func (r *run) watchDisks(ctx context.Context) error {
+	for sleep.For(ctx, 50*time.Millisecond) {
+		for _, disk := range r.disks {
+			used, err := vfs.OS().UsedSpace(disk)
+			if err != nil {
+				return err
+			}
+			r.peak = max(r.peak, used)
+		}
+	}
+	return nil
+}
+
+func (r *run) story(ctx context.Context) error {
+	if err := r.procs[late].Stop(ctx); err != nil {
+		return err
+	}
+	fmt.Printf("slave %d is stopped; %.0f MB/s for %v\n", late, r.rate, r.duration)
+	began, before := time.Now(), r.put.count.Load()
+	if err := produce(ctx, &r.cluster, r.rate, &r.put, func() bool { return time.Since(began) > r.duration }); err != nil {
+		return err
+	}
+	mb := float64(r.put.count.Load()-before) * bodySize / 1e6
+	r.reached = mb / time.Since(began).Seconds()
+	fmt.Printf("%.0f MB put at %.0f MB/s; now %.0f MB/s, and slave %d starts\n", mb, r.reached, r.rate/4, late)
+	if err := r.comeBack(ctx); err != nil {
+		return err
+	}
+	err := r.await(ctx, 0, "the group at the end", func(*client.NodeStatus) bool {
+		return r.read.count.Load() == r.put.count.Load()
+	})
+	if err != nil {
+		return err
+	}
+	verify := r.command(ctx, "tandemctl", "verify", r.addr(0), r.addr(late))
+	verify.Stdout, verify.Stderr = os.Stdout, os.Stderr
+	return verify.Run()
+}
+
+// comeBack starts the stopped slave, and keeps up a quarter of the load until it has caught up.
+func (r *run) comeBack(ctx context.Context) error {
+	began := time.Now()
+	if err := r.startNode(ctx, late); err != nil {
+		return err
+	}
+	var back atomic.Bool
+	var last *client.NodeStatus
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return produce(ctx, &r.cluster, r.rate/4, &r.put, back.Load) })
+	g.Go(func() error {
+		defer back.Store(true)
+		return r.await(ctx, late, "in sync", func(s *client.NodeStatus) bool {
+			last = s
+			return s.GetWhole() && s.GetUpstream().GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC
+		})
+	})
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	if last.GetStartedAnew() == nil {
+		return errors.New("the slave did not have to start anew: too little was put")
+	}
+	fmt.Printf("slave %d started anew at %d, and is complete and in sync after %v\n",
+		late, last.GetStartedAnew().GetToOffset(), time.Since(began).Round(100*time.Millisecond))
+	return nil
+}

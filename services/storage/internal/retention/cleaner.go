@@ -1,0 +1,264 @@
+package retention
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/watermark"
+)
+
+const (
+	// releaseTime is how long the space of a removed file may still count as used: a reader may hold the file, and btrfs
+	// frees blocks at its next commit.
+	releaseTime = 30 * time.Second
+	// waitingTime is how long a waiting message holds files before it is looked for again.
+	waitingTime = time.Minute
+)
+
+// Log is the commit log. A truncation closes its marks and makes new ones.
+type Log interface {
+	FirstOffset() int64
+	FileSize() int64
+	Written() *watermark.Mark
+	Flushed() *watermark.Mark
+	// Begun returns the store time of the first record in the file at start; false when it cannot be read.
+	Begun(start int64) (time.Time, bool)
+	// Space returns the bytes of the log's files, and the used and the free bytes of their disk.
+	Space() (own, used, free int64, err error)
+	// DropBefore removes files and returns the new first offset. It also frees those whose last reader has left.
+	DropBefore(offset int64) (int64, error)
+}
+
+// Indexes are all that is derived from the log.
+type Indexes interface {
+	// Dispatched returns the offset up to which they are built.
+	Dispatched() int64
+	// Secure makes sure that they do not need the log before offset again after a crash.
+	Secure(offset int64) error
+	// Follow removes what points before the first offset of the log.
+	Follow() error
+}
+
+// Holds say what of the log is still needed.
+type Holds interface {
+	// Peer returns the first offset that a peer in sync lacks, or None, and the id of that peer.
+	Peer() (offset, nodeID int64)
+	// Waiting returns the offset of the first undelivered message, or None. It knows of those that are secured.
+	Waiting(ctx context.Context) (int64, error)
+}
+
+// Options of a Cleaner.
+type Options struct {
+	Policy   Policy
+	Interval time.Duration // between two rounds
+	Log      *slog.Logger
+	Meter    metric.Meter
+}
+
+// State is what a Cleaner has done since its start, and what it cannot do now. Sizes are in bytes.
+type State struct {
+	Oldest time.Time // store time of the first message; zero: not known
+	// Forced is the part of Removed that went ByDisk. Overridden is the last one of a Decision.
+	Removed, Forced int64
+	Overridden      string
+	// Held is due and stays.
+	Held           int64
+	Reason, Remedy string
+}
+
+// Cleaner carries out a Policy. Only State may be called concurrently.
+type Cleaner struct {
+	o       Options
+	log     Log
+	indexes Indexes
+	holds   Holds
+	removed metric.Int64Counter
+
+	history  *watermark.Mark // the Written mark for which the next three hold
+	expired  int64           // Facts.Expired
+	followed int64           // first offset of the indexes
+	waiting  sample          // Facts.Waiting
+	others   sample          // bytes of other files on the disk, before a removal
+
+	mu    sync.Mutex
+	state State
+}
+
+// sample is a value that holds for a time.
+type sample struct {
+	value int64
+	until time.Time
+}
+
+func (s sample) valid() bool { return time.Now().Before(s.until) }
+
+// New makes a Cleaner.
+func New(o Options, log Log, indexes Indexes, holds Holds) (*Cleaner, error) {
+	o.Log = o.Log.With("component", "retention")
+	c := &Cleaner{o: o, log: log, indexes: indexes, holds: holds}
+	return c, c.instrument(o.Meter)
+}
+
+// State returns the state after the last round.
+func (c *Cleaner) State() State {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state
+}
+
+// Run does a Round at every interval until ctx ends.
+func (c *Cleaner) Run(ctx context.Context) error {
+	for sleep.For(ctx, c.o.Interval) {
+		c.Round(ctx)
+	}
+	return nil
+}
+
+// Round removes what is due now.
+func (c *Cleaner) Round(ctx context.Context) {
+	if written := c.log.Written(); written != c.history {
+		c.history, c.expired, c.followed, c.waiting = written, 0, 0, sample{}
+	}
+	s := c.State()
+	was := s.Reason
+	s.Held, s.Reason, s.Remedy, s.Oldest = 0, "", "", time.Time{}
+	if err := c.clean(ctx, &s); err != nil {
+		s.Reason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
+	}
+	if s.Reason != "" && s.Reason != was {
+		c.o.Log.WarnContext(ctx, "files that are due stay", "reason", s.Reason, "bytes", s.Held, "remedy", s.Remedy)
+	}
+	if first := c.log.FirstOffset(); first < c.indexes.Dispatched() {
+		if at, ok := c.log.Begun(first); ok {
+			s.Oldest = at
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.state = s
+}
+
+func (c *Cleaner) clean(ctx context.Context, s *State) error {
+	f, peer := c.facts()
+	if f.End <= f.First {
+		return nil
+	}
+	others, err := c.space(&f)
+	if err != nil {
+		return err
+	}
+	d, err := c.decide(ctx, &f)
+	if s.Held = d.First + d.Held - f.First; err != nil || c.history.Err() != nil {
+		return err
+	}
+	first, err := c.log.DropBefore(d.First)
+	if first > d.First { // the log has started anew
+		s.Held = 0
+		return err
+	}
+	if n := first - f.First; n > 0 {
+		s.Held -= n
+		c.report(ctx, s, d, f, n)
+		if !c.others.valid() {
+			c.others = sample{others, time.Now().Add(releaseTime)}
+		}
+	}
+	s.Reason, s.Remedy = d.Reason, remedy(d.Reason, f, peer)
+	if first > c.followed {
+		if err := c.indexes.Follow(); err != nil {
+			return err
+		}
+		c.followed = first
+	}
+	return err
+}
+
+// facts returns all but the space of the disk, and the id of the peer that lacks most.
+func (c *Cleaner) facts() (f Facts, peer int64) {
+	now := time.Now()
+	f = Facts{
+		First: c.log.FirstOffset(), End: c.history.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
+		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), Waiting: None,
+	}
+	f.Peer, peer = c.holds.Peer()
+	if c.waiting.valid() && c.waiting.value >= f.First {
+		f.Waiting = c.waiting.value
+	}
+	// A file is as old as the next sound first record after it: that is the same on all nodes, and in a copy.
+	for at := max(c.expired, f.First) + f.FileSize; c.o.Policy.Age > 0 && at < f.Dispatched; at += f.FileSize {
+		begun, ok := c.log.Begun(at)
+		if !ok {
+			continue
+		}
+		if now.Sub(begun) < c.o.Policy.Age {
+			break
+		}
+		c.expired = at
+	}
+	f.Expired = c.expired
+	return f, peer
+}
+
+// space fills in the space of the disk, and returns the bytes of other files on it. Space that is about to be released
+// counts as free: otherwise every round would remove more files for the same shortage.
+func (c *Cleaner) space(f *Facts) (others int64, err error) {
+	own, used, free, err := c.log.Space()
+	others = used - own
+	pending := int64(0)
+	if c.others.valid() {
+		pending = max(others-c.others.value, 0)
+	}
+	f.Used, f.Free = used-pending, free+pending
+	return others, err
+}
+
+// decide applies the rule. Only when files are to go does it secure the indexes and look for waiting messages.
+func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) {
+	if d = Decide(c.o.Policy, *f); d.First == f.First {
+		return d, nil
+	}
+	if err = c.indexes.Secure(d.First + d.Held); err != nil {
+		return d, err
+	}
+	if f.Waiting, err = c.holds.Waiting(ctx); err != nil {
+		return d, fmt.Errorf("look for waiting messages: %w", err)
+	}
+	c.waiting = sample{f.Waiting, time.Now().Add(waitingTime)}
+	return Decide(c.o.Policy, *f), nil
+}
+
+// report counts and logs the removal of n bytes.
+func (c *Cleaner) report(ctx context.Context, s *State, d Decision, f Facts, n int64) {
+	c.removed.Add(ctx, n, byCause(d.Cause))
+	s.Removed += n
+	log := c.o.Log.With("cause", d.Cause, "files", n/f.FileSize, "first", f.First+n, "disk_free", f.Free)
+	switch {
+	case d.Overridden != "":
+		s.Forced, s.Overridden = s.Forced+n, d.Overridden
+		log.ErrorContext(ctx, "the disk is full: files were removed that were still needed", "overridden", d.Overridden)
+	case d.Cause == ByDisk:
+		s.Forced += n
+		log.WarnContext(ctx, "the disk is short of space: files were removed early")
+	default:
+		log.InfoContext(ctx, "old files removed")
+	}
+}
+
+func remedy(reason string, f Facts, peer int64) string {
+	switch reason {
+	case ReasonPeerLacks:
+		return fmt.Sprintf("wait: node %d is in sync and lacks the log from %d on", peer, f.Peer)
+	case ReasonMessagesWait:
+		return fmt.Sprintf("RocketMQ left an undelivered message at offset %d: give a broker the folder until it has "+
+			"delivered all; or set diskSpaceCleanForciblyRatio, and such messages are lost once the disk is full", f.Waiting)
+	case ReasonNotDispatched:
+		return fmt.Sprintf("wait: the log is flushed, readable and in its queues only up to %d", f.Dispatched)
+	}
+	return ""
+}

@@ -1,0 +1,41 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+)
+
+func byCause(cause string) metric.AddOption {
+	return metric.WithAttributes(attribute.String("cause", cause))
+}
+
+// instrument makes the instruments of this package.
+func (c *Cleaner) instrument(m metric.Meter) (err error) {
+	c.removed, err = m.Int64Counter("storage.retention.removed", metric.WithUnit("By"),
+		metric.WithDescription("Bytes of the log that retention has removed, by cause: age, size, disk."))
+	if err != nil {
+		return err
+	}
+	for _, cause := range []string{ByAge, BySize, ByDisk} { // an alert on the increase sees the first removal too
+		c.removed.Add(context.Background(), 0, byCause(cause))
+	}
+	_, held := m.Int64ObservableGauge("storage.retention.held", metric.WithUnit("By"),
+		metric.WithDescription("Bytes of the log that are due for removal and stay; Status says why."),
+		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+			o.Observe(c.State().Held)
+			return nil
+		}))
+	_, oldest := m.Float64ObservableGauge("storage.retention.oldest", metric.WithUnit("s"),
+		metric.WithDescription("Age of the first message in the log."),
+		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
+			if at := c.State().Oldest; !at.IsZero() {
+				o.Observe(time.Since(at).Seconds())
+			}
+			return nil
+		}))
+	return errors.Join(held, oldest)
+}

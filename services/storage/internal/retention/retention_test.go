@@ -1,0 +1,158 @@
+package retention
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/tandemlog/tandem/pkg/watermark"
+)
+
+func TestDecide(t *testing.T) {
+	age, size, force := Policy{Age: time.Hour}, Policy{Size: 450}, Policy{ForceAbove: 85}
+	night := Policy{Age: time.Hour, Hours: []int{4}, AnyHourAbove: 75}
+	type f = *Facts
+	same := func(f) {}
+	for name, tc := range map[string]struct {
+		policy Policy
+		change func(f)
+		want   Decision
+	}{
+		"off, disk full":  {Policy{}, func(f f) { f.Free = 0 }, Decision{First: 100}},
+		"age":             {age, same, Decision{First: 400, Cause: ByAge}},
+		"age, disk full":  {age, func(f f) { f.Free, f.Expired = 0, 0 }, Decision{First: 100}},
+		"last file":       {age, func(f f) { f.Expired, f.End = 1000, 1000 }, Decision{First: 900, Cause: ByAge}},
+		"other hour":      {night, same, Decision{First: 100}},
+		"the hour":        {night, func(f f) { f.Hour = 4 }, Decision{First: 400, Cause: ByAge}},
+		"any hour":        {night, func(f f) { f.Used, f.Free = 7600, 2400 }, Decision{First: 400, Cause: ByAge}},
+		"size":            {size, same, Decision{First: 600, Cause: BySize}},
+		"a byte more":     {size, func(f f) { f.End++ }, Decision{First: 700, Cause: BySize}},
+		"at the ratio":    {force, func(f f) { f.Used, f.Free = 8500, 1500 }, Decision{First: 100}},
+		"above it":        {force, func(f f) { f.Used, f.Free = 8800, 1200 }, Decision{First: 400, Cause: ByDisk}},
+		"unknown disk":    {force, func(f f) { f.Used, f.Free = 0, 0 }, Decision{First: 100}},
+		"not dispatched":  {size, func(f f) { f.Dispatched, f.Free = 200, 0 }, Decision{100, "", 500, ReasonNotDispatched, ""}},
+		"peer":            {size, func(f f) { f.Peer = 250 }, Decision{200, BySize, 400, ReasonPeerLacks, ""}},
+		"peer, ratio":     {force, func(f f) { f.Peer, f.Used, f.Free = 150, 8800, 1200 }, Decision{100, "", 300, ReasonPeerLacks, ""}},
+		"peer, disk full": {size, func(f f) { f.Peer, f.Free = 150, 50 }, Decision{300, ByDisk, 300, ReasonPeerLacks, ReasonPeerLacks}},
+		"waiting":         {age, func(f f) { f.Waiting, f.Free = 150, 0 }, Decision{100, "", 300, ReasonMessagesWait, ""}},
+		"waiting, forced": {force, func(f f) { f.Waiting, f.Free = 150, 0 }, Decision{300, ByDisk, 0, "", ReasonMessagesWait}},
+	} {
+		facts := Facts{
+			First: 100, End: 1050, FileSize: 100, Expired: 400, Hour: 12, Used: 1000, Free: 9000,
+			Dispatched: 1050, Peer: None, Waiting: None,
+		}
+		tc.change(&facts)
+		if got := Decide(tc.policy, facts); got != tc.want {
+			t.Errorf("%s: %+v, want %+v", name, got, tc.want)
+		}
+	}
+}
+
+// world has ten files of 100 bytes, begun an hour apart, on a disk that does not release space by itself.
+type world struct {
+	*Cleaner
+	mark                     *watermark.Mark
+	began                    time.Time
+	first, indexed, damaged  int64
+	used, lacks, undelivered int64
+	secure                   func() error
+	logged                   bytes.Buffer
+}
+
+func (w *world) FirstOffset() int64                     { return w.first }
+func (w *world) FileSize() int64                        { return 100 }
+func (w *world) Written() *watermark.Mark               { return w.mark }
+func (w *world) Flushed() *watermark.Mark               { return w.mark }
+func (w *world) Space() (_, _, _ int64, _ error)        { return 1000 - w.first, w.used, 10000 - w.used, nil }
+func (w *world) DropBefore(to int64) (int64, error)     { w.first = to; return to, nil }
+func (w *world) Dispatched() int64                      { return w.mark.Load() }
+func (w *world) Secure(int64) error                     { return w.secure() }
+func (w *world) Follow() error                          { w.indexed = w.first; return nil }
+func (w *world) Peer() (_, _ int64)                     { return w.lacks, 7 }
+func (w *world) Waiting(context.Context) (int64, error) { return w.undelivered, nil }
+
+func (w *world) Begun(start int64) (time.Time, bool) {
+	return w.began.Add(time.Duration(start/100) * time.Hour), start != w.damaged
+}
+
+// after does a round when d has passed.
+func (w *world) after(t *testing.T, d time.Duration, first int64, reason string) {
+	t.Helper()
+	<-time.After(d)
+	w.Round(t.Context())
+	if s := w.State(); w.first != first || w.indexed != first || s.Removed != first || s.Reason != reason {
+		t.Fatalf("log at %d, indexes at %d, %+v; want %d, %q", w.first, w.indexed, s, first, reason)
+	}
+}
+
+func inWorld(t *testing.T, p Policy, f func(*testing.T, *world)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{mark: watermark.New(950), began: time.Now(), used: 1000, lacks: None, undelivered: None}
+		w.secure = func() error { return nil }
+		var err error
+		w.Cleaner, err = New(Options{Policy: p, Log: slog.New(slog.NewTextHandler(&w.logged, nil)), Meter: noop.Meter{}}, w, w, w)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f(t, w)
+	})
+}
+
+func TestAFileIsAsOldAsItsLastMessage(t *testing.T) {
+	inWorld(t, Policy{Age: 72 * time.Hour}, func(t *testing.T, w *world) {
+		w.damaged = 200
+		w.after(t, 73*time.Hour-1, 0, "")
+		w.after(t, 1, 100, "")
+		w.after(t, time.Hour, 100, "")
+		w.after(t, time.Hour, 300, "")
+		w.undelivered = 450
+		w.after(t, 100*time.Hour, 400, ReasonMessagesWait)
+		w.undelivered = None
+		w.after(t, waitingTime, 900, "")
+	})
+}
+
+func TestSpaceThatIsReleasedLateCostsNoMoreFiles(t *testing.T) {
+	inWorld(t, Policy{ForceAbove: 85}, func(t *testing.T, w *world) {
+		w.used = 8600
+		w.after(t, 0, 100, "")
+		w.after(t, releaseTime-1, 100, "")
+		w.after(t, 1, 200, "") // so it is another program's
+	})
+}
+
+func TestAFullDiskOverridesAPeerLoudly(t *testing.T) {
+	inWorld(t, Policy{Size: 300}, func(t *testing.T, w *world) {
+		w.lacks = 50
+		w.after(t, 0, 0, ReasonPeerLacks)
+		w.used = 9900
+		w.after(t, 0, 100, ReasonPeerLacks)
+		s, log := w.State(), w.logged.String()
+		if s.Overridden != ReasonPeerLacks || s.Forced != 100 || s.Held != 600 ||
+			strings.Count(log, "level=ERROR") != 1 || strings.Count(log, "node 7") != 1 {
+			t.Errorf("%+v\n%s", s, log)
+		}
+	})
+}
+
+func TestNothingGoesAfterAnErrorOrATruncation(t *testing.T) {
+	inWorld(t, Policy{Size: 300}, func(t *testing.T, w *world) {
+		w.secure = func() error { return errors.New("no descriptor") }
+		w.after(t, 0, 0, ReasonFailed)
+		w.secure = func() error {
+			w.mark.Close(watermark.ErrTruncated)
+			w.mark, w.secure = watermark.New(450), func() error { return nil }
+			return nil
+		}
+		w.after(t, 0, 0, "")
+		w.after(t, 0, 200, "")
+	})
+}

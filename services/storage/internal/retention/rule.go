@@ -1,0 +1,136 @@
+package retention
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// None is the offset of a hold that holds nothing.
+const None int64 = math.MaxInt64
+
+// Why files that are due stay.
+const (
+	ReasonPeerLacks     = "PEER_LACKS"
+	ReasonMessagesWait  = "MESSAGES_WAIT"
+	ReasonNotDispatched = "NOT_DISPATCHED"
+	ReasonFailed        = "REMOVAL_FAILED"
+)
+
+// Why files are due.
+const (
+	ByAge  = "age"
+	BySize = "size"
+	ByDisk = "disk"
+)
+
+// spareFiles is the room below which a disk leaves no choice: for the next file, and for the indexes to grow.
+const spareFiles = 2
+
+// Policy says when files are due. Each zero value turns its rule off.
+type Policy struct {
+	// Age is the time after its last message at which a file expires.
+	Age time.Duration
+	// Hours of the day, in local time, in which expired files go; none: in all.
+	Hours []int
+	// AnyHourAbove is the use of the disk, percent, above which expired files go in any hour.
+	AnyHourAbove int
+	// ForceAbove is the use of the disk, percent, above which files go that have not expired.
+	ForceAbove int
+	// Size bounds the log, bytes.
+	Size int64
+}
+
+// On reports whether a file can ever be due.
+func (p Policy) On() bool { return p.Age > 0 || p.Size > 0 || p.ForceAbove > 0 }
+
+// Facts are all that the rule looks at. Offsets and sizes are in bytes.
+type Facts struct {
+	First, End, FileSize int64
+	// Expired is the end of the files that are older than Policy.Age.
+	Expired int64
+	Hour    int
+	// Used and Free space of the disk; both 0: not known.
+	Used, Free int64
+	// Dispatched is the offset up to which the log is durable and in the indexes.
+	Dispatched int64
+	// Peer is the first offset that a peer in sync lacks, Waiting that of the first undelivered message; or None.
+	Peer, Waiting int64
+}
+
+// Decision says what to remove.
+type Decision struct {
+	// First is the new first offset of the log. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
+	First int64
+	Cause string
+	// Held bytes are due as well, and stay for Reason.
+	Held   int64
+	Reason string
+	// Overridden is the reason of a hold that gives way to a full disk.
+	Overridden string
+}
+
+// Decide applies the policy. The file with the last message always stays.
+func Decide(p Policy, f Facts) Decision {
+	room := f.First // up to here files have to go for the log to go on
+	if f.Used+f.Free > 0 {
+		room = f.freeing(spareFiles*f.FileSize - f.Free)
+	}
+	age, size, disk := p.due(f, room)
+	due := min(max(age, size, disk), f.fileOf(f.End-1))
+	d := Decision{First: due}
+	peer, waiting := f.fileOf(f.Peer), f.fileOf(f.Waiting)
+	if p.ForceAbove > 0 {
+		d.hold(max(waiting, room), ReasonMessagesWait)
+	} else {
+		d.hold(waiting, ReasonMessagesWait)
+	}
+	d.hold(max(peer, room), ReasonPeerLacks)
+	d.hold(f.fileOf(f.Dispatched-1), ReasonNotDispatched)
+	d.Held = due - d.First
+	switch {
+	case d.First == f.First:
+	case d.First > waiting:
+		d.Cause, d.Overridden = ByDisk, ReasonMessagesWait
+	case d.First > peer:
+		d.Cause, d.Overridden = ByDisk, ReasonPeerLacks
+	case d.First <= age:
+		d.Cause = ByAge
+	case d.First <= size:
+		d.Cause = BySize
+	default:
+		d.Cause = ByDisk
+	}
+	return d
+}
+
+// due returns the first offset that each rule asks for.
+func (p Policy) due(f Facts, room int64) (age, size, disk int64) {
+	age, size, disk = f.First, f.First, f.First
+	if p.Size > 0 {
+		size = f.freeing(f.End - f.First - p.Size)
+	}
+	if p.ForceAbove > 0 {
+		disk = max(f.freeing(f.above(p.ForceAbove)), room)
+	}
+	short := max(room, disk) > f.First || p.AnyHourAbove > 0 && f.above(p.AnyHourAbove) > 0
+	if p.Age > 0 && (short || len(p.Hours) == 0 || slices.Contains(p.Hours, f.Hour)) {
+		age = f.fileOf(f.Expired)
+	}
+	return age, size, disk
+}
+
+func (d *Decision) hold(from int64, reason string) {
+	if from < d.First {
+		d.First, d.Reason = from, reason
+	}
+}
+
+// fileOf returns the start of the file that holds offset, at least First.
+func (f Facts) fileOf(offset int64) int64 { return max(offset-offset%f.FileSize, f.First) }
+
+// freeing returns the first offset after the removal of at least n bytes.
+func (f Facts) freeing(n int64) int64 { return f.fileOf(f.First + n + f.FileSize - 1) }
+
+// above returns by how many bytes the use of the disk exceeds percent.
+func (f Facts) above(percent int) int64 { return f.Used - (f.Used/100+f.Free/100)*int64(percent) }
