@@ -176,7 +176,9 @@ func (a *app) getQueue(ctx context.Context, r *client.Reader, f *readFlags, q *c
 		}
 		switch resp.GetStatus() {
 		case storagev1.GetStatus_GET_STATUS_FOUND, storagev1.GetStatus_GET_STATUS_NO_MATCHED_MESSAGE:
-		case storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL, storagev1.GetStatus_GET_STATUS_OFFSET_OVERFLOW:
+		case storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL:
+			a.skipped(f.topic, q.GetQueueId(), at, resp.GetNextQueueOffset())
+		case storagev1.GetStatus_GET_STATUS_OFFSET_OVERFLOW:
 			return errdefs.Newf(errdefs.OutOfRange, "QUEUE_OFFSET_OUTSIDE", "queue %d of %s has no offset %d", q.GetQueueId(), f.topic, at).
 				WithRemedy("read from %d to %d", resp.GetMinQueueOffset(), resp.GetMaxQueueOffset())
 		default:

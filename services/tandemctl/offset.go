@@ -85,6 +85,8 @@ type groupLag struct {
 	Unknown int    `json:"unknown"` // queues whose end is not known
 	Lag     int64  `json:"lag,string"`
 	Most    int64  `json:"most,string"` // of one queue
+	// Removed counts the messages after the group's offsets that retention has removed.
+	Removed int64 `json:"removed,string,omitempty"`
 }
 
 func (a *app) offsetLagCommand() *cobra.Command {
@@ -117,6 +119,7 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 				sum.Unknown++
 				return nil
 			}
+			sum.Removed += removedUnread(l)
 			sum.Lag += l.GetLag()
 			sum.Most = max(sum.Most, l.GetLag())
 			return nil
@@ -140,6 +143,7 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 		if l.end() {
 			say(a.errOut, "no offsets there")
 		}
+		a.unread(sums)
 		return nil
 	})
 }

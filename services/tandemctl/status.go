@@ -166,6 +166,7 @@ func (p page) storage(v storageNode) {
 		p.slaves(s)
 	}
 	p.required(s)
+	p.retention(s)
 	p.obstacle(s.GetFailover())
 	if peers := s.GetUnreachedPeers(); len(peers) > 0 {
 		p.reason("no answer from "+strings.Join(peers, ", ")+" since this master started",

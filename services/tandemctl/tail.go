@@ -109,6 +109,11 @@ func (t *tailer) follow(ctx context.Context, q *client.Queue, first bool) error 
 	t.wg.Go(func() {
 		err := t.r.Tail(ctx, client.TailOptions{
 			Topic: t.f.topic, QueueID: id, From: from, Filter: t.f.filter, OnRetry: t.retrying,
+			OnSkip: func(from, to int64) {
+				t.mu.Lock()
+				defer t.mu.Unlock()
+				t.a.skipped(t.f.topic, id, from, to)
+			},
 		}, t.print)
 		t.end(err)
 	})

@@ -56,6 +56,9 @@ func (v *verifier) run(ctx context.Context) (*verdict, error) {
 	v.progress.start(r.From, common)
 	r.To = common
 	at, differs, err := v.walk(ctx, r.From, common)
+	for err != nil && v.overtaken(ctx, r, at, common) {
+		at, differs, err = v.walk(ctx, r.From, common)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -69,6 +72,21 @@ func (v *verifier) run(ctx context.Context) (*verdict, error) {
 	}
 	r.took = time.Since(began)
 	return r, nil
+}
+
+// overtaken reports whether retention has removed the bytes at offset at, but not all before to, and moves r on.
+func (v *verifier) overtaken(ctx context.Context, r *verdict, at, to int64) bool {
+	var now verdict
+	if v.ends(ctx, &now) != nil {
+		return false
+	}
+	first := max(now.A.First, now.B.First)
+	if first <= at || first >= to {
+		return false
+	}
+	r.From, r.A.First, r.B.First = first, now.A.First, now.B.First
+	r.Notes = append(r.Notes, fmt.Sprintf("retention removed %d to %d before it was compared", at, first))
+	return true
 }
 
 // agree finds out where to begin and up to where to compare, and gives the shorter log time to get there.

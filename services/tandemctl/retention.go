@@ -1,0 +1,59 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+)
+
+// skipped reports the messages [from, to) of a queue that a read has passed over.
+func (a *app) skipped(topic string, queue int32, from, to int64) {
+	sayf(a.errOut, "tandemctl: queue %d of %s: retention has removed %s from offset %d on; going on at %d\n",
+		queue, topic, plural(int(to-from), "message"), from, to)
+}
+
+// removedUnread counts the messages between a group's offset, if it has one, and the first of the queue.
+func removedUnread(l *config.Lag) int64 {
+	if l.GetOffset() < 0 {
+		return 0
+	}
+	return max(l.GetMinOffset()-l.GetOffset(), 0)
+}
+
+// unread reports the groups that retention has overtaken.
+func (a *app) unread(sums []groupLag) {
+	for _, s := range sums {
+		if s.Removed > 0 && !a.json() {
+			sayf(a.errOut, "! retention has removed %s of %s before group %s read them; LAG does not count them\n",
+				plural(int(s.Removed), "message"), s.Topic, s.Group)
+		}
+	}
+}
+
+// retention shows what the node removes, what it has to keep, and what its upstream removed too early for it.
+func (p page) retention(s *client.NodeStatus) {
+	r := s.GetRetention()
+	if r != nil {
+		oldest := ""
+		if at := r.GetOldestStoredAt(); at != nil {
+			oldest = "; oldest message " + ago(p.now, at.AsTime())
+		}
+		sayf(p.w, "  retention: %s%s; %s removed\n", r.GetPolicy(), oldest, sizeText(r.GetRemovedBytes()))
+	}
+	if r.GetReason() != "" {
+		p.reason(fmt.Sprintf("%s of the log is due and stays: %s", sizeText(r.GetHeldBytes()), r.GetReason()), r.GetRemedy())
+	}
+	if n := r.GetForcedBytes(); n > 0 {
+		text := sizeText(n) + " removed early, as the disk was short of space"
+		if r.GetOverridden() != "" {
+			text += ", in spite of " + r.GetOverridden()
+		}
+		p.reason(text, "enlarge the disk, or lower fileReservedTime or maxLogSize")
+	}
+	if g := s.GetStartedAnew(); g != nil {
+		p.reason(fmt.Sprintf("started anew %s, too far behind: it lacks all before %d, and never got the %s from %d on",
+			ago(p.now, g.GetTime().AsTime()), g.GetToOffset(), sizeText(g.GetToOffset()-g.GetFromOffset()), g.GetFromOffset()),
+			"none is needed: it copies what its upstream still has")
+	}
+}
