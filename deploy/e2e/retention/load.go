@@ -18,8 +18,8 @@ import (
 const (
 	topic     = "load"
 	queues    = 8
-	bodySize  = 64 << 10
-	producers = 32
+	bodySize  = 250_000
+	producers = 16
 )
 
 // flow counts messages, and measures the longest pause between two.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -34,6 +36,8 @@ type run struct {
 }
 
 func main() {
+	grpcx.PoolBuffers()
+	debug.SetGCPercent(1000) // the heap is small, and the nodes need the CPUs
 	r := &run{}
 	flag.StringVar(&r.bin, "bin", "bin", "folder of the binaries (make build)")
 	flag.DurationVar(&r.duration, "duration", 10*time.Minute, "time at the full rate")
@@ -72,7 +76,7 @@ func (r *run) all() (err error) {
 }
 
 func (r *run) measure(ctx context.Context) error {
-	if err := produce(ctx, &r.cluster, r.rate, &r.put, func() bool { return r.put.count.Load() > 100 }); err != nil {
+	if err := produce(ctx, &r.cluster, r.rate, &r.put, func() bool { return r.put.count.Load() > queues }); err != nil {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
