@@ -78,9 +78,11 @@ func TestBadRetentionSettings(t *testing.T) {
 
 func TestAnEmptiedQueueKeepsItsNextOffset(t *testing.T) {
 	t.Parallel()
-	n := alone(t, keeps(2), func(c *Config) { c.MappedFileSizeConsumeQueue = 80 }).start().awaitWritable()
+	n := alone(t, keeps(2), func(c *Config) { c.MappedFileSizeConsumeQueue, c.EnableLmq = 80, true }).start().awaitWritable()
 	for range 10 {
-		n.put([]byte("x"), to("Quiet", 0))
+		n.put([]byte("x"), to("Quiet", 0), func(r *storagev1.PutRequest) {
+			r.Message.Properties = map[string]string{"INNER_MULTI_DISPATCH": "%LMQ%a"}
+		})
 	}
 	n.putLarge(20)
 	first := n.awaitRetention(n.end64()).GetWatermarks().GetFirstOffset()
@@ -97,9 +99,12 @@ func TestAnEmptiedQueueKeepsItsNextOffset(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		r, err := n.start().awaitWritable().message().Get(t.Context(), &storagev1.GetRequest{Topic: "Quiet"})
-		if err != nil || r.GetStatus() != storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL || r.GetNextQueueOffset() != 10 {
-			t.Errorf("without %q: %v, %v", lost, r, err)
+		n.start().awaitWritable()
+		for _, topic := range []string{"Quiet", "%LMQ%a"} {
+			r, err := n.message().Get(t.Context(), &storagev1.GetRequest{Topic: topic})
+			if err != nil || r.GetStatus() != storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL || r.GetNextQueueOffset() != 10 {
+				t.Errorf("%s without %q: %v, %v", topic, lost, r, err)
+			}
 		}
 		n.halt()
 		if out, err := n.check(); err != nil {
@@ -298,4 +303,23 @@ func TestAScrubAndAGetThatRetentionOvertakes(t *testing.T) {
 	if err != nil || r.GetStatus() != storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL || r.GetNextQueueOffset() != 12 {
 		t.Errorf("%v, %v", r, err)
 	}
+}
+
+func TestTheKeyIndexFollowsRetention(t *testing.T) {
+	t.Parallel()
+	n := alone(t, func(c *Config) { c.MessageIndexEnable, c.MaxHashSlotNum, c.MaxIndexNum = "true", 4, 100 })
+	n.start().awaitWritable().fill(300)
+	n.putLarge(12)
+	n.halt()
+	count := func() int {
+		files, err := os.ReadDir(filepath.Join(n.cfg.StorePathRootDir, "index"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return len(files)
+	}
+	before := count()
+	n.change(keeps(2))
+	n.start()
+	eventually(t, "fewer index files", func() bool { return count() < before })
 }

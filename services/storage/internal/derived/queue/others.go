@@ -66,7 +66,7 @@ func (q *Queue) judge() error {
 			return err
 		}
 	}
-	q.foreign = IsLight(q.topic) || end > q.set.first
+	q.foreign = IsLight(q.topic) && end == 0 || end > q.set.first
 	if lo == hi && !q.foreign {
 		zeros, err := q.row.Zeros()
 		if err != nil {
@@ -83,8 +83,10 @@ func (q *Queue) judge() error {
 	}
 	q.lastEnd, q.doneEnd = end, end
 	if q.foreign { // what its units point to are messages, though of other topics
-		q.set0(lo, hi)
-		return nil
+		if lo, err = q.search(lo, hi, q.set.first); err == nil {
+			q.set0(lo, hi)
+		}
+		return err
 	}
 	if err := q.row.Adopt(lo * UnitSize); err != nil {
 		return err //nolint:wrapcheck // says what it did
