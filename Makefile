@@ -56,8 +56,8 @@ torture-ledger: build ## Whole ledgers killed, frozen, cut off and with a full d
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: retention
-retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m; root, 15 GiB of memory).
-	@go run ./deploy/e2e/retention -bin $(BIN) -duration $(DURATION)
+retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
+	@go run ./deploy/e2e/retention -bin $(BIN) -duration $(DURATION) -rate $(or $(RATE),200)
 
 KILLS ?= 100
 

@@ -19,6 +19,8 @@ const (
 	nodes = 3
 	late  = nodes - 1 // the slave that is stopped
 	files = 16        // in maxLogSize
+
+	interval = 250 * time.Millisecond // cleanResourceInterval
 )
 
 // cluster is the storages, and the config sync service of the master.
@@ -69,7 +71,7 @@ func (c *cluster) startNode(ctx context.Context, i int) error {
 	}
 	return c.spawn(ctx, i, "storage", fmt.Sprint("brokerId=", i), "brokerRole="+role, "storePathRootDir="+c.disks[i],
 		"listen="+c.addr(i), "haListen="+c.addr(nodes+i), "ha.peers="+strings.Join(c.peers(), ","),
-		"configsync.address="+c.configAddr(), "maxMessageSize=1MiB", "cleanResourceInterval=250ms",
+		"configsync.address="+c.configAddr(), "maxMessageSize=1MiB", "cleanResourceInterval="+interval.String(),
 		fmt.Sprint("maxLogSize=", c.size), fmt.Sprint("mappedFileSizeCommitLog=", c.size/files))
 }
 

@@ -95,8 +95,8 @@ func (r *run) measure(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case r.peak > r.size+3*r.size/files:
-		return errors.New("a disk held more than maxLogSize and three files")
+	case r.peak > r.size+3*r.size/files+int64(r.rate*1e6*interval.Seconds()):
+		return errors.New("a disk held more than maxLogSize, three files and the puts between two looks")
 	case max(r.put.pause, r.read.pause) > longestPause:
 		return errors.New("puts or reads stopped")
 	case r.reached < 0.9*r.rate:
