@@ -111,7 +111,7 @@ func (s *Set) fail(err error) error {
 
 // summarize says what is visible. s.writing is held.
 func (s *Set) summarize() *summary.Summary {
-	u := &summary.Summary{FileSize: s.fileSize, Dispatched: s.dispatched, Owed: s.owed}
+	u := &summary.Summary{FileSize: s.fileSize, Dispatched: s.dispatched, Owed: s.owed, Light: s.light && s.usesLight()}
 	if m := s.batched.Load(); m != nil {
 		u.Batched = slices.Sorted(maps.Keys(*m))
 	}

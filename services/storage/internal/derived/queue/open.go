@@ -20,7 +20,7 @@ func Open(fsys vfs.FS, root string, o Options) (*Set, error) {
 	o.setDefaults()
 	s := &Set{
 		fsys: fsys, root: root, dir: filepath.Join(root, "consumequeue"), o: o, pool: queuefile.NewPool(fsys, o.OpenFiles),
-		topics: map[string]map[int32]*Queue{}, resume: None, dispatched: None, saved: None,
+		topics: map[string]map[int32]*Queue{}, resume: None, dispatched: None, saved: None, light: true,
 	}
 	u, err := s.loadSummary()
 	if err != nil {
@@ -96,8 +96,17 @@ func (s *Set) restore(u *summary.Summary) error {
 	if !s.o.Taken { // else RocketMQ has built it
 		s.owed = u.Owed
 	}
+	rebuild := !u.Light && s.usesLight()
+	s.light = u.Light || rebuild
+	if rebuild {
+		s.o.Log.Info("the summary does not cover light queues, they are built from the entire log")
+		s.dispatched, s.saved, s.resume, s.owed = 0, None, 0, 0
+	}
 	short := 0
 	for _, e := range u.Queues {
+		if rebuild && IsLight(e.Topic) {
+			continue
+		}
 		q := s.topics[e.Topic][e.ID]
 		if err := legal([]byte(e.Topic)); err != nil {
 			return err
@@ -121,6 +130,17 @@ func (s *Set) restore(u *summary.Summary) error {
 		s.dispatched = s.resume
 	}
 	return nil
+}
+
+// usesLight reports whether there is any sign of light queues. Without one an update does not read the log again, and
+// the summary stays one that release 1 can read. s.writing is held, or Open runs.
+func (s *Set) usesLight() bool {
+	for topic := range s.topics {
+		if IsLight(topic) {
+			return true
+		}
+	}
+	return s.o.Light || s.owed > 0
 }
 
 // restore reports whether the queue has all that the summary says; if not, it ends where the first unit is missing, and

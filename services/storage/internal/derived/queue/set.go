@@ -58,6 +58,8 @@ type Options struct {
 	FlushInterval time.Duration
 	// Clean says that the store was closed in order: of each queue only the last unit is looked at by Open.
 	Clean bool
+	// Light says that puts enter light queues, so that these have to be complete even if the folder shows none.
+	Light bool
 	// Taken says that RocketMQ has used the folder last. It has then built the units that Tandem had left to it, and after a clean stop its
 	// other kinds of queues hold all of the log. When the log is empty it is in another folder, and the queues are not truncated.
 	Taken      bool
@@ -86,6 +88,7 @@ type Set struct {
 	o        Options
 	pool     *queuefile.Pool
 	metrics  *metrics
+	light    bool      // light queues are built from the first offset of the log on
 	scratch  sync.Pool // *[loadUnits * UnitSize]byte
 	spare    sync.Pool // *[chunkSize]byte
 
@@ -219,7 +222,7 @@ func (s *Set) gather(q *Queue, at int64, u Unit) (int64, error) {
 }
 
 func (s *Set) take(q *Queue, at int64, u Unit) (int64, error) {
-	// A summary of an earlier version does not list light queues: their units before it are not read again.
+	// A light queue that the summary does not list keeps its units: the log before the summary is not read again.
 	if !q.known && IsLight(q.topic) && q.row.Any() && at > 0 && s.resume > s.first {
 		if err := q.judge(); err != nil {
 			return None, err

@@ -17,6 +17,7 @@ type Summary struct {
 	Dispatched int64 // log offset below which every message is in its queue
 	// Owed is where in the log the first message ends that lacks a unit in a queue which only RocketMQ builds; 0: none.
 	Owed    int64
+	Light   bool     // Dispatched holds for light queues too
 	Batched []string // topics of type BatchCQ
 	Queues  []Extent
 }
@@ -66,6 +67,9 @@ func (s *Summary) Encode() []byte {
 	if s.Owed > 0 {
 		b = fmt.Appendf(b, "owed %d\n", s.Owed)
 	}
+	if s.Light {
+		b = append(b, "light\n"...)
+	}
 	for _, topic := range s.Batched {
 		b = fmt.Appendf(b, "batched %s\n", topic)
 	}
@@ -101,6 +105,10 @@ func Decode(b []byte) (*Summary, error) {
 		*f.to = n
 	}
 	for i, line := range lines[3 : len(lines)-1] {
+		if string(line) == "light" {
+			s.Light = true
+			continue
+		}
 		if topic, ok := bytes.CutPrefix(line, []byte("batched ")); ok {
 			s.Batched = append(s.Batched, string(topic))
 			continue
