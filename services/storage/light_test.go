@@ -102,3 +102,36 @@ func TestPutsToLightQueues(t *testing.T) {
 	m.clean()
 	same(t, m, s)
 }
+
+func TestAnEmptiedLightQueueGoesOnAfterARebuildAndANewStart(t *testing.T) {
+	t.Parallel()
+	g := group(t, asyncMaster, 2, keeps(2), lightQueues)
+	master, other, late := g[0].start(), g[1].start(), g[2].start()
+	master.awaitSlaves(2)
+	late.halt()
+	for range 3 {
+		master.put([]byte("x"), into("%LMQ%a"))
+	}
+	master.putLarge(20)
+	master.awaitRetention(master.end64())
+	master.halt()
+	for _, name := range []string{"tandem/queues", "tandem/queues.bak"} {
+		if err := os.RemoveAll(filepath.Join(master.cfg.StorePathRootDir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	end := master.start().awaitWritable().end64()
+	other.awaitEnd(end)
+	late.start().awaitEnd(end)
+	late.await("a complete log", (*storagev1.StatusResponse).GetWhole)
+	master.halt()
+	if _, err := late.admin().Promote(t.Context(), &storagev1.PromoteRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	late.awaitWritable().put([]byte("x"), into("%LMQ%a"))
+	late.awaitEnd(late.end64())
+	r, err := late.message().Get(t.Context(), &storagev1.GetRequest{Topic: "%LMQ%a", QueueOffset: 3})
+	if err != nil || len(r.GetMessages()) != 1 {
+		t.Errorf("at offset 3: %v, %v", r, err)
+	}
+}

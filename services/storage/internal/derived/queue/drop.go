@@ -70,11 +70,17 @@ func (s *Set) finishDrop(u *summary.Summary, first int64) error {
 	return nil
 }
 
-// startsOf returns the starts of the queues in u, and the saved ones of queues that are not known. s.writing is held.
+// startsOf returns the starts of the queues in u and of the light queues of others, and the saved ones of queues that
+// are not known. s.writing is held.
 func (s *Set) startsOf(u *summary.Summary) (all []Start) {
 	for _, e := range u.Queues {
 		if e.Min > 0 {
 			all = append(all, Start{e.Topic, e.ID, e.Min})
+		}
+	}
+	for _, q := range s.all() {
+		if q.known && q.foreign && IsLight(q.topic) && q.min > 0 {
+			all = append(all, Start{q.topic, q.id, q.min})
 		}
 	}
 	for _, e := range s.savedStarts() {
