@@ -263,7 +263,7 @@ func (c *Config) checkFiles() error {
 		low, top int64
 		zero     bool
 	}{
-		{"mappedFileSizeCommitLog", c.MappedFileSizeCommitLog, 4 << 10, math.MaxInt32, true}, // a blank record must be able to close it
+		{"mappedFileSizeCommitLog", c.MappedFileSizeCommitLog, minLogFile, math.MaxInt32, true}, // a blank record must be able to close it
 		{"mappedFileSizeConsumeQueue", c.MappedFileSizeConsumeQueue, 20, 1 << 30, true},
 		{"maxMessageSize", c.MaxMessageSize, 1, 64 << 20, false},
 		{"haTransferBatchSize", c.HATransferBatchSize, 1 << 10, 4<<20 - 12, false},

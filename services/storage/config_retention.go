@@ -11,6 +11,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 )
 
+// minLogFile is the least mappedFileSizeCommitLog.
+const minLogFile = 4 << 10
+
 // Retention are the keys that remove old files of the log. Each rule is off unless its key is set.
 type Retention struct {
 	FileReservedTime            Hours         `yaml:"fileReservedTime"`
@@ -21,7 +24,7 @@ type Retention struct {
 	CleanResourceInterval       time.Duration `yaml:"cleanResourceInterval"`
 }
 
-// Hours is a duration that may be written as RocketMQ does, as a number of hours.
+// Hours is a duration that may be written as RocketMQ does, as a number of hours, or in whole days.
 type Hours time.Duration
 
 // String leaves out minutes and seconds where there are none.
@@ -45,9 +48,14 @@ func (h *Hours) UnmarshalText(text []byte) error {
 	if _, err := strconv.Atoi(s); err == nil {
 		s += "h"
 	}
+	if text, ok := strings.CutSuffix(s, "d"); ok {
+		if days, err := strconv.ParseInt(text, 10, 32); err == nil {
+			s = fmt.Sprintf("%dh", 24*days)
+		}
+	}
 	d, err := time.ParseDuration(s)
 	if err != nil {
-		return fmt.Errorf("%q is no time: write hours, or a number and a unit, such as 72, 72h, 30m", text)
+		return fmt.Errorf("%q is no time: write hours, or a number and a unit, such as 72, 72h, 3d, 30m", text)
 	}
 	*h = Hours(d)
 	return nil
@@ -101,6 +109,9 @@ func (c *Config) checkRetention() error {
 		return errdefs.Invalid("fileReservedTime", "%v is negative", c.FileReservedTime).WithRemedy("0 keeps all files")
 	case p.Size < 0:
 		return errdefs.Invalid("maxLogSize", "%v is negative", c.MaxLogSize).WithRemedy("0 keeps all files")
+	case p.Size > 0 && p.Size < retention.MinFiles*minLogFile:
+		return errdefs.Invalid("maxLogSize", "%d bytes are less than two files of any log", p.Size).
+			WithRemedy("write a unit, such as 500GiB")
 	case c.CleanResourceInterval < time.Millisecond || c.CleanResourceInterval > 30*time.Minute:
 		return errdefs.Invalid("cleanResourceInterval", "%v is not within 1ms and 30m", c.CleanResourceInterval)
 	case p.AnyHourAbove != 0 && (p.AnyHourAbove < 10 || p.AnyHourAbove > 95):
@@ -122,7 +133,7 @@ func (c *Config) checkRetention() error {
 
 // checkLogSize refuses a size at which a message could be removed a moment after its put.
 func (r *Retention) checkLogSize(file service.Size) error {
-	if r.MaxLogSize > 0 && r.MaxLogSize < 2*file {
+	if r.MaxLogSize > 0 && r.MaxLogSize < retention.MinFiles*file {
 		return errdefs.Invalid("maxLogSize", "%v is less than two files of the log, of %v each", r.MaxLogSize, file).
 			WithRemedy("raise it; a new log can have smaller files, see mappedFileSizeCommitLog")
 	}

@@ -65,7 +65,7 @@ func TestBadRetentionSettings(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	for text, want := range map[string]Hours{"24": day, "24h": day, "1440m": day, "1d": 0, "99999999999": 0} {
+	for text, want := range map[string]Hours{"24": day, "24h": day, "1440m": day, "1d": day, "d": 0, "999999d": 0, "99999999999": 0} {
 		var h Hours
 		if err := h.UnmarshalText([]byte(text)); h != want || (err != nil) != (want == 0) {
 			t.Errorf("%s: %v, %v", text, h, err)
@@ -73,6 +73,16 @@ func TestBadRetentionSettings(t *testing.T) {
 	}
 	if p, err := defaultConfig().policy(); err != nil || p.On() {
 		t.Errorf("the defaults remove files: %+v, %v", p, err)
+	}
+}
+
+func TestALogSizeWithoutItsUnitIsRefused(t *testing.T) {
+	for size, refused := range map[service.Size]bool{500: true, 8<<10 - 1: true, 8 << 10: false} {
+		c := defaultConfig()
+		c.MaxLogSize = size
+		if err := c.Validate(); (err != nil) != refused {
+			t.Errorf("%v: %v", size, err)
+		}
 	}
 }
 

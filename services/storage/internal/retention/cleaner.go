@@ -257,6 +257,9 @@ func remedy(reason string, f Facts, peer int64) string {
 	case ReasonMessagesWait:
 		return fmt.Sprintf("RocketMQ left an undelivered message at offset %d: give a broker the folder until it has "+
 			"delivered all; or set diskSpaceCleanForciblyRatio, and such messages are lost once the disk is full", f.Waiting)
+	case ReasonSizeTooSmall:
+		return fmt.Sprintf("raise maxLogSize to two files of the log, %d bytes, or more; the next start refuses less",
+			MinFiles*f.FileSize)
 	case ReasonNotDispatched:
 		return fmt.Sprintf("wait: the log is flushed, readable and in its queues only up to %d", f.Dispatched)
 	}

@@ -156,3 +156,14 @@ func TestNothingGoesAfterAnErrorOrATruncation(t *testing.T) {
 		w.after(t, 0, 200, "")
 	})
 }
+
+func TestASizeBelowTwoFilesRemovesNothing(t *testing.T) {
+	inWorld(t, Policy{Size: 199, Age: time.Hour}, func(t *testing.T, w *world) {
+		w.after(t, 0, 0, "SIZE_TOO_SMALL")
+		w.after(t, 2*time.Hour, 100, "SIZE_TOO_SMALL") // the other rules go on
+		if s := w.State(); s.Held != 700 || !strings.Contains(s.Remedy, "200 bytes") {
+			t.Errorf("%+v", s)
+		}
+	})
+	inWorld(t, Policy{Size: 200}, func(t *testing.T, w *world) { w.after(t, 0, 800, "") })
+}

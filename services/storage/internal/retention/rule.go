@@ -14,6 +14,7 @@ const (
 	ReasonPeerLacks     = "PEER_LACKS"
 	ReasonMessagesWait  = "MESSAGES_WAIT"
 	ReasonNotDispatched = "NOT_DISPATCHED"
+	ReasonSizeTooSmall  = "SIZE_TOO_SMALL"
 	ReasonFailed        = "REMOVAL_FAILED"
 )
 
@@ -27,6 +28,9 @@ const (
 // spareFiles is the room below which a disk leaves no choice: for the next file, and for the indexes to grow.
 const spareFiles = 2
 
+// MinFiles is the least Policy.Size, in files. With less a message could be removed a moment after its put.
+const MinFiles = 2
+
 // Policy says when files are due. Each zero value turns its rule off.
 type Policy struct {
 	// Age is the time after its last message at which a file expires.
@@ -37,7 +41,7 @@ type Policy struct {
 	AnyHourAbove int
 	// ForceAbove is the use of the disk, percent, above which files go that have not expired.
 	ForceAbove int
-	// Size bounds the log, bytes.
+	// Size bounds the log, bytes. Below MinFiles it removes nothing.
 	Size int64
 }
 
@@ -87,6 +91,10 @@ func Decide(p Policy, f Facts) Decision {
 	}
 	d.hold(max(peer, room), ReasonPeerLacks)
 	d.hold(f.fileOf(f.Dispatched-1), ReasonNotDispatched)
+	if d.Reason == "" && p.Size > 0 && p.Size < MinFiles*f.FileSize {
+		d.Reason = ReasonSizeTooSmall
+		due = max(due, min(f.freeing(f.End-f.First-p.Size), f.fileOf(f.End-1)))
+	}
 	d.Held = due - d.First
 	switch {
 	case d.First == f.First:
@@ -107,7 +115,7 @@ func Decide(p Policy, f Facts) Decision {
 // due returns the first offset that each rule asks for.
 func (p Policy) due(f Facts, room int64) (age, size, disk int64) {
 	age, size, disk = f.First, f.First, f.First
-	if p.Size > 0 {
+	if p.Size >= MinFiles*f.FileSize {
 		size = f.freeing(f.End - f.First - p.Size)
 	}
 	if p.ForceAbove > 0 {
