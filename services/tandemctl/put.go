@@ -52,7 +52,7 @@ func (a *app) putCommand() *cobra.Command {
 	fs.StringVarP(&f.topic, "topic", "t", "", "topic (required)")
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: the storage chooses in turn")
 	fs.StringVar(&f.tag, "tag", "", "tag")
-	fs.StringSliceVar(&f.keys, "key", nil, "`key` that RocketMQ's tools find it by; Tandem stores it and has no search; may be repeated")
+	fs.StringSliceVar(&f.keys, "key", nil, "`key` that get --key finds it by; may be repeated")
 	fs.StringArrayVar(&f.properties, "property", nil, "property as `name=value`; may be repeated")
 	fs.Int32Var(&f.acks, "acks", -1, "slaves that must have it before PUT_OK; -1: as the storage is set up")
 	fs.DurationVar(&f.wait, "wait", 0, "longest `time` to wait for slaves; 0: as the storage is set up")

@@ -52,8 +52,11 @@ func (p page) retention(s *client.NodeStatus) {
 		p.reason(text, "enlarge the disk, or lower fileReservedTime or maxLogSize")
 	}
 	if g := s.GetStartedAnew(); g != nil {
-		p.reason(fmt.Sprintf("started anew %s, too far behind: it lacks all before %d, and never got the %s from %d on",
-			ago(p.now, g.GetTime().AsTime()), g.GetToOffset(), sizeText(g.GetToOffset()-g.GetFromOffset()), g.GetFromOffset()),
-			"none is needed: it copies what its upstream still has")
+		text := fmt.Sprintf("started anew %s, too far behind: it lacks all before %d, and never got the %s from %d on",
+			ago(p.now, g.GetTime().AsTime()), g.GetToOffset(), sizeText(g.GetToOffset()-g.GetFromOffset()), g.GetFromOffset())
+		if n := s.GetUpstream().GetDroppedBytes(); n > 0 {
+			text += "; " + sizeText(n) + " removed from this log and not kept"
+		}
+		p.reason(text, "none is needed: it copies what its upstream still has")
 	}
 }

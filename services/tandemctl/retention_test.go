@@ -45,6 +45,19 @@ func TestStatusAndTailReportRetention(t *testing.T) {
 	}
 }
 
+func TestStatusHasOneNoteForANewStart(t *testing.T) {
+	s := clienttest.Start(t, clienttest.Options{})
+	s.OnStatus(func(st *storagev1.StatusResponse) {
+		st.Upstream = &storagev1.UpstreamStatus{Address: s.Addr(), DroppedBytes: 3 << 20}
+		st.StartedAnew = &storagev1.StartedAnew{FromOffset: 10, ToOffset: 4096, Time: timestamppb.Now()}
+	})
+	out := ctl(t, s.Addr(), "", "status").out
+	before, note, _ := strings.Cut(out, "started anew")
+	if strings.Contains(before, "not kept") || !strings.Contains(note, sizeText(3<<20)) {
+		t.Error(out)
+	}
+}
+
 // shrinkingLog loses its first stretch when it is asked for it.
 type shrinkingLog struct{ *fakeLog }
 

@@ -160,7 +160,7 @@ func (p page) storage(v storageNode) {
 	}
 	p.log(s)
 	if linked {
-		p.upstream(u)
+		p.upstream(u, s.GetStartedAnew() != nil)
 	}
 	if s.GetRole() != storagev1.Role_ROLE_SLAVE || len(s.GetSlaves()) > 0 {
 		p.slaves(s)
@@ -266,7 +266,7 @@ func epochText(s *client.NodeStatus) string {
 	return "0"
 }
 
-func (p page) upstream(u *storagev1.UpstreamStatus) {
+func (p page) upstream(u *storagev1.UpstreamStatus, startedAnew bool) {
 	behind := sizeText(u.GetLagBytes()) + " behind"
 	if u.GetState() == storagev1.LinkState_LINK_STATE_REFUSED || u.GetEndOffset() == 0 && u.GetConnects() == 0 {
 		behind = "how far behind is unknown" // the upstream has not reported its end, or has another history
@@ -276,7 +276,7 @@ func (p page) upstream(u *storagev1.UpstreamStatus) {
 		last = ", last bytes " + ago(p.now, u.GetLastReceive().AsTime())
 	}
 	sayf(p.w, "  follows %s: %s, %s%s, %s so far\n", u.GetAddress(), linkName(u.GetState()), behind, last, plural(int(u.GetConnects()), "connection"))
-	if n := u.GetDroppedBytes(); n > 0 {
+	if n := u.GetDroppedBytes(); n > 0 && !startedAnew { // the note on a new start has the number
 		sayf(p.w, "  ! %s removed from this log and not kept, as the upstream's log begins later or loss was allowed\n", sizeText(n))
 	}
 	if u.GetReason() != "" {
