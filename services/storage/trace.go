@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
-// traceAge is how long after its put a message's append on a slave belongs to the put's trace: what a slave catches up with
-// later does not matter in a trace, and there may be millions of it.
+// traceAge is how long after its put a message's append on a slave belongs to the put's trace: what a slave catches up
+// with later does not matter in a trace, and there may be millions of it.
 const traceAge = time.Minute
 
 // observer looks at each record as it is dispatched; nil when no traces are collected.
@@ -24,8 +24,8 @@ func (a *app) observer() func(int64, *message.View) {
 	return a.joinTrace
 }
 
-// joinTrace adds a slave's append to the trace of the put, which came along in the message's properties. What was in the
-// log before this process is no append of its own.
+// joinTrace adds a slave's append to the trace of the put, which came along in the message's properties. What was in
+// the log before this process is no append of its own.
 func (a *app) joinTrace(offset int64, v *message.View) {
 	if offset < a.recovery.End || time.Since(time.UnixMilli(v.StoreTimestamp)) > traceAge {
 		return

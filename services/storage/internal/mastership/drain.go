@@ -16,7 +16,8 @@ var (
 	// ErrNotDrained says that this node holds no puts back for the caller.
 	ErrNotDrained = errdefs.New(errdefs.FailedPrecondition, "NOT_DRAINED", "this node does not hand over to the caller")
 	// ErrHeldTooLong ends a Drain whose caller did not make use of it.
-	ErrHeldTooLong = errdefs.New(errdefs.DeadlineExceeded, "HELD_TOO_LONG", "puts were held back too long and are taken again")
+	ErrHeldTooLong = errdefs.New(errdefs.DeadlineExceeded, "HELD_TOO_LONG",
+		"puts were held back too long and are taken again")
 )
 
 // hold keeps puts out of a writable master. The epoch goes on: links, acks and Readable stay.
@@ -63,8 +64,8 @@ func (m *Manager) quiet(ctx context.Context) int64 {
 	return end
 }
 
-// OnDrain holds puts back for a node that is about to be promoted: send gets the end of the log when the waiting puts have ended.
-// It returns when ctx ends, which lets puts in again, or when the epoch has ended.
+// OnDrain holds puts back for a node that is about to be promoted: send gets the end of the log when the waiting puts
+// have ended. It returns when ctx ends, which lets puts in again, or when the epoch has ended.
 func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(end int64) error) error {
 	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
 		return err

@@ -25,8 +25,9 @@ type follower struct {
 	ousted     []uint64 // processes of this node whose link was taken over, this one's in the end
 }
 
-// duplicate returns a remedy if r comes from a second node with the brokerId of f, and "" if it comes from the same node, which follows again or
-// has restarted. When a process comes back after another one has taken its link, both are running.
+// duplicate returns a remedy if r comes from a second node with the brokerId of f, and "" if it comes from the same
+// node, which follows again or has restarted. When a process comes back after another one has taken its link, both are
+// running.
 func (f *follower) duplicate(r epoch.FollowRequest) string {
 	switch {
 	case f.address != r.Address:
@@ -143,7 +144,8 @@ func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (ep
 	return a, nil
 }
 
-// reportDuplicate shows in Status that a second node uses brokerId id, until the link of the first one ends; "" removes that.
+// reportDuplicate shows in Status that a second node uses brokerId id, until the link of the first one ends; "" removes
+// that.
 func (m *Manager) reportDuplicate(id int64, remedy string) {
 	m.update(func(s *State) {
 		if remedy != "" && s.Duplicates[id] == "" {

@@ -44,11 +44,13 @@ var (
 			WithRemedy("look at the peers with `tandemctl status`: start the master, or what it waits for; only if it will not come back, " +
 			"`tandemctl promote NODE` for the best of the others")
 	// ErrForgotten: too few peers have responded for a node without a promise to follow.
-	ErrForgotten = errdefs.New(errdefs.Unavailable, "TOO_FEW_PEERS_HEARD", "an empty node follows only after enough of its peers have responded").
-			WithRemedy("start more of the nodes in ha.peers")
+	ErrForgotten = errdefs.New(errdefs.Unavailable, "TOO_FEW_PEERS_HEARD",
+		"an empty node follows only after enough of its peers have responded").
+		WithRemedy("start more of the nodes in ha.peers")
 	// ErrLegacyEpochs: a log with epochs cannot continue under a master that has none.
-	ErrLegacyEpochs = errdefs.New(errdefs.FailedPrecondition, "LEGACY_WITH_EPOCHS", "this log has had Tandem masters and cannot follow a RocketMQ broker").
-			WithRemedy("start with an empty folder, or unset master.legacy")
+	ErrLegacyEpochs = errdefs.New(errdefs.FailedPrecondition, "LEGACY_WITH_EPOCHS",
+		"this log has had Tandem masters and cannot follow a RocketMQ broker").
+		WithRemedy("start with an empty folder, or unset master.legacy")
 	// ErrSilent: the upstream did not answer a Follow in time.
 	ErrSilent = errdefs.New(errdefs.Unavailable, "UPSTREAM_SILENT", "the upstream did not answer in time")
 	// ErrLinkEnded: the control stream ended without a reason.

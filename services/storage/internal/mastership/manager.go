@@ -57,15 +57,16 @@ type Manager struct {
 	refusedVote logOnce
 }
 
-// Open reads the lineage, takes stock of how the last run ended, and saves that: afterwards a second crash cannot hide the
-// first. The log has been recovered and is not in use yet.
+// Open reads the lineage, takes stock of how the last run ended, and saves that: afterwards a second crash cannot hide
+// the first. The log has been recovered and is not in use yet.
 func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (*Manager, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
 	m := &Manager{
-		o: o, log: log, links: links, set: o.set(calls), sums: rangehash.New(log), saved: lineagefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
+		o: o, log: log, links: links, set: o.set(calls), sums: rangehash.New(log), saved: lineagefile.New(o.FS, o.Root),
+		slog:  o.Log.With("component", "role"),
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
 		replicator: replicator, process: uint64(randomID()), ticks: newSignal(), st: State{upstreamID: epoch.None},
 	}
@@ -126,8 +127,9 @@ func (m *Manager) load() (epoch.Lineage, error) {
 	return l, nil
 }
 
-// saveStart saves the lineage that a start has computed. After a crash the node also starts on a full disk: the abort file stays until the
-// lineage is saved, so that the next start computes the same, and before that the node promises nothing, accepts no writes and follows no node.
+// saveStart saves the lineage that a start has computed. After a crash the node also starts on a full disk: the abort
+// file stays until the lineage is saved, so that the next start computes the same, and before that the node promises
+// nothing, accepts no writes and follows no node.
 func (m *Manager) saveStart(next epoch.Lineage) error {
 	err := m.save(next)
 	if err == nil || m.o.Recovery.Clean || m.o.Recovery.Lost > 0 || !m.saved.SaveOptional(err) {
@@ -138,8 +140,8 @@ func (m *Manager) saveStart(next epoch.Lineage) error {
 	return nil
 }
 
-// save makes next durable, then current. After an error the file may hold either, and the old one stays current: everything
-// that next was to allow is left undone and tried again.
+// save makes next durable, then current. After an error the file may hold either, and the old one stays current:
+// everything that next was to allow is left undone and tried again.
 func (m *Manager) save(next epoch.Lineage) error {
 	next.Held = max(next.Held, m.log.Flushed().Load())
 	next.Cluster, next.BrokerName, next.FileSize = m.o.Cluster, m.o.BrokerName, m.log.FileSize()

@@ -28,7 +28,8 @@ func (m *Manager) runMaster(ctx context.Context) {
 	wg.Wait()
 }
 
-// watchPeers polls the peers for a newer master, which does not contact this one by itself. It returns when the epoch is over.
+// watchPeers polls the peers for a newer master, which does not contact this one by itself. It returns when the epoch
+// is over.
 func (m *Manager) watchPeers(ctx context.Context) {
 	t := time.NewTicker(m.o.WatchEvery)
 	defer t.Stop()

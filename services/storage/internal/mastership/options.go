@@ -32,10 +32,11 @@ type Options struct {
 	Address             string // gRPC, as peers reach it
 	HAAddress           string // raw listener, as slaves reach it
 
-	// Role that the config names. Whether a node is slave or master now, the lineage says; which kind of master, MasterRole.
+	// Role that the config names. Whether a node is slave or master now, the lineage says; which kind of master,
+	// MasterRole.
 	Role epoch.Role
-	// MasterRole is the kind of master that the group has: Role where that is a master's, else that of a sync master, or of an
-	// async one without Peers.
+	// MasterRole is the kind of master that the group has: Role where that is a master's, else that of a sync master,
+	// or of an async one without Peers.
 	MasterRole epoch.Role
 	// Peers are the gRPC addresses of the other nodes of the set.
 	Peers []string
@@ -49,8 +50,8 @@ type Options struct {
 	MaxFrame              int32         // largest frame granted and taken, bytes
 	FileSize              int64         // of the log's files where the config names it, bytes; 0: an empty log takes that of its upstream
 
-	// MasterAddress is followed first; empty: the writable master among the peers. Legacy: it is the raw address of a RocketMQ
-	// broker, whose log begins at LegacyFirst where that is known.
+	// MasterAddress is followed first; empty: the writable master among the peers. Legacy: it is the raw address of a
+	// RocketMQ broker, whose log begins at LegacyFirst where that is known.
 	MasterAddress string
 	Legacy        bool
 	LegacyFirst   int64

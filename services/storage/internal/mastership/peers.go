@@ -87,8 +87,9 @@ func (s peerSet) sort(states []epoch.PeerState, errs []error) round {
 	return r
 }
 
-// Has reports whether the node with this address and id is a member of the set. A member that uses another address is recognised by
-// its id once it has responded. Has polls the peers for a third of Timeout, as the node waits for an answer meanwhile.
+// Has reports whether the node with this address and id is a member of the set. A member that uses another address is
+// recognised by its id once it has responded. Has polls the peers for a third of Timeout, as the node waits for an
+// answer meanwhile.
 func (s peerSet) Has(ctx context.Context, addr string, id int64) bool {
 	if len(s.Others) == 0 || slices.Contains(s.Others, addr) {
 		return true
@@ -102,7 +103,8 @@ func (s peerSet) Has(ctx context.Context, addr string, id int64) bool {
 	return seen
 }
 
-// WaitJoined returns a channel that closes once Has is true, which it checks at every interval until ctx ends; nil if it already is.
+// WaitJoined returns a channel that closes once Has is true, which it checks at every interval until ctx ends; nil if
+// it already is.
 func (s peerSet) WaitJoined(ctx context.Context, has bool, addr string, id int64, every time.Duration) <-chan struct{} {
 	if has {
 		return nil
@@ -162,7 +164,8 @@ func (r round) Absent() string {
 	return "; no answer from " + strings.Join(r.silent, ", ")
 }
 
-// brief says what is wrong with a peer: of one that is not reached why, and the remedy where that is more than to start it.
+// brief says what is wrong with a peer: of one that is not reached why, and the remedy where that is more than to start
+// it.
 func brief(err error) string {
 	why := unreached(err)
 	switch {
@@ -174,8 +177,8 @@ func brief(err error) string {
 	return why + ": " + errdefs.As(err).Remedy
 }
 
-// unreached says why a peer was not reached, by gRPC or on its raw port, which is the end of what the error says; "" for any other
-// error.
+// unreached says why a peer was not reached, by gRPC or on its raw port, which is the end of what the error says; ""
+// for any other error.
 func unreached(err error) string {
 	e := errdefs.As(err)
 	text := ""

@@ -32,8 +32,8 @@ type Log interface {
 
 	// The others take bytes away, durably on return.
 
-	// Rollback keeps [to, End) for the Truncate or Reset that follows; an error of reason ROLLBACK_FULL when more than keep
-	// bytes would be kept.
+	// Rollback keeps [to, End) for the Truncate or Reset that follows; an error of reason ROLLBACK_FULL when more than
+	// keep bytes would be kept.
 	Rollback(to, epoch, keep int64) error
 	Truncate(to int64) error
 	Reset(start int64) error
@@ -41,7 +41,8 @@ type Log interface {
 	Adopt(fileSize int64) error
 }
 
-// Links are the links to slaves, and what they confirm. Shut and Revoke return when no ended link uses the log any more.
+// Links are the links to slaves, and what they confirm. Shut and Revoke return when no ended link uses the log any
+// more.
 type Links interface {
 	// Prepare does what Open needs and what may take long; an error of ctx means that it was not done.
 	Prepare(ctx context.Context) error

@@ -11,11 +11,13 @@ import (
 )
 
 // ErrWrongCluster says that the caller is not of this node's set.
-var ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster, "the caller belongs to another cluster or broker").
+var ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster,
+	"the caller belongs to another cluster or broker").
 	WithRemedy("check cluster, brokerName and ha.peers")
 
 // ErrTooFar says that no promotion can have led to the epoch that a caller wants promised. Metadata: epoch, known.
-var ErrTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar, "the epoch lies too far above every one that this node and its peers know of").
+var ErrTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar,
+	"the epoch lies too far above every one that this node and its peers know of").
 	WithRemedy("find out who asks: a node of this group asks for one more than its peers know of. Then promote the node that is to be master")
 
 // checkCaller refuses a node of another group.
@@ -26,8 +28,9 @@ func (m *Manager) checkCaller(cluster, broker string) error {
 	return nil
 }
 
-// OnPromise answers a peer. Before it accepts an epoch, it saves the promise and closes all links; a master also becomes a slave
-// and its waiting puts end. An error means that nothing was promised, or that the disk may hold the promise.
+// OnPromise answers a peer. Before it accepts an epoch, it saves the promise and closes all links; a master also
+// becomes a slave and its waiting puts end. An error means that nothing was promised, or that the disk may hold the
+// promise.
 func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoch.PeerState, err error) {
 	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
 		return h, err

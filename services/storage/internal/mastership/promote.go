@@ -14,15 +14,19 @@ const HalfWay = "PROMOTION_HALF_WAY"
 // Errors of Promote.
 var (
 	// ErrNotPromoted: nothing has changed. Metadata: reason.
-	ErrNotPromoted = errdefs.New(errdefs.FailedPrecondition, "NOT_PROMOTED", "this node was not promoted, nothing has changed")
+	ErrNotPromoted = errdefs.New(errdefs.FailedPrecondition, "NOT_PROMOTED",
+		"this node was not promoted, nothing has changed")
 	// ErrHalfWay: the node is a master that does not accept writes yet and goes on trying by itself. Metadata: reason.
-	ErrHalfWay = errdefs.New(errdefs.Unavailable, HalfWay, "the promotion has begun and this node does not accept writes yet: puts are refused")
+	ErrHalfWay = errdefs.New(errdefs.Unavailable, HalfWay,
+		"the promotion has begun and this node does not accept writes yet: puts are refused")
 	// ErrOvertaken: another order or another master came in between.
-	ErrOvertaken = errdefs.New(errdefs.Aborted, "PROMOTION_OVERTAKEN", "the promotion ended before this node could accept writes").
-			WithRemedy("look at the Status of all nodes before promoting again")
+	ErrOvertaken = errdefs.New(errdefs.Aborted, "PROMOTION_OVERTAKEN",
+		"the promotion ended before this node could accept writes").
+		WithRemedy("look at the Status of all nodes before promoting again")
 	// ErrBehind: the node is too far behind the writable master to take over from it.
-	ErrBehind = errdefs.New(errdefs.FailedPrecondition, "BEHIND_MASTER", "this node was not promoted: it is behind the writable master").
-			WithRemedy("promote it when Status shows it in sync, or force it and lose what only the master has")
+	ErrBehind = errdefs.New(errdefs.FailedPrecondition, "BEHIND_MASTER",
+		"this node was not promoted: it is behind the writable master").
+		WithRemedy("promote it when Status shows it in sync, or force it and lose what only the master has")
 )
 
 // order is a Promote from the moment at which the node is a master that does not accept writes yet.
@@ -40,8 +44,8 @@ type Promoted struct {
 	AlreadyMaster, Planned bool
 }
 
-// Promote makes this node the writable master by the rule of epoch.DecideLead; force is allowDataLoss for this call. After
-// ErrHalfWay the node goes on as a starting master does, also after a restart, but no longer by force.
+// Promote makes this node the writable master by the rule of epoch.DecideLead; force is allowDataLoss for this call.
+// After ErrHalfWay the node goes on as a starting master does, also after a restart, but no longer by force.
 func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
 	if !m.promoting.CompareAndSwap(false, true) {
 		return Promoted{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
@@ -113,7 +117,8 @@ func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (releas
 	return release, nil
 }
 
-// drain asks the writable master. A node that does not follow its epoch yet, as after a change just now, gets a while to do so.
+// drain asks the writable master. A node that does not follow its epoch yet, as after a change just now, gets a while
+// to do so.
 func (m *Manager) drain(ctx context.Context, addr string) (end int64, release func(), err error) {
 	pause := m.o.backoff()
 	until := time.Now().Add(m.o.CatchUpWait)

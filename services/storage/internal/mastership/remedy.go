@@ -93,7 +93,8 @@ func remedyOf(err error) string {
 	return err.Error() + ": " + ownLog
 }
 
-// relevant returns the error that an operator needs: that of a full disk where there is one in the chain, else the outermost.
+// relevant returns the error that an operator needs: that of a full disk where there is one in the chain, else the
+// outermost.
 func relevant(err error) *errdefs.Error {
 	first := errdefs.As(err)
 	for e := first; e != nil; e = errdefs.As(e.Cause) {

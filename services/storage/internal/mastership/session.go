@@ -39,8 +39,8 @@ type purpose struct {
 	source  *epoch.PeerState
 }
 
-// session is one Follow to its end: ask, compare where the histories have no epochs in common, do what the answer asks for, and
-// stream.
+// session is one Follow to its end: ask, compare where the histories have no epochs in common, do what the answer asks
+// for, and stream.
 func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -148,8 +148,8 @@ func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []i
 	return fs, a, nil
 }
 
-// carryOut does what the plan asks for: links below end, what goes is kept and synced, then truncated and synced, then the list is
-// saved. A crash anywhere leaves a state from which the next Follow comes to the same end.
+// carryOut does what the plan asks for: links below end, what goes is kept and synced, then truncated and synced, then
+// the list is saved. A crash anywhere leaves a state from which the next Follow comes to the same end.
 func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan) error {
 	if p.DropLinks {
 		if err := m.send(ctx, historyChanges{}); err != nil {
@@ -312,8 +312,8 @@ func (m *Manager) listen(fs FollowStream, learned *watermark.Mark, progress func
 	}
 }
 
-// followRequired returns what saves each change of what the upstream says of ha.required; known is what was saved before. On a full disk it
-// tries again every second.
+// followRequired returns what saves each change of what the upstream says of ha.required; known is what was saved
+// before. On a full disk it tries again every second.
 func (m *Manager) followRequired(ctx context.Context, known epoch.Required) func(epoch.FollowAnswer) {
 	var failed time.Time
 	return func(a epoch.FollowAnswer) {

@@ -47,7 +47,8 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 	}
 }
 
-// followOnce follows the configured upstream, or the writable master that the peers name when there is none or it does not serve.
+// followOnce follows the configured upstream, or the writable master that the peers name when there is none or it does
+// not serve.
 func (m *Manager) followOnce(ctx context.Context, master string) error {
 	switch {
 	case m.o.Legacy:
@@ -103,8 +104,8 @@ func (m *Manager) pollFirst(ctx context.Context, l epoch.Lineage) error {
 	return m.send(ctx, promiseLearned{d.Next.Promised})
 }
 
-// copyLog fetches what the better-ranked log of node nodeID has more, as a slave would, up to the end that its node names. Its
-// list comes with it. An error of reason LOG_DIVERGES: that log does not extend this one.
+// copyLog fetches what the better-ranked log of node nodeID has more, as a slave would, up to the end that its node
+// names. Its list comes with it. An error of reason LOG_DIVERGES: that log does not extend this one.
 func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error {
 	err := m.session(ctx, addr, purpose{copying: true})
 	m.linkDown(err)
@@ -113,12 +114,14 @@ func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error 
 		return nil
 	case epoch.ReasonLogDiverges, epoch.ReasonBadAnswer:
 		d := epoch.Diverges(nodeID)
-		return errdefs.New(errdefs.FailedPrecondition, d.Reason, "the best-ranked log does not extend this one").WithRemedy("%s", d.Remedy)
+		return errdefs.New(errdefs.FailedPrecondition, d.Reason,
+			"the best-ranked log does not extend this one").WithRemedy("%s", d.Remedy)
 	}
 	return err
 }
 
-// becomeComplete waits until this node's disk has all that a master that accepts writes had at Follow, and records that.
+// becomeComplete waits until this node's disk has all that a master that accepts writes had at Follow, and records
+// that.
 func (m *Manager) becomeComplete(ctx context.Context, l epoch.Lineage, want int64) {
 	if want < 0 || l.Complete() || m.log.Written().Wait(ctx, want) != nil {
 		return

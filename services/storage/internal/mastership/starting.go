@@ -12,8 +12,8 @@ import (
 // errCandidacy: what a decision was made on has changed since.
 var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another candidate or a put came in between")
 
-// runStart is the task of a master that does not accept writes yet, after a start or a promotion. It returns when the node accepts
-// writes or has stepped down.
+// runStart is the task of a master that does not accept writes yet, after a start or a promotion. It returns when the
+// node accepts writes or has stepped down.
 func (m *Manager) runStart(ctx context.Context) {
 	begun := time.Now()
 	pause := m.o.backoff()
@@ -93,8 +93,8 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 	}
 }
 
-// openNow begins the epoch of d at the end of the log. It first truncates a record that a slave's stream left incomplete: no other node has
-// more of it, as this log ranks best.
+// openNow begins the epoch of d at the end of the log. It first truncates a record that a slave's stream left
+// incomplete: no other node has more of it, as this log ranks best.
 func (m *Manager) openNow(ctx context.Context, end int64, d epoch.LeadDecision) error {
 	complete, err := m.log.CompleteEnd()
 	if err == nil && complete < end {

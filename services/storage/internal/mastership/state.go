@@ -12,19 +12,20 @@ import (
 var (
 	// ErrNotMaster: this node takes no puts. Metadata: reason, and master where its address is known.
 	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, "NOT_MASTER", "this node takes no puts")
-	// ErrSteppedDown ends the puts and links of a master that has become a slave, ErrNewEpoch the links of a node that begins an epoch,
-	// ErrPromised those of one that has promised, ErrReplaced a link that its slave makes anew.
+	// ErrSteppedDown ends the puts and links of a master that has become a slave, ErrNewEpoch the links of a node that
+	// begins an epoch, ErrPromised those of one that has promised, ErrReplaced a link that its slave makes anew.
 	ErrSteppedDown = errdefs.New(errdefs.Aborted, "STEPPED_DOWN", "this node is a slave from now on")
 	ErrNewEpoch    = errdefs.New(errdefs.Aborted, "NEW_EPOCH", "a new epoch begins")
 	ErrPromised    = errdefs.New(errdefs.Aborted, "PROMISED", "a new master is about to accept writes")
 	ErrReplaced    = errdefs.New(errdefs.Aborted, "REPLACED", "the node follows again")
-	// ErrDemoted ends the puts and links of a master that an operator has made a slave, ErrPromoting the link of a slave that is
-	// about to become master.
+	// ErrDemoted ends the puts and links of a master that an operator has made a slave, ErrPromoting the link of a
+	// slave that is about to become master.
 	ErrDemoted   = errdefs.New(errdefs.Aborted, "DEMOTED", "an operator has made this node a slave")
 	ErrPromoting = errdefs.New(errdefs.Aborted, "PROMOTING", "this node is being promoted")
 	// errTooFewSlaves is NOT_MASTER, so that clients try again and look elsewhere: the slaves are about to follow this
 	// master, or have elected another one.
-	errTooFewSlaves = ErrNotMaster.With("reason", epoch.ReasonTooFewSlaves).WithRemedy("%s", Remedy(epoch.ReasonTooFewSlaves))
+	errTooFewSlaves = ErrNotMaster.With("reason", epoch.ReasonTooFewSlaves).
+			WithRemedy("%s", Remedy(epoch.ReasonTooFewSlaves))
 	// ErrStopping: the process ends.
 	ErrStopping = errdefs.New(errdefs.Unavailable, "STOPPED", "the storage is stopping")
 )
@@ -45,7 +46,8 @@ type State struct {
 	Upstream       Upstream
 	// Master is the gRPC address of the writable master where it is known.
 	Master string
-	// OtherRequired is ha.required of the peers that have another one than this node, by brokerId, at the last poll of a master.
+	// OtherRequired is ha.required of the peers that have another one than this node, by brokerId, at the last poll of
+	// a master.
 	OtherRequired map[int64]int
 	// Duplicates are the remedies for brokerIds that two nodes use, by brokerId.
 	Duplicates map[int64]string
@@ -141,7 +143,8 @@ func (m *Manager) waits(reason, remedy string) {
 	}
 }
 
-// CheckWritable returns nil on a writable master, else ErrNotMaster with reason, remedy and, where known, the master's address.
+// CheckWritable returns nil on a writable master, else ErrNotMaster with reason, remedy and, where known, the master's
+// address.
 func (m *Manager) CheckWritable() error {
 	if e := m.refusal.Load(); e != nil {
 		return e
@@ -149,8 +152,8 @@ func (m *Manager) CheckWritable() error {
 	return nil
 }
 
-// Enter is CheckWritable for a caller that is about to append: until Leave, a step-down waits, so that nothing is appended after it.
-// Leave is called only after a nil.
+// Enter is CheckWritable for a caller that is about to append: until Leave, a step-down waits, so that nothing is
+// appended after it. Leave is called only after a nil.
 func (m *Manager) Enter() error {
 	e := m.refusal.Load() // before the gate, which an append on a stalled disk may block
 	if e == nil && m.o.Failover && m.links.InSync() < m.o.Required {

@@ -8,8 +8,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication/wire"
 )
 
-// wrongPort gives an error the remedy of an address that is no raw port, where it looks like that: mute says that not a byte
-// came before the link ended.
+// wrongPort gives an error the remedy of an address that is no raw port, where it looks like that: mute says that not a
+// byte came before the link ended.
 func wrongPort(err error, legacy, mute bool) error {
 	e := errdefs.As(err)
 	if e == nil {
