@@ -2,10 +2,10 @@ package main
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -19,7 +19,7 @@ const followTime = 750 * time.Millisecond
 func scene(t *testing.T, name string, play func(*world)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			w := newWorld(t, 0)
 			for _, n := range w.nodes {
 				n.start()

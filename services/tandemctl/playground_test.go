@@ -17,7 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/goccy/go-yaml"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestPlaygroundConfig(t *testing.T) {
@@ -235,7 +235,7 @@ func TestStorageBinaryIsMissing(t *testing.T) {
 }
 
 func TestHeed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		signals, hurry := make(chan os.Signal, 1), make(chan struct{})
 		ctx, cancel := context.WithCancel(t.Context())
 		go handleSignals(signals, cancel, hurry)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -260,7 +261,7 @@ func TestCommitsHaveABound(t *testing.T) {
 // TestRunSavesInTime: commits after CommitInterval, files after SaveInterval, everything at the end; nothing is written when
 // nothing changes.
 func TestRunSavesInTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		f := newDisk(t)
 		r, err := Open(f, "/c", Options{})
 		must(t, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -202,7 +203,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 
 // TestPromiseAwaitsTheSlavesTransfer: a transfer of the lower epoch's master that is being saved is among the tables that the peer sees.
 func TestPromiseAwaitsTheSlavesTransfer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := node{followed: make(chan struct{})}
 		n.run(t, storage.Role{Epoch: 4})
 		synctest.Wait()
@@ -224,7 +225,7 @@ func TestPromiseAwaitsTheSlavesTransfer(t *testing.T) {
 
 // TestPromiseEndsWithItsCaller: and the next one waits anew.
 func TestPromiseEndsWithItsCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := node{followed: make(chan struct{})}
 		n.run(t, storage.Role{Epoch: 4})
 		synctest.Wait()
@@ -245,7 +246,7 @@ func TestPromiseEndsWithItsCaller(t *testing.T) {
 // TestPromiseHoldsAfterRestart: the peer relies on the promise also when the node restarts, its storage does not know the epoch yet, and
 // the peer cannot be asked.
 func TestPromiseHoldsAfterRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		before := storage.Role{Master: true, Epoch: 4}
 		var n node
 		n.run(t, before)
@@ -272,7 +273,7 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 
 // TestPromiseRefusesEpochOutOfRange: a number that no count of promotions reaches is refused, and the node goes on.
 func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var n node
 		n.run(t, storage.Role{Master: true, Epoch: 4})
 		<-time.After(2 * time.Second)
@@ -295,7 +296,7 @@ func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
 
 // TestPromiseOnAFullDisk: the peer learns what the node has, which takes no changes any more.
 func TestPromiseOnAFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := node{epochs: fakeEpochStore{err: errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no room")}}
 		n.run(t, storage.Role{Master: true, Epoch: 4})
 		<-time.After(2 * time.Second)
@@ -311,7 +312,7 @@ func TestPromiseOnAFullDisk(t *testing.T) {
 
 // TestPromiseKeepsAHigherEpoch: after the poll of a peer with a lower epoch the node does not poll its peers again.
 func TestPromiseKeepsAHigherEpoch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var n node
 		asked := 0
 		n.ask = func(bool) (syncer.Answer, error) {
@@ -331,7 +332,7 @@ func TestPromiseKeepsAHigherEpoch(t *testing.T) {
 
 // TestAPeersFaultIsNotTheOwn: a peer whose disk has failed keeps no node from leading.
 func TestAPeersFaultIsNotTheOwn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var n node
 		n.ask = func(bool) (syncer.Answer, error) {
 			return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
@@ -351,7 +352,7 @@ func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 
 // TestAFullDiskAtTheEndOfAnEpoch: what was gathered stays so, and is saved when there is room; the node follows.
 func TestAFullDiskAtTheEndOfAnEpoch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n := node{flush: func() error { return errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no room") }}
 		n.run(t, storage.Role{Master: true, Epoch: 4})
 		<-time.After(2 * time.Second)

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -52,7 +52,7 @@ func (p faultedPeer) Watch(context.Context, *configsyncv1.WatchRequest, ...grpc.
 
 // TestAPeersFaultIsNotTheOwn: a slave goes on asking a peer whose disk has failed, and ends when its own has.
 func TestAPeersFaultIsNotTheOwn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var own ownTables
 		var asked atomic.Int32
 		s := New(Options{Peers: []string{"peer:1"}}, &own, func(string) (configsyncv1.ConfigSyncServiceClient, error) {

@@ -8,8 +8,8 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 )
@@ -229,7 +229,7 @@ func TestQueueIsBounded(t *testing.T) {
 
 // TestStreamsHaveTheirTurn: however much fast streams queue, a slow one and a single call are in the next proposal, and each fast one
 // has an equal part of it.
-func TestStreamsHaveTheirTurn(t *testing.T) { synctest.Test(t, testTurns) }
+func TestStreamsHaveTheirTurn(t *testing.T) { testkit.Bubble(t, testTurns) }
 
 func testTurns(t *testing.T) {
 	a := &Appender{queue: queue{wake: make(chan struct{}, 1), maxBytes: 1 << 20, maxRequests: 3}}

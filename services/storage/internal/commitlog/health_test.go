@@ -2,15 +2,15 @@ package commitlog_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 func TestHealthShowsAFullDiskUntilThereIsSpace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		fsys, _ := stopped(t, 10, true)
 		fsys.SetQuota(fsys.Used())
 		l, _ := open(t, fsys, options())

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
@@ -102,7 +103,7 @@ func TestNeverAheadOfReadable(t *testing.T) {
 }
 
 func TestRunFollowsReadableAndTruncations(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		l, q := newLog(4096, 0), openQueues(t, newFS(t), "/s", queue.Options{FileSize: queueFileSize})
 		d := newDispatcher(t, l, q)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -238,7 +239,7 @@ func TestRunEndsWithTheLog(t *testing.T) {
 }
 
 func TestRunWaitsForAFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		fsys := newFS(t)
 		l, q := newLog(1<<20, 0), openQueues(t, fsys, "/s", queue.Options{})
 		log := &records{}

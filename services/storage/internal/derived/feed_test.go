@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
@@ -94,7 +95,7 @@ func putMore(l *fakeLog, offsets []int64, n, body int) []int64 {
 }
 
 func TestEachIndexResumesAtItsOwnOffset(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		l := newLog(2<<20, 0)
 		at := putMore(l, putMore(l, nil, 10, 100), 2, 1200<<10) // larger than a window, and in two files
 		at = append(at, l.put(msg{topic: "T", sysFlag: message.TransactionRollback}))
@@ -122,7 +123,7 @@ func TestEachIndexResumesAtItsOwnOffset(t *testing.T) {
 }
 
 func TestAnIndexThatHangsHoldsUpNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		l := newLog(4096, 0)
 		at := putMore(l, nil, 30, 100)
 		d := newDispatcher(t, l, memQueues(t))
@@ -149,7 +150,7 @@ func TestAnIndexThatHangsHoldsUpNothing(t *testing.T) {
 
 func TestAnIndexThatFailsIsTriedAgain(t *testing.T) {
 	for cause, resumed := range map[error]bool{vfs.ErrNoSpace: false, errors.New("I/O error"): true} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			l := newLog(4096, 0)
 			at := putMore(l, nil, 30, 100)
 			d := newDispatcher(t, l, memQueues(t))

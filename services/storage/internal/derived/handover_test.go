@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -141,7 +142,7 @@ func (h *handed) lead(t *testing.T, count int) {
 func TestRocketMQBuildsWhatQueuesLack(t *testing.T) {
 	kept, aborted := 0, 0
 	for seed := range uint64(5) {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 0))
 			fsys := newFS(t)
 			h, _ := hand(t, fsys)

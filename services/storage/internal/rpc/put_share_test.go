@@ -2,12 +2,13 @@ package rpc
 
 import (
 	"testing"
-	"testing/synctest"
+
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // TestPutShares: streams that put share what is under way, and each may have some.
 func TestPutShares(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // all at one time
+	testkit.Bubble(t, func(t *testing.T) { // all at one time
 		for streams, want := range map[int][2]int{
 			1: {sharedMessages, sharedBytes}, 64: {sharedMessages / 64, sharedBytes / 64}, 20000: {leastMessages, leastBytes},
 		} {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -265,7 +266,7 @@ func (l *limitedLog) Readable() *watermark.Mark { return l.readable }
 
 // TestDeadlineIsTime: a sync put waits for time, not for wake-ups, and all puts wait side by side.
 func TestDeadlineIsTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		r := newRig(t, store.Options{SyncMaster: true, SlaveTimeout: 3 * time.Second}, newSlaves(1))
 		start := time.Now()
 		results := make(chan store.Result, 20)
@@ -295,7 +296,7 @@ func TestDeadlineIsTime(t *testing.T) {
 }
 
 func TestPutWaitsForSlaves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		r := newRig(t, store.Options{SyncMaster: true}, newSlaves(2))
 		done := make(chan store.Result, 1)
 		put := func(w store.Wait) {
@@ -342,7 +343,7 @@ func TestPutWaitsForSlaves(t *testing.T) {
 
 // TestStatusBeforeTheCallersDeadline: the caller gets the status and not a dead line.
 func TestStatusBeforeTheCallersDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		r := newRig(t, store.Options{SyncMaster: true}, newSlaves(1))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -360,7 +361,7 @@ func TestStatusBeforeTheCallersDeadline(t *testing.T) {
 
 // TestTheEndOfAnEpochEndsItsPuts: a put of one epoch is never answered by another one's acks (rule PUTREC).
 func TestTheEndOfAnEpochEndsItsPuts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		r := newRig(t, store.Options{SyncMaster: true}, newSlaves(1))
 		waiting, err := r.Begin(t.Context(), msg("x"), byStore)
 		if err != nil {
@@ -443,7 +444,7 @@ func TestDiskFullIsAStatus(t *testing.T) {
 }
 
 func TestSyncFlush(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		r := newRig(t, store.Options{SyncFlush: true, FlushTimeout: time.Second}, newSlaves(0))
 		res, err := r.Put(t.Context(), msg("x"), byStore)
 		if err != nil || res.Status != store.FlushDiskTimeout {
@@ -542,7 +543,7 @@ func TestBatch(t *testing.T) {
 }
 
 func TestWaitNew(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		r := newRig(t, store.Options{}, newSlaves(0))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

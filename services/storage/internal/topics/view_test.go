@@ -20,6 +20,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
@@ -146,7 +147,7 @@ func wantRefused(t *testing.T, what string, err error, want *errdefs.Error) {
 
 func bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, f)
+	testkit.Bubble(t, f)
 }
 
 func TestQueuesAndPermissions(t *testing.T) {

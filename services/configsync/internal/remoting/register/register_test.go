@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/frame"
@@ -149,7 +150,7 @@ func (s *nameServer) take() []received {
 // run runs a registrar in a bubble.
 func run(t *testing.T, test func(t *testing.T, n *node, s *nameServer, r *Registrar, stop func())) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		n, s := newNode(), &nameServer{begin: time.Now()}
 		r := New(Options{
 			NameServers: []string{"ns:9876"}, Cluster: "TestCluster", BrokerName: "broker-a", BrokerAddr: "127.0.0.1:10921",

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
@@ -547,7 +548,7 @@ func TestFileSizes(t *testing.T) {
 }
 
 func TestRunFlushesAtIntervals(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		fsys := newFS(t)
 		s := open(t, fsys, Options{FileSize: 100})
 		ctx, cancel := context.WithCancel(t.Context())
