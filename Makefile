@@ -66,15 +66,14 @@ failover: build ## How soon the next leader acknowledges after a kill -9, and wh
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -kills $(KILLS)
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -isolate 1m
 
-# The race detector does not see mapped files, and makes sweeps in one goroutine ten times as long without seeing more in them:
-# with it they are -short, and what is shorter so, or not built at all, is tested without it in full.
-MAPPED := ./pkg/vfs/... ./pkg/mappedfile/... ./services/storage ./services/storage/internal/{commitlog,derived,check}/...
-SHORT  := grep -rlE --include='*_test.go' 'testing\.Short\(\)|^//go:build !race' pkg services | xargs -n 1 dirname | sort -u | sed 's,^,./,'
-
 .PHONY: test
-test: ## Unit and service tests: all with the race detector; those that it shortens or does not see also without.
-	go test -race -short -shuffle=on -timeout 9m $(PKGS)
-	go test -timeout 5m $(MAPPED) $$($(SHORT))
+test: ## Unit and service tests.
+	go test -shuffle=on -timeout 9m $(PKGS)
+
+# The race detector makes sweeps in one goroutine ten times as long without seeing more in them: -short leaves them out.
+.PHONY: race
+race: ## The same tests with the race detector (needs a C compiler).
+	GORACE=atexit_sleep_ms=0 go test -race -short -vet=off -shuffle=on -timeout 15m $(PKGS)
 
 .PHONY: soak
 soak: ## The timing tests at full length (minutes instead of milliseconds).
@@ -107,7 +106,7 @@ lint: $(BUF) $(LINT) ## Lint protos and code; check that the protos keep what re
 	go test -count=1 ./pkg/internal/archtest
 
 .PHONY: ci
-ci: lint test build ## What CI runs: lint, tests, builds, the demo, 20 rounds of torture, automatic failover, one version of RocketMQ beside it (Java 17, Maven).
+ci: lint test race build ## What CI runs: lint, tests, builds, the demo, 20 rounds of torture, automatic failover, one version of RocketMQ beside it (Java 17, Maven).
 	@go run ./deploy/e2e/demo -bin $(BIN)
 	go test -timeout 5m ./deploy/e2e/...
 	@go run ./deploy/e2e/torture -bin $(BIN)

@@ -16,7 +16,7 @@ var mutationSeeds = flag.Uint64("sim.mutationseeds", 2000, "seeds within which a
 // TestMutations plants one fault at a time in all nodes and wants the simulation to notice: it is no use otherwise.
 func TestMutations(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out thousands of seeds; make test plays them in its second pass")
+		t.Skip("-short leaves out thousands of seeds; make test plays them")
 	}
 	for _, f := range consensus.Faults() {
 		t.Run(strings.ReplaceAll(f.Name, " ", "_"), func(t *testing.T) {
@@ -49,7 +49,7 @@ func hunt(f consensus.Fault) *simtest.Failure {
 // TestFailureIsMinimisedAndReplayed holds what a failing seed is worth.
 func TestFailureIsMinimisedAndReplayed(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out thousands of seeds; make test plays them in its second pass")
+		t.Skip("-short leaves out thousands of seeds; make test plays them")
 	}
 	for _, f := range consensus.Faults()[2:6] {
 		found := hunt(f)

@@ -21,7 +21,7 @@ func largeFiles() commitlog.Options {
 // only. After another program, which has left the checkpoint as it was or knows no such part of it, everything is read.
 func TestAStartReadsWhatWasWritten(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out large files; make test writes them in its second pass")
+		t.Skip("-short leaves out large files; make test writes them")
 	}
 	const far = 70 << 20
 	for name, tc := range map[string]struct {
@@ -64,7 +64,7 @@ func TestAStartReadsWhatWasWritten(t *testing.T) {
 // after a truncation.
 func TestTheReachGrowsAheadOfTheLog(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out large files; make test writes them in its second pass")
+		t.Skip("-short leaves out large files; make test writes them")
 	}
 	fsys := memfs.New()
 	l, _ := open(t, fsys, largeFiles())
