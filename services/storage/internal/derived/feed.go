@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 )
@@ -191,7 +192,12 @@ func (f *Feed) step(ctx context.Context) (more bool, err error) {
 	if !started || stale && f.d.Dispatched().Load() <= f.d.log.FirstOffset() {
 		return false, nil
 	}
+	first, written := f.d.log.FirstOffset(), f.d.log.Written()
 	err = f.align(ctx, stale, truncateAt, dropAt)
+	shrunk := first != f.d.log.FirstOffset() || written.Err() != nil || errdefs.ClassOf(err) == errdefs.Unavailable
+	if err != nil && shrunk {
+		err = errTruncated.Wrap(err)
+	}
 	aligned := err == nil
 	if aligned {
 		more, err = f.advance()

@@ -170,3 +170,34 @@ func TestAnIndexThatFailsIsTriedAgain(t *testing.T) {
 		})
 	}
 }
+
+// overtakenIndex fails in its first Resume, during which the log changes.
+type overtakenIndex struct {
+	listIndex
+	meanwhile func()
+}
+
+func (x *overtakenIndex) Resume(ctx context.Context, log derived.Records) (int64, error) {
+	if f := x.meanwhile; f != nil {
+		x.meanwhile = nil
+		f()
+		return 0, errors.New("the offset is outside of the log")
+	}
+	return x.listIndex.Resume(ctx, log)
+}
+
+func TestATruncationDuringResumeIsNoFaultOfTheIndex(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		l := newLog(1<<20, 0)
+		at := putMore(l, nil, 3, 100)
+		d := newDispatcher(t, l, memQueues(t))
+		check(t, d.CatchUp(t.Context(), l.Readable().Load()))
+		x := &overtakenIndex{meanwhile: func() { l.truncate(at[2]); check(t, d.Truncated(at[2])) }}
+		f := d.Add("x", x, derived.AtOnce)
+		runUntilStop(t, d)
+		if synctest.Wait(); f.State().Err != nil {
+			t.Error(f.State().Err)
+		}
+		x.expect(t, f, at[:2])
+	})
+}
