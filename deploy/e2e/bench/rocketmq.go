@@ -133,11 +133,11 @@ func (q *rocket) measure(ctx context.Context, do string, callers int, d time.Dur
 	if err != nil {
 		return worker.Answer{}, err
 	}
-	var n, p50, p99 float64
-	if _, err := fmt.Sscan(got, &n, &p50, &p99); err != nil {
+	var done, p50, p99 float64
+	if _, err := fmt.Sscan(got, &done, &p50, &p99); err != nil {
 		return worker.Answer{}, fmt.Errorf("RocketMQ's client answers %q: %w", got, err)
 	}
-	return worker.Rated(n, d, p50, p99), nil
+	return worker.Rated(done, d, p50, p99), nil
 }
 
 // rocketPut measures sends of 200 bytes by threads of RocketMQ's own client.
