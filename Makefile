@@ -48,7 +48,7 @@ torture-failover: build ## Storages killed, frozen and cut off under load, and n
 SCENES ?= all
 
 .PHONY: failover-scenes
-failover-scenes: build ## Automatic failover of three and five storages, one kind of fault at a time (SCENES=kill,pause/5; all: 7 minutes).
+failover-scenes: build ## Automatic failover of three and five storages, one kind of fault at a time (SCENES=kill,pause/5; all: 6 minutes).
 	@go run ./deploy/e2e/torture -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-ledger
