@@ -17,6 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/goccy/go-yaml"
+
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
