@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -20,6 +21,11 @@ var ErrListen = errdefs.New(errdefs.Unavailable, "LISTEN", "cannot listen")
 // The error says why not and what to do.
 func (e *Env) Listen(key, addr string) (net.Listener, error) {
 	ln, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", addr)
+	// A process that was just killed, or a child between fork and exec, holds the port for a moment longer.
+	for tries := 0; errors.Is(err, syscall.EADDRINUSE) && tries < 25; tries++ {
+		<-time.After(20 * time.Millisecond)
+		ln, err = (&net.ListenConfig{}).Listen(context.Background(), "tcp", addr)
+	}
 	if err != nil {
 		return nil, ErrListen.WithField(key).With("address", addr).Wrap(err).WithRemedy("%s", systemRemedy(err))
 	}
