@@ -22,6 +22,9 @@ func (n *node) putKeyed(keys ...string) *storagev1.PutResult {
 // finds fails the test unless a search, page by page, returns just these messages, which are given oldest first.
 func (n *node) finds(key string, want ...*storagev1.PutResult) {
 	n.t.Helper()
+	for _, r := range want { // a message becomes readable a moment after its put is answered
+		n.awaitEnd(r.GetOffset() + int64(r.GetSize()))
+	}
 	req := &storagev1.GetByKeyRequest{Topic: "TopicTest", Key: key, MaxMessages: 2}
 	var got []int64
 	for tries := 0; ; {
