@@ -50,7 +50,8 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 		peers = append(peers, table.Source{Table: p.table, Limit: limit})
 	}
 	below := shared(r, own, m.Lineages())
-	if imported || current {
+	// A broker that had the folder writes the table without its epoch, and counts in this node's log.
+	if imported || current || own.Version().State == 0 {
 		if below = start; m.begun(r.Epoch) {
 			below = unlimited
 		}
