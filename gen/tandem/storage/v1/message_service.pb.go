@@ -177,7 +177,10 @@ type Message struct {
 	QueueId *int32 `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
 	// Body, 1 byte to maxMessageSize (4 MiB).
 	Body []byte `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
-	// Properties; names and values without the bytes 01 and 02; 32,767 bytes encoded at most.
+	// Properties; names and values without the bytes 01 and 02; 32,767 bytes encoded at most. As in RocketMQ, some make
+	// the message wait (services/storage/DELIVERY.md): DELAY (a level from 1); TIMER_DELIVER_MS (milliseconds since
+	// 1970), TIMER_DELAY_MS or TIMER_DELAY_SEC; TRAN_MSG=true with PGROUP (a half message of that producer group) and,
+	// optionally, CHECK_IMMUNITY_TIME_IN_SECONDS. PutBatch refuses them.
 	Properties map[string]string `protobuf:"bytes,4,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Tag of the message (property TAGS).
 	Tag string `protobuf:"bytes,5,opt,name=tag,proto3" json:"tag,omitempty"`
@@ -188,9 +191,13 @@ type Message struct {
 	// Time of birth, milliseconds since 1970; 0: now.
 	BornTimestamp int64 `protobuf:"varint,8,opt,name=born_timestamp,json=bornTimestamp,proto3" json:"born_timestamp,omitempty"`
 	// System flag (compression bits); transaction bits are refused.
-	SysFlag       int32 `protobuf:"varint,9,opt,name=sys_flag,json=sysFlag,proto3" json:"sys_flag,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SysFlag int32 `protobuf:"varint,9,opt,name=sys_flag,json=sysFlag,proto3" json:"sys_flag,omitempty"`
+	// For proxies, retries and dead letters: how often the message was consumed in vain, and the ip:port of its producer
+	// (empty: the caller's). Reads return both in StoredMessage.
+	ReconsumeTimes int32  `protobuf:"varint,10,opt,name=reconsume_times,json=reconsumeTimes,proto3" json:"reconsume_times,omitempty"`
+	BornHost       string `protobuf:"bytes,11,opt,name=born_host,json=bornHost,proto3" json:"born_host,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
@@ -286,6 +293,20 @@ func (x *Message) GetSysFlag() int32 {
 	return 0
 }
 
+func (x *Message) GetReconsumeTimes() int32 {
+	if x != nil {
+		return x.ReconsumeTimes
+	}
+	return 0
+}
+
+func (x *Message) GetBornHost() string {
+	if x != nil {
+		return x.BornHost
+	}
+	return ""
+}
+
 type PutRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
@@ -356,7 +377,7 @@ type PutResult struct {
 	Offset int64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Size of the record, bytes.
 	Size int32 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
-	// Queue and queue offset that it got.
+	// Queue and queue offset that it got. A message that waits has the queue offset -1: it gets one when it is delivered.
 	QueueId     int32 `protobuf:"varint,4,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
 	QueueOffset int64 `protobuf:"varint,5,opt,name=queue_offset,json=queueOffset,proto3" json:"queue_offset,omitempty"`
 	// Offset message id as RocketMQ forms it (store host and offset, upper-case hex).
@@ -369,7 +390,11 @@ type PutResult struct {
 	AckedSlaves   int32 `protobuf:"varint,9,opt,name=acked_slaves,json=ackedSlaves,proto3" json:"acked_slaves,omitempty"`
 	FlushedSlaves int32 `protobuf:"varint,10,opt,name=flushed_slaves,json=flushedSlaves,proto3" json:"flushed_slaves,omitempty"`
 	// Why the status is not PUT_OK.
-	Reason        string `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Of a half message: what EndTransaction takes, at any later master too. Letters, digits and `-`.
+	TransactionId string `protobuf:"bytes,12,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
+	// Of a timed message: what Recall takes, at any later master too. Letters, digits and `-`.
+	RecallHandle  string `protobuf:"bytes,13,opt,name=recall_handle,json=recallHandle,proto3" json:"recall_handle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -477,6 +502,20 @@ func (x *PutResult) GetFlushedSlaves() int32 {
 func (x *PutResult) GetReason() string {
 	if x != nil {
 		return x.Reason
+	}
+	return ""
+}
+
+func (x *PutResult) GetTransactionId() string {
+	if x != nil {
+		return x.TransactionId
+	}
+	return ""
+}
+
+func (x *PutResult) GetRecallHandle() string {
+	if x != nil {
+		return x.RecallHandle
 	}
 	return ""
 }
@@ -1813,7 +1852,7 @@ var File_tandem_storage_v1_message_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\n" +
-	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\"\xe7\x02\n" +
+	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\"\xad\x03\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\bqueue_id\x18\x02 \x01(\x05H\x00R\aqueueId\x88\x01\x01\x12\x12\n" +
@@ -1825,7 +1864,10 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x04keys\x18\x06 \x03(\tR\x04keys\x12\x12\n" +
 	"\x04flag\x18\a \x01(\x05R\x04flag\x12%\n" +
 	"\x0eborn_timestamp\x18\b \x01(\x03R\rbornTimestamp\x12\x19\n" +
-	"\bsys_flag\x18\t \x01(\x05R\asysFlag\x1a=\n" +
+	"\bsys_flag\x18\t \x01(\x05R\asysFlag\x12'\n" +
+	"\x0freconsume_times\x18\n" +
+	" \x01(\x05R\x0ereconsumeTimes\x12\x1b\n" +
+	"\tborn_host\x18\v \x01(\tR\bbornHost\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
@@ -1835,7 +1877,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\amessage\x18\x01 \x01(\v2\x1a.tandem.storage.v1.MessageR\amessage\x12\x17\n" +
 	"\x04acks\x18\x02 \x01(\x05H\x00R\x04acks\x88\x01\x01\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeoutB\a\n" +
-	"\x05_acks\"\x81\x03\n" +
+	"\x05_acks\"\xcd\x03\n" +
 	"\tPutResult\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.tandem.storage.v1.PutStatusR\x06status\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
@@ -1849,7 +1891,9 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\facked_slaves\x18\t \x01(\x05R\vackedSlaves\x12%\n" +
 	"\x0eflushed_slaves\x18\n" +
 	" \x01(\x05R\rflushedSlaves\x12\x16\n" +
-	"\x06reason\x18\v \x01(\tR\x06reason\"C\n" +
+	"\x06reason\x18\v \x01(\tR\x06reason\x12%\n" +
+	"\x0etransaction_id\x18\f \x01(\tR\rtransactionId\x12#\n" +
+	"\rrecall_handle\x18\r \x01(\tR\frecallHandle\"C\n" +
 	"\vPutResponse\x124\n" +
 	"\x06result\x18\x01 \x01(\v2\x1c.tandem.storage.v1.PutResultR\x06result\"\xa0\x01\n" +
 	"\x0fPutBatchRequest\x126\n" +

@@ -817,7 +817,9 @@ type StatusResponse struct {
 	// Unset: this process has not had to start its log anew.
 	StartedAnew *StartedAnew `protobuf:"bytes,29,opt,name=started_anew,json=startedAnew,proto3" json:"started_anew,omitempty"`
 	// The indexes that the node builds beside its queues.
-	Indexes       []*IndexStatus `protobuf:"bytes,35,rep,name=indexes,proto3" json:"indexes,omitempty"`
+	Indexes []*IndexStatus `protobuf:"bytes,35,rep,name=indexes,proto3" json:"indexes,omitempty"`
+	// Delayed messages and open transactions.
+	Delivery      *DeliveryStatus `protobuf:"bytes,30,opt,name=delivery,proto3" json:"delivery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1058,6 +1060,13 @@ func (x *StatusResponse) GetStartedAnew() *StartedAnew {
 func (x *StatusResponse) GetIndexes() []*IndexStatus {
 	if x != nil {
 		return x.Indexes
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetDelivery() *DeliveryStatus {
+	if x != nil {
+		return x.Delivery
 	}
 	return nil
 }
@@ -2245,7 +2254,7 @@ var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescript
 
 const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1etandem/storage/v1/damage.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\"\x0f\n" +
+	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\"\x0f\n" +
 	"\rStatusRequest\"\xf6\x01\n" +
 	"\n" +
 	"Watermarks\x12!\n" +
@@ -2303,7 +2312,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xce\v\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\x8d\f\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2340,7 +2349,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x0funreached_peers\x18\x1b \x03(\tR\x0eunreachedPeers\x12@\n" +
 	"\tretention\x18\x1c \x01(\v2\".tandem.storage.v1.RetentionStatusR\tretention\x12A\n" +
 	"\fstarted_anew\x18\x1d \x01(\v2\x1e.tandem.storage.v1.StartedAnewR\vstartedAnew\x128\n" +
-	"\aindexes\x18# \x03(\v2\x1e.tandem.storage.v1.IndexStatusR\aindexes\x1a@\n" +
+	"\aindexes\x18# \x03(\v2\x1e.tandem.storage.v1.IndexStatusR\aindexes\x12=\n" +
+	"\bdelivery\x18\x1e \x01(\v2!.tandem.storage.v1.DeliveryStatusR\bdelivery\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xeb\x02\n" +
@@ -2502,11 +2512,12 @@ var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(*RequiredInForce)(nil),       // 34: tandem.storage.v1.RequiredInForce
 	(*RetentionStatus)(nil),       // 35: tandem.storage.v1.RetentionStatus
 	(*StartedAnew)(nil),           // 36: tandem.storage.v1.StartedAnew
-	(*StoredMessage)(nil),         // 37: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 38: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 39: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 40: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 41: tandem.storage.v1.RepairResponse
+	(*DeliveryStatus)(nil),        // 37: tandem.storage.v1.DeliveryStatus
+	(*StoredMessage)(nil),         // 38: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),          // 39: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),         // 40: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),         // 41: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),        // 42: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
@@ -2532,42 +2543,43 @@ var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	35, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
 	36, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
 	29, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
-	31, // 23: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	31, // 24: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	32, // 25: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	31, // 26: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 27: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 28: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 29: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	37, // 30: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	28, // 31: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	2,  // 32: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	12, // 33: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	14, // 34: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	16, // 35: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	18, // 36: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	20, // 37: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	22, // 38: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	24, // 39: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	26, // 40: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	38, // 41: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	39, // 42: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 43: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	13, // 44: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	15, // 45: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	17, // 46: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	19, // 47: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	21, // 48: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	23, // 49: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	25, // 50: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	27, // 51: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	40, // 52: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	41, // 53: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	43, // [43:54] is the sub-list for method output_type
-	32, // [32:43] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	37, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
+	31, // 24: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	31, // 25: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	32, // 26: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	31, // 27: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 28: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 29: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 30: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	38, // 31: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	28, // 32: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	2,  // 33: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	12, // 34: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	14, // 35: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	16, // 36: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	18, // 37: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	20, // 38: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	22, // 39: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	24, // 40: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	26, // 41: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	39, // 42: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	40, // 43: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 44: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	13, // 45: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	15, // 46: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	17, // 47: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	19, // 48: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	21, // 49: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	23, // 50: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	25, // 51: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	27, // 52: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	41, // 53: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	42, // 54: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	44, // [44:55] is the sub-list for method output_type
+	33, // [33:44] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -2576,6 +2588,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 		return
 	}
 	file_tandem_storage_v1_damage_proto_init()
+	file_tandem_storage_v1_delivery_service_proto_init()
 	file_tandem_storage_v1_message_service_proto_init()
 	file_tandem_storage_v1_replication_service_proto_init()
 	file_tandem_storage_v1_retention_proto_init()
