@@ -4,6 +4,8 @@ modules:
 lint:
   use:
     - STANDARD
+  ignore:
+    - proto/apache # its names are RocketMQ's
 breaking:
   use:
     - FILE
