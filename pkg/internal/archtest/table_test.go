@@ -141,6 +141,7 @@ func table() map[string]string {
 		"services/ledger/internal/refusal":               "",
 		"services/ledger/internal/rpc":                   "own watermark grpcx gen",
 		"services/tandemctl":                             "own pkg gen",
+		"deploy/e2e/clients":                             "",
 		"deploy/e2e/demo":                                "pkg gen",
 		"deploy/e2e/bench":                               "pkg gen rocketmq",
 		"deploy/e2e/bench/load":                          "client client/ledger testkit/worker",

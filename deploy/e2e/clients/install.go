@@ -1,0 +1,150 @@
+package clients
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"embed"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+// The pinned clients, named language-version.
+const (
+	Java    = "java-5.2.0"
+	JavaOld = "java-5.0.8"
+	Python  = "python-5.1.2"
+	Node    = "node-1.0.8"
+	Rust    = "rust-5.0.0"
+)
+
+//go:embed programs
+var programs embed.FS
+
+// Client is an installed client.
+type Client struct {
+	Name string
+	Dir  string
+	run  []string
+}
+
+// Classpath has the jars of a Java client, and the classes of its program.
+func (c *Client) Classpath() string { return c.Dir + ":" + filepath.Join(c.Dir, "lib", "*") }
+
+// Interpreter is the Python that has the Python client.
+func (c *Client) Interpreter() string { return filepath.Join(c.Dir, "bin", "python") }
+
+// Command runs scenarios against an endpoint and prints a JSON line for each. A scenario works on the topic and the
+// group that Resource names. The client writes its logs below home.
+func (c *Client) Command(ctx context.Context, home, endpoint, prefix string, scenarios []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, c.run[0], c.run[1:]...)
+	cmd.Args = append(cmd.Args, endpoint, prefix, c.Name, strings.Join(scenarios, ","))
+	cmd.Dir, cmd.Env = home, append(os.Environ(), "HOME="+home)
+	return cmd
+}
+
+// Resource is the name of a scenario's topic and group.
+func (c *Client) Resource(prefix, scenario string) string {
+	return prefix + "-" + strings.ReplaceAll(c.Name, ".", "") + "-" + scenario
+}
+
+// recipe returns the files of the client's program, the commands that install it in c.Dir, and the one that runs it.
+func (c *Client) recipe() (files []string, steps [][]string, run []string) {
+	switch language, version, _ := strings.Cut(c.Name, "-"); language {
+	case "java":
+		files = []string{"pom.xml", "GrpcClient.java", "Suite.java"}
+		steps = [][]string{
+			{"mvn", "-q", "-B", "-Drelease=" + version, "dependency:copy-dependencies", "-DoutputDirectory=lib"},
+			{"javac", "-nowarn", "-encoding", "UTF-8", "-cp", "lib/*", "GrpcClient.java", "Suite.java"},
+		}
+		run = []string{
+			"java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8", "-Duser.home=.",
+			"-Drocketmq.log.level=WARN", "-cp", c.Classpath(), "GrpcClient",
+		}
+	case "python":
+		files = []string{"grpc_client.py"}
+		steps = [][]string{
+			{"python3", "-m", "venv", "."},
+			{c.Interpreter(), "-m", "pip", "install", "-q", "rocketmq-python-client==" + version},
+		}
+		run = []string{c.Interpreter(), filepath.Join(c.Dir, files[0])}
+	case "node":
+		files = []string{"grpc_client.js"}
+		steps = [][]string{{"npm", "install", "--prefix", ".", "--no-audit", "rocketmq-client-nodejs@" + version}}
+		run = []string{"node", filepath.Join(c.Dir, files[0])}
+	case "rust":
+		files = []string{"rust/Cargo.toml", "rust/main.rs"}
+		steps = [][]string{{"cargo", "build", "-q", "--target-dir", "target"}}
+		run = []string{filepath.Join(c.Dir, "target", "debug", "grpc_client")}
+	}
+	return files, steps, run
+}
+
+// Install returns the client of this name, installed now unless it was before. Several processes may call it at a time.
+func Install(ctx context.Context, name string) (*Client, error) {
+	root, err := cacheDir()
+	if err != nil {
+		return nil, err
+	}
+	c := &Client{Name: name, Dir: filepath.Join(root, name)}
+	files, steps, run := c.recipe()
+	if c.run = run; run == nil {
+		return nil, fmt.Errorf("no client is named %q: write for example %s", name, Java)
+	}
+	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
+		return nil, err
+	}
+	lock, err := os.Open(c.Dir)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close() //nolint:errcheck // read only
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, err
+	}
+	return c, c.install(ctx, files, steps)
+}
+
+func cacheDir() (string, error) {
+	if dir := os.Getenv("TANDEM_CLIENTS"); dir != "" {
+		return filepath.Abs(dir)
+	}
+	dir, err := os.UserCacheDir()
+	return filepath.Join(dir, "tandem", "clients"), err
+}
+
+func (c *Client) install(ctx context.Context, files []string, steps [][]string) error {
+	texts := map[string][]byte{}
+	for _, name := range files {
+		text, err := programs.ReadFile("programs/" + name)
+		if err != nil {
+			return err
+		}
+		texts[path.Base(name)] = text
+	}
+	stamp, sum := filepath.Join(c.Dir, "installed"), sha256.Sum256(fmt.Append(nil, texts, steps))
+	if have, err := os.ReadFile(stamp); err == nil && bytes.Equal(have, sum[:]) {
+		return nil
+	}
+	if err := os.RemoveAll(stamp); err != nil {
+		return err
+	}
+	for name, text := range texts {
+		if err := os.WriteFile(filepath.Join(c.Dir, name), text, 0o600); err != nil {
+			return err
+		}
+	}
+	for _, step := range steps {
+		cmd := exec.CommandContext(ctx, step[0], step[1:]...)
+		cmd.Dir = c.Dir
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("install %s: %s: %w\n%s", c.Name, strings.Join(step, " "), err, bytes.TrimSpace(out))
+		}
+	}
+	return os.WriteFile(stamp, sum[:], 0o600)
+}
