@@ -69,6 +69,12 @@ type ServerOptions struct {
 	Providers    Providers
 	// Ready says whether clients should be sent here, which the health service passes on within a second; nil: always.
 	Ready func(context.Context) error
+	// Permissive takes TLS and plain text on one port. Without files in TLS the certificate is self-signed.
+	Permissive bool
+	// OwnCallTelemetry leaves the spans and metrics of calls to the handlers.
+	OwnCallTelemetry bool
+	// Tuning overrides this package's settings of gRPC, which suit a few busy connections.
+	Tuning []grpc.ServerOption
 }
 
 func (o ServerOptions) orDefault() ServerOptions {
@@ -103,7 +109,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	creds, err := transportCredentials(o.TLS, true, o.Log, meters)
+	creds, err := serverCredentials(o, meters)
 	if err != nil {
 		return nil, err
 	}
@@ -130,10 +136,10 @@ func NewServer(o ServerOptions) (*Server, error) {
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.MaxHeaderListSize(maxHeaders),
 	}
-	if !o.Providers.off() {
+	if !o.Providers.off() && !o.OwnCallTelemetry {
 		opts = append(opts, grpc.StatsHandler(o.Providers.serverHandler()))
 	}
-	s.grpc = grpc.NewServer(opts...)
+	s.grpc = grpc.NewServer(append(opts, o.Tuning...)...)
 	healthpb.RegisterHealthServer(s.grpc, s.health)
 	reflection.Register(s.grpc)
 	s.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
