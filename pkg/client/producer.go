@@ -233,17 +233,27 @@ func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
 	if !traced && !keyed {
 		return m
 	}
-	props := make(map[string]string, len(m.GetProperties())+2)
-	maps.Copy(props, m.GetProperties())
+	m = editable(m)
 	if traced {
-		propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(props))
+		propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(m.Properties))
 	}
 	if keyed {
-		props[propertyUniqKey] = newUniqKey()
+		m.Properties[propertyUniqKey] = newUniqKey()
+	}
+	return m
+}
+
+// editable returns a copy of m with properties of its own; body and keys are shared.
+func editable(m *Message) *Message {
+	props := make(map[string]string, len(m.GetProperties())+2)
+	maps.Copy(props, m.GetProperties())
+	if m == nil {
+		return &Message{Properties: props}
 	}
 	return &Message{
 		Topic: m.GetTopic(), QueueId: m.QueueId, Body: m.GetBody(), Properties: props, Tag: m.GetTag(), Keys: m.GetKeys(),
 		Flag: m.GetFlag(), BornTimestamp: m.GetBornTimestamp(), SysFlag: m.GetSysFlag(),
+		ReconsumeTimes: m.GetReconsumeTimes(), BornHost: m.GetBornHost(),
 	}
 }
 

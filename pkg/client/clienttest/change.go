@@ -56,6 +56,7 @@ func (s *Storage) Demote(context.Context, *storagev1.DemoteRequest) (*storagev1.
 	defer s.mu.Unlock()
 	resp := &storagev1.DemoteResponse{EndOffset: s.first + int64(len(s.log)), AlreadySlave: !s.master}
 	s.master = false
+	s.wake()
 	return resp, nil
 }
 

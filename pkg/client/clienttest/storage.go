@@ -35,6 +35,7 @@ type Options struct {
 type Storage struct {
 	storagev1.UnimplementedMessageServiceServer
 	storagev1.UnimplementedStorageAdminServiceServer
+	storagev1.UnimplementedDeliveryServiceServer
 
 	tb     testing.TB
 	server *fake.Server
@@ -53,6 +54,9 @@ type Storage struct {
 	onTail func(*storagev1.GetStreamRequest) error
 	status func(*storagev1.StatusResponse)
 	kept   []kept
+
+	waiters    []*waiter
+	onDecision func() error
 
 	onPromote func(force bool) (*storagev1.PromoteResponse, error)
 	onScrub   func(*storagev1.ScrubRequest) ([]*storagev1.ScrubResponse, error)
@@ -84,7 +88,8 @@ func (s *Storage) Restart() {
 	if err != nil {
 		s.tb.Fatal(err)
 	}
-	s.server.Serve(ln, nil, s, &storagev1.MessageService_ServiceDesc, &storagev1.StorageAdminService_ServiceDesc)
+	s.server.Serve(ln, nil, s, &storagev1.MessageService_ServiceDesc, &storagev1.StorageAdminService_ServiceDesc,
+		&storagev1.DeliveryService_ServiceDesc)
 }
 
 // Stop breaks all connections and closes the port.
@@ -95,6 +100,7 @@ func (s *Storage) SetMaster(is bool, master string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.master, s.named = is, master
+	s.wake()
 }
 
 // SetShare sets how many messages each PutStream may have under way at most; 0: nothing is said.
@@ -155,13 +161,9 @@ func queueKey(topic string, queueID int32) string { return fmt.Sprintf("%s %d", 
 // put stores one message or says why not.
 func (s *Storage) put(m *storagev1.Message) (*storagev1.PutResult, error) {
 	s.mu.Lock()
-	onPut, master, named := s.onPut, s.master, s.named
+	onPut, err := s.onPut, s.writable()
 	s.mu.Unlock()
-	if !master {
-		err := errNotMaster
-		if named != "" {
-			err = err.With("master", named)
-		}
+	if err != nil {
 		return nil, err
 	}
 	status := storagev1.PutStatus_PUT_STATUS_PUT_OK
@@ -175,7 +177,7 @@ func (s *Storage) put(m *storagev1.Message) (*storagev1.PutResult, error) {
 	if status >= storagev1.PutStatus_PUT_STATUS_IN_SYNC_REPLICAS_NOT_ENOUGH {
 		return &storagev1.PutResult{Status: status, Offset: -1, Reason: "as the test says"}, nil
 	}
-	r := s.store(m)
+	r := s.accept(m)
 	r.Status = status
 	if status != storagev1.PutStatus_PUT_STATUS_PUT_OK {
 		r.Reason = "as the test says"
@@ -183,9 +185,18 @@ func (s *Storage) put(m *storagev1.Message) (*storagev1.PutResult, error) {
 	return r, nil
 }
 
+// writable, store and wake are called with mu held.
+func (s *Storage) writable() error {
+	switch {
+	case s.master:
+		return nil
+	case s.named != "":
+		return errNotMaster.With("master", s.named)
+	}
+	return errNotMaster
+}
+
 func (s *Storage) store(m *storagev1.Message) *storagev1.PutResult {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	queue := m.GetQueueId()
 	if m.QueueId == nil {
 		queue = int32(s.turn % s.queues) //nolint:gosec // small
@@ -207,8 +218,13 @@ func (s *Storage) store(m *storagev1.Message) *storagev1.PutResult {
 	s.lists[key] = append(s.lists[key], &storagev1.StoredMessage{
 		Message: stored, Offset: r.GetOffset(), Size: r.GetSize(), QueueOffset: r.GetQueueOffset(), StoreTimestamp: when,
 		BornHost: "127.0.0.1:5000", StoreHost: "127.0.0.1:10911", OffsetMessageId: r.GetOffsetMessageId(),
+		ReconsumeTimes: m.GetReconsumeTimes(),
 	})
+	s.wake()
+	return r
+}
+
+func (s *Storage) wake() {
 	close(s.changed)
 	s.changed = make(chan struct{})
-	return r
 }

@@ -36,14 +36,15 @@ type Storages struct {
 
 // Node is a connection to one storage.
 type Node struct {
-	Addr  string
-	Msg   storagev1.MessageServiceClient
-	Admin storagev1.StorageAdminServiceClient
-	Puts  share.Lanes[Waits, *storagev1.Message, *storagev1.PutResult]
+	Addr     string
+	Msg      storagev1.MessageServiceClient
+	Delivery storagev1.DeliveryServiceClient
+	Admin    storagev1.StorageAdminServiceClient
+	Puts     share.Lanes[Waits, *storagev1.Message, *storagev1.PutResult]
 	// SlaveTimeout is how long puts wait for slaves that do not say it, nanoseconds; 0: not known yet.
 	SlaveTimeout atomic.Int64
 
-	watch *watch // carries the calls of Msg
+	watch *watch // carries the calls of Msg and Delivery
 }
 
 // LeftBehind reports whether the node was just found silent or cut off from a group that has another master.
@@ -69,7 +70,7 @@ func NewStorages(addresses []string, dialer *grpcx.Dialer) (Storages, error) {
 			}
 			return &Node{
 				Addr: addr, Msg: storagev1.NewMessageServiceClient(w), Admin: storagev1.NewStorageAdminServiceClient(conn),
-				watch: w,
+				Delivery: storagev1.NewDeliveryServiceClient(w), watch: w,
 			}
 		},
 		Elects: func(st *storagev1.StatusResponse) bool { return st.GetFailover() != nil },
