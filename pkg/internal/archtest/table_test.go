@@ -140,6 +140,7 @@ func table() map[string]string {
 		"services/ledger/internal/peer":                  "consensus/raft entrylog/entry refusal grpcx gen",
 		"services/ledger/internal/refusal":               "",
 		"services/ledger/internal/rpc":                   "own watermark grpcx gen",
+		"services/proxy/internal/filter":                 "",
 		"services/tandemctl":                             "own pkg gen",
 		"deploy/e2e/clients":                             "",
 		"deploy/e2e/demo":                                "pkg gen",
