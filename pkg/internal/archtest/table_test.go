@@ -54,6 +54,8 @@ func table() map[string]string {
 		"pkg/client/internal/stream":       "client/internal/nodes client/internal/share client/internal/watchdog",
 		"pkg/client/internal/attempt":      "client/internal/nodes grpcx",
 		"pkg/client/internal/watchdog":     "client/internal/nodes",
+		"pkg/client/coordinator":           "client client/config client/internal/nodes receipt backoff grpcx gen",
+		"pkg/receipt":                      "rocketmq",
 		"pkg/client/clienttest":            "client client/internal/fake grpcx gen",
 		"pkg/client/internal/fake":         "grpcx",
 		"pkg/client/clienttest/configtest": "client/clienttest client/internal/fake grpcx gen",

@@ -1,0 +1,169 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/receipt"
+)
+
+// Errors that callers tell apart. Those of the class Unavailable pass when the broker has a master again.
+var (
+	// ErrInvalidHandle: the handle is malformed, forged, of another group, topic or broker, or no longer current.
+	ErrInvalidHandle = receipt.ErrInvalid
+	// ErrTopicNotFound: the broker has no such topic.
+	ErrTopicNotFound = errdefs.New(errdefs.NotFound, "TOPIC_NOT_FOUND", "there is no such topic")
+	// ErrNoPermission: the topic may not be read.
+	ErrNoPermission = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic may not be read")
+	// ErrGroupDisabled: the group's consume_enable is false.
+	ErrGroupDisabled = errdefs.New(errdefs.PermissionDenied, "GROUP_DISABLED", "the group may not consume")
+	// ErrFull: the coordinator has too many members, subscriptions or waiting calls.
+	ErrFull = errdefs.New(errdefs.ResourceExhausted, "COORDINATOR_FULL", "the coordinator is at a limit")
+	// ErrCopyNotConfirmed: too few slaves confirm a dead letter; its message stays unfinished.
+	ErrCopyNotConfirmed = errdefs.New(errdefs.Unavailable, "COPY_NOT_CONFIRMED", "the copy was not confirmed")
+)
+
+// Types of the coordinator's API.
+type (
+	// Member is a consumer with its group and its subscriptions.
+	Member = configsyncv1.HeartbeatRequest
+	// Subscription is a topic that a member reads.
+	Subscription = configsyncv1.Subscription
+	// Description lists a group's members and messages in flight.
+	Description = configsyncv1.DescribeGroupResponse
+	// Start says where a group begins in a topic in which it has no offset.
+	Start = configsyncv1.StartPosition
+)
+
+// Start positions. The default is the group's attribute consume.from, and without it RocketMQ's rule.
+const (
+	StartDefault  = configsyncv1.StartPosition_START_POSITION_UNSPECIFIED
+	StartEarliest = configsyncv1.StartPosition_START_POSITION_EARLIEST
+	StartLatest   = configsyncv1.StartPosition_START_POSITION_LATEST
+)
+
+const (
+	defaultTimeout = 10 * time.Second
+	// closeWait is how long Close lets reports and copies go on.
+	closeWait = time.Second
+)
+
+// Options name the nodes of one broker. Of both, Addresses, TLS, Timeout, MaxMessage and the providers count.
+type Options struct {
+	Storage client.Options
+	Config  config.Options
+	// OnError is called with failures that no call returns, such as a dead letter that has to wait; may be nil. The
+	// messages concerned are handed out again.
+	OnError func(error)
+}
+
+// Client receives from one broker, for any groups. All methods may be called concurrently.
+type Client struct {
+	timeout  time.Duration
+	onError  func(error)
+	leaders  *leaders
+	storages nodes.Storages
+	master   atomic.Pointer[master]
+	search   singleflight.Group
+	movers   chan struct{} // a token for each batch of copies under way
+	reports  reports
+
+	life       context.Context //nolint:containedctx // of the work that outlives a call
+	stop       context.CancelFunc
+	mu         sync.Mutex // guards closed
+	closed     bool
+	background sync.WaitGroup
+}
+
+// Dial makes a client. Connections are made when they are first needed.
+func Dial(o Options) (*Client, error) {
+	c := &Client{
+		timeout: cmp.Or(max(o.Config.Timeout, 0), defaultTimeout), onError: o.OnError,
+		movers: make(chan struct{}, maxMovers),
+	}
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
+		TLS: o.Storage.TLS, MaxMessage: o.Storage.MaxMessage, Timeout: o.Storage.Timeout,
+		Providers: grpcx.Providers{TracerProvider: o.Storage.TracerProvider, MeterProvider: o.Storage.MeterProvider},
+	})
+	if err != nil {
+		return nil, err
+	}
+	if c.storages, err = nodes.NewStorages(o.Storage.Addresses, dialer); err != nil {
+		return nil, err
+	}
+	if c.leaders, err = newLeaders(o.Config); err != nil {
+		return nil, err
+	}
+	c.life, c.stop = context.WithCancel(context.Background())
+	return c, nil
+}
+
+// Close sends what Batch.Done has reported, for a second at most, and closes all connections.
+func (c *Client) Close() error {
+	c.mu.Lock()
+	c.closed = true
+	c.mu.Unlock()
+	defer time.AfterFunc(closeWait, c.stop).Stop()
+	c.background.Wait()
+	c.stop()
+	return nodes.Join(c.leaders.Close(), c.storages.Close())
+}
+
+// spawn runs f in the background, unless the client is closed.
+func (c *Client) spawn(f func()) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.background.Go(f)
+	}
+	return !c.closed
+}
+
+func (c *Client) failed(err error) {
+	if err != nil && c.onError != nil && c.life.Err() == nil {
+		c.onError(err)
+	}
+}
+
+// bounded gives ctx a deadline where it has none: the timeout after a wait.
+func (c *Client) bounded(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, wait+c.timeout)
+}
+
+// Heartbeat keeps a member in its group for two minutes and prolongs its renewed leases. Without subscriptions the
+// member keeps those that it has. With them, a new group's start in their topics is fixed when the call returns.
+func (c *Client) Heartbeat(ctx context.Context, m *Member) error {
+	_, err := call(ctx, c, service.Heartbeat, m)
+	return err
+}
+
+// Leave removes a member. What it holds with Request.Renew is visible again within 3 s, unless it is acknowledged.
+func (c *Client) Leave(ctx context.Context, group, clientID string) error {
+	_, err := call(ctx, c, service.Leave, &configsyncv1.LeaveRequest{Group: group, ClientId: clientID})
+	return err
+}
+
+// Describe lists a group's members and its messages in flight.
+func (c *Client) Describe(ctx context.Context, group string) (*Description, error) {
+	return call(ctx, c, service.DescribeGroup, &configsyncv1.DescribeGroupRequest{Group: group})
+}
+
+// BrokerOf returns the brokerName of the broker that made a handle, or ErrInvalidHandle.
+func BrokerOf(handle string) (string, error) {
+	r, err := receipt.Parse(handle)
+	return r.Broker, err
+}

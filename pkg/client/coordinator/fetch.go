@@ -1,0 +1,197 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/receipt"
+)
+
+const (
+	maxBatchBytes = 8 << 20 // a batch that has so much takes no further message
+	maxGetBytes   = 1 << 20
+	maxGet        = 1024 // messages
+	maxScans      = 8    // reads beyond a run
+)
+
+var errBehind = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a leased message").
+	WithRemedy("try again; check that storages and config sync nodes are those of one broker")
+
+type run = configsyncv1.LeasedRun
+
+// fetch reads the messages of one lease.
+type fetch struct {
+	c     *Client
+	req   *Request
+	lease *configsyncv1.LeaseResponse
+
+	spare            int // messages that the batch has room for besides the runs that are still to be read
+	bytes            int
+	out, dead, retry []Delivery
+	back             []*report
+}
+
+// all reads the runs, gives back what it has not read, and starts the copies. Messages may come with an error.
+func (f *fetch) all(ctx context.Context) (err error) {
+	runs := f.lease.GetRuns()
+	f.spare = int(f.req.MaxMessages)
+	for _, r := range runs {
+		f.spare -= int(r.GetCount())
+	}
+	for stopped := false; len(runs) > 0; {
+		r := runs[0]
+		if runs = runs[1:]; stopped || f.bytes >= maxBatchBytes {
+			f.giveBack(r, r.GetQueueOffset())
+			continue
+		}
+		failure := f.read(ctx, r)
+		class := errdefs.ClassOf(failure)
+		switch {
+		case failure == nil:
+		case class != errdefs.DataLoss && class != errdefs.ResourceExhausted:
+			f.giveBack(r, r.GetQueueOffset())
+			err, stopped = failure, true
+		case r.GetCount() > 1 || r.GetScanEnd() > 0:
+			runs = append(singles(r), runs...)
+		default: // damaged or too large: it stays leased, so that the next call gets other messages
+			err, stopped = failure, f.lease.GetOrdered()
+		}
+	}
+	f.c.post(f.back)
+	f.c.moveLater(ctx, f.dead, false)
+	f.c.moveLater(ctx, f.retry, true)
+	return err
+}
+
+func singles(r *run) []*run {
+	all := make([]*run, r.GetCount())
+	for i := range all {
+		all[i] = proto.CloneOf(r)
+		all[i].QueueOffset, all[i].Count, all[i].ScanEnd = r.GetQueueOffset()+int64(i), 1, 0
+	}
+	return all
+}
+
+func endOf(r *run) int64 { return r.GetQueueOffset() + int64(r.GetCount()) }
+
+func (f *fetch) handle(r *run, offset, position int64, attempt int32) string {
+	return (&receipt.Receipt{
+		Broker: f.lease.GetBrokerName(), Group: f.req.Group, Topic: f.req.Topic, Source: receipt.Source(r.GetSource()),
+		QueueID: r.GetQueueId(), QueueOffset: offset, Position: position, Epoch: f.lease.GetEpoch(),
+		ResetEpoch: r.GetResetEpoch(), Attempt: attempt, Delivery: r.GetDelivery(),
+	}).Handle(f.lease.GetKey())
+}
+
+func (f *fetch) giveBack(r *run, from int64) {
+	for offset := from; offset < endOf(r); offset++ {
+		f.back = append(f.back, &report{Handle: f.handle(r, offset, 0, 0), Outcome: returned})
+	}
+}
+
+// read takes the messages of a run that pass the filter, and has the coordinator finish the others.
+func (f *fetch) read(ctx context.Context, r *run) error {
+	found, end, err := f.scan(ctx, r)
+	if err != nil {
+		return err
+	}
+	if end > endOf(r) || int64(len(found)) < end-r.GetQueueOffset() {
+		req := &configsyncv1.SkipRequest{Handle: f.handle(r, r.GetQueueOffset(), 0, 0), End: end}
+		for _, m := range found {
+			req.Matches = append(req.Matches, m.GetQueueOffset())
+		}
+		resp, err := call(ctx, f.c, service.Skip, req)
+		if err != nil {
+			return err
+		}
+		found = slices.DeleteFunc(found, func(m *client.StoredMessage) bool {
+			_, held := slices.BinarySearch(resp.GetHeld(), m.GetQueueOffset())
+			return !held
+		})
+	}
+	f.giveBack(r, end)
+	f.spare += int(r.GetCount()) - len(found)
+	for _, m := range found {
+		f.take(r, m)
+	}
+	return nil
+}
+
+func (f *fetch) take(r *run, m *client.StoredMessage) {
+	before, limit := r.GetAttempts(), f.lease.GetMaxAttempts()
+	if receipt.Source(r.GetSource()) != receipt.Original {
+		before += min(max(m.GetReconsumeTimes(), 0), 1<<20)
+	}
+	to := &f.out
+	switch {
+	case r.GetAction() == configsyncv1.LeaseAction_LEASE_ACTION_DEAD_LETTER, limit > 0 && before >= limit:
+		to = &f.dead
+	case r.GetAction() == configsyncv1.LeaseAction_LEASE_ACTION_RETRY:
+		to = &f.retry
+	default:
+		before++
+	}
+	*to = append(*to, Delivery{m, f.handle(r, m.GetQueueOffset(), m.GetOffset(), before), before})
+}
+
+// scan returns the matches from the start of a run up to end. It reads beyond the run where the filter leaves room.
+func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage, end int64, err error) {
+	limit, room := max(endOf(r), r.GetScanEnd()), int(r.GetCount())+max(f.spare, 0)
+	end = r.GetQueueOffset()
+	for want, scans := r.GetCount(), 0; end < limit && scans < maxScans; want = min(4*want, maxGet) {
+		if end >= endOf(r) {
+			if scans++; len(found) >= int(r.GetCount()) {
+				break
+			}
+		}
+		if f.req.Match == nil {
+			want = min(want, int32(room-len(found))) //nolint:gosec // at most maxGet
+		}
+		resp, err := f.get(ctx, r, end, int32(min(int64(want), limit-end))) //nolint:gosec // at most want
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, m := range resp.GetMessages() {
+			if m.GetQueueOffset() >= limit || !f.matches(r, m) {
+				continue
+			}
+			found, f.bytes = append(found, m), f.bytes+int(m.GetSize())
+			if len(found) == room || f.bytes >= maxBatchBytes {
+				return found, m.GetQueueOffset() + 1, nil
+			}
+		}
+		end = min(resp.GetNextQueueOffset(), limit)
+	}
+	return found, end, nil
+}
+
+func (f *fetch) get(ctx context.Context, r *run, from int64, count int32) (resp *client.GetResponse, err error) {
+	req := &client.GetRequest{
+		Topic: receipt.Source(r.GetSource()).Topic(f.req.Group, f.req.Topic), QueueId: r.GetQueueId(),
+		QueueOffset: from, MaxMessages: count, MaxBytes: maxGetBytes, TagFilter: f.req.Tags,
+	}
+	err = f.c.atStorage(ctx, f.lease.GetEpoch(), func(n *nodes.Node) (err error) {
+		if resp, err = n.Msg.Get(ctx, req); err == nil && resp.GetNextQueueOffset() <= from {
+			return errBehind.With("topic", req.GetTopic()).With("queue_id", r.GetQueueId()).With("queue_offset", from)
+		}
+		return err
+	})
+	return resp, err
+}
+
+func (f *fetch) matches(r *run, m *client.StoredMessage) bool {
+	if receipt.Source(r.GetSource()) != receipt.Original {
+		// Group a with topic b_c has the same retry topic as group a_b with topic c.
+		if cmp.Or(m.GetMessage().GetProperties()[propertyRetryTopic], f.req.Topic) != f.req.Topic {
+			return false
+		}
+		m.Message.Topic = f.req.Topic
+	}
+	return f.req.Match == nil || f.req.Match(m)
+}

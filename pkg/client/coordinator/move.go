@@ -1,0 +1,147 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+const (
+	maxMovers = 16 // batches that are copied at a time; a Receive with a further one waits
+	maxPuts   = 32 // at a time, of one batch
+
+	propertyRetryTopic = "RETRY_TOPIC"
+	// compressionFlags are the bits of a system flag that describe the body.
+	compressionFlags = 0x701
+)
+
+type target = configsyncv1.PrepareCopyResponse
+
+// DeadLetter copies a message to %DLQ%group, and finishes it when slaves have confirmed the copy. A message that is
+// finished already is no error.
+func (c *Client) DeadLetter(ctx context.Context, group, topic, handle string) error {
+	r, err := parse(group, topic, handle)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := c.bounded(ctx, 0)
+	defer cancel()
+	to, err := call(ctx, c, service.PrepareCopy, &configsyncv1.PrepareCopyRequest{Handle: handle})
+	if err != nil || to.GetFinished() {
+		return err
+	}
+	d := Delivery{Handle: handle, Attempt: r.Attempt}
+	err = c.persist(ctx, to.GetEpoch(), func(n *nodes.Node) error {
+		resp, err := n.Msg.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: r.Position})
+		d.StoredMessage = resp.GetMessage()
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	d.Message.Topic = topic
+	return c.move(ctx, d, to, false)
+}
+
+// moveLater moves messages in the background, so that slow slaves do not hold up the rest of their batch.
+func (c *Client) moveLater(ctx context.Context, all []Delivery, retry bool) {
+	if len(all) == 0 {
+		return
+	}
+	select {
+	case c.movers <- struct{}{}:
+	case <-ctx.Done():
+		return
+	}
+	started := c.spawn(func() { //nolint:contextcheck // outlives the call
+		defer func() { <-c.movers }()
+		if err := c.moveAll(c.life, all, retry); err != nil {
+			c.failed(fmt.Errorf("move failed messages out of topic %s: %w", all[0].GetMessage().GetTopic(), err))
+		}
+	})
+	if !started {
+		<-c.movers
+	}
+}
+
+func (c *Client) moveAll(ctx context.Context, all []Delivery, retry bool) (err error) {
+	ctx, cancel := c.bounded(ctx, 0)
+	defer cancel()
+	var to *target
+	var puts errgroup.Group
+	puts.SetLimit(maxPuts)
+	for _, d := range all {
+		if to.GetTopic() == "" {
+			to, err = call(ctx, c, service.PrepareCopy, &configsyncv1.PrepareCopyRequest{Handle: d.Handle, Retry: retry})
+			if err != nil {
+				return err
+			}
+		}
+		if !to.GetFinished() {
+			puts.Go(func() error { return c.move(ctx, d, to, retry) })
+		}
+	}
+	return puts.Wait()
+}
+
+// move puts the copy of a message, and then finishes the message.
+func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) error {
+	req := &storagev1.PutRequest{Message: copyOf(d, to.GetTopic(), retry), Acks: new(to.GetAcks())}
+	err := c.persist(ctx, to.GetEpoch(), func(n *nodes.Node) error {
+		resp, err := n.Msg.Put(ctx, req)
+		if r := resp.GetResult(); err == nil && r.GetStatus() != client.StatusOK {
+			return ErrCopyNotConfirmed.With("status", client.StatusName(r.GetStatus())).With("reason", r.GetReason())
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return c.settle(ctx, &report{Handle: d.Handle, Outcome: acknowledged})[0]
+}
+
+// persist is atStorage that goes on over outages, and until the storage knows a topic that was just created.
+func (c *Client) persist(ctx context.Context, epoch int64, f func(*nodes.Node) error) error {
+	for pause := (backoff.Backoff{Min: 10 * time.Millisecond, Max: nodes.LongestPause}); ; {
+		err := c.atStorage(ctx, epoch, f)
+		if !outage(err) && errdefs.ReasonOf(err) != ErrTopicNotFound.Reason || !pause.Wait(ctx) {
+			return err
+		}
+	}
+}
+
+// copyOf returns a message for the dead letter or retry topic, without what would make the storage hold it back or
+// put it into other queues.
+func copyOf(d Delivery, topic string, retry bool) *client.Message {
+	m, props := d.GetMessage(), map[string]string{}
+	for name, value := range m.GetProperties() {
+		switch prefix, _, found := strings.Cut(name, "_"); {
+		case name == "DELAY", name == "TRAN_MSG", strings.HasPrefix(name, "INNER_MULTI_"):
+		case found && (prefix == "TIMER" || prefix == "REAL"):
+		default:
+			props[name] = value
+		}
+	}
+	id := cmp.Or(props["UNIQ_KEY"], d.GetOffsetMessageId())
+	props["ORIGIN_MESSAGE_ID"] = cmp.Or(props["ORIGIN_MESSAGE_ID"], id)
+	props[propertyRetryTopic] = m.GetTopic()
+	if !retry {
+		props["DLQ_ORIGIN_TOPIC"], props["DLQ_ORIGIN_MESSAGE_ID"] = m.GetTopic(), id
+	}
+	return &client.Message{
+		Topic: topic, QueueId: new(int32(0)), Body: m.GetBody(), Properties: props, Flag: m.GetFlag(),
+		SysFlag: m.GetSysFlag() & compressionFlags, BornTimestamp: m.GetBornTimestamp(), BornHost: d.GetBornHost(),
+		ReconsumeTimes: d.Attempt,
+	}
+}

@@ -1,0 +1,151 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+)
+
+const (
+	defaultBatch = 32
+	// answerTime is what a wait leaves of its deadline, or a quarter where that is less.
+	answerTime = 300 * time.Millisecond
+	// leastEffort is how long a call with a shorter wait goes on over outages and messages that do not match.
+	leastEffort = time.Second
+)
+
+// Request says what to receive. Group and Topic are required.
+type Request struct {
+	Group, Topic string
+	// QueueID restricts the call to one queue; nil: any.
+	QueueID *int32
+	// ClientID names the member; it is required with Renew.
+	ClientID string
+	// AttemptID, when repeated after a lost answer, returns the same messages with the same handles; may be empty.
+	AttemptID string
+	// MaxMessages is 1 to 1,024; 0: 32.
+	MaxMessages int32
+	// Invisible is how long other members do not get the messages; 0: 60 s.
+	Invisible time.Duration
+	// Renew counts Invisible from the member's last Heartbeat or Receive, up to the group's consume timeout.
+	Renew bool
+	// Wait is the longest wait for a message. It ends shortly before the deadline of the call.
+	Wait time.Duration
+	// Ordered hands out one batch at a time per queue, also where the group is not set to be orderly.
+	Ordered bool
+	// MaxAttempts is the number of deliveries before a message is a dead letter; 0: as the group says; negative: any.
+	MaxAttempts int32
+	// Start counts where the group has no offset in the topic.
+	Start Start
+	// Tags is a tag expression: empty or `*` for all, else tags joined by `||`. Match, unless nil, must hold too.
+	// Messages that do not pass are finished for the group.
+	Tags  string
+	Match func(*client.StoredMessage) bool
+	// Filter describes Match to operators; empty: Tags.
+	Filter string
+}
+
+// Delivery is a message that a member holds. Its topic is that of the request, also when it was in a retry topic.
+type Delivery struct {
+	*client.StoredMessage
+	// Handle is what Ack, ChangeInvisible and DeadLetter take: letters, digits, `-` and `_`.
+	Handle string
+	// Attempt counts the deliveries to this group, from 1.
+	Attempt int32
+}
+
+// Batch is the result of a Receive. The messages of each queue are in order.
+type Batch struct {
+	Messages []Delivery
+	// Ordered and MaxAttempts are what holds by request and group; 0 attempts: no limit.
+	Ordered     bool
+	MaxAttempts int32
+
+	c *Client // nil after Done
+}
+
+// Done reports that the consumer got the first n messages: their attempts count, and their invisible time begins.
+// The others are given back. It does not wait, and only the first call counts. Without it, the messages are handed out
+// again after 10 s at most.
+func (b *Batch) Done(n int) {
+	if b.c == nil {
+		return
+	}
+	all := make([]*report, len(b.Messages))
+	for i, m := range b.Messages {
+		if all[i] = (&report{Handle: m.Handle, Outcome: sent}); i >= n {
+			all[i].Outcome = returned
+		}
+	}
+	b.c.post(all)
+	b.c = nil
+}
+
+// Receive returns the next messages for a member, or an empty batch when the wait is over. The caller calls Done on it.
+// An outage that lasts until the end of the wait is an error of the class Unavailable.
+func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
+	ctx, cancel := c.bounded(ctx, max(r.Wait, 0))
+	defer cancel()
+	now := time.Now()
+	deadline, _ := ctx.Deadline()
+	left := deadline.Sub(now)
+	left -= min(answerTime, left/4)
+	waitEnd, effortEnd := now.Add(min(r.Wait, left)), now.Add(min(max(r.Wait, leastEffort), left))
+	r.MaxMessages = cmp.Or(r.MaxMessages, defaultBatch)
+	for pause := (backoff.Backoff{Min: 20 * time.Millisecond, Max: answerTime / 2}); ; {
+		lease, err := c.lease(ctx, &r, waitEnd, effortEnd)
+		if err != nil {
+			return nil, err
+		}
+		f := fetch{c: c, req: &r, lease: lease}
+		err = f.all(ctx)
+		b := &Batch{Messages: f.out, Ordered: lease.GetOrdered(), MaxAttempts: lease.GetMaxAttempts(), c: c}
+		over := !time.Now().Before(effortEnd)
+		switch {
+		case ctx.Err() != nil:
+			b.Done(0)
+			return nil, ctx.Err()
+		case len(b.Messages) > 0, len(lease.GetRuns()) == 0, over && err == nil:
+			c.failed(err)
+			return b, nil
+		case err != nil && (over || !outage(err) || !pause.Wait(ctx)):
+			return nil, err
+		}
+	}
+}
+
+func (c *Client) lease(
+	ctx context.Context, r *Request, waitEnd, effortEnd time.Time,
+) (resp *configsyncv1.LeaseResponse, err error) {
+	err = c.leaders.do(ctx, effortEnd, func(n *node) error {
+		ln, err := c.leaders.acquire(n)
+		if err != nil {
+			return err
+		}
+		defer c.leaders.release(ln)
+		stream, err := ln.Lease(ctx, &configsyncv1.LeaseRequest{
+			Group: r.Group, Topic: r.Topic, QueueId: r.QueueID, ClientId: r.ClientID, AttemptId: r.AttemptID,
+			MaxMessages: r.MaxMessages, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
+			Wait: durationpb.New(max(0, time.Until(waitEnd))), Ordered: r.Ordered, MaxAttempts: r.MaxAttempts,
+			Start: r.Start, Filter: cmp.Or(r.Filter, r.Tags),
+		})
+		if err != nil {
+			return err
+		}
+		if resp, err = stream.Recv(); err == nil {
+			_, _ = stream.Recv() // the end of the stream; the lease holds however it ends
+		}
+		return err
+	})
+	if err != nil && c.life.Err() != nil {
+		return nil, nodes.ErrClosed
+	}
+	return resp, err
+}

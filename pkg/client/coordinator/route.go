@@ -1,0 +1,217 @@
+package coordinator
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+	"google.golang.org/grpc"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+type service = configsyncv1.CoordinatorServiceClient
+
+// pollsPerLine keeps long polls from using up the 4,096 streams of a connection, which other calls would wait for.
+const pollsPerLine = 2048
+
+// leaders are the config sync nodes, and the one that leads as far as it is known.
+type leaders struct {
+	*nodes.Set[*node, *config.NodeStatus]
+	dialer *grpcx.Dialer
+	search singleflight.Group
+
+	mu     sync.Mutex // guards the following, and the lines of all nodes
+	extra  []*grpc.ClientConn
+	closed bool
+}
+
+type node struct {
+	addr    string
+	admin   configsyncv1.ConfigAdminServiceClient
+	service service
+	lines   []*line
+}
+
+// line is a connection with the number of its long polls.
+type line struct {
+	service
+	polls int
+}
+
+func newLeaders(o config.Options) (*leaders, error) {
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
+		TLS: o.TLS, MaxMessage: o.MaxMessage, Timeout: o.Timeout,
+		Providers: grpcx.Providers{TracerProvider: o.TracerProvider, MeterProvider: o.MeterProvider},
+	})
+	if err != nil {
+		return nil, err
+	}
+	l := &leaders{dialer: dialer}
+	l.Set, err = nodes.New(o.Addresses, dialer, nodes.Kind[*node, *config.NodeStatus]{
+		Example: "config sync node, such as 127.0.0.1:10921", Timeout: 2 * time.Second,
+		New: func(addr string, conn *grpc.ClientConn) *node {
+			s := l.watched(addr, conn)
+			return &node{addr, configsyncv1.NewConfigAdminServiceClient(conn), s, []*line{{service: s}}}
+		},
+		Status: func(ctx context.Context, n *node) (*config.NodeStatus, error) {
+			return n.admin.Status(ctx, &configsyncv1.StatusRequest{})
+		},
+		Elects: func(*config.NodeStatus) bool { return true },
+	})
+	return l, err
+}
+
+// watched ends the calls to a node when another one leads: a node that hangs closes no connection.
+func (l *leaders) watched(addr string, conn *grpc.ClientConn) service {
+	return configsyncv1.NewCoordinatorServiceClient(nodes.Watched(conn, func() bool {
+		n, err := l.Find(context.Background())
+		return err == nil && n.addr != addr
+	}))
+}
+
+// Find asks all nodes which one leads, and notes it.
+func (l *leaders) Find(ctx context.Context) (*node, error) {
+	return together(ctx, &l.search, func(ctx context.Context) (*node, error) {
+		best, replies := l.Search(ctx, l.Candidates(),
+			func(st *config.NodeStatus) (int64, bool) { return st.GetEpoch(), st.GetOpen() },
+			(*config.NodeStatus).GetMasterAddress)
+		if best != nil {
+			l.Moved(best.addr)
+			return best, nil
+		}
+		why, err := nodes.Reasons(replies, func(n *node, st *config.NodeStatus) string {
+			return n.addr + " reports " + st.GetReason()
+		})
+		if err != nil {
+			return nil, err
+		}
+		return nil, config.ErrNoMaster.WithMsg("no config sync node leads: %s", why)
+	})
+}
+
+// together lets concurrent callers share one search, which bounds its own time.
+func together[T any](ctx context.Context, g *singleflight.Group, find func(context.Context) (*T, error)) (*T, error) {
+	select {
+	case r := <-g.DoChan("", func() (any, error) { return find(context.WithoutCancel(ctx)) }):
+		found, _ := r.Val.(*T)
+		return found, r.Err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// acquire returns a connection to n with room for a long poll.
+func (l *leaders) acquire(n *node) (*line, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return nil, nodes.ErrClosed
+	}
+	for _, ln := range n.lines {
+		if ln.polls < pollsPerLine {
+			ln.polls++
+			return ln, nil
+		}
+	}
+	conn, err := l.dialer.Dial(n.addr)
+	if err != nil {
+		return nil, err
+	}
+	ln := &line{l.watched(n.addr, conn), 1}
+	l.extra, n.lines = append(l.extra, conn), append(n.lines, ln)
+	return ln, nil
+}
+
+func (l *leaders) release(ln *line) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ln.polls--
+}
+
+// Close closes all connections.
+func (l *leaders) Close() error {
+	err := l.Set.Close()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, conn := range l.extra {
+		err = nodes.Join(err, conn.Close())
+	}
+	l.extra, l.closed = nil, true
+	return err
+}
+
+// do calls f with the node that leads, again after an outage, until a time.
+func (l *leaders) do(ctx context.Context, until time.Time, f func(*node) error) error {
+	n, err := l.Guess()
+	retry := nodes.NewRetry(l, time.Until(until), nil)
+	for err == nil {
+		if err = f(n); err == nil {
+			return nil
+		}
+		if err = nodes.Explain(err, n.addr); !outage(err) {
+			return err
+		}
+		n, err = retry.Next(ctx, n, err)
+	}
+	if errdefs.ReasonOf(err) == nodes.ReasonNotMaster {
+		return config.ErrNoMaster.Wrap(err)
+	}
+	return err
+}
+
+// outage reports whether another node, or the same one in a moment, may do better.
+func outage(err error) bool {
+	reason := errdefs.ReasonOf(err)
+	return reason == nodes.ReasonNotMaster ||
+		errdefs.ClassOf(err) == errdefs.Unavailable && reason != ErrCopyNotConfirmed.Reason
+}
+
+// call makes a unary call at the node that leads.
+func call[Q, R any](
+	ctx context.Context, c *Client, method func(service, context.Context, Q, ...grpc.CallOption) (R, error), req Q,
+) (resp R, err error) {
+	ctx, cancel := c.bounded(ctx, 0)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
+	err = c.leaders.do(ctx, deadline, func(n *node) (err error) {
+		resp, err = method(n.service, ctx, req)
+		return err
+	})
+	return resp, err
+}
+
+// master is a storage that was the writable master in an epoch or after it.
+type master struct {
+	*nodes.Node
+	epoch int64
+}
+
+// atStorage calls f with a storage that has the log of an epoch, or a later one. An earlier master may have other
+// messages at the same queue offsets.
+func (c *Client) atStorage(ctx context.Context, epoch int64, f func(*nodes.Node) error) (err error) {
+	m := c.master.Load()
+	for m == nil || m.epoch < epoch {
+		m, err = together(ctx, &c.search, func(ctx context.Context) (*master, error) {
+			c.storages.Reconnect()
+			n, err := c.storages.MasterOf(ctx, epoch)
+			return &master{n, epoch}, err
+		})
+		if err != nil {
+			return err
+		}
+		c.master.Store(m)
+	}
+	if err = f(m.Node); err == nil {
+		return nil
+	}
+	if err = nodes.Explain(err, m.Addr); outage(err) {
+		c.master.CompareAndSwap(m, nil)
+	}
+	return err
+}

@@ -1,0 +1,160 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/receipt"
+)
+
+// MaxInvisible is the longest invisible time.
+const MaxInvisible = 7 * 24 * time.Hour
+
+const (
+	maxReports = 2048 // in one call
+	maxRounds  = 64   // calls that wait; beyond them reports fail with ErrFull
+
+	sent         = configsyncv1.Outcome_OUTCOME_SENT
+	returned     = configsyncv1.Outcome_OUTCOME_RETURNED
+	acknowledged = configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED
+	postponed    = configsyncv1.Outcome_OUTCOME_POSTPONED
+)
+
+type report = configsyncv1.Settlement
+
+// reports gathers what callers report while a call of Settle is under way, for the next one.
+type reports struct {
+	mu      sync.Mutex
+	rounds  []*round
+	sending bool
+}
+
+// round is one call of Settle.
+type round struct {
+	reports []*report
+	done    chan struct{} // closed when the following are set
+	refused map[int32]string
+	err     error
+}
+
+// Ack finishes messages, and returns an error or nil for each handle. A message that is finished already is no error.
+// Concurrent calls share a request, except those of a sampled trace.
+func (c *Client) Ack(ctx context.Context, group, topic string, handles ...string) []error {
+	errs := make([]error, len(handles))
+	var all []*report
+	var places []int
+	for i, h := range handles {
+		if _, errs[i] = parse(group, topic, h); errs[i] == nil {
+			all, places = append(all, &report{Handle: h, Outcome: acknowledged}), append(places, i)
+		}
+	}
+	for part := range slices.Chunk(all, maxReports) {
+		for _, err := range c.settle(ctx, part...) {
+			errs[places[0]], places = err, places[1:]
+		}
+	}
+	return errs
+}
+
+// ChangeInvisible makes a message visible again after d, and ends its renewal. The handle stays valid. A message that
+// is finished is no error; one that was delivered again since is ErrInvalidHandle.
+func (c *Client) ChangeInvisible(ctx context.Context, group, topic, handle string, d time.Duration) error {
+	if d < 0 || d > MaxInvisible {
+		return errdefs.Invalid("invisible", "%v is not within 0 and %v", d, MaxInvisible)
+	}
+	if _, err := parse(group, topic, handle); err != nil {
+		return err
+	}
+	return c.settle(ctx, &report{Handle: handle, Outcome: postponed, Invisible: durationpb.New(d)})[0]
+}
+
+func parse(group, topic, handle string) (receipt.Receipt, error) {
+	r, err := receipt.Parse(handle)
+	if err == nil && (r.Group != group || r.Topic != topic) {
+		err = ErrInvalidHandle.WithMsg("the receipt handle is of group %q and topic %q", r.Group, r.Topic)
+	}
+	return r, err
+}
+
+// settle sends up to maxReports and returns the result of each.
+func (c *Client) settle(ctx context.Context, all ...*report) []error {
+	var r *round
+	var at int
+	var err error
+	if trace.SpanContextFromContext(ctx).IsSampled() {
+		r = &round{reports: all}
+		err = c.send(ctx, r)
+	} else if r, at, err = c.enqueue(all); err == nil {
+		select {
+		case <-r.done:
+			err = r.err
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	errs := make([]error, len(all))
+	for i := range errs {
+		if err != nil {
+			errs[i] = err
+		} else if why, refused := r.refused[int32(at+i)]; refused { //nolint:gosec // below maxReports
+			errs[i] = ErrInvalidHandle.WithMsg("%s", why)
+		}
+	}
+	return errs
+}
+
+// post sends reports and does not wait. Where they are lost, their leases run out.
+func (c *Client) post(all []*report) {
+	if len(all) > 0 {
+		_, _, err := c.enqueue(all)
+		c.failed(err)
+	}
+}
+
+// enqueue adds reports to a round, and returns the index of the first.
+func (c *Client) enqueue(all []*report) (r *round, at int, err error) {
+	q := &c.reports
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.sending = q.sending || c.spawn(c.sendRounds); !q.sending {
+		return nil, 0, nodes.ErrClosed
+	}
+	if n := len(q.rounds); n == 0 || len(q.rounds[n-1].reports)+len(all) > maxReports {
+		if n == maxRounds {
+			return nil, 0, ErrFull.WithMsg("too many acknowledgements wait for the coordinator")
+		}
+		q.rounds = append(q.rounds, &round{done: make(chan struct{})})
+	}
+	r = q.rounds[len(q.rounds)-1]
+	r.reports = append(r.reports, all...)
+	return r, len(r.reports) - len(all), nil
+}
+
+func (c *Client) sendRounds() {
+	for q := &c.reports; ; {
+		q.mu.Lock()
+		if q.sending = len(q.rounds) > 0; !q.sending {
+			q.mu.Unlock()
+			return
+		}
+		r := q.rounds[0]
+		q.rounds = slices.Delete(q.rounds, 0, 1)
+		q.mu.Unlock()
+		r.err = c.send(c.life, r)
+		close(r.done)
+	}
+}
+
+func (c *Client) send(ctx context.Context, r *round) error {
+	resp, err := call(ctx, c, service.Settle, &configsyncv1.SettleRequest{Settlements: r.reports})
+	r.refused = resp.GetRefused()
+	return err
+}
