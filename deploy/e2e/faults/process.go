@@ -15,7 +15,8 @@ import (
 type Process struct {
 	Name        string
 	Bin         string
-	Config, Log string // files; the log grows from start to start
+	Config, Log string   // files; the log grows from start to start
+	Settings    []string // as key=value, over those of Config
 
 	mu      sync.Mutex
 	run     *spawn.Process // nil: it is not meant to run
@@ -30,7 +31,11 @@ func (p *Process) Start() error {
 	if p.run != nil {
 		return nil
 	}
-	run, err := spawn.Start(p.Name, p.Log, exec.Command(p.Bin, "-config", p.Config)) //nolint:gosec,noctx // that is its purpose
+	args := []string{"-config", p.Config}
+	for _, s := range p.Settings {
+		args = append(args, "-set", s)
+	}
+	run, err := spawn.Start(p.Name, p.Log, exec.Command(p.Bin, args...)) //nolint:gosec,noctx // that is its purpose
 	if err != nil {
 		return err
 	}
@@ -91,6 +96,16 @@ func (p *Process) Freeze(on bool) {
 	if p.run != nil {
 		_ = p.run.Signal(sig) // an end is noted by watch
 	}
+}
+
+// PID is the id of the process; 0 while it does not run.
+func (p *Process) PID() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.run == nil {
+		return 0
+	}
+	return p.run.PID()
 }
 
 // Excuse says whether the process may end by itself, such as on a full disk.

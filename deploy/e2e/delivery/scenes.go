@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/waiting"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+func (r *run) playDelayed(ctx context.Context) error {
+	s := &story{run: r, name: "delayed", total: r.delayed}
+	v, err := s.play(ctx, s.putDelayed,
+		change{"kill -9 of the master", r.KillMaster}, change{"planned change of the master", r.ChangeMaster})
+	if err != nil {
+		return err
+	}
+	var calm []time.Duration
+	var worst time.Duration
+	var repeated []string
+	for _, e := range v.Delivered {
+		late := time.Duration(e.Seen-e.Due) * time.Millisecond
+		if s.changes.Near(time.UnixMilli(e.Due), time.Second, 2*time.Second) {
+			worst = max(worst, late)
+		} else {
+			calm = append(calm, late)
+		}
+		if e.Copies > 1 && !s.changes.Near(time.UnixMilli(e.Stored), time.Second+r.slack, r.slack) {
+			repeated = append(repeated, e.String())
+		}
+	}
+	if len(calm) == 0 {
+		return errors.New("no message was due outside of the changes: raise -duration")
+	}
+	slices.Sort(calm)
+	r.Note("delayed: repeats", "%d", v.Repeats)
+	r.None("delayed: repeats not from the second before a change", repeated)
+	r.within("delayed: p99 lateness outside of the changes", calm[len(calm)*99/100], 200*time.Millisecond)
+	r.Note("delayed: p50; greatest; messages", "%v; %v; %d", calm[len(calm)/2], calm[len(calm)-1], len(calm))
+	r.Note("delayed: greatest lateness in a change", "%v", worst)
+	return nil
+}
+
+// putDelayed puts until all are confirmed. Towards the end the delays get shorter, so that it all takes the duration.
+func (s *story) putDelayed(ctx context.Context, p *client.Producer) {
+	began := time.Now()
+	for s.book.Live() < s.total && sleep.For(ctx, 10*time.Millisecond) {
+		// The book has the outcome of each message.
+		_ = p.Stream(ctx, func(sender *client.Sender) error {
+			for n := s.book.Live(); n < s.total; n = s.book.Live() {
+				at := s.duration / time.Duration(s.total) * time.Duration(n)
+				if ahead := at - time.Since(began); ahead > 5*time.Millisecond {
+					sleep.For(ctx, ahead)
+				}
+				delay := 100*time.Millisecond + rand.N(min(70*time.Second, s.duration-at))
+				m, done := s.book.Delayed([]waiting.Kind{waiting.Level, waiting.Timer}[n%2], min(delay, time.Minute))
+				if _, err := sender.Send(ctx, m, done); err != nil {
+					done(client.Outcome{Err: err})
+					return err
+				}
+			}
+			return nil
+		})
+	}
+}
+
+func (r *run) playTransactions(ctx context.Context) error {
+	kinds := []waiting.Kind{
+		waiting.Committed, waiting.RolledBack, waiting.CheckCommitted,
+		waiting.Committed, waiting.RolledBack, waiting.CheckRolledBack,
+	}
+	s, began := &story{run: r, name: "transactions", total: r.transactions}, time.Now()
+	_, err := s.play(ctx, func(ctx context.Context, p *client.Producer) {
+		var callers sync.WaitGroup
+		var turn atomic.Int64
+		for range 32 {
+			callers.Go(func() {
+				for s.book.Live() < s.total && ctx.Err() == nil {
+					s.book.Put(ctx, p, kinds[int(turn.Add(1))%len(kinds)], 0)
+				}
+			})
+		}
+		callers.Wait()
+	}, change{"kill -9 of the master", r.KillMaster})
+	r.Note("transactions: until all were decided and read", "%.1f s", time.Since(began).Seconds())
+	return err
+}
