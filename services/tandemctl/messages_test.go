@@ -27,7 +27,7 @@ PUT_OK               0             11       0      0             2       ID0
 	}
 	ctl(t, s.Addr(), "from stdin\n", "put", "--topic", "demo", "--queue", "5", "-o", "json").want(t, exitOK,
 		`{"status":"PUT_STATUS_PUT_OK","offset":"11","size":11,"queueId":5,"queueOffset":"0","offsetMessageId":"7F00000100002A9F000000000000000B",`+
-			`"messageId":"ID11","storeTimestamp":"1700000000000","ackedSlaves":0,"flushedSlaves":0,"reason":""}`+"\n", "")
+			`"messageId":"ID11","storeTimestamp":"1700000000000","ackedSlaves":0,"flushedSlaves":0,"reason":"","transactionId":"","recallHandle":""}`+"\n", "")
 	if b := s.Stored("demo", 5)[0].GetMessage().GetBody(); string(b) != "from stdin\n" {
 		t.Errorf("%q", b)
 	}

@@ -32,6 +32,7 @@ type putFlags struct {
 	bodyFlags
 	resend bool
 	quiet  bool
+	later  waitFlags
 }
 
 func (a *app) putCommand() *cobra.Command {
@@ -44,10 +45,20 @@ func (a *app) putCommand() *cobra.Command {
 			"The exit code is 1 unless every message is PUT_OK.",
 		Example: "  tandemctl put --topic demo hello\n" +
 			"  tandemctl put --topic demo --tag t --key order-7 --acks 2 hello\n" +
+			"  tandemctl put --topic demo --delay 30s later\n" +
 			"  tandemctl put --topic demo --count 100000 --number --stream --quiet load\n" +
 			"  seq 1000 | tandemctl put --topic demo -f - --batch 100",
-		RunE: func(cmd *cobra.Command, args []string) error { return a.put(cmd.Context(), &f, args) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.later.parse(cmd); err != nil {
+				return err
+			}
+			if f.later.at != "" && time.Since(f.later.when) > 0 {
+				sayf(a.errOut, "tandemctl: %s UTC is in the past: no delay\n", stamp(f.later.when.UnixMilli()))
+			}
+			return a.put(cmd.Context(), &f, args)
+		},
 	}
+	f.later.register(cmd)
 	fs := cmd.Flags()
 	fs.StringVarP(&f.topic, "topic", "t", "", "topic (required)")
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: the storage chooses in turn")
@@ -117,6 +128,8 @@ func (f *putFlags) check(args []string) error {
 		return usagef("--acks %d is negative", f.acks)
 	case f.queue < -1:
 		return usagef("--queue %d is negative", f.queue)
+	case f.resend && f.later.half != "":
+		return usagef("--resend does not go with --half: a second copy would be a second transaction")
 	case f.wait < 0:
 		return usagef("--wait %v is negative", f.wait)
 	}
@@ -214,7 +227,7 @@ func (f *putFlags) messages(bodies iter.Seq[[]byte], props map[string]string) it
 			if f.queue >= 0 {
 				m.QueueId = &f.queue
 			}
-			if !yield(m) {
+			if !yield(f.later.apply(m)) {
 				return
 			}
 		}
@@ -345,20 +358,13 @@ func (t *tally) add(r *client.Result) error {
 		return nil
 	case t.a.json():
 		return printProto(t.a.out, r)
-	case t.total > maxRows && r.GetStatus() == client.StatusOK:
+	case t.total > maxRows && r.GetStatus() == client.StatusOK && handleOf(r) == "":
 		if t.total == maxRows+1 {
 			say(t.a.out, "...  from here on only what is not PUT_OK")
 		}
 		return nil
 	}
-	if t.rows == nil {
-		t.rows = &stream{
-			w: t.a.out, header: []string{"STATUS", "OFFSET", "SIZE", "QUEUE", "QUEUE OFFSET", "SLAVES", "MESSAGE ID"},
-			widths: []int{19, 12, 7, 5, 12, 6, 0},
-		}
-	}
-	t.rows.row(client.StatusName(r.GetStatus()), itoa(r.GetOffset()), itoa(r.GetSize()), itoa(r.GetQueueId()),
-		itoa(r.GetQueueOffset()), itoa(r.GetAckedSlaves()), r.GetMessageId())
+	t.row(r)
 	return nil
 }
 

@@ -167,6 +167,7 @@ func (p page) storage(v storageNode) {
 	}
 	p.required(s)
 	p.retention(s)
+	p.delivery(s.GetDelivery())
 	p.obstacle(s.GetFailover())
 	if peers := s.GetUnreachedPeers(); len(peers) > 0 {
 		p.reason("no answer from "+strings.Join(peers, ", ")+" since this master started",
@@ -222,7 +223,8 @@ func (p page) losses(addr string, s *client.NodeStatus) {
 	p.damage(addr, s.GetDamage())
 	p.indexes(s.GetIndexes())
 	if n := s.GetWaitingMessages(); n > 0 {
-		p.reason("a broker left "+plural(int(n), "message")+" waiting in the folder; nothing delivers that here", "RocketMQ delivers them when it has the folder back")
+		p.reason("a broker left "+plural(int(n), "message")+" handed out by pop and not acknowledged",
+			"only RocketMQ delivers them again, when it has the folder back")
 	}
 	if free := s.GetDiskFree(); free > 0 && free < s.GetFileSize() {
 		p.reason(fmt.Sprintf("the disk has no room for another log file (%s): puts answer DISK_FULL once the last one is full", sizeText(s.GetFileSize())),
