@@ -84,6 +84,10 @@ messageIndexEnable: auto
 maxHashSlotNum: 0
 # keys in an index file; 0: as the files, else 20000000. A change of either rebuilds the index
 maxIndexNum: 0
+# as master, send readers of old messages to a slave; slaves serve reads in any case
+slaveReadEnable: false
+# a message is old when more log follows it than this percentage of the memory
+accessMessageInMemoryMaxRatio: 40
 # time between two signs of life on a link without records
 haSendHeartbeatInterval: 5s
 # silence after which a link is given up; above haSendHeartbeatInterval

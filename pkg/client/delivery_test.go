@@ -43,7 +43,9 @@ func TestDelaysCopyTheMessageAndReplaceEachOther(t *testing.T) {
 func TestDecisionsAreRepeatedUntilAMasterConfirms(t *testing.T) {
 	t.Parallel()
 	slave, master := clienttest.Start(t, clienttest.Options{Slave: true}), clienttest.Start(t, clienttest.Options{})
-	fresh := func() *client.Producer { return dial(t, client.Options{}, slave, master).Producer(client.ProducerOptions{}) }
+	fresh := func() *client.Producer {
+		return dial(t, client.Options{}, slave, master).Producer(client.ProducerOptions{})
+	}
 	ctx, tries := within(t, 20*time.Second), 0
 	master.OnDecision(func() error {
 		if tries++; tries%2 == 1 {

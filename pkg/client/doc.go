@@ -41,7 +41,7 @@
 //
 // Puts go to the writable master: the node that last accepted, the one that a NOT_MASTER error names, or the writable master with
 // the highest epoch among the addresses (and the upstreams of the slaves found there; FindMaster names it). Reads go to the first address
-// that answers. Admin speaks to exactly one node.
+// that answers, those of old messages to a slave that the master names. Admin speaks to exactly one node.
 //
 // A node whose puts and reads bring nothing for about a second is asked for its status. If it is silent or cut off
 // from a group with ha.failover, and another node is master, these calls end as if the connection had broken.

@@ -102,7 +102,18 @@ func TestASlowMasterKeepsItsPuts(t *testing.T) {
 
 func TestReadersLeaveANodeThatIsCutOff(t *testing.T) {
 	t.Parallel()
-	cut, master := electing(t, clienttest.Options{Slave: true}, time.Minute), electing(t, clienttest.Options{}, 0)
+	readersLeave(t, electing(t, clienttest.Options{Slave: true}, time.Minute), electing(t, clienttest.Options{}, 0))
+}
+
+func TestReadersLeaveASlaveWithoutALink(t *testing.T) {
+	t.Parallel()
+	slave := clienttest.Start(t, clienttest.Options{Slave: true})
+	slave.OnStatus(func(st *storagev1.StatusResponse) { st.Upstream.Reason = "NO_OPEN_MASTER" })
+	readersLeave(t, slave, clienttest.Start(t, clienttest.Options{}))
+}
+
+func readersLeave(t *testing.T, cut, master *clienttest.Storage) {
+	t.Helper()
 	ctx := within(t, 20*time.Second)
 	if _, err := dial(t, client.Options{}, master).Producer(client.ProducerOptions{}).Put(ctx, message(1)); err != nil {
 		t.Fatal(err)

@@ -16,17 +16,21 @@ import (
 	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
-// Reader reads messages from the first address that answers, master or slave, and stays with it. All methods may be called
-// concurrently.
+// Reader reads messages from the first address that answers, master or slave, and stays with it. Get and Tail read
+// old messages from a slave among the addresses when the master asks for that. All methods may be called concurrently.
 type Reader struct {
 	c *Client
 
-	mu  sync.Mutex
-	now int // index of the address that answered last
+	mu      sync.Mutex
+	now     int                  // index of the address that answered last
+	detours map[queueKey]detour  // of Get
+	avoided map[string]time.Time // until when hints to a slave are ignored
 }
 
 // Reader returns a reader.
-func (c *Client) Reader() *Reader { return &Reader{c: c} }
+func (c *Client) Reader() *Reader {
+	return &Reader{c: c, detours: map[queueKey]detour{}, avoided: map[string]time.Time{}}
+}
 
 // GetRequest says what to read; the comments of the proto say what zero values mean.
 type GetRequest = storagev1.GetRequest
@@ -36,10 +40,17 @@ type GetResponse = storagev1.GetResponse
 
 // Get reads messages of a queue from a queue offset. It does not wait for new ones.
 func (r *Reader) Get(ctx context.Context, req *GetRequest) (resp *GetResponse, err error) {
+	ctx, cancel := r.c.bounded(ctx)
+	defer cancel()
+	q := queueKey{req.GetTopic(), req.GetQueueId()}
+	if resp = r.fromSlave(ctx, r.remembered(q), req); resp != nil {
+		return resp, nil
+	}
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) (err error) {
 		resp, err = n.Msg.Get(ctx, req)
 		return err
 	})
+	r.remember(q, resp)
 	return resp, err
 }
 
@@ -167,6 +178,9 @@ func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage)
 			return t.fErr
 		case ctx.Err() != nil:
 			return ctx.Err()
+		case err == nil: // back from a slave
+			try = 0
+			continue
 		case progress:
 			try = 0
 		}
@@ -250,11 +264,11 @@ func (t *tail) mends(err error) bool {
 	return elsewhere(err) || !attempt.Answered(err) && !attempt.Refused(err)
 }
 
-// follow reads one stream to its end; progress says whether a message came.
+// follow reads one stream to its end, or up to a hint and then from that slave; progress says whether a message came.
 func (t *tail) follow(ctx context.Context, n *nodes.Node) (progress bool, err error) {
-	ctx, cancel := context.WithCancel(ctx)
+	call, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := n.Msg.GetStream(ctx, &storagev1.GetStreamRequest{
+	stream, err := n.Msg.GetStream(call, &storagev1.GetStreamRequest{
 		Topic: t.o.Topic, QueueId: t.o.QueueID, QueueOffset: t.next, TagFilter: t.o.Filter, MaxMessages: t.most,
 	})
 	if err != nil {
@@ -271,16 +285,28 @@ func (t *tail) follow(ctx context.Context, n *nodes.Node) (progress bool, err er
 		if err != nil {
 			return progress, nodes.Explain(err, n.Addr)
 		}
-		for _, m := range resp.GetMessages() {
-			if m.GetQueueOffset() < t.next {
-				continue // asked for nothing before it
-			}
-			t.next = m.GetQueueOffset() + 1
-			progress = true
-			if t.fErr = t.f(m); t.fErr != nil {
-				return progress, nil
-			}
+		if progress = t.hand(resp.GetMessages(), resp.GetNextQueueOffset()) || progress; t.fErr != nil {
+			return progress, nil
 		}
-		t.next = max(t.next, resp.GetNextQueueOffset())
+		if d, ok := t.r.choose(resp.GetSlaveHints(), t.next); ok && progress {
+			cancel()
+			t.takeDetour(ctx, d)
+			return true, nil
+		}
 	}
+}
+
+// hand calls f with the messages of an answer until it fails, and reports whether there was one.
+func (t *tail) hand(ms []*StoredMessage, next int64) (progress bool) {
+	for _, m := range ms {
+		if m.GetQueueOffset() < t.next {
+			continue // asked for nothing before it
+		}
+		t.next, progress = m.GetQueueOffset()+1, true
+		if t.fErr = t.f(m); t.fErr != nil {
+			return true
+		}
+	}
+	t.next = max(t.next, next)
+	return progress
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/tandemlog/tandem/pkg/service/ballast"
 )
@@ -30,6 +31,17 @@ func limitMemory(log *slog.Logger) {
 	heap := limit / 4 * 3
 	debug.SetMemoryLimit(heap + ballast.Size) // which is never touched
 	log.Info("memory limit of the container", slog.Int64("limit", limit), slog.Int64("heap_limit", heap))
+}
+
+// Memory returns the memory of the machine, or the limit of the container where that is lower, bytes.
+func Memory() int64 {
+	var info syscall.Sysinfo_t
+	_ = syscall.Sysinfo(&info)                       // fails only for a bad pointer
+	total := int64(info.Totalram) * int64(info.Unit) //nolint:gosec // far below 2^63
+	if limit := containerMemory(os.DirFS("/")); limit > 0 {
+		return min(total, limit)
+	}
+	return total
 }
 
 // containerMemory returns the lowest memory limit of this process's cgroup and those above it, bytes; 0: none.

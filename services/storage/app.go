@@ -43,6 +43,8 @@ type app struct {
 	env *service.Env
 	fs  vfs.FS
 
+	slaveLogs slaveLogs
+
 	folder   *guard.Guard
 	damage   *damage.Registry
 	log      *commitlog.Log
@@ -104,6 +106,9 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	if a.cfg.ConfigSync.Address != "" {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "topics", Run: a.topics.Run}) // puts need it to the end
+	}
+	if a.cfg.SlaveReadEnable {
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "slavereads", Run: a.pollSlaves})
 	}
 	if a.cleaner != nil {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "retention", Run: a.cleaner.Run})
@@ -336,7 +341,7 @@ func (a *app) openRole() error {
 	a.store, err = store.New(store.Options{
 		StoreHost: c.storeHost(a.env.Logger, lookupHost, ownAddresses), SyncMaster: c.HA.MasterRole == syncMaster, SyncFlush: c.FlushDiskType == syncFlush,
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
-		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC,
+		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
 		Limits: message.Limits{MaxBody: int(c.MaxMessageSize)},
 		Keys:   a.addKeyIndex(), LightQueues: c.EnableLmq,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),

@@ -62,6 +62,10 @@ type Config struct {
 	MaxHashSlotNum     int    `yaml:"maxHashSlotNum"`
 	MaxIndexNum        int    `yaml:"maxIndexNum"`
 
+	// Reading from a slave.
+	SlaveReadEnable               bool `yaml:"slaveReadEnable"`
+	AccessMessageInMemoryMaxRatio int  `yaml:"accessMessageInMemoryMaxRatio"`
+
 	// Replication.
 	HASendHeartbeatInterval time.Duration `yaml:"haSendHeartbeatInterval"`
 	HAHousekeepingInterval  time.Duration `yaml:"haHousekeepingInterval"`
@@ -142,6 +146,7 @@ func defaultConfig() *Config {
 			Required: 1, StartWait: 3 * time.Second, RollbackKeep: 1 << 30, FrameSize: 256 << 10, MaxSlaves: 16, StartFrom: fromFirst,
 			FailoverTimeout: 3 * time.Second, Priority: 1,
 		},
+		AccessMessageInMemoryMaxRatio: 40,
 	}
 }
 
@@ -149,6 +154,7 @@ func defaultConfig() *Config {
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
 		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkFailover, c.checkTLS,
+		c.checkSlaveRead,
 		c.checkRetention,
 		c.checkIndex,
 	} {

@@ -37,6 +37,9 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"enabledAppendPropCRC":  "records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on",
 	"enableLmq":             "a put enters the light queues (%LMQ%) that its property INNER_MULTI_DISPATCH names",
 
+	"slaveReadEnable":               "as master, send readers of old messages to a slave; slaves serve reads in any case",
+	"accessMessageInMemoryMaxRatio": "a message is old when more log follows it than this percentage of the memory",
+
 	"messageIndexEnable": "build the key index: true, false, or auto: once the folder has one or a search asks for it",
 	"maxHashSlotNum":     "slots of an index file, 4 bytes of memory each; 0: as the files, else 5000000",
 	"maxIndexNum":        "keys in an index file; 0: as the files, else 20000000. A change of either rebuilds the index",

@@ -137,7 +137,14 @@ func orDefault(n int32) int {
 // Get implements MessageService.
 func (s *Storage) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
 	status, ms, next, end := s.read(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), orDefault(req.GetMaxMessages()), req.GetTagFilter())
-	return &storagev1.GetResponse{Status: status, Messages: ms, NextQueueOffset: next, MaxQueueOffset: end}, nil
+	resp := &storagev1.GetResponse{Status: status, Messages: ms, NextQueueOffset: next, MaxQueueOffset: end}
+	s.mu.Lock()
+	onGet := s.onGet
+	s.mu.Unlock()
+	if onGet == nil {
+		return resp, nil
+	}
+	return resp, onGet(resp)
 }
 
 // GetStream implements MessageService.
@@ -154,12 +161,21 @@ func (s *Storage) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerS
 		s.mu.Lock()
 		changed := s.changed
 		s.mu.Unlock()
-		status, ms, next, end := s.read(req.GetTopic(), req.GetQueueId(), at, orDefault(req.GetMaxMessages()), req.GetTagFilter())
+		r, err := s.Get(stream.Context(), &storagev1.GetRequest{
+			Topic: req.GetTopic(), QueueId: req.GetQueueId(), QueueOffset: at, MaxMessages: req.GetMaxMessages(),
+			TagFilter: req.GetTagFilter(),
+		})
+		if err != nil {
+			return err
+		}
+		status, ms, next, end := r.GetStatus(), r.GetMessages(), r.GetNextQueueOffset(), r.GetMaxQueueOffset()
 		if status == storagev1.GetStatus_GET_STATUS_OFFSET_OVERFLOW {
 			return errdefs.New(errdefs.OutOfRange, "QUEUE_OFFSET_OUTSIDE", "the queue offset is outside of the queue").With("max", end)
 		}
 		if len(ms) > 0 {
-			if err := stream.Send(&storagev1.GetStreamResponse{Messages: ms, NextQueueOffset: next, MaxQueueOffset: end}); err != nil {
+			if err := stream.Send(&storagev1.GetStreamResponse{
+				Messages: ms, NextQueueOffset: next, MaxQueueOffset: end, SlaveHints: r.GetSlaveHints(),
+			}); err != nil {
 				return err
 			}
 		}

@@ -58,6 +58,7 @@ type Storage struct {
 	waiters    []*waiter
 	onDecision func() error
 
+	onGet     func(*storagev1.GetResponse) error
 	onPromote func(force bool) (*storagev1.PromoteResponse, error)
 	onScrub   func(*storagev1.ScrubRequest) ([]*storagev1.ScrubResponse, error)
 	onRepair  func(*storagev1.RepairRequest) ([]*storagev1.RepairResponse, error)
@@ -123,6 +124,13 @@ func (s *Storage) OnGetStream(f func(*storagev1.GetStreamRequest) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.onTail = f
+}
+
+// OnGet lets f change or fail each answer of Get, and each one that a GetStream is made of. f may block.
+func (s *Storage) OnGet(f func(*storagev1.GetResponse) error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.onGet = f
 }
 
 // OnStatus lets f change each Status answer.

@@ -323,6 +323,21 @@ func TestTellsANewMasterWhatItLacks(t *testing.T) {
 	r.awaitOffset(0, 10)
 }
 
+// TestGoesOnWithoutAMaster: it starts and reads with slaves alone, and the returning master's old offset does not win.
+func TestGoesOnWithoutAMaster(t *testing.T) {
+	r := newRig(t, 2)
+	r.put(0, 10)
+	r.configs.SetOffset(key(0), 4, 0)
+	r.storages[1].SetMaster(false, "")
+	r.storages[0].Stop()
+	r.configs.Nodes[0].Stop()
+	r.start(consumer.Options{})
+	r.awaitCount(0, 6)
+	r.configs.Nodes[0].Restart()
+	r.awaitOffset(0, 10)
+	r.wantSeen(map[int32][]int64{0: upTo(4, 10)})
+}
+
 // TestConsumerFollowsAReset: by a consumer that has nothing to do, and by one whose handler is busy with what was reset.
 func TestConsumerFollowsAReset(t *testing.T) {
 	r := newRig(t, 1)

@@ -1060,8 +1060,10 @@ type GetResponse struct {
 	// First and next queue offset of the queue.
 	MinQueueOffset int64 `protobuf:"varint,4,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
 	MaxQueueOffset int64 `protobuf:"varint,5,opt,name=max_queue_offset,json=maxQueueOffset,proto3" json:"max_queue_offset,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Where the next messages are better read, best first.
+	SlaveHints    []*SlaveHint `protobuf:"bytes,6,rep,name=slave_hints,json=slaveHints,proto3" json:"slave_hints,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetResponse) Reset() {
@@ -1129,6 +1131,69 @@ func (x *GetResponse) GetMaxQueueOffset() int64 {
 	return 0
 }
 
+func (x *GetResponse) GetSlaveHints() []*SlaveHint {
+	if x != nil {
+		return x.SlaveHints
+	}
+	return nil
+}
+
+// SlaveHint is advice of a writable master with slaveReadEnable to a reader of old messages: a slave has the messages
+// from next_queue_offset on. A reader may ignore it, and comes back when the slave does not move it forward.
+type SlaveHint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// gRPC address that the slave advertises, host:port.
+	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// Queue offset from which to read from the master again.
+	UntilQueueOffset int64 `protobuf:"varint,2,opt,name=until_queue_offset,json=untilQueueOffset,proto3" json:"until_queue_offset,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *SlaveHint) Reset() {
+	*x = SlaveHint{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlaveHint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlaveHint) ProtoMessage() {}
+
+func (x *SlaveHint) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlaveHint.ProtoReflect.Descriptor instead.
+func (*SlaveHint) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SlaveHint) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *SlaveHint) GetUntilQueueOffset() int64 {
+	if x != nil {
+		return x.UntilQueueOffset
+	}
+	return 0
+}
+
 type GetStreamRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Topic       string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1145,7 +1210,7 @@ type GetStreamRequest struct {
 
 func (x *GetStreamRequest) Reset() {
 	*x = GetStreamRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1222,7 @@ func (x *GetStreamRequest) String() string {
 func (*GetStreamRequest) ProtoMessage() {}
 
 func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1235,7 @@ func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamRequest.ProtoReflect.Descriptor instead.
 func (*GetStreamRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetStreamRequest) GetTopic() string {
@@ -1221,13 +1286,15 @@ type GetStreamResponse struct {
 	// Where to read on.
 	NextQueueOffset int64 `protobuf:"varint,2,opt,name=next_queue_offset,json=nextQueueOffset,proto3" json:"next_queue_offset,omitempty"`
 	MaxQueueOffset  int64 `protobuf:"varint,3,opt,name=max_queue_offset,json=maxQueueOffset,proto3" json:"max_queue_offset,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As in GetResponse. The stream goes on.
+	SlaveHints    []*SlaveHint `protobuf:"bytes,4,rep,name=slave_hints,json=slaveHints,proto3" json:"slave_hints,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStreamResponse) Reset() {
 	*x = GetStreamResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1306,7 @@ func (x *GetStreamResponse) String() string {
 func (*GetStreamResponse) ProtoMessage() {}
 
 func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1319,7 @@ func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamResponse.ProtoReflect.Descriptor instead.
 func (*GetStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetStreamResponse) GetMessages() []*StoredMessage {
@@ -1276,6 +1343,13 @@ func (x *GetStreamResponse) GetMaxQueueOffset() int64 {
 	return 0
 }
 
+func (x *GetStreamResponse) GetSlaveHints() []*SlaveHint {
+	if x != nil {
+		return x.SlaveHints
+	}
+	return nil
+}
+
 type GetByOffsetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Offset of the record's first byte.
@@ -1288,7 +1362,7 @@ type GetByOffsetRequest struct {
 
 func (x *GetByOffsetRequest) Reset() {
 	*x = GetByOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1300,7 +1374,7 @@ func (x *GetByOffsetRequest) String() string {
 func (*GetByOffsetRequest) ProtoMessage() {}
 
 func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1313,7 +1387,7 @@ func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetRequest.ProtoReflect.Descriptor instead.
 func (*GetByOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetByOffsetRequest) GetOffset() int64 {
@@ -1339,7 +1413,7 @@ type GetByOffsetResponse struct {
 
 func (x *GetByOffsetResponse) Reset() {
 	*x = GetByOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1425,7 @@ func (x *GetByOffsetResponse) String() string {
 func (*GetByOffsetResponse) ProtoMessage() {}
 
 func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1438,7 @@ func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetResponse.ProtoReflect.Descriptor instead.
 func (*GetByOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetByOffsetResponse) GetMessage() *StoredMessage {
@@ -1390,7 +1464,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1476,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1489,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListQueuesRequest) GetTopic() string {
@@ -1458,7 +1532,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1544,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1557,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Queue) GetTopic() string {
@@ -1524,7 +1598,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1536,7 +1610,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1549,7 +1623,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -1578,7 +1652,7 @@ type SearchOffsetRequest struct {
 
 func (x *SearchOffsetRequest) Reset() {
 	*x = SearchOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1664,7 @@ func (x *SearchOffsetRequest) String() string {
 func (*SearchOffsetRequest) ProtoMessage() {}
 
 func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1677,7 @@ func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetRequest.ProtoReflect.Descriptor instead.
 func (*SearchOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SearchOffsetRequest) GetTopic() string {
@@ -1640,7 +1714,7 @@ type SearchOffsetResponse struct {
 
 func (x *SearchOffsetResponse) Reset() {
 	*x = SearchOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1726,7 @@ func (x *SearchOffsetResponse) String() string {
 func (*SearchOffsetResponse) ProtoMessage() {}
 
 func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1739,7 @@ func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetResponse.ProtoReflect.Descriptor instead.
 func (*SearchOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SearchOffsetResponse) GetQueueOffset() int64 {
@@ -1710,7 +1784,7 @@ type GetByKeyRequest struct {
 
 func (x *GetByKeyRequest) Reset() {
 	*x = GetByKeyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1796,7 @@ func (x *GetByKeyRequest) String() string {
 func (*GetByKeyRequest) ProtoMessage() {}
 
 func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1809,7 @@ func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetByKeyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetByKeyRequest) GetTopic() string {
@@ -1806,7 +1880,7 @@ type GetByKeyResponse struct {
 
 func (x *GetByKeyResponse) Reset() {
 	*x = GetByKeyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1818,7 +1892,7 @@ func (x *GetByKeyResponse) String() string {
 func (*GetByKeyResponse) ProtoMessage() {}
 
 func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1831,7 +1905,7 @@ func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetByKeyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetByKeyResponse) GetMessages() []*StoredMessage {
@@ -1938,13 +2012,18 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0freconsume_times\x18\b \x01(\x05R\x0ereconsumeTimes\x12>\n" +
 	"\x1bprepared_transaction_offset\x18\t \x01(\x03R\x19preparedTransactionOffset\x12*\n" +
 	"\x11offset_message_id\x18\n" +
-	" \x01(\tR\x0foffsetMessageId\"\x81\x02\n" +
+	" \x01(\tR\x0foffsetMessageId\"\xc0\x02\n" +
 	"\vGetResponse\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.tandem.storage.v1.GetStatusR\x06status\x12<\n" +
 	"\bmessages\x18\x02 \x03(\v2 .tandem.storage.v1.StoredMessageR\bmessages\x12*\n" +
 	"\x11next_queue_offset\x18\x03 \x01(\x03R\x0fnextQueueOffset\x12(\n" +
 	"\x10min_queue_offset\x18\x04 \x01(\x03R\x0eminQueueOffset\x12(\n" +
-	"\x10max_queue_offset\x18\x05 \x01(\x03R\x0emaxQueueOffset\"\xc5\x01\n" +
+	"\x10max_queue_offset\x18\x05 \x01(\x03R\x0emaxQueueOffset\x12=\n" +
+	"\vslave_hints\x18\x06 \x03(\v2\x1c.tandem.storage.v1.SlaveHintR\n" +
+	"slaveHints\"S\n" +
+	"\tSlaveHint\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\x12,\n" +
+	"\x12until_queue_offset\x18\x02 \x01(\x03R\x10untilQueueOffset\"\xc5\x01\n" +
 	"\x10GetStreamRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12!\n" +
@@ -1952,11 +2031,13 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\n" +
 	"tag_filter\x18\x04 \x01(\tR\ttagFilter\x12!\n" +
 	"\fmax_messages\x18\x05 \x01(\x05R\vmaxMessages\x12\x1b\n" +
-	"\tmax_bytes\x18\x06 \x01(\x05R\bmaxBytes\"\xa7\x01\n" +
+	"\tmax_bytes\x18\x06 \x01(\x05R\bmaxBytes\"\xe6\x01\n" +
 	"\x11GetStreamResponse\x12<\n" +
 	"\bmessages\x18\x01 \x03(\v2 .tandem.storage.v1.StoredMessageR\bmessages\x12*\n" +
 	"\x11next_queue_offset\x18\x02 \x01(\x03R\x0fnextQueueOffset\x12(\n" +
-	"\x10max_queue_offset\x18\x03 \x01(\x03R\x0emaxQueueOffset\"@\n" +
+	"\x10max_queue_offset\x18\x03 \x01(\x03R\x0emaxQueueOffset\x12=\n" +
+	"\vslave_hints\x18\x04 \x03(\v2\x1c.tandem.storage.v1.SlaveHintR\n" +
+	"slaveHints\"@\n" +
 	"\x12GetByOffsetRequest\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x05R\x04size\"Q\n" +
@@ -2039,7 +2120,7 @@ func file_tandem_storage_v1_message_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_message_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(PutStatus)(0),               // 0: tandem.storage.v1.PutStatus
 	(GetStatus)(0),               // 1: tandem.storage.v1.GetStatus
@@ -2054,63 +2135,66 @@ var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(*GetRequest)(nil),           // 10: tandem.storage.v1.GetRequest
 	(*StoredMessage)(nil),        // 11: tandem.storage.v1.StoredMessage
 	(*GetResponse)(nil),          // 12: tandem.storage.v1.GetResponse
-	(*GetStreamRequest)(nil),     // 13: tandem.storage.v1.GetStreamRequest
-	(*GetStreamResponse)(nil),    // 14: tandem.storage.v1.GetStreamResponse
-	(*GetByOffsetRequest)(nil),   // 15: tandem.storage.v1.GetByOffsetRequest
-	(*GetByOffsetResponse)(nil),  // 16: tandem.storage.v1.GetByOffsetResponse
-	(*ListQueuesRequest)(nil),    // 17: tandem.storage.v1.ListQueuesRequest
-	(*Queue)(nil),                // 18: tandem.storage.v1.Queue
-	(*ListQueuesResponse)(nil),   // 19: tandem.storage.v1.ListQueuesResponse
-	(*SearchOffsetRequest)(nil),  // 20: tandem.storage.v1.SearchOffsetRequest
-	(*SearchOffsetResponse)(nil), // 21: tandem.storage.v1.SearchOffsetResponse
-	(*GetByKeyRequest)(nil),      // 22: tandem.storage.v1.GetByKeyRequest
-	(*GetByKeyResponse)(nil),     // 23: tandem.storage.v1.GetByKeyResponse
-	nil,                          // 24: tandem.storage.v1.Message.PropertiesEntry
-	(*durationpb.Duration)(nil),  // 25: google.protobuf.Duration
+	(*SlaveHint)(nil),            // 13: tandem.storage.v1.SlaveHint
+	(*GetStreamRequest)(nil),     // 14: tandem.storage.v1.GetStreamRequest
+	(*GetStreamResponse)(nil),    // 15: tandem.storage.v1.GetStreamResponse
+	(*GetByOffsetRequest)(nil),   // 16: tandem.storage.v1.GetByOffsetRequest
+	(*GetByOffsetResponse)(nil),  // 17: tandem.storage.v1.GetByOffsetResponse
+	(*ListQueuesRequest)(nil),    // 18: tandem.storage.v1.ListQueuesRequest
+	(*Queue)(nil),                // 19: tandem.storage.v1.Queue
+	(*ListQueuesResponse)(nil),   // 20: tandem.storage.v1.ListQueuesResponse
+	(*SearchOffsetRequest)(nil),  // 21: tandem.storage.v1.SearchOffsetRequest
+	(*SearchOffsetResponse)(nil), // 22: tandem.storage.v1.SearchOffsetResponse
+	(*GetByKeyRequest)(nil),      // 23: tandem.storage.v1.GetByKeyRequest
+	(*GetByKeyResponse)(nil),     // 24: tandem.storage.v1.GetByKeyResponse
+	nil,                          // 25: tandem.storage.v1.Message.PropertiesEntry
+	(*durationpb.Duration)(nil),  // 26: google.protobuf.Duration
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
-	24, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
+	25, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
 	2,  // 1: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
-	25, // 2: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
+	26, // 2: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
 	0,  // 3: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
 	4,  // 4: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
 	2,  // 5: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
-	25, // 6: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
+	26, // 6: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
 	4,  // 7: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
 	2,  // 8: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
-	25, // 9: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
+	26, // 9: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
 	4,  // 10: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	25, // 11: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	26, // 11: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
 	2,  // 12: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
 	1,  // 13: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
 	11, // 14: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	11, // 15: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	11, // 16: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
-	18, // 17: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	11, // 18: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	3,  // 19: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	6,  // 20: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	8,  // 21: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	10, // 22: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	13, // 23: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	15, // 24: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	22, // 25: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	17, // 26: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	20, // 27: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	5,  // 28: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	7,  // 29: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	9,  // 30: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	12, // 31: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	14, // 32: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	16, // 33: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	23, // 34: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	19, // 35: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	21, // 36: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	28, // [28:37] is the sub-list for method output_type
-	19, // [19:28] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	13, // 15: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	11, // 16: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	13, // 17: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	11, // 18: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
+	19, // 19: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	11, // 20: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	3,  // 21: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	6,  // 22: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	8,  // 23: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	10, // 24: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	14, // 25: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	16, // 26: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	23, // 27: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	18, // 28: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	21, // 29: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	5,  // 30: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	7,  // 31: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	9,  // 32: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	12, // 33: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	15, // 34: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	17, // 35: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	24, // 36: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	20, // 37: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	22, // 38: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	30, // [30:39] is the sub-list for method output_type
+	21, // [21:30] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }
@@ -2128,7 +2212,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_message_service_proto_rawDesc), len(file_tandem_storage_v1_message_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -3,6 +3,7 @@ package nodes
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -89,7 +90,7 @@ func (s Storages) leftBehind(addr string) (is bool, next time.Duration) {
 	if r := s.Ask(ctx, addr); r.Err == nil {
 		f := r.Status.GetFailover()
 		if f == nil {
-			return false, checkRarely
+			return s.unlinked(addr, r.Status)
 		}
 		follows := f.GetSilence().AsDuration() <= f.GetTimeout().AsDuration() && f.GetObstacle() != "DISK_FULL"
 		if follows && r.Status.GetRole() == storagev1.Role_ROLE_SLAVE || isWritableMaster(r.Status) {
@@ -104,6 +105,18 @@ func (s Storages) leftBehind(addr string) (is bool, next time.Duration) {
 		}
 	}
 	return false, watchEvery
+}
+
+// unlinked is leftBehind for a node without ha.failover that responds: it is a slave without a link, while another one
+// of the addresses is a writable master.
+func (s Storages) unlinked(addr string, st *storagev1.StatusResponse) (is bool, next time.Duration) {
+	if st.GetUpstream().GetReason() != "" && len(s.Addresses()) > 1 {
+		best, _ := s.search(context.Background())
+		if best != nil && best.Addr != addr && slices.Contains(s.Addresses(), best.Addr) {
+			return true, watchEvery
+		}
+	}
+	return false, checkRarely
 }
 
 // Queues reads all pages of ListQueues.

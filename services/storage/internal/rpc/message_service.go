@@ -114,8 +114,15 @@ func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev
 	}
 	return &storagev1.GetResponse{
 		Status: storagev1.GetStatus(r.Status), Messages: storedOf(r.Records),
-		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max,
+		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
 	}, nil
+}
+
+func hintsOf(hints []store.SlaveHint) (out []*storagev1.SlaveHint) {
+	for _, h := range hints {
+		out = append(out, &storagev1.SlaveHint{Address: h.Address, UntilQueueOffset: h.Until})
+	}
+	return out
 }
 
 // GetStream implements MessageService.
@@ -133,7 +140,7 @@ func (s *Message) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerS
 		switch r.Status {
 		case store.Found:
 			err = stream.Send(&storagev1.GetStreamResponse{
-				Messages: storedOf(r.Records), NextQueueOffset: r.Next, MaxQueueOffset: r.Max,
+				Messages: storedOf(r.Records), NextQueueOffset: r.Next, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
 			})
 			if err != nil {
 				return err

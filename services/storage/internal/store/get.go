@@ -42,6 +42,7 @@ type GetResult struct {
 	Records  []Record
 	Next     int64 // queue offset to read on from
 	Min, Max int64 // first and next queue offset that readers may see
+	Hints    []SlaveHint
 }
 
 // Record is a copy of a record and its decoded view, whose slices point into it.
@@ -99,7 +100,7 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	}
 	r.Status = NoMatchedMessage
 	if len(r.Records) > 0 {
-		r.Status = Found
+		r.Status, r.Hints = Found, s.hints(q, &r, readable)
 	}
 	s.metrics.got(ctx, len(r.Records))
 	return r, nil

@@ -70,6 +70,8 @@ type Guard interface {
 type Options struct {
 	// LightQueues says that a message enters the light queues that it names.
 	LightQueues bool
+	// SlaveReads says when answers name slaves.
+	SlaveReads SlaveReads
 	// Keys is the key index; nil: there is none.
 	Keys       Keys
 	StoreHost  netip.AddrPort // stored in each record and in offset message ids
