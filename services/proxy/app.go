@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// scope is the prefix of instrumentation scopes.
+const scope = "github.com/tandemlog/tandem/proxy/"
+
+// build opens the listener and wires the parts.
+func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, error) {
+	ln, err := env.Listen("listen", c.Listen)
+	if err != nil {
+		return nil, err
+	}
+	if a, ok := ln.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() && !c.TLS.RequireClientCert {
+		env.Logger.Warn("access keys are not checked: every client that reaches the port may send and receive",
+			slog.String("listen", c.Listen))
+	}
+	cluster, err := route.New(ctx, route.Options{
+		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), MaxMessage: c.maxMessage(),
+		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, Queues: c.DefaultTopicQueueNums,
+		Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
+	})
+	if err != nil {
+		return nil, err
+	}
+	env.Defer("brokers", func(error) error { return cluster.Close() })
+	var stopping atomic.Bool
+	server, err := newServer(c, env, func(ctx context.Context) error {
+		if stopping.Load() {
+			return grpcx.ErrDraining
+		}
+		return cluster.Ready(ctx)
+	})
+	if err != nil {
+		return nil, err
+	}
+	messaging := newMessaging(c, env, cluster)
+	env.Defer("checks", func(error) error { messaging.Close(); return nil })
+	v2.RegisterMessagingServiceServer(server, messaging)
+	env.SetReady(cluster.Ready)
+	return []service.Actor{
+		{Name: "brokers", Run: cluster.Run},
+		{Name: "grpc", Run: func(ctx context.Context) error { return server.Serve(ctx, ln) }},
+		{Name: "drain", Run: func(ctx context.Context) error {
+			<-ctx.Done()
+			stopping.Store(true)
+			sleep.For(context.WithoutCancel(ctx), c.DrainDelay)
+			return nil
+		}},
+	}, nil
+}
+
+func newServer(c *Config, env *service.Env, ready func(context.Context) error) (*grpcx.Server, error) {
+	return grpcx.NewServer(grpcx.ServerOptions{
+		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
+		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true,
+		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},
+		SlowCall:      -1, // during a failover every call is slow
+		DrainTimeout:  (env.ActorBudget() - c.DrainDelay) * 3 / 4,
+		// Clients are many, mostly idle, and pause for their garbage collectors and event loops.
+		Tuning: []grpc.ServerOption{
+			grpc.ReadBufferSize(16 << 10),
+			grpc.NumStreamWorkers(256),
+			grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second}),
+		},
+	})
+}
+
+func newMessaging(c *Config, env *service.Env, cluster *route.Cluster) *grpcv2.Server {
+	o := grpcv2.Options{
+		CheckTypes: c.EnableTopicMessageTypeCheck, MaxBody: int(c.MaxMessageSize), MaxDelay: c.MaxDelayTime,
+		MinInvisible: c.MinInvisibleTime, PushPolling: c.LongPollingTimeout, MaxReceives: c.MaxReceives,
+		Log: env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"),
+	}
+	if e := c.Telemetry.Exporter; e != "" && e != telemetry.None {
+		o.Tracer = env.TracerProvider.Tracer(scope + "grpcv2")
+	}
+	return grpcv2.New(o, cluster)
+}

@@ -1,0 +1,190 @@
+package grpcv2
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// RocketMQ's limits.
+const (
+	maxGroupName     = 120
+	maxMessageGroup  = 63
+	maxProperties    = 128
+	maxPropertyBytes = 16 << 10
+	maxInvisible     = 12 * time.Hour
+	maxRecovery      = time.Hour
+)
+
+// maxSystemBytes bounds the id, the born host and the trace context together. With maxPropertyBytes and the separators
+// it leaves room in a record's 32,767 bytes for what a delay or a dead letter adds, which repeats the id.
+const maxSystemBytes = 2 << 10
+
+func checkName(code v2.Code, what, name string, longest int) error {
+	if name == "" || len(name) > longest {
+		return refuse(code, "the name of the %s has %d bytes; use 1 to %d", what, len(name), longest)
+	}
+	if at, char := rocketmq.Illegal(name); at >= 0 {
+		return refuse(code, "the %s %q has illegal characters (%q); use letters, digits and %% | _ -", what, name, char)
+	}
+	return nil
+}
+
+func checkTopic(name string) error {
+	if err := checkName(v2.Code_ILLEGAL_TOPIC, "topic", name, rocketmq.MaxTopic); err != nil {
+		return err
+	}
+	if rocketmq.IsInternalTopic(name) || name == rocketmq.TopicAutoCreate || name == "BenchmarkTest" ||
+		strings.HasPrefix(name, "RMQ_SYS_") || strings.HasPrefix(name, rocketmq.SystemPrefix) {
+		return refuse(v2.Code_ILLEGAL_TOPIC, "%s is a system topic; use another name", name)
+	}
+	return nil
+}
+
+func checkGroup(name string) error {
+	if strings.HasPrefix(name, "CID_RMQ_SYS_") {
+		return refuse(v2.Code_ILLEGAL_CONSUMER_GROUP, "%.120q is a system group; use another name", name)
+	}
+	return checkName(v2.Code_ILLEGAL_CONSUMER_GROUP, "consumer group", name, maxGroupName)
+}
+
+// subscription is a consumer group and a topic that it reads.
+type subscription struct{ group, topic string }
+
+func subscriptionOf(group, topic *v2.Resource) (subscription, error) {
+	return subscription{group.GetName(), topic.GetName()}, cmp.Or(checkTopic(topic.GetName()), checkGroup(group.GetName()))
+}
+
+func checkInvisible(d *durationpb.Duration, least time.Duration) error {
+	if t := d.AsDuration(); t < least || t > maxInvisible {
+		return refuse(v2.Code_ILLEGAL_INVISIBLE_TIME, "the invisible time is %v; use %v to %v", t, least, maxInvisible)
+	}
+	return nil
+}
+
+func hasControl(s string) bool { return strings.ContainsFunc(s, unicode.IsControl) }
+
+func checkText(code v2.Code, what, text string) error {
+	if strings.TrimSpace(text) == "" || hasControl(text) {
+		return refuse(code, "the %s %.64q is blank or has a control character; use printable text", what, text)
+	}
+	return nil
+}
+
+// checkMessage checks all of a message but its topic and its type.
+func (s *Server) checkMessage(m *v2.Message) error {
+	sys := m.GetSystemProperties()
+	switch size := len(m.GetBody()); {
+	case size == 0:
+		return refuse(v2.Code_MESSAGE_BODY_EMPTY, "the body is empty; send at least one byte")
+	case size > s.o.MaxBody:
+		return s.tooLarge(size)
+	}
+	if at := sys.GetDeliveryTimestamp(); at != nil && (!at.IsValid() || time.Until(at.AsTime()) > s.o.MaxDelay) {
+		return refuse(v2.Code_ILLEGAL_DELIVERY_TIME, "the delivery time %s is invalid or more than %v ahead; "+
+			"use an earlier one, or raise maxDelayTime of the proxy", at.AsTime().Format(time.RFC3339), s.o.MaxDelay)
+	}
+	if d := sys.GetOrphanedTransactionRecoveryDuration().AsDuration(); d < 0 || d > maxRecovery {
+		return refuse(v2.Code_BAD_REQUEST, "the transaction recovery time is %v; use 0s to %v", d, maxRecovery)
+	}
+	return cmp.Or(checkSystemProperties(sys), checkUserProperties(m))
+}
+
+func (s *Server) tooLarge(size int) error {
+	return refuse(v2.Code_MESSAGE_BODY_TOO_LARGE, "a body or batch of %d bytes exceeds the threshold of %d; "+
+		"send less, or raise maxMessageSize of the proxy and the storages", size, s.o.MaxBody)
+}
+
+func checkSystemProperties(sys *v2.SystemProperties) error {
+	id, tag, group := sys.GetMessageId(), sys.GetTag(), sys.GetMessageGroup()
+	switch size := len(id) + len(sys.GetBornHost()) + len(sys.GetTraceContext()); {
+	case strings.Contains(tag, "|"):
+		return refuse(v2.Code_ILLEGAL_MESSAGE_TAG, "the tag %.64q has |, which separates tags in filters; remove it", tag)
+	case len(group) > maxMessageGroup:
+		return refuse(v2.Code_ILLEGAL_MESSAGE_GROUP,
+			"the message group has %d bytes; use %d at most", len(group), maxMessageGroup)
+	case size > maxSystemBytes:
+		return refuse(v2.Code_MESSAGE_PROPERTIES_TOO_LARGE,
+			"message id, born host and trace context have %d bytes; use %d at most", size, maxSystemBytes)
+	case hasControl(sys.GetBornHost()) || hasControl(sys.GetTraceContext()):
+		return refuse(v2.Code_BAD_REQUEST, "the born host or the trace context has a control character; remove it")
+	}
+	err := checkText(v2.Code_ILLEGAL_MESSAGE_ID, "message id", id)
+	if err == nil && tag != "" {
+		err = checkText(v2.Code_ILLEGAL_MESSAGE_TAG, "tag", tag)
+	}
+	if err == nil && group != "" {
+		err = checkText(v2.Code_ILLEGAL_MESSAGE_GROUP, "message group", group)
+	}
+	return err
+}
+
+func checkUserProperties(m *v2.Message) error {
+	size, keys := len(m.GetSystemProperties().GetTag()), m.GetSystemProperties().GetKeys()
+	for i, key := range keys {
+		if err := checkText(v2.Code_ILLEGAL_MESSAGE_KEY, "key", key); err != nil {
+			return err
+		}
+		size += len(key) + min(i, 1) // and the space between two
+	}
+	for name, value := range m.GetUserProperties() {
+		switch size += len(name) + len(value); {
+		case reserved(name):
+			return refuse(v2.Code_ILLEGAL_MESSAGE_PROPERTY_KEY, "the property %.64s is reserved; use another name", name)
+		case name == "" || hasControl(name) || hasControl(value):
+			return refuse(v2.Code_ILLEGAL_MESSAGE_PROPERTY_KEY,
+				"the property %.64q has no name, or a control character in its name or value; use printable text", name)
+		}
+	}
+	if n := len(m.GetUserProperties()); n > maxProperties || size > maxPropertyBytes {
+		return refuse(v2.Code_MESSAGE_PROPERTIES_TOO_LARGE, "%d properties have %d bytes with tag and keys; "+
+			"use %d and %d bytes at most, and move the rest to the body", n, size, maxProperties, maxPropertyBytes)
+	}
+	return nil
+}
+
+// typeOf derives the type of a message from its properties, as RocketMQ does.
+func typeOf(sys *v2.SystemProperties) (v2.MessageType, error) {
+	fifo, timed := sys.GetMessageGroup() != "", sys.GetDeliveryTimestamp() != nil
+	switch half := sys.GetMessageType() == v2.MessageType_TRANSACTION; {
+	case sys.GetMessageType() > v2.MessageType_TRANSACTION || sys.GetLiteTopic() != "" || sys.GetPriority() != 0:
+		return 0, errUnsupported
+	case fifo && timed, half && (fifo || timed):
+		return 0, refuse(v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
+			"message group, delivery time and transaction exclude each other; use one of them")
+	case half:
+		return v2.MessageType_TRANSACTION, nil
+	case timed:
+		return v2.MessageType_DELAY, nil
+	case fifo:
+		return v2.MessageType_FIFO, nil
+	}
+	return v2.MessageType_NORMAL, nil
+}
+
+var errUnsupported = refuse(v2.Code_UNSUPPORTED,
+	"lite topics and priorities are not supported; use the type NORMAL, FIFO, DELAY or TRANSACTION")
+
+// allTypes are the types that the proxy serves, and that every client knows.
+var allTypes = []v2.MessageType{
+	v2.MessageType_NORMAL, v2.MessageType_FIFO, v2.MessageType_DELAY, v2.MessageType_TRANSACTION,
+}
+
+// accepted returns the types that a topic takes; none if its own is not served.
+func (s *Server) accepted(t route.Topic) []v2.MessageType {
+	if !s.o.CheckTypes || t.Type == route.Mixed {
+		return allTypes
+	}
+	if i := slices.Index(allTypes, v2.MessageType(v2.MessageType_value[t.Type])); i >= 0 {
+		return allTypes[i : i+1]
+	}
+	return nil
+}

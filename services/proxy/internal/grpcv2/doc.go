@@ -1,0 +1,9 @@
+// Package grpcv2 serves apache.rocketmq.v2.MessagingService: it checks requests, translates messages, and chooses the
+// codes and settings that RocketMQ's clients understand.
+//
+// Every call is answered from its request, its headers, the tables and the coordinator, never from what the client said
+// before. Receipt handles, transaction ids and recall handles name their broker group and hold at every proxy. The only
+// memory of a client is its open Telemetry stream, over which transactions are checked.
+//
+// What this package does not do: it checks no access keys, and has no lite topics and no priorities.
+package grpcv2

@@ -1,0 +1,184 @@
+package grpcv2
+
+import (
+	"bytes"
+	"cmp"
+	"compress/zlib"
+	"crypto/md5"
+	"fmt"
+	"io"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/client"
+)
+
+// Properties of a record, as RocketMQ's proxy writes them.
+const (
+	propID           = "UNIQ_KEY"
+	propGroup        = "__SHARDINGKEY"
+	propDeliverAt    = "TIMER_DELIVER_MS"
+	propHalf         = "TRAN_MSG"
+	propProducers    = "PGROUP"
+	propRecovery     = "CHECK_IMMUNITY_TIME_IN_SECONDS"
+	propBornHost     = "__BORNHOST"
+	propBornAt       = "BORN_TIMESTAMP"
+	propTraceContext = "TRACE_CONTEXT"
+	propDeadTopic    = "DLQ_ORIGIN_TOPIC"
+	propDeadID       = "DLQ_ORIGIN_MESSAGE_ID"
+	propTraceParent  = "traceparent" // a user property, where OpenTelemetry's instrumentations look for it
+)
+
+// Bits of a record's system flag.
+const (
+	flagCompressed  = 0x1
+	flagTransaction = 0xc
+	flagCodec       = 0x700
+	codecLZ4        = 0x100
+	codecZstd       = 0x200
+)
+
+// maxUnpacked bounds a body that the proxy decompresses, bytes.
+const maxUnpacked = 16 << 20
+
+// reserved reports whether a property is the system's: producers cannot set it, and consumers do not see it.
+func reserved(name string) bool {
+	switch name {
+	case propID, propGroup, propDeliverAt, propHalf, propProducers, propRecovery, propBornHost, propBornAt,
+		propTraceContext, propDeadTopic, propDeadID,
+		"TRACE_ON", "MSG_REGION", "KEYS", "TAGS", "WAIT", "DELAY", "RETRY_TOPIC", "REAL_TOPIC", "REAL_QID", "MIN_OFFSET",
+		"MAX_OFFSET", "BUYER_ID", "ORIGIN_MESSAGE_ID", "TRANSFER_FLAG", "CORRECTION_FLAG", "MQ2_FLAG", "RECONSUME_TIME",
+		"MAX_RECONSUME_TIMES", "CONSUME_START_TIME", "POP_CK", "POP_CK_OFFSET", "1ST_POP_TIME", "DUP_INFO",
+		"TRAN_PREPARED_QUEUE_OFFSET", "EXTEND_UNIQ_INFO", "INSTANCE_ID", "CORRELATION_ID", "REPLY_TO_CLIENT", "TTL",
+		"ARRIVE_TIME", "PUSH_REPLY_TIME", "CLUSTER", "MSG_TYPE", "INNER_MULTI_QUEUE_OFFSET", "INNER_MULTI_DISPATCH",
+		"TIMER_DELAY_MS", "TIMER_DELAY_SEC", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS", "TIMER_ROLL_TIMES", "TIMER_OUT_MS",
+		"TIMER_DEL_UNIQKEY", "TIMER_DELAY_LEVEL", "__CRC32#", "__transactionId__", "TRANSACTION_CHECK_TIMES":
+		return true
+	}
+	return false
+}
+
+// incoming returns a checked message as the storage takes it. It takes over the map of the user properties.
+func incoming(m *v2.Message, from string) *client.Message {
+	sys, props := m.GetSystemProperties(), m.GetUserProperties()
+	if props == nil {
+		props = map[string]string{}
+	}
+	set := func(name, value string) {
+		if value != "" {
+			props[name] = value
+		}
+	}
+	set(propID, sys.GetMessageId())
+	set(propBornHost, sys.GetBornHost())
+	set(propGroup, sys.GetMessageGroup())
+	set(propTraceContext, sys.GetTraceContext())
+	if at := sys.GetDeliveryTimestamp(); at != nil {
+		set(propDeliverAt, strconv.FormatInt(max(1, at.AsTime().UnixMilli()), 10))
+	}
+	if sys.GetMessageType() == v2.MessageType_TRANSACTION {
+		set(propHalf, "true")
+		set(propProducers, m.GetTopic().GetName())
+		if seconds := sys.GetOrphanedTransactionRecoveryDuration().GetSeconds(); seconds > 0 {
+			set(propRecovery, strconv.FormatInt(seconds, 10))
+		}
+	}
+	out := &client.Message{
+		Topic: m.GetTopic().GetName(), Body: m.GetBody(), Properties: props, Tag: sys.GetTag(), BornHost: from,
+		Keys: strings.Fields(strings.Join(sys.GetKeys(), " ")), // a space in a key separates two, as in RocketMQ
+	}
+	if born := sys.GetBornTimestamp(); born.IsValid() {
+		out.BornTimestamp = max(0, born.AsTime().UnixMilli())
+	}
+	if sys.GetBodyEncoding() == v2.Encoding_GZIP {
+		out.SysFlag = flagCompressed
+	}
+	return out
+}
+
+// outgoing returns a record as consumers get it, without what belongs to one delivery.
+func outgoing(topic *v2.Resource, stored *client.StoredMessage) *v2.Message {
+	m := stored.GetMessage()
+	props := m.GetProperties()
+	body, encoding := unpack(m.GetBody(), m.GetSysFlag())
+	sys := &v2.SystemProperties{
+		Tag: optional(m.GetTag()), Keys: m.GetKeys(), MessageId: cmp.Or(props[propID], stored.GetOffsetMessageId()),
+		BodyDigest:   &v2.Digest{Type: v2.DigestType_MD5, Checksum: fmt.Sprintf("%X", md5.Sum(body))},
+		BodyEncoding: encoding, MessageType: v2.MessageType_NORMAL,
+		BornTimestamp:  cmp.Or(parseTime(props[propBornAt]), timestamp(m.GetBornTimestamp())),
+		BornHost:       cmp.Or(props[propBornHost], stored.GetBornHost()),
+		StoreTimestamp: timestamp(stored.GetStoreTimestamp()), StoreHost: stored.GetStoreHost(),
+		DeliveryTimestamp: parseTime(props[propDeliverAt]),
+		QueueId:           m.GetQueueId(), QueueOffset: new(stored.GetQueueOffset()), DeliveryAttempt: new(int32(1)),
+		MessageGroup: optional(props[propGroup]), TraceContext: optional(props[propTraceContext]),
+	}
+	switch {
+	case props[propHalf] == "true" || m.GetSysFlag()&flagTransaction != 0:
+		sys.MessageType = v2.MessageType_TRANSACTION
+	case cmp.Or(props[propDeliverAt], props["DELAY"], props["TIMER_DELAY_MS"], props["TIMER_DELAY_SEC"]) != "":
+		sys.MessageType = v2.MessageType_DELAY
+	case props[propGroup] != "":
+		sys.MessageType = v2.MessageType_FIFO
+	}
+	if origin := props[propDeadTopic]; origin != "" {
+		sys.DeadLetterQueue = &v2.DeadLetterQueue{Topic: origin, MessageId: props[propDeadID]}
+	}
+	user := maps.Clone(props)
+	maps.DeleteFunc(user, func(name, _ string) bool { return reserved(name) })
+	return &v2.Message{Topic: topic, UserProperties: user, SystemProperties: sys, Body: body}
+}
+
+func optional(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return new(s)
+}
+
+// timestamp keeps a time within the years 1970 to 9999: clients fail a complete receive for one that is invalid.
+func timestamp(ms int64) *timestamppb.Timestamp {
+	const last = 253402300799999
+	return timestamppb.New(time.UnixMilli(min(max(ms, 0), last)))
+}
+
+func parseTime(ms string) *timestamppb.Timestamp {
+	if ms != "" {
+		if n, err := strconv.ParseInt(ms, 10, 64); err == nil {
+			return timestamp(n)
+		}
+	}
+	return nil
+}
+
+// unpack decompresses what RocketMQ's classic producers compressed: the protocol only has gzip. A body that cannot be
+// decompressed is delivered as it is stored.
+func unpack(body []byte, sysFlag int32) ([]byte, v2.Encoding) {
+	var r io.Reader
+	var err error
+	switch {
+	case sysFlag&flagCompressed == 0:
+		return body, v2.Encoding_IDENTITY
+	case bytes.HasPrefix(body, []byte{0x1f, 0x8b}):
+		return body, v2.Encoding_GZIP
+	case sysFlag&flagCodec == codecLZ4:
+		r = lz4.NewReader(bytes.NewReader(body))
+	case sysFlag&flagCodec == codecZstd: // with a concurrency of 1 there is nothing to close
+		r, err = zstd.NewReader(bytes.NewReader(body), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(128<<20))
+	default:
+		r, err = zlib.NewReader(bytes.NewReader(body))
+	}
+	if err == nil {
+		plain, err := io.ReadAll(io.LimitReader(r, maxUnpacked+1))
+		if err == nil && 0 < len(plain) && len(plain) <= maxUnpacked {
+			body = plain
+		}
+	}
+	return body, v2.Encoding_IDENTITY
+}

@@ -1,0 +1,198 @@
+package grpcv2
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/proxy/internal/filter"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+const (
+	maxBatch   = 32
+	maxPolling = 20 * time.Second
+	maxTags    = 16 << 10 // bytes of a tag expression
+	// renewedFor is how long a push consumer keeps its messages after its last call; it sends a heartbeat every 10 s.
+	renewedFor = 30 * time.Second
+	// glanceTimeout bounds a receive without a wait at one of several broker groups.
+	glanceTimeout = time.Second
+)
+
+var errNoMessage = refuse(v2.Code_MESSAGE_NOT_FOUND, "no new message")
+
+// ReceiveMessage waits for messages and streams the status, the messages and the time.
+func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.MessagingService_ReceiveMessageServer) error {
+	var from *route.Broker
+	var batch *coordinator.Batch
+	under := s.receives.Add(1)
+	defer s.receives.Add(-1)
+	status := s.call(stream.Context(), "ReceiveMessage", func(ctx context.Context) (err error) {
+		if under > int64(s.o.MaxReceives) {
+			return refuse(v2.Code_TOO_MANY_REQUESTS,
+				"%d receives wait at this proxy; add proxies, or raise maxReceives", s.o.MaxReceives)
+		}
+		if from, batch, err = s.receive(ctx, req); err != nil && errors.Is(context.Cause(ctx), grpcx.ErrDraining) {
+			return errNoMessage // the next receive goes to another proxy
+		}
+		return err
+	})
+	err := stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Status{Status: status}})
+	if batch != nil {
+		defer batch.Done(0) // clients drop all of a stream that fails
+		for i := 0; i < len(batch.Messages) && err == nil; i++ {
+			err = s.deliver(stream, req, from, batch.Messages[i])
+		}
+	}
+	if err == nil {
+		now := &v2.ReceiveMessageResponse_DeliveryTimestamp{DeliveryTimestamp: timestamppb.Now()}
+		err = stream.Send(&v2.ReceiveMessageResponse{Content: now})
+	}
+	if err == nil && batch != nil {
+		batch.Done(len(batch.Messages))
+		s.delivered.Add(int64(len(batch.Messages)))
+	}
+	if err != nil {
+		return cmp.Or(stream.Context().Err(), err) // a client that has gone is no failure to log
+	}
+	return nil
+}
+
+func (s *Server) deliver(
+	stream v2.MessagingService_ReceiveMessageServer, req *v2.ReceiveMessageRequest, b *route.Broker,
+	d coordinator.Delivery,
+) error {
+	m := outgoing(echo(req.GetMessageQueue().GetTopic()), d.StoredMessage)
+	sys, sub := m.GetSystemProperties(), subscription{req.GetGroup().GetName(), m.GetTopic().GetName()}
+	span := s.startStep(stream.Context(), m.GetUserProperties()[propTraceParent], "deliver", sub, sys.GetMessageId())
+	sys.ReceiptHandle = new(receipt{b, d.Handle, traceParentOf(span)}.String())
+	sys.DeliveryAttempt, sys.InvisibleDuration = &d.Attempt, req.GetInvisibleDuration()
+	err := stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Message{Message: m}})
+	endSpan(span, statusOf(err))
+	return err
+}
+
+// receive returns a batch that has messages, or an error. The queue id of the request is ignored, as clients expect.
+func (s *Server) receive(
+	ctx context.Context, req *v2.ReceiveMessageRequest,
+) (*route.Broker, *coordinator.Batch, error) {
+	r, err := s.requestOf(ctx, req)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, err := s.readable(ctx, r.Topic)
+	if err != nil {
+		return nil, nil, err
+	}
+	end := time.Now().Add(r.Wait)
+	brokers := sources(t.Shares, req.GetMessageQueue().GetBroker().GetName(), r.Renew)
+	if r.Wait = 0; len(brokers) > 1 {
+		for _, b := range brokers {
+			glance, cancel := context.WithTimeout(ctx, glanceTimeout)
+			batch, err := s.receiveAt(glance, b, r)
+			if cancel(); err == nil {
+				return b, batch, nil
+			}
+		}
+	}
+	r.Wait = max(0, time.Until(end))
+	batch, err := s.receiveAt(ctx, brokers[0], r)
+	return brokers[0], batch, err
+}
+
+// sources returns the broker groups to receive from, at least one; the wait is at the first. A push consumer has a
+// receive open at each. A simple consumer has one at a time, which must not wait while another group has messages.
+func sources(shares []route.Share, named string, push bool) (brokers []*route.Broker) {
+	first := max(0, slices.IndexFunc(shares, func(s route.Share) bool { return s.Name == named }))
+	for i := range shares {
+		if b := shares[(first+i)%len(shares)].Broker; !push && b.Up() {
+			brokers = append(brokers, b)
+		}
+	}
+	if brokers == nil {
+		brokers = append(brokers, shares[first].Broker)
+	}
+	return brokers
+}
+
+// receiveAt turns an outage into an empty answer: the consumer can do nothing but ask again.
+func (s *Server) receiveAt(ctx context.Context, b *route.Broker, r coordinator.Request) (*coordinator.Batch, error) {
+	if _, err := s.cluster.GroupAt(ctx, b, r.Group); err != nil {
+		return nil, err
+	}
+	batch, err := b.Coordinator.Receive(ctx, r)
+	switch class := errdefs.ClassOf(err); {
+	case err == nil && len(batch.Messages) == 0:
+		return nil, errNoMessage
+	case class == errdefs.Unavailable || class == errdefs.DeadlineExceeded:
+		s.log(ctx, "ReceiveMessage", statusOf(err))
+		return nil, refuse(v2.Code_MESSAGE_NOT_FOUND, "%s does not answer: %v", b.Name, err)
+	}
+	return batch, err
+}
+
+func (s *Server) requestOf(ctx context.Context, req *v2.ReceiveMessageRequest) (coordinator.Request, error) {
+	sub, err := subscriptionOf(req.GetGroup(), req.GetMessageQueue().GetTopic())
+	r := coordinator.Request{
+		Group: sub.group, Topic: sub.topic, ClientID: clientID(ctx), AttemptID: req.GetAttemptId(),
+		MaxMessages: min(req.GetBatchSize(), maxBatch), Renew: req.GetAutoRenew(), Invisible: renewedFor, Wait: maxPolling,
+	}
+	if d := req.GetLongPollingTimeout(); d != nil {
+		r.Wait = min(r.Wait, d.AsDuration())
+	}
+	switch {
+	case err != nil:
+	case r.MaxMessages < 0:
+		err = refuse(v2.Code_BAD_REQUEST, "the batch size is %d; use 1 to %d", r.MaxMessages, maxBatch)
+	case r.Wait < 0:
+		err = refuse(v2.Code_ILLEGAL_POLLING_TIME, "the polling time is %v; use 0s to %v", r.Wait, maxPolling)
+	case !r.Renew:
+		r.Invisible = req.GetInvisibleDuration().AsDuration()
+		err = checkInvisible(req.GetInvisibleDuration(), s.o.MinInvisible)
+	}
+	if err == nil {
+		err = setFilter(&r, req.GetFilterExpression())
+	}
+	return r, err
+}
+
+// describe returns a filter as operators see it.
+func describe(f *v2.FilterExpression) string {
+	return fmt.Sprintf("%.256s", cmp.Or(strings.TrimSpace(f.GetExpression()), "*"))
+}
+
+func setFilter(r *coordinator.Request, f *v2.FilterExpression) error {
+	const code = v2.Code_ILLEGAL_FILTER_EXPRESSION
+	r.Filter = describe(f)
+	switch f.GetType() {
+	case v2.FilterType_SQL:
+		selector, err := filter.Parse(f.GetExpression())
+		if err != nil {
+			return refuse(code, "%v", err)
+		}
+		r.Match = func(m *client.StoredMessage) bool {
+			return selector.Match(m.GetMessage().GetTag(), m.GetMessage().GetProperties())
+		}
+	case v2.FilterType_TAG, v2.FilterType_FILTER_TYPE_UNSPECIFIED:
+		r.Tags = strings.TrimSpace(f.GetExpression())
+		// No tag has a single |: such a filter would finish all messages of the group unseen.
+		rest := strings.TrimSpace(strings.ReplaceAll(r.Tags, "||", ""))
+		if r.Tags != "" && rest == "" || strings.Contains(rest, "|") || len(r.Tags) > maxTags {
+			return refuse(code, "%.64q is no tag filter; write * or tags joined by ||, %d bytes at most", r.Tags, maxTags)
+		}
+	default:
+		return refuse(code, "the filter has the type %v; use TAG or SQL", f.GetType())
+	}
+	return nil
+}

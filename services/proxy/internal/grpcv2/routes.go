@@ -1,0 +1,117 @@
+package grpcv2
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// maxListed bounds the queues of one broker group in an answer. The proxy chooses among all queues, listed or not.
+const maxListed = 256
+
+// QueryRoute lists the queues of a topic, also those of a broker group that is down: clients rebuild their state
+// whenever the answer changes, and the proxy avoids such a group by itself.
+func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2.QueryRouteResponse, error) {
+	resp := &v2.QueryRouteResponse{}
+	resp.Status = s.call(ctx, "QueryRoute", func(ctx context.Context) error {
+		if err := cmp.Or(checkTopic(req.GetTopic().GetName()), checkEndpoints(req.GetEndpoints())); err != nil {
+			return err
+		}
+		t, err := s.cluster.Route(ctx, req.GetTopic().GetName())
+		for id := range int32(maxListed) { // the broker groups alternate, as a simple consumer takes the queues in turn
+			for _, share := range t.Shares {
+				if id < max(share.Readable, share.Writable, 1) {
+					resp.MessageQueues = append(resp.MessageQueues, s.queue(req, t, share, id))
+				}
+			}
+		}
+		return err
+	})
+	return resp, nil
+}
+
+// QueryAssignment gives every member the same answer: the coordinator shares the messages out, not the queues.
+func (s *Server) QueryAssignment(
+	ctx context.Context, req *v2.QueryAssignmentRequest,
+) (*v2.QueryAssignmentResponse, error) {
+	resp := &v2.QueryAssignmentResponse{}
+	resp.Status = s.call(ctx, "QueryAssignment", func(ctx context.Context) error {
+		sub, err := subscriptionOf(req.GetGroup(), req.GetTopic())
+		if err = cmp.Or(err, checkEndpoints(req.GetEndpoints())); err != nil {
+			return err
+		}
+		t, err := s.readable(ctx, sub.topic)
+		if err != nil {
+			return err
+		}
+		group, err := s.cluster.Group(ctx, sub.group)
+		if err != nil {
+			return err
+		}
+		for _, share := range t.Shares {
+			first, end := int32(-1), int32(0) // one for all queues
+			if group.GetConsumeMessageOrderly() {
+				first, end = 0, min(share.Readable, maxListed)
+			}
+			for id := first; id < end; id++ {
+				resp.Assignments = append(resp.Assignments, &v2.Assignment{MessageQueue: s.queue(req, t, share, id)})
+			}
+		}
+		return nil
+	})
+	return resp, nil
+}
+
+// readable returns a topic with only the shares that may be read, at least one.
+func (s *Server) readable(ctx context.Context, name string) (route.Topic, error) {
+	t, err := s.cluster.Topic(ctx, name)
+	t.Shares = slices.DeleteFunc(t.Shares, func(s route.Share) bool { return s.Readable == 0 })
+	if err == nil && len(t.Shares) == 0 {
+		err = refuse(v2.Code_FORBIDDEN, "the topic may not be read; permit it: `tandemctl topic update %s --perm rw`", name)
+	}
+	return t, err
+}
+
+func checkEndpoints(e *v2.Endpoints) error {
+	const most = 4 << 10 // each queue of the answer repeats them
+	if len(e.GetAddresses()) == 0 || proto.Size(e) > most {
+		return refuse(v2.Code_ILLEGAL_ACCESS_POINT,
+			"set `endpoints` to the addresses at which the client reaches the proxies, %d bytes at most", most)
+	}
+	return nil
+}
+
+type routeRequest interface {
+	GetTopic() *v2.Resource
+	GetEndpoints() *v2.Endpoints
+}
+
+// queue repeats the endpoints of the request unchanged, so that balancers and port mappings need no configuration.
+func (s *Server) queue(req routeRequest, t route.Topic, share route.Share, id int32) *v2.MessageQueue {
+	permission := v2.Permission_NONE
+	switch read, write := max(id, 0) < share.Readable, max(id, 0) < share.Writable; {
+	case read && write:
+		permission = v2.Permission_READ_WRITE
+	case read:
+		permission = v2.Permission_READ
+	case write:
+		permission = v2.Permission_WRITE
+	}
+	return &v2.MessageQueue{
+		Topic: echo(req.GetTopic()), Id: id, Permission: permission, AcceptMessageTypes: s.accepted(t),
+		Broker: &v2.Broker{Name: share.Name, Endpoints: req.GetEndpoints()},
+	}
+}
+
+// echo returns a checked topic of a request for an answer that repeats it many times: without an oversized namespace.
+func echo(topic *v2.Resource) *v2.Resource {
+	if proto.Size(topic) > 1<<10 {
+		return &v2.Resource{Name: topic.GetName()}
+	}
+	return topic
+}

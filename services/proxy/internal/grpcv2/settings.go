@@ -1,0 +1,155 @@
+package grpcv2
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"regexp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// maxTopics bounds the topics in the settings of one client.
+const maxTopics = 1024
+
+// fill completes the settings of a client with the server's values.
+func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) error {
+	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
+	defer cancel()
+	settings.Metric = &v2.Metric{}
+	switch pub, sub := settings.GetPublishing(), settings.GetSubscription(); {
+	case len(pub.GetTopics())+len(sub.GetSubscriptions()) > maxTopics:
+		return errdefs.Invalid("settings", "name more than %d topics", maxTopics).WithRemedy("use several clients")
+	case pub != nil:
+		pub.MaxBodySize, pub.ValidateMessageType = int32(s.o.MaxBody), s.o.CheckTypes
+		settings.BackoffPolicy = exponential(3, 10*time.Millisecond, time.Second, 2)
+		s.registerProducer(ctx, p, pub.GetTopics())
+		return nil
+	case sub != nil:
+		return s.fillConsumer(ctx, settings)
+	}
+	return errdefs.Invalid("settings", "have neither publishing nor subscription").WithRemedy("set one of them")
+}
+
+// registerProducer has a producer asked about those of its topics that may have transactions.
+func (s *Server) registerProducer(ctx context.Context, p *session, topics []*v2.Resource) {
+	for _, topic := range topics {
+		if checkTopic(topic.GetName()) != nil { // its sends say so; the other topics work
+			continue
+		}
+		t, err := s.cluster.Topic(ctx, topic.GetName())
+		if err != nil && !errors.Is(err, route.ErrNoTopic) ||
+			err == nil && slices.Contains(s.accepted(t), v2.MessageType_TRANSACTION) {
+			s.addProducer(p, topic.GetName(), false)
+		}
+	}
+}
+
+func (s *Server) fillConsumer(ctx context.Context, settings *v2.Settings) error {
+	sub := settings.GetSubscription()
+	name := sub.GetGroup().GetName()
+	if err := checkGroup(name); err != nil {
+		return errdefs.Invalid("settings.subscription.group", "%v", err)
+	}
+	// Defaults for a group that may exist could break its order. One that does not exist is refused at its receives.
+	group, err := s.cluster.Group(ctx, name)
+	pause := backoff.Backoff{Min: 100 * time.Millisecond, Max: time.Second}
+	for err != nil && !errors.Is(err, route.ErrNoGroup) {
+		if !pause.Wait(ctx) {
+			return err
+		}
+		group, err = s.cluster.Group(ctx, name)
+	}
+	if err == nil {
+		s.join(ctx, name, sub.GetSubscriptions())
+	}
+	sub.Fifo, sub.ReceiveBatchSize = new(group.GetConsumeMessageOrderly()), new(int32(maxBatch))
+	if settings.GetClientType() != v2.ClientType_SIMPLE_CONSUMER || sub.LongPollingTimeout == nil {
+		sub.LongPollingTimeout = durationpb.New(s.o.PushPolling)
+	}
+	version := cmp.Or(settings.GetUserAgent().GetVersion(), header(ctx, "x-mq-client-version"))
+	settings.BackoffPolicy = retryPolicy(group, languageOf(ctx, settings), version)
+	return nil
+}
+
+func languageOf(ctx context.Context, settings *v2.Settings) v2.Language {
+	name := header(ctx, "x-mq-language")
+	if name == "HTTP" {
+		name = "NODE_JS"
+	}
+	return cmp.Or(settings.GetUserAgent().GetLanguage(), v2.Language(v2.Language_value[name]))
+}
+
+// secondsAsMillis matches the versions of the Node client that take the seconds of a pause for milliseconds.
+var secondsAsMillis = regexp.MustCompile(`^1\.0\.[0-8]$`)
+
+// retryPolicy returns the policy of a group (nil: the defaults) in the form that a client knows: Python only has lists
+// of pauses, Node only exponential ones.
+func retryPolicy(group *config.Group, language v2.Language, version string) *v2.RetryPolicy {
+	attempts := int32(17)
+	if group != nil && group.RetryMaxTimes != nil {
+		if attempts = group.GetRetryMaxTimes() + 1; attempts <= 0 {
+			attempts = math.MaxInt32
+		}
+	}
+	pauses, factor := pausesOf(group.GetRetryPolicyJson())
+	first, longest := pauses[0], slices.Max(pauses)
+	switch {
+	case language == v2.Language_NODE_JS:
+		factor = cmp.Or(factor, math.Pow(float64(longest)/float64(first), 1/float64(max(1, len(pauses)-1))))
+		if secondsAsMillis.MatchString(version) {
+			first, longest = 1000*first, 1000*longest
+		}
+	case language == v2.Language_PYTHON || factor == 0:
+		list := &v2.CustomizedBackoff{}
+		for _, d := range pauses {
+			list.Next = append(list.Next, durationpb.New(d))
+		}
+		return &v2.RetryPolicy{MaxAttempts: attempts, Strategy: &v2.RetryPolicy_CustomizedBackoff{CustomizedBackoff: list}}
+	}
+	return exponential(attempts, first, longest, factor)
+}
+
+func exponential(attempts int32, first, longest time.Duration, factor float64) *v2.RetryPolicy {
+	return &v2.RetryPolicy{MaxAttempts: attempts, Strategy: &v2.RetryPolicy_ExponentialBackoff{
+		ExponentialBackoff: &v2.ExponentialBackoff{
+			Initial: durationpb.New(first), Max: durationpb.New(longest), Multiplier: float32(factor),
+		},
+	}}
+}
+
+// pausesOf reads RocketMQ's groupRetryPolicy. It returns at least one pause, and their factor if they are exponential.
+func pausesOf(text string) (pauses []time.Duration, factor float64) {
+	var policy struct { // times are milliseconds
+		Type                   string
+		CustomizedRetryPolicy  struct{ Next []float64 }
+		ExponentialRetryPolicy struct{ Initial, Max, Multiplier float64 }
+	}
+	_ = json.Unmarshal([]byte(text), &policy) // what cannot be read has RocketMQ's default
+	list := policy.CustomizedRetryPolicy.Next
+	if e := policy.ExponentialRetryPolicy; policy.Type == "EXPONENTIAL" {
+		longest := cmp.Or(e.Max, 7200e3)
+		list, factor = []float64{min(cmp.Or(e.Initial, 5e3), longest)}, max(1, cmp.Or(e.Multiplier, 2))
+		for ms := list[0]; ms < longest && len(list) < 64; list = append(list, ms) {
+			ms = min(ms*factor, longest)
+		}
+	} else if len(list) == 0 {
+		for _, s := range []float64{1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200} {
+			list = append(list, 1000*s)
+		}
+	}
+	for _, ms := range list { // a client would repeat a nack with a longer time without end
+		pauses = append(pauses, time.Duration(min(max(ms, 1), float64(maxInvisible.Milliseconds())))*time.Millisecond)
+	}
+	return pauses, factor
+}

@@ -1,0 +1,124 @@
+package grpcv2
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"go.opentelemetry.io/otel/trace"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// receipt is a receipt handle: BROKER/HANDLE, and /TRACEPARENT of the delivery where its trace is recorded.
+type receipt struct {
+	broker      *route.Broker
+	handle      string // the coordinator's
+	traceParent string
+}
+
+func (r receipt) String() string {
+	return strings.TrimSuffix(qualify(r.broker, r.handle+"/"+r.traceParent), "/")
+}
+
+func (s *Server) parseReceipt(text string) (r receipt, err error) {
+	r.broker, text, err = s.resolve(text, "receipt handle", v2.Code_INVALID_RECEIPT_HANDLE)
+	r.handle, r.traceParent, _ = strings.Cut(text, "/")
+	return r, err
+}
+
+// AckMessage finishes messages. One that is finished already is OK.
+func (s *Server) AckMessage(ctx context.Context, req *v2.AckMessageRequest) (*v2.AckMessageResponse, error) {
+	resp := &v2.AckMessageResponse{}
+	resp.Status = s.call(ctx, "AckMessage", func(ctx context.Context) error {
+		sub, err := subscriptionOf(req.GetGroup(), req.GetTopic())
+		if n := len(req.GetEntries()); err != nil || n == 0 || n > maxEntries {
+			return cmp.Or(err, refuse(v2.Code_BAD_REQUEST, "the request has %d entries; send 1 to %d", n, maxEntries))
+		}
+		resp.Entries = s.acknowledge(ctx, sub, req.GetEntries())
+		return overall(resp.GetEntries())
+	})
+	return resp, nil
+}
+
+func (s *Server) acknowledge(
+	ctx context.Context, sub subscription, entries []*v2.AckMessageEntry,
+) []*v2.AckMessageResultEntry {
+	results, spans := make([]*v2.AckMessageResultEntry, len(entries)), make([]trace.Span, len(entries))
+	handles, places := map[*route.Broker][]string{}, map[*route.Broker][]int{}
+	for i, e := range entries {
+		r, err := s.parseReceipt(e.GetReceiptHandle())
+		results[i] = &v2.AckMessageResultEntry{
+			MessageId: e.GetMessageId(), ReceiptHandle: e.GetReceiptHandle(), Status: statusOf(err),
+		}
+		if err == nil {
+			handles[r.broker], places[r.broker] = append(handles[r.broker], r.handle), append(places[r.broker], i)
+			spans[i] = s.startStep(ctx, r.traceParent, "ack", sub, e.GetMessageId())
+		}
+	}
+	for b := range handles {
+		for n, err := range b.Coordinator.Ack(ctx, sub.group, sub.topic, handles[b]...) {
+			i := places[b][n]
+			results[i].Status = statusOf(err)
+			endSpan(spans[i], results[i].GetStatus())
+			s.acknowledged.Add(instrument.OneIf(err == nil))
+		}
+	}
+	return results
+}
+
+type settleRequest interface {
+	GetGroup() *v2.Resource
+	GetTopic() *v2.Resource
+	GetReceiptHandle() string
+	GetMessageId() string
+}
+
+// settle answers a call about one received message.
+func (s *Server) settle(
+	ctx context.Context, method, step string, req settleRequest, f func(context.Context, subscription, receipt) error,
+) *v2.Status {
+	return s.call(ctx, method, func(ctx context.Context) error {
+		sub, err := subscriptionOf(req.GetGroup(), req.GetTopic())
+		if err != nil {
+			return err
+		}
+		r, err := s.parseReceipt(req.GetReceiptHandle())
+		if err != nil {
+			return err
+		}
+		span := s.startStep(ctx, r.traceParent, step, sub, req.GetMessageId())
+		err = f(ctx, sub, r)
+		endSpan(span, statusOf(err))
+		return err
+	})
+}
+
+// ChangeInvisibleDuration sets when a message is delivered again. The handle stays the same, and is in every answer:
+// clients replace theirs before they look at the status.
+func (s *Server) ChangeInvisibleDuration(
+	ctx context.Context, req *v2.ChangeInvisibleDurationRequest,
+) (*v2.ChangeInvisibleDurationResponse, error) {
+	change := func(ctx context.Context, sub subscription, r receipt) error {
+		d := req.GetInvisibleDuration()
+		if err := checkInvisible(d, 0); err != nil {
+			return err
+		}
+		return r.broker.Coordinator.ChangeInvisible(ctx, sub.group, sub.topic, r.handle, d.AsDuration())
+	}
+	status := s.settle(ctx, "ChangeInvisibleDuration", "postpone", req, change)
+	return &v2.ChangeInvisibleDurationResponse{Status: status, ReceiptHandle: req.GetReceiptHandle()}, nil
+}
+
+// ForwardMessageToDeadLetterQueue moves a message to the dead letters of its group.
+func (s *Server) ForwardMessageToDeadLetterQueue(
+	ctx context.Context, req *v2.ForwardMessageToDeadLetterQueueRequest,
+) (*v2.ForwardMessageToDeadLetterQueueResponse, error) {
+	const method = "ForwardMessageToDeadLetterQueue"
+	status := s.settle(ctx, method, "dead-letter", req, func(ctx context.Context, sub subscription, r receipt) error {
+		return r.broker.Coordinator.DeadLetter(ctx, sub.group, sub.topic, r.handle)
+	})
+	return &v2.ForwardMessageToDeadLetterQueueResponse{Status: status}, nil
+}

@@ -1,0 +1,106 @@
+package grpcv2
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+const (
+	// settingsTimeout bounds the lookups for one answer: Java's start fails after about 6 s.
+	settingsTimeout = 4 * time.Second
+	// The Node client misses settings that come before its last route, and then hangs. It gets them again after
+	// firstRepeat, and after pauses that double up to lastRepeat.
+	firstRepeat = 250 * time.Millisecond
+	lastRepeat  = 8 * time.Second
+)
+
+// session is an open Telemetry stream.
+type session struct {
+	id, namespace string
+	checks        chan *v2.RecoverOrphanedTransactionCommand
+	topics        map[string]*checkedTopic // nil after its end
+}
+
+// Telemetry answers the settings of a client and sends it checks. When the proxy stops, the stream ends with OK, and
+// the client opens one at another proxy.
+func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
+	ctx := route.Untraced(stream.Context())
+	if err := checkClientID(ctx); err != nil {
+		return errdefs.Invalid("x-mq-client-id", "%v", err)
+	}
+	if err := stream.SendHeader(nil); err != nil { // the Rust client waits for it
+		return err
+	}
+	p := &session{
+		id: clientID(ctx), namespace: strings.ToValidUTF8(header(ctx, "x-mq-namespace"), ""),
+		checks: make(chan *v2.RecoverOrphanedTransactionCommand), topics: map[string]*checkedTopic{},
+	}
+	s.sessions.Add(1)
+	defer s.sessions.Add(-1)
+	s.checks.clients.Store(p.id, p)
+	defer s.checks.remove(p)
+	if err := s.converse(context.WithoutCancel(ctx), stream, p); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+func (s *Server) converse(ctx context.Context, stream v2.MessagingService_TelemetryServer, p *session) (err error) {
+	asked, over := make(chan *v2.Settings), make(chan struct{})
+	defer close(over)
+	go readSettings(stream, asked, over) // ends with the stream, which ends when the handler has returned
+	var answer *v2.Settings
+	var repeat, grace <-chan time.Time
+	stopping := stream.Context().Done()
+	for pause := firstRepeat; err == nil; {
+		select {
+		case <-stopping:
+			if answer != nil {
+				return nil
+			}
+			stopping, grace = nil, time.After(time.Second) // without its first answer a client fails to start
+			continue
+		case <-grace:
+			return nil
+		case check := <-p.checks:
+			err = stream.Send(&v2.TelemetryCommand{
+				Status:  statusOK,
+				Command: &v2.TelemetryCommand_RecoverOrphanedTransactionCommand{RecoverOrphanedTransactionCommand: check},
+			})
+			continue
+		case answer = <-asked:
+			if answer == nil {
+				return nil
+			}
+			if err := s.fill(ctx, p, answer); err != nil {
+				return err
+			}
+		case <-repeat:
+			pause *= 2
+		}
+		if pause <= lastRepeat && languageOf(ctx, answer) == v2.Language_NODE_JS {
+			repeat = time.After(pause)
+		}
+		err = stream.Send(&v2.TelemetryCommand{Status: statusOK, Command: &v2.TelemetryCommand_Settings{Settings: answer}})
+	}
+	return err
+}
+
+// readSettings passes on the settings of a stream. Its other messages answer commands that the proxy never sends.
+func readSettings(stream v2.MessagingService_TelemetryServer, to chan<- *v2.Settings, over <-chan struct{}) {
+	defer close(to)
+	for command, err := stream.Recv(); err == nil; command, err = stream.Recv() {
+		if settings := command.GetSettings(); settings != nil {
+			select {
+			case to <- settings:
+			case <-over:
+				return
+			}
+		}
+	}
+}

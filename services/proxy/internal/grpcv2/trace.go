@@ -1,0 +1,77 @@
+package grpcv2
+
+import (
+	"context"
+	"fmt"
+
+	"go.opentelemetry.io/otel/attribute"
+	otelcodes "go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// withParent returns ctx with the span that a W3C traceparent names as the parent, if it names one.
+func withParent(ctx context.Context, traceParent string) context.Context {
+	if traceParent == "" {
+		return ctx
+	}
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{propTraceParent: traceParent})
+}
+
+// startCall starts the span of a call, below the header traceparent or else the parent in ctx. Without either, only a
+// send begins a trace: polls and heartbeats would outnumber the messages. The span is nil where there is none.
+func (s *Server) startCall(ctx context.Context, method string) (context.Context, trace.Span) {
+	if s.o.Tracer == nil {
+		return ctx, nil
+	}
+	ctx = withParent(ctx, header(ctx, propTraceParent))
+	if method != "SendMessage" && !trace.SpanContextFromContext(ctx).IsValid() {
+		return route.Untraced(ctx), nil
+	}
+	name := v2.MessagingService_ServiceDesc.ServiceName + "/" + method
+	return s.o.Tracer.Start(ctx, name, trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(
+		attribute.String("rpc.method", name), attribute.String("messaging.client.id", clientID(ctx))))
+}
+
+// startStep starts a span in the trace of a message, linked to the call; nil unless that trace is recorded.
+func (s *Server) startStep(ctx context.Context, traceParent, step string, sub subscription, id string) trace.Span {
+	if s.o.Tracer == nil {
+		return nil
+	}
+	parent := withParent(context.Background(), traceParent)
+	if !trace.SpanContextFromContext(parent).IsSampled() {
+		return nil
+	}
+	_, span := s.o.Tracer.Start(parent, step+" "+sub.topic, trace.WithSpanKind(trace.SpanKindConsumer),
+		trace.WithAttributes(
+			attribute.String("messaging.system", "rocketmq"), attribute.String("messaging.operation.name", step),
+			attribute.String("messaging.destination.name", sub.topic), attribute.String("messaging.message.id", id),
+			attribute.String("messaging.consumer.group.name", sub.group),
+			attribute.String("messaging.client.id", clientID(ctx))))
+	if link := trace.LinkFromContext(ctx); link.SpanContext.IsSampled() {
+		span.AddLink(link)
+	}
+	return span
+}
+
+// traceParentOf names a span of startStep; empty for nil.
+func traceParentOf(span trace.Span) string {
+	if span == nil {
+		return ""
+	}
+	return fmt.Sprintf("00-%s-%s-01", span.SpanContext().TraceID(), span.SpanContext().SpanID())
+}
+
+func endSpan(span trace.Span, status *v2.Status) {
+	if span == nil {
+		return
+	}
+	if failed(status) {
+		span.SetAttributes(attribute.String("error.type", status.GetCode().String()))
+		span.SetStatus(otelcodes.Error, status.GetMessage())
+	}
+	span.End()
+}

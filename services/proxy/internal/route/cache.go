@@ -1,0 +1,129 @@
+package route
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+const (
+	// refreshAge is the age from which the use of an entry starts a lookup in the background.
+	refreshAge = time.Second
+	// staleAge is the age from which the user of an entry waits for that lookup.
+	staleAge = 5 * time.Second
+	// lookupPatience is how long a lookup holds up callers who can do without it.
+	lookupPatience = 500 * time.Millisecond
+	lookupTimeout  = 5 * time.Second
+	// sweepEvery new names, those that are not in the table are forgotten.
+	sweepEvery = 16 << 10
+)
+
+var errNoAnswer = errdefs.New(errdefs.Unavailable, "TABLES_UNKNOWN", "config sync has not answered").
+	WithRemedy("check `configsyncs` of the proxy and `tandemctl config status`")
+
+// cache has the entries of one table that were asked for.
+type cache[E any] struct {
+	fetch func(ctx context.Context, name string) (*E, error)
+	spawn func(func(context.Context))
+
+	mu      sync.Mutex
+	entries map[string]cached[E]
+	added   int
+}
+
+type cached[E any] struct {
+	value   *E        // nil: not in the table, or not known
+	known   bool      // a lookup has succeeded
+	err     error     // of the last lookup
+	at      time.Time // when that began
+	running *lookup
+}
+
+type lookup struct {
+	began time.Time
+	done  chan struct{}
+}
+
+// peek returns what is known of a name. If that is older than maxAge, a lookup is running.
+func (c *cache[E]) peek(name string, now time.Time, maxAge time.Duration) cached[E] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e, there := c.entries[name]
+	if e.running != nil || there && maxAge > 0 && now.Sub(e.at) < maxAge {
+		return e
+	}
+	if c.entries == nil {
+		c.entries = map[string]cached[E]{}
+	}
+	if !there {
+		if c.added++; c.added%sweepEvery == 0 {
+			maps.DeleteFunc(c.entries, func(_ string, e cached[E]) bool { return e.value == nil && e.running == nil })
+		}
+	}
+	e.running = &lookup{began: now, done: make(chan struct{})}
+	c.entries[name] = e
+	c.spawn(func(ctx context.Context) { c.refresh(ctx, name) })
+	return e
+}
+
+func (c *cache[E]) refresh(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	value, err := c.fetch(ctx, name)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[name]
+	if err == nil || errdefs.ClassOf(err) == errdefs.NotFound {
+		e.value, e.known, err = value, true, nil
+	}
+	close(e.running.done)
+	e.err, e.at, e.running = err, e.running.began, nil
+	c.entries[name] = e
+}
+
+// await returns the entry once its lookup has ended or has taken that long, or ctx has ended.
+func (c *cache[E]) await(ctx context.Context, name string, l *lookup, patience time.Duration) cached[E] {
+	select {
+	case <-l.done:
+	case <-time.After(time.Until(l.began.Add(patience))):
+	case <-ctx.Done():
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[name]
+}
+
+// freshness is what a caller asks of the cache.
+type freshness uint8
+
+const (
+	recent  freshness = iota // what is cached, unless it is stale
+	current                  // a new lookup, unless it is slow or the last one has failed
+	certain                  // a new lookup, however long it takes
+)
+
+// get returns the entry, nil if the table has none, and an error if that is not known.
+func (c *cache[E]) get(ctx context.Context, name string, f freshness) (*E, error) {
+	now, maxAge, patience := time.Now(), time.Duration(0), lookupPatience
+	switch f {
+	case recent:
+		maxAge = refreshAge
+	case certain:
+		patience = lookupTimeout
+	case current:
+	}
+	e := c.peek(name, now, maxAge)
+	if l := e.running; l != nil && (f == certain || e.err == nil && (f == current || now.Sub(e.at) > staleAge)) {
+		e = c.await(ctx, name, l, patience)
+		if f != recent && e.err == nil && e.at.Equal(l.began) && l.began.Before(now) { // may have missed a change
+			e = c.await(ctx, name, c.peek(name, time.Now(), 0).running, patience)
+		}
+	}
+	if !e.known {
+		return nil, errNoAnswer.Wrap(e.err)
+	}
+	return e.value, nil
+}

@@ -1,0 +1,221 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+const (
+	probeEvery   = time.Second
+	probeTimeout = 4 * time.Second
+	// avoidFor is how long a broker group that has failed a send gets none that another group can take.
+	avoidFor = 3 * time.Second
+)
+
+// Addresses are the nodes of one broker group.
+type Addresses struct {
+	Name                  string
+	Storages, ConfigSyncs []string
+}
+
+// Options describe the cluster.
+type Options struct {
+	// Brokers are sorted by name: their order decides the queue of an ordering key.
+	Brokers    []Addresses
+	TLS        grpcx.TLS
+	MaxMessage int // bytes of a gRPC message
+	// CreateTopics and CreateGroups add unknown names to the tables; a topic gets Queues queues in each broker group.
+	CreateTopics, CreateGroups bool
+	Queues                     int32
+
+	Log    *slog.Logger
+	Tracer trace.TracerProvider
+	Meter  metric.Meter
+}
+
+// Broker is a broker group: a master, its slaves, and their config sync nodes.
+type Broker struct {
+	Name string
+	// Producer waits for a master, and stores a message at most once.
+	Producer *client.Producer
+	// Coordinator receives and acknowledges for consumer groups.
+	Coordinator *coordinator.Client
+
+	storage   *client.Client
+	tables    *config.Client
+	resending *client.Producer // waits for a master, and sends again if the outcome is unknown
+	hasty     *client.Producer // fails at once without a master
+	topics    cache[config.Topic]
+	groups    cache[config.Group]
+
+	up       atomic.Bool
+	failedAt atomic.Pointer[time.Time] // the last send that failed
+}
+
+// Up reports whether the group had a writable master when it was last polled.
+func (b *Broker) Up() bool { return b.up.Load() }
+
+// Cluster is all broker groups. Its methods may be called concurrently.
+type Cluster struct {
+	o        Options
+	brokers  []*Broker
+	reached  atomic.Bool
+	turns    [256]atomic.Uint32 // by the hash of a topic
+	rerouted metric.Int64Counter
+
+	spawn func(func(context.Context))
+	stop  func()
+}
+
+// New makes the clients of all broker groups; they connect when they are first used.
+func New(ctx context.Context, o Options) (*Cluster, error) {
+	var lookups sync.WaitGroup
+	background, cancel := context.WithCancel(Untraced(context.WithoutCancel(ctx)))
+	c := &Cluster{
+		o:     o,
+		spawn: func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
+		stop:  func() { cancel(); lookups.Wait() },
+	}
+	for _, a := range o.Brokers {
+		b, err := c.dial(ctx, a)
+		if err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+		c.brokers = append(c.brokers, b)
+	}
+	set := instrument.New(o.Meter)
+	c.rerouted = set.Counter("proxy.sends.rerouted", "{call}", "Sends that a broker group failed and another one got")
+	set.Gauges("proxy.broker.up", "", "1 if the broker group has a writable master", func(see instrument.Observe) {
+		for _, b := range c.brokers {
+			see(instrument.OneIf(b.Up()), attribute.String("broker", b.Name))
+		}
+	})
+	set.LogErr(o.Log)
+	return c, nil
+}
+
+func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
+	var logged atomic.Int64 // the second of the last line
+	o := coordinator.Options{
+		Storage: client.Options{Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer},
+		Config:  config.Options{Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer},
+		OnError: func(err error) {
+			if now := time.Now().Unix(); logged.Swap(now) != now {
+				c.o.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))
+			}
+		},
+	}
+	storage, err := client.Dial(ctx, o.Storage)
+	if err != nil {
+		return nil, err
+	}
+	tables, err := config.Dial(o.Config)
+	if err != nil {
+		return nil, errors.Join(err, storage.Close())
+	}
+	groups, err := coordinator.Dial(o)
+	if err != nil {
+		return nil, errors.Join(err, storage.Close(), tables.Close())
+	}
+	return &Broker{
+		Name: a.Name, Coordinator: groups, storage: storage, tables: tables,
+		Producer:  storage.Producer(client.ProducerOptions{}),
+		resending: storage.Producer(client.ProducerOptions{Resend: true}),
+		hasty:     storage.Producer(client.ProducerOptions{RetryFor: -1}),
+		topics:    cache[config.Topic]{fetch: tables.Topics().Get, spawn: c.spawn},
+		groups:    cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
+	}, nil
+}
+
+// Untraced returns a context whose calls begin no trace, here or in the services that answer them.
+func Untraced(ctx context.Context) context.Context {
+	parent := trace.SpanContextConfig{TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{7: 1}}
+	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(parent))
+}
+
+// Close ends the lookups and closes all connections.
+func (c *Cluster) Close() (err error) {
+	c.stop()
+	for _, b := range c.brokers {
+		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.tables.Close())
+	}
+	return err
+}
+
+// Brokers returns all broker groups. The caller must not change the list.
+func (c *Cluster) Brokers() []*Broker { return c.brokers }
+
+// Broker returns the broker group of that name, or nil.
+func (c *Cluster) Broker(name string) *Broker {
+	for _, b := range c.brokers {
+		if b.Name == name {
+			return b
+		}
+	}
+	return nil
+}
+
+var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").
+	WithRemedy("check `storages` of the proxy and `tandemctl status`")
+
+// Ready fails until a master was reached. A later outage does not count: it would take all proxies out of their
+// balancer at once, and clients would lose their connections for a failover.
+func (c *Cluster) Ready(context.Context) error {
+	if !c.reached.Load() {
+		return errNotReady
+	}
+	return nil
+}
+
+// Run polls the broker groups until ctx ends.
+func (c *Cluster) Run(ctx context.Context) error {
+	var all sync.WaitGroup
+	for _, b := range c.brokers {
+		all.Go(func() { c.poll(Untraced(ctx), b) })
+	}
+	all.Wait()
+	return nil
+}
+
+func (c *Cluster) poll(ctx context.Context, b *Broker) {
+	log, last := c.o.Log.With(slog.String("broker", b.Name)), "?"
+	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: probeEvery}
+	for {
+		probe, cancel := context.WithTimeout(ctx, probeTimeout)
+		master, err := b.storage.FindMaster(probe)
+		if cancel(); ctx.Err() != nil {
+			return
+		}
+		b.up.Store(err == nil)
+		changed := master != last
+		if last = master; err != nil {
+			if changed {
+				log.Warn("the broker group has no writable master", slog.Any("error", err))
+			}
+			pause.Wait(ctx)
+			continue
+		}
+		if c.reached.Store(true); changed {
+			log.Info("master found", slog.String("address", master))
+		}
+		pause.Reset()
+		sleep.For(ctx, probeEvery)
+	}
+}

@@ -1,0 +1,182 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+	"unicode/utf16"
+
+	"github.com/cespare/xxhash/v2"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+var errNotWritable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic has no writable queue")
+
+// Batch is messages that are stored together, in one queue.
+type Batch struct {
+	Messages []*client.Message
+	// Key orders the messages with all others of that key; empty: no order.
+	Key string
+	// Once forbids a second copy, which neither a recall nor the end of the transaction would know of.
+	Once bool
+}
+
+// Send stores a batch and returns the broker group that answered last, with a result for each message.
+func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*client.Result, error) {
+	if batch.Key != "" && t.incomplete != nil { // the queue of a key depends on all queues
+		var err error
+		if t, err = c.find(ctx, t.Name, certain); err != nil || t.incomplete != nil {
+			return nil, nil, cmp.Or(err, t.incomplete)
+		}
+	}
+	if queues(t.Shares) == 0 {
+		return nil, nil, errNotWritable.With("topic", t.Name).
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", t.Name)
+	}
+	if batch.Key != "" {
+		b, queue := nth(t.Shares, keyQueue(batch.Key, queues(t.Shares)))
+		return b.put(ctx, b.patient(batch), queue, batch)
+	}
+	turn := c.turns[xxhash.Sum64String(t.Name)%uint64(len(c.turns))].Add(1)
+	for shares := usable(t.Shares); ; {
+		b, queue := nth(shares, int32(turn%uint32(queues(shares))))
+		if len(shares) == 1 {
+			return b.put(ctx, b.patient(batch), queue, batch)
+		}
+		results, again, err := b.try(ctx, queue, batch)
+		if !again {
+			return b, results, err
+		}
+		c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
+		shares = slices.DeleteFunc(shares, func(s Share) bool { return s.Broker == b })
+	}
+}
+
+// usable returns the writable shares of the broker groups that are in the best state. Several are a new list.
+func usable(all []Share) []Share {
+	if len(all) == 1 {
+		return all
+	}
+	best, highest := make([]Share, 0, len(all)), 0
+	for _, s := range all {
+		switch h := s.health(); {
+		case s.Writable == 0:
+		case h > highest:
+			best, highest = append(best[:0], s), h
+		case h == highest:
+			best = append(best, s)
+		}
+	}
+	return best
+}
+
+// health is 0 without a master, 1 shortly after a failed send, else 2.
+func (b *Broker) health() int {
+	switch at := b.failedAt.Load(); {
+	case !b.Up():
+		return 0
+	case at != nil && time.Since(*at) < avoidFor:
+		return 1
+	}
+	return 2
+}
+
+// try gives the broker group half of the time that is left, and reports whether another one should get the batch.
+func (b *Broker) try(ctx context.Context, queue int32, batch Batch) (results []*client.Result, again bool, err error) {
+	part := ctx
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		part, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	_, results, err = b.put(part, b.hasty, queue, batch)
+	stored := errors.Is(err, client.ErrOutcomeUnknown)
+	switch class := errdefs.ClassOf(err); {
+	case ctx.Err() != nil || class == errdefs.InvalidArgument:
+		return results, false, err
+	case class == errdefs.NotFound || class == errdefs.PermissionDenied: // the topic has just changed there
+		return nil, true, err
+	case err == nil:
+		status := results[0].GetStatus()
+		if status == client.StatusOK || status == client.StatusMessageIllegal {
+			return results, false, nil
+		}
+		stored = client.Stored(status)
+	}
+	b.failedAt.Store(new(time.Now()))
+	return results, !stored || !batch.Once, err
+}
+
+func (b *Broker) patient(batch Batch) *client.Producer {
+	if batch.Once {
+		return b.Producer
+	}
+	return b.resending
+}
+
+// A storage learns of a new topic shortly after config sync: so often, a put that it refuses is tried again.
+const (
+	newTopicTries = 20
+	newTopicPause = 50 * time.Millisecond
+)
+
+func (b *Broker) put(
+	ctx context.Context, p *client.Producer, queue int32, batch Batch,
+) (_ *Broker, results []*client.Result, err error) {
+	for _, m := range batch.Messages {
+		m.QueueId = &queue
+	}
+	for range newTopicTries {
+		if len(batch.Messages) > 1 {
+			results, err = p.PutBatch(ctx, batch.Messages)
+		} else {
+			results = make([]*client.Result, 1)
+			results[0], err = p.Put(ctx, batch.Messages[0])
+		}
+		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !sleep.For(ctx, newTopicPause) {
+			break
+		}
+	}
+	return b, results, err
+}
+
+// queues counts the writable queues.
+func queues(shares []Share) (n int32) {
+	for _, s := range shares {
+		n += s.Writable
+	}
+	return n
+}
+
+// nth returns one of the writable queues, counted across the shares.
+func nth(shares []Share, n int32) (*Broker, int32) {
+	for ; n >= shares[0].Writable; shares = shares[1:] {
+		n -= shares[0].Writable
+	}
+	return shares[0].Broker, n
+}
+
+// keyQueue chooses among n queues as RocketMQ's proxy does, by Guava's consistentHash of Java's hashCode of the key:
+// a key keeps its queue when a broker is taken over or given back.
+func keyQueue(key string, n int32) int32 {
+	var hash int32
+	for _, unit := range utf16.Encode([]rune(key)) {
+		hash = 31*hash + int32(unit)
+	}
+	state, queue := uint64(hash), int32(0)
+	for {
+		state = 2862933555777941757*state + 1
+		next := float64(queue+1) / (float64(int32(state>>33)+1) / (1 << 31))
+		if next < 0 || next >= float64(n) {
+			return queue
+		}
+		queue = int32(next)
+	}
+}

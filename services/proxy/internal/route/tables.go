@@ -1,0 +1,162 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// Errors of lookups.
+var (
+	ErrNoTopic = errdefs.New(errdefs.NotFound, "TOPIC_NOT_FOUND", "the topic does not exist")
+	ErrNoGroup = errdefs.New(errdefs.NotFound, "GROUP_NOT_FOUND", "the consumer group does not exist")
+)
+
+// Mixed is the type of a topic that takes messages of all types.
+const Mixed = "MIXED"
+
+const (
+	typeAttribute = "message.type"
+	permWrite     = 2
+	permRead      = 4
+)
+
+// Share is the queues that a topic has in one broker group.
+type Share struct {
+	*Broker
+	// Readable and Writable count the queues, from 0 on, that permit it.
+	Readable, Writable int32
+}
+
+// Topic is a topic across the broker groups that have it.
+type Topic struct {
+	Name string
+	// Type is the attribute message.type in the first of them, in upper case; NORMAL where there is none.
+	Type   string
+	Shares []Share
+
+	incomplete error // why it is not known whether another broker group has the topic
+}
+
+// Topic returns a topic as it was a moment ago. Only an unknown one waits for the tables.
+func (c *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
+	return c.find(ctx, name, recent)
+}
+
+// Route returns a topic as it is now, and creates it where the options say so.
+func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
+	t, err := c.find(ctx, name, current)
+	if !errors.Is(err, ErrNoTopic) || !c.o.CreateTopics || ofGroup(name) {
+		return t, err
+	}
+	topic := &config.Topic{
+		Name: name, ReadQueues: c.o.Queues, WriteQueues: c.o.Queues, Attributes: map[string]string{typeAttribute: Mixed},
+	}
+	for _, b := range c.brokers {
+		if _, err := b.tables.Topics().Create(ctx, topic, nil); !created(err) {
+			return t, err
+		}
+	}
+	return c.find(ctx, name, certain)
+}
+
+func created(err error) bool { return err == nil || errdefs.ClassOf(err) == errdefs.AlreadyExists }
+
+// ofGroup reports whether a topic has the retries or the dead letters of a consumer group.
+func ofGroup(topic string) bool {
+	return strings.HasPrefix(topic, rocketmq.RetryPrefix) || strings.HasPrefix(topic, rocketmq.DeadLetterPrefix)
+}
+
+func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, error) {
+	t := Topic{Name: name, Shares: make([]Share, 0, len(c.brokers))}
+	for _, b := range c.brokers {
+		e, err := b.topics.get(ctx, name, f)
+		if err != nil {
+			t.incomplete = errdefs.As(err).With("broker", b.Name)
+		}
+		if e == nil {
+			continue
+		}
+		s := Share{Broker: b}
+		if e.GetPerm()&permRead != 0 {
+			s.Readable = e.GetReadQueues()
+		}
+		if e.GetPerm()&permWrite != 0 {
+			s.Writable = e.GetWriteQueues()
+		}
+		t.Shares, t.Type = append(t.Shares, s), cmp.Or(t.Type, typeOf(e))
+	}
+	switch {
+	case len(t.Shares) > 0:
+		return t, nil
+	case f != certain:
+		return c.find(ctx, name, certain)
+	case t.incomplete != nil:
+		return t, t.incomplete
+	case strings.HasPrefix(name, rocketmq.DeadLetterPrefix):
+		return t, ErrNoTopic.With("topic", name).
+			WithRemedy("it is created with the first dead letter, or by `tandemctl topic create %s --queues 1`", name)
+	}
+	return t, ErrNoTopic.With("topic", name).
+		WithRemedy("create it: `tandemctl topic create %s`; or set autoCreateTopicEnable of the proxy", name)
+}
+
+func typeOf(t *config.Topic) string {
+	switch kind := strings.ToUpper(t.GetAttributes()[typeAttribute]); {
+	case ofGroup(t.GetName()):
+		return Mixed
+	case kind == "" || kind == "UNSPECIFIED":
+		return "NORMAL"
+	default:
+		return kind
+	}
+}
+
+// Group returns the current settings of a consumer group in the first broker group that has it. Where none has, and
+// the options let the first receive create it, the settings are nil, which means the defaults.
+func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error) {
+	var unknown []error
+	for _, f := range []freshness{current, certain} {
+		unknown = unknown[:0]
+		for _, b := range c.brokers {
+			if f == certain && !b.Up() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
+				continue
+			}
+			g, err := b.groups.get(ctx, name, f)
+			if g != nil {
+				return g, nil
+			}
+			unknown = append(unknown, err)
+		}
+	}
+	if err := errors.Join(unknown...); err != nil || c.o.CreateGroups {
+		return nil, err
+	}
+	return nil, ErrNoGroup.With("group", name).
+		WithRemedy("create it: `tandemctl group create %s`; or set autoCreateSubscriptionGroup of the proxy", name)
+}
+
+// GroupAt returns a consumer group as one broker group has it. One that is missing there is created, with the settings
+// that it has in another broker group, so that it is ordered in all of them or in none.
+func (c *Cluster) GroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
+	g, err := b.groups.get(ctx, name, recent)
+	if g == nil {
+		g, err = b.groups.get(ctx, name, certain)
+	}
+	if g != nil || err != nil {
+		return g, err
+	}
+	if g, err = c.Group(ctx, name); err != nil {
+		return nil, err
+	}
+	if _, err := b.tables.Groups().Create(ctx, cmp.Or(g, &config.Group{Name: name}), nil); !created(err) {
+		return nil, err
+	}
+	return b.groups.get(ctx, name, certain)
+}
