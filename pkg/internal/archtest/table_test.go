@@ -46,7 +46,7 @@ func table() map[string]string {
 		"pkg/service/servicetest":          "service spawn telemetry testkit",
 		"pkg/client":                       "client/internal/nodes client/internal/attempt client/internal/share client/internal/stream client/internal/watchdog grpcx gen sleep",
 		"pkg/client/config":                "client/internal/nodes client/internal/attempt client/internal/watchdog grpcx gen",
-		"pkg/client/consumer":              "client client/config client/internal/nodes sleep",
+		"pkg/client/consumer":              "client client/config client/coordinator client/internal/nodes sleep",
 		"pkg/client/ledger":                "client/internal/nodes client/internal/attempt client/internal/group client/internal/share client/internal/stream client/internal/watchdog grpcx gen sleep",
 		"pkg/client/internal/group":        "client/internal/nodes client/internal/share grpcx gen",
 		"pkg/client/internal/nodes":        "client/internal/share grpcx gen sleep",
