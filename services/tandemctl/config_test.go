@@ -36,7 +36,7 @@ func TestTopic(t *testing.T) {
 	configCtl(t, g, "", "topic", "update", "new", "--create", "--sys-flag", "1").want(t, exitOK,
 		"TOPIC  READ QUEUES  WRITE QUEUES  PERM  FILTER       ORDER  ATTRIBUTES\nnew    0            0             -     UNSPECIFIED  no     -\n",
 		"  -> kept for RocketMQ, nothing in Tandem obeys it: --sys-flag\n")
-	if r := configCtl(t, g, "", "topic", "update", "later", "--create", "--attribute", "message.type=DELAY"); r.code != exitOK || !strings.Contains(r.err, "refuses delayed") {
+	if r := configCtl(t, g, "", "topic", "update", "later", "--create", "--attribute", "message.type=DELAY"); r.code != exitOK || !strings.Contains(r.err, "clients of the proxy") {
 		t.Errorf("%+v", r)
 	}
 	configCtl(t, g, "", "topic", "delete", "later", "--yes")
@@ -88,12 +88,12 @@ func TestGroup(t *testing.T) {
 	const header = "GROUP    CONSUMES  BROADCAST  ORDERLY  RETRY QUEUES  RETRIES  TIMEOUT  BROKER  ATTRIBUTES\n"
 	configCtl(t, g, "", "group", "create", "billing", "--retry-max-times", "5", "--orderly").want(t, exitOK,
 		header+"billing  yes       no         yes      0             5        0m       0       -\n",
-		"  -> kept for RocketMQ, nothing in Tandem obeys it: --orderly, --retry-max-times\n")
+		"")
 	configCtl(t, g, "", "group", "update", "billing", "--consume-enable").want(t, exitOK,
 		header+"billing  yes       no         yes      0             5        0m       0       -\n", "")
 	configCtl(t, g, "", "group", "update", "billing", "--consume-enable=false", "--orderly=false", "--consume-timeout", "3", "--attribute", "a=b").want(t, exitOK,
 		header+"billing  no        no         no       0             5        3m       0       a=b\n",
-		"  -> kept for RocketMQ, nothing in Tandem obeys it: --orderly, --consume-timeout, --attribute\n")
+		"")
 	configCtl(t, g, "", "group", "get", "billing").want(t, exitOK, header+"billing  no        no         no       0             5        3m       0       a=b\n", "")
 	configCtl(t, g, "", "group", "update", "other", "--create", "--retry-queues", "2", "--from-min=false", "--broadcast", "--notify", "--broker-id", "1",
 		"--slow-broker-id", "2", "--sys-flag", "1", "--retry-policy", "{}")

@@ -28,14 +28,20 @@ type readFlags struct {
 
 func (f *readFlags) register(cmd *cobra.Command, from, maxUsage string, maxDefault int) {
 	fs := cmd.Flags()
-	fs.StringVarP(&f.topic, "topic", "t", "", "topic")
+	f.registerOutput(cmd, maxUsage, maxDefault)
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues of the topic")
 	fs.StringVar(&f.from, "from", from, "queue `offset` to begin with: first, last, next, a number, or -N for the last N")
+	_ = cmd.RegisterFlagCompletionFunc("from", cobra.FixedCompletions([]string{"first", "last", "next"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+}
+
+// registerOutput adds the flags that do not name a position.
+func (f *readFlags) registerOutput(cmd *cobra.Command, maxUsage string, maxDefault int) {
+	fs := cmd.Flags()
+	fs.StringVarP(&f.topic, "topic", "t", "", "topic")
 	fs.StringVar(&f.filter, "filter", "", "tag `expression`: * or tags joined by ||")
 	fs.IntVar(&f.max, "max", maxDefault, maxUsage)
 	fs.BoolVar(&f.raw, "raw", false, "only the bodies, one a line")
 	fs.BoolVar(&f.full, "full", false, "do not shorten bodies")
-	_ = cmd.RegisterFlagCompletionFunc("from", cobra.FixedCompletions([]string{"first", "last", "next"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 }
 
 func (f *readFlags) check() error {

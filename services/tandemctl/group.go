@@ -24,7 +24,7 @@ func (a *app) groupCommand() *cobra.Command {
 		question: func(g *config.Group) string { return "Delete the group " + g.GetName() + "?" },
 	}
 	cmd.AddCommand(
-		k.list("  tandemctl group list --prefix bill"), k.get(),
+		k.list("  tandemctl group list --prefix bill"), k.get(), a.membersCommand(),
 		k.create("  tandemctl group create billing --consume-enable=false"),
 		k.update("  tandemctl group update billing --consume-enable=false"),
 		k.remove("Remove a group; its offsets stay"),
@@ -68,10 +68,12 @@ func (f *groupFlags) register(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
 }
 
-const groupObeys = "Tandem's consumers get nothing while --consume-enable is false. All other settings are kept for RocketMQ; nothing in Tandem obeys them."
+const groupObeys = "Tandem's consumers get nothing while --consume-enable is false. Those that share messages,\n" +
+	"as the proxy's do, also obey --orderly, --retry-max-times, --consume-timeout and the attribute consume.from\n" +
+	"(earliest or latest); the proxy's also --retry-policy. All other settings are only kept for RocketMQ."
 
 // groupKept are the flags of settings that nothing in Tandem obeys.
-const groupKept = "from-min broadcast notify orderly retry-queues retry-max-times consume-timeout sys-flag broker-id slow-broker-id retry-policy attribute"
+const groupKept = "from-min broadcast notify retry-queues sys-flag broker-id slow-broker-id"
 
 // adviseKept says which of the flags, one word each, were given.
 func (a *app) adviseKept(cmd *cobra.Command, flags string) {

@@ -52,6 +52,9 @@ func fakeStorage(how string) int {
 	if strings.HasSuffix(*name, "configsync.yaml") {
 		return fakeConfigSync(b)
 	}
+	if strings.HasSuffix(*name, "proxy.yaml") {
+		return fakeProxy(b)
+	}
 	var c nodeConfig
 	if err := yaml.UnmarshalWithOptions(b, &c, yaml.Strict()); err != nil {
 		fmt.Fprintln(os.Stderr, err)

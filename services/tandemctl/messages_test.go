@@ -203,7 +203,7 @@ func TestGet(t *testing.T) {
 	ctl(t, s.Addr(), "", "get", "--topic", "dmeo").want(t, exitFailed, "",
 		"tandemctl: there is no message of topic \"dmeo\"\n  -> did you mean \"demo\"? `tandemctl queues` lists all\n")
 	ctl(t, s.Addr(), "", "get", "--offset", "6", "-o", "json").want(t, exitOK,
-		`{"message":{"topic":"demo","queueId":1,"body":"Ym9keSAx","properties":{},"tag":"t1","keys":[],"flag":0,"bornTimestamp":"0","sysFlag":0},`+
+		`{"message":{"topic":"demo","queueId":1,"body":"Ym9keSAx","properties":{},"tag":"t1","keys":[],"flag":0,"bornTimestamp":"0","sysFlag":0,"reconsumeTimes":0,"bornHost":""},`+
 			`"offset":"6","size":6,"queueOffset":"0","storeTimestamp":"1700000000000","bornHost":"127.0.0.1:5000","storeHost":"127.0.0.1:10911",`+
 			`"reconsumeTimes":0,"preparedTransactionOffset":"0","offsetMessageId":"7F00000100002A9F0000000000000006"}`+"\n", "")
 	ctl(t, s.Addr(), "", "get", "--offset", "7").want(t, exitFailed, "",

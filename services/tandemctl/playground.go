@@ -31,6 +31,8 @@ type playFlags struct {
 	ledgerBin  string
 	configBin  string
 	noConfig   bool
+	proxyBin   string
+	noProxy    bool
 	noFailover bool
 	ready      time.Duration
 	runsFor    time.Duration
@@ -45,7 +47,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 		Long: "Start a master and its slaves as child processes on free loopback ports, each with a config sync node beside it, wait\n" +
 			"until they are in sync, and print their addresses and what to try; with --ledger a ledger's group of three nodes\n" +
 			"instead. Ctrl-C stops all; the data stays where the last line says. The same --dir again goes on with its data, on the\n" +
-			"same ports.\n\n" +
+			"same ports. A proxy serves RocketMQ 5's clients, and creates the topics that they ask for.\n\n" +
 			"ha.failover is on where the group qualifies: a sync master, and at least twice as many slaves as --acks.",
 		Example: "  tandemctl playground\n" +
 			"  tandemctl playground --ledger\n" +
@@ -70,6 +72,8 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.StringVar(&f.ledgerBin, "ledger-bin", "", "the ledger `binary`; empty: beside tandemctl, or in PATH")
 	fs.BoolVar(&f.noConfig, "no-configsync", false, "storages only: no topics, groups and offsets")
 	fs.StringVar(&f.configBin, "configsync-bin", "", "the configsync `binary`; empty: beside tandemctl, or in PATH")
+	fs.BoolVar(&f.noProxy, "no-proxy", false, "no endpoint for RocketMQ's clients")
+	fs.StringVar(&f.proxyBin, "proxy-bin", "", "the proxy `binary`; empty: beside that of the storage")
 	fs.StringVar(&f.bin, "storage-bin", "", "the storage `binary`; empty: beside tandemctl, or in PATH")
 	fs.DurationVar(&f.ready, "ready-timeout", time.Minute, "longest `time` until the nodes are in sync")
 	fs.DurationVar(&f.runsFor, "for", 0, "stop after this `time`; 0: at Ctrl-C")
@@ -161,6 +165,9 @@ func (p *playground) leave() {
 	}
 	if p.f.noFailover {
 		how += " --no-failover"
+	}
+	if p.f.noProxy {
+		how += " --no-proxy"
 	}
 	if p.f.noConfig {
 		how += " --no-configsync"
@@ -303,6 +310,7 @@ func (p *playground) introduce() {
 		sayf(w, "\n%s is the master: it has taken over.\n", p.master.name)
 	}
 	p.listConfigs(w)
+	p.introduceProxy(w)
 	sayf(w, "\nTry, in another terminal:\n\n  export %s=%s\n", addrVar, p.addresses())
 	ctl := p.a.name()
 	sayf(w, "  %[1]s put --topic demo hello\n  %[1]s get --topic demo\n  %[1]s tail --topic demo\n  %[1]s status -w\n", ctl)

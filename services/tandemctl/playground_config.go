@@ -39,7 +39,7 @@ func (p *playground) configAddresses() string {
 	return strings.Join(all, ",")
 }
 
-// awaitStorages waits until the storages are in sync, and then the tables.
+// awaitStorages waits until the storages are in sync, then the tables, and the proxy is ready.
 func (p *playground) awaitStorages(ctx context.Context) error {
 	if err := p.awaitSync(ctx); err != nil || len(p.configs) == 0 {
 		return err
@@ -50,7 +50,10 @@ func (p *playground) awaitStorages(ctx context.Context) error {
 	}
 	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
 	return p.await(ctx, "not all tables were in sync in time", func(string) (string, error) {
-		return tableProgress(p.a.configNodes(c).ask(ctx)), nil
+		if waiting := tableProgress(p.a.configNodes(c).ask(ctx)); waiting != "" {
+			return waiting, nil
+		}
+		return p.proxyProgress(ctx), nil
 	})
 }
 
@@ -97,6 +100,7 @@ func (p *playground) introduceConfigs(w io.Writer) {
 	sayf(w, "\n  export %s=%s\n", configAddrVar, p.configAddresses())
 	sayf(w, "  %[1]s topic create orders --queues 4\n  %[1]s put --topic orders hello\n"+
 		"  %[1]s offset commit --group billing --topic orders --queue 0 --offset 0 --durable\n  %[1]s offset lag\n  %[1]s config status -w\n", p.a.name())
+	sayf(w, "  %[1]s put --topic orders --delay 5s later\n  %[1]s consume --topic orders --group shipping\n", p.a.name())
 	if len(p.configs) > 1 {
 		sayf(w, "  %s config diff %s %s\n", p.a.name(), p.configs[0].listen, p.configs[1].listen)
 	}

@@ -32,13 +32,14 @@ type playground struct {
 	configBin string // of config sync; "": there is none
 	nodes     []*playNode
 	configs   []*playNode
+	proxies   []*playNode    // one or none
 	master    *playNode      // the storage that accepts writes; set when all are in sync
 	exits     chan *playNode // each node once, when its process has ended
 	ports     *spawn.Ports   // held as long as the playground runs
 }
 
 // all are the nodes in the order in which they are started.
-func (p *playground) all() []*playNode { return slices.Concat(p.nodes, p.configs) }
+func (p *playground) all() []*playNode { return slices.Concat(p.nodes, p.configs, p.proxies) }
 
 // playNode is one child process.
 type playNode struct {
@@ -187,6 +188,9 @@ func (p *playground) prepareStorages() error {
 		}
 		p.configs = append(p.configs, n)
 	}
+	if err := p.addProxy(); err != nil {
+		return err
+	}
 	if p.f.from != "" {
 		if err := p.takeOver(); err != nil {
 			return err
@@ -198,6 +202,9 @@ func (p *playground) prepareStorages() error {
 	}
 	for _, n := range p.configs {
 		err = errors.Join(err, n.write(p.configSyncOf(n)))
+	}
+	for _, n := range p.proxies {
+		err = errors.Join(err, n.write(p.proxyOf(n)))
 	}
 	return err
 }
@@ -218,7 +225,7 @@ func (p *playground) start(n *playNode) (err error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	if n.Process, err = spawn.Start(n.name, n.logFile, cmd); err != nil {
 		return errdefs.Newf(errdefs.Internal, "START_FAILED", "cannot start %s", n.bin).Wrap(err).
-			WithRemedy("name another binary with --storage-bin, --configsync-bin or --ledger-bin")
+			WithRemedy("name another binary with --storage-bin, --configsync-bin, --proxy-bin or --ledger-bin")
 	}
 	go func() {
 		n.Wait()
@@ -231,7 +238,8 @@ func (p *playground) start(n *playNode) (err error) {
 func childEnv(env []string) []string {
 	var out []string
 	for _, kv := range env {
-		if !strings.HasPrefix(kv, "TANDEM_STORAGE_") && !strings.HasPrefix(kv, "TANDEM_LEDGER_") && !strings.HasPrefix(kv, "TANDEM_CONFIGSYNC_") {
+		of := func(service string) bool { return strings.HasPrefix(kv, "TANDEM_"+service+"_") }
+		if !of("STORAGE") && !of("LEDGER") && !of("CONFIGSYNC") && !of("PROXY") {
 			out = append(out, kv)
 		}
 	}
@@ -352,8 +360,8 @@ func (p *playground) promote(ctx context.Context, c *client.Client, v storageNod
 // masterSearch is how long a stop waits for the nodes to say which of them is the master.
 const masterSearch = 500 * time.Millisecond
 
-// stopOrder is config sync, slaves, then the present master: so that has no node to hand over to, and is master again
-// at the next start.
+// stopOrder is proxy, config sync, slaves, then the present master: so that has no node to hand over to, and is master
+// again at the next start.
 func (p *playground) stopOrder(ctx context.Context) []*playNode {
 	order := p.all()
 	if p.f.failover() {

@@ -85,7 +85,7 @@ func (a *app) root() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root)
 	root.AddCommand(a.putCommand(), a.getCommand(), a.tailCommand(), a.statusCommand(), a.verifyCommand(),
-		a.recallCommand(), a.transactionCommand(),
+		a.consumeCommand(), a.recallCommand(), a.transactionCommand(),
 		a.queuesCommand(), a.flushCommand(), a.rangeCommand(), a.promoteCommand(),
 		a.demoteCommand(), a.rollbackCommand(), a.scrubCommand(), a.repairCommand(), a.benchCommand(), a.ledgerCommand(), a.topicCommand(), a.groupCommand(), a.offsetCommand(), a.configCommand(), a.playgroundCommand())
 	return root
@@ -136,8 +136,12 @@ func (a *app) dial(ctx context.Context, addrs ...string) (*client.Client, error)
 	if len(addrs) == 0 {
 		addrs = a.addr
 	}
-	c, err := client.Dial(ctx, client.Options{Addresses: trimmed(addrs), TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage)})
+	c, err := client.Dial(ctx, a.options(addrs))
 	return c, wrapUsage(err)
+}
+
+func (a *app) options(addrs []string) client.Options {
+	return client.Options{Addresses: trimmed(addrs), TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage)}
 }
 
 // with calls f with a client of --addr.

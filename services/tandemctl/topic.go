@@ -133,7 +133,7 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 func (a *app) adviseTopic(cmd *cobra.Command, c *config.Client, t *config.Topic) {
 	a.adviseKept(cmd, "filter-type sys-flag order")
 	if kind := t.GetAttributes()["message.type"]; cmd.Flags().Changed("attribute") && kind != "" && kind != "NORMAL" {
-		a.advise("message.type=" + kind + " is kept for RocketMQ: Tandem takes messages of this topic as all others, and refuses delayed and transactional ones")
+		a.advise("message.type=" + kind + " holds for clients of the proxy; other puts are not refused for it")
 	}
 	// The ends of all queues that the storage has are what a group without offsets would be reset to. Without a storage they are unknown.
 	ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Second) // the topic is made, so the advice must not take long
