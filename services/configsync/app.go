@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/configsync/internal/coordinator"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
@@ -38,6 +39,7 @@ type app struct {
 	syncer   *syncer.Syncer
 	role     *role.Manager
 	masters  *upstream.Masters
+	groups   *coordinator.Coordinator
 	sync     *rpc.Sync
 	server   *grpcx.Server
 
@@ -62,7 +64,9 @@ func (a *app) build() ([]service.Actor, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, open := range []func() error{a.openTables, a.openConns, a.openStorage, a.openRole, a.openServer, a.openRemoting} {
+	for _, open := range []func() error{
+		a.openTables, a.openConns, a.openStorage, a.openRole, a.openCoordinator, a.openServer, a.openRemoting,
+	} {
 		if err := open(); err != nil {
 			return nil, err
 		}
@@ -72,6 +76,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "registry", Run: a.registry.Run},
 		{Name: "storage", Run: a.source.Run},
 		{Name: "role", Run: a.role.Run},
+		{Name: "coordinator", Run: a.groups.Run},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, ln) }},
 	}, a.remoting...), nil
 }
@@ -162,6 +167,20 @@ func (a *app) openRole() error {
 	return nil
 }
 
+func (a *app) openCoordinator() (err error) {
+	c := a.cfg
+	o := coordinator.Options{
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
+		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.Master, Dial: a.conns.Get,
+		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
+	}
+	if a.queues != nil {
+		o.Storage = a.queues
+	}
+	a.groups, err = coordinator.Open(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), o)
+	return err
+}
+
 // roleQueues is a nil interface where there is no storage.
 func (a *app) roleQueues() role.Queues {
 	if a.queues == nil {
@@ -201,6 +220,8 @@ func (a *app) openServer() error {
 	configsyncv1.RegisterTopicServiceServer(a.server, rpc.NewTopic(a.registry, a.role))
 	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, rpc.NewGroup(a.registry, a.role))
 	offsets := offset.New(a.registry, a.registry, a.role, queues)
+	offsets.Coordinator = a.groups
+	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, offsets)
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, rpc.NewAdmin(a.registry, a.role, a.masters, a.status))
 	return offsets.Measure(a.env.MeterProvider.Meter(scope + "offset"))

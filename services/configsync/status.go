@@ -12,6 +12,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
+// maxMixedGroups bounds the list in Status.
+const maxMixedGroups = 100
+
 // started is when this process began.
 var started = time.Now()
 
@@ -36,6 +39,8 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(started), Version: a.env.Version,
 	}
+	mixed := a.groups.Mixed()
+	out.MixedGroups = mixed[:min(len(mixed), maxMixedGroups)]
 	if st.StorageErr != nil {
 		out.StorageError = st.StorageErr.Error()
 	}

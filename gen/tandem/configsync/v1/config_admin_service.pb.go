@@ -324,8 +324,11 @@ type StatusResponse struct {
 	StorageError   string                 `protobuf:"bytes,16,opt,name=storage_error,json=storageError,proto3" json:"storage_error,omitempty"`
 	StartedAt      *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	Version        string                 `protobuf:"bytes,18,opt,name=version,proto3" json:"version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Groups that have both members which share queues and consumers which commit offsets themselves; 100 at most.
+	// Both kinds get the same messages.
+	MixedGroups   []string `protobuf:"bytes,19,rep,name=mixed_groups,json=mixedGroups,proto3" json:"mixed_groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -482,6 +485,13 @@ func (x *StatusResponse) GetVersion() string {
 		return x.Version
 	}
 	return ""
+}
+
+func (x *StatusResponse) GetMixedGroups() []string {
+	if x != nil {
+		return x.MixedGroups
+	}
+	return nil
 }
 
 type SyncRequest struct {
@@ -1194,7 +1204,7 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xdc\x04\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xff\x04\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1216,7 +1226,8 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\rstorage_error\x18\x10 \x01(\tR\fstorageError\x129\n" +
 	"\n" +
 	"started_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12\x18\n" +
-	"\aversion\x18\x12 \x01(\tR\aversion\"\r\n" +
+	"\aversion\x18\x12 \x01(\tR\aversion\x12!\n" +
+	"\fmixed_groups\x18\x13 \x03(\tR\vmixedGroups\"\r\n" +
 	"\vSyncRequest\"F\n" +
 	"\fSyncResponse\x126\n" +
 	"\x05kinds\x18\x01 \x03(\v2 .tandem.configsync.v1.KindStatusR\x05kinds\"A\n" +

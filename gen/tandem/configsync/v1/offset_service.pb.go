@@ -797,9 +797,12 @@ func (*ResetRequest_Latest) isResetRequest_To() {}
 type ResetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By queue.
-	Offsets       []*ResetOffset `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Offsets []*ResetOffset `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	// Peers that have not saved the reset within 2 s. If one of them becomes master before it has, reset again.
+	// Always empty on a node without a storage.
+	UnconfirmedPeers []string `protobuf:"bytes,2,rep,name=unconfirmed_peers,json=unconfirmedPeers,proto3" json:"unconfirmed_peers,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ResetResponse) Reset() {
@@ -835,6 +838,13 @@ func (*ResetResponse) Descriptor() ([]byte, []int) {
 func (x *ResetResponse) GetOffsets() []*ResetOffset {
 	if x != nil {
 		return x.Offsets
+	}
+	return nil
+}
+
+func (x *ResetResponse) GetUnconfirmedPeers() []string {
+	if x != nil {
+		return x.UnconfirmedPeers
 	}
 	return nil
 }
@@ -1515,9 +1525,10 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x06latest\x18\a \x01(\bH\x00R\x06latest\x12\x17\n" +
 	"\adry_run\x18\b \x01(\bR\x06dryRunB\x04\n" +
 	"\x02toB\v\n" +
-	"\t_queue_id\"L\n" +
+	"\t_queue_id\"y\n" +
 	"\rResetResponse\x12;\n" +
-	"\aoffsets\x18\x01 \x03(\v2!.tandem.configsync.v1.ResetOffsetR\aoffsets\"f\n" +
+	"\aoffsets\x18\x01 \x03(\v2!.tandem.configsync.v1.ResetOffsetR\aoffsets\x12+\n" +
+	"\x11unconfirmed_peers\x18\x02 \x03(\tR\x10unconfirmedPeers\"f\n" +
 	"\vResetOffset\x12\x19\n" +
 	"\bqueue_id\x18\x01 \x01(\x05R\aqueueId\x12\x1d\n" +
 	"\n" +

@@ -27,6 +27,7 @@ const (
 	MessageService_GetByOffset_FullMethodName  = "/tandem.storage.v1.MessageService/GetByOffset"
 	MessageService_GetByKey_FullMethodName     = "/tandem.storage.v1.MessageService/GetByKey"
 	MessageService_ListQueues_FullMethodName   = "/tandem.storage.v1.MessageService/ListQueues"
+	MessageService_WatchQueues_FullMethodName  = "/tandem.storage.v1.MessageService/WatchQueues"
 	MessageService_SearchOffset_FullMethodName = "/tandem.storage.v1.MessageService/SearchOffset"
 )
 
@@ -58,6 +59,8 @@ type MessageServiceClient interface {
 	GetByKey(ctx context.Context, in *GetByKeyRequest, opts ...grpc.CallOption) (*GetByKeyResponse, error)
 	// ListQueues lists queues with their first and next queue offset.
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
+	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
+	WatchQueues(ctx context.Context, in *WatchQueuesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchQueuesResponse], error)
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
 	SearchOffset(ctx context.Context, in *SearchOffsetRequest, opts ...grpc.CallOption) (*SearchOffsetResponse, error)
 }
@@ -162,6 +165,25 @@ func (c *messageServiceClient) ListQueues(ctx context.Context, in *ListQueuesReq
 	return out, nil
 }
 
+func (c *messageServiceClient) WatchQueues(ctx context.Context, in *WatchQueuesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchQueuesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &MessageService_ServiceDesc.Streams[2], MessageService_WatchQueues_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[WatchQueuesRequest, WatchQueuesResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MessageService_WatchQueuesClient = grpc.ServerStreamingClient[WatchQueuesResponse]
+
 func (c *messageServiceClient) SearchOffset(ctx context.Context, in *SearchOffsetRequest, opts ...grpc.CallOption) (*SearchOffsetResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SearchOffsetResponse)
@@ -200,6 +222,8 @@ type MessageServiceServer interface {
 	GetByKey(context.Context, *GetByKeyRequest) (*GetByKeyResponse, error)
 	// ListQueues lists queues with their first and next queue offset.
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
+	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
+	WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
 	SearchOffset(context.Context, *SearchOffsetRequest) (*SearchOffsetResponse, error)
 	mustEmbedUnimplementedMessageServiceServer()
@@ -235,6 +259,9 @@ func (UnimplementedMessageServiceServer) GetByKey(context.Context, *GetByKeyRequ
 }
 func (UnimplementedMessageServiceServer) ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListQueues not implemented")
+}
+func (UnimplementedMessageServiceServer) WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error {
+	return status.Error(codes.Unimplemented, "method WatchQueues not implemented")
 }
 func (UnimplementedMessageServiceServer) SearchOffset(context.Context, *SearchOffsetRequest) (*SearchOffsetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SearchOffset not implemented")
@@ -386,6 +413,17 @@ func _MessageService_ListQueues_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MessageService_WatchQueues_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(WatchQueuesRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(MessageServiceServer).WatchQueues(m, &grpc.GenericServerStream[WatchQueuesRequest, WatchQueuesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MessageService_WatchQueuesServer = grpc.ServerStreamingServer[WatchQueuesResponse]
+
 func _MessageService_SearchOffset_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SearchOffsetRequest)
 	if err := dec(in); err != nil {
@@ -450,6 +488,11 @@ var MessageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "GetStream",
 			Handler:       _MessageService_GetStream_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "WatchQueues",
+			Handler:       _MessageService_WatchQueues_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -124,12 +124,7 @@ func (q *Queues) List(ctx context.Context, topic string, below int64) (Ends, err
 		if err != nil {
 			return nil, err
 		}
-		for _, x := range resp.GetQueues() {
-			if ends[x.GetTopic()] == nil {
-				ends[x.GetTopic()] = map[int32]Bounds{}
-			}
-			ends[x.GetTopic()][x.GetQueueId()] = Bounds{x.GetMinQueueOffset(), x.GetMaxQueueOffset()}
-		}
+		ends.add(resp.GetQueues())
 		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
 			return ends, nil
 		}

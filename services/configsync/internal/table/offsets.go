@@ -1,6 +1,9 @@
 package table
 
 import (
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -32,6 +35,13 @@ const (
 )
 
 func validateOffset(topic, group string, queue int32, offset, lowest int64) error {
+	// The retry topics of a group may be longer than other names, and RocketMQ's second kind has a plus sign.
+	if rest, ok := strings.CutPrefix(topic, rocketmq.RetryPrefix); ok {
+		if rest, ok = strings.CutPrefix(rest, group); ok && rest != "" && (rest[0] == '+' || rest[0] == '_') &&
+			entry.ValidateTopicName(rest[1:]) == nil {
+			topic = rest[1:]
+		}
+	}
 	if err := entry.ValidateTopicName(topic); err != nil {
 		return err
 	}

@@ -37,6 +37,7 @@ type Reader interface {
 	GetByOffset(offset int64, size int) (store.Record, error)
 	GetByKey(ctx context.Context, g *store.KeyGet) (found []store.Record, more bool, err error)
 	ListQueues(topic string, after store.QueueInfo, below int64, limit int) ([]store.QueueInfo, error)
+	ChangedQueues(c *store.QueueCursor) (changed []store.QueueInfo, behind bool)
 	SearchOffset(topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
 }
 

@@ -454,3 +454,5 @@ func TestAStreamBeforeItsQueue(t *testing.T) {
 		}
 	}
 }
+
+func (*recorder) ChangedQueues(*store.QueueCursor) ([]store.QueueInfo, bool) { return nil, false }

@@ -44,6 +44,7 @@ type Replicas interface {
 type Queues interface {
 	Lookup(topic string, queueID int32) *queue.Queue
 	List() []*queue.Queue
+	Unsorted(buf []*queue.Queue) []*queue.Queue
 	// Batched reports whether the topic's messages are packed in batches, which have no queues here.
 	Batched(topic string) bool
 }

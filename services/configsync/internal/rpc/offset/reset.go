@@ -54,12 +54,19 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	case req.GetDryRun():
 		return resp, nil
 	}
+	epoch, err := s.reset(ctx, rs)
+	if err == nil && s.Coordinator != nil {
+		resp.UnconfirmedPeers = s.Coordinator.WasReset(ctx, rs[0], epoch) // all were saved in one change
+	}
+	return resp, err
+}
+
+func (s *Service) reset(ctx context.Context, rs []table.Reset) (uint32, error) {
 	if err := s.role.Enter(); err != nil {
-		return nil, err
+		return 0, err
 	}
 	defer s.role.Leave()
-	_, err = s.tables.ResetOffsets(ctx, rs)
-	return resp, err
+	return s.tables.ResetOffsets(ctx, rs)
 }
 
 // resetQueues are the queues that a request means.

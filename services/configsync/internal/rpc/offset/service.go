@@ -53,9 +53,20 @@ type Queues interface {
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 }
 
+// Coordinator is the coordinator of groups that share queues.
+type Coordinator interface {
+	// Committed notes a consumer that commits offsets by itself.
+	Committed(group string)
+	// WasReset returns the peers that have not saved a reset in time.
+	WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
+}
+
 // Service implements OffsetService.
 type Service struct {
 	configsyncv1.UnimplementedOffsetServiceServer
+
+	// Coordinator may be set before the service is used.
+	Coordinator Coordinator
 
 	tables Consumers
 	delays Delays
@@ -140,6 +151,9 @@ func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (ta
 	}
 	if err := c.Validate(); err != nil {
 		return c, err
+	}
+	if s.Coordinator != nil {
+		s.Coordinator.Committed(c.Group)
 	}
 	if s.queues == nil {
 		return c, nil

@@ -1,0 +1,61 @@
+package coordinator
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// Limits of requests.
+const (
+	maxBatch       = 1024
+	maxSettlements = 4096
+	maxID          = 255 // bytes
+	maxShown       = 256 // bytes
+	maxInvisible   = 7 * 24 * time.Hour
+)
+
+func within[N cmp.Ordered](field string, n, least, most N) error {
+	if n < least || n > most {
+		return errdefs.Invalid(field, "%v is not within %v and %v", n, least, most)
+	}
+	return nil
+}
+
+func checkClient(id string, required bool) error {
+	if len(id) > maxID || required && id == "" {
+		return errdefs.Invalid("client_id", "has %d bytes, not 1 to %d", len(id), maxID)
+	}
+	return nil
+}
+
+func checkLease(req *configsyncv1.LeaseRequest) error {
+	return cmp.Or(
+		entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
+		checkClient(req.GetClientId(), req.GetRenew()),
+		within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
+		within("max_messages", req.GetMaxMessages(), 0, maxBatch),
+		within("invisible", req.GetInvisible().AsDuration(), 0, maxInvisible),
+		within("wait", min(req.GetWait().AsDuration(), maxWait), 0, maxWait),
+		within("start", req.GetStart(), 0, latest),
+	)
+}
+
+// millis rounds up.
+func millis(d *durationpb.Duration) int64 {
+	return (d.AsDuration() + time.Millisecond - 1).Milliseconds()
+}
+
+// shown bounds a text that is kept for operators.
+func shown(s string) string {
+	if len(s) <= maxShown {
+		return s
+	}
+	return strings.Clone(strings.ToValidUTF8(s[:maxShown], ""))
+}

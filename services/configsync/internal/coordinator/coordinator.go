@@ -1,0 +1,152 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+	"google.golang.org/grpc"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// Role says whether this node leads.
+type Role interface {
+	// LeadingEpoch returns the epoch and a channel that is closed at its end, or why the node does not lead.
+	LeadingEpoch() (int64, <-chan struct{}, error)
+	LeadCount() *watermark.Mark
+	// Enter returns nil when the node takes changes; until Leave its epoch does not end.
+	Enter() error
+	Leave()
+}
+
+// Tables are the node's tables.
+type Tables interface {
+	Snapshot(k entry.Kind) *table.Table
+	Offsets(topic, group string) []entry.QueueOffset
+	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
+	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
+}
+
+// Storage is the node's storage, see storage.Queues.
+type Storage interface {
+	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
+	Below(ctx context.Context, offset int64) (ends storage.Ends, final bool, err error)
+	Watch(ctx context.Context, changed func(ends storage.Ends, more bool)) error
+	Log(ctx context.Context) (storage.Log, error)
+}
+
+// Options of a Coordinator.
+type Options struct {
+	Cluster, BrokerName string
+	Role                Role
+	Tables              Tables
+	Storage             Storage // nil: none, and every call is refused
+	StorageRole         func() storage.Role
+	Peers               []string      // the other nodes
+	Master              func() string // whom this node follows, or ""
+	Dial                func(addr string) (*grpc.ClientConn, error)
+	StartWait           time.Duration // longest wait for the last messages of the log to become readable
+	Log                 *slog.Logger
+	Meter               metric.Meter
+}
+
+var (
+	errNoStorage = errdefs.New(errdefs.FailedPrecondition, "NO_STORAGE", "a node without a storage coordinates no group").
+			WithRemedy("set storage.address")
+	errChanging = errdefs.New(errdefs.Unavailable, "COORDINATOR_CHANGING", "the coordinator is starting or stopping").
+			WithRemedy("try again")
+	errFull = errdefs.New(errdefs.ResourceExhausted, "COORDINATOR_FULL", "the coordinator is at a limit").
+		WithRemedy("try again later, or spread the groups over more brokers").WithRetry(time.Second)
+)
+
+// Coordinator implements CoordinatorService. All methods may be called concurrently, Run once.
+type Coordinator struct {
+	configsyncv1.UnimplementedCoordinatorServiceServer
+
+	o       Options
+	file    *file
+	session atomic.Pointer[session] // nil while the node does not lead
+	events  [eventKinds]atomic.Int64
+}
+
+// Open reads the snapshot in dir, which exists and is locked by this process.
+func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
+	c := &Coordinator{o: o, file: openFile(fsys, dir, o.Log)}
+	return c, c.measure()
+}
+
+// Run coordinates or follows, as the role says, until ctx ends. An error is a failure of the disk.
+func (c *Coordinator) Run(ctx context.Context) error {
+	if c.o.Storage == nil {
+		<-ctx.Done()
+	}
+	for ctx.Err() == nil {
+		if err := c.runRole(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Coordinator) runRole(ctx context.Context) error {
+	var children sync.WaitGroup
+	defer children.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	led := c.o.Role.LeadCount().Load()
+	epoch, over, err := c.o.Role.LeadingEpoch()
+	if err != nil {
+		children.Go(func() {
+			_ = c.o.Role.LeadCount().Wait(ctx, led+1) // or ctx has ended
+			cancel()
+		})
+		return c.follow(ctx)
+	}
+	children.Go(func() {
+		select {
+		case <-over:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	for pause := retries(); ; {
+		s := newSession(c, epoch, over, ctx.Done())
+		if err = s.restore(ctx); err == nil {
+			children.Go(func() { s.watch(ctx) })
+			return s.run(ctx)
+		}
+		if !pause.Wait(ctx) {
+			return nil
+		}
+		c.o.Log.Warn("the coordinator cannot start yet", slog.Any("error", err))
+	}
+}
+
+func retries() backoff.Backoff { return backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second} }
+
+// leading returns the session, or why there is none.
+func (c *Coordinator) leading() (*session, error) {
+	_, over, err := c.o.Role.LeadingEpoch()
+	switch s := c.session.Load(); {
+	case c.o.Storage == nil:
+		return nil, errNoStorage
+	case err != nil:
+		return nil, err
+	case s == nil || s.over != over:
+		return nil, errChanging
+	default:
+		return s, nil
+	}
+}

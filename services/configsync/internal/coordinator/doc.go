@@ -1,0 +1,11 @@
+// Package coordinator serves CoordinatorService: it shares the messages of topics among the members of groups, by the
+// rules of package inflight. ../../COORDINATOR.md has the behaviour, FORMAT.md the snapshot.
+//
+// A session lasts as long as the node leads in one epoch. It starts from the newest snapshot of this node and its peers,
+// follows the ends of the storage's queues over one stream, and once a second saves a snapshot and commits the floors.
+// While the node does not lead, it copies the master's snapshots.
+//
+// Each group has its own lock, which is never held over I/O. The session's lock is taken after a group's.
+//
+// What this package does not do: it reads and writes no message, and elects no node.
+package coordinator

@@ -1,0 +1,148 @@
+package coordinator
+
+import (
+	"log/slog"
+	"sync"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+)
+
+// Times, milliseconds.
+const (
+	minute        = 60_000
+	memberTimeout = 2 * minute
+	// An unused subscription is dropped after idleTimeout, one with unfinished messages after abandonTimeout. The group
+	// then goes on from its committed offsets.
+	idleTimeout    = 10 * minute
+	abandonTimeout = 8 * 24 * 60 * minute
+)
+
+// group is a consumer group.
+type group struct {
+	s        *session
+	name     string
+	starting chan struct{} // capacity 1: who has put a token in fixes a start
+
+	mu         sync.Mutex // guards the following, with all members and subscriptions
+	members    map[string]*member
+	topics     map[string]*subscription
+	used       int64
+	plainUntil int64 // up to then it has a consumer that commits offsets itself
+	dropped    bool
+}
+
+type member struct {
+	inflight.Member
+	address       string
+	subscriptions []*configsyncv1.Subscription
+	waits         int
+}
+
+// find returns a group locked, or nil.
+func (s *session) find(name string) *group {
+	for {
+		s.mu.RLock()
+		g := s.groups[name]
+		s.mu.RUnlock()
+		if g == nil {
+			return nil
+		}
+		if g.mu.Lock(); !g.dropped {
+			return g
+		}
+		g.mu.Unlock()
+	}
+}
+
+// use returns a group locked, a new one if need be.
+func (s *session) use(name string) (*group, error) {
+	for {
+		if g := s.find(name); g != nil {
+			g.used = s.now()
+			return g, nil
+		}
+		s.mu.Lock()
+		full := len(s.groups) >= maxCount
+		if !full && s.groups[name] == nil {
+			s.groups[name] = &group{
+				s: s, name: name, starting: make(chan struct{}, 1), topics: map[string]*subscription{}, used: s.now(),
+			}
+		}
+		s.mu.Unlock()
+		if full {
+			return nil, errFull.With("groups", maxCount)
+		}
+	}
+}
+
+// touch notes a call of a member.
+func (g *group) touch(id string, now int64) (*member, error) {
+	m := g.members[id]
+	if m == nil {
+		if err := g.s.members.take("members"); err != nil {
+			return nil, err
+		}
+		if m = (&member{Member: inflight.Member{ID: id}}); g.members == nil {
+			g.members = map[string]*member{}
+		}
+		g.members[id] = m
+	}
+	m.Seen = now
+	return m, nil
+}
+
+func (g *group) forget(m *member) {
+	g.s.members.Add(-1)
+	if delete(g.members, m.ID); len(g.members) == 0 {
+		g.members = nil // a map does not shrink
+	}
+}
+
+func (g *group) isMixed(now int64) bool { return now < g.plainUntil && len(g.members) > 0 }
+
+func (g *group) sweep(now int64, out *swept) {
+	for _, m := range g.members {
+		if m.waits == 0 && now-m.Seen > memberTimeout {
+			g.forget(m)
+		}
+	}
+	for _, sub := range g.topics {
+		sub.sweep(now, out)
+	}
+	if g.isMixed(now) {
+		out.mixed = append(out.mixed, g.name)
+	}
+	if g.dropped = len(g.members)+len(g.topics)+len(g.starting) == 0 && now-g.used > memberTimeout; g.dropped {
+		g.s.mu.Lock()
+		defer g.s.mu.Unlock()
+		delete(g.s.groups, g.name)
+	}
+}
+
+// Committed notes that a consumer commits offsets of a group by itself.
+func (c *Coordinator) Committed(name string) {
+	s := c.session.Load()
+	if s == nil {
+		return
+	}
+	g := s.find(name)
+	if g == nil {
+		return
+	}
+	defer g.mu.Unlock()
+	now := s.now()
+	was := g.isMixed(now)
+	if g.plainUntil = now + memberTimeout; !was && g.isMixed(now) {
+		c.o.Log.Warn("a group has sharing members and consumers that commit offsets; both get the same messages",
+			slog.String("group", name))
+	}
+}
+
+// Mixed returns the groups that have both members and consumers that commit offsets by themselves, sorted.
+func (c *Coordinator) Mixed() []string {
+	if s := c.session.Load(); s != nil {
+		return *s.mixed.Load()
+	}
+	return nil
+}

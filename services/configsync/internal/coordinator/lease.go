@@ -1,0 +1,286 @@
+package coordinator
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/grpc"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+)
+
+const (
+	defaultBatch = 32
+	maxWait      = 5 * time.Minute // less than idleTimeout
+)
+
+// waiter is a call of Lease. The lock of its group guards it.
+type waiter struct {
+	sub    *subscription
+	req    *configsyncv1.LeaseRequest
+	member *member // may be nil
+	lease  *inflight.Lease
+	runs   []*configsyncv1.LeasedRun
+	place  *list.Element // nil: it does not wait
+	woken  chan struct{}
+}
+
+// Lease implements CoordinatorService.
+func (c *Coordinator) Lease(
+	req *configsyncv1.LeaseRequest, stream grpc.ServerStreamingServer[configsyncv1.LeaseResponse],
+) error {
+	ctx, began := stream.Context(), time.Now()
+	if err := checkLease(req); err != nil {
+		return err
+	}
+	s, err := c.leading()
+	if err == nil {
+		err = s.awaitEnds(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	w, err := s.enter(ctx, req)
+	if err != nil {
+		return err
+	}
+	if w.woken != nil {
+		err = w.wait(ctx, min(req.GetWait().AsDuration(), maxWait)-time.Since(began))
+	}
+	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
+		err = stream.Send(&configsyncv1.LeaseResponse{
+			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].key,
+			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered,
+		})
+	}
+	if err != nil {
+		w.giveBack()
+	}
+	return err
+}
+
+// enter leases what there is, or lines the call up.
+func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*waiter, error) {
+	sub, err := s.subscription(ctx, req.GetGroup(), req.GetTopic(), req.GetStart())
+	if err != nil {
+		return nil, err
+	}
+	defer sub.g.mu.Unlock()
+	now := s.now()
+	w, err := sub.newWaiter(now, req)
+	if err != nil {
+		return nil, err
+	}
+	defer sub.serve(now)
+	sub.noteFilter(now, req.GetFilter())
+	if attempt := w.lease.Attempt; attempt != 0 {
+		// An earlier copy of the request must not get what this one waits for.
+		sub.wakeAll(func(other *waiter) bool { return other.lease.Attempt == attempt })
+		for _, q := range sub.queues {
+			if w.reads(q) {
+				w.add(q, q.Repeat(now, attempt))
+			}
+		}
+	}
+	if len(w.runs) > 0 || w.take(now) || req.GetWait().AsDuration() == 0 {
+		return w, nil
+	}
+	if err := s.waiting.take("waiting_calls"); err != nil {
+		return nil, err
+	}
+	if w.woken, w.place = make(chan struct{}), sub.waiters.PushBack(w); w.member != nil {
+		w.member.waits++
+	}
+	return w, nil
+}
+
+func (sub *subscription) newWaiter(now int64, req *configsyncv1.LeaseRequest) (w *waiter, err error) {
+	if sub.refusal != nil {
+		return nil, sub.refusal
+	}
+	if req.GetQueueId() >= sub.readQueues {
+		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), sub.readQueues)
+	}
+	l := &inflight.Lease{
+		Delivery:    sub.g.s.deliveries.Add(1),
+		Invisible:   cmp.Or(millis(req.GetInvisible()), minute),
+		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), sub.config.RetryMax+1)),
+		Ordered:     req.GetOrdered() || sub.config.ConsumeMessageOrderly,
+	}
+	dead, fits := deadLetterTopic(sub.g.name)
+	if !fits || dead == sub.topic() { // there is no other place for them
+		l.MaxAttempts = 0
+	}
+	if id := req.GetAttemptId(); id != "" {
+		l.Attempt = xxhash.Sum64String(req.GetClientId()+" "+id) | 1
+	}
+	w = &waiter{sub: sub, req: req, lease: l}
+	if id := req.GetClientId(); id != "" {
+		if w.member, err = sub.g.touch(id, now); err != nil {
+			return nil, err
+		}
+		l.Member = &w.member.Member
+	}
+	return w, nil
+}
+
+func deadLetterTopic(group string) (topic string, fits bool) {
+	topic = rocketmq.DeadLetterPrefix + group
+	return topic, len(topic) <= rocketmq.MaxTopic
+}
+
+func (sub *subscription) noteFilter(now int64, filter string) {
+	filter = shown(cmp.Or(filter, "*"))
+	if sub.filtered && filter != sub.filter && now >= sub.quietUntil {
+		sub.quietUntil = now + 10*minute
+		sub.g.s.o.Log.Warn("a group uses another filter than before; what one filter skips is finished for all members",
+			slog.String("group", sub.g.name), slog.String("topic", sub.topic()),
+			slog.String("before", sub.filter), slog.String("filter", filter))
+	}
+	sub.filter, sub.filtered = filter, true
+}
+
+func (w *waiter) reads(q *queue) bool {
+	return q.readable && (w.req.QueueId == nil || q.id == w.req.GetQueueId() || q.source != receipt.Original)
+}
+
+// take leases from the queues in turn, and reports whether it got anything.
+func (w *waiter) take(now int64) bool {
+	sub, room := w.sub, int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
+	if w.lease.MaxOpen = sub.g.s.openLimit(); w.req.GetRenew() {
+		w.lease.RenewUntil = now + int64(max(sub.config.ConsumeTimeoutMinutes, 1))*minute
+	}
+	for i, first := 0, sub.turn; i < len(sub.queues) && room > 0; i++ {
+		at := (first + i) % len(sub.queues)
+		if q := sub.queues[at]; w.reads(q) {
+			if n := w.add(q, q.Take(now, w.lease, room, sub.spill && q.source == receipt.Original)); n > 0 {
+				room, sub.turn = room-n, at+1
+			}
+		}
+	}
+	return len(w.runs) > 0
+}
+
+func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
+	for _, r := range runs {
+		count += int(r.Count)
+		w.sub.g.s.dirty.Store(true)
+		w.sub.g.s.leased(r)
+		w.runs = append(w.runs, &configsyncv1.LeasedRun{
+			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.Attempts,
+			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(), Delivery: r.Delivery, ScanEnd: r.ScanEnd,
+		})
+	}
+	return count
+}
+
+func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-w.woken:
+	case <-timer.C:
+	case <-ctx.Done():
+	case <-w.sub.g.s.done:
+		err = errChanging
+	}
+	w.sub.g.mu.Lock()
+	defer w.sub.g.mu.Unlock()
+	w.wake()
+	return cmp.Or(err, w.sub.refusal)
+}
+
+func (w *waiter) wake() {
+	if w.place == nil {
+		return
+	}
+	sub := w.sub
+	if sub.waiters.Remove(w.place); sub.waiters.Len() == 0 && sub.timer != nil {
+		sub.timer.Stop()
+	}
+	if w.place = nil; w.member != nil {
+		w.member.waits--
+		w.member.Seen = max(w.member.Seen, sub.g.s.now()-memberTimeout/2) // it stays until its next call
+	}
+	sub.g.s.waiting.Add(-1)
+	close(w.woken)
+}
+
+func (sub *subscription) wakeAll(which func(*waiter) bool) {
+	for e := sub.waiters.Front(); e != nil; {
+		w, _ := e.Value.(*waiter)
+		if e = e.Next(); which(w) {
+			w.wake()
+		}
+	}
+}
+
+// giveBack ends the leases of an answer that was not sent.
+func (w *waiter) giveBack() {
+	sub := w.sub
+	sub.g.mu.Lock()
+	defer sub.g.mu.Unlock()
+	for _, r := range w.runs {
+		at, _ := sub.search(receipt.Source(r.GetSource()), r.GetQueueId())
+		for i := range int64(r.GetCount()) {
+			sub.queues[at].Return(r.GetQueueOffset()+i, r.GetDelivery())
+		}
+	}
+	sub.serve(sub.g.s.now())
+}
+
+// serve leases for waiting calls while there is anything to lease, and sets the timer for what is due later. It follows
+// each change of the queues. Only calls that get messages are woken.
+func (sub *subscription) serve(now int64) {
+	if sub.waiters.Len() == 0 {
+		return
+	}
+	if sub.refresh(); sub.refusal != nil {
+		sub.wakeAll(func(*waiter) bool { return true })
+	}
+	ready, later := sub.due(now, make([]*queue, 0, defaultBatch))
+	for e := sub.waiters.Front(); e != nil && len(ready) > 0; {
+		w, _ := e.Value.(*waiter)
+		if e = e.Next(); !slices.ContainsFunc(ready, w.reads) {
+			continue
+		}
+		if w.take(now) {
+			w.wake()
+		}
+		ready, later = sub.due(now, ready[:0])
+	}
+	switch d := time.Duration(later-now) * time.Millisecond; {
+	case later == inflight.Never || sub.waiters.Len() == 0:
+	case sub.timer != nil:
+		sub.timer.Reset(d)
+	default:
+		sub.timer = time.AfterFunc(d, func() {
+			sub.g.mu.Lock()
+			defer sub.g.mu.Unlock()
+			sub.serve(sub.g.s.now())
+		})
+	}
+}
+
+// due appends the queues that may give something now, and returns the first time at which another one may.
+func (sub *subscription) due(now int64, ready []*queue) (_ []*queue, later int64) {
+	later = inflight.Never
+	limit := sub.g.s.openLimit()
+	for _, q := range sub.queues {
+		if at := q.Due(limit); at > now {
+			later = min(later, at)
+		} else if q.readable {
+			ready = append(ready, q)
+		}
+	}
+	return ready, later
+}

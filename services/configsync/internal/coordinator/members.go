@@ -1,0 +1,142 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// Bounds of the members in a description.
+const maxListed, maxListedBytes = 1000, 2 << 20
+
+// Heartbeat implements CoordinatorService.
+func (c *Coordinator) Heartbeat(
+	ctx context.Context, req *configsyncv1.HeartbeatRequest,
+) (*configsyncv1.HeartbeatResponse, error) {
+	s, err := c.leading()
+	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true),
+		within("subscriptions", len(req.GetSubscriptions()), 0, maxBatch))
+	var kept []*configsyncv1.Subscription
+	for _, x := range req.GetSubscriptions() {
+		if err == nil {
+			err = cmp.Or(entry.ValidateTopicName(x.GetTopic()), within("subscriptions.start", x.GetStart(), 0, latest))
+			kept = append(kept, &configsyncv1.Subscription{
+				Topic: x.GetTopic(), Filter: shown(x.GetFilter()), Start: x.GetStart(),
+			})
+		}
+	}
+	if err == nil {
+		err = s.join(req, kept)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range kept {
+		switch sub, err := s.subscription(ctx, req.GetGroup(), x.GetTopic(), x.GetStart()); {
+		case err == nil:
+			sub.g.mu.Unlock()
+		case !errors.Is(err, errNoTopic): // another broker may have the topic
+			return nil, err
+		}
+	}
+	return &configsyncv1.HeartbeatResponse{}, nil
+}
+
+func (s *session) join(req *configsyncv1.HeartbeatRequest, subscriptions []*configsyncv1.Subscription) error {
+	g, err := s.use(req.GetGroup())
+	if err != nil {
+		return err
+	}
+	defer g.mu.Unlock()
+	m, err := g.touch(req.GetClientId(), s.now())
+	if err != nil {
+		return err
+	}
+	if m.address = cmp.Or(shown(req.GetAddress()), m.address); len(subscriptions) > 0 {
+		m.subscriptions = subscriptions
+	}
+	return nil
+}
+
+// Leave implements CoordinatorService.
+func (c *Coordinator) Leave(_ context.Context, req *configsyncv1.LeaveRequest) (*configsyncv1.LeaveResponse, error) {
+	s, err := c.leading()
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true)); err != nil {
+		return nil, err
+	}
+	if g := s.find(req.GetGroup()); g != nil {
+		defer g.mu.Unlock()
+		if m := g.members[req.GetClientId()]; m != nil {
+			g.leave(m, s.now())
+		}
+	}
+	return &configsyncv1.LeaveResponse{}, nil
+}
+
+func (g *group) leave(m *member, now int64) {
+	m.Seen, m.Left = now, true
+	g.forget(m)
+	for _, sub := range g.topics {
+		sub.wakeAll(func(w *waiter) bool { return w.member == m })
+		for _, q := range sub.queues {
+			q.Recheck()
+		}
+		sub.serve(now)
+	}
+}
+
+// DescribeGroup implements CoordinatorService.
+func (c *Coordinator) DescribeGroup(
+	ctx context.Context, req *configsyncv1.DescribeGroupRequest,
+) (*configsyncv1.DescribeGroupResponse, error) {
+	s, err := c.leading()
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup())); err == nil && s.subscribed.Load() > 0 {
+		err = s.awaitEnds(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	g := s.find(req.GetGroup())
+	if g == nil {
+		return &configsyncv1.DescribeGroupResponse{}, nil
+	}
+	defer g.mu.Unlock()
+	return g.describe(s.now()), nil
+}
+
+func (g *group) describe(now int64) *configsyncv1.DescribeGroupResponse {
+	resp := &configsyncv1.DescribeGroupResponse{Mixed: g.isMixed(now)}
+	held := map[string]int32{}
+	for _, topic := range slices.Sorted(maps.Keys(g.topics)) {
+		sub := g.topics[topic]
+		sub.refresh()
+		for _, q := range sub.queues {
+			sum := q.Summarize(now, held)
+			resp.Queues = append(resp.Queues, &configsyncv1.GroupQueue{
+				Topic: sub.stored[q.source], QueueId: q.id, Floor: q.Floor(), Next: q.Next(), End: q.End(),
+				InFlight: sum.Invisible, Due: sum.Due, MaxAttempts: sum.MaxAttempts, LockedBy: sum.LockedBy,
+			})
+		}
+	}
+	size := 0
+	for i, id := range slices.Sorted(maps.Keys(g.members)) {
+		if resp.MemberCount++; i < maxListed && size < maxListedBytes {
+			m := g.members[id]
+			resp.Members = append(resp.Members, &configsyncv1.GroupMember{
+				ClientId: id, Address: m.address, Subscriptions: m.subscriptions, InFlight: held[id],
+				Silence: durationpb.New(time.Duration(now-m.Seen) * time.Millisecond),
+			})
+			size += proto.Size(resp.GetMembers()[i])
+		}
+	}
+	return resp
+}

@@ -1,0 +1,166 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+)
+
+const (
+	pieceBytes  = 1 << 20
+	maxSnapshot = 1 << 30 // bytes
+
+	fetchWait    = 2 * time.Second // for a newer snapshot
+	fetchSilence = fetchWait + time.Second
+	// How long peers are waited for: for their snapshots, and until they have a new group's start, or a reset.
+	pollSilence, startWait, resetWait = 300 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second
+)
+
+// FetchSnapshot implements CoordinatorService.
+func (c *Coordinator) FetchSnapshot(
+	req *configsyncv1.FetchSnapshotRequest, stream grpc.ServerStreamingServer[configsyncv1.FetchSnapshotResponse],
+) error {
+	if req.GetCluster() != c.o.Cluster || req.GetBrokerName() != c.o.BrokerName {
+		return errdefs.Invalid("broker_name", "this node is of broker %s in cluster %s", c.o.BrokerName, c.o.Cluster)
+	}
+	seen := c.file.changes.Load()
+	if req.GetWait() && !c.file.latest().after(req.GetEpoch(), req.GetVersion()) {
+		_ = c.file.changes.WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or there is none
+	}
+	if s := c.file.latest(); s.after(req.GetEpoch(), req.GetVersion()) {
+		for piece := range slices.Chunk(s.data, pieceBytes) {
+			if err := stream.Send(&configsyncv1.FetchSnapshotResponse{Piece: piece}); err != nil {
+				return err
+			}
+		}
+	}
+	return context.Cause(stream.Context())
+}
+
+// fetch returns the newer one of a peer's snapshot and the own one. It gives up after a silence.
+func (c *Coordinator) fetch(ctx context.Context, addr string, silence time.Duration) (*snapshot, error) {
+	own := c.file.latest()
+	conn, err := c.o.Dial(addr)
+	if err != nil {
+		return own, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silent := time.AfterFunc(silence, cancel)
+	defer silent.Stop()
+	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
+		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: own.epoch(), Version: own.version,
+		Wait: silence > fetchWait,
+	})
+	var data []byte
+	for err == nil && len(data) <= maxSnapshot {
+		var resp *configsyncv1.FetchSnapshotResponse
+		resp, err = stream.Recv()
+		data = append(data, resp.GetPiece()...)
+		silent.Reset(silence)
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return own, err
+	}
+	if len(data) == 0 {
+		return own, nil
+	}
+	s, _, err := parseSnapshot(data)
+	if err != nil || !s.after(own.epoch(), own.version) {
+		return own, err
+	}
+	return s, nil
+}
+
+// follow copies the master's snapshots until ctx ends. A master of release 1 has none.
+func (c *Coordinator) follow(ctx context.Context) error {
+	for pause := retries(); pause.Wait(ctx); {
+		addr := c.o.Master()
+		if addr == "" {
+			continue
+		}
+		s, err := c.fetch(ctx, addr, fetchSilence)
+		if err != nil {
+			c.o.Log.Debug("no snapshot from the master", slog.String("master", addr), slog.Any("error", err))
+			continue
+		}
+		if pause.Reset(); s != c.file.latest() || c.file.unsaved.Load() {
+			if err := c.file.keep(s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// newestOfAll returns the newest snapshot of this node and the peers that respond. Snapshots are never joined.
+func (c *Coordinator) newestOfAll(ctx context.Context) *snapshot {
+	found := make([]*snapshot, len(c.o.Peers))
+	var all sync.WaitGroup
+	for i, addr := range c.o.Peers {
+		all.Go(func() { found[i], _ = c.fetch(ctx, addr, pollSilence) }) // an older one only repeats messages
+	}
+	all.Wait()
+	newest := c.file.latest()
+	for _, s := range found {
+		if s.after(newest.epoch(), newest.version) {
+			newest = s
+		}
+	}
+	return newest
+}
+
+// WasReset serves a group's waiting members from a reset, and waits for the peers to save it. It returns those that
+// have not.
+func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
+	if c.o.Storage == nil {
+		return nil
+	}
+	if s := c.session.Load(); s != nil {
+		if g := s.find(r.Group); g != nil {
+			for _, sub := range g.topics {
+				sub.serve(s.now())
+			}
+			g.mu.Unlock()
+		}
+	}
+	return c.awaitPeers(ctx, resetWait, table.Commit{Topic: r.Topic, Group: r.Group, Queue: r.Queue, Epoch: resetEpoch})
+}
+
+// awaitPeers returns the peers that show no offset of a queue with its reset epoch in time. Slaves show only what they
+// have saved.
+func (c *Coordinator) awaitPeers(ctx context.Context, wait time.Duration, at table.Commit) []string {
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	req := &configsyncv1.QueryRequest{Group: at.Group, Topic: at.Topic, QueueId: &at.Queue}
+	missing := slices.Clone(c.o.Peers)
+	var all sync.WaitGroup
+	for i, addr := range c.o.Peers {
+		all.Go(func() {
+			for conn, err := c.o.Dial(addr); err == nil && sleep.For(ctx, askAgain); {
+				var resp *configsyncv1.QueryResponse
+				resp, err = configsyncv1.NewOffsetServiceClient(conn).Query(ctx, req)
+				if got := resp.GetOffsets(); len(got) > 0 && got[0].GetResetEpoch() >= at.Epoch {
+					missing[i] = ""
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+	return slices.DeleteFunc(missing, func(addr string) bool { return addr == "" })
+}

@@ -1,0 +1,245 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+)
+
+const (
+	saveInterval = time.Second
+	// maxCount bounds each of groups, subscriptions, members and waiting calls.
+	maxCount = 100_000
+	// maxOpen bounds the unfinished messages of a group in a queue. While all together have more than maxOpenInAll, the
+	// bound is scarceOpen.
+	maxOpen, maxOpenInAll, scarceOpen = 10_000, 2_000_000, 64
+)
+
+// session is the state of all groups while the node leads in one epoch.
+type session struct {
+	*Coordinator
+	epoch    int64
+	over     <-chan struct{} // closed when the node no longer leads
+	done     <-chan struct{} // closed after that, and at a stop
+	began    time.Time
+	lineage  lineage.List
+	issuers  map[int64]issuer // by epoch
+	restored int64            // version of the snapshot that it began with
+
+	deliveries atomic.Uint64 // from a random number, as a restart keeps the epoch
+	dirty      atomic.Bool   // since the last snapshot
+	open       atomic.Int64  // as of the last sweep
+	mixed      atomic.Pointer[[]string]
+	members    quota
+	subscribed quota
+	waiting    quota
+
+	wanted  *signal // a caller needs the ends of the queues
+	tried   *signal // they have come, or noEnds says why not
+	noEnds  atomic.Pointer[errdefs.Error]
+	mu      sync.RWMutex // guards the following
+	groups  map[string]*group
+	ends    storage.Ends
+	readers map[string][]*subscription // by stored topic; the slices are not changed in place
+}
+
+// signal is something that happens once.
+type signal struct {
+	done chan struct{}
+	fire func()
+}
+
+func newSignal() *signal {
+	done := make(chan struct{})
+	return &signal{done, sync.OnceFunc(func() { close(done) })}
+}
+
+// quota counts up to maxCount.
+type quota struct{ atomic.Int64 }
+
+func (q *quota) take(what string) error {
+	if q.Add(1) > maxCount {
+		q.Add(-1)
+		return errFull.With(what, maxCount)
+	}
+	return nil
+}
+
+func newSession(c *Coordinator, epoch int64, over, done <-chan struct{}) *session {
+	s := &session{
+		Coordinator: c, epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{},
+		wanted: newSignal(), tried: newSignal(),
+		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
+	}
+	s.deliveries.Store(rand.Uint64()>>1 + 1) //nolint:gosec // unique, not secret
+	s.mixed.Store(new([]string))
+	return s
+}
+
+// now is the time of package inflight, by the monotonic clock.
+func (s *session) now() int64 { return time.Since(s.began).Milliseconds() + 1 }
+
+func (s *session) openLimit() int32 {
+	if s.open.Load() > maxOpenInAll {
+		return scarceOpen
+	}
+	return maxOpen
+}
+
+// run serves until ctx ends, and leaves a last snapshot.
+func (s *session) run(ctx context.Context) error {
+	s.session.Store(s)
+	defer s.session.Store(nil)
+	tick := time.NewTicker(saveInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			if err := s.sweep(ctx); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			s.session.Store(nil)
+			return s.sweep(context.WithoutCancel(ctx))
+		}
+	}
+}
+
+// sweep forgets what has expired, commits the floors, and saves a snapshot if anything has changed.
+func (s *session) sweep(ctx context.Context) error {
+	s.mu.RLock()
+	groups := slices.AppendSeq(make([]*group, 0, len(s.groups)), maps.Values(s.groups))
+	s.mu.RUnlock()
+	var out swept
+	last, wall := s.file.latest(), time.Now().UnixMilli()
+	// The time keeps versions growing where a restart has lost the file.
+	next := &snapshot{version: max(last.version+1, s.restored+1, wall), taken: wall, lineage: s.lineage.Tail()}
+	if s.dirty.Swap(false) {
+		out.snapshot = next.appendHead(make([]byte, 0, len(last.data)+len(last.data)/8))
+	}
+	for _, g := range groups {
+		g.mu.Lock()
+		g.sweep(s.now(), &out)
+		g.mu.Unlock()
+	}
+	mixed := slices.Sorted(slices.Values(out.mixed))
+	s.mixed.Store(&mixed)
+	s.open.Store(out.open)
+	if len(out.floors) > 0 {
+		if err := s.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
+			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
+		}
+	}
+	if out.snapshot == nil {
+		return s.file.retry()
+	}
+	next.data = seal(out.snapshot)
+	return s.file.keep(next)
+}
+
+// swept is what a sweep collects.
+type swept struct {
+	snapshot []byte // nil: none is taken
+	floors   []table.Commit
+	mixed    []string
+	open     int64
+}
+
+// change runs f while the node leads in the epoch of this session.
+func (s *session) change(f func() error) error {
+	if err := s.o.Role.Enter(); err != nil {
+		return err
+	}
+	defer s.o.Role.Leave()
+	select {
+	case <-s.over:
+		return errChanging
+	default:
+		return f()
+	}
+}
+
+func (s *session) commit(ctx context.Context, cs []table.Commit, wait bool) error {
+	return s.change(func() error {
+		result, err := s.o.Tables.CommitOffsets(ctx, cs, wait)
+		if err == nil && result.Staled > 0 {
+			return errChanging.WithMsg("an offset has just been reset")
+		}
+		return err
+	})
+}
+
+// watch follows the ends of the storage's queues, from the first call that needs them.
+func (s *session) watch(ctx context.Context) {
+	select {
+	case <-s.wanted.done:
+	case <-ctx.Done():
+		return
+	}
+	for pause := retries(); ; {
+		err := s.o.Storage.Watch(ctx, func(ends storage.Ends, more bool) {
+			if s.arrived(ends); !more {
+				pause.Reset()
+				s.noEnds.Store(nil)
+				s.tried.fire()
+			}
+		})
+		s.noEnds.Store(unreachable(err))
+		if s.tried.fire(); !pause.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// unreachable keeps a failure of the storage from looking like one of this node.
+func unreachable(err error) *errdefs.Error {
+	e := storage.ErrUnreachable.WithMsg("%s: %v", storage.ErrUnreachable.Msg, err)
+	if errdefs.ClassOf(err) == errdefs.Unimplemented {
+		return e.WithRemedy("upgrade the storage")
+	}
+	return e
+}
+
+// awaitEnds returns nil when the ends of the queues are being followed.
+func (s *session) awaitEnds(ctx context.Context) error {
+	s.wanted.fire()
+	select {
+	case <-s.tried.done:
+	case <-s.done:
+		return errChanging
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if e := s.noEnds.Load(); e != nil {
+		return e
+	}
+	return nil
+}
+
+func (s *session) arrived(ends storage.Ends) {
+	for topic, queues := range ends {
+		s.mu.Lock()
+		if s.ends[topic] == nil {
+			s.ends[topic] = map[int32]storage.Bounds{}
+		}
+		maps.Copy(s.ends[topic], queues)
+		readers := s.readers[topic]
+		s.mu.Unlock()
+		for _, sub := range readers {
+			sub.g.mu.Lock()
+			sub.setBounds(topic, queues)
+			sub.serve(s.now())
+			sub.g.mu.Unlock()
+		}
+	}
+}

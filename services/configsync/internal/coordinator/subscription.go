@@ -1,0 +1,181 @@
+package coordinator
+
+import (
+	"cmp"
+	"container/list"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+var (
+	errDisabled     = errdefs.New(errdefs.PermissionDenied, "GROUP_DISABLED", "the group may not consume")
+	errNoPermission = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic may not be read")
+)
+
+// subscription is a group's state in a topic and its retry topics. The group's lock guards it.
+type subscription struct {
+	g      *group
+	stored [receipt.Sources]string // names of the topics
+	queues []*queue                // by source and id
+	turn   int                     // index of the queue that the next lease begins with
+	used   int64
+
+	filter     string
+	filtered   bool  // filter is set
+	quietUntil int64 // no other filter is logged before
+
+	waiters list.List // of *waiter, the oldest first
+	timer   *time.Timer
+
+	tables     [3]*table.Table // that the following are from
+	config     *entry.GroupConfig
+	readQueues int32
+	spill      bool
+	refusal    error
+}
+
+type queue struct {
+	inflight.Queue
+	source    receipt.Source
+	id        int32
+	readable  bool
+	committed int64 // in the saved table
+}
+
+func (sub *subscription) topic() string { return sub.stored[receipt.Original] }
+
+// subscribe adds a topic to the group, with the queues that a snapshot has of it.
+func (g *group) subscribe(topic string, queues []*queue) (*subscription, error) {
+	s := g.s
+	if err := s.subscribed.take("subscriptions"); err != nil {
+		return nil, err
+	}
+	sub := &subscription{g: g, queues: queues, used: s.now()}
+	g.topics[topic] = sub
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for source := range receipt.Sources {
+		name := source.Topic(g.name, topic)
+		sub.stored[source], s.readers[name] = name, append(s.readers[name], sub)
+		sub.setBounds(name, s.ends[name])
+	}
+	return sub, nil
+}
+
+func (sub *subscription) drop() {
+	s := sub.g.s
+	delete(sub.g.topics, sub.topic())
+	s.subscribed.Add(-1)
+	s.dirty.Store(true)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range sub.stored {
+		rest := slices.DeleteFunc(slices.Clone(s.readers[name]), func(other *subscription) bool { return other == sub })
+		if s.readers[name] = rest; len(rest) == 0 {
+			delete(s.readers, name)
+		}
+	}
+}
+
+func (q *queue) compare(source receipt.Source, id int32) int {
+	return cmp.Or(cmp.Compare(q.source, source), cmp.Compare(q.id, id))
+}
+
+func (sub *subscription) search(source receipt.Source, id int32) (int, bool) {
+	return slices.BinarySearchFunc(sub.queues, id, func(q *queue, id int32) int { return q.compare(source, id) })
+}
+
+// setBounds takes news of a stored topic. A queue that is new to the group starts at its committed offset, or at 0.
+func (sub *subscription) setBounds(topic string, bounds map[int32]storage.Bounds) {
+	source := receipt.Source(slices.Index(sub.stored[:], topic)) //nolint:gosec // it is one of them
+	for id, b := range bounds {
+		if id < 0 || id >= entry.MaxQueues {
+			continue // no offset can be committed for it
+		}
+		i, known := sub.search(source, id)
+		if !known {
+			sub.queues = slices.Insert(sub.queues, i, &queue{source: source, id: id})
+			clear(sub.tables[:])
+		}
+		sub.queues[i].SetBounds(b.Min, b.Max)
+	}
+}
+
+// refresh takes changes of the tables: settings, permissions and resets. It comes before each use of the queues.
+func (sub *subscription) refresh() {
+	s, name := sub.g.s, sub.g.name
+	topics, groups := s.o.Tables.Snapshot(entry.Topics), s.o.Tables.Snapshot(entry.Groups)
+	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
+	if sub.tables == [...]*table.Table{topics, groups, offsets} {
+		return
+	}
+	sub.tables = [...]*table.Table{topics, groups, offsets}
+	if sub.config = groups.Group(name); sub.config == nil {
+		sub.config = entry.NewGroup(name)
+	}
+	var readable [receipt.Sources]int32
+	var committed [receipt.Sources]*entry.Offsets
+	for source, topic := range sub.stored {
+		readable[source], committed[source] = readQueues(topics.Topic(topic)), offsets.Offsets(topic, name)
+	}
+	for _, q := range sub.queues {
+		q.readable, q.committed = q.id < readable[q.source], entry.NoOffset
+		at, ok := committed[q.source].Get(q.id)
+		if ok {
+			q.committed = at.Offset
+		}
+		if at.Epoch != q.ResetEpoch() {
+			s.dirty.Store(true)
+		}
+		q.Follow(at.Epoch, at.Offset)
+	}
+	sub.readQueues, sub.refusal = readable[receipt.Original], nil
+	sub.spill = readable[receipt.Retry] > 0 && len(sub.stored[receipt.Retry]) <= rocketmq.MaxTopic
+	if !sub.config.ConsumeEnable {
+		sub.refusal = errDisabled.With("group", name).
+			WithRemedy("enable it: `tandemctl group update %s --consume-enable=true`", name)
+	} else if sub.readQueues == 0 {
+		sub.refusal = errNoPermission.With("topic", sub.topic()).
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", sub.topic())
+	}
+}
+
+// readQueues is the number of queues that the storage lets consumers read.
+func readQueues(t *entry.TopicConfig) int32 {
+	switch {
+	case t == nil:
+		return entry.MaxQueues
+	case t.Perm&entry.PermRead == 0:
+		return 0
+	}
+	return t.ReadQueues
+}
+
+func (sub *subscription) sweep(now int64, out *swept) {
+	sub.refresh()
+	sub.serve(now)
+	open, floors := 0, len(out.floors)
+	for _, q := range sub.queues {
+		if open += q.Open(); q.Floor() > q.committed {
+			out.floors = append(out.floors, table.Commit{
+				Topic: sub.stored[q.source], Group: sub.g.name, Queue: q.id, Offset: q.Floor(),
+				Guard: true, Epoch: q.ResetEpoch(),
+			})
+		}
+	}
+	if idle := now - sub.used; len(out.floors) == floors && (idle > idleTimeout && open == 0 || idle > abandonTimeout) {
+		sub.drop()
+		return
+	}
+	if out.open += int64(open); out.snapshot != nil {
+		out.snapshot = saved{sub.g.name, sub.topic(), sub.queues}.append(out.snapshot, now)
+	}
+}

@@ -1,0 +1,15 @@
+// Package inflight has the rules by which the members of a group share one queue, and the snapshot of that state.
+//
+//	          Take            Sent               Acknowledge
+//	next ──────────▶ leased ────────▶ invisible ────────────▶ finished
+//	                  ▲  │ Return         │ its time is over
+//	             Take │  ▼                ▼
+//	                  └─ due ◀────────────┘
+//
+// A queue keeps next, the first offset that was never handed out, and the open offsets below it. All others below it are
+// finished. Any older state of both together is safe: it repeats messages and loses none. A mixture of two is not.
+//
+// Times are milliseconds of the caller's clock, above 0.
+//
+// What this package does not do: it has no clock, lock, disk or network, and sees no message.
+package inflight

@@ -1,0 +1,44 @@
+package storage
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+// Watch calls changed with the bounds of all queues, and then with those that change, until the stream ends. With more,
+// the next call continues the list.
+func (q *Queues) Watch(ctx context.Context, changed func(ends Ends, more bool)) error {
+	stream, err := q.client.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
+	for err == nil {
+		var resp *storagev1.WatchQueuesResponse
+		if resp, err = stream.Recv(); err == nil {
+			ends := Ends{}
+			ends.add(resp.GetQueues())
+			changed(ends, resp.GetMore())
+		}
+	}
+	return grpcx.FromStatus(err)
+}
+
+func (e Ends) add(queues []*storagev1.Queue) {
+	for _, x := range queues {
+		if e[x.GetTopic()] == nil {
+			e[x.GetTopic()] = map[int32]Bounds{}
+		}
+		e[x.GetTopic()][x.GetQueueId()] = Bounds{x.GetMinQueueOffset(), x.GetMaxQueueOffset()}
+	}
+}
+
+// Log is the state of a master's log.
+type Log struct {
+	Readable         int64 // bytes
+	Required, InSync int32 // slaves
+}
+
+// Log asks for the state of the log.
+func (q *Queues) Log(ctx context.Context) (Log, error) {
+	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
+	return Log{st.GetWatermarks().GetReadableOffset(), st.GetRequiredAcks(), st.GetInSyncSlaves()}, err
+}
