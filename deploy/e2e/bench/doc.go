@@ -22,6 +22,7 @@
 //	key       searches by key among 20,000 messages beside RocketMQ
 //	commit    commits of offsets, by call and by stream
 //	config    nine config sync nodes with 100,000 topics and 1,000,000 offsets: takes minutes, measured once
+//	proxy     RocketMQ 5's gRPC protocol beside its own proxy: see below
 //
 // The number behind a name is how many are under way at a time: callers that each wait for their own before the next one, or
 // on a stream one sender that goes on while there are less. Bodies have 200 bytes. All runs on this machine over loopback;
@@ -33,6 +34,16 @@
 // far its ratio to itself spreads is how far this revision may be from it. Client and server are those of the revision: the
 // program load is the same source for both, built with either's client packages. Rows 1 to 8 in a master's process use the
 // revision's own services/storage/internal/benchmark, rows 9 and 10 that of configsync; commits have this revision's client.
+//
+// # The proxy
+//
+// Both sides have a master that waits for one slave, and asynchronous flush. Tandem is two storages, two config sync
+// nodes and a proxy. RocketMQ 5.5.0 is a name server and two brokers with heaps of 768 MiB, with the proxy inside the
+// master. One JVM with the official client sends to both, and to a stub that stores nothing; so does, to both, a load
+// generator in Go. The JVMs get two minutes of load first (-warm). Memory is that of all processes after each round,
+// without mapped files. The start on empty folders is measured once: Tandem's until a message is confirmed,
+// RocketMQ's only until its proxy listens. The exit code is 1 when a figure of these rows
+// meets none of its goals. They cannot be measured with REF.
 //
 // # Other systems
 //

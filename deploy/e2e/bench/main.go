@@ -24,6 +24,7 @@ type settings struct {
 	ref        string
 	rounds     int
 	time       time.Duration
+	warmUp     time.Duration
 	streamMiB  int
 	disk, mem  string
 	congestion string
@@ -37,6 +38,7 @@ func main() {
 	flag.StringVar(&s.ref, "ref", "", "commit to measure beside this revision, instead of other systems")
 	flag.IntVar(&s.rounds, "rounds", leastRounds, "interleaved rounds; fewer than the default only to try something")
 	flag.DurationVar(&s.time, "time", 500*time.Millisecond, "length of one measurement of puts, appends or a plain stream")
+	flag.DurationVar(&s.warmUp, "warm", 2*time.Minute, "load before the rows of the proxy, for the JVMs to compile")
 	flag.IntVar(&s.streamMiB, "stream-mib", 960, "MiB of one catch-up stream, at most 1000")
 	flag.StringVar(&s.disk, "disk", os.TempDir(), "folder for the files of streams")
 	flag.StringVar(&s.mem, "mem", memory(), "folder for all other files")
@@ -94,7 +96,7 @@ func run(ctx context.Context, s settings) (err error) {
 		return nil
 	}
 	fmt.Printf("%s\n%s", table(chosen, got), measured(got))
-	return nil
+	return missed(chosen, got, s.rows != "")
 }
 
 // results are what was measured: for each revision its rounds.
@@ -125,7 +127,7 @@ func (r *rig) measure(ctx context.Context, probes []probe) (*results, error) {
 					got.repeat(p.name, i)
 					continue
 				}
-				fmt.Fprintf(os.Stderr, "\r\x1b[Kpart %d of 3, round %d of %d: %s ", n+1, i+1, r.rounds, p.name)
+				fmt.Fprintf(os.Stderr, "\r\x1b[Kpart %d of 4, round %d of %d: %s ", n+1, i+1, r.rounds, p.name)
 				if err := r.probe(ctx, p, i, got); err != nil {
 					return nil, errors.Join(fmt.Errorf("%s: %w", p.name, err), r.endRound())
 				}

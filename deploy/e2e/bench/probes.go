@@ -28,22 +28,25 @@ const (
 	besideRocketMQ
 	besideNATS
 	besideRaft
+	besideProxy // has rounds of its own, the last ones
 )
 
 // parts splits probes by their rounds.
 func parts(all []probe) [][]probe {
-	var in, out, last []probe
+	var in, out, last, proxy []probe
 	for _, p := range all {
 		switch p.part {
 		case inside:
 			in = append(in, p)
 		case once:
 			last = append(last, p)
+		case besideProxy:
+			proxy = append(proxy, p)
 		default:
 			out = append(out, p)
 		}
 	}
-	return [][]probe{in, out, last}
+	return [][]probe{in, out, last, proxy}
 }
 
 // Names of probes. "put" is a message to a storage of which a slave must have it, "append" an entry to a ledger of three; "by
@@ -74,12 +77,19 @@ const (
 	jsonOf100k                           = "RocketMQ's JSON of the same, in memory"
 	commitCall, commitStream1, commits16 = "commit by call, 64", "commit by stream, 512", "commit by stream, 16 in each, 512"
 	quarterScale, fullScale              = "config, a quarter of the scale", "config at scale"
+
+	java1, java64              = "Java client, 1", "Java client, 64"
+	javaRocket1, javaRocket64  = "Java to RocketMQ, 1", "Java to RocketMQ, 64"
+	javaStub1, javaStub64      = "Java to a stub, 1", "Java to a stub, 64"
+	go1, go64                  = "load generator, 1", "load generator, 64"
+	goRocket1, goRocket64      = "generator to RocketMQ, 1", "generator to RocketMQ, 64"
+	allServices, allOfRocketMQ = "all services", "all of RocketMQ"
 )
 
 // probes are all measurements in the order of a round.
 func probes() []probe {
 	const touched, plain, few, many = "touched=1", "yes", 1, 100_000
-	return []probe{
+	return append([]probe{
 		{plainTCP, plainStream, inside},
 		{frames32Cached, catchUp(plainFrame, touched), inside},
 		{frames256Cached, catchUp(grantedFrame, touched), inside},
@@ -135,6 +145,23 @@ func probes() []probe {
 
 		{quarterScale, atScale(25_000, 12), once},
 		{fullScale, atScale(100_000, 60), once},
+	}, proxyProbes()...)
+}
+
+func proxyProbes() []probe {
+	return []probe{
+		{java1, sendBy(byJava, toTandem, 1), besideProxy},
+		{javaStub1, sendBy(byJava, toStub, 1), besideProxy},
+		{javaRocket1, sendBy(byJava, toRocketMQ, 1), besideProxy},
+		{java64, sendBy(byJava, toTandem, 64), besideProxy},
+		{javaStub64, sendBy(byJava, toStub, 64), besideProxy},
+		{javaRocket64, sendBy(byJava, toRocketMQ, 64), besideProxy},
+		{go1, sendBy(byGo, toTandem, 1), besideProxy},
+		{goRocket1, sendBy(byGo, toRocketMQ, 1), besideProxy},
+		{go64, sendBy(byGo, toTandem, 64), besideProxy},
+		{goRocket64, sendBy(byGo, toRocketMQ, 64), besideProxy},
+		{allServices, footprint(toTandem), besideProxy},
+		{allOfRocketMQ, footprint(toRocketMQ), besideProxy},
 	}
 }
 

@@ -31,6 +31,7 @@ type rig struct {
 	redis     *redis
 	rocketmq  *rocketmq.RocketMQ
 	rocket    *rocket
+	proxies   *proxies
 	peers     string               // folder of the programs of peers/, once they are built
 	others    map[string]*replicas // by their programs
 	revisions []*revision          // this one; with another one beside it that one, twice
@@ -91,6 +92,7 @@ func (r *rig) close() error {
 	}
 	r.redis.end()
 	r.rocket.end()
+	r.proxies.end()
 	return errors.Join(append(errs, os.RemoveAll(r.disk), os.RemoveAll(r.mem))...)
 }
 

@@ -76,15 +76,21 @@ func (r *rig) rocketPair(ctx context.Context) (*rocket, error) {
 	return q, q.warm(ctx)
 }
 
-// broker starts one with the defaults of RocketMQ's, but for what a busy machine would make it refuse.
+// brokerSettings are the defaults of RocketMQ's, but for what a busy machine would make it refuse.
+func brokerSettings(nameServer string) []string {
+	return []string{
+		"namesrvAddr=" + nameServer, fmt.Sprintf("mappedFileSizeCommitLog=%d", putFile), "timerWheelEnable=false",
+		"osPageCacheBusyTimeOutMills=20000", "waitTimeMillsInSendQueue=15000", "diskMaxUsedSpaceRatio=95",
+	}
+}
+
 func (r *rig) broker(ctx context.Context, dir, name, nameServer string, more ...string) (*child, error) {
 	port, err := r.ports.Take(rocketmq.BrokerPorts)
 	if err != nil {
 		return nil, err
 	}
-	cmd, err := r.rocketmq.Broker(filepath.Join(dir, name), filepath.Join(dir, name, "store"), port, jvm, append(more,
-		"namesrvAddr="+nameServer, fmt.Sprintf("mappedFileSizeCommitLog=%d", putFile), "timerWheelEnable=false",
-		"osPageCacheBusyTimeOutMills=20000", "waitTimeMillsInSendQueue=15000", "diskMaxUsedSpaceRatio=95")...)
+	cmd, err := r.rocketmq.Broker(filepath.Join(dir, name), filepath.Join(dir, name, "store"), port, jvm,
+		append(more, brokerSettings(nameServer)...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,6 +38,8 @@ const (
 	perSecond, mbPerSecond = "per second", "MB/s"
 	p50, p99               = "p50 us", "p99 us"
 	cpuEach, cpuGB         = "cpu us each", "cpu s/GB"
+	memoryMiB              = "anonymous MiB"
+	firstMessage           = "s to the first message"
 )
 
 // round is what the probes of one round returned, by their names.
@@ -72,7 +75,45 @@ func compare(id, of, beside, name string, g goal) row {
 
 // rows are all lines. The ids group them; more than one line may share one.
 func rows() []row {
-	return slices.Concat(storageRows(), ledgerRows(), configRows())
+	return slices.Concat(storageRows(), ledgerRows(), configRows(), proxyRows())
+}
+
+const proxyID = "proxy"
+
+func proxyRows() []row {
+	return []row{
+		compare(proxyID, java1, javaRocket1, perSecond, 1.5),
+		compare(proxyID, java1, javaStub1, perSecond, 0.8),
+		compare(proxyID, java64, javaRocket64, perSecond, 1.5),
+		compare(proxyID, java64, javaStub64, perSecond, 0.8),
+		compare(proxyID, java1, javaRocket1, p50, 0.8),
+		compare(proxyID, java64, javaRocket64, p50, 0.8),
+		compare(proxyID, go1, goRocket1, perSecond, 0),
+		compare(proxyID, go64, goRocket64, perSecond, 3),
+		compare(proxyID, allServices, allOfRocketMQ, memoryMiB, 0.2),
+		compare(proxyID, allServices, allOfRocketMQ, firstMessage, 0.1),
+	}
+}
+
+// missed names the figures of the proxy that meet none of their goals. One that could not be measured counts only if
+// its row was asked for.
+func missed(chosen []row, got *results, asked bool) (err error) {
+	met := map[figure]bool{}
+	for _, r := range chosen {
+		switch {
+		case r.id != proxyID || r.goal == 0:
+		case got.missing[r.of.probe] != "":
+			met[r.of] = !asked
+		case !met[r.of]:
+			met[r.of] = r.goal.met(r, spreadOf(each(got.rounds[0], r.value)).median) == "yes"
+		}
+	}
+	for f, ok := range met {
+		if !ok {
+			err = errors.Join(err, fmt.Errorf("%v meets no goal", f))
+		}
+	}
+	return err
 }
 
 func storageRows() []row {
@@ -154,6 +195,7 @@ func configRows() []row {
 // choose returns the rows of a list as 3,4; all for an empty one, but for those of minutes where another revision is measured
 // twice beside this one, and for searches, which it may lack.
 func choose(all []row, list string, revisions bool) ([]row, error) {
+	all = slices.DeleteFunc(all, func(r row) bool { return revisions && r.id == proxyID }) // its servers exist once
 	if list == "" {
 		return slices.DeleteFunc(all, func(r row) bool { return revisions && (r.id == "config" || r.id == "key") }), nil
 	}

@@ -133,3 +133,15 @@ func sameTable(t *testing.T, got, want string) {
 		t.Errorf("got\n%s\nwant%s", got, want)
 	}
 }
+
+func TestAFigureOfTheProxyHasToMeetOneOfItsGoals(t *testing.T) {
+	got := &results{rounds: [][]round{roundsOf(3)}, missing: map[string]string{"r": "it is not installed"}}
+	met, unmet := compare("proxy", "p", "q", perSecond, 1.5), compare("proxy", "p", "q", perSecond, 2)
+	absent := compare("proxy", "r", "q", perSecond, 2)
+	if err := missed([]row{unmet, met, absent, compare("1", "q", "p", perSecond, 2)}, got, false); err != nil {
+		t.Error(err)
+	}
+	if missed([]row{unmet}, got, false) == nil || missed([]row{absent}, got, true) == nil {
+		t.Error("a goal that is not met passes")
+	}
+}

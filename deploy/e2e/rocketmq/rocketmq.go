@@ -41,6 +41,15 @@ func Installed() error {
 
 // Resolve fetches what is not yet in Maven's own folder, and makes a home below dir.
 func Resolve(ctx context.Context, dir, version string) (*RocketMQ, error) {
+	return resolve(ctx, dir, version, pom)
+}
+
+// ResolveProxy is Resolve with the proxy, which version 5 has and which brings the broker.
+func ResolveProxy(ctx context.Context, dir, version string) (*RocketMQ, error) {
+	return resolve(ctx, dir, version, bytes.Replace(pom, []byte("rocketmq-broker"), []byte("rocketmq-proxy"), 1))
+}
+
+func resolve(ctx context.Context, dir, version string, pom []byte) (*RocketMQ, error) {
 	q := &RocketMQ{Version: version, Home: filepath.Join(dir, "rocketmq-"+version)}
 	if err := os.MkdirAll(filepath.Join(q.Home, "conf"), 0o755); err != nil {
 		return nil, err
@@ -137,6 +146,26 @@ func (q *RocketMQ) Broker(dir, store string, firstPort int, flags []string, more
 		"storePathRootDir=" + store, "storePathCommitLog=" + filepath.Join(store, "commitlog"),
 	}, more...)...)
 	return q.Java(dir, flags, "org.apache.rocketmq.broker.BrokerStartup", "-c", conf), err
+}
+
+// ProxyPorts is how many free ports in a row a broker with a proxy needs.
+const ProxyPorts = BrokerPorts + 2
+
+// Endpoint returns the address of a proxy for gRPC clients.
+func Endpoint(firstPort int) string { return fmt.Sprintf("127.0.0.1:%d", firstPort+BrokerPorts) }
+
+// Proxy is Broker with a proxy in the same process, and ProxyPorts ports.
+func (q *RocketMQ) Proxy(
+	dir, store string, firstPort int, nameServer string, flags []string, more ...string,
+) (*exec.Cmd, error) {
+	if _, err := q.Broker(dir, store, firstPort, flags, more...); err != nil {
+		return nil, err
+	}
+	conf, err := settings(dir, "proxy.json",
+		`{"rocketMQClusterName": "tandem", "localServeAddr": "127.0.0.1", "remotingAccessAddr": "127.0.0.1",`,
+		fmt.Sprintf(`"grpcServerPort": %d, "remotingListenPort": %d}`, firstPort+BrokerPorts, firstPort+BrokerPorts+1))
+	return q.Java(dir, flags, "org.apache.rocketmq.proxy.ProxyStartup",
+		"-pm", "local", "-n", nameServer, "-pc", conf, "-bc", filepath.Join(dir, "broker.conf")), err
 }
 
 // settings writes a file of KEY=VALUE lines into dir.
