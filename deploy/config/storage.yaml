@@ -72,12 +72,22 @@ maxMessageSize: 4MiB
 defaultTopicQueueNums: 8
 # a put to a topic that is not in the topic table creates it; else it is refused
 autoCreateTopicEnable: true
-# delays of the levels 1, 2, ... of delayed messages
+# delays of the levels 1, 2, ... of delayed messages; the same on all nodes
 messageDelayLevel: 1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h
 # records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on
 enabledAppendPropCRC: true
 # a put enters the light queues (%LMQ%) that its property INNER_MULTI_DISPATCH names
 enableLmq: false
+# how far ahead the time of a message may be, seconds; 40 days at most
+timerMaxDelaySec: 259200
+# length of the files in timerlog/, which a stop writes for RocketMQ: the broker's value
+mappedFileSizeTimerLog: 100MiB
+# time from a half message to the first check of its transaction
+transactionTimeOut: 6s
+# time between two checks of an open transaction
+transactionCheckInterval: 30s
+# checks that producers get before a transaction is given up
+transactionCheckMax: 15
 # build the key index: true, false, or auto: once the folder has one or a search asks for it
 messageIndexEnable: auto
 # slots of an index file, 4 bytes of memory each; 0: as the files, else 5000000

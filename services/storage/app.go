@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
+	"github.com/tandemlog/tandem/services/storage/internal/delivery"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -58,11 +59,13 @@ type app struct {
 	peers    *rpc.Peers
 	role     *mastership.Manager
 	store    *store.Store
+	delivery *delivery.Service
+	handback *delivery.Handback
 	cleaner  *retention.Cleaner // nil: retention is off
 	server   *grpcx.Server
 	built    bool
 
-	waiting      int64                     // messages that a broker has left in the folder and that are not delivered here
+	popped       int64                     // messages that a broker has handed out by pop, and that are not delivered again here
 	queuesBehind bool                      // the queues could not follow a truncation of the log
 	stopped      atomic.Pointer[time.Time] // when the stop began
 }
@@ -85,7 +88,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRole, a.openRetention, a.openServer,
+		a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRole, a.openDelivery, a.openRetention,
+		a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -113,7 +117,8 @@ func (a *app) build() ([]service.Actor, error) {
 	if a.cleaner != nil {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "retention", Run: a.cleaner.Run})
 	}
-	return actors, nil
+	return append(actors,
+		service.Actor{Name: "handback", Run: a.handback.Run}, service.Actor{Name: "delivery", Run: a.delivery.Run}), nil
 }
 
 // introduce logs which node this is.
@@ -179,7 +184,7 @@ func (a *app) openLog() error {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	found.Log(a.env.Logger)
-	a.waiting = found.Waiting.Total()
+	a.popped = found.Waiting.Popped
 	a.env.Defer("commitlog", func(cause error) error {
 		// A start that fails has written nothing: a folder that was closed cleanly stays so.
 		return a.log.Close(cause == nil && !a.queuesBehind || !a.built && a.recovery.Clean)
@@ -343,7 +348,7 @@ func (a *app) openRole() error {
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
 		Limits: message.Limits{MaxBody: int(c.MaxMessageSize)},
-		Keys:   a.addKeyIndex(), LightQueues: c.EnableLmq,
+		Keys:   a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
 	}, a.log, a.master, a.queues, a.topics, a.role)
 	return err
@@ -375,6 +380,7 @@ func (a *app) openServer() error {
 		return err
 	}
 	storagev1.RegisterMessageServiceServer(a.server, rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply()))
+	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})
 	repairer, err := a.newRepairer()
 	if err != nil {
 		return err

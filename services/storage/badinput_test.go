@@ -73,7 +73,7 @@ func TestIllegalMessages(t *testing.T) {
 	} {
 		m := &storagev1.Message{Topic: "TopicTest", Body: []byte("x")}
 		c(m)
-		_, err := n.message().Put(t.Context(), &storagev1.PutRequest{Message: m})
+		_, err := n.message().PutBatch(t.Context(), &storagev1.PutBatchRequest{Messages: []*storagev1.Message{m}})
 		if e := asError(err); e.Class != errdefs.Unimplemented || e.Reason != "NOT_BUILT" || e.Field == "" {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -57,6 +57,8 @@ type Config struct {
 	AppendPropCRC         bool         `yaml:"enabledAppendPropCRC"`
 	EnableLmq             bool         `yaml:"enableLmq"`
 
+	Delivery
+
 	// The key index.
 	MessageIndexEnable string `yaml:"messageIndexEnable"`
 	MaxHashSlotNum     int    `yaml:"maxHashSlotNum"`
@@ -142,6 +144,7 @@ func defaultConfig() *Config {
 		HASendHeartbeatInterval: 5 * time.Second, HAHousekeepingInterval: 20 * time.Second,
 		HATransferBatchSize: 32 << 10, HASlaveFallbehindMax: 256 << 20, SlaveTimeout: 5 * time.Second,
 		Retention: Retention{CleanResourceInterval: time.Second},
+		Delivery:  defaultDelivery(),
 		HA: HA{
 			Required: 1, StartWait: 3 * time.Second, RollbackKeep: 1 << 30, FrameSize: 256 << 10, MaxSlaves: 16, StartFrom: fromFirst,
 			FailoverTimeout: 3 * time.Second, Priority: 1,
@@ -156,7 +159,7 @@ func (c *Config) Validate() error {
 		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkFailover, c.checkTLS,
 		c.checkSlaveRead,
 		c.checkRetention,
-		c.checkIndex,
+		c.checkIndex, c.checkDelivery,
 	} {
 		if err := check(); err != nil {
 			return err

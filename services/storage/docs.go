@@ -23,6 +23,12 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"flushCommitLogThoroughInterval": "ASYNC_FLUSH: time after which any byte is flushed",
 	"syncFlushTimeout":               "SYNC_FLUSH: longest wait of a put, then FLUSH_DISK_TIMEOUT",
 
+	"timerMaxDelaySec":         "how far ahead the time of a message may be, seconds; 40 days at most",
+	"mappedFileSizeTimerLog":   "length of the files in timerlog/, which a stop writes for RocketMQ: the broker's value",
+	"transactionTimeOut":       "time from a half message to the first check of its transaction",
+	"transactionCheckInterval": "time between two checks of an open transaction",
+	"transactionCheckMax":      "checks that producers get before a transaction is given up",
+
 	"fileReservedTime":            "age at which a file of the log expires, hours or with a unit, such as 72h; 0: never",
 	"deleteWhen":                  "local hours in which expired files are removed, such as 04;16; empty: all",
 	"diskMaxUsedSpaceRatio":       "percent of the disk above which expired files are removed in any hour; 0: off",
@@ -33,7 +39,7 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"maxMessageSize":        "largest body of a message",
 	"defaultTopicQueueNums": "queues of a topic that a put creates, and of every topic without a topic table",
 	"autoCreateTopicEnable": "a put to a topic that is not in the topic table creates it; else it is refused",
-	"messageDelayLevel":     "delays of the levels 1, 2, ... of delayed messages",
+	"messageDelayLevel":     "delays of the levels 1, 2, ... of delayed messages; the same on all nodes",
 	"enabledAppendPropCRC":  "records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on",
 	"enableLmq":             "a put enters the light queues (%LMQ%) that its property INNER_MULTI_DISPATCH names",
 

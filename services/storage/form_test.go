@@ -187,20 +187,3 @@ func TestPutsGoToTheQueuesOfTheBroker(t *testing.T) {
 		t.Errorf("check: %v\n%s", err, out)
 	}
 }
-
-// TestWhatWaitsIsNamedAtTheStart, once.
-func TestWhatWaitsIsNamedAtTheStart(t *testing.T) {
-	t.Parallel()
-	n := alone(t).at(testkit.Folder(t, "waiting"))
-	for range 2 { // also where Tandem has the folder already
-		from := len(n.log.String())
-		n.start().awaitWritable()
-		if got := n.status().GetWaitingMessages(); got != 6 {
-			t.Errorf("Status has %d", got)
-		}
-		n.halt()
-		if got := n.log.String()[from:]; strings.Count(got, "messages=6") != 1 {
-			t.Errorf("the log of a start:\n%s", got)
-		}
-	}
-}

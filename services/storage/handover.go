@@ -31,5 +31,6 @@ func (a *app) runDispatch(ctx context.Context) error {
 		unqueued = owed - 1 // in the record
 	}
 	a.log.Unqueued(unqueued)
+	a.handback.Finish(ctx)
 	return nil
 }

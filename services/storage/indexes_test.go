@@ -109,7 +109,7 @@ func TestTheKeyIndexBeginsWithTheFirstSearchAndHealsItself(t *testing.T) {
 		t.Errorf("check: %v\n%s", err, out)
 	}
 	n.start().awaitWritable().await("an index without lag", func(s *storagev1.StatusResponse) bool {
-		return len(s.GetIndexes()) == 1 && s.GetIndexes()[0].GetLagBytes() == 0
+		return len(s.GetIndexes()) == 2 && s.GetIndexes()[0].GetLagBytes() == 0
 	})
 	n.putKeyed("k")
 	n.halt()

@@ -72,24 +72,41 @@ func (r retained) Peer() (offset, nodeID int64) {
 	return offset, nodeID
 }
 
-// Waiting reads RocketMQ's notes on what it has delivered. A slave may lack them, so it holds nothing that its upstream
-// has removed; and nothing at all for a RocketMQ master, which delivers by itself.
-func (r retained) Waiting(ctx context.Context) (int64, error) {
+// Waiting has a master move what waits before the offset due. A slave holds nothing that its upstream has removed, and
+// nothing at all for a RocketMQ master, which removes files whatever waits in them.
+func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error) {
 	c, st := r.cfg, r.role.State()
 	if c.Master.Legacy && !st.Role.Master() {
 		return retention.None, nil
 	}
-	at, err := shape.FirstWaiting(r.fs, c.StorePathRootDir, 0)
-	if err != nil || at == retention.None || st.Role.Master() || st.Upstream.Address == "" {
+	if st.Writable {
+		// What is not moved now holds its file. Below half of the log, moving costs less than it frees.
+		_ = r.delivery.Move(ctx, min(due, expired), retention.None)
+		_ = r.delivery.Move(ctx, due, (r.log.End()-r.log.FirstOffset())/2)
+	}
+	at, err := r.floor(ctx, 0)
+	if err != nil || at >= due || st.Role.Master() || st.Upstream.Address == "" {
 		return at, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, upstreamTimeout)
 	defer cancel()
 	ask := epoch.PromiseRequest{Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID}
-	if up, err := r.peers.Promise(ctx, st.Upstream.Address, ask); err == nil && up.First > at {
-		return shape.FirstWaiting(r.fs, c.StorePathRootDir, up.First)
+	// The upstream has moved what waited before it removed the file: this node has to have these records first.
+	up, err := r.peers.Promise(ctx, st.Upstream.Address, ask)
+	if err == nil && up.First > at && r.log.Readable().Wait(ctx, up.End) == nil {
+		return r.floor(ctx, up.First)
 	}
 	return at, nil
+}
+
+// floor returns the first log offset, from the offset from on, that Tandem or RocketMQ needs for a delivery.
+func (r retained) floor(ctx context.Context, from int64) (int64, error) {
+	at, err := r.delivery.Floor(ctx, from)
+	if err != nil || r.popped == 0 {
+		return at, err
+	}
+	popped, err := shape.FirstPopped(r.fs, r.cfg.StorePathRootDir, from)
+	return min(at, popped), err
 }
 
 func (r retained) Seed(ctx context.Context, addr string, first int64) error {

@@ -25,8 +25,8 @@ type stillStore struct {
 
 const stillFile = 4 << 10
 
-func (stillStore) Peer() (_, _ int64)                     { return retention.None, 0 }
-func (stillStore) Waiting(context.Context) (int64, error) { return retention.None, nil }
+func (stillStore) Peer() (_, _ int64)                                   { return retention.None, 0 }
+func (stillStore) Waiting(context.Context, int64, int64) (int64, error) { return retention.None, nil }
 
 func (s stillStore) must(err error) {
 	s.t.Helper()

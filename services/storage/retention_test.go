@@ -231,19 +231,6 @@ func TestWhatASlaveInSyncLacksStays(t *testing.T) {
 	n.awaitRetention(n.end64())
 }
 
-func TestWhatRocketMQLeftWaitingDoesNotExpire(t *testing.T) {
-	t.Parallel()
-	n := alone(t, keeps(0), func(c *Config) { c.FileReservedTime = 1 }).at(testkit.Folder(t, "waiting"))
-	n.start().awaitWritable().putLarge(int(n.status().GetFileSize()/(60<<10)) + 1)
-	n.await("the hold", func(s *storagev1.StatusResponse) bool {
-		return s.GetRetention().GetReason() == retention.ReasonMessagesWait
-	})
-	n.halt()
-	if got := n.start().status().GetWaitingMessages(); got != 6 {
-		t.Errorf("%d messages wait", got)
-	}
-}
-
 func TestRetentionFreesAFullDisk(t *testing.T) {
 	t.Parallel()
 	n := alone(t, keeps(0))

@@ -92,9 +92,9 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Rollbacks = rpc.RollbacksOf(kept)
 	out.Damage = knownDamage(a.damage.Known())
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
-	out.Indexes = a.indexes()
+	out.Indexes, out.Delivery = a.indexes(), a.deliveryStatus()
 	out.TopicTable = topicTable(a.topics.State())
-	out.WaitingMessages, out.UnreachedPeers = a.waiting, st.Unreached
+	out.WaitingMessages, out.UnreachedPeers = a.popped, st.Unreached
 	if free, err := a.fs.FreeSpace(a.cfg.StorePathRootDir); err == nil {
 		out.DiskFree = free
 	}

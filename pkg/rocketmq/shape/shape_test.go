@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -314,23 +313,6 @@ func TestWaiting(t *testing.T) {
 	remove(t, dir, "config", "delayOffset.json")
 	if f, err := shape.Store(vfs.OS(), dir); err != nil || f.Waiting.Delayed != 16 {
 		t.Errorf("without delayOffset.json: %+v, %v", f.Waiting, err)
-	}
-}
-
-// From one waiting message to the next, FirstWaiting finds all that Store counts.
-func TestFirstWaiting(t *testing.T) {
-	t.Parallel()
-	for name, want := range map[string]int{"queue-numbers": 0, "waiting": 6, "timers": 11} {
-		dir, found := testkit.Folder(t, name), -1
-		for at := int64(-1); at != math.MaxInt64; found++ {
-			var err error
-			if at, err = shape.FirstWaiting(vfs.OS(), dir, at+1); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if found != want {
-			t.Errorf("%s: %d messages, want %d", name, found, want)
-		}
 	}
 }
 

@@ -35,7 +35,7 @@ func (s *store) countTimed() error {
 			return err
 		}
 		s.Waiting.Timed += q.max - next
-		return s.waits(q, next)
+		return nil
 	})
 }
 
@@ -74,12 +74,11 @@ func (s *store) timerLog(now int64) (last int64, err error) {
 					count = &s.Waiting.Popped
 				}
 				switch {
-				case due < now, offset < max(s.from, s.log.first()):
+				case due < now, offset < s.log.first():
 				case flags&4 != 0: // takes one back that waits
 					*count = max(*count-1, 0)
 				default:
 					*count++
-					s.oldest = min(s.oldest, offset)
 				}
 			}
 		}

@@ -23,7 +23,8 @@ const (
 	popGroup   = "CID_RMQ_SYS_REVIVE_GROUP"
 )
 
-// Waiting counts the messages that RocketMQ would deliver by itself, and Tandem does not.
+// Waiting counts the messages that wait according to RocketMQ's progress files. In a folder that Tandem was the last
+// to use it has only Popped: the others are in Status.
 type Waiting struct {
 	Delayed int64 `json:"delayed"` // of a delay level, retries of consumers among them
 	Timed   int64 `json:"timed"`   // of the timer
@@ -50,31 +51,24 @@ func (w Waiting) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// FirstWaiting returns the log offset of the first message from the offset from on that RocketMQ would deliver by
-// itself; math.MaxInt64 when there is none. A storage may be running in the folder root: the answer then holds for the
-// messages whose queue units it has flushed.
-func FirstWaiting(fsys vfs.FS, root string, from int64) (offset int64, err error) {
+// FirstPopped returns the log offset of the first receipt of pop, from the offset from on, that RocketMQ has not dealt
+// with; math.MaxInt64 when there is none. A storage may be running in the folder root: the answer then holds for the
+// receipts whose queue units it has flushed.
+func FirstPopped(fsys vfs.FS, root string, from int64) (offset int64, err error) {
 	s := &store{Folder: &Folder{}, dir: dir{fsys, root}, from: from, oldest: math.MaxInt64}
 	if s.log, err = openRow(s.sub(logDir)); err != nil {
 		return 0, err
 	}
 	defer s.log.close()
-	err = s.countWaiting()
+	err = s.countPopped()
 	return s.oldest, err
-}
-
-// waits notes that the message of unit i waits, if the queue has one there.
-func (s *store) waits(q *queue, i int64) error {
-	if i >= q.max {
-		return nil
-	}
-	u, err := q.unit(i)
-	s.oldest = min(s.oldest, max(u.offset, s.from))
-	return err
 }
 
 // countWaiting counts what lies in the queues after what RocketMQ has noted as done.
 func (s *store) countWaiting() error {
+	if s.Own {
+		return s.countPopped()
+	}
 	for _, count := range []func() error{s.countDelayed, s.countTimed, s.countHalf, s.countPopped} {
 		if err := count(); err != nil {
 			return err
@@ -125,7 +119,7 @@ func (s *store) countDelayed() error {
 	return s.each(delayTopic, func(id int32, q *queue, first int64) error {
 		next := max(first, done[int64(id)+1])
 		s.Waiting.Delayed += max(q.max-next, 0)
-		return s.waits(q, next)
+		return nil
 	})
 }
 
@@ -209,12 +203,8 @@ func (s *store) countHalf() error {
 	}
 	return s.each(halfTopic, func(id int32, q *queue, first int64) error {
 		for i := max(first, done[halfTopic][int64(id)]); i < q.max; i++ {
-			if ended[[2]int64{int64(id), i}] {
-				continue
-			}
-			s.Waiting.Half++
-			if err := s.waits(q, i); err != nil {
-				return err
+			if !ended[[2]int64{int64(id), i}] {
+				s.Waiting.Half++
 			}
 		}
 		return nil

@@ -23,7 +23,8 @@ type Index interface {
 	Commit(end int64) error
 	// Flush makes what is committed durable.
 	Flush() error
-	// Truncate removes what belongs to records at or after the log offset, committed or not.
+	// Truncate removes what belongs to records at or after the log offset, committed or not. An index that
+	// has to go further back for that returns ErrIndexBehind, and is resumed.
 	Truncate(ctx context.Context, offset int64) error
 	// DropBefore may remove what belongs to records before the log offset, which the log no longer has.
 	DropBefore(offset int64) error

@@ -17,8 +17,6 @@ const (
 	// releaseTime is how long the space of a removed file may still count as used: a reader may hold the file, and btrfs
 	// frees blocks at its next commit.
 	releaseTime = 30 * time.Second
-	// waitingTime is how long a waiting message holds files before it is looked for again.
-	waitingTime = time.Minute
 )
 
 // Log is the commit log. A truncation closes its marks and makes new ones.
@@ -49,8 +47,9 @@ type Indexes interface {
 type Holds interface {
 	// Peer returns the first offset that a peer in sync lacks, or None, and the id of that peer.
 	Peer() (offset, nodeID int64)
-	// Waiting returns the offset of the first undelivered message, or None. It knows of those that are secured.
-	Waiting(ctx context.Context) (int64, error)
+	// Waiting moves the undelivered messages before the offset due if it can, and returns the offset before which
+	// there is none. Those before expired have not been moved for Policy.Age.
+	Waiting(ctx context.Context, due, expired int64) (int64, error)
 }
 
 // Options of a Cleaner.
@@ -80,10 +79,9 @@ type Cleaner struct {
 	holds   Holds
 	removed metric.Int64Counter
 
-	history  *watermark.Mark // the Written mark for which the next three hold
+	history  *watermark.Mark // the Written mark for which the next two hold
 	expired  int64           // Facts.Expired
 	followed int64           // first offset of the indexes
-	waiting  sample          // Facts.Waiting
 	others   sample          // bytes of other files on the disk, before a removal
 
 	mu    sync.Mutex
@@ -123,7 +121,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 // Round removes what is due now.
 func (c *Cleaner) Round(ctx context.Context) {
 	if written := c.log.Written(); written != c.history {
-		c.history, c.expired, c.followed, c.waiting = written, 0, 0, sample{}
+		c.history, c.expired, c.followed = written, 0, 0
 	}
 	s := c.State()
 	was := s.Reason
@@ -187,9 +185,6 @@ func (c *Cleaner) facts() (f Facts, peer int64) {
 		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), Waiting: None,
 	}
 	f.Peer, peer = c.holds.Peer()
-	if c.waiting.valid() && c.waiting.value >= f.First {
-		f.Waiting = c.waiting.value
-	}
 	// A file is as old as the next sound first record after it: that is the same on all nodes, and in a copy.
 	for at := max(c.expired, f.First) + f.FileSize; c.o.Policy.Age > 0 && at < f.Dispatched; at += f.FileSize {
 		begun, ok := c.log.Begun(at)
@@ -226,10 +221,9 @@ func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) 
 	if err = c.indexes.Secure(d.First + d.Held); err != nil {
 		return d, err
 	}
-	if f.Waiting, err = c.holds.Waiting(ctx); err != nil {
+	if f.Waiting, err = c.holds.Waiting(ctx, d.First, f.Expired); err != nil {
 		return d, fmt.Errorf("look for waiting messages: %w", err)
 	}
-	c.waiting = sample{f.Waiting, time.Now().Add(waitingTime)}
 	return Decide(c.o.Policy, *f), nil
 }
 
@@ -255,8 +249,8 @@ func remedy(reason string, f Facts, peer int64) string {
 	case ReasonPeerLacks:
 		return fmt.Sprintf("wait: node %d is in sync and lacks the log from %d on", peer, f.Peer)
 	case ReasonMessagesWait:
-		return fmt.Sprintf("RocketMQ left an undelivered message at offset %d: give a broker the folder until it has "+
-			"delivered all; or set diskSpaceCleanForciblyRatio, and such messages are lost once the disk is full", f.Waiting)
+		return fmt.Sprintf("a message waits at offset %d: give the master the same retention keys, and room for twice "+
+			"what waits; one that RocketMQ has handed out by pop stays until a broker has had the folder", f.Waiting)
 	case ReasonSizeTooSmall:
 		return fmt.Sprintf("raise maxLogSize to two files of the log, %d bytes, or more; the next start refuses less",
 			MinFiles*f.FileSize)

@@ -66,17 +66,17 @@ type world struct {
 	logged                   bytes.Buffer
 }
 
-func (w *world) FirstOffset() int64                     { return w.first }
-func (w *world) FileSize() int64                        { return 100 }
-func (w *world) Written() *watermark.Mark               { return w.mark }
-func (w *world) Flushed() *watermark.Mark               { return w.mark }
-func (w *world) Space() (_, _, _ int64, _ error)        { return 1000 - w.first, w.used, 10000 - w.used, nil }
-func (w *world) DropBefore(to int64) (int64, error)     { w.first = to; return to, nil }
-func (w *world) Dispatched() int64                      { return w.mark.Load() }
-func (w *world) Secure(int64) error                     { return w.secure() }
-func (w *world) Follow() error                          { w.indexed = w.first; return nil }
-func (w *world) Peer() (_, _ int64)                     { return w.lacks, 7 }
-func (w *world) Waiting(context.Context) (int64, error) { return w.undelivered, nil }
+func (w *world) FirstOffset() int64                                   { return w.first }
+func (w *world) FileSize() int64                                      { return 100 }
+func (w *world) Written() *watermark.Mark                             { return w.mark }
+func (w *world) Flushed() *watermark.Mark                             { return w.mark }
+func (w *world) Space() (_, _, _ int64, _ error)                      { return 1000 - w.first, w.used, 10000 - w.used, nil }
+func (w *world) DropBefore(to int64) (int64, error)                   { w.first = to; return to, nil }
+func (w *world) Dispatched() int64                                    { return w.mark.Load() }
+func (w *world) Secure(int64) error                                   { return w.secure() }
+func (w *world) Follow() error                                        { w.indexed = w.first; return nil }
+func (w *world) Peer() (_, _ int64)                                   { return w.lacks, 7 }
+func (w *world) Waiting(context.Context, int64, int64) (int64, error) { return w.undelivered, nil }
 
 func (w *world) Begun(start int64) (time.Time, bool) {
 	return w.began.Add(time.Duration(start/100) * time.Hour), start != w.damaged
@@ -116,7 +116,7 @@ func TestAFileIsAsOldAsItsLastMessage(t *testing.T) {
 		w.undelivered = 450
 		w.after(t, 100*time.Hour, 400, ReasonMessagesWait)
 		w.undelivered = None
-		w.after(t, waitingTime, 900, "")
+		w.after(t, 0, 900, "")
 	})
 }
 

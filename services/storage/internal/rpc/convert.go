@@ -15,6 +15,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -44,6 +45,16 @@ func messageOf(from caller, field string, m *storagev1.Message) (store.Message, 
 	out := store.Message{
 		Topic: m.GetTopic(), QueueID: -1, Flag: m.GetFlag(), SysFlag: m.GetSysFlag(),
 		BornTimestamp: m.GetBornTimestamp(), BornHost: from.host, Body: m.GetBody(),
+		ReconsumeTimes: m.GetReconsumeTimes(),
+	}
+	if host := m.GetBornHost(); host != "" {
+		var err error
+		if out.BornHost, err = netip.ParseAddrPort(host); err != nil {
+			return out, errdefs.Invalid(field+".born_host", "%.60q is not an IP address with a port", host)
+		}
+	}
+	if out.ReconsumeTimes < 0 {
+		return out, errdefs.Invalid(field+".reconsume_times", "%d is negative", out.ReconsumeTimes)
 	}
 	if m.QueueId != nil {
 		if m.GetQueueId() < 0 {
@@ -121,6 +132,11 @@ func setResult(out *storagev1.PutResult, r *store.Result) {
 	out.AckedSlaves, out.FlushedSlaves = int32(r.Acked), int32(r.Flushed) //nolint:gosec // a handful of slaves
 	if r.Offset >= 0 {
 		out.OffsetMessageId = message.OffsetMessageID(r.StoreHost, r.Offset)
+	}
+	if e := r.Waits; e != nil && e.Queue == waiting.Halves {
+		out.TransactionId = e.Handle()
+	} else if e != nil && e.Queue == waiting.Timers {
+		out.RecallHandle = e.Handle()
 	}
 	if r.Err != nil {
 		out.Reason = r.Err.Error()

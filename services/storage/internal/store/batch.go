@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
@@ -57,6 +58,10 @@ func (s *Store) checkBatch(ms []Message) error {
 	for i := range ms {
 		if ms[i].Topic != ms[0].Topic || ms[i].QueueID != ms[0].QueueID {
 			return errdefs.Invalid("messages", "message %d is of another topic or queue than the first", i)
+		}
+		if waiting.Asks(ms[i].Properties) {
+			return ErrNotBuilt.WithField("properties").With("message", i).
+				WithRemedy("send delayed, timed and half messages with Put or PutStream")
 		}
 		total += len(ms[i].Body)
 	}

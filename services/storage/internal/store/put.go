@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
@@ -36,13 +37,14 @@ const (
 
 // Message is what a producer hands over. The byte slices are read until Begin returns.
 type Message struct {
-	Topic         string
-	QueueID       int32 // below 0: the store chooses in turn
-	Flag, SysFlag int32
-	BornTimestamp int64 // ms; 0: now
-	BornHost      netip.AddrPort
-	Body          []byte
-	Properties    []byte // encoded as message.AppendProperty does
+	Topic          string
+	QueueID        int32 // below 0: the store chooses in turn
+	Flag, SysFlag  int32
+	BornTimestamp  int64 // ms; 0: now
+	BornHost       netip.AddrPort
+	ReconsumeTimes int32
+	Body           []byte
+	Properties     []byte // encoded as message.AppendProperty does
 }
 
 // Wait says what a put waits for.
@@ -60,9 +62,10 @@ type Result struct {
 	QueueOffset    int64
 	StoreTimestamp int64
 	StoreHost      netip.AddrPort
-	MessageID      string // UNIQ_KEY
-	Acked, Flushed int    // slaves that have it, and those among them that flushed it
-	Err            error  // why Status is not PutOK
+	MessageID      string         // UNIQ_KEY
+	Acked, Flushed int            // slaves that have it, and those among them that flushed it
+	Waits          *waiting.Entry // of a message that waits; its QueueOffset is -1
+	Err            error          // why Status is not PutOK
 }
 
 // Pending is a message that is in the log and whose result is not known yet.
@@ -76,6 +79,7 @@ type Pending struct {
 	began          time.Time       // when all that may wait before the append was behind
 	deadline       time.Time       // of the wait for slaves
 	light          []lightDraft    // until the append
+	only           *epoch          // the one that may take the message; nil: any
 }
 
 // scratch is the memory of one Begin. Where hundreds of goroutines put, that of the pool is in the CPU's cache and their stacks
@@ -135,13 +139,40 @@ func (s *Store) begin(ctx context.Context, m *Message, w Wait, p *Pending) error
 	if err := s.draft(ctx, m, 0, sc, p); err != nil {
 		return err
 	}
+	if waiting.Asks(m.Properties) {
+		return s.beginWaiting(ctx, w, sc, p)
+	}
+	return s.appendDraft(ctx, m.Properties, w, sc, p)
+}
+
+// beginWaiting appends a draft that may have to wait. Its light queues get it when it is delivered.
+func (s *Store) beginWaiting(ctx context.Context, w Wait, sc *scratch, p *Pending) error {
+	d, queueID := &sc.draft, p.QueueID
+	waits, err := s.o.Waiting.Divert(d, p.began.UnixMilli(), s.o.Limits)
+	if err != nil {
+		return err
+	}
+	if waits {
+		p.QueueID, p.light = d.QueueID, nil
+	}
+	err = s.appendDraft(ctx, d.Properties, w, sc, p)
+	p.QueueID = queueID
+	var v message.View
+	if waits && p.Status == PutOK && message.Decode(sc.rec, &v) == nil {
+		e, _ := s.o.Waiting.EntryOf(&v)
+		p.Waits, p.QueueOffset = &e, -1
+	}
+	return err
+}
+
+func (s *Store) appendDraft(ctx context.Context, props []byte, w Wait, sc *scratch, p *Pending) error {
 	sc.rec = message.Append(sc.rec[:0], &sc.draft, s.o.AppendPropCRC)
 	sc.records[0] = sc.rec
 	sc.batch.Records = sc.records[:]
-	if err := s.plan(ctx, p, w, m.Properties); err != nil {
+	if err := s.plan(ctx, p, w, props); err != nil {
 		return err
 	}
-	return s.append(ctx, p, &sc.batch, m.Topic)
+	return s.append(ctx, p, &sc.batch, sc.draft.Topic)
 }
 
 // checkWait checks what a caller asks to wait for.
@@ -160,7 +191,7 @@ func (s *Store) draft(ctx context.Context, m *Message, record int, sc *scratch, 
 	if err := message.CheckTopic(m.Topic); err != nil {
 		return err
 	}
-	if err := refuseUnbuilt(m); err != nil {
+	if err := refuseReserved(m); err != nil {
 		return err
 	}
 	if s.queues.Batched(m.Topic) {
@@ -177,6 +208,7 @@ func (s *Store) draft(ctx context.Context, m *Message, record int, sc *scratch, 
 	*d = message.Draft{
 		Topic: m.Topic, QueueID: m.QueueID, Flag: m.Flag, SysFlag: m.SysFlag, BornTimestamp: m.BornTimestamp,
 		BornHost: m.BornHost, StoreHost: s.o.StoreHost, Body: m.Body, Properties: m.Properties,
+		ReconsumeTimes: m.ReconsumeTimes,
 	}
 	switch {
 	case m.QueueID < 0:
@@ -211,27 +243,13 @@ func (s *Store) addID(props []byte, sc *scratch, p *Pending) []byte {
 	return sc.props
 }
 
-// unbuilt are the properties that ask for delayed, timed or transactional delivery.
-var unbuilt = []string{
-	message.PropertyDelay, message.PropertyTimerDelaySec, message.PropertyTimerDelayMs,
-	message.PropertyTimerDeliverMs, message.PropertyTransactionMessage,
-}
-
-func refuseUnbuilt(m *Message) error {
+func refuseReserved(m *Message) error {
 	if rocketmq.IsInternalTopic(m.Topic) {
 		return errdefs.Invalid("topic", "%s belongs to the store itself", m.Topic)
 	}
 	if message.Transaction(m.SysFlag) != message.TransactionNone {
-		return ErrNotBuilt.WithField("sys_flag").With("sys_flag", m.SysFlag)
-	}
-	if len(m.Properties) == 0 {
-		return nil
-	}
-	for _, name := range unbuilt {
-		if _, ok := message.FindProperty(m.Properties, name); ok {
-			return ErrNotBuilt.WithField("properties").With("property", name).
-				WithRemedy("send it without %s", name)
-		}
+		return ErrNotBuilt.WithField("sys_flag").With("sys_flag", m.SysFlag).
+			WithRemedy("clear the bits 0xC; a half message has the property TRAN_MSG=true")
 	}
 	return nil
 }
@@ -327,6 +345,8 @@ func (s *Store) appendInEpoch(p *Pending, b *commitlog.Batch, topic string) (com
 		return commitlog.Appended{}, ErrStopping
 	case r == nil:
 		return commitlog.Appended{}, ErrOffsetsUnknown
+	case p.only != nil && p.only != r:
+		return commitlog.Appended{}, errEpochEnded
 	case s.refused(p):
 		return commitlog.Appended{}, nil
 	}
@@ -368,20 +388,25 @@ func (s *Store) finish(ctx context.Context, p *Pending) error {
 		s.metrics.done(ctx, p.Status, 0)
 		return nil
 	}
+	if err := s.wait(ctx, p); err != nil {
+		return err
+	}
+	if p.acked != nil {
+		p.Acked, p.Flushed = s.replicas.CountAt(p.next)
+	}
+	s.metrics.done(ctx, p.Status, s.since(p.began))
+	return nil
+}
+
+func (s *Store) wait(ctx context.Context, p *Pending) error {
 	if p.flushed != nil {
 		if err := s.waitFlushed(ctx, p); err != nil {
 			return err
 		}
 	}
 	if p.acked != nil && p.Status == PutOK {
-		if err := s.waitAcked(ctx, p); err != nil {
-			return err
-		}
+		return s.waitAcked(ctx, p)
 	}
-	if p.acked != nil {
-		p.Acked, p.Flushed = s.replicas.CountAt(p.next)
-	}
-	s.metrics.done(ctx, p.Status, s.since(p.began))
 	return nil
 }
 

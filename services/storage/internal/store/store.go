@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
@@ -73,6 +74,8 @@ type Options struct {
 	LightQueues bool
 	// SlaveReads says when answers name slaves.
 	SlaveReads SlaveReads
+	// Waiting has the limits of delayed messages.
+	Waiting waiting.Rules
 	// Keys is the key index; nil: there is none.
 	Keys       Keys
 	StoreHost  netip.AddrPort // stored in each record and in offset message ids
@@ -100,8 +103,8 @@ var (
 	// ErrStopping: this node takes no more puts.
 	ErrStopping = errdefs.New(errdefs.Unavailable, "STOPPING", "this node is stopping and takes no more puts").
 			WithRemedy("put to the next master, or to this node when it is back")
-	// ErrNotBuilt: the message asks for a service that Tandem does not have yet.
-	ErrNotBuilt = errdefs.New(errdefs.Unimplemented, "NOT_BUILT", "delayed, timed and transactional messages are not served")
+	// ErrNotBuilt: the message asks for a service that this call does not have.
+	ErrNotBuilt = errdefs.New(errdefs.Unimplemented, "NOT_BUILT", "a message cannot be made to wait in this way")
 	// ErrBatchTopic refuses topics whose messages are packed in batches.
 	ErrBatchTopic = errdefs.New(errdefs.Unimplemented, "BATCH_TOPIC", "the topic is of RocketMQ's type BatchCQ: its messages are kept, and neither unpacked nor taken here").
 			WithField("topic").WithRemedy("use a RocketMQ broker for this topic")

@@ -465,9 +465,6 @@ func TestSyncFlush(t *testing.T) {
 
 func TestIllegalMessages(t *testing.T) {
 	r := newRig(t, store.Options{}, newSlaves(0))
-	prop := func(name string) func(*store.Message) {
-		return func(m *store.Message) { m.Properties = message.AppendProperty(nil, name, "3") }
-	}
 	for _, tc := range []struct {
 		name  string
 		edit  func(*store.Message)
@@ -481,9 +478,6 @@ func TestIllegalMessages(t *testing.T) {
 		{"no body", func(m *store.Message) { m.Body = nil }, errdefs.InvalidArgument, "body"},
 		{"body over the limit", func(m *store.Message) { m.Body = make([]byte, message.DefaultMaxBody+1) }, errdefs.InvalidArgument, "body"},
 		{"queue that is not there", func(m *store.Message) { m.QueueID = 4 }, errdefs.InvalidArgument, "queue_id"},
-		{"delayed", prop(message.PropertyDelay), errdefs.Unimplemented, "properties"},
-		{"timed", prop(message.PropertyTimerDeliverMs), errdefs.Unimplemented, "properties"},
-		{"half of a transaction", prop(message.PropertyTransactionMessage), errdefs.Unimplemented, "properties"},
 		{"prepared", func(m *store.Message) { m.SysFlag = message.TransactionPrepared }, errdefs.Unimplemented, "sys_flag"},
 		{"properties over 32,767 bytes", func(m *store.Message) {
 			m.Properties = message.AppendProperty(nil, "k", strings.Repeat("v", 32767))

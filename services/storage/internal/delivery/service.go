@@ -1,0 +1,176 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+const (
+	// A round appends about that much, and then waits until it is readable: deliveries do not outrun the slaves.
+	roundRecords, roundBytes = 4096, 8 << 20
+	// retryPause follows a round that has failed, as each one does on a slave.
+	retryPause = 100 * time.Millisecond
+)
+
+// Log is the commit log.
+type Log interface {
+	End() int64
+	Readable() *watermark.Mark
+	FlushNow(ctx context.Context) (int64, error)
+}
+
+// Options of a Service.
+type Options struct {
+	CheckInterval time.Duration // between two checks of a transaction
+	MaxChecks     int32
+	// MaxAge is the time after which a transaction is given up whose group has no producer; 0: never.
+	MaxAge time.Duration
+	Log    *slog.Logger
+	Meter  metric.Meter
+}
+
+// Service closes waiting records. Its methods may be called concurrently.
+type Service struct {
+	o         Options
+	log       Log
+	store     *store.Store
+	index     *waiting.Index
+	feed      *derived.Feed
+	producers producers
+	closed    [len(outcomeNames)]atomic.Int64
+	problems  atomic.Int64
+	lateness  metric.Float64Histogram
+
+	mu   sync.Mutex // held from the look at a record's state to the append that closes it
+	term *term
+}
+
+// New makes a Service. feed is that of the index.
+func New(o Options, log Log, st *store.Store, index *waiting.Index, feed *derived.Feed) (*Service, error) {
+	o.Log = o.Log.With("component", "delivery")
+	s := &Service{o: o, log: log, store: st, index: index, feed: feed}
+	s.producers.groups = map[string]producerGroup{}
+	return s, s.instrument()
+}
+
+// Run delivers and checks what is due until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	wg.Go(func() { s.loop(ctx, waiting.Deliver, 10*time.Millisecond, s.deliver) })
+	wg.Go(func() { s.loop(ctx, waiting.Check, 250*time.Millisecond, s.check) })
+	wg.Wait()
+	return nil
+}
+
+// loop runs a round whenever a record is due. Unless it is behind, it lets records gather for that long.
+func (s *Service) loop(ctx context.Context, task waiting.Task, gather time.Duration, round roundFunc) {
+	for reported := ""; ctx.Err() == nil; {
+		now := time.Now().UnixMilli()
+		if next := s.index.Table().Next(task); next > now {
+			var due <-chan time.Time
+			if next != waiting.Never {
+				due = time.After(time.Duration(min(next-now, 1000)) * time.Millisecond) // the clock may be set
+			}
+			select {
+			case <-due:
+			case <-s.index.Earlier(task):
+			case <-ctx.Done():
+			}
+			continue
+		}
+		err := s.drain(ctx, task, now, round)
+		if err == nil {
+			reported = ""
+			sleep.For(ctx, gather-time.Since(time.UnixMilli(now)).Abs())
+			continue
+		}
+		if _, slave := s.store.Writer(); slave == nil && ctx.Err() == nil && reported != errdefs.ReasonOf(err) {
+			reported = errdefs.ReasonOf(err)
+			s.o.Log.WarnContext(ctx, "messages that are due have to wait; it is tried again", "error", err)
+		}
+		sleep.For(ctx, retryPause)
+	}
+}
+
+// roundFunc closes or postpones at least the first of the records.
+type roundFunc func(context.Context, *term, []waiting.Item) error
+
+// drain runs rounds until nothing is left that was due at the time now.
+func (s *Service) drain(ctx context.Context, task waiting.Task, now int64, round roundFunc) error {
+	t, err := s.begin(ctx)
+	if err == nil && task == waiting.Check {
+		err = t.table.Resolve() // of a half message that was put twice only the second record is checked
+	}
+	for err == nil && t.table.Next(task) <= now {
+		var due []waiting.Item
+		if due, err = t.table.Due(task, now, roundRecords); err == nil && len(due) > 0 {
+			err = errors.Join(round(ctx, t, due), s.catchUp(ctx, t), ctx.Err())
+		}
+	}
+	return err
+}
+
+// deliver is the round of delayed and timed messages.
+func (s *Service) deliver(ctx context.Context, t *term, due []waiting.Item) error {
+	size := 0
+	for _, it := range due {
+		r, err := s.read(it.Entry)
+		if err != nil {
+			s.postpone(ctx, t, it, err)
+			continue
+		}
+		d, err := r.Delivered()
+		if err == nil {
+			_, err = s.close(ctx, t, r, delivered, d)
+		}
+		if errdefs.ClassOf(err) == errdefs.InvalidArgument {
+			s.report(ctx, "a message cannot enter its topic and is set aside in "+waiting.TopicUndeliverable, it.Entry, err)
+			_, err = s.close(ctx, t, r, setAside, r.CopyTo(waiting.TopicUndeliverable, 0))
+		}
+		switch {
+		case err == nil:
+			s.lateness.Record(ctx, time.Since(time.UnixMilli(it.Due)).Seconds())
+		case errdefs.ClassOf(err) == errdefs.InvalidArgument:
+			s.postpone(ctx, t, it, err)
+		case !errors.Is(err, errClosed):
+			return err
+		}
+		if size += int(it.Size); size > roundBytes {
+			break
+		}
+	}
+	return nil
+}
+
+func (s *Service) read(e waiting.Entry) (waiting.Record, error) {
+	r, err := s.store.Read(e.Offset, e.Size)
+	return waiting.Record{Entry: e, View: &r.View}, err
+}
+
+// postpone lets the others pass a record that cannot be read or written now. A repair may bring it back.
+func (s *Service) postpone(ctx context.Context, t *term, it waiting.Item, cause error) {
+	if it.Retry.Failures == 0 && t.table.State(it.Ref) == waiting.Open {
+		s.report(ctx, "a waiting message cannot be copied and is tried again; scrub and repair this node", it.Entry, cause)
+	}
+	t.backOff(it, time.Minute)
+}
+
+// report logs a problem with one message: the first ones, then fewer and fewer.
+func (s *Service) report(ctx context.Context, text string, e waiting.Entry, cause error) {
+	if n := s.problems.Add(1); n <= 16 || n&(n-1) == 0 {
+		s.o.Log.ErrorContext(ctx, text, "offset", e.Offset, "error", cause, "so_far", n)
+	}
+}

@@ -1,0 +1,105 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+// patience bounds a wait for the log's end to become readable.
+const patience = 5 * time.Second
+
+// errClosed says that a record has been closed since it was looked up.
+var errClosed = errors.New("the record does not wait any more")
+
+// term is the time for which both an epoch and a table last.
+type term struct {
+	writer store.Writer
+	table  *waiting.Table
+	ready  atomic.Bool // the table has read all that earlier terms have written
+
+	// Guarded by Service.mu.
+	closing map[waiting.Ref]int64 // end of the record that closes it, until the table has read that
+	pruned  int64                 // the table's end at the last look
+}
+
+// begin returns the present term.
+func (s *Service) begin(ctx context.Context) (*term, error) {
+	for {
+		s.mu.Lock()
+		w, err := s.store.Writer()
+		t := s.term
+		if table := s.index.Table(); err == nil && (t == nil || t.writer != w || t.table != table) {
+			t = &term{writer: w, table: table, closing: map[waiting.Ref]int64{}}
+			s.term = t
+		}
+		s.mu.Unlock()
+		if err != nil || t.ready.Load() && t.table.Err() == nil {
+			return t, err
+		}
+		if err = s.catchUp(ctx, t); err == nil {
+			err = t.table.Resolve()
+		}
+		if err == nil {
+			t.ready.Store(true)
+		} else if t.table == s.index.Table() || ctx.Err() != nil {
+			return nil, err
+		}
+	}
+}
+
+// catchUp waits until the table of the term has read all that is in the log now.
+func (s *Service) catchUp(ctx context.Context, t *term) error {
+	if err := s.log.Readable().WaitUntil(ctx, s.log.End(), time.Now().Add(patience)); err != nil {
+		return store.ErrNotConfirmed.WithMsg("too few slaves have the end of the log")
+	}
+	if err := s.feed.Read(ctx, func() error { return s.index.Table().Err() }); err != nil {
+		return err
+	}
+	if t.table.Err() != nil {
+		return derived.ErrIndexBehind
+	}
+	return nil
+}
+
+// close appends d, which closes r, unless another record does: errClosed. It returns the end of what it has appended.
+func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outcome, d message.Draft) (int64, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if read := t.table.End(); read != t.pruned {
+		maps.DeleteFunc(t.closing, func(_ waiting.Ref, end int64) bool { return end <= read })
+		t.pruned = read
+	}
+	if t != s.term || t.table.Err() != nil {
+		return 0, derived.ErrIndexBehind
+	}
+	if t.closing[r.Entry.Ref] > 0 || t.table.State(r.Entry.Ref) != waiting.Open {
+		return 0, errClosed
+	}
+	end, err := t.writer.Append(ctx, d)
+	if err != nil {
+		return 0, err
+	}
+	t.closing[r.Entry.Ref] = end
+	s.closed[how].Add(1)
+	if r.Entry.Queue == waiting.Halves && how != rolledBack {
+		// Only RocketMQ needs the op record. Without it, it would check the transaction once more.
+		opEnd, _ := t.writer.Append(ctx, r.Op(time.Now().UnixMilli()))
+		end = max(end, opEnd)
+	}
+	return end, nil
+}
+
+// backOff postpones a record by a second, and by twice as long after each further failure, up to most.
+func (t *term) backOff(it waiting.Item, most time.Duration) {
+	it.Retry.At = time.Now().Add(min(time.Second<<min(it.Retry.Failures, 16), most)).UnixMilli()
+	it.Retry.Failures++
+	t.table.Postpone(it)
+}

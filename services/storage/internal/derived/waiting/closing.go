@@ -1,0 +1,78 @@
+package waiting
+
+import (
+	"math"
+	"strconv"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+)
+
+// TopicUndeliverable takes the messages that cannot enter their own topic.
+const TopicUndeliverable = rocketmq.SystemPrefix + "UNDELIVERABLE"
+
+// Record is a waiting record. Its methods make the records that close it; these lack their store host.
+type Record struct {
+	Entry Entry
+	View  *message.View
+}
+
+// CopyTo returns the message as one of that topic and queue.
+func (r Record) CopyTo(topic string, queueID int32) message.Draft {
+	v := r.View
+	return message.Draft{
+		Topic: topic, QueueID: queueID, Flag: v.Flag, SysFlag: v.SysFlag, BornTimestamp: v.BornTimestamp,
+		BornHost: v.BornHost, ReconsumeTimes: v.ReconsumeTimes, PreparedTransactionOffset: r.Entry.link(),
+		Body: v.Body, Properties: without(v.Properties, propOriginalDue),
+	}
+}
+
+// Delivered returns the message as its consumers get it; of a half message, the commit record.
+func (r Record) Delivered() (message.Draft, error) {
+	topic, _ := r.View.Property(propRealTopic)
+	queue, ok := number(r.View, propRealQueue)
+	d := r.CopyTo(string(topic), int32(queue))
+	if r.Entry.Queue == Halves {
+		d.SysFlag, d.PreparedTransactionOffset = d.SysFlag|message.TransactionCommit, r.Entry.Offset
+	}
+	if !ok || queue < 0 || queue > math.MaxInt32 {
+		return d, errdefs.Invalid(field(propRealQueue), "names no queue")
+	}
+	if _, waits := QueueOf(topic, 0); waits || d.Topic == rocketmq.TopicTransactionOp {
+		return d, errdefs.Invalid(field(propRealTopic), "%s belongs to the store itself", topic)
+	}
+	return d, message.CheckTopic(d.Topic)
+}
+
+// Moved returns a record that waits in its place, for the same time.
+func (r Record) Moved() message.Draft {
+	d := r.CopyTo(string(r.View.Topic), r.View.QueueID)
+	if props := withNumber(d.Properties, propOriginalDue, r.Entry.Due); len(props) <= message.MaxProperties {
+		d.Properties = props // a record of RocketMQ may lack the room, and is then late
+	}
+	return d
+}
+
+// Recalled returns RocketMQ's deletion mark for a timed message.
+func (r Record) Recalled(now int64) message.Draft {
+	props := message.AppendProperty(nil, message.PropertyTags, "_RECALL_TAG_")
+	for _, name := range []string{message.PropertyUniqueKey, propRealTopic, propRealQueue, propSlot} {
+		value, _ := r.View.Property(name)
+		if props = message.AppendProperty(props, name, string(value)); name == message.PropertyUniqueKey {
+			props = message.AppendProperty(props, propRecall, string(value))
+		}
+	}
+	return message.Draft{
+		Topic: rocketmq.TopicTimer, BornTimestamp: now, PreparedTransactionOffset: r.Entry.link(), Body: []byte("0"),
+		Properties: withNumber(props, message.PropertyTimerDeliverMs, r.Entry.Due),
+	}
+}
+
+// Op returns the op record of a half message, in the form that every RocketMQ reads. Alone it is a roll back.
+func (r Record) Op(now int64) message.Draft {
+	return message.Draft{
+		Topic: rocketmq.TopicTransactionOp, BornTimestamp: now, Body: strconv.AppendInt(nil, r.Entry.QueueOffset, 10),
+		Properties: message.AppendProperty(nil, message.PropertyTags, "d"),
+	}
+}

@@ -1,0 +1,245 @@
+package waiting
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+)
+
+// Dir is the folder of the index below that of the storage.
+const Dir = "tandem/waiting"
+
+// maxClaims bounds the claims that wait for Table.Resolve.
+const maxClaims = 1 << 17
+
+// Options of an Index.
+type Options struct {
+	Rules Rules
+	// Start returns the offset of a record, or the log's end, before which the log has no waiting record.
+	Start func() int64
+	Log   *slog.Logger
+}
+
+// Index is the derived.Index that keeps a Table. Only Table and Earlier may be called concurrently.
+type Index struct {
+	o       Options
+	files   entryFiles
+	table   atomic.Pointer[Table]
+	earlier [2]chan struct{}
+
+	log      derived.Records
+	events   []event
+	last     anchor // zero: not known
+	claims   int
+	dirty    map[string]bool // files that are not synced
+	previous map[string]bool // files that the last snapshot needs
+	turn     int             // of snapshotNames
+}
+
+// New makes the index of the storage in the folder root. It makes no file before a record waits.
+func New(fsys vfs.FS, root string, o Options) *Index {
+	x := &Index{
+		o: o, files: entryFiles{fs: fsys, dir: filepath.Join(root, filepath.FromSlash(Dir))},
+		earlier: [2]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)},
+	}
+	x.table.Store(newTable(x.files))
+	return x
+}
+
+// Table returns the present table, which may be far behind the log: see derived.Feed.Read.
+func (x *Index) Table() *Table { return x.table.Load() }
+
+// Earlier signals, to one receiver, that Table().Next(task) may have become less.
+func (x *Index) Earlier(task Task) <-chan struct{} { return x.earlier[task] }
+
+func (x *Index) signal(task Task) {
+	select {
+	case x.earlier[task] <- struct{}{}:
+	default:
+	}
+}
+
+// Resume implements derived.Index.
+func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err error) {
+	x.log, x.events, x.last, x.dirty = log, nil, anchor{}, map[string]bool{}
+	var t *Table
+	if !errors.Is(x.Table().fail(derived.ErrIndexBehind), derived.ErrIndexDamaged) {
+		if t, err = x.load(Never); err != nil {
+			return 0, err
+		}
+	}
+	if t != nil {
+		if _, err = t.dropBefore(log.FirstOffset()); vfs.IsScarce(err) {
+			return 0, err
+		}
+	}
+	if t == nil || err != nil {
+		if _, err := x.files.fs.Stat(x.files.dir); err == nil {
+			x.o.Log.Info("the index of waiting messages has no snapshot that fits, and is built from the log")
+			if err := x.files.fs.RemoveAll(x.files.dir); err != nil {
+				return 0, err
+			}
+		}
+		t = newTable(x.files)
+		t.files.salt, t.end = rand.Uint64(), x.o.Start() //nolint:gosec // no secret
+	}
+	_, x.previous = t.snapshot(anchor{})
+	x.table.Store(t)
+	x.signal(Check)
+	x.signal(Deliver)
+	return t.End(), nil
+}
+
+// load returns the newest snapshot of this log that ends at or before the log offset, or nil. It removes those that
+// do not fit.
+func (x *Index) load(offset int64) (newest *Table, err error) {
+	for i, name := range snapshotNames {
+		name = filepath.Join(x.files.dir, name)
+		b, err := durable.ReadFile(x.files.fs, name)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if vfs.IsScarce(err) {
+			return nil, err
+		}
+		t, at := loadSnapshot(x.files, b)
+		fits := false
+		if t != nil && t.end <= offset {
+			if err := x.log.At(at.Offset, func(v *message.View) { fits = anchorOf(v) == at }); err != nil {
+				return nil, err
+			}
+		}
+		if !fits {
+			if err := cmp.Or(x.files.fs.RemoveAll(name), x.files.fs.SyncDir(x.files.dir)); err != nil {
+				return nil, err
+			}
+		} else if newest == nil || t.end > newest.end {
+			newest, x.turn = t, 1-i
+		}
+	}
+	return newest, nil
+}
+
+// Add implements derived.Index.
+func (x *Index) Add(v *message.View) {
+	x.events, x.last = x.o.Rules.events(x.events, v), anchorOf(v)
+}
+
+// Commit implements derived.Index.
+func (x *Index) Commit(end int64) error {
+	t := x.Table()
+	if err := cmp.Or(t.Err(), x.findHalves(), t.files.write(x.events, x.dirty)); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	for _, e := range x.events {
+		if h := t.heaps[e.Queue.task()]; e.action == opens && (len(h) == 0 || e.Due < h[0].Next) {
+			x.signal(e.Queue.task())
+		} else if e.action == claims {
+			x.claims++
+		}
+		t.apply(e)
+	}
+	t.end, x.events = end, x.events[:0]
+	t.mu.Unlock()
+	if x.claims < maxClaims {
+		return nil
+	}
+	x.claims = 0
+	return t.Resolve()
+}
+
+// findHalves looks up the half messages that commit records name by their log offset.
+func (x *Index) findHalves() error {
+	for i := range x.events {
+		if e := &x.events[i]; e.action == commits {
+			if err := x.log.At(e.Offset, func(v *message.View) {
+				if half, ok := x.o.Rules.EntryOf(v); ok && half.Queue == Halves && half.Key == e.Key {
+					e.Ref, e.action = half.Ref, closes
+				}
+			}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Flush implements derived.Index.
+func (x *Index) Flush() error {
+	t, f := x.Table(), &x.files
+	if err := t.Resolve(); err != nil || len(t.Summary().Last) == 0 || x.last == (anchor{}) || len(x.events) > 0 {
+		return err
+	}
+	for name := range x.dirty {
+		if err := f.use(name, os.O_RDWR, vfs.File.Sync); err != nil {
+			return err
+		}
+		delete(x.dirty, name)
+	}
+	if err := cmp.Or(durable.MkdirAll(f.fs, f.dir), f.fs.SyncDir(filepath.Dir(f.dir))); err != nil {
+		return err
+	}
+	b, needed := t.snapshot(x.last)
+	if err := durable.WriteFile(f.fs, filepath.Join(f.dir, snapshotNames[x.turn]), b); err != nil {
+		return err
+	}
+	infos, err := f.fs.ReadDir(f.dir)
+	for _, info := range infos {
+		if !needed[info.Name] && !x.previous[info.Name] && !slices.Contains(snapshotNames[:], info.Name) {
+			err = errors.Join(err, f.fs.RemoveAll(filepath.Join(f.dir, info.Name)))
+		}
+	}
+	x.previous, x.turn, x.last = needed, 1-x.turn, anchor{}
+	return err
+}
+
+// Truncate implements derived.Index. A table cannot open again what it has closed, so it goes back to a snapshot.
+func (x *Index) Truncate(_ context.Context, offset int64) error {
+	t := x.Table()
+	t.mu.Lock()
+	if t.end, x.last = min(t.end, offset), (anchor{}); t.LastEvent > offset || len(x.events) > 0 {
+		t.err = cmp.Or[error](t.err, derived.ErrIndexBehind)
+	}
+	t.mu.Unlock()
+	_, err := x.load(offset)
+	return cmp.Or(err, t.Err())
+}
+
+// DropBefore implements derived.Index.
+func (x *Index) DropBefore(offset int64) error {
+	n, err := x.Table().dropBefore(offset)
+	if n > 0 {
+		x.o.Log.Warn("waiting messages were in removed files: this node cannot deliver them", "messages", n, "first", offset)
+	}
+	return err
+}
+
+// dropBefore closes the records before a log offset, and returns how many were open.
+func (t *Table) dropBefore(offset int64) (n int, err error) {
+	err = t.Resolve()
+	for _, last := range t.Summary().Last {
+		err = cmp.Or(err, t.Each(last.Queue, func(e Entry) bool {
+			if e.Offset >= offset {
+				return false
+			}
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			t.close(e.Ref, claim{at: offset})
+			n++
+			return true
+		}))
+	}
+	return n, err
+}

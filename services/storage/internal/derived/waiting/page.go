@@ -1,0 +1,86 @@
+package waiting
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+)
+
+const pageEntries = 256
+
+// flags has a bit for each entry of a page.
+type flags [pageEntries / 64]uint64
+
+func (f *flags) has(queueOffset int64) bool {
+	return f[queueOffset%pageEntries/64]>>(queueOffset%64)&1 != 0
+}
+
+func (f *flags) set(queueOffset int64, on bool) {
+	if f.has(queueOffset) != on {
+		f[queueOffset%pageEntries/64] ^= 1 << (queueOffset % 64)
+	}
+}
+
+func (f *flags) count() (n int64) {
+	for _, word := range f {
+		n += int64(bits.OnesCount64(word))
+	}
+	return n
+}
+
+// savedPage is the part of a page that a snapshot has.
+type savedPage struct {
+	First        Ref
+	Next         int64 // no open entry is due before
+	ClosedAt     int64 // log offset of the record that has last closed an entry
+	Added, Bytes int64 // entries so far, and the size of their records
+	Open, Marked flags
+}
+
+// page is the state of 256 entries in a row.
+type page struct {
+	savedPage
+	position int // in its heap, which has it while an entry is open
+}
+
+func (p *page) closed() bool { return p.Open == flags{} }
+
+// pageList has pages of one queue, in its order.
+type pageList struct {
+	pages []*page
+	last  Entry // the newest record
+}
+
+// search returns the position of the page of a queue offset, or of the next one.
+func (l *pageList) search(queueOffset int64) (int, bool) {
+	return slices.BinarySearchFunc(l.pages, queueOffset-queueOffset%pageEntries, func(p *page, first int64) int {
+		return cmp.Compare(p.First.QueueOffset, first)
+	})
+}
+
+// pageHeap is a heap.Interface that has on top the page that is due first.
+type pageHeap []*page
+
+func (h *pageHeap) Len() int { return len(*h) }
+
+func (h *pageHeap) Less(i, j int) bool {
+	a, b := (*h)[i], (*h)[j]
+	return a.Next < b.Next || a.Next == b.Next && a.First.link() < b.First.link()
+}
+
+func (h *pageHeap) Swap(i, j int) {
+	s := *h
+	s[i], s[j] = s[j], s[i]
+	s[i].position, s[j].position = i, j
+}
+
+func (h *pageHeap) Push(x any) {
+	if p, ok := x.(*page); ok {
+		p.position, *h = len(*h), append(*h, p)
+	}
+}
+
+func (h *pageHeap) Pop() any {
+	*h = slices.Delete(*h, len(*h)-1, len(*h))
+	return nil
+}

@@ -1,0 +1,185 @@
+package waiting
+
+import (
+	"bytes"
+	"strconv"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+)
+
+// Names of properties. All but the last are RocketMQ's.
+const (
+	propRealTopic   = "REAL_TOPIC"
+	propRealQueue   = "REAL_QID"
+	propSlot        = "TIMER_OUT_MS"
+	propRolls       = "TIMER_ROLL_TIMES"
+	propRecall      = "TIMER_DEL_UNIQKEY"
+	propGroup       = "PGROUP"
+	propImmunity    = "CHECK_IMMUNITY_TIME_IN_SECONDS"
+	propChecks      = "TRANSACTION_CHECK_TIMES"
+	propFirstHalf   = "TRAN_PREPARED_QUEUE_OFFSET"
+	propOriginalDue = "TANDEM_DUE_MS"
+)
+
+// second is the width of a slot of RocketMQ's timer, ms.
+const second = 1000
+
+// Queue is a queue of waiting records.
+type Queue uint16
+
+// The queues. Delay level n is Levels + n - 1.
+const (
+	Halves Queue = iota
+	Timers
+	Levels
+	maxQueue = 1<<14 - 1
+)
+
+// Kind is q, or Levels for every delay level.
+func (q Queue) Kind() Queue { return min(q, Levels) }
+
+// QueueOf reports whether records of a topic's queue wait.
+func QueueOf[T string | []byte](topic T, id int32) (Queue, bool) {
+	switch string(topic) {
+	case rocketmq.TopicTransactionHalf:
+		return Halves, id == 0
+	case rocketmq.TopicTimer:
+		return Timers, id == 0
+	case rocketmq.TopicSchedule:
+		return Levels + Queue(id), id >= 0 && id <= maxQueue-int32(Levels)
+	}
+	return 0, false
+}
+
+// Ref names a waiting record.
+type Ref struct {
+	Queue       Queue
+	QueueOffset int64
+}
+
+// A link is a Ref in the field PreparedTransactionOffset. RocketMQ uses that field in commit records only, and neither
+// it nor a client passes it on, as they would a property.
+const (
+	linkFlag       = 1 << 62
+	linkOffsetBits = 48
+	maxQueueOffset = 1<<linkOffsetBits - 1
+)
+
+func (r Ref) link() int64 { return linkFlag | int64(r.Queue)<<linkOffsetBits | r.QueueOffset }
+
+func linkOf(v *message.View) (Ref, bool) {
+	n := v.PreparedTransactionOffset
+	return Ref{Queue(n >> linkOffsetBits & maxQueue), n & maxQueueOffset}, n >= linkFlag
+}
+
+// Entry is what the index knows of a waiting record.
+type Entry struct {
+	Ref
+	Offset int64 // in the log
+	Size   int32
+	Due    int64  // of the delivery, or of the first check; ms since 1970
+	Key    uint64 // the same for all records of one message
+}
+
+// Rules say when records are due, and which puts are refused.
+type Rules struct {
+	Levels     message.DelayLevels
+	MaxDelay   int64 // of a timed message, ms
+	FirstCheck int64 // after the put of a half message, ms
+}
+
+// EntryOf returns the entry of a waiting record; false for any other.
+func (r Rules) EntryOf(v *message.View) (Entry, bool) {
+	q, ok := QueueOf(v.Topic, v.QueueID)
+	if !ok || !message.Queued(v.SysFlag) || v.QueueOffset < 0 || v.QueueOffset > maxQueueOffset {
+		return Entry{}, false
+	}
+	topic, _ := v.Property(propRealTopic)
+	return Entry{Ref{q, v.QueueOffset}, v.PhysicalOffset, v.Size, r.due(q, v), keyOf(q, topic, v)}, true
+}
+
+func (r Rules) due(q Queue, v *message.View) int64 {
+	if _, moved := linkOf(v); moved {
+		if due, ok := number(v, propOriginalDue); ok {
+			return due
+		}
+	}
+	switch q {
+	case Halves:
+		if n, ok := number(v, propImmunity); ok && n >= 0 {
+			return v.StoreTimestamp + min(n, maxImmunity)*second
+		}
+		return v.StoreTimestamp + r.FirstCheck
+	case Timers:
+		slot, _ := number(v, propSlot)
+		if name, at, err := deliverTime(v.Properties, v.StoreTimestamp); name != "" && err == nil && at > slot {
+			return min(at, slot+second)
+		}
+		return slot + second
+	default:
+		return r.Levels.DeliverTime(min(int(q-Levels)+1, r.Levels.Max()), v.StoreTimestamp)
+	}
+}
+
+// Slot returns the second of RocketMQ's timer at whose end a message is delivered that is due at that time.
+func Slot(due int64) int64 { return (due - 1) / second * second }
+
+// Group returns the producer group of a half message.
+func Group(v *message.View) string {
+	group, _ := v.Property(propGroup)
+	return string(group)
+}
+
+func number(v *message.View, name string) (int64, bool) {
+	text, ok := v.Property(name)
+	if !ok {
+		return 0, false
+	}
+	n, err := strconv.ParseInt(string(text), 10, 64)
+	return n, err == nil
+}
+
+func has(v *message.View, name string) bool {
+	_, ok := v.Property(name)
+	return ok
+}
+
+// keyOf hashes what a waiting record for the topic has in common with the records that RocketMQ makes of it.
+func keyOf(q Queue, topic []byte, v *message.View) uint64 {
+	id, _ := v.Property(message.PropertyUniqueKey)
+	h := hashStart.text(topic)
+	switch q {
+	case Halves:
+		group, _ := v.Property(propGroup)
+		h = h.text(group).number(int64(v.BodyCRC))
+	case Timers:
+		if target, ok := v.Property(propRecall); ok {
+			id = bytes.TrimPrefix(target, []byte(string(topic)+"+")) // the prefix of RocketMQ 5.3.2 and 5.3.3
+		}
+		slot, _ := v.Property(propSlot)
+		h = h.text(slot)
+	default:
+	}
+	if q >= Levels || id == nil {
+		h = h.number(v.BornTimestamp).number(int64(v.BodyCRC)).number(int64(v.ReconsumeTimes))
+	}
+	return uint64(h.text(id))
+}
+
+// hash is FNV-1a, with a wider step for numbers. Its values are saved and handed out: it must not change.
+type hash uint64
+
+const hashStart hash = 14695981039346656037
+
+func (h hash) text(b []byte) hash {
+	for _, c := range b {
+		h = (h ^ hash(c)) * 1099511628211
+	}
+	return h.number(int64(len(b)))
+}
+
+func (h hash) number(n int64) hash {
+	h = (h ^ hash(n)) * 0x9E3779B97F4A7C15
+	return h ^ h>>32
+}

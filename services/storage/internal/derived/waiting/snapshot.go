@@ -1,0 +1,92 @@
+package waiting
+
+import (
+	"bytes"
+	"container/heap"
+	"encoding/binary"
+	"hash/crc32"
+
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+)
+
+const snapshotMagic = 0x54574931 // "TWI1"
+
+// snapshotNames are written in turn: the older snapshot serves when the log has lost its end.
+var snapshotNames = [2]string{"snapshot-a", "snapshot-b"}
+
+// anchor identifies the last record that a snapshot covers, and so its log.
+type anchor struct {
+	Offset, StoreTimestamp int64
+	Size                   int32
+	BodyCRC                uint32
+}
+
+func anchorOf(v *message.View) anchor {
+	return anchor{v.PhysicalOffset, v.StoreTimestamp, v.Size, v.BodyCRC}
+}
+
+type snapshotHead struct {
+	Magic, Queues uint32
+	Salt          uint64
+	Anchor        anchor
+	Progress      progress
+}
+
+// snapshot returns the table's pages as the content of a file, and the names of the files of their entries.
+func (t *Table) snapshot(at anchor) (b []byte, files map[string]bool) {
+	t.mu.Lock()
+	t.prune()
+	parts := []any{snapshotHead{snapshotMagic, uint32(len(t.lists)), t.files.salt, at, t.progress}}
+	var pages []savedPage
+	for _, q := range t.queues() {
+		parts = append(parts, t.lists[q].last)
+		for _, p := range t.lists[q].pages {
+			pages = append(pages, p.savedPage)
+		}
+	}
+	t.mu.Unlock()
+	for _, part := range append(parts, pages) {
+		b, _ = binary.Append(b, binary.BigEndian, part) // fails only for types without a fixed size
+	}
+	files = map[string]bool{}
+	for i := range pages {
+		files[fileName(pages[i].First)] = true
+	}
+	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)), files
+}
+
+// loadSnapshot returns nil when b is not what snapshot has made.
+func loadSnapshot(files entryFiles, b []byte) (*Table, anchor) {
+	n := len(b) - crc32.Size
+	if n < 0 || crc32.ChecksumIEEE(b[:n]) != binary.BigEndian.Uint32(b[n:]) {
+		return nil, anchor{}
+	}
+	r := bytes.NewReader(b[:n])
+	var head snapshotHead
+	if binary.Read(r, binary.BigEndian, &head) != nil || head.Magic != snapshotMagic {
+		return nil, anchor{}
+	}
+	files.salt = head.Salt
+	t := newTable(files)
+	t.progress, t.end = head.Progress, head.Anchor.Offset+int64(head.Anchor.Size)
+	for range head.Queues {
+		l := &pageList{}
+		if binary.Read(r, binary.BigEndian, &l.last) != nil {
+			return nil, anchor{}
+		}
+		t.lists[l.last.Queue] = l
+	}
+	for r.Len() > 0 {
+		p := &page{}
+		err := binary.Read(r, binary.BigEndian, &p.savedPage)
+		q, l := p.First.Queue, t.lists[p.First.Queue]
+		if err != nil || l == nil || p.First.QueueOffset&^maxQueueOffset != 0 {
+			return nil, anchor{}
+		}
+		if l.pages = append(l.pages, p); !p.closed() {
+			t.open[q.Kind()] += p.Open.count()
+			heap.Push(&t.heaps[q.task()], p)
+		}
+	}
+	return t, head.Anchor
+}

@@ -1,0 +1,83 @@
+package store
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+)
+
+// ErrNotConfirmed says that a call has not taken effect for certain.
+var ErrNotConfirmed = errdefs.New(errdefs.Unavailable, "NOT_CONFIRMED",
+	"the outcome is not flushed, or too few slaves have it").WithRemedy("repeat the call")
+
+var errEpochEnded = ErrNotConfirmed.WithMsg("the epoch has ended")
+
+// Writer appends the store's own records, in one epoch only: what they are about may be gone in the next one. The
+// writers of one epoch are equal.
+type Writer struct {
+	s     *Store
+	epoch *epoch
+}
+
+// Writer returns the writer of the present epoch, or the error that a put would get.
+func (s *Store) Writer() (Writer, error) {
+	w := Writer{s, s.epoch.Load()}
+	switch err := s.guard.CheckWritable(); {
+	case err != nil:
+		return w, err
+	case s.stopped.Load():
+		return w, ErrStopping
+	case w.epoch == nil:
+		return w, ErrOffsetsUnknown
+	}
+	return w, nil
+}
+
+// Append appends a record and returns its end. The topic table and maxMessageSize have judged the message at its put,
+// and are not asked again. An error of class InvalidArgument says that this record will never be taken.
+func (w Writer) Append(ctx context.Context, d message.Draft) (end int64, err error) {
+	s := w.s
+	if len(d.Properties) > message.MaxProperties {
+		return 0, errdefs.Invalid("properties", "take %d bytes, more than a record holds", len(d.Properties))
+	}
+	if s.queues.Batched(d.Topic) {
+		return 0, errdefs.Invalid("topic", "%s is of RocketMQ's type BatchCQ", d.Topic)
+	}
+	sc := scratchPool.Get().(*scratch) //nolint:errcheck,forcetypeassert // the pool holds nothing else
+	defer putScratch(sc)
+	d.StoreHost, d.BornHost = s.o.StoreHost, cmp.Or(d.BornHost, s.o.StoreHost)
+	p := Pending{Result: Result{QueueID: d.QueueID}, began: s.o.Now(), only: w.epoch}
+	if err := s.draftLight(&d, 0, &p); err != nil {
+		return 0, err
+	}
+	crc := s.o.AppendPropCRC && len(d.Properties)+message.CRCSize < message.MaxProperties
+	sc.rec = message.Append(sc.rec[:0], &d, crc)
+	sc.records[0] = sc.rec
+	sc.batch.Records = sc.records[:]
+	err = s.append(ctx, &p, &sc.batch, d.Topic)
+	return p.next, cmp.Or(err, p.Err)
+}
+
+// Confirm waits until the log up to end is as safe as a message with PUT_OK.
+func (w Writer) Confirm(ctx context.Context, end int64) error {
+	s := w.s
+	p := Pending{Result: Result{Status: PutOK}, next: end, began: s.o.Now()}
+	if err := s.plan(ctx, &p, Wait{Acks: -1}, nil); err != nil {
+		return err
+	}
+	if p.Offset = end; p.acks > 0 {
+		p.acked = s.replicas.Acked(p.acks)
+	}
+	if now, err := s.Writer(); err != nil || now != w { // else the marks are those of w's epoch
+		return errEpochEnded
+	}
+	if err := s.wait(ctx, &p); err != nil || p.Status == PutOK {
+		return err
+	}
+	return ErrNotConfirmed.With("cause", errdefs.ReasonOf(p.Err))
+}
+
+// Read returns the record at a log offset, whose size is known.
+func (s *Store) Read(offset int64, size int32) (Record, error) { return s.record(offset, int(size)) }
