@@ -60,6 +60,7 @@ type app struct {
 	role     *mastership.Manager
 	store    *store.Store
 	delivery *delivery.Service
+	waiting  *derived.Feed
 	handback *delivery.Handback
 	cleaner  *retention.Cleaner // nil: retention is off
 	server   *grpcx.Server

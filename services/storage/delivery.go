@@ -71,10 +71,11 @@ func (a *app) openDelivery() error {
 	index := waiting.New(a.fs, c.StorePathRootDir, waiting.Options{
 		Rules: c.waitingRules(), Start: a.firstWaiting, Log: a.env.Logger,
 	})
+	a.waiting = a.dispatch.Add("waiting", index, derived.AtOnce)
 	a.delivery, err = delivery.New(delivery.Options{
 		CheckInterval: c.TransactionCheckInterval, MaxChecks: int32(c.TransactionCheckMax), MaxAge: policy.Age,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "delivery"),
-	}, a.log, a.store, index, a.dispatch.Add("waiting", index, derived.AtOnce))
+	}, a.log, a.store, index, a.waiting)
 	a.handback = &delivery.Handback{
 		Service: a.delivery, SaveLevels: a.writeLevels,
 		Timer: delivery.TimerFiles{FS: a.fs, Root: c.StorePathRootDir, FileSize: int64(c.MappedFileSizeTimerLog)},

@@ -8,12 +8,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
@@ -164,8 +167,12 @@ func TestRecall(t *testing.T) {
 	past := n.put([]byte("delivered"), later("TIMER_DELAY_MS=1")).GetRecallHandle()
 	n.awaitWaiting(0, 1, 0)
 	for _, c := range [][3]string{
-		{"Other", handle, "MESSAGE_NOT_FOUND"}, {laterTopic, foreign, "MESSAGE_NOT_FOUND"}, {laterTopic, past, "RECALL_TOO_LATE"},
-		{laterTopic, handle[2:] + "00", "INVALID_FIELD"}, {laterTopic, handle, ""}, {laterTopic, handle, ""},
+		{"Other", handle, "MESSAGE_NOT_FOUND"},
+		{laterTopic, foreign, "MESSAGE_NOT_FOUND"},
+		{laterTopic, past, "RECALL_TOO_LATE"},
+		{laterTopic, handle[2:] + "00", "INVALID_FIELD"},
+		{laterTopic, handle, ""},
+		{laterTopic, handle, ""},
 	} {
 		if got := n.recall(c[0], c[1]); got != c[2] {
 			t.Errorf("%v: %s", c, got)
@@ -208,9 +215,31 @@ func TestAnUndeliverableMessageHoldsUpNoOther(t *testing.T) {
 	n.wantBodies(laterTopic, "sound", "rotten")
 }
 
+func TestARepairBringsBackAMessageThatTheIndexHasPassedOver(t *testing.T) {
+	t.Parallel()
+	n := alone(t).start().awaitWritable()
+	n.fill(10)
+	r := n.put([]byte("x"), later("DELAY=18"))
+	n.put([]byte("y"), later("DELAY=18"))
+	n.awaitWaiting(2, 0, 0)
+	setMagic := func(first byte) {
+		if _, err := n.app.log.Overwrite(r.GetOffset()+4, []byte{first}, 1<<20); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setMagic(0)
+	n.app.waiting.Rewind(0)
+	n.awaitWaiting(1, 0, 0)
+	setMagic(byte(message.MagicV1 >> 24))
+	if _, err := (mender{n.app}).Mend(r.GetOffset(), r.GetOffset()+int64(r.GetSize())); err != nil {
+		t.Fatal(err)
+	}
+	n.awaitWaiting(2, 0, 0)
+}
+
 func (n *node) removeIndex() {
 	n.t.Helper()
-	if err := os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, waiting.Dir)); err != nil {
+	if err := n.fs.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, waiting.Dir)); err != nil {
 		n.t.Fatal(err)
 	}
 }
@@ -328,6 +357,35 @@ func TestAKillInTheMiddleOfADeliveryRepeatsNothing(t *testing.T) {
 	})
 	n.kill()
 	n.start().awaitWritable().awaitWaiting(0, 0, 0)
+	n.wantBodies(laterTopic, want...)
+}
+
+func TestDeliveriesWaitOutAFullDisk(t *testing.T) {
+	t.Parallel()
+	var full atomic.Bool
+	fsys := memfs.New()
+	fsys.SetHook(func(op memfs.Op) memfs.Action {
+		if full.Load() && op.Kind == memfs.KindAllocate {
+			return memfs.FailBefore(vfs.ErrNoSpace)
+		}
+		return memfs.Proceed
+	})
+	n := alone(t, levels("1h"))
+	n.fs = fsys
+	n.start().awaitWritable()
+	var want []string
+	for i := range 12 { // more than the files hold that are there already
+		want = append(want, strings.Repeat(strconv.Itoa(i+10), 30<<10))
+		n.put([]byte(want[i]), later("DELAY=1"))
+	}
+	n.halt()
+	n.removeIndex()
+	n.change(levels("0s"))
+	full.Store(true)
+	n.start()
+	eventually(t, "the warning", func() bool { return strings.Contains(n.log.String(), "messages that are due have to wait") })
+	full.Store(false)
+	n.awaitWaiting(0, 0, 0)
 	n.wantBodies(laterTopic, want...)
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
 // half puts a half message of the group "shop", and returns its transaction id.
@@ -133,10 +135,13 @@ func TestOnlyChecksThatAProducerGetsCount(t *testing.T) {
 func TestAHalfMessageThatIsPutTwiceIsOneTransaction(t *testing.T) {
 	t.Parallel()
 	n := alone(t).start().awaitWritable()
-	first, second := n.half("x", "UNIQ_KEY=A"), n.half("x", "UNIQ_KEY=A")
-	n.awaitWaiting(0, 0, 1)
-	n.wantEnd(first, true, "")
-	n.wantEnd(second, true, "")
+	for i, commit := range []bool{true, false} {
+		key := fmt.Sprint("UNIQ_KEY=", i)
+		first, second := n.half("x", key), n.half("x", key)
+		n.wantEnd(first, commit, "")
+		n.wantEnd(second, commit, "")
+		n.wantEnd(first, !commit, "TRANSACTION_ENDED")
+	}
 	n.awaitWaiting(0, 0, 0)
 	n.wantBodies(laterTopic, "x")
 }
@@ -154,5 +159,18 @@ func TestACommitWithoutItsSlaveIsNotConfirmed(t *testing.T) {
 	other.start()
 	n.awaitSlaves(1)
 	n.wantEnd(id, true, "")
+	n.wantBodies(laterTopic, "x")
+}
+
+func TestWhatWaitsDoesNotDependOnTheTopicTable(t *testing.T) {
+	t.Parallel()
+	n, table := withTable(t)
+	id := n.half("x")
+	table.Set(chunk.Topic{Name: rocketmq.TopicTransactionHalf, ReadQueues: 1, WriteQueues: 1})
+	table.Delete(rocketmq.TopicTransactionHalf)
+	table.Set(chunk.Topic{Name: laterTopic, ReadQueues: 2, WriteQueues: 2, Perm: chunk.PermRead})
+	n.awaitPut("refused", reason("NO_PERMISSION"), to(laterTopic, 1))
+	n.wantEnd(id, true, "")
+	n.awaitWaiting(0, 0, 0)
 	n.wantBodies(laterTopic, "x")
 }

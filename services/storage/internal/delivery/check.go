@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -83,6 +84,10 @@ func (s *Service) Serve(ctx context.Context, group string, send func(*Check) err
 func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error {
 	waited := map[string]time.Duration{}
 	for _, it := range due {
+		if slices.ContainsFunc(t.table.Siblings(it.Entry), func(n int64) bool { return n > it.QueueOffset }) {
+			t.backOff(it, s.o.CheckInterval) // the newest record of a transaction is checked for all
+			continue
+		}
 		r, err := s.read(it.Entry)
 		switch {
 		case t.table.State(it.Ref) != waiting.Open:

@@ -74,7 +74,7 @@ func (s *Service) End(ctx context.Context, group, id string, commit bool) error 
 		if commit {
 			return r.Delivered()
 		}
-		return r.Op(time.Now().UnixMilli()), nil
+		return waiting.Op(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
 	})
 	switch {
 	case err != nil:

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 )
 
@@ -15,7 +17,8 @@ import (
 var ErrNotSavedHere = errors.New("the master saves the delay offsets")
 
 // Handback keeps the files from which a RocketMQ broker learns what is delivered. They may be behind the log, which
-// costs repeats; so they stay as they are until Tandem has closed a record. Transactions need none.
+// costs repeats; so they stay as they are until Tandem has closed a record or truncated the log.
+// Transactions need none.
 type Handback struct {
 	Service *Service
 	Timer   TimerFiles
@@ -24,6 +27,7 @@ type Handback struct {
 
 	levels    map[int32]int64 // as last saved
 	timer     *int64          // the same of the timer's queue
+	history   *watermark.Mark // a truncation of the log closes it
 	resolveAt time.Time
 }
 
@@ -31,6 +35,7 @@ type Handback struct {
 func (h *Handback) Run(ctx context.Context) error {
 	const reportAfter = 30 // a config sync node that restarts is no news
 	s := h.Service
+	h.history = s.log.Readable()
 	for failures := 0; sleep.For(ctx, time.Second); {
 		if err := h.save(ctx); err == nil {
 			failures = 0
@@ -57,6 +62,12 @@ func (h *Handback) warn(err error) {
 	}
 }
 
+// outdated reports whether the files that RocketMQ has left for that kind would be wrong.
+func (h *Handback) outdated(sum waiting.Summary, kind waiting.Queue) bool {
+	return sum.LastClose[kind] > 0 || h.history != nil && h.history.Err() != nil &&
+		slices.ContainsFunc(sum.Last, func(e waiting.Entry) bool { return e.Queue.Kind() == kind })
+}
+
 func (h *Handback) save(ctx context.Context) error {
 	table := h.Service.index.Table()
 	began := time.Now()
@@ -79,8 +90,8 @@ func (h *Handback) save(ctx context.Context) error {
 			levels[int32(last.Queue-waiting.Levels)+1] = first
 		}
 	}
-	newLevels := (h.levels != nil || sum.LastClose[waiting.Levels] > 0) && !maps.Equal(levels, h.levels)
-	newTimer := h.timer == nil && sum.LastClose[waiting.Timers] > 0 || h.timer != nil && *h.timer != timer
+	newLevels := h.outdated(sum, waiting.Levels) && !maps.Equal(levels, h.levels)
+	newTimer := h.timer == nil && h.outdated(sum, waiting.Timers) || h.timer != nil && *h.timer != timer
 	if !newLevels && !newTimer {
 		return nil
 	}
@@ -114,7 +125,7 @@ func (h *Handback) Finish(ctx context.Context) {
 			"RocketMQ 4.9 would leave them", "timed_messages", n)
 	}
 	for _, last := range sum.Last {
-		if last.Queue != waiting.Timers || sum.LastClose[waiting.Timers] == 0 {
+		if last.Queue != waiting.Timers || !h.outdated(sum, waiting.Timers) {
 			continue
 		}
 		if _, err := s.log.FlushNow(ctx); err != nil {

@@ -111,9 +111,6 @@ type roundFunc func(context.Context, *term, []waiting.Item) error
 // drain runs rounds until nothing is left that was due at the time now.
 func (s *Service) drain(ctx context.Context, task waiting.Task, now int64, round roundFunc) error {
 	t, err := s.begin(ctx)
-	if err == nil && task == waiting.Check {
-		err = t.table.Resolve() // of a half message that was put twice only the second record is checked
-	}
 	for err == nil && t.table.Next(task) <= now {
 		var due []waiting.Item
 		if due, err = t.table.Due(task, now, roundRecords); err == nil && len(due) > 0 {
@@ -171,6 +168,7 @@ func (s *Service) postpone(ctx context.Context, t *term, it waiting.Item, cause 
 // report logs a problem with one message: the first ones, then fewer and fewer.
 func (s *Service) report(ctx context.Context, text string, e waiting.Entry, cause error) {
 	if n := s.problems.Add(1); n <= 16 || n&(n-1) == 0 {
-		s.o.Log.ErrorContext(ctx, text, "offset", e.Offset, "error", cause, "so_far", n)
+		s.o.Log.ErrorContext(ctx, "a waiting message is not delivered",
+			"why", text, "offset", e.Offset, "error", cause, "so_far", n)
 	}
 }

@@ -26,8 +26,21 @@ type term struct {
 	ready  atomic.Bool // the table has read all that earlier terms have written
 
 	// Guarded by Service.mu.
-	closing map[waiting.Ref]int64 // end of the record that closes it, until the table has read that
-	pruned  int64                 // the table's end at the last look
+	closing map[subject]int64 // end of the record that closes it, until the table has read that
+	pruned  int64             // the table's end at the last look
+}
+
+// subject is what has one outcome: a record, or all half records with one key.
+type subject struct {
+	ref waiting.Ref
+	key uint64
+}
+
+func subjectOf(e waiting.Entry) subject {
+	if e.Queue == waiting.Halves {
+		return subject{key: e.Key}
+	}
+	return subject{ref: e.Ref}
 }
 
 // begin returns the present term.
@@ -37,7 +50,7 @@ func (s *Service) begin(ctx context.Context) (*term, error) {
 		w, err := s.store.Writer()
 		t := s.term
 		if table := s.index.Table(); err == nil && (t == nil || t.writer != w || t.table != table) {
-			t = &term{writer: w, table: table, closing: map[waiting.Ref]int64{}}
+			t = &term{writer: w, table: table, closing: map[subject]int64{}}
 			s.term = t
 		}
 		s.mu.Unlock()
@@ -74,27 +87,40 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if read := t.table.End(); read != t.pruned {
-		maps.DeleteFunc(t.closing, func(_ waiting.Ref, end int64) bool { return end <= read })
+		maps.DeleteFunc(t.closing, func(_ subject, end int64) bool { return end <= read })
 		t.pruned = read
 	}
 	if t != s.term || t.table.Err() != nil {
 		return 0, derived.ErrIndexBehind
 	}
-	if t.closing[r.Entry.Ref] > 0 || t.table.State(r.Entry.Ref) != waiting.Open {
+	if t.closing[subjectOf(r.Entry)] > 0 || t.table.State(r.Entry.Ref) != waiting.Open {
 		return 0, errClosed
 	}
+	ops := t.opsAfter(r.Entry, how)
 	end, err := t.writer.Append(ctx, d)
 	if err != nil {
 		return 0, err
 	}
-	t.closing[r.Entry.Ref] = end
-	s.closed[how].Add(1)
-	if r.Entry.Queue == waiting.Halves && how != rolledBack {
-		// Only RocketMQ needs the op record. Without it, it would check the transaction once more.
-		opEnd, _ := t.writer.Append(ctx, r.Op(time.Now().UnixMilli()))
+	for _, half := range ops {
+		opEnd, _ := t.writer.Append(ctx, waiting.Op(half, time.Now().UnixMilli())) // else RocketMQ checks it once more
 		end = max(end, opEnd)
 	}
+	t.closing[subjectOf(r.Entry)] = end
+	s.closed[how].Add(1)
 	return end, nil
+}
+
+// opsAfter returns the half records for which RocketMQ needs an op record, besides the record that closes e.
+func (t *term) opsAfter(e waiting.Entry, how outcome) []int64 {
+	switch {
+	case e.Queue != waiting.Halves:
+		return nil
+	case how == moved:
+		return []int64{e.QueueOffset}
+	case how == rolledBack:
+		return t.table.Siblings(e)
+	}
+	return append(t.table.Siblings(e), e.QueueOffset)
 }
 
 // backOff postpones a record by a second, and by twice as long after each further failure, up to most.

@@ -77,12 +77,17 @@ func (d *Dispatcher) DropBefore(offset int64) {
 // truncateIndexes has the indexes read the log again from the offset. Dispatched has followed the log already.
 func (d *Dispatcher) truncateIndexes(offset int64) {
 	for _, f := range d.feeds {
-		f.request(func() {
-			if f.truncateAt == none || offset < f.truncateAt {
-				f.truncateAt = offset
-			}
-			f.dropAt = min(f.dropAt, offset)
-			f.invalidate()
-		})
+		f.Rewind(offset)
 	}
+}
+
+// Rewind has the index read the log again from the offset, at which a record begins.
+func (f *Feed) Rewind(offset int64) {
+	f.request(func() {
+		if f.truncateAt == none || offset < f.truncateAt {
+			f.truncateAt = offset
+		}
+		f.dropAt = min(f.dropAt, offset)
+		f.invalidate()
+	})
 }

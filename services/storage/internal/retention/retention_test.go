@@ -66,11 +66,12 @@ type world struct {
 	logged                   bytes.Buffer
 }
 
-func (w *world) FirstOffset() int64                                   { return w.first }
-func (w *world) FileSize() int64                                      { return 100 }
-func (w *world) Written() *watermark.Mark                             { return w.mark }
-func (w *world) Flushed() *watermark.Mark                             { return w.mark }
-func (w *world) Space() (_, _, _ int64, _ error)                      { return 1000 - w.first, w.used, 10000 - w.used, nil }
+func (w *world) FirstOffset() int64              { return w.first }
+func (w *world) FileSize() int64                 { return 100 }
+func (w *world) Written() *watermark.Mark        { return w.mark }
+func (w *world) Flushed() *watermark.Mark        { return w.mark }
+func (w *world) Space() (_, _, _ int64, _ error) { return 1000 - w.first, w.used, 10000 - w.used, nil }
+
 func (w *world) DropBefore(to int64) (int64, error)                   { w.first = to; return to, nil }
 func (w *world) Dispatched() int64                                    { return w.mark.Load() }
 func (w *world) Secure(int64) error                                   { return w.secure() }

@@ -70,9 +70,9 @@ func (r Record) Recalled(now int64) message.Draft {
 }
 
 // Op returns the op record of a half message, in the form that every RocketMQ reads. Alone it is a roll back.
-func (r Record) Op(now int64) message.Draft {
+func Op(queueOffset, now int64) message.Draft {
 	return message.Draft{
-		Topic: rocketmq.TopicTransactionOp, BornTimestamp: now, Body: strconv.AppendInt(nil, r.Entry.QueueOffset, 10),
+		Topic: rocketmq.TopicTransactionOp, BornTimestamp: now, Body: strconv.AppendInt(nil, queueOffset, 10),
 		Properties: message.AppendProperty(nil, message.PropertyTags, "d"),
 	}
 }

@@ -5,7 +5,7 @@
 //
 //	waiting record ◀── link: its queue and queue offset ── copy, recall or new waiting record that Tandem wrote
 //	               ◀── claim: a hash of its identity ───── the same, written by RocketMQ
-//	half message   ◀── its offsets ─────────────────────── commit record and op record of either
+//	half message   ◀── that hash, or its queue offset ──── commit record and op record of either
 //
 // So all nodes with the same log agree, and no progress can be ahead of a log or behind it. FORMAT.md has the rules.
 //

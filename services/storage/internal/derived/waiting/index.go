@@ -81,7 +81,8 @@ func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err err
 		}
 	}
 	if t != nil {
-		if _, err = t.dropBefore(log.FirstOffset()); vfs.IsScarce(err) {
+		_, err = t.dropBefore(log.FirstOffset())
+		if err = cmp.Or(err, t.Each(Halves, func(e Entry) bool { t.halves.add(e); return true })); vfs.IsScarce(err) {
 			return 0, err
 		}
 	}
@@ -139,7 +140,7 @@ func (x *Index) Add(v *message.View) {
 // Commit implements derived.Index.
 func (x *Index) Commit(end int64) error {
 	t := x.Table()
-	if err := cmp.Or(t.Err(), x.findHalves(), t.files.write(x.events, x.dirty)); err != nil {
+	if err := cmp.Or(t.Err(), t.files.write(x.events, x.dirty)); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -158,22 +159,6 @@ func (x *Index) Commit(end int64) error {
 	}
 	x.claims = 0
 	return t.Resolve()
-}
-
-// findHalves looks up the half messages that commit records name by their log offset.
-func (x *Index) findHalves() error {
-	for i := range x.events {
-		if e := &x.events[i]; e.action == commits {
-			if err := x.log.At(e.Offset, func(v *message.View) {
-				if half, ok := x.o.Rules.EntryOf(v); ok && half.Queue == Halves && half.Key == e.Key {
-					e.Ref, e.action = half.Ref, closes
-				}
-			}); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // Flush implements derived.Index.

@@ -111,16 +111,22 @@ func (w *world) closeOne() {
 	w.must(message.Decode(w.log[r.Entry.Offset:], r.View))
 	d, err := r.Delivered()
 	w.must(err)
+	if foreign && r.Entry.Queue == Halves { // a check has written it again
+		again := r.CopyTo(rocketmq.TopicTransactionHalf, 0)
+		again.PreparedTransactionOffset = 0
+		w.append(again)
+		w.open = w.open[:len(w.open)-1]
+	}
 	switch q, how := r.Entry.Queue, w.rand.IntN(5); {
-	case how == 0 && (q < Levels || !foreign):
+	case how == 0 && (q == Timers || !foreign):
 		if d = r.Moved(); foreign {
 			d.Properties = withNumber(d.Properties, propRolls, 1)
 		}
 	case how == 1 && q == Timers:
 		d = r.Recalled(w.now)
 	case how == 1 && q == Halves:
-		if d = r.Op(w.now); foreign {
-			d.Body = fmt.Appendf(nil, "1,%s,", d.Body)
+		if d = Op(r.Entry.QueueOffset, w.now); foreign {
+			d.Body = fmt.Appendf(nil, "1,%d,", w.next[Halves]-1)
 		}
 	case how == 2 && q == Halves:
 		d = r.CopyTo(rocketmq.TopicTransactionCheckMax, 0)

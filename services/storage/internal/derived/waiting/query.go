@@ -171,6 +171,7 @@ func (t *Table) Summary() Summary {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := Summary{End: t.end, Open: t.open, LastClose: t.LastClose}
+	s.Open[Halves] = int64(len(t.halves.records))
 	for _, q := range t.queues() {
 		s.Last = append(s.Last, t.lists[q].last)
 	}

@@ -28,13 +28,14 @@ type Table struct {
 	open    [Levels + 1]int64              // by kind
 	claims  [Levels + 1]map[uint64][]claim // by kind and key
 	retries map[Ref]Retry
+	halves  transactions
 	progress
 }
 
 // progress has log offsets of records, plus 1; 0: there is no such record.
 type progress struct {
 	LastEvent int64             // the last one that concerns the table
-	LastClose [Levels + 1]int64 // by kind: the last one that has closed another by its queue offset
+	LastClose [Levels + 1]int64 // by kind: the last one that has closed another by a link
 }
 
 // claim is a record that closes another one, which has not been searched yet. One search serves many claims.
@@ -55,7 +56,10 @@ const (
 func (q Queue) task() Task { return Task(min(q, Timers)) }
 
 func newTable(files entryFiles) *Table {
-	return &Table{files: files, lists: map[Queue]*pageList{}, retries: map[Ref]Retry{}}
+	return &Table{
+		files: files, lists: map[Queue]*pageList{}, retries: map[Ref]Retry{},
+		halves: transactions{map[int64]uint64{}, map[uint64][]int64{}},
+	}
 }
 
 // fail ends the use of the table, and returns the first reason for that.
@@ -100,7 +104,12 @@ func (t *Table) apply(e event) {
 			t.claims[kind] = map[uint64][]claim{}
 		}
 		t.claims[kind][e.Key] = append(t.claims[kind][e.Key], claim{e.at, e.marks})
-	case commits: // of a half message that the log no longer has
+	case ends:
+		t.endTransaction(e.Key, claim{e.at, e.marks})
+	case endsAt:
+		if key, open := t.halves.keys[e.QueueOffset]; open {
+			t.endTransaction(key, claim{at: e.at})
+		}
 	}
 }
 
@@ -124,6 +133,9 @@ func (t *Table) add(e Entry) {
 	}
 	p.Open.set(e.QueueOffset, true)
 	p.Marked.set(e.QueueOffset, false)
+	if e.Queue == Halves {
+		t.halves.add(e)
+	}
 	p.Added++
 	p.Bytes += int64(e.Size)
 }
@@ -140,6 +152,9 @@ func (t *Table) close(r Ref, by claim) {
 	p.ClosedAt = by.at
 	t.open[r.Queue.Kind()]--
 	delete(t.retries, r)
+	if r.Queue == Halves {
+		t.halves.remove(r.QueueOffset)
+	}
 	if p.closed() {
 		heap.Remove(&t.heaps[r.Queue.task()], p.position)
 	}
@@ -176,7 +191,9 @@ func (t *Table) match(e Entry, byKey map[uint64][]claim) {
 	if i == len(all) {
 		return
 	}
-	t.close(e.Ref, all[i])
+	if t.close(e.Ref, all[i]); all[i].marks { // RocketMQ recalls every record of the message
+		return
+	}
 	copy(all[1:], all[:i])
 	if byKey[e.Key] = all[1:]; len(all) == 1 {
 		delete(byKey, e.Key)
