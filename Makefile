@@ -122,7 +122,7 @@ images: ## Build the container images (needs a Docker engine).
 images: build
 
 .PHONY: compose-demo
-compose-demo: ## The demo's story across nine containers (needs make images and a Docker engine).
+compose-demo: ## The demo's story across ten containers (needs make images and a Docker engine).
 	@go run ./deploy/e2e/demo -compose deploy/compose.yaml -bin $(BIN)
 
 .PHONY: tools

@@ -1,4 +1,4 @@
-# A sync master and two slaves, each with the config sync node beside it, and a ledger of three, all in separate containers: make
+# A sync master and two slaves, each with the config sync node beside it, a proxy, and a ledger of three, all in separate containers: make
 # images, then docker compose -f deploy/compose.yaml up -d. The ledger is begun once, by an operator:
 # docker compose -f deploy/compose.yaml run --rm bootstrap; until then it takes no appends.
 #
@@ -10,6 +10,7 @@
 #   master 10911 10913    config-master 10921 10923    ledger0 20911 20913
 #   slave1 11911 11913    config-slave1 11921 11923    ledger1 21911 21913
 #   slave2 12911 12913    config-slave2 12921 12923    ledger2 22911 22913
+#   proxy   8081  8083    (the endpoint of RocketMQ 5's clients)
 name: tandem
 
 x-node: &node
@@ -74,6 +75,13 @@ services:
     volumes:
       - ${TANDEM_SLAVE2_DATA:-slave2}:/data
       - ./config/configsync-slave2.yaml:/etc/tandem.yaml:ro
+
+  proxy:
+    <<: *node
+    image: tandem/proxy:latest
+    ports: ["127.0.0.1:${TANDEM_PROXY_PORT:-8081}:8081", "127.0.0.1:${TANDEM_PROXY_DEBUG_PORT:-8083}:8083"]
+    volumes:
+      - ./config/proxy-compose.yaml:/etc/tandem.yaml:ro
 
   ledger0:
     <<: *ledger

@@ -28,7 +28,8 @@ func (f *waitFlags) register(cmd *cobra.Command) {
 }
 
 func (f *waitFlags) parse(cmd *cobra.Command) error {
-	given, last := firstGiven(cmd, "delay", "at", "level", "half"), firstGiven(cmd, "batch", "half", "level", "at", "delay")
+	given := firstGiven(cmd, "delay", "at", "level", "half")
+	last := firstGiven(cmd, "batch", "half", "level", "at", "delay")
 	switch {
 	case given != "" && given != last:
 		return usagef("--%s and --%s exclude each other", given, last)

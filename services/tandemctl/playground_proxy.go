@@ -41,7 +41,7 @@ func (p *playground) addProxy() error {
 		}
 	} else if err != nil {
 		sayf(p.a.errOut, "no endpoint for RocketMQ's clients: there is no `proxy` beside %s, and no --proxy-bin\n", p.bin)
-		return nil
+		return nil //nolint:nilerr // the rest works without it
 	}
 	n, err := p.newNode("proxy", "master", "proxy", bin, 0)
 	if err == nil {

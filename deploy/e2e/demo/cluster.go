@@ -53,6 +53,9 @@ func newCluster(bin, compose, dir string) (*cluster, error) {
 			return nil, err
 		}
 	}
+	if err := c.add("proxy", "proxy", dir); err != nil {
+		return nil, err
+	}
 	if compose != "" {
 		c.nodes = &containers{file: compose, units: c.units}
 		return c, nil

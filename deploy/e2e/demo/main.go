@@ -63,7 +63,8 @@ func run(ctx context.Context, bin, archive, compose, dir string) error {
 	}
 	g := &group{cluster: c}
 	for _, act := range []func(context.Context) error{
-		s.takeOver, s.transfer, s.killSlaves, s.killMaster, s.changeMaster, s.readFromSlave, s.verify, s.verifyTables, g.run,
+		s.takeOver, s.transfer, s.killSlaves, s.killMaster, s.changeMaster, s.useProxy,
+		s.readFromSlave, s.verify, s.verifyTables, g.run,
 	} {
 		if err := act(ctx); err != nil {
 			return err

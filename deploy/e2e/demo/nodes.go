@@ -30,7 +30,7 @@ type processes struct {
 
 func newProcesses(bin, dir string, c *cluster) (*processes, error) {
 	p := &processes{bin: bin, dir: dir, units: c.units, running: map[string]*spawn.Process{}}
-	for _, b := range []string{"storage", "configsync", "ledger"} {
+	for _, b := range []string{"storage", "configsync", "ledger", "proxy"} {
 		if _, err := os.Stat(filepath.Join(bin, b)); err != nil {
 			return nil, fmt.Errorf("no %s binary: %w; run make build", b, err)
 		}
@@ -45,7 +45,13 @@ func newProcesses(bin, dir string, c *cluster) (*processes, error) {
 			return nil, err
 		}
 	}
-	return p, nil
+	return p, p.write("proxy", fmt.Sprintf(`listen: %s
+storages: %s
+configsyncs: %s
+autoCreateTopicEnable: true
+telemetry:
+  debugListen: %s
+`, c.addr("proxy"), c.list(c.names, noPrefix), c.list(c.configs, noPrefix), c.units["proxy"].debug))
 }
 
 func (c *cluster) list(names []string, prefix func(i int) string) string {

@@ -1,15 +1,17 @@
-// Package consumer hands the messages of a topic to a handler, for a consumer group. It has two kinds of members, which do not
-// go together in one group.
+// Package consumer hands the messages of a topic to a handler, for a consumer group. It has two kinds of members, which
+// do not go together in one group.
 //
 // # Shared
 //
-// Members made by NewShared share the messages through the group coordinator, at least once each. One that fails comes again
-// after a pause, and at last goes to the topic %DLQ%group. Those of a member that dies go to the others after 20 s.
+// Members made by NewShared share the messages through the group coordinator, at least once each. One that fails comes
+// again after a pause, and at last goes to the topic %DLQ%group. Those of a member that dies go to the others after 20
+// s.
 //
 // # Consumer
 //
-// A member made by New reads the queues of a topic for a consumer group, hands each message to a handler, and keeps where the group
-// stands in config sync. Where RocketMQ has DefaultMQPushConsumer with MessageListenerOrderly, here is Consumer.
+// A member made by New reads the queues of a topic for a consumer group, hands each message to a handler, and keeps
+// where the group stands in config sync. Where RocketMQ has DefaultMQPushConsumer with MessageListenerOrderly, here is
+// Consumer.
 //
 //	c, err := consumer.New(storages.Reader(), configs.Offsets(), consumer.Options{
 //		Group: "billing", Topic: "orders",
@@ -41,6 +43,7 @@
 //     client.ErrTooLarge: it names topic, queue and offset, and the option to raise. Passing it over is a reset to the offset behind it.
 //   - At most Prefetch messages and PrefetchBytes (and one message more) wait in each queue, beside one answer of the storage.
 //
-// What a Consumer does not do: it shares no queues among the members of a group (name each one's with Queues), has no retry topic,
-// no broadcasting and no transactions, and a filter's gaps are committed only with the next message that passes.
+// What a Consumer does not do: it shares no queues among the members of a group (name each one's with Queues), has no
+// retry topic, no broadcasting and no transactions, and a filter's gaps are committed only with the next message that
+// passes.
 package consumer

@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+)
+
+// application speaks the protocol of RocketMQ 5's clients.
+type application struct {
+	v2.MessagingServiceClient
+	queue *v2.MessageQueue
+	group *v2.Resource
+}
+
+func (s *story) useProxy(ctx context.Context) error {
+	step("An application speaks RocketMQ 5's protocol to the proxy")
+	if err := s.cluster.start("proxy"); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", "demo"), 2*patience)
+	defer cancel()
+	a := &application{v2.NewMessagingServiceClient(s.cluster.conns["proxy"]), nil, &v2.Resource{Name: "shipping"}}
+	at := netip.MustParseAddrPort(s.cluster.addr("proxy"))
+	endpoints := &v2.Endpoints{
+		Scheme: v2.AddressScheme_IPv4, Addresses: []*v2.Address{{Host: at.Addr().String(), Port: int32(at.Port())}},
+	}
+	route, err := await(ctx, "a route", func(ctx context.Context) (*v2.QueryRouteResponse, error) {
+		return a.QueryRoute(ctx, &v2.QueryRouteRequest{Topic: &v2.Resource{Name: "DemoOrders"}, Endpoints: endpoints})
+	}, func(r *v2.QueryRouteResponse) bool { return len(r.GetMessageQueues()) > 0 })
+	if err != nil {
+		return err
+	}
+	a.queue = route.GetMessageQueues()[0]
+	if err := a.play(ctx); err != nil {
+		return fmt.Errorf("through the proxy: %w", err)
+	}
+	return s.cluster.stop("proxy")
+}
+
+// play uses one queue, so a message that is delivered in error comes before the one that is expected.
+func (a *application) play(ctx context.Context) error {
+	paid, err := a.send(ctx, "paid", v2.MessageType_TRANSACTION, nil)
+	unpaid, err2 := a.send(ctx, "unpaid", v2.MessageType_TRANSACTION, nil)
+	_, err3 := a.send(ctx, "hello", v2.MessageType_NORMAL, nil)
+	if err := errors.Join(err, err2, err3); err != nil {
+		return err
+	}
+	if err := a.expect(ctx, "hello"); err != nil {
+		return err
+	}
+	say("a plain message is received and acknowledged; two open transactions before it are not seen")
+	err = errors.Join(a.end(ctx, unpaid, v2.TransactionResolution_ROLLBACK),
+		a.end(ctx, paid, v2.TransactionResolution_COMMIT))
+	if err != nil {
+		return err
+	}
+	if err := a.expect(ctx, "paid"); err != nil {
+		return err
+	}
+	say("one is rolled back, one committed: only that one arrives")
+	due := time.Now().Add(time.Second).Truncate(time.Millisecond)
+	if _, err := a.send(ctx, "reminder", v2.MessageType_DELAY, timestamppb.New(due)); err != nil {
+		return err
+	}
+	if err := a.expect(ctx, "reminder"); err != nil {
+		return err
+	}
+	late := time.Since(due)
+	if late < 0 {
+		return fmt.Errorf("a delayed message came %v early", -late)
+	}
+	say("a message that is delayed by 1 s arrives %v after its time", late.Round(time.Millisecond))
+	return nil
+}
+
+// refusal is the error of a call, or its status unless that is OK.
+func refusal(resp interface{ GetStatus() *v2.Status }, err error) error {
+	if st := resp.GetStatus(); err == nil && st.GetCode() != v2.Code_OK {
+		return fmt.Errorf("%v: %s", st.GetCode(), st.GetMessage())
+	}
+	return err
+}
+
+func (a *application) send(
+	ctx context.Context, body string, kind v2.MessageType, due *timestamppb.Timestamp,
+) (*v2.SendResultEntry, error) {
+	resp, err := a.SendMessage(ctx, &v2.SendMessageRequest{Messages: []*v2.Message{{
+		Topic: a.queue.GetTopic(), Body: []byte(body),
+		SystemProperties: &v2.SystemProperties{
+			MessageId: fmt.Sprintf("%032X", body), MessageType: kind, QueueId: a.queue.GetId(), DeliveryTimestamp: due,
+			BodyEncoding: v2.Encoding_IDENTITY, BornTimestamp: timestamppb.Now(),
+		},
+	}}})
+	if err := refusal(resp, err); err != nil {
+		return nil, fmt.Errorf("send %q: %w", body, err)
+	}
+	return resp.GetEntries()[0], nil
+}
+
+func (a *application) end(ctx context.Context, half *v2.SendResultEntry, how v2.TransactionResolution) error {
+	return refusal(a.EndTransaction(ctx, &v2.EndTransactionRequest{
+		Topic: a.queue.GetTopic(), MessageId: half.GetMessageId(), TransactionId: half.GetTransactionId(), Resolution: how,
+	}))
+}
+
+// expect receives exactly one message, with this body, and acknowledges it.
+func (a *application) expect(ctx context.Context, body string) error {
+	stream, err := a.ReceiveMessage(ctx, &v2.ReceiveMessageRequest{
+		Group: a.group, MessageQueue: a.queue, BatchSize: 16,
+		FilterExpression:  &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: "*"},
+		InvisibleDuration: durationpb.New(patience), LongPollingTimeout: durationpb.New(patience / 2),
+	})
+	ack := &v2.AckMessageRequest{Group: a.group, Topic: a.queue.GetTopic()}
+	var got []string
+	for err == nil {
+		var resp *v2.ReceiveMessageResponse
+		if resp, err = stream.Recv(); resp.GetStatus() != nil {
+			err = refusal(resp, err)
+		} else if p := resp.GetMessage().GetSystemProperties(); p != nil {
+			got = append(got, string(resp.GetMessage().GetBody()))
+			ack.Entries = append(ack.Entries, &v2.AckMessageEntry{
+				MessageId: p.GetMessageId(), ReceiptHandle: p.GetReceiptHandle(),
+			})
+		}
+	}
+	if !errors.Is(err, io.EOF) || !slices.Equal(got, []string{body}) {
+		return fmt.Errorf("expected %q and received %q: %w", body, got, err)
+	}
+	return refusal(a.AckMessage(ctx, ack))
+}
