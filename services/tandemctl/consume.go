@@ -97,7 +97,10 @@ func (t *tailer) warn(err error) {
 	t.a.tell(err)
 }
 
-func consumeAdvice(*errdefs.Error) []string {
+func consumeAdvice(e *errdefs.Error) []string {
+	if e.Class == errdefs.InvalidArgument {
+		return nil
+	}
 	return []string{"--config-addr or " + configAddrVar + " names the config sync nodes, --addr the storages"}
 }
 

@@ -62,6 +62,7 @@ type SharedOptions struct {
 
 const (
 	mostConcurrency = 1024
+	firstHeartbeat  = time.Second // a member that is refused has ended by then
 	heartbeatEvery  = 5 * time.Second
 	// memberTimeout is the silence of a member after which the others get its messages.
 	memberTimeout = 20 * time.Second
@@ -133,10 +134,14 @@ func (s *Shared) Run(ctx context.Context) error {
 	return nodes.Join(err, s.unreported)
 }
 
-// heartbeats keeps the member's messages its own while all handlers are busy.
+// heartbeats keeps the member's messages its own while all handlers are busy, and says what it subscribes to.
 func (s *Shared) heartbeats(ctx context.Context) {
-	for sleep.For(ctx, heartbeatEvery) {
-		if err := s.co.Heartbeat(ctx, &coordinator.Member{Group: s.o.Group, ClientId: s.request.ClientID}); err != nil {
+	member := &coordinator.Member{
+		Group: s.o.Group, ClientId: s.request.ClientID,
+		Subscriptions: []*coordinator.Subscription{{Topic: s.o.Topic, Filter: s.o.Filter, Start: s.request.Start}},
+	}
+	for pause := firstHeartbeat; sleep.For(ctx, pause); pause = heartbeatEvery {
+		if err := s.co.Heartbeat(ctx, member); err != nil {
 			s.retry(ctx, err, heartbeatEvery)
 		}
 	}

@@ -75,32 +75,32 @@ func TestShared(t *testing.T) {
 		err    error
 	}{
 		"takes what it can start": {
-			co: &script{attempts: []int32{1, 5, 2}}, calls: "receive 2, ack 1, receive 1, ack 2, ack 5, leave",
+			co: &script{attempts: []int32{1, 5, 2}}, calls: "receive 2, ack 1, receive 1, ack 2, ack 5, beat, leave",
 		},
 		"retries, then a dead letter at once": {
 			co: &script{attempts: []int32{3, 16, 17}}, result: io.EOF,
-			calls: "receive 2, retry 3 4s, receive 1, retry 16 2h0m0s, dead 17, leave",
+			calls: "receive 2, retry 3 4s, receive 1, retry 16 2h0m0s, dead 17, beat, leave",
 		},
 		"gives back a dead letter that is not confirmed": {
 			co: &script{attempts: []int32{17}, fail: map[string][]error{"dead": {away}}}, result: io.EOF,
-			calls: "receive 2, dead 17, retry 17 0s, leave",
+			calls: "receive 2, dead 17, retry 17 0s, beat, leave",
 		},
 		"starts one of an ordered batch": {
 			co: &script{attempts: []int32{1, 2, 9}, ordered: true}, result: io.EOF,
-			calls: "receive 2, receive 1, retry 1 1s, retry 9 1m0s, leave",
+			calls: "receive 2, receive 1, retry 1 1s, retry 9 1m0s, beat, leave",
 		},
 		"outlasts outages": {
 			co: &script{attempts: []int32{1}, fail: map[string][]error{
 				"receive": {away, coordinator.ErrTopicNotFound, coordinator.ErrGroupDisabled, coordinator.ErrNoPermission},
 				"ack":     {away, coordinator.ErrInvalidHandle},
 			}},
-			calls: strings.Repeat("receive 2, ", 5) + "ack 1, ack 1, leave",
+			calls: strings.Repeat("receive 2, ", 5) + "ack 1, ack 1, beat, leave",
 		},
 		"ends when refused": {
 			co: &script{attempts: []int32{1}, fail: map[string][]error{"receive": {wrong}}}, calls: "receive 2, leave", err: wrong,
 		},
 		"lets handlers finish for a while": {
-			co: &script{attempts: []int32{6, 9, 1}}, takes: time.Second, calls: "receive 2, beat, ack 6, retry 9 0s, leave",
+			co: &script{attempts: []int32{7, 9, 1}}, takes: time.Second, calls: "receive 2, beat, beat, ack 7, retry 9 0s, leave",
 		},
 		"says that a result is lost": {
 			co: &script{attempts: []int32{1}, fail: map[string][]error{"ack": slices.Repeat([]error{away}, 99)}}, err: away,
