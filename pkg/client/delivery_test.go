@@ -66,13 +66,18 @@ func TestDecisionsAreRepeatedUntilAMasterConfirms(t *testing.T) {
 	}
 }
 
-func TestAHalfMessageIsNotResent(t *testing.T) {
+func TestAResentHalfMessageKeepsItsKey(t *testing.T) {
 	t.Parallel()
-	n := clienttest.Start(t, clienttest.Options{})
-	n.OnPut(func(*client.Message) (client.Status, error) { return 0, errdefs.New(errdefs.Internal, "PANIC", "lost") })
-	_, err := dial(t, client.Options{}, n).Producer(client.ProducerOptions{Resend: true}).PutHalf(t.Context(), "g", message(1))
-	if !errors.Is(err, client.ErrOutcomeUnknown) || n.Calls("Put") != 1 {
-		t.Fatalf("%v after %d puts", err, n.Calls("Put"))
+	n, keys := clienttest.Start(t, clienttest.Options{}), make(chan string, 2)
+	n.OnPut(func(m *client.Message) (client.Status, error) {
+		if keys <- m.GetProperties()["UNIQ_KEY"]; len(keys) == 1 {
+			return 0, errdefs.New(errdefs.Internal, "PANIC", "lost")
+		}
+		return client.StatusOK, nil
+	})
+	r, err := dial(t, client.Options{}, n).Producer(client.ProducerOptions{Resend: true}).PutHalf(t.Context(), "g", message(1))
+	if err != nil || r.GetTransactionId() == "" || <-keys != r.GetMessageId() {
+		t.Fatalf("%v, %v", r, err)
 	}
 }
 

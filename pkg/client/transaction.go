@@ -26,8 +26,7 @@ const (
 // Check is the storage's question about an open transaction: its id, its message, and how often it has asked.
 type Check = storagev1.CheckTransactionsResponse
 
-// AsHalf returns a copy of m that is the half message of a transaction of a producer group. With
-// ProducerOptions.Resend, use PutHalf: each copy that is stored is a transaction of its own.
+// AsHalf returns a copy of m that is the half message of a transaction of a producer group.
 func AsHalf(m *Message, group string) *Message {
 	m = editable(m)
 	m.Properties["TRAN_MSG"], m.Properties["PGROUP"] = "true", group
@@ -37,12 +36,10 @@ func AsHalf(m *Message, group string) *Message {
 // PutHalf begins a transaction of a producer group: m is stored, and consumers get it once the TransactionId of the
 // result is committed. Only with StatusOK does the transaction outlast the loss of the master.
 //
-// It is Put, but ignores Resend: a second copy would be a second transaction with the same UNIQ_KEY, and a check that
-// commits both would deliver the message twice. After ErrOutcomeUnknown a check may come for the message.
+// It is Put of AsHalf. Copies that Resend makes have one UNIQ_KEY, and are one transaction while that is open. After
+// ErrOutcomeUnknown a check may come for the message.
 func (p *Producer) PutHalf(ctx context.Context, group string, m *Message) (*Result, error) {
-	once := *p
-	once.o.Resend = false
-	return once.Put(ctx, AsHalf(m, group))
+	return p.Put(ctx, AsHalf(m, group))
 }
 
 // EndTransaction commits a transaction or rolls it back. It is repeated until a master confirms or refuses it

@@ -33,7 +33,6 @@ func TestMessagesThatWait(t *testing.T) {
 
 	want("put -t demo --delay 1s --half shop x", exitUsage, "--delay and --half exclude")
 	want("put -t demo --level 1 --batch 2 x", exitUsage, "--level and --batch exclude")
-	want("put -t demo --half shop --resend x", exitUsage, "second transaction")
 	want("put -t demo --half= x", exitUsage, "producer group")
 	want("put -t demo --at 5m x", exitUsage, "--delay 5m")
 	want("put -t demo --at noon x", exitUsage, "is no time")

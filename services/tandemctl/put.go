@@ -128,8 +128,6 @@ func (f *putFlags) check(args []string) error {
 		return usagef("--acks %d is negative", f.acks)
 	case f.queue < -1:
 		return usagef("--queue %d is negative", f.queue)
-	case f.resend && f.later.half != "":
-		return usagef("--resend does not go with --half: a second copy would be a second transaction")
 	case f.wait < 0:
 		return usagef("--wait %v is negative", f.wait)
 	}
