@@ -18,7 +18,8 @@ func TestEveryMethodAnswers(t *testing.T) {
 	for _, n := range g {
 		servicetest.EveryMethod(t, n.conn, n.cfg.BrokerRole,
 			"tandem.configsync.v1.ConfigSyncService", "tandem.configsync.v1.TopicService", "tandem.configsync.v1.SubscriptionGroupService",
-			"tandem.configsync.v1.OffsetService", "tandem.configsync.v1.ConfigAdminService", "grpc.health.v1.Health")
+			"tandem.configsync.v1.OffsetService", "tandem.configsync.v1.ConfigAdminService",
+			"tandem.configsync.v1.CoordinatorService", "grpc.health.v1.Health")
 	}
 	same(t, g...)
 }

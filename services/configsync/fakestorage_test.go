@@ -36,6 +36,8 @@ type fakeStorage struct {
 	// With a lineage, each message is one byte of the log, and the last `hidden` ones are not readable yet.
 	lineage     []*storagev1.Epoch
 	end, hidden int64
+
+	fakeLog
 }
 
 // newFakeStorage serves at its own address until the test ends.
@@ -85,7 +87,7 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	st := &storagev1.StatusResponse{Cluster: "DefaultCluster", BrokerName: "broker-a", NodeId: f.id, Role: storagev1.Role_ROLE_SLAVE, PromisedEpoch: f.epoch}
-	if f.epoch > 0 {
+	if st.InSyncSlaves = f.inSync; f.epoch > 0 {
 		st.Epochs = []*storagev1.Epoch{{Epoch: f.epoch, StartOffset: 1000, Id: 7}}
 	}
 	st.Watermarks = &storagev1.Watermarks{ReadableOffset: 1000, DispatchedOffset: 1000}

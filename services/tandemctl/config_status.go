@@ -63,6 +63,10 @@ func (p page) config(n configNode) {
 	if len(s.GetPeersUnheard()) > 0 {
 		p.reason("no answer yet in this epoch: "+strings.Join(s.GetPeersUnheard(), ", "), "offsets that they alone have are taken when they answer")
 	}
+	if len(s.GetMixedGroups()) > 0 {
+		p.reason("sharing members and consumers that commit offsets get the same messages in: "+
+			strings.Join(s.GetMixedGroups(), ", "), "give each kind a group of its own")
+	}
 	p.tables(s)
 	if s.GetOpen() {
 		sayf(p.w, "  %s watched by slaves, %s with commits that are not on disk yet\n", plural(int(s.GetWatchers()), "table"), plural(int(s.GetUnsavedCommits()), "queue"))

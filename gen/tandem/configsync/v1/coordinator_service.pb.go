@@ -857,7 +857,7 @@ type PrepareCopyResponse struct {
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Slaves that must confirm the copy before the message is acknowledged.
 	Acks int32 `protobuf:"varint,2,opt,name=acks,proto3" json:"acks,omitempty"`
-	// The message is not in flight and needs no copy; the other fields are unset.
+	// The message is finished, or this delivery may no longer finish it: no copy is put. The other fields are unset.
 	Finished bool `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"`
 	// The copy goes to the master of this epoch, or a later one.
 	Epoch         int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`

@@ -135,7 +135,13 @@ func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch ui
 			g.mu.Unlock()
 		}
 	}
-	return c.awaitPeers(ctx, resetWait, table.Commit{Topic: r.Topic, Group: r.Group, Queue: r.Queue, Epoch: resetEpoch})
+	at := table.Commit{Topic: r.Topic, Group: r.Group, Queue: r.Queue, Epoch: resetEpoch}
+	missing := c.awaitPeers(ctx, resetWait, at)
+	if len(missing) > 0 {
+		c.o.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",
+			slog.String("group", r.Group), slog.String("topic", r.Topic), slog.Any("peers", missing))
+	}
+	return missing
 }
 
 // awaitPeers returns the peers that show no offset of a queue with its reset epoch in time. Slaves show only what they

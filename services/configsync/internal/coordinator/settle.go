@@ -30,7 +30,7 @@ type issuer struct {
 	shared int64 // below this offset its log is the present one
 }
 
-// verify parses a handle, and checks that it names a message of the present log.
+// verify parses a handle, and checks that it was made in an epoch of this broker.
 func (s *session) verify(handle string) (receipt.Receipt, error) {
 	r, err := receipt.Parse(handle)
 	switch by, known := s.issuers[r.Epoch]; {
@@ -38,8 +38,6 @@ func (s *session) verify(handle string) (receipt.Receipt, error) {
 		return r, err
 	case !known || !r.SealedBy(by.key):
 		return r, errForeign
-	case r.Position >= by.shared:
-		return r, errTruncated
 	}
 	return r, nil
 }
@@ -64,6 +62,9 @@ func (c *cursor) seek(handle string) (receipt.Receipt, *inflight.Queue, error) {
 	r, err := c.s.verify(handle)
 	if err != nil {
 		return r, nil, err
+	}
+	if r.Position >= c.s.issuers[r.Epoch].shared {
+		return r, nil, errTruncated
 	}
 	if c.sub == nil || c.sub.g.name != r.Group || c.sub.topic() != r.Topic {
 		c.close()
@@ -93,7 +94,8 @@ func (c *Coordinator) Settle(_ context.Context, req *configsyncv1.SettleRequest)
 	err = cmp.Or(err, within("settlements", len(req.GetSettlements()), 1, maxSettlements))
 	for _, x := range req.GetSettlements() {
 		err = cmp.Or(err, within("settlements.invisible", x.GetInvisible().AsDuration(), 0, maxInvisible),
-			within("settlements.outcome", x.GetOutcome(), configsyncv1.Outcome_OUTCOME_SENT, configsyncv1.Outcome_OUTCOME_POSTPONED))
+			within("settlements.outcome", x.GetOutcome(),
+				configsyncv1.Outcome_OUTCOME_SENT, configsyncv1.Outcome_OUTCOME_POSTPONED))
 	}
 	if err != nil {
 		return nil, err
@@ -172,20 +174,19 @@ func (c *Coordinator) PrepareCopy(
 	if err != nil {
 		return nil, err
 	}
-	at, result := cursor{s: s}, inflight.Superseded
-	r, q, err := at.seek(req.GetHandle())
-	if err == nil {
-		result = q.MayFinish(r.QueueOffset, r.Delivery)
+	if _, err := s.verify(req.GetHandle()); err != nil {
+		return nil, err
 	}
+	at := cursor{s: s}
+	r, q, stale := at.seek(req.GetHandle())
+	held := stale == nil && q.MayFinish(r.QueueOffset, r.Delivery) == inflight.Applied
 	at.close()
 	topic, _ := deadLetterTopic(r.Group)
 	if req.GetRetry() {
 		topic = receipt.Retry.Topic(r.Group, r.Topic)
 	}
 	switch {
-	case result == inflight.Superseded:
-		return nil, cmp.Or[error](err, errSuperseded)
-	case result == inflight.Unchanged:
+	case !held: // no error, as RocketMQ's clients repeat the call until it succeeds
 		return &configsyncv1.PrepareCopyResponse{Finished: true}, nil
 	case len(topic) > rocketmq.MaxTopic:
 		return nil, errdefs.Invalid("handle", "topic %s would have more than %d characters", topic, rocketmq.MaxTopic).

@@ -15,8 +15,8 @@ const (
 	allFlags    = 1<<iota - 1
 )
 
-// maxSaved bounds offsets and times, so that no sum overflows.
-const maxSaved = 1 << 61
+// Bounds of saved offsets and times, so that nothing overflows.
+const maxSaved, maxLeft = 1 << 61, 1 << 40
 
 func appendNumbers(b []byte, numbers ...int64) []byte {
 	for _, n := range numbers {
@@ -67,7 +67,7 @@ func Read(r *packed.Reader, now, age int64) (q Queue) {
 	for n, from := r.Count(), int64(0); n > 0 && r.Err() == nil; n-- {
 		e := entry{offset: from + number(maxSaved), phase: postponed}
 		e.attempts = int32(number(math.MaxInt32 - 1)) //nolint:gosec // bounded
-		e.until = now + max(0, number(maxSaved)-max(age, 0))
+		e.until = now + max(0, number(maxLeft)-max(age, 0))
 		flags := number(allFlags)
 		if flags&graceOnly != 0 {
 			e.until = now + Grace

@@ -96,10 +96,10 @@ type Queue struct {
 	open       []entry // ascending
 	ordered    bool
 
-	end      int64 // of what is readable
-	due      int64 // before this time no open offset can be taken
-	hold     int64 // before this time nothing can
-	newFirst bool  // new messages get the larger half of the next batch
+	begin, end int64 // of what is readable
+	due        int64 // before this time no open offset can be taken
+	hold       int64 // before this time nothing can
+	newFirst   bool  // new messages get the larger half of the next batch
 }
 
 // Floor is the lowest unfinished offset.
@@ -125,7 +125,7 @@ func (q *Queue) ResetEpoch() uint32 { return q.resetEpoch }
 // Follow takes the group's committed offset. With another reset epoch the queue starts there anew.
 func (q *Queue) Follow(resetEpoch uint32, offset int64) {
 	if resetEpoch != q.resetEpoch {
-		*q = Queue{resetEpoch: resetEpoch, end: q.end}
+		*q = Queue{resetEpoch: resetEpoch, next: q.begin, begin: q.begin, end: q.end}
 	}
 	q.finishBelow(offset)
 }
@@ -135,7 +135,7 @@ func (q *Queue) SetBounds(begin, end int64) {
 	if q.end < q.next {
 		q.due = 0
 	}
-	q.end = end
+	q.begin, q.end = begin, end
 	q.finishBelow(begin)
 }
 

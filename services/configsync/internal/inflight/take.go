@@ -19,16 +19,17 @@ func appendRun(runs []Run, e *entry, action Action) []Run {
 }
 
 // Repeat returns what an earlier request with the same attempt id still holds, with the same delivery and count.
+// In an ordered queue that ends at the first message which it does not hold.
 func (q *Queue) Repeat(now int64, attempt uint64) (runs []Run) {
 	for i := 0; attempt != 0 && i < len(q.open); i++ {
 		e := &q.open[i]
-		switch {
-		case e.lease == nil || e.lease.Attempt != attempt || e.deadline() <= now:
-			continue
-		case e.phase == sent:
+		switch held := e.lease != nil && e.lease.Attempt == attempt && e.deadline() > now; {
+		case held && e.phase == sent:
 			e.until = now + e.lease.Invisible
-		case e.phase == leased || e.phase == repeated:
+		case held && e.phase < moving:
 			e.phase, e.until = repeated, now+Unconfirmed
+		case q.ordered:
+			return runs
 		default:
 			continue
 		}

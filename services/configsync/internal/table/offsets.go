@@ -34,15 +34,22 @@ const (
 	Staled                // older than a reset
 )
 
-func validateOffset(topic, group string, queue int32, offset, lowest int64) error {
-	// The retry topics of a group may be longer than other names, and RocketMQ's second kind has a plus sign.
-	if rest, ok := strings.CutPrefix(topic, rocketmq.RetryPrefix); ok {
-		if rest, ok = strings.CutPrefix(rest, group); ok && rest != "" && (rest[0] == '+' || rest[0] == '_') &&
-			entry.ValidateTopicName(rest[1:]) == nil {
-			topic = rest[1:]
-		}
+// ValidateOffsetTopic checks the name of a topic in which a group has offsets. The group's retry topics may be longer
+// than other names, and RocketMQ's second kind has a plus sign.
+func ValidateOffsetTopic(topic, group string) error {
+	err := entry.ValidateTopicName(topic)
+	if err == nil {
+		return nil
 	}
-	if err := entry.ValidateTopicName(topic); err != nil {
+	rest, ok := strings.CutPrefix(topic, rocketmq.RetryPrefix+group)
+	if ok && strings.IndexAny(rest, "+_") == 0 && entry.ValidateTopicName(rest[1:]) == nil {
+		return nil
+	}
+	return err
+}
+
+func validateOffset(topic, group string, queue int32, offset, lowest int64) error {
+	if err := ValidateOffsetTopic(topic, group); err != nil {
 		return err
 	}
 	if err := entry.ValidateGroupName(group); err != nil {

@@ -227,7 +227,7 @@ func checkNames(group, topic string, queue *int32) error {
 	if err := entry.ValidateGroupName(group); err != nil {
 		return err
 	}
-	if err := entry.ValidateTopicName(topic); err != nil {
+	if err := table.ValidateOffsetTopic(topic, group); err != nil {
 		return err
 	}
 	if queue != nil && *queue < 0 {

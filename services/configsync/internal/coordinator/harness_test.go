@@ -1,0 +1,330 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+const (
+	sent     = configsyncv1.Outcome_OUTCOME_SENT
+	returned = configsyncv1.Outcome_OUTCOME_RETURNED
+	acked    = configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED
+	later    = configsyncv1.Outcome_OUTCOME_POSTPONED
+
+	deliver    = configsyncv1.LeaseAction_LEASE_ACTION_DELIVER
+	deadLetter = configsyncv1.LeaseAction_LEASE_ACTION_DEAD_LETTER
+	spill      = configsyncv1.LeaseAction_LEASE_ACTION_RETRY
+)
+
+type request = configsyncv1.LeaseRequest
+
+type place struct {
+	topic string
+	id    int32
+}
+
+// rig is a coordinator with real tables on a simulated clock. It is also the role, and a storage whose messages have
+// one byte each. Group G and topic T are the defaults.
+type rig struct {
+	t      *testing.T
+	c      *Coordinator
+	fs     *memfs.FS
+	tables *registry.Registry
+	logged servicetest.Record
+	stop   func()
+	over   chan struct{}
+
+	mu        sync.Mutex
+	lineage   lineage.List
+	log       storage.Log
+	positions map[place][]int64
+	begins    map[place]int64
+	watcher   func(storage.Ends, bool)
+}
+
+func simulate(t *testing.T, f func(*rig)) {
+	t.Helper()
+	testkit.Bubble(t, func(t *testing.T) {
+		r := &rig{
+			t: t, fs: memfs.New(), lineage: lineage.List{{Epoch: 1, ID: 101}}, over: make(chan struct{}),
+			positions: map[place][]int64{}, begins: map[place]int64{},
+		}
+		var err error
+		r.tables, err = registry.Open(memfs.New(), "/", registry.Options{})
+		r.must(err)
+		r.must(r.tables.Lead(t.Context(), 1))
+		r.setTopic(func(*entry.TopicConfig) {})
+		r.start()
+		defer func() { r.stop(); r.must(r.tables.Close()) }()
+		f(r)
+	})
+}
+
+func (r *rig) must(err error) {
+	if err != nil {
+		r.t.Helper()
+		r.t.Fatal(err)
+	}
+}
+
+func (r *rig) check(ok bool, format string, args ...any) {
+	if !ok {
+		r.t.Helper()
+		r.t.Fatalf(format, args...)
+	}
+}
+
+func (r *rig) start() {
+	var err error
+	r.c, err = Open(r.fs, "/", Options{
+		BrokerName: "b", Role: r, Tables: r.tables, Storage: r, Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
+		StorageRole: func() storage.Role { return storage.Role{Lineage: r.lineage} },
+	})
+	r.must(err)
+	ctx, cancel := context.WithCancel(r.t.Context())
+	done := make(chan error)
+	go func() { done <- r.c.Run(ctx) }()
+	r.stop = sync.OnceFunc(func() { cancel(); r.must(<-done) })
+	synctest.Wait()
+}
+
+// restart starts from a snapshot, after new epochs that begin at these offsets of the log.
+func (r *rig) restart(snapshot []byte, starts ...int64) {
+	r.stop()
+	r.must(durable.WriteFile(r.fs, "/inflight", snapshot))
+	for _, start := range starts {
+		r.newEpoch(start)
+	}
+	r.start()
+}
+
+func (r *rig) newEpoch(start int64) {
+	epoch := r.lineage.Last().Epoch + 1
+	older := slices.DeleteFunc(slices.Clone(r.lineage), func(e lineage.Entry) bool { return e.Start >= start })
+	r.lineage = slices.Concat(older, lineage.List{{Epoch: epoch, Start: start, ID: uint64(100 + epoch)}})
+	r.log.Readable = start
+	ends := r.ends(start)
+	for at, all := range r.positions {
+		r.positions[at] = all[:ends.Max(at.topic, at.id)]
+	}
+	r.must(r.tables.Flush(r.t.Context()))
+	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, epoch, ends.Max, nil)
+	r.must(cmp.Or(err, r.tables.Lead(r.t.Context(), epoch)))
+}
+
+// pass lets simulated time pass.
+func pass(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
+// snapshot waits for the next one.
+func (r *rig) snapshot() []byte {
+	pass(saveInterval)
+	return r.c.file.latest().data
+}
+
+func (r *rig) LeadingEpoch() (int64, <-chan struct{}, error) {
+	return r.lineage.Last().Epoch, r.over, nil
+}
+func (*rig) LeadCount() *watermark.Mark { return watermark.New(1) }
+func (r *rig) Enter() error {
+	if r.c.session.Load() == nil { // a stop commits nothing, like a crash
+		return errChanging
+	}
+	return nil
+}
+func (*rig) Leave()                                     {}
+func (r *rig) Log(context.Context) (storage.Log, error) { return r.log, nil }
+
+func (r *rig) ends(below int64) storage.Ends {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ends := storage.Ends{}
+	for at, all := range r.positions {
+		if ends[at.topic] == nil {
+			ends[at.topic] = map[int32]storage.Bounds{}
+		}
+		end, _ := slices.BinarySearch(all, below)
+		ends[at.topic][at.id] = storage.Bounds{Min: r.begins[at], Max: int64(end)}
+	}
+	return ends
+}
+
+func (r *rig) List(_ context.Context, _ string, below int64) (storage.Ends, error) {
+	return r.ends(cmp.Or(below, math.MaxInt64)), nil
+}
+
+func (r *rig) Below(_ context.Context, offset int64) (storage.Ends, bool, error) {
+	return r.ends(offset), true, nil
+}
+
+func (r *rig) Watch(ctx context.Context, changed func(storage.Ends, bool)) error {
+	r.watcher = changed
+	changed(r.ends(math.MaxInt64), false)
+	<-ctx.Done()
+	r.watcher = nil
+	return ctx.Err()
+}
+
+func (r *rig) put(topic string, id int32, n int) {
+	at := place{topic, id}
+	r.mu.Lock()
+	for range n {
+		r.positions[at] = append(r.positions[at], r.log.Readable)
+		r.log.Readable++
+	}
+	r.mu.Unlock()
+	if r.watcher != nil {
+		r.watcher(storage.Ends{topic: {id: {Min: r.begins[at], Max: int64(len(r.positions[at]))}}}, false)
+	}
+}
+
+// retain removes the messages of queue 0 before an offset.
+func (r *rig) retain(from int64) {
+	r.begins[place{"T", 0}] = from
+	r.put("T", 0, 0)
+}
+
+func (r *rig) reset(to int64) {
+	reset := table.Reset{Topic: "T", Group: "G", Offset: to}
+	epoch, err := r.tables.ResetOffsets(r.t.Context(), []table.Reset{reset})
+	r.must(err)
+	r.c.WasReset(r.t.Context(), reset, epoch)
+}
+
+func (r *rig) setTopic(change func(*entry.TopicConfig)) {
+	config := entry.NewTopic("T")
+	change(config)
+	_, err := r.tables.PutTopic(r.t.Context(), config, registry.Condition{})
+	r.must(err)
+}
+
+func (r *rig) setGroup(change func(*entry.GroupConfig)) {
+	config := entry.NewGroup("G")
+	change(config)
+	_, err := r.tables.PutGroup(r.t.Context(), config, registry.Condition{})
+	r.must(err)
+}
+
+// message is a leased one.
+type message struct {
+	receipt.Receipt
+	handle string
+	action configsyncv1.LeaseAction
+}
+
+type answer struct {
+	grpc.ServerStream
+	ctx  func() context.Context
+	resp *configsyncv1.LeaseResponse
+}
+
+func (a *answer) Context() context.Context { return a.ctx() }
+
+func (a *answer) Send(resp *configsyncv1.LeaseResponse) error {
+	a.resp = resp
+	return nil
+}
+
+func (r *rig) tryLease(ctx context.Context, req *request) (all []message, err error) {
+	req.Group, req.Topic = cmp.Or(req.GetGroup(), "G"), cmp.Or(req.GetTopic(), "T")
+	a := &answer{ctx: func() context.Context { return ctx }}
+	err = r.c.Lease(req, a)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, run := range a.resp.GetRuns() {
+		for i := range int64(run.GetCount()) {
+			x := receipt.Receipt{
+				Broker: "b", Group: req.GetGroup(), Topic: req.GetTopic(), Source: receipt.Source(run.GetSource()),
+				QueueID: run.GetQueueId(), QueueOffset: run.GetQueueOffset() + i, Epoch: a.resp.GetEpoch(),
+				ResetEpoch: run.GetResetEpoch(), Attempt: run.GetAttempts() + 1, Delivery: run.GetDelivery(),
+			}
+			x.Position = r.positions[place{x.Source.Topic(x.Group, x.Topic), x.QueueID}][x.QueueOffset]
+			all = append(all, message{x, x.Handle(a.resp.GetKey()), run.GetAction()})
+		}
+	}
+	return all, err
+}
+
+func (r *rig) lease(req *request) []message {
+	all, err := r.tryLease(r.t.Context(), req)
+	r.must(err)
+	return all
+}
+
+// expect receives exactly these offsets.
+func (r *rig) expect(req *request, want ...int64) []message {
+	r.t.Helper()
+	all := r.lease(req)
+	var got []int64
+	for _, m := range all {
+		got = append(got, m.QueueOffset)
+	}
+	r.check(slices.Equal(got, want), "offsets %v, want %v", got, want)
+	r.settle(sent, 0, all...)
+	return all
+}
+
+// expectAfter is expect with a long poll that takes exactly d.
+func (r *rig) expectAfter(d time.Duration, req *request, want ...int64) []message {
+	r.t.Helper()
+	began := time.Now()
+	req.Wait = seconds(300)
+	all := r.expect(req, want...)
+	r.check(time.Since(began) == d, "offsets %v came after %v, want %v", want, time.Since(began), d)
+	return all
+}
+
+// settle reports whether all handles were taken.
+func (r *rig) settle(outcome configsyncv1.Outcome, d time.Duration, all ...message) bool {
+	if len(all) == 0 {
+		return true
+	}
+	req := &configsyncv1.SettleRequest{}
+	for _, m := range all {
+		x := &configsyncv1.Settlement{Handle: m.handle, Outcome: outcome, Invisible: durationpb.New(d)}
+		req.Settlements = append(req.Settlements, x)
+	}
+	resp, err := r.c.Settle(r.t.Context(), req)
+	r.must(err)
+	return len(resp.GetRefused()) == 0
+}
+
+func (r *rig) ack(all ...message) bool { return r.settle(acked, 0, all...) }
+
+func (r *rig) heartbeat(id string, all ...*configsyncv1.Subscription) {
+	_, err := r.c.Heartbeat(r.t.Context(), &configsyncv1.HeartbeatRequest{Group: "G", ClientId: id, Subscriptions: all})
+	r.must(err)
+}
+
+func (r *rig) describe() *configsyncv1.DescribeGroupResponse {
+	resp, err := r.c.DescribeGroup(r.t.Context(), &configsyncv1.DescribeGroupRequest{Group: "G"})
+	r.must(err)
+	return resp
+}
+
+func seconds(n int) *durationpb.Duration { return durationpb.New(time.Duration(n) * time.Second) }
