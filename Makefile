@@ -33,6 +33,10 @@ demo: build ## The main job, start to end: a RocketMQ store replicated through k
 interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 16 minutes).
 	@go run ./deploy/e2e/interop -bin $(BIN) -all
 
+.PHONY: clients
+clients: build ## RocketMQ's official Java, Python, Node and Rust clients against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one; Java 17, Maven, pip, npm, Cargo).
+	@go run ./deploy/e2e/clients/run -bin $(BIN) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)"
+
 ROUNDS ?= 20
 
 .PHONY: torture

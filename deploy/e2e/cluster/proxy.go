@@ -11,14 +11,15 @@ import (
 )
 
 // AddProxy starts a proxy in front of the group, and returns it and its address when it listens.
-func (c *Cluster) AddProxy(ctx context.Context, i int) (*faults.Process, string, error) {
+func (c *Cluster) AddProxy(ctx context.Context, i int, settings ...string) (*faults.Process, string, error) {
 	port, err := c.Ports.Take(1)
 	if err != nil {
 		return nil, "", err
 	}
 	addr := spawn.Loopback(port)
-	p, err := c.Add("proxy", i,
-		"listen="+addr, "storages="+strings.Join(c.Addrs, ","), "configsyncs="+strings.Join(c.SyncAddrs, ","))
+	p, err := c.Add("proxy", i, append([]string{
+		"listen=" + addr, "storages=" + strings.Join(c.Addrs, ","), "configsyncs=" + strings.Join(c.SyncAddrs, ","),
+	}, settings...)...)
 	if err != nil {
 		return nil, "", err
 	}

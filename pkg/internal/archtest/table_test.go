@@ -151,6 +151,7 @@ func table() map[string]string {
 		"services/proxy/internal/route":                  "client client/config client/coordinator backoff grpcx rocketmq sleep",
 		"services/tandemctl":                             "own pkg gen",
 		"deploy/e2e/clients":                             "",
+		"deploy/e2e/clients/run":                         "pkg gen clients cluster faults",
 		"deploy/e2e/demo":                                "pkg gen",
 		"deploy/e2e/bench":                               "pkg gen rocketmq cluster clients",
 		"deploy/e2e/tortureproxy":                        "pkg cluster clients faults",

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tandemlog/tandem/deploy/e2e/clients"
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/pkg/spawn"
+)
+
+// choice is a list of names or their first words, separated by commas; empty: all.
+type choice string
+
+// of returns the chosen names.
+func (c choice) of(all []string) (names []string, err error) {
+	if c == "" {
+		return all, nil
+	}
+	for word := range strings.SplitSeq(string(c), ",") {
+		fitting := slices.DeleteFunc(slices.Clone(all), func(n string) bool { return !strings.HasPrefix(n, word+"-") })
+		if slices.Contains(all, word) {
+			fitting = []string{word}
+		}
+		if len(fitting) == 0 {
+			return nil, fmt.Errorf("%q is none of %s", word, strings.Join(all, ", "))
+		}
+		names = append(names, fitting...)
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(n string) bool { return !slices.Contains(names, n) }), nil
+}
+
+// run is one run of the command.
+type run struct {
+	bin       string
+	clients   []*clients.Client
+	scenarios []string
+	report    *cluster.Report
+}
+
+func main() {
+	bin := flag.String("bin", "bin", "folder of Tandem's binaries")
+	who := flag.String("clients", "", "clients or languages, separated by commas; empty: all")
+	only := flag.String("only", "", "scenarios; empty: all")
+	where := flag.String("layouts", "", "one, two, brokers, restarts; empty: all")
+	quick := flag.Bool("quick", false, "the choice of CI")
+	if flag.Parse(); *quick {
+		*who, *where = clients.Java+",python,node", "two"
+		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err"
+	}
+	cluster.Main("clients", func(ctx context.Context, dir string, report *cluster.Report) error {
+		names, errWho := choice(*who).of([]string{clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust})
+		chosen, errOnly := choice(*only).of(scenarios)
+		layouts, errWhere := choice(*where).of([]string{one, two, brokers, restarts})
+		if err := errors.Join(errWho, errOnly, errWhere); err != nil {
+			return err
+		}
+		r := &run{bin: *bin, scenarios: chosen, report: report}
+		for _, name := range names {
+			report.Say("preparing %s", name)
+			c, err := clients.Install(ctx, name)
+			if err == nil && name == clients.Python {
+				err = compareProtos(ctx, c, report)
+			}
+			if err != nil {
+				return err
+			}
+			r.clients = append(r.clients, c)
+		}
+		for _, layout := range layouts {
+			if err := r.play(ctx, layout, filepath.Join(dir, layout)); err != nil {
+				return fmt.Errorf("layout %s: %w", layout, err)
+			}
+		}
+		return nil
+	})
+}
+
+// play runs all clients at once against a new cluster.
+func (r *run) play(ctx context.Context, layout, dir string) error {
+	s := &site{}
+	defer s.close()
+	if err := s.start(ctx, layout, r.bin, dir); err != nil {
+		return err
+	}
+	passed, wanted := make([]int, len(r.clients)), make([][]string, len(r.clients))
+	for i, c := range r.clients {
+		wanted[i] = slices.DeleteFunc(slices.Clone(r.scenarios), func(n string) bool { return !applies(n, c.Name, layout) })
+		for _, name := range wanted[i] {
+			if err := s.create(ctx, name, c.Resource(layout, name)); err != nil {
+				return err
+			}
+		}
+	}
+	var all errgroup.Group
+	for i, c := range r.clients {
+		all.Go(func() (err error) {
+			if len(wanted[i]) > 0 {
+				passed[i], err = r.judge(ctx, c, filepath.Join(dir, c.Name), s.endpoint, layout, wanted[i])
+			}
+			return err
+		})
+	}
+	var err error
+	if layout == restarts {
+		running, over := context.WithCancel(ctx)
+		go func() { _ = all.Wait(); over() }() // its error is returned below
+		var n int
+		n, err = s.restartProxies(running)
+		r.report.Note(layout+": stops of a proxy", "%d", n)
+	}
+	err = errors.Join(err, all.Wait())
+	for i, c := range r.clients {
+		if n := len(wanted[i]); n > 0 {
+			r.report.Check(layout+": scenarios of "+c.Name, passed[i], strconv.Itoa(n), passed[i] == n)
+		}
+	}
+	for _, g := range s.groups {
+		err = errors.Join(err, g.Await(ctx, "processes that have ended", func() bool { return true }))
+	}
+	return err
+}
+
+// judge runs a client's program, prints its results, and returns how many scenarios have passed.
+func (r *run) judge(ctx context.Context, c *clients.Client, home, endpoint, layout string, names []string) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
+	if err := os.MkdirAll(home, 0o755); err != nil {
+		return 0, err
+	}
+	cmd := c.Command(ctx, home, endpoint, layout, names)
+	out, in := io.Pipe()
+	cmd.Stdout = in
+	p, err := spawn.Start(c.Name, home+".log", cmd)
+	if err != nil {
+		return 0, err
+	}
+	go func() { _ = in.CloseWithError(p.Finish(ctx)) }() // never fails
+	passed, lines := 0, bufio.NewScanner(out)
+	for lines.Scan() {
+		var result struct {
+			Scenario, Detail string
+			OK               bool
+		}
+		if json.Unmarshal(lines.Bytes(), &result) != nil || result.Scenario == "" {
+			continue // the client's own log
+		}
+		verdict := "FAIL"
+		if result.OK && rightReason(result.Scenario, result.Detail) {
+			verdict = "ok"
+			passed++
+		}
+		r.report.Say("%-4s %s %s %s: %s", verdict, layout, c.Name, result.Scenario, result.Detail)
+	}
+	return passed, lines.Err()
+}

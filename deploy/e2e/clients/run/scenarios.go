@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/deploy/e2e/clients"
+	"github.com/tandemlog/tandem/pkg/client/config"
+)
+
+// scenarios are run four at a time, in this order. The first four tolerate a client that is still warming up.
+var scenarios = []string{
+	"retry-dlq", "tx-check", "tx-rollback", "restart", "steady", "share", "send-receive", "push", "tag-filter",
+	"sql-filter", "fifo", "fifo-retry", "three-topics", "delay-time", "recall", "tx-commit", "invisible",
+	"change-invisible", "new-group", "tls", "err-topic", "err-name", "err-body", "err-delay", "err-type",
+}
+
+// applies reports whether a client runs a scenario in a layout.
+func applies(scenario, client, layout string) bool {
+	switch {
+	case client == clients.Rust:
+		return layout != restarts && (scenario == "send-receive" || scenario == "tag-filter")
+	case layout == restarts:
+		return slices.Contains([]string{"steady", "push", "fifo", "share", "tx-commit"}, scenario)
+	case scenario == "tls": // the balancer of calls speaks plain text
+		return layout == one && strings.HasPrefix(client, "java")
+	}
+	return scenario != "steady"
+}
+
+// reasons say what each refusal of a scenario must mention.
+var reasons = map[string]string{
+	"err-topic": "40402|route|to be RUNNING",
+	"err-name":  "40002|illegal characters|regex|is forbidden|route",
+	"err-body":  "exceeds the threshold",
+	"err-delay": "40012",
+	"err-type":  "40014|type not match",
+}
+
+var nextRefusal = regexp.MustCompile("; (system topic|consumer): ")
+
+func rightReason(scenario, detail string) bool {
+	reason := regexp.MustCompile(reasons[scenario])
+	return !slices.ContainsFunc(nextRefusal.Split(detail, -1), func(part string) bool { return !reason.MatchString(part) })
+}
+
+// create makes the topics of a scenario in all broker groups, and its consumer group in the first.
+func (s *site) create(ctx context.Context, scenario, name string) error {
+	topics, kind, group := []string{name}, "NORMAL", &config.Group{Name: name}
+	switch scenario {
+	case "fifo", "fifo-retry":
+		kind, group.ConsumeMessageOrderly = "FIFO", true
+	case "delay-time", "recall", "err-delay":
+		kind = "DELAY"
+	case "tx-commit", "tx-rollback", "tx-check":
+		kind = "TRANSACTION"
+	case "three-topics":
+		topics = append(topics, name+"-b", name+"-c")
+	case "retry-dlq":
+		group.RetryMaxTimes = new(int32(2))
+	case "err-topic", "err-name":
+		topics = nil
+	}
+	_, err := s.groups[0].Config.Groups().Create(ctx, group, nil)
+	for _, g := range s.groups {
+		for _, topic := range topics {
+			err = errors.Join(err, g.AddTopic(ctx, topic, kind))
+		}
+	}
+	return err
+}

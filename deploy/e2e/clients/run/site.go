@@ -1,0 +1,134 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+// Layouts of a site.
+const (
+	one      = "one"      // one proxy before a master and its slave
+	two      = "two"      // two proxies behind one address, which take the calls in turn
+	brokers  = "brokers"  // the same before two broker groups
+	restarts = "restarts" // two proxies behind one address, which take connections and are restarted in turn
+)
+
+// site is what the clients run against.
+type site struct {
+	endpoint string
+	groups   []*cluster.Cluster
+	proxies  []*faults.Process
+	addrs    []string // of the proxies
+	balancer net.Listener
+	turn     atomic.Uint32
+}
+
+func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
+	names, proxies := []string{"a"}, 2
+	switch layout {
+	case one:
+		proxies = 1
+	case brokers:
+		names = append(names, "b")
+	}
+	var storages, syncs []string
+	for _, name := range names {
+		g, err := cluster.Start(ctx, bin, filepath.Join(dir, name), 2,
+			"autoCreateTopicEnable=false", "mappedFileSizeCommitLog=64MiB")
+		if err != nil {
+			return err
+		}
+		s.groups = append(s.groups, g)
+		for i := range g.Addrs {
+			storages, syncs = append(storages, name+"/"+g.Addrs[i]), append(syncs, name+"/"+g.SyncAddrs[i])
+		}
+	}
+	for i := range proxies {
+		p, addr, err := s.groups[0].AddProxy(ctx, i,
+			"storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
+		if err != nil {
+			return err
+		}
+		s.proxies, s.addrs, s.endpoint = append(s.proxies, p), append(s.addrs, addr), addr
+	}
+	if layout == one {
+		return nil
+	}
+	if s.balancer, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil {
+		return err
+	}
+	if s.endpoint = s.balancer.Addr().String(); layout == restarts {
+		go s.balanceConnections(ctx)
+	} else {
+		go s.balanceCalls()
+	}
+	return nil
+}
+
+func (s *site) close() {
+	if s.balancer != nil {
+		_ = s.balancer.Close() // the clients have ended
+	}
+	for _, g := range s.groups {
+		g.Close()
+	}
+}
+
+// balanceCalls sends each call to the next proxy, so that none can rely on what a client has said before.
+func (s *site) balanceCalls() {
+	var h2c http.Protocols
+	h2c.SetUnencryptedHTTP2(true)
+	silent := slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // clients cancel their streams
+	server := &http.Server{Protocols: &h2c, ErrorLog: silent, Handler: &httputil.ReverseProxy{
+		Transport: &http.Transport{Protocols: &h2c}, ErrorLog: silent,
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL.Scheme, r.Out.URL.Host = "http", s.addrs[int(s.turn.Add(1))%len(s.addrs)]
+		},
+	}}
+	_ = server.Serve(s.balancer) // until close
+}
+
+// balanceConnections passes each connection to the proxy whose turn it is. As with any balancer that watches
+// readiness, a proxy gets no new connections shortly before it stops.
+func (s *site) balanceConnections(ctx context.Context) {
+	pass := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from) // the client reports what is lost
+		_ = to.Close()
+	}
+	for in, err := s.balancer.Accept(); err == nil; in, err = s.balancer.Accept() {
+		out, err := new(net.Dialer).DialContext(ctx, "tcp", s.addrs[int(s.turn.Load())%len(s.addrs)])
+		if err != nil {
+			_ = in.Close()
+			continue
+		}
+		go pass(in, out)
+		go pass(out, in)
+	}
+}
+
+// restartProxies stops the proxy that has the clients and starts it again, until ctx ends.
+func (s *site) restartProxies(ctx context.Context) (stops int, err error) {
+	for ; err == nil && sleep.For(ctx, 2*time.Second); stops++ {
+		i := int(s.turn.Add(1)-1) % len(s.proxies)
+		sleep.For(ctx, 500*time.Millisecond)
+		if err = cmp.Or(s.proxies[i].Terminate(cluster.Patience), s.proxies[i].Start()); err == nil {
+			ctx := context.WithoutCancel(ctx)
+			err = s.groups[0].Await(ctx, "a proxy", func() bool { return grpcx.CheckLocal(ctx, s.addrs[i], grpcx.TLS{}) == nil })
+		}
+	}
+	return stops, err
+}
