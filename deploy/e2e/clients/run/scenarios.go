@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
-// scenarios are run four at a time, in this order. The first four tolerate a client that is still warming up.
+// scenarios are run four at a time, in this order: the long ones first.
 var scenarios = []string{
 	"retry-dlq", "tx-check", "tx-rollback", "restart", "steady", "share", "send-receive", "push", "tag-filter",
 	"sql-filter", "fifo", "fifo-retry", "three-topics", "delay-time", "recall", "tx-commit", "invisible",
