@@ -48,7 +48,8 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 	var storages, syncs []string
 	for _, name := range names {
 		g, err := cluster.Start(ctx, bin, filepath.Join(dir, name), 2,
-			"autoCreateTopicEnable=false", "mappedFileSizeCommitLog=64MiB")
+			"autoCreateTopicEnable=false", "mappedFileSizeCommitLog=64MiB",
+			"transactionTimeOut=3s", "transactionCheckInterval=10s")
 		if err != nil {
 			return err
 		}

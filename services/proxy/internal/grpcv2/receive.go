@@ -179,7 +179,7 @@ func setFilter(r *coordinator.Request, f *v2.FilterExpression) error {
 	case v2.FilterType_SQL:
 		selector, err := filter.Parse(f.GetExpression())
 		if err != nil {
-			return refuse(code, "%v", err)
+			return refuse(code, "%v; correct the expression of the subscription", err)
 		}
 		r.Match = func(m *client.StoredMessage) bool {
 			return selector.Match(m.GetMessage().GetTag(), m.GetMessage().GetProperties())

@@ -38,7 +38,10 @@ func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendRe
 	if kind == v2.MessageType_TRANSACTION {
 		s.beganTransaction(clientID(ctx), t.Name)
 	}
-	batch := route.Batch{Key: messages[0].GetSystemProperties().GetMessageGroup(), Once: waits(kind)}
+	batch := route.Batch{
+		Key:   messages[0].GetSystemProperties().GetMessageGroup(),
+		Timed: kind == v2.MessageType_DELAY, Half: kind == v2.MessageType_TRANSACTION,
+	}
 	from := peerAddress(ctx)
 	for _, m := range messages {
 		batch.Messages = append(batch.Messages, incoming(m, from))

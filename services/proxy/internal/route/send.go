@@ -24,8 +24,9 @@ type Batch struct {
 	Messages []*client.Message
 	// Key orders the messages with all others of that key; empty: no order.
 	Key string
-	// Once forbids a second copy, which neither a recall nor the end of the transaction would know of.
-	Once bool
+	// A Timed message that may be stored is not sent again: a recall would miss one copy. A Half message is, but only to
+	// the same broker group, where both copies are one transaction.
+	Timed, Half bool
 }
 
 // Send stores a batch and returns the broker group that answered last, with a result for each message.
@@ -111,11 +112,11 @@ func (b *Broker) try(ctx context.Context, queue int32, batch Batch) (results []*
 		stored = client.Stored(status)
 	}
 	b.failedAt.Store(new(time.Now()))
-	return results, !stored || !batch.Once, err
+	return results, !stored || !batch.Timed && !batch.Half, err
 }
 
 func (b *Broker) patient(batch Batch) *client.Producer {
-	if batch.Once {
+	if batch.Timed {
 		return b.Producer
 	}
 	return b.resending

@@ -1,0 +1,106 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
+
+// The queues are those of Guava's Hashing.consistentHash(key.hashCode(), n) for 4, 16 and 65,535 queues.
+func TestKeysGetRocketMQsQueues(t *testing.T) {
+	for key, want := range map[string][3]int32{
+		"group0":             {1, 7, 9773},
+		"order-1234567890":   {1, 7, 21728},
+		"polygenelubricants": {2, 2, 39408},
+		"你好 🚀":               {3, 15, 59262},
+	} {
+		if got := [3]int32{keyQueue(key, 4), keyQueue(key, 16), keyQueue(key, 65535)}; got != want {
+			t.Errorf("%s: %v, want %v", key, got, want)
+		}
+	}
+}
+
+func TestCache(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		const trip = 10 * time.Millisecond
+		var table, latency atomic.Int64
+		c := cache[int64]{
+			spawn: func(f func(context.Context)) { go f(t.Context()) },
+			fetch: func(ctx context.Context, _ string) (*int64, error) {
+				switch v := table.Load(); {
+				case !sleep.For(ctx, trip+time.Duration(latency.Load())):
+					return nil, ctx.Err()
+				case v == 0:
+					return nil, ErrNoTopic
+				default:
+					return &v, nil
+				}
+			},
+		}
+		for _, step := range []struct {
+			what          string
+			after, slower time.Duration
+			table, want   int64
+			asks          freshness
+			takes         time.Duration
+		}{
+			{"first use", 0, 0, 1, 1, recent, trip},
+			{"cached", 0, 0, 2, 1, recent, 0},
+			{"refreshed in the background", refreshAge, 0, 2, 1, recent, 0},
+			{"changed during that lookup", trip / 2, 0, 3, 3, current, trip * 3 / 2},
+			{"stale and removed", time.Hour, 0, 0, 0, recent, trip},
+			{"created", 0, 0, 4, 4, certain, trip},
+			{"config sync hangs", time.Hour, time.Hour, 5, 4, recent, lookupPatience},
+			{"and holds up no further call", 0, time.Hour, 5, 4, current, 0},
+			{"it is back", time.Hour, 0, 5, 4, recent, 0},
+			{"and has answered", 2 * trip, 0, 5, 5, recent, 0},
+		} {
+			sleep.For(t.Context(), step.after)
+			table.Store(step.table)
+			latency.Store(int64(step.slower))
+			start := time.Now()
+			v, err := c.get(t.Context(), "name", step.asks)
+			if got := *cmp.Or(v, new(int64)); err != nil || got != step.want || time.Since(start) != step.takes {
+				t.Errorf("%s: %d, %v after %v", step.what, got, err, time.Since(start))
+			}
+		}
+		table.Store(0)
+		for i := range sweepEvery {
+			c.get(t.Context(), strconv.Itoa(i), recent)
+		}
+		if len(c.entries) > 3 || c.entries["name"].value == nil {
+			t.Errorf("%d entries after many unknown names; the known one: %v", len(c.entries), c.entries["name"])
+		}
+	})
+}
+
+func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		a, b, readOnly := &Broker{Name: "a"}, &Broker{Name: "b"}, &Broker{Name: "c"}
+		readOnly.up.Store(true)
+		expect := func(want string) {
+			t.Helper()
+			got := ""
+			for _, s := range usable([]Share{{a, 1, 1}, {b, 1, 1}, {readOnly, 1, 0}}) {
+				got += s.Name
+			}
+			if got != want {
+				t.Errorf("usable: %q, want %q", got, want)
+			}
+		}
+		expect("ab")
+		b.up.Store(true)
+		b.failedAt.Store(new(time.Now()))
+		expect("b")
+		a.up.Store(true)
+		expect("a")
+		sleep.For(t.Context(), avoidFor)
+		expect("ab")
+	})
+}
