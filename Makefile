@@ -81,7 +81,7 @@ race: ## The same tests with the race detector (needs a C compiler).
 
 .PHONY: soak
 soak: ## The timing tests at full length (minutes instead of milliseconds).
-	TANDEM_SOAK=1 go test -count=1 -p 1 -timeout 60m ./services/storage/... ./services/configsync/...
+	TANDEM_SOAK=1 go test -count=1 -p 1 -timeout 60m ./services/storage/... ./services/configsync/... ./services/proxy/...
 
 .PHONY: fuzz
 fuzz: ## Each fuzz target for 30 s.
@@ -110,13 +110,14 @@ lint: $(BUF) $(LINT) ## Lint protos and code; check that the protos keep what re
 	go test -count=1 ./pkg/internal/archtest
 
 .PHONY: ci
-ci: lint test race build ## What CI runs: lint, tests, builds, the demo, 20 rounds of torture, automatic failover, one version of RocketMQ beside it (Java 17, Maven).
+ci: lint test race build ## What CI runs: lint, tests, builds, the demo, 20 rounds of torture, automatic failover, one version of RocketMQ beside it, its clients (Java 17, Maven, pip, npm).
 	@go run ./deploy/e2e/demo -bin $(BIN)
 	go test -timeout 5m ./deploy/e2e/...
 	@go run ./deploy/e2e/torture -bin $(BIN)
 	@go run ./deploy/e2e/torture -bin $(BIN) -failover 60s -scenes all -short -noisy -parallel 4
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
 	@go run ./deploy/e2e/interop -bin $(BIN)
+	@go run ./deploy/e2e/clients/run -bin $(BIN) -quick
 
 .PHONY: images
 images: ## Build the container images (needs a Docker engine).

@@ -49,7 +49,8 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 	for _, name := range names {
 		g, err := cluster.Start(ctx, bin, filepath.Join(dir, name), 2,
 			"autoCreateTopicEnable=false", "mappedFileSizeCommitLog=64MiB",
-			"transactionTimeOut=3s", "transactionCheckInterval=10s")
+			// tx-commit keeps its transaction open for 5 s, and tx-rollback watches for a check for 15 s.
+			"transactionTimeOut=10s", "transactionCheckInterval=10s")
 		if err != nil {
 			return err
 		}
