@@ -147,7 +147,7 @@ func table() map[string]string {
 		"services/ledger/internal/rpc":                   "own watermark grpcx gen",
 		"services/proxy/internal/filter":                 "",
 		"services/proxy":                                 "own pkg gen",
-		"services/proxy/internal/grpcv2":                 "route filter client client/config client/coordinator backoff grpcx rocketmq gen",
+		"services/proxy/internal/grpcv2":                 "route filter client client/config client/coordinator backoff grpcx rocketmq sleep gen",
 		"services/proxy/internal/route":                  "client client/config client/coordinator backoff grpcx rocketmq sleep",
 		"services/tandemctl":                             "own pkg gen",
 		"deploy/e2e/clients":                             "",

@@ -28,7 +28,7 @@ func applies(scenario, client, layout string) bool {
 	case scenario == "tls": // the balancer of calls speaks plain text
 		return layout == one && strings.HasPrefix(client, "java")
 	}
-	return scenario != "steady"
+	return scenario != "steady" || layout == one
 }
 
 // reasons say what each refusal of a scenario must mention.

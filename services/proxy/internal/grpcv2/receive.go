@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -28,6 +29,7 @@ const (
 	renewedFor = 30 * time.Second
 	// glanceTimeout bounds a receive without a wait at one of several broker groups.
 	glanceTimeout = time.Second
+	lingerFor     = 500 * time.Millisecond
 )
 
 var errNoMessage = refuse(v2.Code_MESSAGE_NOT_FOUND, "no new message")
@@ -38,12 +40,14 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 	var batch *coordinator.Batch
 	under := s.receives.Add(1)
 	defer s.receives.Add(-1)
-	status := s.call(stream.Context(), "ReceiveMessage", func(ctx context.Context) (err error) {
+	ctx, cancel := lingering(stream.Context())
+	defer cancel()
+	status := s.call(ctx, "ReceiveMessage", func(ctx context.Context) (err error) {
 		if under > int64(s.o.MaxReceives) {
 			return refuse(v2.Code_TOO_MANY_REQUESTS,
 				"%d receives wait at this proxy; add proxies, or raise maxReceives", s.o.MaxReceives)
 		}
-		if from, batch, err = s.receive(ctx, req); err != nil && errors.Is(context.Cause(ctx), grpcx.ErrDraining) {
+		if from, batch, err = s.receive(ctx, req); err != nil && draining(stream.Context()) {
 			return errNoMessage // the next receive goes to another proxy
 		}
 		return err
@@ -67,6 +71,27 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 		return cmp.Or(stream.Context().Err(), err) // a client that has gone is no failure to log
 	}
 	return nil
+}
+
+func draining(stream context.Context) bool {
+	return errors.Is(context.Cause(stream), grpcx.ErrDraining)
+}
+
+// lingering returns a context that ends with a stream's, but lingerFor later when the proxy stops. Messages that are
+// leased just as their receive is cancelled are hidden for 10 s, so busy receives should end by themselves.
+func lingering(stream context.Context) (context.Context, func()) {
+	deadline, ok := stream.Deadline()
+	if !ok {
+		deadline = time.Now().Add(2 * maxPolling)
+	}
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(stream), deadline)
+	stop := context.AfterFunc(stream, func() {
+		if draining(stream) {
+			sleep.For(ctx, lingerFor)
+		}
+		cancel()
+	})
+	return ctx, func() { stop(); cancel() }
 }
 
 func (s *Server) deliver(
