@@ -73,7 +73,8 @@ func (s *sharing) receive(r coordinator.Request, want ...int64) *coordinator.Bat
 	}
 	b, err := s.Receive(s.t.Context(), r)
 	s.is(err, nil)
-	if !slices.EqualFunc(b.Messages, want, func(d coordinator.Delivery, o int64) bool { return d.GetQueueOffset() == o }) {
+	if !slices.EqualFunc(b.Messages, want,
+		func(d coordinator.Delivery, o int64) bool { return d.GetQueueOffset() == o }) {
 		s.t.Fatalf("%v, want offsets %v", b.Messages, want)
 	}
 	return b
@@ -185,7 +186,8 @@ func TestRetryTopicsAreRead(t *testing.T) {
 	t.Parallel()
 	s := newSharing(t, 1,
 		&client.Message{Topic: "%RETRY%G_T", Properties: map[string]string{"RETRY_TOPIC": "Other"}},
-		&client.Message{Topic: "%RETRY%G_T", ReconsumeTimes: 17}, &client.Message{Topic: "%RETRY%G_T", ReconsumeTimes: 2},
+		&client.Message{Topic: "%RETRY%G_T", ReconsumeTimes: 17},
+		&client.Message{Topic: "%RETRY%G_T", ReconsumeTimes: 2},
 		&client.Message{Topic: "%RETRY%G+T", ReconsumeTimes: 2})
 	s.nodes[0].create("T")
 	for _, d := range s.receive(coordinator.Request{QueueID: new(int32(5))}, 2, 0).Messages {
@@ -210,7 +212,7 @@ func TestSlaveTakesOverFromASilentCoordinator(t *testing.T) {
 	s.receive(coordinator.Request{Group: "H", Tags: "none"})
 	until(t, "the snapshot on the slave", func(context.Context) (bool, string) {
 		data, err := os.ReadFile(filepath.Join(s.nodes[1].cfg.StorePathRootDir, "config/tandem/inflight"))
-		return bytes.Contains(data, []byte("\x01H\x01T")), fmt.Sprint(data, err)
+		return bytes.Contains(data, []byte("\x01H\x01T")), fmt.Sprintf("%x, %v", data, err)
 	})
 	s.link.Stall(testkit.Up)
 	s.link.Stall(testkit.Down)
@@ -218,7 +220,8 @@ func TestSlaveTakesOverFromASilentCoordinator(t *testing.T) {
 	s.storages[1].add(&client.Message{Topic: "T", Tag: "new"})
 	s.storages[1].be(true, 2)
 	s.is(s.ChangeInvisible(ctx, "G", "T", b.Messages[1].Handle, 0), nil)
-	if got := s.receive(coordinator.Request{}, 1, 3).Messages; got[0].Attempt != 2 || got[1].GetMessage().GetTag() != "new" {
+	got := s.receive(coordinator.Request{}, 1, 3).Messages
+	if got[0].Attempt != 2 || got[1].GetMessage().GetTag() != "new" {
 		t.Errorf("%v", got)
 	}
 }

@@ -280,6 +280,7 @@ func TestConfigStatus(t *testing.T) {
 		switch n {
 		case g.Nodes[0]:
 			st.Watchers, st.UnsavedCommits, st.PeersUnheard = 8, 1, []string{"10.0.0.3:10921"}
+			st.MixedGroups = []string{"billing"}
 		case g.Nodes[1]:
 			for _, k := range st.GetKinds()[:2] {
 				k.State, k.LastError, k.Remedy = configsyncv1.SyncState_SYNC_STATE_FAILED, "the table is empty; look there", "look there"
@@ -295,6 +296,8 @@ func TestConfigStatus(t *testing.T) {
 	want := `ADDR broker-a/0 master, writable, epoch 1 (cluster DefaultCluster, tandem test)
  ! no answer yet in this epoch: 10.0.0.3:10921
  -> offsets that they alone have are taken when they answer
+ ! sharing members and consumers that commit offsets get the same messages in: billing
+ -> give each kind a group of its own
  TABLE STATE ENTRIES VERSION SUM LAST ROUND FILE SAVED
  topics leading 0 1.7 0000000000000abc - never
  offsets leading 0 1.7 0000000000000abc - never

@@ -83,8 +83,8 @@ func (c *Client) moveAll(ctx context.Context, all []Delivery, retry bool) (err e
 	puts.SetLimit(maxPuts)
 	for _, d := range all {
 		if to.GetTopic() == "" {
-			to, err = call(ctx, c, service.PrepareCopy, &configsyncv1.PrepareCopyRequest{Handle: d.Handle, Retry: retry})
-			if err != nil {
+			req := &configsyncv1.PrepareCopyRequest{Handle: d.Handle, Retry: retry}
+			if to, err = call(ctx, c, service.PrepareCopy, req); err != nil {
 				return err
 			}
 		}

@@ -138,7 +138,7 @@ func TestRestartKeepsAttemptsTimesAndHandles(t *testing.T) {
 		r.restart(snapshot)
 		r.check(r.ack(held[2]), "a handle from before the restart is refused")
 		r.ack(r.expectAfter(3*time.Second, &request{}, 3)...)
-		r.check(r.expectAfter(87*time.Second, &request{MaxAttempts: 1}, 0)[0].action == deadLetter, "the attempt is lost")
+		r.check(r.expectAfter(87*time.Second, &request{MaxAttempts: 1}, 0)[0].action == deadLetter, "attempt lost")
 	})
 }
 

@@ -63,7 +63,7 @@ type Options struct {
 }
 
 var (
-	errNoStorage = errdefs.New(errdefs.FailedPrecondition, "NO_STORAGE", "a node without a storage coordinates no group").
+	errNoStorage = errdefs.New(errdefs.FailedPrecondition, "NO_STORAGE", "the coordinator needs a storage").
 			WithRemedy("set storage.address")
 	errChanging = errdefs.New(errdefs.Unavailable, "COORDINATOR_CHANGING", "the coordinator is starting or stopping").
 			WithRemedy("try again")

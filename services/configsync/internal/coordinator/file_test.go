@@ -66,7 +66,9 @@ func FuzzSnapshot(f *testing.F) {
 // TestEveryCrashPoint: whatever fails in a save, the file is the old or the new snapshot, and the new one once saved.
 func TestEveryCrashPoint(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
-	for i, failure := range []memfs.Action{memfs.FailBefore(vfs.ErrNoSpace), memfs.FailBefore(nil), memfs.FailAfter(nil)} {
+	for i, failure := range []memfs.Action{
+		memfs.FailBefore(vfs.ErrNoSpace), memfs.FailBefore(nil), memfs.FailAfter(nil),
+	} {
 		for step, hit := 1, true; hit; step++ {
 			fs := memfs.New()
 			f := openFile(fs, "/", log)

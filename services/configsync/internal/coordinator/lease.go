@@ -177,7 +177,8 @@ func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
 		w.sub.g.s.leased(r)
 		w.runs = append(w.runs, &configsyncv1.LeasedRun{
 			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.Attempts,
-			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(), Delivery: r.Delivery, ScanEnd: r.ScanEnd,
+			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
+			Delivery: r.Delivery, ScanEnd: r.ScanEnd,
 		})
 	}
 	return count

@@ -38,7 +38,8 @@ func (c *Coordinator) measure() error {
 	set := instrument.New(c.o.Meter)
 	set.Totals("configsync.coordinator.messages", "{message}", "Messages, by event", func(o instrument.Observe) {
 		for e, name := range [eventKinds]string{
-			"sent", "returned", "acknowledged", "postponed", "refused", "filtered", "redelivered", "exhausted", "spilled",
+			"sent", "returned", "acknowledged", "postponed", "refused", "filtered",
+			"redelivered", "exhausted", "spilled",
 		} {
 			o(c.events[e].Load(), attribute.String("event", name))
 		}

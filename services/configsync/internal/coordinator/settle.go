@@ -20,8 +20,9 @@ var (
 	errTruncated  = receipt.ErrInvalid.WithMsg("the message of the receipt handle was truncated in a change of master")
 	errReset      = receipt.ErrInvalid.WithMsg("the group's offset was reset after this delivery")
 	errSuperseded = receipt.ErrInvalid.WithMsg("the message was handed out again after this delivery")
-	errNoSlaves   = errdefs.New(errdefs.Unavailable, "COPY_NOT_CONFIRMED", "too few slaves are in sync to confirm a copy").
-			WithRemedy("start the slaves; until then failed messages stay in their queue")
+	errNoSlaves   = errdefs.New(errdefs.Unavailable, "COPY_NOT_CONFIRMED",
+		"too few slaves are in sync to confirm a copy").
+		WithRemedy("start the slaves; until then failed messages stay in their queue")
 )
 
 // issuer is an epoch whose receipts may count.
@@ -226,7 +227,8 @@ func (s *session) ensureTopic(ctx context.Context, name string) error {
 	t := entry.NewTopic(name)
 	t.ReadQueues, t.WriteQueues = 1, 1
 	return s.change(func() error {
-		if _, err := s.o.Tables.PutTopic(ctx, t, registry.Condition{Create: true}); !errors.Is(err, registry.ErrExists) {
+		_, err := s.o.Tables.PutTopic(ctx, t, registry.Condition{Create: true})
+		if !errors.Is(err, registry.ErrExists) {
 			return err
 		}
 		return nil

@@ -54,7 +54,8 @@ func parseSnapshot(data []byte) (*snapshot, *packed.Reader, error) {
 	r := packed.NewReader(data[len(magic):end], false)
 	s := &snapshot{version: r.Varint(), taken: r.Varint(), data: data}
 	for range r.Count() {
-		s.lineage = append(s.lineage, lineage.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
+		s.lineage = append(s.lineage,
+			lineage.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
 	}
 	return s, r, r.Err()
 }
@@ -80,7 +81,8 @@ func decode(data []byte, now, wall int64) (all []saved, err error) {
 		s := saved{group: r.Text(), topic: r.Text()}
 		for i, n := 0, r.Count(); i < n && r.Err() == nil; i++ {
 			q := &queue{ //nolint:gosec // bounded
-				source: receipt.Source(r.Uvarint(uint64(receipt.Sources - 1))), id: int32(r.Uvarint(entry.MaxQueues - 1)),
+				source: receipt.Source(r.Uvarint(uint64(receipt.Sources - 1))),
+				id:     int32(r.Uvarint(entry.MaxQueues - 1)),
 			}
 			if q.Queue = inflight.Read(r, now, wall-head.taken); i > 0 && s.queues[i-1].compare(q.source, q.id) >= 0 {
 				r.Failf("queue %d is out of order", q.id)

@@ -67,7 +67,8 @@ func (g *group) fixStart(ctx context.Context, topic string, start configsyncv1.S
 	}
 	var all []table.Commit
 	for id, offset := range starts {
-		all = append(all, table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Epoch: epochs[id]})
+		all = append(all,
+			table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Epoch: epochs[id]})
 	}
 	if err := s.commit(ctx, all, true); err != nil {
 		return err

@@ -55,8 +55,8 @@ func (q *Queue) Append(b []byte, now int64) []byte {
 	return b
 }
 
-// Read reads what Append wrote age milliseconds ago. Errors are in r. An ordered queue gives nothing for Grace: a member
-// may hold a batch that the snapshot does not know.
+// Read reads what Append wrote age milliseconds ago. Errors are in r. An ordered queue gives nothing for Grace: a
+// member may hold a batch that the snapshot does not know.
 func Read(r *packed.Reader, now, age int64) (q Queue) {
 	number := func(limit uint64) int64 { return int64(r.Uvarint(limit)) }   //nolint:gosec // bounded
 	q.resetEpoch, q.next = uint32(number(math.MaxUint32)), number(maxSaved) //nolint:gosec // bounded

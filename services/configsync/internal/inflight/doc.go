@@ -6,7 +6,7 @@
 //	             Take │  ▼                ▼
 //	                  └─ due ◀────────────┘
 //
-// A queue keeps next, the first offset that was never handed out, and the open offsets below it. All others below it are
+// A queue keeps next, the first offset that was never handed out, and the open offsets below it. The others there are
 // finished. Any older state of both together is safe: it repeats messages and loses none. A mixture of two is not.
 //
 // Times are milliseconds of the caller's clock, above 0.
