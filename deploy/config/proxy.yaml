@@ -22,7 +22,7 @@ telemetry:
 shutdownTimeout: 9s
 # address of gRPC on this host: the endpoint of RocketMQ's clients
 listen: "127.0.0.1:8081"
-# gRPC addresses of the storages; of several broker groups: NAME/host:port, the same names on all proxies
+# gRPC addresses of the storages; of several broker groups: NAME/host:port, the same on all proxies
 storages: ["127.0.0.1:10911"]
 # gRPC addresses of the config sync nodes, written like those of the storages
 configsyncs: ["127.0.0.1:10921"]

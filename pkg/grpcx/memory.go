@@ -37,17 +37,20 @@ var ErrNoMemory = errdefs.New(errdefs.ResourceExhausted, "SERVER_MEMORY_FULL", "
 type memory struct {
 	requests, replies *semaphore.Weighted
 	largest           int64 // the largest message, bytes
+	stall             time.Duration
 }
 
 // newMemory returns nil where there is no limit.
-func newMemory(maxMessage int) *memory {
+func newMemory(maxMessage int, stall time.Duration) *memory {
 	limit := debug.SetMemoryLimit(-1)
 	if limit == math.MaxInt64 {
 		return nil
 	}
 	largest := int64(maxMessage)
 	share := max(limit/messageShare, largest)
-	return &memory{requests: semaphore.NewWeighted(share), replies: semaphore.NewWeighted(share), largest: largest}
+	return &memory{
+		requests: semaphore.NewWeighted(share), replies: semaphore.NewWeighted(share), largest: largest, stall: stall,
+	}
 }
 
 // windowSize returns the flow control window of a stream, bytes.
@@ -104,7 +107,7 @@ func (m *memory) reply(next grpc.MethodHandler) grpc.MethodHandler {
 			return nil, err
 		}
 		h.keep(m.sizeOf(resp))
-		h.stalled.Reset(stallTime)
+		h.stalled.Reset(m.stall)
 		context.AfterFunc(ctx, h.end) // it ends with the stream
 		return resp, nil
 	}
@@ -128,7 +131,7 @@ func (m *memory) take(ctx context.Context, of *semaphore.Weighted) (*hold, error
 	}
 	h := &hold{of: of}
 	h.bytes.Store(m.largest)
-	h.stalled = time.AfterFunc(stallTime, func() { h.keep(0) })
+	h.stalled = time.AfterFunc(m.stall, func() { h.keep(0) })
 	return h, nil
 }
 

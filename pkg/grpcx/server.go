@@ -62,6 +62,8 @@ type ServerOptions struct {
 	// LargeRequests and LargeReplies are the full names of unary methods that have such. Where the process has a memory limit
 	// (GOMEMLIMIT), only so many are under way as there is memory for; the others wait, or get ErrNoMemory.
 	LargeRequests, LargeReplies []string
+	// StallTime is after what such a message no longer keeps others waiting if its client is slow; 0: 2 s.
+	StallTime time.Duration
 	// SlowCall is the duration from which a unary call is logged although it succeeded; 0: 1 s, negative: never.
 	SlowCall time.Duration
 	// DrainTimeout is the budget of Serve after its context has ended, of which streams get two fifths to end by themselves; 0: 5 s.
@@ -115,7 +117,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	}
 	s := &Server{
 		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(),
-		cut: make(chan struct{}), memory: newMemory(o.MaxMessage),
+		cut: make(chan struct{}), memory: newMemory(o.MaxMessage, cmp.Or(o.StallTime, stallTime)),
 	}
 	s.draining, s.drain = context.WithCancelCause(context.Background())
 	s.stop = sync.OnceValue(s.shutdown)

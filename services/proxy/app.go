@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -72,12 +73,14 @@ func newServer(c *Config, env *service.Env, ready func(context.Context) error) (
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true,
 		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},
-		SlowCall:      -1, // during a failover every call is slow
+		StallTime:     100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
+		SlowCall:      -1,                     // during a failover every call is slow
 		DrainTimeout:  (env.ActorBudget() - c.DrainDelay) * 3 / 4,
 		// Clients are many, mostly idle, and pause for their garbage collectors and event loops.
 		Tuning: []grpc.ServerOption{
 			grpc.ReadBufferSize(16 << 10),
 			grpc.NumStreamWorkers(256),
+			grpc.MaxSendMsgSize(c.maxMessage() + grpcv2.MaxUnpacked),
 			grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second}),
 		},
 	})
@@ -87,7 +90,8 @@ func newMessaging(c *Config, env *service.Env, cluster *route.Cluster) *grpcv2.S
 	o := grpcv2.Options{
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxBody: int(c.MaxMessageSize), MaxDelay: c.MaxDelayTime,
 		MinInvisible: c.MinInvisibleTime, PushPolling: c.LongPollingTimeout, MaxReceives: c.MaxReceives,
-		Log: env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"),
+		MaxHeld: min(512<<20, debug.SetMemoryLimit(-1)/4),
+		Log:     env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"),
 	}
 	if e := c.Telemetry.Exporter; e != "" && e != telemetry.None {
 		o.Tracer = env.TracerProvider.Tracer(scope + "grpcv2")

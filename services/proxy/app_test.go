@@ -101,18 +101,20 @@ func TestRouteFollowsTheTable(t *testing.T) {
 func TestNodeGetsItsSettingsAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "NORMAL")
-	stream, first, err := greet(metadata.AppendToOutgoingContext(r.ctx(), "x-mq-language", "HTTP"), r, r.producerSettings())
+	ctx := metadata.AppendToOutgoingContext(r.ctx(), "x-mq-language", "HTTP")
+	stream, first, err := greet(ctx, r, r.producerSettings())
 	r.must(err)
 	again, err := stream.Recv()
 	r.expect(v2.Code_OK)(again, err)
-	if first.GetPublishing().GetMaxBodySize() != 4<<20 || first.Metric == nil || !proto.Equal(again.GetSettings(), first) {
+	if first.GetPublishing().GetMaxBodySize() != 4<<20 || first.Metric == nil ||
+		!proto.Equal(again.GetSettings(), first) {
 		t.Errorf("settings %v, then %v", first, again)
 	}
 }
 
 func TestStopEndsCallsWithoutAnError(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, "MIXED", func(c *Config) { c.MaxReceives = 1 })
+	r := newRig(t, "TRANSACTION", func(c *Config) { c.MaxReceives = 1 })
 	stream, _, err := greet(r.ctx(), r, r.producerSettings())
 	r.must(err)
 	var got received
@@ -172,6 +174,11 @@ func TestBrokerGroupThatIsDown(t *testing.T) {
 	}
 	r.awaitMetric(`proxy_broker_up{.*broker="broker-b"`, 0)
 	r.expect(v2.Code_HA_NOT_AVAILABLE)(fresh.trySend(r.message("x", &props{MessageGroup: new("g")})))
+	unknown := &v2.Resource{Name: r.name.Name + "-perhaps-ordered-in-b"}
+	r.expect(v2.Code_MESSAGE_NOT_FOUND)(fresh.receive(&request{Group: unknown}))
+	if g, _ := r.broker.Config.Groups().Get(r.ctx(), unknown.Name); g != nil {
+		t.Errorf("created with defaults: %v", g)
+	}
 	if resp, err := r.queryRoute(); len(resp.GetMessageQueues()) != 2 {
 		t.Errorf("the route has changed: %v, %v", resp, err)
 	}

@@ -3,7 +3,7 @@ package main
 // docs say in one line what each key of the config means; -print-config prints them.
 var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"listen":      "address of gRPC on this host: the endpoint of RocketMQ's clients",
-	"storages":    "gRPC addresses of the storages; of several broker groups: NAME/host:port, the same names on all proxies",
+	"storages":    "gRPC addresses of the storages; of several broker groups: NAME/host:port, the same on all proxies",
 	"configsyncs": "gRPC addresses of the config sync nodes, written like those of the storages",
 
 	"autoCreateTopicEnable":       "create a topic that a client asks for, of type MIXED, in every broker group",

@@ -50,18 +50,24 @@ func TestBadSends(t *testing.T) {
 		v2.Code_ILLEGAL_TOPIC: {
 			{{}}, to("a b"), to(long(128)), to("TBW102"), to("SCHEDULE_TOPIC_XXXX"), to("rmq_sys_x"), to("RMQ_SYS_X"),
 		},
-		v2.Code_TOPIC_NOT_FOUND:       {to(long(127)), to("%DLQ%none")},
-		v2.Code_ILLEGAL_MESSAGE_TAG:   {with(&props{Tag: new(" ")}), with(&props{Tag: new("a|b")}), with(&props{Tag: new("\x01")})},
+		v2.Code_TOPIC_NOT_FOUND: {to(long(127)), to("%DLQ%none")},
+		v2.Code_ILLEGAL_MESSAGE_TAG: {
+			with(&props{Tag: new(" ")}), with(&props{Tag: new("a|b")}), with(&props{Tag: new("\x01")}),
+		},
 		v2.Code_ILLEGAL_MESSAGE_KEY:   {with(&props{Keys: []string{""}}), with(&props{Keys: []string{"a\x02"}})},
 		v2.Code_ILLEGAL_MESSAGE_GROUP: {with(&props{MessageGroup: new(long(64))}), with(&props{MessageGroup: new(" ")})},
 		v2.Code_ILLEGAL_MESSAGE_ID:    {with(&props{MessageId: " "}), {{Topic: r.name, Body: []byte("x")}}},
 		v2.Code_ILLEGAL_MESSAGE_PROPERTY_KEY: {
 			user(1, "DELAY", "1"), user(1, "__SHARDINGKEY", "g"), user(1, "", "v"), user(1, "p", "\x02WAIT\x01false"),
 		},
-		v2.Code_MESSAGE_PROPERTIES_TOO_LARGE: {user(129, "p", "v"), user(1, "p", long(16<<10)), with(&props{BornHost: long(32 << 10)})},
-		v2.Code_MESSAGE_BODY_EMPTY:           {{r.message("", nil)}},
-		v2.Code_MESSAGE_BODY_TOO_LARGE:       {{r.message(long(4<<20+1), nil)}, slices.Repeat(batch{r.message(long(3<<20), nil)}, 2)},
-		v2.Code_MESSAGE_CORRUPTED:            {nil, append(with(nil), to("other")...), append(with(nil), in(time.Hour)...)},
+		v2.Code_MESSAGE_PROPERTIES_TOO_LARGE: {
+			user(129, "p", "v"), user(1, "p", long(16<<10)), with(&props{BornHost: long(32 << 10)}),
+		},
+		v2.Code_MESSAGE_BODY_EMPTY: {{r.message("", nil)}},
+		v2.Code_MESSAGE_BODY_TOO_LARGE: {
+			{r.message(long(4<<20+1), nil)}, slices.Repeat(batch{r.message(long(3<<20), nil)}, 2),
+		},
+		v2.Code_MESSAGE_CORRUPTED: {nil, append(with(nil), to("other")...), append(with(nil), in(time.Hour)...)},
 		v2.Code_ILLEGAL_DELIVERY_TIME: {
 			in(25 * time.Hour), with(&props{DeliveryTimestamp: &timestamppb.Timestamp{Seconds: math.MaxInt64}}),
 		},
@@ -97,13 +103,15 @@ func TestBadReceives(t *testing.T) {
 	_, err := r.broker.Config.Groups().Create(r.ctx(), off, nil)
 	r.must(err)
 	for code, cases := range map[v2.Code][]*request{
-		v2.Code_ILLEGAL_CONSUMER_GROUP:    {of(""), of("a b"), of(strings.Repeat("g", 121)), of("CID_RMQ_SYS_TRANS")},
-		v2.Code_CONSUMER_GROUP_NOT_FOUND:  {{}},
-		v2.Code_FORBIDDEN:                 {of(off.Name)},
-		v2.Code_TOPIC_NOT_FOUND:           {{MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: "none"}}}},
-		v2.Code_ILLEGAL_POLLING_TIME:      {{LongPollingTimeout: durationpb.New(-1)}},
-		v2.Code_BAD_REQUEST:               {{BatchSize: -1}},
-		v2.Code_ILLEGAL_FILTER_EXPRESSION: {by(v2.FilterType_SQL, "a >"), by(v2.FilterType_TAG, "||"), by(0, "a|b"), by(9, "*")},
+		v2.Code_ILLEGAL_CONSUMER_GROUP:   {of(""), of("a b"), of(strings.Repeat("g", 121)), of("CID_RMQ_SYS_TRANS")},
+		v2.Code_CONSUMER_GROUP_NOT_FOUND: {{}},
+		v2.Code_FORBIDDEN:                {of(off.Name)},
+		v2.Code_TOPIC_NOT_FOUND:          {{MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: "none"}}}},
+		v2.Code_ILLEGAL_POLLING_TIME:     {{LongPollingTimeout: durationpb.New(-1)}},
+		v2.Code_BAD_REQUEST:              {{BatchSize: -1}},
+		v2.Code_ILLEGAL_FILTER_EXPRESSION: {
+			by(v2.FilterType_SQL, "a >"), by(v2.FilterType_TAG, "||"), by(0, "a|b"), by(9, "*"),
+		},
 		v2.Code_ILLEGAL_INVISIBLE_TIME: {
 			{InvisibleDuration: durationpb.New(9 * time.Second)}, {InvisibleDuration: durationpb.New(13 * time.Hour)},
 		},
@@ -148,7 +156,7 @@ func TestBadReceiptHandles(t *testing.T) {
 
 // Not parallel: it counts the goroutines and the heap of the process.
 func TestClientsThatVanish(t *testing.T) {
-	r := newRig(t, "MIXED")
+	r := newRig(t, "TRANSACTION", func(c *Config) { c.EnableTopicMessageTypeCheck = false })
 	r.send(r.message("x", nil))
 	r.take(1, &request{})
 	heap := func() int64 {
@@ -164,15 +172,18 @@ func TestClientsThatVanish(t *testing.T) {
 	}
 	var all errgroup.Group
 	all.SetLimit(32)
-	conns := make([]*grpc.ClientConn, total)
-	for i := range conns {
+	conns := make([]*grpc.ClientConn, total/2) // both ends count against this process's limit of open files
+	for i := range total {
+		if i%2 == 0 {
+			conns[i/2] = servicetest.Dial(t, r.cfg.Listen)
+		}
 		all.Go(func() (err error) {
-			conns[i] = servicetest.Dial(t, r.cfg.Listen)
 			ctx := metadata.AppendToOutgoingContext(t.Context(), "x-mq-client-id", strconv.Itoa(i))
-			c, settings := v2.NewMessagingServiceClient(conns[i]), r.producerSettings()
+			c, settings := v2.NewMessagingServiceClient(conns[i/2]), r.producerSettings()
 			if i%2 == 0 {
 				settings = r.consumerSettings()
-				_, err = c.ReceiveMessage(ctx, &request{Group: r.name, MessageQueue: &v2.MessageQueue{Topic: r.name}, AutoRenew: true})
+				_, err = c.ReceiveMessage(ctx,
+					&request{Group: r.name, MessageQueue: &v2.MessageQueue{Topic: r.name}, AutoRenew: true})
 			}
 			if err == nil {
 				_, _, err = greet(ctx, c, settings)

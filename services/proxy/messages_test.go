@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,14 +12,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pierrec/lz4/v4"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestAnyProxyAnswersWithoutSettings(t *testing.T) {
@@ -37,7 +41,8 @@ func TestAnyProxyAnswersWithoutSettings(t *testing.T) {
 		BodyDigest:   &v2.Digest{Type: v2.DigestType_MD5, Checksum: "5D41402ABC4B2A76B9719D911017C592"},
 		BodyEncoding: v2.Encoding_IDENTITY, MessageType: v2.MessageType_NORMAL, DeliveryAttempt: new(int32(1)),
 		QueueOffset: new(int64(0)), InvisibleDuration: durationpb.New(time.Hour),
-		QueueId: sys.QueueId, StoreHost: sys.StoreHost, StoreTimestamp: sys.StoreTimestamp, ReceiptHandle: sys.ReceiptHandle,
+		QueueId: sys.QueueId, StoreHost: sys.StoreHost, StoreTimestamp: sys.StoreTimestamp,
+		ReceiptHandle: sys.ReceiptHandle,
 	})
 	if !proto.Equal(got, sent) {
 		t.Errorf("received %v\nwant %v", got, sent)
@@ -81,7 +86,8 @@ func TestOrderedGroup(t *testing.T) {
 	if _, settings, err := greet(r.ctx(), r, r.consumerSettings()); !settings.GetSubscription().GetFifo() {
 		t.Errorf("settings: %v, %v", settings, err)
 	}
-	resp, err := r.QueryAssignment(r.ctx(), &v2.QueryAssignmentRequest{Topic: r.name, Group: r.name, Endpoints: endpoints})
+	resp, err := r.QueryAssignment(r.ctx(),
+		&v2.QueryAssignmentRequest{Topic: r.name, Group: r.name, Endpoints: endpoints})
 	if len(resp.GetAssignments()) != 4 {
 		t.Errorf("assignments: %v, %v", resp, err)
 	}
@@ -102,7 +108,8 @@ func TestOrderedGroup(t *testing.T) {
 	second := r.take(1, &request{})[0]
 	dead := r.take(1, &request{MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: "%DLQ%" + r.name.Name}}})[0]
 	origin := dead.GetSystemProperties().GetDeadLetterQueue()
-	if string(second.GetBody()) != "second" || !proto.Equal(origin, &v2.DeadLetterQueue{Topic: r.name.Name, MessageId: id}) {
+	if string(second.GetBody()) != "second" ||
+		!proto.Equal(origin, &v2.DeadLetterQueue{Topic: r.name.Name, MessageId: id}) {
 		t.Errorf("next message %v, dead letter %v", second, dead)
 	}
 }
@@ -111,7 +118,8 @@ func TestClientThatNeverAcknowledges(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "NORMAL", func(c *Config) { c.MinInvisibleTime = time.Millisecond })
 	dead := &v2.Resource{Name: "%DLQ%" + r.name.Name}
-	_, err := r.broker.Config.Groups().Create(r.ctx(), &config.Group{Name: r.name.Name, RetryMaxTimes: new(int32(1))}, nil)
+	_, err := r.broker.Config.Groups().Create(r.ctx(),
+		&config.Group{Name: r.name.Name, RetryMaxTimes: new(int32(1))}, nil)
 	r.must(errors.Join(err, r.broker.AddTopic(r.ctx(), dead.Name, "NORMAL")))
 	r.send(r.message("poison", nil))
 	for attempt := int32(0); attempt < 2; { // a delivery that expires before it is reported does not count
@@ -191,6 +199,37 @@ func TestLargestMessage(t *testing.T) {
 		t.Error("the message has changed")
 	}
 	r.expect(v2.Code_OK)(r.deadLetter(handleOf(got)))
+
+	var packed bytes.Buffer
+	w := lz4.NewWriter(&packed)
+	w.Write(make([]byte, 12<<20))
+	r.must(w.Close())
+	classic := &client.Message{Topic: r.name.Name, Body: packed.Bytes(), SysFlag: 0x101}
+	_, err := r.broker.Client.Producer(client.ProducerOptions{}).Put(r.ctx(), classic)
+	r.must(err)
+	if n := len(r.take(1, &request{})[0].GetBody()); n != 12<<20 {
+		t.Errorf("a compressed body of 12 MiB came as %d bytes", n)
+	}
+}
+
+func TestPlainProducerOfAMixedTopicGetsNoChecks(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "MIXED")
+	_, _, err := greet(r.ctx(), r, r.producerSettings())
+	r.must(err)
+	sender := r.twin()
+	ctx, cancel := context.WithTimeout(r.ctx(), testkit.Patience) // ends before the second round of checks
+	defer cancel()
+	stream, _, err := greet(ctx, sender, r.producerSettings())
+	r.must(err)
+	for range 8 {
+		sender.send(r.message("open", &props{
+			MessageType: v2.MessageType_TRANSACTION, OrphanedTransactionRecoveryDuration: durationpb.New(time.Second),
+		}))
+	}
+	for range 8 {
+		r.expect(v2.Code_OK)(stream.Recv())
+	}
 }
 
 func TestOneTraceFromSendToAcknowledgement(t *testing.T) {

@@ -62,7 +62,8 @@ func main() {
 		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err"
 	}
 	cluster.Main("clients", func(ctx context.Context, dir string, report *cluster.Report) error {
-		names, errWho := choice(*who).of([]string{clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust})
+		all := []string{clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust}
+		names, errWho := choice(*who).of(all)
 		chosen, errOnly := choice(*only).of(scenarios)
 		layouts, errWhere := choice(*where).of([]string{one, two, brokers, restarts})
 		if err := errors.Join(errWho, errOnly, errWhere); err != nil {
@@ -135,7 +136,9 @@ func (r *run) play(ctx context.Context, layout, dir string) error {
 }
 
 // judge runs a client's program, prints its results, and returns how many scenarios have passed.
-func (r *run) judge(ctx context.Context, c *clients.Client, home, endpoint, layout string, names []string) (int, error) {
+func (r *run) judge(
+	ctx context.Context, c *clients.Client, home, endpoint, layout string, names []string,
+) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	if err := os.MkdirAll(home, 0o755); err != nil {

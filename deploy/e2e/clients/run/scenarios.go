@@ -44,7 +44,7 @@ var nextRefusal = regexp.MustCompile("; (system topic|consumer): ")
 
 func rightReason(scenario, detail string) bool {
 	reason := regexp.MustCompile(reasons[scenario])
-	return !slices.ContainsFunc(nextRefusal.Split(detail, -1), func(part string) bool { return !reason.MatchString(part) })
+	return !slices.ContainsFunc(nextRefusal.Split(detail, -1), func(s string) bool { return !reason.MatchString(s) })
 }
 
 // create makes the topics of a scenario in all broker groups, and its consumer group in the first.

@@ -129,7 +129,8 @@ func (s *site) restartProxies(ctx context.Context) (stops int, err error) {
 		sleep.For(ctx, 500*time.Millisecond)
 		if err = cmp.Or(s.proxies[i].Terminate(cluster.Patience), s.proxies[i].Start()); err == nil {
 			ctx := context.WithoutCancel(ctx)
-			err = s.groups[0].Await(ctx, "a proxy", func() bool { return grpcx.CheckLocal(ctx, s.addrs[i], grpcx.TLS{}) == nil })
+			err = s.groups[0].Await(ctx, "a proxy",
+				func() bool { return grpcx.CheckLocal(ctx, s.addrs[i], grpcx.TLS{}) == nil })
 		}
 	}
 	return stops, err

@@ -60,7 +60,8 @@ func checkGroup(name string) error {
 type subscription struct{ group, topic string }
 
 func subscriptionOf(group, topic *v2.Resource) (subscription, error) {
-	return subscription{group.GetName(), topic.GetName()}, cmp.Or(checkTopic(topic.GetName()), checkGroup(group.GetName()))
+	sub := subscription{group.GetName(), topic.GetName()}
+	return sub, cmp.Or(checkTopic(sub.topic), checkGroup(sub.group))
 }
 
 func checkInvisible(d *durationpb.Duration, least time.Duration) error {

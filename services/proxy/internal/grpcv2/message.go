@@ -45,8 +45,8 @@ const (
 	codecZstd       = 0x200
 )
 
-// maxUnpacked bounds a body that the proxy decompresses, bytes.
-const maxUnpacked = 16 << 20
+// MaxUnpacked bounds a body that the proxy decompresses, bytes.
+const MaxUnpacked = 16 << 20
 
 // reserved reports whether a property is the system's: producers cannot set it, and consumers do not see it.
 func reserved(name string) bool {
@@ -59,7 +59,8 @@ func reserved(name string) bool {
 		"TRAN_PREPARED_QUEUE_OFFSET", "EXTEND_UNIQ_INFO", "INSTANCE_ID", "CORRELATION_ID", "REPLY_TO_CLIENT", "TTL",
 		"ARRIVE_TIME", "PUSH_REPLY_TIME", "CLUSTER", "MSG_TYPE", "INNER_MULTI_QUEUE_OFFSET", "INNER_MULTI_DISPATCH",
 		"TIMER_DELAY_MS", "TIMER_DELAY_SEC", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS", "TIMER_ROLL_TIMES", "TIMER_OUT_MS",
-		"TIMER_DEL_UNIQKEY", "TIMER_DELAY_LEVEL", "__CRC32#", "__transactionId__", "TRANSACTION_CHECK_TIMES":
+		"TIMER_DEL_UNIQKEY", "TIMER_DELAY_LEVEL", "__CRC32#", "__transactionId__", "TRANSACTION_CHECK_TIMES",
+		"TANDEM_DUE_MS":
 		return true
 	}
 	return false
@@ -175,8 +176,8 @@ func unpack(body []byte, sysFlag int32) ([]byte, v2.Encoding) {
 		r, err = zlib.NewReader(bytes.NewReader(body))
 	}
 	if err == nil {
-		plain, err := io.ReadAll(io.LimitReader(r, maxUnpacked+1))
-		if err == nil && 0 < len(plain) && len(plain) <= maxUnpacked {
+		plain, err := io.ReadAll(io.LimitReader(r, MaxUnpacked+1))
+		if err == nil && 0 < len(plain) && len(plain) <= MaxUnpacked {
 			body = plain
 		}
 	}

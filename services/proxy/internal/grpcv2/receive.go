@@ -30,6 +30,7 @@ const (
 	// glanceTimeout bounds a receive without a wait at one of several broker groups.
 	glanceTimeout = time.Second
 	lingerFor     = 500 * time.Millisecond
+	outagePause   = 200 * time.Millisecond
 )
 
 var errNoMessage = refuse(v2.Code_MESSAGE_NOT_FOUND, "no new message")
@@ -43,18 +44,32 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 	ctx, cancel := lingering(stream.Context())
 	defer cancel()
 	status := s.call(ctx, "ReceiveMessage", func(ctx context.Context) (err error) {
-		if under > int64(s.o.MaxReceives) {
+		switch {
+		case under > int64(s.o.MaxReceives):
 			return refuse(v2.Code_TOO_MANY_REQUESTS,
 				"%d receives wait at this proxy; add proxies, or raise maxReceives", s.o.MaxReceives)
+		case s.held.Load() >= s.o.MaxHeld:
+			return refuse(v2.Code_TOO_MANY_REQUESTS, "slow consumers hold the memory of this proxy; add proxies")
 		}
-		if from, batch, err = s.receive(ctx, req); err != nil && draining(stream.Context()) {
+		switch from, batch, err = s.receive(ctx, req); {
+		case err != nil && draining(stream.Context()):
 			return errNoMessage // the next receive goes to another proxy
+		case outage(err): // the consumer can do nothing but ask again, which it does at once
+			s.log(ctx, "ReceiveMessage", statusOf(err))
+			sleep.For(ctx, outagePause)
+			return refuse(v2.Code_MESSAGE_NOT_FOUND, "no message, as a broker group does not answer: %v", err)
 		}
 		return err
 	})
 	err := stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Status{Status: status}})
 	if batch != nil {
 		defer batch.Done(0) // clients drop all of a stream that fails
+		var size int64
+		for _, d := range batch.Messages {
+			size += int64(d.GetSize())
+		}
+		s.held.Add(size)
+		defer s.held.Add(-size)
 		for i := 0; i < len(batch.Messages) && err == nil; i++ {
 			err = s.deliver(stream, req, from, batch.Messages[i])
 		}
@@ -121,7 +136,8 @@ func (s *Server) receive(
 		return nil, nil, err
 	}
 	end := time.Now().Add(r.Wait)
-	brokers := sources(t.Shares, req.GetMessageQueue().GetBroker().GetName(), r.Renew)
+	named := req.GetMessageQueue().GetBroker().GetName()
+	brokers := sources(t.Shares, named, r.Renew)
 	if r.Wait = 0; len(brokers) > 1 {
 		for _, b := range brokers {
 			glance, cancel := context.WithTimeout(ctx, glanceTimeout)
@@ -130,6 +146,7 @@ func (s *Server) receive(
 				return b, batch, nil
 			}
 		}
+		brokers = sources(t.Shares, named, r.Renew) // without those that have just failed
 	}
 	r.Wait = max(0, time.Until(end))
 	batch, err := s.receiveAt(ctx, brokers[0], r)
@@ -141,7 +158,7 @@ func (s *Server) receive(
 func sources(shares []route.Share, named string, push bool) (brokers []*route.Broker) {
 	first := max(0, slices.IndexFunc(shares, func(s route.Share) bool { return s.Name == named }))
 	for i := range shares {
-		if b := shares[(first+i)%len(shares)].Broker; !push && b.Up() {
+		if b := shares[(first+i)%len(shares)].Broker; !push && b.Receivable() {
 			brokers = append(brokers, b)
 		}
 	}
@@ -151,18 +168,21 @@ func sources(shares []route.Share, named string, push bool) (brokers []*route.Br
 	return brokers
 }
 
-// receiveAt turns an outage into an empty answer: the consumer can do nothing but ask again.
+func outage(err error) bool {
+	class := errdefs.ClassOf(err)
+	return class == errdefs.Unavailable || class == errdefs.DeadlineExceeded
+}
+
 func (s *Server) receiveAt(ctx context.Context, b *route.Broker, r coordinator.Request) (*coordinator.Batch, error) {
 	if _, err := s.cluster.GroupAt(ctx, b, r.Group); err != nil {
 		return nil, err
 	}
 	batch, err := b.Coordinator.Receive(ctx, r)
-	switch class := errdefs.ClassOf(err); {
+	switch {
 	case err == nil && len(batch.Messages) == 0:
 		return nil, errNoMessage
-	case class == errdefs.Unavailable || class == errdefs.DeadlineExceeded:
-		s.log(ctx, "ReceiveMessage", statusOf(err))
-		return nil, refuse(v2.Code_MESSAGE_NOT_FOUND, "%s does not answer: %v", b.Name, err)
+	case outage(err):
+		b.ReceiveFailed()
 	}
 	return batch, err
 }

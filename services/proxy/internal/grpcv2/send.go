@@ -98,9 +98,9 @@ func (s *Server) checkBatch(messages []*v2.Message) (kind v2.MessageType, err er
 
 // topicFor returns a topic that takes messages of a type. It refuses only by the current table, not by the cache.
 func (s *Server) topicFor(ctx context.Context, name string, kind v2.MessageType) (route.Topic, error) {
-	t, err := s.cluster.Topic(ctx, name)
-	if err == nil && slices.Contains(s.accepted(t), kind) {
-		return t, nil
+	t, err := s.cluster.Destination(ctx, name)
+	if err != nil || slices.Contains(s.accepted(t), kind) {
+		return t, err
 	}
 	if t, err = s.cluster.Route(ctx, name); err != nil || slices.Contains(s.accepted(t), kind) {
 		return t, err

@@ -30,6 +30,7 @@ type Options struct {
 	MinInvisible time.Duration
 	PushPolling  time.Duration // the long poll that push consumers ask for
 	MaxReceives  int
+	MaxHeld      int64 // bytes of messages that wait for slow consumers, above which receives are refused
 
 	Log    *slog.Logger
 	Meter  metric.Meter
@@ -47,6 +48,7 @@ type Server struct {
 	durations          metric.Float64Histogram
 	series             sync.Map // outcome -> *series
 	sessions, receives atomic.Int64
+	held               atomic.Int64 // see MaxHeld
 
 	sent, delivered, acknowledged atomic.Int64 // messages
 }

@@ -41,16 +41,15 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 	return errdefs.Invalid("settings", "have neither publishing nor subscription").WithRemedy("set one of them")
 }
 
-// registerProducer has a producer asked about those of its topics that may have transactions.
+// registerProducer has a producer asked about those of its topics that have the type TRANSACTION. On other topics it
+// may have no checker, and would use up the checks of a transaction, which is then rolled back.
 func (s *Server) registerProducer(ctx context.Context, p *session, topics []*v2.Resource) {
 	for _, topic := range topics {
 		if checkTopic(topic.GetName()) != nil { // its sends say so; the other topics work
 			continue
 		}
-		t, err := s.cluster.Topic(ctx, topic.GetName())
-		if err != nil && !errors.Is(err, route.ErrNoTopic) ||
-			err == nil && slices.Contains(s.accepted(t), v2.MessageType_TRANSACTION) {
-			s.addProducer(p, topic.GetName(), false)
+		if t, _ := s.cluster.Topic(ctx, topic.GetName()); t.Type == v2.MessageType_TRANSACTION.String() {
+			s.addProducer(p, topic.GetName())
 		}
 	}
 }

@@ -99,7 +99,7 @@ func putError(r *client.Result) error {
 		code = v2.Code_BAD_REQUEST
 	default:
 	}
-	fate := "is not stored"
+	fate := "was refused by the last broker group that was tried"
 	if client.Stored(r.GetStatus()) {
 		fate = "is in the master's log, and another attempt makes a second copy"
 	}

@@ -52,19 +52,19 @@ type checks struct {
 }
 
 type checkedTopic struct {
-	producers map[*session]bool // true: it has begun a transaction, so it has a checker
+	producers map[*session]bool
 	stop      context.CancelFunc
 }
 
-// beganTransaction registers a producer for a topic that its settings may not name.
+// beganTransaction registers a producer that has shown to have a checker, if its stream is at this proxy.
 func (s *Server) beganTransaction(clientID, topic string) {
 	v, _ := s.checks.clients.Load(clientID)
 	if p, ok := v.(*session); ok {
-		s.addProducer(p, topic, true)
+		s.addProducer(p, topic)
 	}
 }
 
-func (s *Server) addProducer(p *session, topic string, began bool) {
+func (s *Server) addProducer(p *session, topic string) {
 	c := &s.checks
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,7 +84,7 @@ func (s *Server) addProducer(p *session, topic string, began bool) {
 			c.running.Go(func() { s.relayChecks(ctx, b, topic, t) })
 		}
 	}
-	t.producers[p], p.topics[topic] = began || t.producers[p], t
+	t.producers[p], p.topics[topic] = true, t
 }
 
 func (c *checks) remove(p *session) {
@@ -100,23 +100,21 @@ func (c *checks) remove(p *session) {
 	p.topics = nil
 }
 
-// pick returns any producer of a topic, or nil. With proven it prefers one that has begun a transaction.
-func (c *checks) pick(t *checkedTopic, proven bool) (picked *session) {
+// pick returns a random producer of a topic, or nil.
+func (c *checks) pick(t *checkedTopic) *session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for p, began := range t.producers { // in random order
-		if picked = p; began || !proven {
-			break
-		}
+	for p := range t.producers {
+		return p
 	}
-	return picked
+	return nil
 }
 
 // relayChecks passes each check on to a producer, which answers with EndTransaction at any proxy. A check that is lost
 // is repeated by the storage.
 func (s *Server) relayChecks(ctx context.Context, b *route.Broker, topic string, t *checkedTopic) {
 	relay := func(ctx context.Context, check *client.Check) client.Decision {
-		if p := s.checks.pick(t, check.GetCheck()%2 == 1); p != nil {
+		if p := s.checks.pick(t); p != nil {
 			select {
 			case p.checks <- &v2.RecoverOrphanedTransactionCommand{
 				Message:       outgoing(&v2.Resource{ResourceNamespace: p.namespace, Name: topic}, check.GetMessage()),

@@ -64,7 +64,7 @@ func TestBodiesOfClassicProducersAreDecompressed(t *testing.T) {
 	}
 	plain := bytes.Repeat([]byte("text "), 1000)
 	zs, _ := zstd.NewWriter(&packed)
-	gz, huge := pack(gzip.NewWriter(&packed), plain), pack(lz4.NewWriter(&packed), make([]byte, maxUnpacked+1))
+	gz, huge := pack(gzip.NewWriter(&packed), plain), pack(lz4.NewWriter(&packed), make([]byte, MaxUnpacked+1))
 	for i, c := range []struct {
 		flag       int32
 		body, want []byte
@@ -80,7 +80,8 @@ func TestBodiesOfClassicProducersAreDecompressed(t *testing.T) {
 		{0x101, huge, huge, false},
 	} {
 		m := outgoing(nil, &client.StoredMessage{Message: &client.Message{Body: c.body, SysFlag: c.flag}})
-		if sys := m.GetSystemProperties(); !bytes.Equal(m.GetBody(), c.want) || c.gzip != (sys.BodyEncoding == v2.Encoding_GZIP) ||
+		sys := m.GetSystemProperties()
+		if !bytes.Equal(m.GetBody(), c.want) || c.gzip != (sys.BodyEncoding == v2.Encoding_GZIP) ||
 			sys.GetBodyDigest().GetChecksum() != fmt.Sprintf("%X", md5.Sum(c.want)) {
 			t.Errorf("case %d: %d bytes, %v", i, len(m.GetBody()), sys)
 		}

@@ -103,20 +103,22 @@ const (
 	recent  freshness = iota // what is cached, unless it is stale
 	current                  // a new lookup, unless it is slow or the last one has failed
 	certain                  // a new lookup, however long it takes
+	instant                  // what is cached, however old
 )
 
 // get returns the entry, nil if the table has none, and an error if that is not known.
 func (c *cache[E]) get(ctx context.Context, name string, f freshness) (*E, error) {
 	now, maxAge, patience := time.Now(), time.Duration(0), lookupPatience
 	switch f {
-	case recent:
+	case recent, instant:
 		maxAge = refreshAge
 	case certain:
 		patience = lookupTimeout
 	case current:
 	}
 	e := c.peek(name, now, maxAge)
-	if l := e.running; l != nil && (f == certain || e.err == nil && (f == current || now.Sub(e.at) > staleAge)) {
+	wanted := f == current || f == recent && now.Sub(e.at) > staleAge
+	if l := e.running; l != nil && (f == certain || wanted && e.err == nil) {
 		e = c.await(ctx, name, l, patience)
 		if f != recent && e.err == nil && e.at.Equal(l.began) && l.began.Before(now) { // may have missed a change
 			e = c.await(ctx, name, c.peek(name, time.Now(), 0).running, patience)

@@ -67,10 +67,20 @@ type Broker struct {
 
 	up       atomic.Bool
 	failedAt atomic.Pointer[time.Time] // the last send that failed
+	silentAt atomic.Pointer[time.Time] // the last receive that met an outage
 }
 
 // Up reports whether the group had a writable master when it was last polled.
 func (b *Broker) Up() bool { return b.up.Load() }
+
+// Receivable reports whether the group is up, and no receive has lately met an outage there.
+func (b *Broker) Receivable() bool {
+	at := b.silentAt.Load()
+	return b.Up() && (at == nil || time.Since(*at) >= avoidFor)
+}
+
+// ReceiveFailed notes an outage for Receivable.
+func (b *Broker) ReceiveFailed() { b.silentAt.Store(new(time.Now())) }
 
 // Cluster is all broker groups. Its methods may be called concurrently.
 type Cluster struct {
@@ -114,8 +124,12 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	var logged atomic.Int64 // the second of the last line
 	o := coordinator.Options{
-		Storage: client.Options{Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer},
-		Config:  config.Options{Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer},
+		Storage: client.Options{
+			Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer,
+		},
+		Config: config.Options{
+			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer,
+		},
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
 				c.o.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))

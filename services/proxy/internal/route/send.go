@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"time"
 	"unicode/utf16"
@@ -12,8 +13,10 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
@@ -46,25 +49,40 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 		return b.put(ctx, b.patient(batch), queue, batch)
 	}
 	turn := c.turns[xxhash.Sum64String(t.Name)%uint64(len(c.turns))].Add(1)
-	for shares := usable(t.Shares); ; {
+	if len(t.Shares) == 1 {
+		b, queue := nth(t.Shares, int32(turn%uint32(queues(t.Shares))))
+		return b.put(ctx, b.patient(batch), queue, batch)
+	}
+	return c.spread(ctx, t, turn, batch)
+}
+
+// spread tries the broker groups, the healthiest first. While none has a master it goes round, and waits at none.
+func (c *Cluster) spread(ctx context.Context, t Topic, turn uint32, batch Batch) (*Broker, []*client.Result, error) {
+	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: 200 * time.Millisecond}
+	for left := t.Shares; ; {
+		shares := usable(left)
 		b, queue := nth(shares, int32(turn%uint32(queues(shares))))
-		if len(shares) == 1 {
-			return b.put(ctx, b.patient(batch), queue, batch)
-		}
-		results, again, err := b.try(ctx, queue, batch)
+		results, again, err := b.try(ctx, queue, batch, len(shares) > 1)
 		if !again {
 			return b, results, err
 		}
-		c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
-		shares = slices.DeleteFunc(shares, func(s Share) bool { return s.Broker == b })
+		left = slices.DeleteFunc(slices.Clone(left), func(s Share) bool { return s.Broker == b || !s.Up() })
+		if queues(left) > 0 {
+			c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
+		} else if left, turn = t.Shares, rand.Uint32(); err == nil || ofTopic(err) || !pause.Wait(ctx) {
+			return b, results, err
+		}
 	}
 }
 
-// usable returns the writable shares of the broker groups that are in the best state. Several are a new list.
+// ofTopic reports whether a storage has refused the topic, which has just changed there.
+func ofTopic(err error) bool {
+	class := errdefs.ClassOf(err)
+	return class == errdefs.NotFound || class == errdefs.PermissionDenied
+}
+
+// usable returns the writable shares of the broker groups that are in the best state.
 func usable(all []Share) []Share {
-	if len(all) == 1 {
-		return all
-	}
 	best, highest := make([]Share, 0, len(all)), 0
 	for _, s := range all {
 		switch h := s.health(); {
@@ -89,20 +107,23 @@ func (b *Broker) health() int {
 	return 2
 }
 
-// try gives the broker group half of the time that is left, and reports whether another one should get the batch.
-func (b *Broker) try(ctx context.Context, queue int32, batch Batch) (results []*client.Result, again bool, err error) {
+// try puts once, and reports whether another broker group should get the batch. With spare it leaves half of the time.
+func (b *Broker) try(
+	ctx context.Context, queue int32, batch Batch, spare bool,
+) (results []*client.Result, again bool, err error) {
 	part := ctx
-	if deadline, ok := ctx.Deadline(); ok {
+	if deadline, ok := ctx.Deadline(); ok && spare {
 		var cancel context.CancelFunc
 		part, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
 	_, results, err = b.put(part, b.hasty, queue, batch)
 	stored := errors.Is(err, client.ErrOutcomeUnknown)
-	switch class := errdefs.ClassOf(err); {
-	case ctx.Err() != nil || class == errdefs.InvalidArgument:
+	switch {
+	case ctx.Err() != nil || errdefs.ClassOf(err) == errdefs.InvalidArgument,
+		errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge:
 		return results, false, err
-	case class == errdefs.NotFound || class == errdefs.PermissionDenied: // the topic has just changed there
+	case ofTopic(err):
 		return nil, true, err
 	case err == nil:
 		status := results[0].GetStatus()

@@ -51,15 +51,24 @@ func (c *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
 
 // Route returns a topic as it is now, and creates it where the options say so.
 func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
-	t, err := c.find(ctx, name, current)
+	return c.findOrCreate(ctx, name, current)
+}
+
+// Destination is Topic for a send, which creates the topic where the options say so.
+func (c *Cluster) Destination(ctx context.Context, name string) (Topic, error) {
+	return c.findOrCreate(ctx, name, recent)
+}
+
+func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (Topic, error) {
+	t, err := c.find(ctx, name, f)
 	if !errors.Is(err, ErrNoTopic) || !c.o.CreateTopics || ofGroup(name) {
 		return t, err
 	}
 	topic := &config.Topic{
 		Name: name, ReadQueues: c.o.Queues, WriteQueues: c.o.Queues, Attributes: map[string]string{typeAttribute: Mixed},
 	}
-	for _, b := range c.brokers {
-		if _, err := b.tables.Topics().Create(ctx, topic, nil); !created(err) {
+	for _, b := range c.brokers { // to the end also if the client gives up: no later call would complete it
+		if _, err := b.tables.Topics().Create(context.WithoutCancel(ctx), topic, nil); !created(err) {
 			return t, err
 		}
 	}
@@ -76,7 +85,7 @@ func ofGroup(topic string) bool {
 func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, error) {
 	t := Topic{Name: name, Shares: make([]Share, 0, len(c.brokers))}
 	for _, b := range c.brokers {
-		e, err := b.topics.get(ctx, name, f)
+		e, err := b.topics.get(ctx, name, c.at(b, f))
 		if err != nil {
 			t.incomplete = errdefs.As(err).With("broker", b.Name)
 		}
@@ -107,6 +116,14 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 		WithRemedy("create it: `tandemctl topic create %s`; or set autoCreateTopicEnable of the proxy", name)
 }
 
+// at lowers what is asked of a broker group that is down while others serve.
+func (c *Cluster) at(b *Broker, f freshness) freshness {
+	if f != certain && !b.Up() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
+		return instant
+	}
+	return f
+}
+
 func typeOf(t *config.Topic) string {
 	switch kind := strings.ToUpper(t.GetAttributes()[typeAttribute]); {
 	case ofGroup(t.GetName()):
@@ -121,22 +138,22 @@ func typeOf(t *config.Topic) string {
 // Group returns the current settings of a consumer group in the first broker group that has it. Where none has, and
 // the options let the first receive create it, the settings are nil, which means the defaults.
 func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error) {
-	var unknown []error
+	var unknown error
 	for _, f := range []freshness{current, certain} {
-		unknown = unknown[:0]
+		unknown = nil
 		for _, b := range c.brokers {
-			if f == certain && !b.Up() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
-				continue
-			}
-			g, err := b.groups.get(ctx, name, f)
+			g, err := b.groups.get(ctx, name, c.at(b, f))
 			if g != nil {
 				return g, nil
 			}
-			unknown = append(unknown, err)
+			if err != nil { // it may be an ordered group there
+				unknown = errdefs.As(err).With("broker", b.Name).With("group", name).
+					WithRemedy("start config sync there, or create the group in a broker group that is up")
+			}
 		}
 	}
-	if err := errors.Join(unknown...); err != nil || c.o.CreateGroups {
-		return nil, err
+	if unknown != nil || c.o.CreateGroups {
+		return nil, unknown
 	}
 	return nil, ErrNoGroup.With("group", name).
 		WithRemedy("create it: `tandemctl group create %s`; or set autoCreateSubscriptionGroup of the proxy", name)
