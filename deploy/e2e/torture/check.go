@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -20,6 +22,7 @@ type history struct {
 	vanished int // seen by a reader without PUT_OK, and gone: allowed without refuseWithoutReplicas
 	maybes   int // no PUT_OK, and there
 	reads    int
+	waited   map[string]int // messages that waited in the cluster's life so far, by kind
 }
 
 // most violations that one round reports; the rest is counted.
@@ -40,7 +43,7 @@ func (i image) ends() []int64 {
 	return ends
 }
 
-// readAll reads a node's queues from their first message.
+// readAll reads a node's queues from their first message. What retention has removed is as it was last checked.
 func (c *cluster) readAll(ctx context.Context, id int) (image, error) {
 	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
 	defer cancel()
@@ -53,7 +56,11 @@ func (c *cluster) readAll(ctx context.Context, id int) (image, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s, queue %d: %w", c.nodes[id].Name, q, err)
 			}
-			if len(r.GetMessages()) == 0 {
+			if first := r.GetMinQueueOffset(); len(r.GetMessages()) == 0 {
+				if first > at && c.checked != nil && first <= int64(len(c.checked[q])) {
+					img[q] = append(img[q], c.checked[q][at:first]...)
+					continue
+				}
 				if r.GetMaxQueueOffset() > at {
 					return nil, fmt.Errorf("%s, queue %d: nothing at %d, but it ends at %d: %v", c.nodes[id].Name, q, at, r.GetMaxQueueOffset(), r.GetStatus())
 				}
@@ -133,9 +140,11 @@ func (h *history) checkReader(r *reader, img image, puts []put, refuse bool) {
 // checkBytes compares checksums and files of all nodes.
 func (h *history) checkBytes(ctx context.Context, c *cluster, end int64) error {
 	var sums []uint32
+	from := c.retained(end)
 	for id, n := range c.nodes {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-		r, err := c.admin(id).Checksum(ctx, &storagev1.ChecksumRequest{ToOffset: end, StretchSize: 64 << 10})
+		req := &storagev1.ChecksumRequest{FromOffset: from, ToOffset: end, StretchSize: 64 << 10}
+		r, err := c.admin(id).Checksum(ctx, req)
 		if err == nil {
 			_, err = c.admin(id).FlushNow(ctx, &storagev1.FlushNowRequest{})
 		}
@@ -151,11 +160,11 @@ func (h *history) checkBytes(ctx context.Context, c *cluster, end int64) error {
 	}
 	var log, units map[string][]byte
 	for id, n := range c.nodes {
-		l, err := logFiles(n.dir, end)
+		l, err := logFiles(n.dir, from, end)
 		if err != nil {
 			return err
 		}
-		u, err := queueUnits(n.dir)
+		u, err := queueUnits(n.dir, from)
 		if err != nil {
 			return err
 		}
@@ -182,8 +191,8 @@ func (h *history) same(name, what string, want, got map[string][]byte) {
 	}
 }
 
-// logFiles returns the files of a log up to end.
-func logFiles(store string, end int64) (map[string][]byte, error) {
+// logFiles returns the files of a log between two offsets.
+func logFiles(store string, from, end int64) (map[string][]byte, error) {
 	dir := filepath.Join(store, "commitlog")
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -195,8 +204,8 @@ func logFiles(store string, end int64) (map[string][]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s in %s is no log file", f.Name(), dir)
 		}
-		if base >= end {
-			continue // made ahead
+		if base < from || base >= end {
+			continue // about to be removed, or made ahead
 		}
 		b, err := os.ReadFile(filepath.Join(dir, f.Name()))
 		if err != nil {
@@ -210,8 +219,8 @@ func logFiles(store string, end int64) (map[string][]byte, error) {
 // unit is an entry of a queue file: offset, size, hash of the tag.
 const unit = 20
 
-// queueUnits returns the units of every queue by topic/queue, without the zeros behind the last.
-func queueUnits(store string) (map[string][]byte, error) {
+// queueUnits returns the units of every queue by topic/queue, from an offset of the log to the last.
+func queueUnits(store string, from int64) (map[string][]byte, error) {
 	out := map[string][]byte{}
 	root := filepath.Join(store, "consumequeue")
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -223,13 +232,18 @@ func queueUnits(store string) (map[string][]byte, error) {
 			return err
 		}
 		b, err := os.ReadFile(path)
-		out[rel] = append(out[rel], b...)
+		if out[rel] = append(out[rel], b...); errors.Is(err, fs.ErrNotExist) {
+			return nil // retention has just removed it
+		}
 		return err
 	})
 	none := make([]byte, unit)
 	for k, b := range out {
 		for len(b) >= unit && bytes.Equal(b[len(b)-unit:], none) {
 			b = b[:len(b)-unit]
+		}
+		for len(b) >= unit && int64(binary.BigEndian.Uint64(b)) < from {
+			b = b[unit:]
 		}
 		if out[k] = b; len(b) == 0 {
 			delete(out, k)

@@ -119,11 +119,11 @@ func TestFiles(t *testing.T) {
 	}
 	read := func(dir string) (log, units map[string][]byte) {
 		t.Helper()
-		log, err := logFiles(dir, 7)
+		log, err := logFiles(dir, 0, 7)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if units, err = queueUnits(dir); err != nil {
+		if units, err = queueUnits(dir, 0); err != nil {
 			t.Fatal(err)
 		}
 		return log, units

@@ -35,6 +35,9 @@ type cluster struct {
 	conns   []*grpc.ClientConn
 	client  *client.Client
 	served  sync.WaitGroup
+
+	waiters waiters
+	checked image // at the last check; retention removes only such messages
 }
 
 func newCluster(ctx context.Context, bin, dir string, p *spawn.Ports, s settings) (*cluster, error) {
@@ -148,6 +151,9 @@ func (c *cluster) proxy(target string) (*faults.Link, error) {
 }
 
 func (c *cluster) close() {
+	if c.waiters.stop != nil {
+		c.waiters.stop()
+	}
 	for _, n := range c.nodes {
 		n.Freeze(false)
 		n.Kill()
@@ -285,6 +291,9 @@ func (c *cluster) unsettled(ctx context.Context) (end int64, master int, why str
 		}
 		if w.GetWrittenOffset() != end || w.GetDispatchedOffset() != end || w.GetReadableOffset() != end {
 			return 0, 0, fmt.Sprintf("%s: the end is %d on n0; %v", n.Name, end, st)
+		}
+		if what := c.pending(st); what != "" {
+			return 0, 0, fmt.Sprintf("%s: %s: %v", n.Name, what, st)
 		}
 		if st.GetOpen() {
 			writable, master = writable+1, id

@@ -13,7 +13,13 @@
 //   - each reader saw each message once and in queue order
 //   - with ha.refuseWithoutReplicas nothing that a reader saw vanished, without it nothing that was also answered PUT_OK
 //   - logs and queues of all nodes are the same bytes, by checksum and by file
+//   - each confirmed delayed message is delivered; none early, none twice in the log, and no recalled one
+//   - exactly the committed transactions are visible, once each, also those that were left to a check
+//   - retention keeps each log at maxLogSize
 //   - no node died by itself, and all are in sync within 60 s
+//
+// Retention works all the time: a fresh log gets messages that wait, and is then filled beyond maxLogSize. The load of
+// a round is less than that size, so every message is checked before it is removed.
 //
 // A cluster lives for a few rounds, then a fresh one follows, with refuseWithoutReplicas in every second one. The seed is printed;
 // -seed repeats the same plan of faults, not the same interleaving. It exits with 0 only when everything held; otherwise the data
@@ -29,7 +35,8 @@
 //   - the longest time without such an answer while N - required nodes are under no fault
 //   - the longest pause of a producer of pkg/client (2 s more; no more at a planned change) and of a reader (5 s more)
 //
-// -scenes plays one kind of fault to each group; scenes.go lists them with their bounds. -failover plays random faults
+// -scenes plays one kind of fault to each group; scenes.go lists them with their bounds. They have no retention
+// and no messages that wait. -failover plays random faults
 // that overlap and last up to three timeouts to one group of each size. There each storage has its config sync node,
 // which is killed and frozen with it, and consumers of pkg/client/consumer may skip nothing. The links between config
 // sync nodes are not disturbed. faults.log, beside the logs of a group's nodes, says what was done when; -v prints it.

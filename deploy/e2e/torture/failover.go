@@ -189,6 +189,7 @@ func (f *failover) finish(s scene, o *outcome) {
 	defer f.mu.Unlock()
 	delete(f.running, s.title())
 	f.outcomes[s.title()] = o
+	f.addWaited(&o.history)
 	fmt.Printf("%4.0f s  %-14s %s\n", time.Since(f.began).Seconds(), s.title(), o.verdict())
 	for _, b := range o.bad[:min(len(o.bad), mostBad)] {
 		fmt.Println("   VIOLATION:", b)
@@ -223,6 +224,7 @@ func (f *failover) table(scenes, random []scene) bool {
 	if len(random) > 0 {
 		fmt.Printf("random faults, seed %d: %d elections of another master, at most %.2f s without one\n",
 			f.seed, elections, longest.Seconds())
+		fmt.Println("messages that waited:", list(f.waited))
 		// Chance decides too much in a run of one life.
 		if least := int(f.duration / electionEvery); elections < least && f.duration > lifeOfCluster {
 			fmt.Println("   VIOLATION: fewer elections than", least)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
@@ -36,6 +37,7 @@ type ledger struct {
 	mu       sync.Mutex
 	puts     []put
 	statuses map[string]int
+	kept     atomic.Int64 // puts that may be stored
 }
 
 func newLedger() *ledger { return &ledger{statuses: map[string]int{}} }
@@ -64,6 +66,9 @@ func (l *ledger) note(n int, r *client.Result, err error) {
 	default:
 		p.fate = absent
 	}
+	if p.fate != absent {
+		l.kept.Add(1)
+	}
 	p.what = "not stored"
 	if err == nil {
 		p.what = client.StatusName(r.GetStatus())
@@ -85,10 +90,13 @@ type load struct {
 	wg      sync.WaitGroup
 	pace    time.Duration // pause after each put, or each eight of a stream
 	writers []*timeline   // when each was answered PUT_OK
+	until   time.Time     // when it will be stopped; zero: not known
+	full    func() bool   // with more messages, retention would remove some before they are checked
 }
 
-func startLoad(ctx context.Context, c *cluster, l *ledger) *load {
-	ld := &load{stop: make(chan struct{})}
+func startLoad(ctx context.Context, c *cluster, l *ledger, until time.Time) *load {
+	ld, most := &load{stop: make(chan struct{}), until: until}, l.kept.Load()+(c.logSize-4*logFile)/messageSize
+	ld.full = func() bool { return c.logSize > 0 && l.kept.Load() > most }
 	o := client.ProducerOptions{RetryFor: 200 * time.Millisecond, MaxInFlight: 128, MaxBatch: 16}
 	unary, streams := 4, 2
 	if c.failover {
@@ -103,6 +111,9 @@ func startLoad(ctx context.Context, c *cluster, l *ledger) *load {
 		ld.writers = append(ld.writers, progress)
 		ld.wg.Go(func() { write(ctx, p, l, progress) })
 	}
+	if c.logSize > 0 {
+		ld.wg.Go(func() { ld.wait(ctx, c, p) })
+	}
 	return ld
 }
 
@@ -111,7 +122,7 @@ func (ld *load) ended(ctx context.Context) bool {
 	case <-ld.stop:
 		return true
 	default:
-		return ctx.Err() != nil
+		return ctx.Err() != nil || ld.full()
 	}
 }
 

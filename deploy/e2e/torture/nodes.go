@@ -33,6 +33,7 @@ type settings struct {
 	refuse           bool
 	flush            string
 	copies, required int
+	logSize          int64 // maxLogSize; 0: no retention, and no messages that wait
 
 	failover   bool // no operator promotes, all times are the defaults, and the load is paced
 	configSync bool
@@ -76,6 +77,10 @@ ha:
 		text += fmt.Sprintf("haSendHeartbeatInterval: 100ms\nhaHousekeepingInterval: %v\nslaveTimeout: 500ms\n", slaveGone)
 	} else if s.release1 == "" {
 		text += "  failover: true\n"
+	}
+	if s.logSize > 0 {
+		text += fmt.Sprintf("maxLogSize: %dMiB\ncleanResourceInterval: 100ms\n", s.logSize>>20) +
+			"transactionTimeOut: 100ms\ntransactionCheckInterval: 100ms\ntransactionCheckMax: 10000\n"
 	}
 	if s.configSync {
 		text += "configsync:\n  address: " + n.syncAddr + "\n"

@@ -70,6 +70,7 @@ func randomScenes(seed uint64, copies int, d time.Duration) (scenes []scene) {
 	lives := (d + lifeOfCluster - 1) / lifeOfCluster
 	for life := range int(lives) {
 		s := scene{name: fmt.Sprintf("random-%d", life+1), settings: settings{copies: copies, configSync: true}}
+		s.logSize = 24 << 20 // more than a life puts
 		if life%2 == 1 {
 			s.flush = "SYNC_FLUSH"
 		}

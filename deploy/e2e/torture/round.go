@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -23,6 +24,7 @@ type torture struct {
 	mu       sync.Mutex
 	faults   map[string]int
 	statuses map[string]int
+	waited   map[string]int
 	rounds   int
 	born     int // round in which the cluster's life began
 	messages int // in the logs at the end of each cluster's life
@@ -45,7 +47,7 @@ func (t *torture) count(what string) {
 func (t *torture) life(ctx context.Context, first, last int) error {
 	t.born = first
 	age := (first - 1) / roundsOfLife
-	s := settings{refuse: age%2 == 1, flush: "ASYNC_FLUSH", copies: roles, required: 1}
+	s := settings{refuse: age%2 == 1, flush: "ASYNC_FLUSH", copies: roles, required: 1, logSize: 32 << 20}
 	if age%4 >= 2 {
 		s.flush = "SYNC_FLUSH"
 	}
@@ -55,11 +57,11 @@ func (t *torture) life(ctx context.Context, first, last int) error {
 		return err
 	}
 	defer c.close()
-	if _, _, err := c.inSync(ctx); err != nil {
+	if err := c.prepare(ctx, 2*time.Second); err != nil {
 		return fmt.Errorf("a fresh cluster: %w", err)
 	}
-	l, ends, maybes := newLedger(), make([]int64, queues), 0
-	defer func() { t.add(l, ends, maybes) }()
+	l, ends, latest := newLedger(), make([]int64, queues), &history{}
+	defer func() { t.add(l, ends, latest) }()
 	for round := first; round <= last; round++ {
 		began := time.Now()
 		h, next, err := t.round(ctx, c, l, newPlan(t.seed, round), ends)
@@ -74,20 +76,27 @@ func (t *torture) life(ctx context.Context, first, last int) error {
 			t.bad += len(h.bad)
 			return nil
 		}
-		ends, maybes = next, h.maybes
+		ends, latest = next, h
 	}
 	c.close()
 	return os.RemoveAll(dir)
 }
 
 // add takes the counts of a cluster whose life is over.
-func (t *torture) add(l *ledger, ends []int64, maybes int) {
-	t.maybes += maybes
+func (t *torture) add(l *ledger, ends []int64, h *history) {
+	t.maybes += h.maybes
+	t.addWaited(h)
 	for _, e := range ends {
 		t.messages += int(e)
 	}
 	for k, n := range l.statuses {
 		t.statuses[k] += n
+	}
+}
+
+func (t *torture) addWaited(h *history) {
+	for k, n := range h.waited {
+		t.waited[k] += n
 	}
 }
 
@@ -99,7 +108,7 @@ func (t *torture) round(ctx context.Context, c *cluster, l *ledger, p plan, from
 	}
 	rd := startReaders(ctx, c, from)
 	defer rd.stop()
-	ld := startLoad(ctx, c, l)
+	ld := startLoad(ctx, c, l, time.Now().Add(p.lasts))
 	p.carryOut(ctx, c, t.count)
 	err := c.heal()
 	ld.end()
@@ -132,7 +141,8 @@ func (h *history) check(ctx context.Context, c *cluster, l *ledger, rd *reading)
 			h.violation("%s: its queues show other messages than those of n0", n.Name)
 		}
 	}
-	if err := h.checkBytes(ctx, c, end); err != nil {
+	c.checked = img
+	if err := errors.Join(h.checkBytes(ctx, c, end), h.checkWaiters(ctx, c)); err != nil {
 		return nil, err
 	}
 	if err := rd.end(ctx, ends); err != nil {
@@ -176,8 +186,10 @@ func (t *torture) report(round int, c *cluster, h *history, from, ends []int64, 
 // summary is one line.
 func (t *torture) summary(verdict string, took time.Duration) string {
 	return fmt.Sprintf("TORTURE %s: seed %d, %d rounds, %d violations; %d messages stored, %d of them without PUT_OK (puts: %s), %d reads; faults: %s; "+
-		"%d reads of messages without PUT_OK that vanished later, as may be without refuseWithoutReplicas (%.0f s)",
-		verdict, t.seed, t.rounds, t.bad, t.messages, t.maybes, list(t.statuses), t.reads, list(t.faults), t.vanished, took.Seconds())
+		"%d reads of messages without PUT_OK that vanished later, as may be without refuseWithoutReplicas; "+
+		"waited: %s (%.0f s)",
+		verdict, t.seed, t.rounds, t.bad, t.messages, t.maybes, list(t.statuses), t.reads, list(t.faults), t.vanished,
+		list(t.waited), took.Seconds())
 }
 
 func list(m map[string]int) string {

@@ -62,14 +62,14 @@ type outcome struct {
 
 // play runs a scene under load and checks the history.
 func (t *trial) play(scene func(*trial)) {
-	if _, _, err := t.inSync(t.ctx); err != nil {
+	if err := t.prepare(t.ctx, 20*time.Second); err != nil {
 		t.violation("a fresh cluster: %v", err)
 		return
 	}
 	l := newLedger()
 	rd := startReaders(t.ctx, t.cluster, make([]int64, queues))
 	defer rd.stop()
-	ld := startLoad(t.ctx, t.cluster, l)
+	ld := startLoad(t.ctx, t.cluster, l, time.Time{})
 	t.writers, t.reader = ld.writers, &rd.all[len(rd.all)-1].progress
 	for id := range t.nodes {
 		ld.wg.Go(func() {

@@ -1,0 +1,138 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/waiting"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+const (
+	logFile = 1 << 20
+	// ballast is how much the log is overfilled at the start.
+	ballast = 2 * logFile
+	// messageSize is more than a message of the load takes on average, with its share of those that wait.
+	messageSize = 700
+	kinds       = int(waiting.CheckRolledBack) + 1
+)
+
+// waiters is the load of a cluster with retention: delayed, recalled and transactional messages.
+type waiters struct {
+	waiting.Book
+	next [waiting.Queues]int64 // to be read
+	stop func()                // ends the answers to checks; nil before they begin
+}
+
+// prepare waits for a fresh cluster. With retention it puts messages that wait for up to d, and then more than
+// maxLogSize: retention has to carry them forward, and removes a file for each one that the load fills.
+func (c *cluster) prepare(ctx context.Context, d time.Duration) error {
+	_, master, err := c.inSync(ctx)
+	if err != nil || c.logSize == 0 {
+		return err
+	}
+	p := c.client.Producer(client.ProducerOptions{RetryFor: healTime})
+	defer c.answerChecks(ctx)
+	ctx, cancel := context.WithTimeout(ctx, healTime)
+	defer cancel()
+	for i := range 5 * kinds {
+		c.waiters.Put(ctx, p, waiting.Kind(i%kinds), d/2+rand.N(d/2))
+	}
+	m := &client.Message{Topic: "Ballast", Body: make([]byte, logFile/17-500)}
+	for _, bytes := range []int64{c.logSize - 2*ballast, 3 * ballast} {
+		for range bytes / logFile * 17 {
+			_, _ = p.Put(ctx, m) // the check sees whether files went
+		}
+		if err := c.readDelivered(ctx, master); err != nil { // before retention has it
+			return err
+		}
+	}
+	return nil
+}
+
+// answerChecks lasts until the cluster is closed. Were it to end earlier, transactions would stay open.
+func (c *cluster) answerChecks(ctx context.Context) {
+	ctx, c.waiters.stop = context.WithCancel(ctx)
+	c.served.Go(func() { _ = c.waiters.AnswerChecks(ctx, c.client.Producer(client.ProducerOptions{})) })
+}
+
+// wait puts messages of all kinds in turn. They are due within a second or two, and by the end of a round.
+func (ld *load) wait(ctx context.Context, c *cluster, p *client.Producer) {
+	for i := 0; !ld.ended(ctx); i++ {
+		longest := 2 * time.Second
+		if !ld.until.IsZero() {
+			longest = max(time.Until(ld.until), 100*time.Millisecond)
+		}
+		if k := waiting.Kind(i % kinds); k != waiting.Level || longest > time.Second {
+			c.waiters.Put(ctx, p, k, 20*time.Millisecond+rand.N(longest))
+		}
+		sleep.For(ctx, max(ld.pace/2, 3*time.Millisecond))
+	}
+}
+
+func (c *cluster) readDelivered(ctx context.Context, id int) error {
+	for q := range int32(waiting.Queues) {
+		for next := &c.waiters.next[q]; ; {
+			req := &client.GetRequest{Topic: waiting.Topic, QueueId: q, QueueOffset: *next, MaxMessages: 1024}
+			r, err := c.message(id).Get(ctx, req)
+			if err != nil {
+				return fmt.Errorf("%s: %w", c.nodes[id].Name, err)
+			}
+			if len(r.GetMessages()) == 0 {
+				break
+			}
+			for _, m := range r.GetMessages() {
+				c.waiters.Saw(m)
+			}
+			*next = r.GetNextQueueOffset()
+		}
+	}
+	return nil
+}
+
+// pending says what a node with retention has yet to do before the history is checked.
+func (c *cluster) pending(st *client.NodeStatus) string {
+	w := st.GetWatermarks()
+	switch {
+	case c.waiters.stop == nil:
+		return ""
+	case st.GetOpen() && !waiting.Drained(st):
+		return "messages wait"
+	case w.GetFirstOffset() == 0 || w.GetWrittenOffset()-w.GetFirstOffset() > c.logSize+logFile:
+		return "retention has files to remove"
+	}
+	return ""
+}
+
+// retained returns the offset of a file from which on every node must have a log with this end.
+func (c *cluster) retained(end int64) int64 {
+	if c.logSize == 0 {
+		return 0
+	}
+	return max(0, end-c.logSize+3*logFile) / logFile * logFile
+}
+
+// checkWaiters reads one node: the others have the same bytes.
+func (h *history) checkWaiters(ctx context.Context, c *cluster) error {
+	if c.logSize == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, healTime)
+	defer cancel()
+	if err := c.readDelivered(ctx, 0); err != nil {
+		return err
+	}
+	v := c.waiters.Judge()
+	h.bad = slices.Concat(h.bad, v.Lost, v.Early, v.Forbidden)
+	h.waited = v.Confirmed
+	for _, e := range v.Delivered {
+		if e.Copies > 1 {
+			h.violation("delivered more than once: %v", e)
+		}
+	}
+	return nil
+}
