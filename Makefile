@@ -30,7 +30,7 @@ demo: build ## The main job, start to end: a RocketMQ store replicated through k
 	@go run ./deploy/e2e/demo -bin $(BIN)
 
 .PHONY: interop
-interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 16 minutes).
+interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 18 minutes).
 	@go run ./deploy/e2e/interop -bin $(BIN) -all
 
 .PHONY: clients
@@ -59,9 +59,17 @@ failover-scenes: build ## Automatic failover of three and five storages, one kin
 torture-ledger: build ## Whole ledgers killed, frozen, cut off and with a full disk under load; histories checked (DURATION=10m SEED=n).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
+.PHONY: torture-proxy
+torture-proxy: build ## RocketMQ's Java and Python clients while proxies, masters and config sync nodes are killed and frozen (DURATION=10m).
+	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -duration $(DURATION)
+
 .PHONY: retention
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
 	@go run ./deploy/e2e/retention -bin $(BIN) -duration $(DURATION) -rate $(or $(RATE),200)
+
+.PHONY: delivery
+delivery: build ## 1 million delayed messages and 100,000 transactions through changes of the master, 10 million waiting (SCENES=delayed,waiting,transactions).
+	@go run ./deploy/e2e/delivery -bin $(BIN) -scenes $(SCENES) -duration $(DURATION)
 
 KILLS ?= 100
 
@@ -115,6 +123,7 @@ ci: lint test race build ## What CI runs: lint, tests, builds, the demo, 20 roun
 	go test -timeout 5m ./deploy/e2e/...
 	@go run ./deploy/e2e/torture -bin $(BIN)
 	@go run ./deploy/e2e/torture -bin $(BIN) -failover 60s -scenes all -short -noisy -parallel 4
+	@go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
 	@go run ./deploy/e2e/interop -bin $(BIN)
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -quick

@@ -21,7 +21,7 @@ func (r *run) playDelayed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var calm []time.Duration
+	var calm, stored []time.Duration
 	var worst time.Duration
 	var repeated []string
 	for _, e := range v.Delivered {
@@ -29,7 +29,7 @@ func (r *run) playDelayed(ctx context.Context) error {
 		if s.changes.Near(time.UnixMilli(e.Due), time.Second, 2*time.Second) {
 			worst = max(worst, late)
 		} else {
-			calm = append(calm, late)
+			calm, stored = append(calm, late), append(stored, time.Duration(e.Stored-e.Due)*time.Millisecond)
 		}
 		if e.Copies > 1 && !s.changes.Near(time.UnixMilli(e.Stored), time.Second+r.slack, r.slack) {
 			repeated = append(repeated, e.String())
@@ -39,10 +39,12 @@ func (r *run) playDelayed(ctx context.Context) error {
 		return errors.New("no message was due outside of the changes: raise -duration")
 	}
 	slices.Sort(calm)
+	slices.Sort(stored)
 	r.Note("delayed: repeats", "%d", v.Repeats)
 	r.None("delayed: repeats not from the second before a change", repeated)
 	r.within("delayed: p99 lateness outside of the changes", calm[len(calm)*99/100], 200*time.Millisecond)
 	r.Note("delayed: p50; greatest; messages", "%v; %v; %d", calm[len(calm)/2], calm[len(calm)-1], len(calm))
+	r.Note("delayed: p50; p99 until the master stored it", "%v; %v", stored[len(calm)/2], stored[len(calm)*99/100])
 	r.Note("delayed: greatest lateness in a change", "%v", worst)
 	return nil
 }

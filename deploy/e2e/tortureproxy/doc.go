@@ -8,7 +8,7 @@
 //
 //	MILLIS CLIENT WHAT STREAM NUMBER
 //
-// WHAT is sent, failed, or the group that got the message. A stream is one sender's normal messages, or a message group.
+// WHAT is sent, failed, or the group that got the message. A stream is a client's normal messages or a message group.
 // The run holds when:
 //
 //   - each group got every message of its topic whose send was confirmed
