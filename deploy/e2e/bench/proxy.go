@@ -210,8 +210,12 @@ func (p *proxies) warm(ctx context.Context, v *revision) error {
 		by                  sender
 		to, callers, shares int
 	}{
-		{byJava, toStub, 4, 4}, {byJava, toTandem, 64, 1}, {byGo, toRocketMQ, 64, 4}, {byGo, toRocketMQ, 2, 6},
-		{byJava, toRocketMQ, 64, 3}, {byJava, toRocketMQ, 1, 2},
+		{byJava, toStub, 4, 4},
+		{byJava, toTandem, 64, 1},
+		{byGo, toRocketMQ, 64, 4},
+		{byGo, toRocketMQ, 2, 6},
+		{byJava, toRocketMQ, 64, 3},
+		{byJava, toRocketMQ, 1, 2},
 	} {
 		fmt.Fprint(os.Stderr, ".")
 		if _, err := p.send(ctx, step.by, step.to, step.callers, v.warmUp*time.Duration(step.shares)/20); err != nil {

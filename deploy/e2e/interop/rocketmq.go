@@ -30,7 +30,7 @@ func (t *harness) rocketmq(ctx context.Context, version string) (*rocketmq.Rocke
 	if err := os.CopyFS(q.Home, peerFiles); err != nil {
 		return nil, err
 	}
-	if err := q.Compile(ctx, "peer/Client.java", "peer/Records.java"); err != nil {
+	if err := q.Compile(ctx, "peer/Client.java", "peer/Records.java", "peer/Waiting.java"); err != nil {
 		return nil, err
 	}
 	t.peers[version] = q
@@ -122,13 +122,18 @@ type rocketClient struct {
 	*rocketmq.Program
 }
 
-func (s *stage) rocketClient(ctx context.Context, q *rocketmq.RocketMQ, nameServer string) (c *rocketClient, err error) {
+func (s *stage) rocketClient(ctx context.Context, q *rocketmq.RocketMQ, nameServer string) (*rocketClient, error) {
+	return s.program(ctx, q, "Client", nameServer)
+}
+
+// program starts a class of peer/ that takes commands.
+func (s *stage) program(ctx context.Context, q *rocketmq.RocketMQ, class, names string) (c *rocketClient, err error) {
 	dir := filepath.Join(s.dir, "client")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
 	c = new(rocketClient)
-	cmd := q.Java(dir, small, "Client", nameServer)
+	cmd := q.Java(dir, small, class, names)
 	c.Program, err = rocketmq.Connect(ctx, cmd, func() (err error) {
 		c.Process, err = s.start("client", cmd)
 		return err

@@ -146,10 +146,17 @@ type configNode struct {
 
 // configsync starts a config sync service beside a storage, on its folder, with these lines of configuration.
 func (s *stage) configsync(n *node, lines func(remoting string) []string) (*configNode, error) {
-	port, err := s.ports.Take(5) // its own, the debug port, RocketMQ's and the one two below it
+	port, err := s.ports.Take(configPorts)
 	if err != nil {
 		return nil, err
 	}
+	return s.configsyncAt(n, port, lines)
+}
+
+// configPorts are its own, the debug port, RocketMQ's and the one two below it.
+const configPorts = 5
+
+func (s *stage) configsyncAt(n *node, port int, lines func(remoting string) []string) (_ *configNode, err error) {
 	addr := spawn.Loopback(port)
 	c := &configNode{addr: addr, remoting: spawn.Loopback(port + 4)}
 	text := fmt.Sprintf("storePathRootDir: %s\nlisten: %s\nstorage: {address: \"%s\"}\ntelemetry: {debugListen: \"127.0.0.1:%d\"}\n%s\n",

@@ -318,7 +318,7 @@ public class Client {
         return ask(address, code, Map.of("topic", topic, "queueId", queue)).getExtFields().get("offset");
     }
 
-    private static RemotingCommand ask(String address, int code, Map<String, String> fields) throws Exception {
+    static RemotingCommand ask(String address, int code, Map<String, String> fields) throws Exception {
         NettyRemotingClient remoting = new NettyRemotingClient(new NettyClientConfig());
         remoting.start();
         try {
