@@ -182,6 +182,41 @@ func TestDeadLettersAreConfirmed(t *testing.T) {
 	}
 }
 
+func TestADeadLetterWithoutRoomForItsOrigin(t *testing.T) {
+	t.Parallel()
+	s := newSharing(t, 1, &client.Message{Topic: "T", Properties: map[string]string{"huge": "x"}})
+	s.is(s.DeadLetter(t.Context(), "G", "T", s.receive(coordinator.Request{}, 0).Messages[0].Handle), nil)
+	s.receive(coordinator.Request{Group: "H", Topic: "%DLQ%G"}, 0)
+}
+
+func TestConfirmDropsWhatAnotherMemberHolds(t *testing.T) {
+	t.Parallel()
+	s := newSharing(t, 1, plain(2)...)
+	b := s.receive(coordinator.Request{}, 0, 1)
+	s.is(s.ChangeInvisible(t.Context(), "G", "T", b.Messages[0].Handle, 0), nil)
+	s.receive(coordinator.Request{}, 0)
+	if b.Confirm(t.Context(), 2); len(b.Messages) != 1 || b.Messages[0].GetQueueOffset() != 1 {
+		t.Errorf("%v", b.Messages)
+	}
+}
+
+// TestAStalledMemberKeepsTheOrder: while it reads offset 0, its lease ends and another member finishes that message.
+func TestAStalledMemberKeepsTheOrder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits 10 s for a lease to end")
+	}
+	t.Parallel()
+	s, other := newSharing(t, 1, plain(2)...), coordinator.Request{Ordered: true, MaxMessages: 1}
+	stalled := other
+	stalled.Match = func(m *client.StoredMessage) bool {
+		if m.GetQueueOffset() == 0 {
+			s.is(s.Ack(t.Context(), "G", "T", s.receive(other, 0).Messages[0].Handle)[0], nil)
+		}
+		return true
+	}
+	s.receive(stalled, 1)
+}
+
 func TestRetryTopicsAreRead(t *testing.T) {
 	t.Parallel()
 	s := newSharing(t, 1,

@@ -46,6 +46,9 @@ func (f *fakeStorage) add(all ...*storagev1.Message) {
 }
 
 func (f *fakeStorage) Put(_ context.Context, req *storagev1.PutRequest) (*storagev1.PutResponse, error) {
+	if props := req.GetMessage().GetProperties(); props["huge"] != "" && len(props) > 1 {
+		return nil, errdefs.Invalid("message.properties", "are too long")
+	}
 	result := &storagev1.PutResult{}
 	f.locked(func() {
 		f.acks, result.Status = req.GetAcks(), cmp.Or(f.putStatus, storagev1.PutStatus_PUT_STATUS_PUT_OK)
@@ -64,7 +67,7 @@ func (f *fakeStorage) Get(_ context.Context, req *storagev1.GetRequest) (*storag
 		case len(resp.GetMessages()) == int(req.GetMaxMessages()):
 			return resp, nil
 		case tag == "damaged":
-			return nil, errdefs.New(errdefs.DataLoss, "RECORD_CORRUPT", "the record is damaged")
+			return nil, errdefs.New(errdefs.InvalidArgument, "NO_RECORD", "the record is damaged")
 		case cmp.Or(req.GetTagFilter(), tag) == tag:
 			resp.Messages = append(resp.Messages, m)
 		}

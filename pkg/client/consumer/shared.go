@@ -168,9 +168,9 @@ func (s *Shared) receive(ctx context.Context, start func(*coordinator.Batch, coo
 		if try, ordered = -1, b.Ordered; ordered {
 			n = min(n, 1)
 		}
-		b.Done(n)
-		s.release(int(r.MaxMessages) - n)
-		for _, d := range b.Messages[:n] {
+		b.Confirm(ctx, n) // a message that crashes its handler must reach the dead letters too
+		s.release(int(r.MaxMessages) - len(b.Messages))
+		for _, d := range b.Messages {
 			start(b, d)
 		}
 	}

@@ -24,6 +24,9 @@ const (
 var errBehind = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a leased message").
 	WithRemedy("try again; check that storages and config sync nodes are those of one broker")
 
+var errUnreadable = errdefs.New(errdefs.DataLoss, "MESSAGE_UNREADABLE", "the storage cannot read a leased message").
+	WithRemedy("look for damage: `tandemctl scrub`")
+
 type run = configsyncv1.LeasedRun
 
 // fetch reads the messages of one lease.
@@ -182,6 +185,9 @@ func (f *fetch) get(ctx context.Context, r *run, from int64, count int32) (resp 
 		}
 		return err
 	})
+	if errdefs.ReasonOf(err) == "NO_RECORD" || errdefs.ClassOf(err) == errdefs.Internal {
+		return nil, errUnreadable.Wrap(err)
+	}
 	return resp, err
 }
 

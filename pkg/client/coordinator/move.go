@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	maxMovers = 16 // batches that are copied at a time; a Receive with a further one waits
+	maxMovers = 16 // batches that are copied at a time; a Receive with a further one waits moverWait
+	moverWait = time.Second
 	maxPuts   = 32 // at a time, of one batch
 
 	propertyRetryTopic = "RETRY_TOPIC"
@@ -61,6 +62,8 @@ func (c *Client) moveLater(ctx context.Context, all []Delivery, retry bool) {
 	}
 	select {
 	case c.movers <- struct{}{}:
+	case <-time.After(moverWait): // their leases run out
+		return
 	case <-ctx.Done():
 		return
 	}
@@ -97,9 +100,15 @@ func (c *Client) moveAll(ctx context.Context, all []Delivery, retry bool) (err e
 
 // move puts the copy of a message, and then finishes the message.
 func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) error {
-	req := &storagev1.PutRequest{Message: copyOf(d, to.GetTopic(), retry), Acks: new(to.GetAcks())}
+	req := &storagev1.PutRequest{Message: copyOf(d, to.GetTopic()), Acks: new(to.GetAcks())}
+	addOrigin(req.GetMessage().GetProperties(), d, retry)
 	err := c.persist(ctx, to.GetEpoch(), func(n *nodes.Node) error {
 		resp, err := n.Msg.Put(ctx, req)
+		if errdefs.ClassOf(nodes.Explain(err, n.Addr)) == errdefs.InvalidArgument ||
+			resp.GetResult().GetStatus() == client.StatusMessageIllegal {
+			req.Message = copyOf(d, to.GetTopic()) // its properties leave no room for more
+			resp, err = n.Msg.Put(ctx, req)
+		}
 		if r := resp.GetResult(); err == nil && r.GetStatus() != client.StatusOK {
 			return ErrCopyNotConfirmed.With("status", client.StatusName(r.GetStatus())).With("reason", r.GetReason())
 		}
@@ -123,7 +132,7 @@ func (c *Client) persist(ctx context.Context, epoch int64, f func(*nodes.Node) e
 
 // copyOf returns a message for the dead letter or retry topic, without what would make the storage hold it back or
 // put it into other queues.
-func copyOf(d Delivery, topic string, retry bool) *client.Message {
+func copyOf(d Delivery, topic string) *client.Message {
 	m, props := d.GetMessage(), map[string]string{}
 	for name, value := range m.GetProperties() {
 		switch prefix, _, found := strings.Cut(name, "_"); {
@@ -133,15 +142,20 @@ func copyOf(d Delivery, topic string, retry bool) *client.Message {
 			props[name] = value
 		}
 	}
+	return &client.Message{
+		Topic: topic, QueueId: new(int32(0)), Body: m.GetBody(), Properties: props, Flag: m.GetFlag(),
+		SysFlag: m.GetSysFlag() & compressionFlags, BornTimestamp: m.GetBornTimestamp(), BornHost: d.GetBornHost(),
+		ReconsumeTimes: d.Attempt,
+	}
+}
+
+// addOrigin notes where a copy is from.
+func addOrigin(props map[string]string, d Delivery, retry bool) {
+	m := d.GetMessage()
 	id := cmp.Or(props["UNIQ_KEY"], d.GetOffsetMessageId())
 	props["ORIGIN_MESSAGE_ID"] = cmp.Or(props["ORIGIN_MESSAGE_ID"], id)
 	props[propertyRetryTopic] = m.GetTopic()
 	if !retry {
 		props["DLQ_ORIGIN_TOPIC"], props["DLQ_ORIGIN_MESSAGE_ID"] = m.GetTopic(), id
-	}
-	return &client.Message{
-		Topic: topic, QueueId: new(int32(0)), Body: m.GetBody(), Properties: props, Flag: m.GetFlag(),
-		SysFlag: m.GetSysFlag() & compressionFlags, BornTimestamp: m.GetBornTimestamp(), BornHost: d.GetBornHost(),
-		ReconsumeTimes: d.Attempt,
 	}
 }

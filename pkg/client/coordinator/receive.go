@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -19,6 +20,8 @@ const (
 	answerTime = 300 * time.Millisecond
 	// leastEffort is how long a call with a shorter wait goes on over outages and messages that do not match.
 	leastEffort = time.Second
+	// staleAfter is shortly before a lease that was not reported as sent ends.
+	staleAfter = 8 * time.Second
 )
 
 // Request says what to receive. Group and Topic are required.
@@ -75,17 +78,36 @@ type Batch struct {
 // The others are given back. It does not wait, and only the first call counts. Without it, the messages are handed out
 // again after 10 s at most.
 func (b *Batch) Done(n int) {
-	if b.c == nil {
-		return
+	if b.c != nil {
+		b.c.post(b.reports(n))
+		b.c = nil
 	}
+}
+
+func (b *Batch) reports(n int) []*report {
 	all := make([]*report, len(b.Messages))
 	for i, m := range b.Messages {
 		if all[i] = (&report{Handle: m.Handle, Outcome: sent}); i >= n {
 			all[i].Outcome = returned
 		}
 	}
-	b.c.post(all)
-	b.c = nil
+	return all
+}
+
+// Confirm is Done that waits until the attempts are counted, for a caller that a message may crash. The batch then has
+// those of its first n messages that no other member is known to hold.
+func (b *Batch) Confirm(ctx context.Context, n int) {
+	var errs []error
+	if b.c != nil && len(b.Messages) > 0 {
+		errs = b.c.settle(ctx, b.reports(n)...)
+	}
+	held := b.Messages[:0]
+	for i, m := range b.Messages {
+		if i < n && (errs == nil || !errors.Is(errs[i], ErrInvalidHandle)) {
+			held = append(held, m)
+		}
+	}
+	b.Messages, b.c = held, nil
 }
 
 // Receive returns the next messages for a member, or an empty batch when the wait is over. The caller calls Done on it.
@@ -100,13 +122,17 @@ func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
 	waitEnd, effortEnd := now.Add(min(r.Wait, left)), now.Add(min(max(r.Wait, leastEffort), left))
 	r.MaxMessages = cmp.Or(r.MaxMessages, defaultBatch)
 	for pause := (backoff.Backoff{Min: 20 * time.Millisecond, Max: answerTime / 2}); ; {
-		lease, err := c.lease(ctx, &r, waitEnd, effortEnd)
+		lease, asked, err := c.lease(ctx, &r, waitEnd, effortEnd)
 		if err != nil {
 			return nil, err
 		}
 		f := fetch{c: c, req: &r, lease: lease}
 		err = f.all(ctx)
 		b := &Batch{Messages: f.out, Ordered: lease.GetOrdered(), MaxAttempts: lease.GetMaxAttempts(), c: c}
+		if b.Ordered && time.Since(asked)-lease.GetWaited().AsDuration() > staleAfter {
+			b.Done(0) // another member may be past these messages
+			b.Messages = nil
+		}
 		over := !time.Now().Before(effortEnd)
 		switch {
 		case ctx.Err() != nil:
@@ -123,13 +149,14 @@ func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
 
 func (c *Client) lease(
 	ctx context.Context, r *Request, waitEnd, effortEnd time.Time,
-) (resp *configsyncv1.LeaseResponse, err error) {
+) (resp *configsyncv1.LeaseResponse, asked time.Time, err error) {
 	err = c.leaders.do(ctx, effortEnd, func(n *node) error {
 		ln, err := c.leaders.acquire(n)
 		if err != nil {
 			return err
 		}
 		defer c.leaders.release(ln)
+		asked = time.Now()
 		stream, err := ln.Lease(ctx, &configsyncv1.LeaseRequest{
 			Group: r.Group, Topic: r.Topic, QueueId: r.QueueID, ClientId: r.ClientID, AttemptId: r.AttemptID,
 			MaxMessages: r.MaxMessages, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
@@ -145,7 +172,7 @@ func (c *Client) lease(
 		return err
 	})
 	if err != nil && c.life.Err() != nil {
-		return nil, nodes.ErrClosed
+		return nil, asked, nodes.ErrClosed
 	}
-	return resp, err
+	return resp, asked, err
 }

@@ -150,6 +150,9 @@ func (c *Client) sendRounds() {
 		q.mu.Unlock()
 		r.err = c.send(c.life, r)
 		close(r.done)
+		if r.err != nil && slices.ContainsFunc(r.reports, func(x *report) bool { return x.GetOutcome() <= returned }) {
+			c.failed(r.err) // no call returns it
+		}
 	}
 }
 

@@ -462,8 +462,10 @@ type LeaseResponse struct {
 	// Seals the receipt handles of this epoch (pkg/receipt).
 	Key uint64 `protobuf:"fixed64,4,opt,name=key,proto3" json:"key,omitempty"`
 	// As they hold for this request; max_attempts 0: no limit.
-	MaxAttempts   int32 `protobuf:"varint,5,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	Ordered       bool  `protobuf:"varint,6,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	MaxAttempts int32 `protobuf:"varint,5,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	Ordered     bool  `protobuf:"varint,6,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	// Time from the arrival of the request to the start of the lease.
+	Waited        *durationpb.Duration `protobuf:"bytes,7,opt,name=waited,proto3" json:"waited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -538,6 +540,13 @@ func (x *LeaseResponse) GetOrdered() bool {
 		return x.Ordered
 	}
 	return false
+}
+
+func (x *LeaseResponse) GetWaited() *durationpb.Duration {
+	if x != nil {
+		return x.Waited
+	}
+	return nil
 }
 
 type SkipRequest struct {
@@ -1223,10 +1232,11 @@ func (x *DescribeGroupRequest) GetGroup() string {
 }
 
 type GroupMember struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClientId      string                 `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	Subscriptions []*Subscription        `protobuf:"bytes,3,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	ClientId string                 `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	Address  string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// The first 32.
+	Subscriptions []*Subscription `protobuf:"bytes,3,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	// Time since its last call.
 	Silence *durationpb.Duration `protobuf:"bytes,4,opt,name=silence,proto3" json:"silence,omitempty"`
 	// Messages that it holds.
@@ -1637,7 +1647,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\vreset_epoch\x18\a \x01(\rR\n" +
 	"resetEpoch\x12\x1a\n" +
 	"\bdelivery\x18\b \x01(\x06R\bdelivery\x12\x19\n" +
-	"\bscan_end\x18\t \x01(\x03R\ascanEnd\"\xca\x01\n" +
+	"\bscan_end\x18\t \x01(\x03R\ascanEnd\"\xfd\x01\n" +
 	"\rLeaseResponse\x123\n" +
 	"\x04runs\x18\x01 \x03(\v2\x1f.tandem.configsync.v1.LeasedRunR\x04runs\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1645,7 +1655,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\x06R\x03key\x12!\n" +
 	"\fmax_attempts\x18\x05 \x01(\x05R\vmaxAttempts\x12\x18\n" +
-	"\aordered\x18\x06 \x01(\bR\aordered\"Q\n" +
+	"\aordered\x18\x06 \x01(\bR\aordered\x121\n" +
+	"\x06waited\x18\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\"Q\n" +
 	"\vSkipRequest\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12\x18\n" +
@@ -1792,37 +1803,38 @@ var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
 	0,  // 2: tandem.configsync.v1.LeaseRequest.start:type_name -> tandem.configsync.v1.StartPosition
 	1,  // 3: tandem.configsync.v1.LeasedRun.action:type_name -> tandem.configsync.v1.LeaseAction
 	4,  // 4: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
-	2,  // 5: tandem.configsync.v1.Settlement.outcome:type_name -> tandem.configsync.v1.Outcome
-	25, // 6: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
-	8,  // 7: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
-	24, // 8: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
-	0,  // 9: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
-	13, // 10: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	13, // 11: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	25, // 12: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
-	19, // 13: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
-	20, // 14: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
-	3,  // 15: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
-	6,  // 16: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
-	9,  // 17: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
-	11, // 18: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
-	14, // 19: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
-	16, // 20: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
-	18, // 21: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	22, // 22: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	5,  // 23: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	7,  // 24: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	10, // 25: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	12, // 26: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	15, // 27: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	17, // 28: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	21, // 29: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	23, // 30: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	23, // [23:31] is the sub-list for method output_type
-	15, // [15:23] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	25, // 5: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
+	2,  // 6: tandem.configsync.v1.Settlement.outcome:type_name -> tandem.configsync.v1.Outcome
+	25, // 7: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
+	8,  // 8: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
+	24, // 9: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
+	0,  // 10: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
+	13, // 11: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	13, // 12: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	25, // 13: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
+	19, // 14: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
+	20, // 15: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
+	3,  // 16: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
+	6,  // 17: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
+	9,  // 18: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
+	11, // 19: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
+	14, // 20: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
+	16, // 21: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
+	18, // 22: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
+	22, // 23: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
+	5,  // 24: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	7,  // 25: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	10, // 26: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	12, // 27: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	15, // 28: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	17, // 29: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	21, // 30: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	23, // 31: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	24, // [24:32] is the sub-list for method output_type
+	16, // [16:24] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_coordinator_service_proto_init() }

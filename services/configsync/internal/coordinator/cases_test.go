@@ -149,7 +149,9 @@ func TestOrderedQueuesWaitAfterAChangeOfMaster(t *testing.T) {
 		r.ack(r.expect(req, 0)...)
 		snapshot := r.snapshot()
 		unknown := r.expect(req, 1)
+		r.slow = 2 * time.Second
 		r.restart(snapshot, 3)
+		pass(r.slow)
 		r.expectAfter(3*time.Second, req, 1)
 		r.check(!r.ack(unknown...), "the ack of an earlier delivery unlocks the queue")
 	})
@@ -223,6 +225,8 @@ func TestWhereANewGroupStarts(t *testing.T) {
 		r.expect(&request{Group: "young"}, 0, 1)
 		r.setGroup(func(g *entry.GroupConfig) { g.Attributes = map[string]string{"consume.from": "latest"} })
 		r.heartbeat("a", &configsyncv1.Subscription{Topic: "missing"}, &configsyncv1.Subscription{Topic: "T"})
+		r.put("missing", 0, 1)
+		r.expect(&request{Topic: "missing"}, 0)
 		r.log.Readable += recentBytes
 		r.expect(&request{Group: "old"})
 		r.retain(1)

@@ -16,6 +16,7 @@ import (
 const (
 	maxBatch       = 1024
 	maxSettlements = 4096
+	maxKept        = 32  // subscriptions that are shown of a member, and topics that a group awaits
 	maxID          = 255 // bytes
 	maxShown       = 256 // bytes
 	maxInvisible   = 7 * 24 * time.Hour

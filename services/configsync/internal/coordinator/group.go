@@ -23,6 +23,7 @@ type group struct {
 	s        *session
 	name     string
 	starting chan struct{} // capacity 1: who has put a token in fixes a start
+	awaited  []string      // the last topics that it asked for before they existed; starting guards it
 
 	mu         sync.Mutex // guards the following, with all members and subscriptions
 	members    map[string]*member
@@ -134,7 +135,7 @@ func (c *Coordinator) Committed(name string) {
 	now := s.now()
 	was := g.isMixed(now)
 	if g.plainUntil = now + memberTimeout; !was && g.isMixed(now) {
-		c.o.Log.Warn("a group has sharing members and consumers that commit offsets; both get the same messages",
+		c.o.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
 			slog.String("group", name))
 	}
 }

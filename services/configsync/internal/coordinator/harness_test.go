@@ -55,6 +55,7 @@ type rig struct {
 	tables *registry.Registry
 	logged servicetest.Record
 	stop   func()
+	slow   time.Duration // how long Below takes
 	over   chan struct{}
 
 	mu        sync.Mutex
@@ -62,7 +63,9 @@ type rig struct {
 	log       storage.Log
 	positions map[place][]int64
 	begins    map[place]int64
-	watcher   func(storage.Ends, bool)
+
+	watching sync.Mutex
+	watcher  func(storage.Ends, bool)
 }
 
 func simulate(t *testing.T, f func(*rig)) {
@@ -114,6 +117,7 @@ func (r *rig) start() {
 // restart starts from a snapshot, after new epochs that begin at these offsets of the log.
 func (r *rig) restart(snapshot []byte, starts ...int64) {
 	r.stop()
+	r.must(r.tables.Flush(r.t.Context())) // no commit stays gathered over a restart
 	r.must(durable.WriteFile(r.fs, "/inflight", snapshot))
 	for _, start := range starts {
 		r.newEpoch(start)
@@ -179,13 +183,20 @@ func (r *rig) List(_ context.Context, _ string, below int64) (storage.Ends, erro
 }
 
 func (r *rig) Below(_ context.Context, offset int64) (storage.Ends, bool, error) {
+	if r.slow > 0 {
+		<-time.After(r.slow)
+	}
 	return r.ends(offset), true, nil
 }
 
 func (r *rig) Watch(ctx context.Context, changed func(storage.Ends, bool)) error {
+	r.watching.Lock()
 	r.watcher = changed
 	changed(r.ends(math.MaxInt64), false)
+	r.watching.Unlock()
 	<-ctx.Done()
+	r.watching.Lock()
+	defer r.watching.Unlock()
 	r.watcher = nil
 	return ctx.Err()
 }
@@ -198,6 +209,8 @@ func (r *rig) put(topic string, id int32, n int) {
 		r.log.Readable++
 	}
 	r.mu.Unlock()
+	r.watching.Lock()
+	defer r.watching.Unlock()
 	if r.watcher != nil {
 		r.watcher(storage.Ends{topic: {id: {Min: r.begins[at], Max: int64(len(r.positions[at]))}}}, false)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -30,6 +31,7 @@ type waiter struct {
 	member *member // may be nil
 	lease  *inflight.Lease
 	runs   []*configsyncv1.LeasedRun
+	got    time.Time     // the runs
 	place  *list.Element // nil: it does not wait
 	woken  chan struct{}
 }
@@ -59,7 +61,7 @@ func (c *Coordinator) Lease(
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
 		err = stream.Send(&configsyncv1.LeaseResponse{
 			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].key,
-			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered,
+			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
 		})
 	}
 	if err != nil {
@@ -84,7 +86,9 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 	sub.noteFilter(now, req.GetFilter())
 	if attempt := w.lease.Attempt; attempt != 0 {
 		// An earlier copy of the request must not get what this one waits for.
-		sub.wakeAll(func(other *waiter) bool { return other.lease.Attempt == attempt })
+		if other := sub.attempts[attempt]; other != nil {
+			other.wake()
+		}
 		for _, q := range sub.queues {
 			if w.reads(q) {
 				w.add(q, q.Repeat(now, attempt))
@@ -99,6 +103,9 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 	}
 	if w.woken, w.place = make(chan struct{}), sub.waiters.PushBack(w); w.member != nil {
 		w.member.waits++
+	}
+	if w.lease.Attempt != 0 {
+		sub.attempts[w.lease.Attempt] = w
 	}
 	return w, nil
 }
@@ -172,7 +179,7 @@ func (w *waiter) take(now int64) bool {
 
 func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
 	for _, r := range runs {
-		count += int(r.Count)
+		count, w.got = count+int(r.Count), time.Now()
 		w.sub.g.s.dirty.Store(true)
 		w.sub.g.s.leased(r)
 		w.runs = append(w.runs, &configsyncv1.LeasedRun{
@@ -212,6 +219,7 @@ func (w *waiter) wake() {
 		w.member.waits--
 		w.member.Seen = max(w.member.Seen, sub.g.s.now()-memberTimeout/2) // it stays until its next call
 	}
+	delete(sub.attempts, w.lease.Attempt)
 	sub.g.s.waiting.Add(-1)
 	close(w.woken)
 }

@@ -62,7 +62,7 @@ func (s *session) join(req *configsyncv1.HeartbeatRequest, subscriptions []*conf
 		return err
 	}
 	if m.address = cmp.Or(shown(req.GetAddress()), m.address); len(subscriptions) > 0 {
-		m.subscriptions = subscriptions
+		m.subscriptions = slices.Clone(subscriptions[:min(len(subscriptions), maxKept)])
 	}
 	return nil
 }

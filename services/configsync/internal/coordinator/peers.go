@@ -136,7 +136,7 @@ func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch ui
 		}
 	}
 	at := table.Commit{Topic: r.Topic, Group: r.Group, Queue: r.Queue, Epoch: resetEpoch}
-	missing := c.awaitPeers(ctx, resetWait, at)
+	missing := c.awaitPeers(ctx, resetWait, at, grpc.WaitForReady(true))
 	if len(missing) > 0 {
 		c.o.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",
 			slog.String("group", r.Group), slog.String("topic", r.Topic), slog.Any("peers", missing))
@@ -146,7 +146,9 @@ func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch ui
 
 // awaitPeers returns the peers that show no offset of a queue with its reset epoch in time. Slaves show only what they
 // have saved.
-func (c *Coordinator) awaitPeers(ctx context.Context, wait time.Duration, at table.Commit) []string {
+func (c *Coordinator) awaitPeers(
+	ctx context.Context, wait time.Duration, at table.Commit, o ...grpc.CallOption,
+) []string {
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/2)
 	}
@@ -159,7 +161,7 @@ func (c *Coordinator) awaitPeers(ctx context.Context, wait time.Duration, at tab
 		all.Go(func() {
 			for conn, err := c.o.Dial(addr); err == nil && sleep.For(ctx, askAgain); {
 				var resp *configsyncv1.QueryResponse
-				resp, err = configsyncv1.NewOffsetServiceClient(conn).Query(ctx, req)
+				resp, err = configsyncv1.NewOffsetServiceClient(conn).Query(ctx, req, o...)
 				if got := resp.GetOffsets(); len(got) > 0 && got[0].GetResetEpoch() >= at.Epoch {
 					missing[i] = ""
 					return

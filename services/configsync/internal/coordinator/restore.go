@@ -33,13 +33,14 @@ func (s *session) restore(ctx context.Context) error {
 	if _, listed := s.issuers[from.epoch()]; !listed { // the log has nothing of that epoch
 		s.issuers[from.epoch()] = issuer{s.keyOf(from.lineage.Last()), shared}
 	}
-	all, err := decode(from.data, s.now(), time.Now().UnixMilli())
+	all, err := decode(from.data, 1, time.Now().UnixMilli())
 	if err != nil {
 		s.file.unreadable(err)
 	}
 	if err := s.truncate(ctx, all, shared); err != nil {
 		return err
 	}
+	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
 	for _, x := range all[:min(len(all), maxCount)] {
 		g, err := s.use(x.group)
 		if err == nil {

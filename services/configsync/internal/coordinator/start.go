@@ -2,7 +2,9 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"maps"
+	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -61,7 +63,14 @@ func (g *group) fixStart(ctx context.Context, topic string, start configsyncv1.S
 			return s.commit(ctx, nil, true) // subscriptions see only saved offsets
 		}
 	}
+	awaited := slices.Contains(g.awaited, topic)
+	if awaited { // the group was there before every message
+		start = earliest
+	}
 	starts, err := s.starts(ctx, topic, g.startPosition(start))
+	if errors.Is(err, errNoTopic) && !awaited {
+		g.awaited = append(g.awaited[max(0, len(g.awaited)-maxKept+1):], topic)
+	}
 	if err != nil {
 		return err
 	}

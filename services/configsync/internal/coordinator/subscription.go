@@ -32,8 +32,9 @@ type subscription struct {
 	filtered   bool  // filter is set
 	quietUntil int64 // no other filter is logged before
 
-	waiters list.List // of *waiter, the oldest first
-	timer   *time.Timer
+	waiters  list.List          // of *waiter, the oldest first
+	attempts map[uint64]*waiter // those with an attempt id
+	timer    *time.Timer
 
 	tables     [3]*table.Table // that the following are from
 	config     *entry.GroupConfig
@@ -58,7 +59,7 @@ func (g *group) subscribe(topic string, queues []*queue) (*subscription, error) 
 	if err := s.subscribed.take("subscriptions"); err != nil {
 		return nil, err
 	}
-	sub := &subscription{g: g, queues: queues, used: s.now()}
+	sub := &subscription{g: g, queues: queues, used: s.now(), attempts: map[uint64]*waiter{}}
 	g.topics[topic] = sub
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -35,8 +35,11 @@ func (q *Queue) advance(e *entry, to phase, until int64) {
 
 // Sent counts the attempt and begins the invisible time.
 func (q *Queue) Sent(now, offset int64, delivery uint64) Result {
-	e, _ := q.current(offset, delivery)
-	if e == nil || e.phase >= moving {
+	e, result := q.current(offset, delivery)
+	if e == nil {
+		return result
+	}
+	if e.phase >= moving {
 		return Unchanged
 	}
 	q.advance(e, sent, now+e.lease.Invisible)
