@@ -289,9 +289,12 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 		question := fmt.Sprintf("Set the offsets of %s in %s so?", f.group, f.topic)
 		return a.previewed(f.dryRun, f.yes, question, func(w io.Writer, dry bool) error {
 			req.DryRun = dry
-			offsets, err := c.Offsets().Reset(cmd.Context(), req)
+			offsets, lacking, err := c.Offsets().ResetWithPeers(cmd.Context(), req)
 			if err != nil {
 				return wrapUsage(err)
+			}
+			for _, peer := range lacking {
+				cmd.PrintErrf("%s lacks this reset: reset again if it becomes master before it has caught up\n", peer)
 			}
 			return a.showReset(w, offsets)
 		})

@@ -64,12 +64,19 @@ func (o *Offsets) MayConsume(ctx context.Context, group string) (bool, error) {
 
 // Reset sets offsets, backwards too, or only says what it would set (DryRun). It is not repeated once it has left.
 func (o *Offsets) Reset(ctx context.Context, req *ResetRequest) ([]*ResetOffset, error) {
+	offsets, _, err := o.ResetWithPeers(ctx, req)
+	return offsets, err
+}
+
+// ResetWithPeers is Reset, and also returns the nodes that lack the reset of a sharing group: it is lost if one of them
+// becomes master before it has caught up.
+func (o *Offsets) ResetWithPeers(ctx context.Context, req *ResetRequest) ([]*ResetOffset, []string, error) {
 	service := o.once
 	if req.GetDryRun() {
 		service = o.again
 	}
 	resp, err := service.Reset(ctx, req)
-	return resp.GetOffsets(), err
+	return resp.GetOffsets(), resp.GetUnconfirmedPeers(), err
 }
 
 // Lag calls f with where a group, or all for "", stands in each queue of the topics that begin with a prefix.
