@@ -231,7 +231,13 @@ func (h *handed) tandemStops(ctx context.Context) error {
 }
 
 func (h *handed) tandemLeaves(ctx context.Context) error {
-	return h.leave(ctx, h.ofTandem(), func() error { return errors.Join(h.tandem.Kill(), h.config.Kill()) })
+	return h.leave(ctx, h.ofTandem(), func() (err error) {
+		// 4.9 adds missing queue units before it knows its levels, and so delivers their messages at once.
+		if h.q.Version < "5" {
+			_, err = h.tandem.admin.FlushNow(ctx)
+		}
+		return errors.Join(err, h.tandem.Kill(), h.config.Kill())
+	})
 }
 
 // leave has a holder finish some messages, and kills it while others wait.
