@@ -82,6 +82,7 @@ const (
 	javaRocket1, javaRocket64  = "Java to RocketMQ, 1", "Java to RocketMQ, 64"
 	javaStub1, javaStub64      = "Java to a stub, 1", "Java to a stub, 64"
 	go1, go64                  = "load generator, 1", "load generator, 64"
+	goStub64                   = "generator to a stub, 64"
 	goRocket1, goRocket64      = "generator to RocketMQ, 1", "generator to RocketMQ, 64"
 	allServices, allOfRocketMQ = "all services", "all of RocketMQ"
 )
@@ -159,6 +160,7 @@ func proxyProbes() []probe {
 		{go1, sendBy(byGo, toTandem, 1), besideProxy},
 		{goRocket1, sendBy(byGo, toRocketMQ, 1), besideProxy},
 		{go64, sendBy(byGo, toTandem, 64), besideProxy},
+		{goStub64, sendBy(byGo, toStub, 64), besideProxy},
 		{goRocket64, sendBy(byGo, toRocketMQ, 64), besideProxy},
 		{allServices, footprint(toTandem), besideProxy},
 		{allOfRocketMQ, footprint(toRocketMQ), besideProxy},

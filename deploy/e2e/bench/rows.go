@@ -90,6 +90,7 @@ func proxyRows() []row {
 		compare(proxyID, java64, javaRocket64, p50, 0.8),
 		compare(proxyID, go1, goRocket1, perSecond, 0),
 		compare(proxyID, go64, goRocket64, perSecond, 3),
+		compare(proxyID, goStub64, goRocket64, perSecond, 0), // the most that a server on gRPC for Go can reach
 		compare(proxyID, allServices, allOfRocketMQ, memoryMiB, 0.2),
 		compare(proxyID, allServices, allOfRocketMQ, firstMessage, 0.1),
 	}
