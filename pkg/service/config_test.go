@@ -148,7 +148,7 @@ func TestConfigErrors(t *testing.T) {
 			"all at once", "x1: 1\nbatchSize: 3 apples\nha: {timeout: 5}", nil, nil,
 			"conf/storage.yaml:1: x1: unknown key; -print-config shows the keys|" +
 				`conf/storage.yaml:2: batchSize: "3 apples" is no size: write bytes or a unit, such as 512, 32KiB, 4MiB, 1GiB|` +
-				`conf/storage.yaml:3: ha.timeout: "5" is no duration: write a number and a unit, such as 500ms, 5s, 1h30m`,
+				`conf/storage.yaml:3: ha.timeout: "5" is no duration: write a number with ms, s, m or h, such as 500ms, 5s, 1h30m`,
 		},
 		{
 			"too large", "ha:\n  listenPort: 70000", nil, nil,

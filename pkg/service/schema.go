@@ -104,7 +104,7 @@ func setScalar(v reflect.Value, text string) error {
 	if v.Type() == durationType {
 		d, err := time.ParseDuration(text)
 		if err != nil {
-			return fmt.Errorf("%q is no duration: write a number and a unit, such as 500ms, 5s, 1h30m", text)
+			return fmt.Errorf("%q is no duration: write a number with ms, s, m or h, such as 500ms, 5s, 1h30m", text)
 		}
 		v.SetInt(int64(d))
 		return nil

@@ -95,6 +95,8 @@ var rocketMQ = map[string]string{ //nolint:gochecknoglobals // a table
 	"storePathDLedgerCommitLog":   noDLedger,
 	"enableDLegerCommitLog":       noDLedger,
 	"storeType":                   "leave it out where it is default; the folder of a broker with defaultRocksDB is refused, `storage check` says what to do",
+	"timerWheelEnable":            "leave it out: timed messages are always delivered",
+	"recallMessageEnable":         "leave it out: timed messages can always be recalled",
 	"enableMultiDispatch":         "leave it out: enableLmq is enough",
 	"enableControllerMode":        "leave it out: the storages of a group need no controller, see ha.peers",
 	"namesrvAddr":                 "leave it out: a storage registers with no name server; the config sync service does, see its remoting.nameServers",

@@ -93,7 +93,7 @@ func configAdvice(e *errdefs.Error) []string {
 	case e.Class == errdefs.AlreadyExists:
 		return []string{"change it with `update`"}
 	case e.Class == errdefs.NotFound:
-		return []string{"`list` shows what there is"}
+		return []string{"`list` shows what there is, and `create` adds an entry"}
 	case e.Class == errdefs.DeadlineExceeded || errors.Is(e, context.DeadlineExceeded):
 		return []string{"give it more time with --timeout; `tandemctl config status` shows what the nodes are busy with"}
 	}

@@ -226,9 +226,9 @@ func (p page) losses(addr string, s *client.NodeStatus) {
 		p.reason("a broker left "+plural(int(n), "message")+" handed out by pop and not acknowledged",
 			"only RocketMQ delivers them again, when it has the folder back")
 	}
-	if free := s.GetDiskFree(); free > 0 && free < s.GetFileSize() {
+	if s.GetDiskFree() < s.GetFileSize() {
 		p.reason(fmt.Sprintf("the disk has no room for another log file (%s): puts answer DISK_FULL once the last one is full", sizeText(s.GetFileSize())),
-			"free some space on it, or enlarge it")
+			"free some space on it, or enlarge it; an empty log can take a lower mappedFileSizeCommitLog")
 	}
 	if !s.GetWhole() && s.GetWatermarks().GetWrittenOffset() > 0 {
 		p.reason("the log may lack what it once had: the machine went down, files were damaged, or it is new",

@@ -56,7 +56,7 @@ func TestStatusTable(t *testing.T) {
 	master := &client.NodeStatus{
 		Cluster: "c", BrokerName: "broker-a", Role: storagev1.Role_ROLE_SYNC_MASTER, Open: true, Version: "1.2.3",
 		Watermarks: &storagev1.Watermarks{FirstOffset: 0, WrittenOffset: 5000, FlushedOffset: 4000, ReadableOffset: 4500, DispatchedOffset: 4500, AckedOffset: 4500},
-		Epochs:     []*storagev1.Epoch{{Epoch: 1}, {Epoch: 2, StartOffset: 300}}, RequiredAcks: 1, InSyncSlaves: 1, DiskFree: 3 << 30, Whole: true,
+		Epochs:     []*storagev1.Epoch{{Epoch: 1}, {Epoch: 2, StartOffset: 300}}, RequiredAcks: 1, InSyncSlaves: 1, Whole: true,
 		StartedAt: timestamppb.New(now.Add(-90 * time.Minute)),
 		Slaves: []*storagev1.SlaveStatus{
 			{NodeId: 1, Address: "10.0.0.2:5000", State: storagev1.LinkState_LINK_STATE_IN_SYNC, InSync: true, AckedOffset: 5000, LastReport: timestamppb.New(now.Add(-1500 * time.Millisecond))},
@@ -88,7 +88,7 @@ func TestStatusTable(t *testing.T) {
 	}
 	want := `10.0.0.1:10911  broker-a/0  SYNC_MASTER, writable  (cluster c, tandem 1.2.3, up 1h30m)
   FIRST  WRITTEN  FLUSHED  READABLE  DISPATCHED  ACKED  EPOCH  DISK FREE  FAILOVER
-  0      5000     4000     4500      4500        4500   2@300  3.0 GiB    off
+  0      5000     4000     4500      4500        4500   2@300  0 B        off
   SLAVE     ADDRESS        STATE    IN SYNC  ACKED  LAG      LAG TIME  LAST REPORT
   1         10.0.0.2:5000  in sync  yes      5000   0 B      0s        1.5s ago
   RocketMQ  10.0.0.3:5000  stalled  no       100    4.8 KiB  40s       never
@@ -99,7 +99,7 @@ func TestStatusTable(t *testing.T) {
     -> ` + "`tandemctl repair 10.0.0.1:10911 --from PEER` takes the bytes of another node;\n       `tandemctl scrub 10.0.0.1:10911` looks for more" + `
   ! the disk has no room for another log file (4.0 GiB): puts answer DISK_FULL once the last one is
     full
-    -> free some space on it, or enlarge it
+    -> free some space on it, or enlarge it; an empty log can take a lower mappedFileSizeCommitLog
   ! truncated from this log and kept: 10 to 20, by epoch 1, 10 B under rollback/
     -> ` + "`tandemctl rollback list --addr 10.0.0.1:10911` lists what is kept;\n       `tandemctl rollback --help` says more" + `
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -31,7 +32,8 @@ type Coordinator interface {
 type SharedOptions struct {
 	Group string
 	Topic string
-	// Filter is a tag expression: empty or `*` for all, else tags joined by `||`.
+	// Filter is a tag expression: empty or `*` for all, else tags joined by `||`. Messages that do not pass it are
+	// finished for the group.
 	Filter string
 	// From is where a group without offsets begins: First or Last.
 	From From
@@ -83,6 +85,8 @@ type Shared struct {
 // NewShared makes a member.
 func NewShared(co Coordinator, o SharedOptions) (*Shared, error) {
 	switch {
+	case strings.Contains(strings.ReplaceAll(o.Filter, "||", ""), "|"): // would finish all messages unseen
+		return nil, errdefs.Invalid("filter", "%q has a single |", o.Filter).WithRemedy("join tags by ||")
 	case o.Group == "":
 		return nil, errdefs.Invalid("group", "is empty")
 	case o.Topic == "":

@@ -133,6 +133,7 @@ func TestBadSharedOptions(t *testing.T) {
 	each := func(context.Context, *consumer.Message) error { return nil }
 	for field, o := range map[string]consumer.SharedOptions{
 		"group":       {},
+		"filter":      {Filter: "a|b"},
 		"topic":       {Group: "g"},
 		"each":        {Group: "g", Topic: "t"},
 		"from":        {Group: "g", Topic: "t", Each: each, From: consumer.AtTime},
