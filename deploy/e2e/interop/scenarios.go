@@ -27,6 +27,7 @@ func scenarios() []scenario {
 		{"controlled", "5.3.3", controlled, "brokers in controller mode, as master and as slave of Tandem, are refused and never count as a copy"},
 		{"shapes", "5.3.3", shapes, "Tandem has brokers' folders of other shapes for a while, then a broker shows all that is in them"},
 		{"waiting", "5.5.0 5.3.3 4.9.7", takeOver, "a broker and Tandem are killed in turn, and each delivers what waited"},
+		{"stopped", "5.3.3 5.5.0 4.9.7", giveBack, "the same after a stop of Tandem, without a repeat"},
 		{"behind", "5.1.4 5.3.3 5.5.0", behind, "a Tandem slave is stopped under load, and a broker shows all messages of its log"},
 		{"tables", "5.3.3 4.9.7", startedOn, "a broker starts on tables that Tandem wrote, and Tandem on what it left"},
 		{"dledger", dledgerVersion, turns, "DLedger and Tandem write the folders of a ledger in turn, and each reads what the other wrote"},

@@ -67,6 +67,7 @@ type handed struct {
 	*judge
 	store    string
 	timers   bool
+	stops    bool             // Tandem is stopped, not killed: then the broker repeats nothing
 	earliest map[string]int64 // of each message that must come
 	left     []string         // keys of those that waited at the last kill
 	killed   int64
@@ -77,10 +78,18 @@ type handed struct {
 	config *configNode
 }
 
-func takeOver(ctx context.Context, s *stage, version string) (_ string, err error) {
+func takeOver(ctx context.Context, s *stage, version string) (string, error) {
+	return handOver(ctx, s, version, false)
+}
+
+func giveBack(ctx context.Context, s *stage, version string) (string, error) {
+	return handOver(ctx, s, version, true)
+}
+
+func handOver(ctx context.Context, s *stage, version string, stops bool) (_ string, err error) {
 	h := &handed{
 		judge: &judge{stage: s, q: s.q}, store: filepath.Join(s.dir, "store"), timers: version >= "5",
-		earliest: map[string]int64{},
+		earliest: map[string]int64{}, stops: stops,
 	}
 	if h.names, h.nameServer, err = s.nameServer(ctx, s.q); err != nil {
 		return "", err
@@ -133,9 +142,9 @@ func (h *handed) brokerDelivers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if h.excused = strings.HasPrefix(h.q.Version, "5.3."); h.excused {
+	if h.excused = !h.stops && strings.HasPrefix(h.q.Version, "5.3."); h.excused {
 		h.say("RocketMQ 5.3 has its own form of deletion marks and ignores Tandem's: recalls are not checked")
-	} else if h.excused = h.timers && time.Now().UnixMilli()-h.killed > waitingTime-6000; h.excused {
+	} else if h.excused = !h.stops && h.timers && time.Now().UnixMilli()-h.killed > waitingTime-6000; h.excused {
 		h.say("the broker started late, and RocketMQ ignores the recall of what is overdue: recalls are not checked")
 	}
 	return h.takesOver(ctx, broker)
@@ -232,6 +241,9 @@ func (h *handed) tandemStops(ctx context.Context) error {
 
 func (h *handed) tandemLeaves(ctx context.Context) error {
 	return h.leave(ctx, h.ofTandem(), func() (err error) {
+		if h.stops {
+			return errors.Join(h.tandem.Process.Stop(ctx), h.config.Process.Stop(ctx))
+		}
 		// 4.9 adds missing queue units before it knows its levels, and so delivers their messages at once.
 		if h.q.Version < "5" {
 			_, err = h.tandem.admin.FlushNow(ctx)
@@ -251,7 +263,7 @@ func (h *handed) leave(ctx context.Context, by holder, kill func() error) error 
 	h.left = nil
 	err := errors.Join(h.sendAll(ctx, by, unfinished), kill())
 	h.killed = time.Now().UnixMilli()
-	h.say("%s is killed while %d messages wait", by.name, len(h.left))
+	h.say("%s ends while %d messages wait", by.name, len(h.left))
 	return err
 }
 
@@ -317,14 +329,18 @@ func (h *handed) takesOver(ctx context.Context, by holder) error {
 			return fmt.Errorf("%s was delivered before the kill: this machine is too slow for the scenario", key)
 		}
 		for _, at := range times[1:] {
-			if at >= h.killed {
+			// RocketMQ commits twice when it checks more often than it writes op records.
+			if at >= h.killed && !strings.HasPrefix(key, "Tandem-open") {
 				repeated = append(repeated, key)
 			}
 		}
 	}
 	slices.Sort(repeated)
-	result := fmt.Sprintf("%s delivers all %d that waited at a kill -9, %d repeats", by.name, len(h.left), len(repeated))
+	result := fmt.Sprintf("%s delivers all %d that waited, %d repeats", by.name, len(h.left), len(repeated))
 	h.say("%s: %s %v", h.q.Version, result, repeated)
 	h.results = append(h.results, result)
+	if len(repeated) > 0 && (h.stops || by.name == "Tandem") {
+		return errors.New(result)
+	}
 	return nil
 }
