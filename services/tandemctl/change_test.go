@@ -172,6 +172,27 @@ PUT_OK               2000          5        5      0             0       three
 		`{"master":"ADDR","kept":4,"present":4,"put":0,"notOk":0,"refused":[],"dryRun":false}`+"\n", gap, master.Addr())
 }
 
+func TestRollbackReplayPutsWhatWaitsAndNoOutcome(t *testing.T) {
+	master, s := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{Slave: true})
+	s.SetMaster(false, master.Addr())
+	record := func(topic, key string, link int64, recalls string) *client.StoredMessage {
+		props := map[string]string{"UNIQ_KEY": key, "REAL_TOPIC": "t", "REAL_QID": "3", "TIMER_DELAY_SEC": "60"}
+		if recalls != "" {
+			props["TIMER_DEL_UNIQKEY"] = recalls
+		}
+		m := &client.Message{Topic: topic, QueueId: new(int32(3)), Body: []byte(key), Properties: props}
+		return &client.StoredMessage{PreparedTransactionOffset: link, Message: m}
+	}
+	const timer, link = "rmq_sys_wheel_timer", 1 << 62
+	s.Keep(&client.Rollback{ToOffset: 9, Name: "0-9-1", Whole: true}, nil, record("t", "delivered", link, ""),
+		record(timer, "waits", 0, ""), record(timer, "recalled", 0, ""), record(timer, "recalled", link, "recalled"))
+	r := ctl(t, "", "", "rollback", "replay", s.Addr(), "0-9-1", "--yes")
+	master.Elapse()
+	if got := master.Stored("t", 3); r.code != exitOK || len(got) != 1 || string(got[0].GetMessage().GetBody()) != "waits" {
+		t.Errorf("%v: %+v", got, r)
+	}
+}
+
 func TestRollbackReplayOfWhatIsRefused(t *testing.T) {
 	master, s := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{Slave: true})
 	s.SetMaster(false, master.Addr())

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // Properties of replayed messages.
@@ -106,8 +108,15 @@ func (r *replayer) survey(ctx context.Context, admin *client.Admin, name string)
 		if from < 0 {
 			from = m.GetOffset()
 		}
-		topics[m.GetMessage().GetTopic()] = true
 		key := m.GetMessage().GetProperties()[propUniqKey]
+		if m.GetMessage().GetProperties()["TIMER_DEL_UNIQKEY"] != "" && key != "" {
+			r.have[key] = true // it was recalled
+		}
+		if isOutcome(m) {
+			r.present++
+			return nil
+		}
+		topics[m.GetMessage().GetTopic()] = true
 		order = append(order, key)
 		keys[key] = true
 		return nil
@@ -198,11 +207,20 @@ func (r *replayer) confirm() error {
 		plural(r.kept, "message"), r.present, r.master, plural(r.missing, "message"))
 }
 
+// isOutcome reports whether a storage has made the record of a waiting message. The master makes its own.
+func isOutcome(m *client.StoredMessage) bool {
+	const commit = 0x8
+	msg := m.GetMessage()
+	return m.GetPreparedTransactionOffset() != 0 || msg.GetSysFlag()&commit != 0 ||
+		msg.GetTopic() == rocketmq.TopicTransactionOp ||
+		msg.GetProperties()["REAL_TOPIC"] == msg.GetTopic() && msg.GetProperties()["DELAY"] != ""
+}
+
 // put puts one message again, unless the master has it.
 func (r *replayer) put(ctx context.Context, m *client.StoredMessage) error {
 	old := m.GetMessage()
 	key := old.GetProperties()[propUniqKey]
-	if key != "" && r.have[key] {
+	if key != "" && r.have[key] || isOutcome(m) {
 		return nil
 	}
 	props := maps.Clone(old.GetProperties())
@@ -212,7 +230,11 @@ func (r *replayer) put(ctx context.Context, m *client.StoredMessage) error {
 	props[propOrigin] = fmt.Sprintf("%s@%d", r.origin, m.GetOffset())
 	again := &client.Message{ // tag and keys are properties
 		Topic: old.GetTopic(), QueueId: old.QueueId, Body: old.GetBody(), Properties: props, Flag: old.GetFlag(),
-		BornTimestamp: old.GetBornTimestamp(), SysFlag: old.GetSysFlag(),
+		BornTimestamp: old.GetBornTimestamp(), SysFlag: old.GetSysFlag(), ReconsumeTimes: m.GetReconsumeTimes(),
+	}
+	queue, err := strconv.ParseInt(props["REAL_QID"], 10, 32)
+	if err == nil && rocketmq.IsInternalTopic(again.GetTopic()) { // its properties make it wait again
+		again.Topic, again.QueueId = props["REAL_TOPIC"], new(int32(queue))
 	}
 	res, err := r.producer.Put(ctx, again)
 	switch class := errdefs.ClassOf(err); {
