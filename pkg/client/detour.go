@@ -25,6 +25,7 @@ const (
 type detour struct {
 	addr        string
 	from, until int64
+	end         int64 // of the queue at the master
 	ends        time.Time
 }
 
@@ -38,7 +39,7 @@ type queueKey struct {
 func (r *Reader) choose(hints []*storagev1.SlaveHint, from int64) (detour, bool) {
 	for _, h := range hints {
 		if slices.Contains(r.c.nodes.Addresses(), h.GetAddress()) && !r.avoids(h.GetAddress()) {
-			return detour{h.GetAddress(), from, h.GetUntilQueueOffset(), time.Now().Add(detourFor)}, true
+			return detour{h.GetAddress(), from, h.GetUntilQueueOffset(), 0, time.Now().Add(detourFor)}, true
 		}
 	}
 	return detour{}, false
@@ -58,6 +59,7 @@ func (r *Reader) remember(q queueKey, resp *GetResponse) {
 		if len(r.detours) >= maxDetours {
 			clear(r.detours) // the master repeats those that are in use
 		}
+		d.end = resp.GetMaxQueueOffset()
 		r.detours[q] = d
 	}
 }
@@ -87,6 +89,7 @@ func (r *Reader) fromSlave(ctx context.Context, d detour, req *GetRequest) *GetR
 	defer cancel()
 	resp, err := n.Msg.Get(call, req)
 	if err == nil && at >= resp.GetMinQueueOffset() && resp.GetNextQueueOffset() > at {
+		resp.MaxQueueOffset = max(resp.GetMaxQueueOffset(), d.end) // callers read until they are there
 		return resp
 	}
 	if ctx.Err() == nil {

@@ -81,6 +81,9 @@ func servers(t *testing.T, r *client.Reader, way string) string {
 	}
 	for resp := new(client.GetResponse); err == nil; {
 		resp, err = r.Get(ctx, &client.GetRequest{Topic: "t", QueueOffset: resp.GetNextQueueOffset()})
+		if err == nil && resp.GetMaxQueueOffset() != 160 {
+			t.Errorf("the queue ends at %d", resp.GetMaxQueueOffset())
+		}
 		for _, m := range resp.GetMessages() {
 			err = see(m)
 		}

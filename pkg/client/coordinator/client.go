@@ -161,9 +161,3 @@ func (c *Client) Leave(ctx context.Context, group, clientID string) error {
 func (c *Client) Describe(ctx context.Context, group string) (*Description, error) {
 	return call(ctx, c, service.DescribeGroup, &configsyncv1.DescribeGroupRequest{Group: group})
 }
-
-// BrokerOf returns the brokerName of the broker that made a handle, or ErrInvalidHandle.
-func BrokerOf(handle string) (string, error) {
-	r, err := receipt.Parse(handle)
-	return r.Broker, err
-}
