@@ -112,7 +112,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	set := instrument.New(o.Meter)
 	c.rerouted = set.Counter("proxy.sends.rerouted", "{call}", "Sends that a broker group failed and another one got")
-	set.Gauges("proxy.broker.up", "", "1 if the broker group has a writable master", func(see instrument.Observe) {
+	set.Gauges("proxy.broker.up", "{master}", "1 if the group has a writable master", func(see instrument.Observe) {
 		for _, b := range c.brokers {
 			see(instrument.OneIf(b.Up()), attribute.String("broker", b.Name))
 		}

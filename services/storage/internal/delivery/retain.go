@@ -12,12 +12,14 @@ import (
 // Move writes the records that wait before a log offset again at the log's end. It does nothing while all waiting
 // records take more than most bytes: they would only push each other out. What it cannot move stays where it is.
 func (s *Service) Move(ctx context.Context, before, most int64) error {
-	table := s.index.Table()
-	if floor, err := table.Floor(0); err != nil || floor >= before || table.Bytes() > most {
+	if floor, err := s.index.Table().Floor(0); err != nil || floor >= before {
 		return err
 	}
 	t, err := s.begin(ctx)
 	if err != nil {
+		return err
+	}
+	if err := s.catchUp(ctx, t); err != nil || t.table.Bytes() > most {
 		return err
 	}
 	records, size := 0, 0

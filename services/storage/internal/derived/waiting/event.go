@@ -41,6 +41,9 @@ func (r Rules) events(dst []event, v *message.View) []event {
 		return append(dst, event{Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, claims, false})
 	}
 	switch ref, linked := linkOf(v); {
+	case string(v.Topic) == rocketmq.TopicTransactionCheckMax:
+		topic, _ := v.Property(propRealTopic)
+		return append(dst, event{Entry{Key: keyOf(Halves, topic, v)}, at, ends, false})
 	case linked:
 		return append(dst, event{Entry{Ref: ref}, at, closes, recall})
 	case waits:
@@ -50,9 +53,6 @@ func (r Rules) events(dst []event, v *message.View) []event {
 		return dst
 	case string(v.Topic) == rocketmq.TopicTransactionOp:
 		return opEvents(dst, v)
-	case string(v.Topic) == rocketmq.TopicTransactionCheckMax:
-		topic, _ := v.Property(propRealTopic)
-		return append(dst, event{Entry{Key: keyOf(Halves, topic, v)}, at, ends, false})
 	case message.Transaction(v.SysFlag) == message.TransactionCommit:
 		dst = append(dst, event{Entry{Key: keyOf(Halves, v.Topic, v)}, at, ends, true})
 	}

@@ -129,7 +129,7 @@ func (w *world) closeOne() {
 			d.Body = fmt.Appendf(nil, "1,%d,", w.next[Halves]-1)
 		}
 	case how == 2 && q == Halves:
-		d = r.CopyTo(rocketmq.TopicTransactionCheckMax, 0)
+		d, foreign = r.CopyTo(rocketmq.TopicTransactionCheckMax, 0), w.rand.IntN(2) == 0
 	}
 	if foreign && d.SysFlag == 0 {
 		d.PreparedTransactionOffset = 0
