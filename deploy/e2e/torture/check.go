@@ -141,6 +141,11 @@ func (h *history) checkReader(r *reader, img image, puts []put, refuse bool) {
 func (h *history) checkBytes(ctx context.Context, c *cluster, end int64) error {
 	var sums []uint32
 	from := c.retained(end)
+	for id := range c.nodes { // a log that was longer before a truncation begins later
+		if st, err := c.admin(id).Status(ctx, &storagev1.StatusRequest{}); err == nil && c.logSize > 0 {
+			from = max(from, st.GetWatermarks().GetFirstOffset())
+		}
+	}
 	for id, n := range c.nodes {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		req := &storagev1.ChecksumRequest{FromOffset: from, ToOffset: end, StretchSize: 64 << 10}

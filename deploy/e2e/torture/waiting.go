@@ -108,7 +108,7 @@ func (c *cluster) pending(st *client.NodeStatus) string {
 	return ""
 }
 
-// retained returns the offset of a file from which on every node must have a log with this end.
+// retained returns the offset of a file from which on retention leaves a log with this end alone.
 func (c *cluster) retained(end int64) int64 {
 	if c.logSize == 0 {
 		return 0
