@@ -67,6 +67,7 @@ type app struct {
 	built    bool
 
 	popped       int64                     // messages that a broker has handed out by pop, and that are not delivered again here
+	unconfirmed  unconfirmed               // of the goroutine of retention
 	queuesBehind bool                      // the queues could not follow a truncation of the log
 	stopped      atomic.Pointer[time.Time] // when the stop began
 }

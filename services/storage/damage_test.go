@@ -146,6 +146,9 @@ func (n *node) scrub(req *storagev1.ScrubRequest) ([]*storagev1.Damage, *storage
 // clean fails unless a scrub finds nothing.
 func (n *node) clean() {
 	n.t.Helper()
+	n.await("the queues", func(s *storagev1.StatusResponse) bool {
+		return s.GetWatermarks().GetDispatchedOffset() == s.GetWatermarks().GetWrittenOffset()
+	})
 	damages, sum, err := n.scrub(&storagev1.ScrubRequest{})
 	if err != nil || len(damages) > 0 || sum.GetRecords() == 0 || sum.GetUnits() == 0 {
 		n.t.Errorf("scrub of node %d: %v, %v, %v", n.cfg.BrokerID, damages, sum, err)

@@ -417,6 +417,28 @@ func TestWhatWaitsOutlivesItsFile(t *testing.T) {
 	other.wantBodies(laterTopic, "half")
 }
 
+func TestAMovedMessageKeepsItsFileUntilASlaveHasIt(t *testing.T) {
+	t.Parallel()
+	nodes := group(t, asyncMaster, 1, keeps(2))
+	other, n := nodes[1].start(), nodes[0].start().awaitWritable()
+	n.put([]byte("x"), later("TIMER_DELAY_SEC=3600"))
+	n.putLarge(5)
+	other.awaitEnd(n.end64())
+	other.halt()
+	n.awaitSlaves(0)
+	n.putLarge(5)
+	n.await("the hold", func(s *storagev1.StatusResponse) bool {
+		return s.GetRetention().GetReason() == retention.ReasonMessagesWait && s.GetWatermarks().GetFirstOffset() == 0 &&
+			len(n.queued(rocketmq.TopicTimer)) == 2
+	})
+	other.start()
+	n.awaitRetention(n.end64())
+	other.halt()
+	n.putLarge(30) // a slave that stays away does not fill the disk
+	n.awaitRetention(n.end64())
+	n.awaitWaiting(0, 1, 0)
+}
+
 func TestMoreWaitingMessagesThanTheLogMayHoldStayInPlace(t *testing.T) {
 	t.Parallel()
 	n := alone(t, keeps(2)).start().awaitWritable()

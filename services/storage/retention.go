@@ -85,6 +85,9 @@ func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error
 		_ = r.delivery.Move(ctx, due, (r.log.End()-r.log.FirstOffset())/2)
 	}
 	at, err := r.floor(ctx, 0)
+	if err == nil && len(c.HA.Peers) > 1 {
+		at = r.confirmedFloor(ctx, st, at, due)
+	}
 	if err != nil || at >= due || st.Role.Master() || st.Upstream.Address == "" {
 		return at, err
 	}
@@ -97,6 +100,40 @@ func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error
 		return r.floor(ctx, up.First)
 	}
 	return at, nil
+}
+
+// unconfirmed is a floor that holds once slaves have the log up to basis; until then safe holds.
+type unconfirmed struct{ floor, basis, safe int64 }
+
+// confirmedFloor keeps waiting records until slaves have the records that close them. Else a master that is replaced
+// could lose both: the first by retention, the second by truncation.
+func (r retained) confirmedFloor(ctx context.Context, st mastership.State, floor, due int64) int64 {
+	u := &r.unconfirmed
+	if !st.Writable {
+		if u.basis == 0 || r.ready(ctx) == nil { // a node that follows has been truncated
+			*u = unconfirmed{}
+			return floor
+		}
+		return min(floor, u.safe)
+	}
+	if u.basis == 0 || u.basis > r.log.End() {
+		u.floor, u.basis = floor, r.delivery.Basis()
+	}
+	required := max(r.cfg.HA.Required, 1)
+	acked := r.master.Acked(required)
+	if r.master.InSync() >= required {
+		_ = acked.WaitUntil(ctx, u.basis, time.Now().Add(lastWait))
+	}
+	shared, file := max(acked.Load(), st.Lineage.Epochs[len(st.Lineage.Epochs)-1].Start), r.log.FileSize()
+	switch _, _, free, err := r.log.Space(); {
+	case min(floor, due) > shared+2*file, // nothing would be left after a truncation, and the node would start anew
+		err == nil && free < 2*file:
+		*u = unconfirmed{}
+		return floor
+	case shared >= u.basis:
+		*u = unconfirmed{safe: u.floor}
+	}
+	return min(floor, u.safe)
 }
 
 // floor returns the first log offset, from the offset from on, that Tandem or RocketMQ needs for a delivery.

@@ -66,3 +66,8 @@ func (s *Service) Floor(ctx context.Context, from int64) (int64, error) {
 	}
 	return floor, err
 }
+
+// Basis returns the log offset up to which an earlier result of Floor depends on the log; 0: it does not.
+func (s *Service) Basis() int64 {
+	return s.index.Table().Summary().LastEvent
+}

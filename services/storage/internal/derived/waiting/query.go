@@ -159,8 +159,9 @@ func (t *Table) pageFrom(from Ref, dst []Entry, closedToo bool) (_ []Entry, next
 
 // Summary describes a table at one moment.
 type Summary struct {
-	End  int64
-	Open [Levels + 1]int64 // by kind
+	End       int64
+	Open      [Levels + 1]int64 // by kind
+	LastEvent int64             // one past the log offset of the last record that waits or closes one; 0: none
 	// LastClose changes whenever Tandem closes a record of that kind; 0: it has closed none.
 	LastClose [Levels + 1]int64
 	Last      []Entry // the newest record of each queue
@@ -170,7 +171,7 @@ type Summary struct {
 func (t *Table) Summary() Summary {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := Summary{End: t.end, Open: t.open, LastClose: t.LastClose}
+	s := Summary{End: t.end, Open: t.open, LastEvent: t.LastEvent, LastClose: t.LastClose}
 	s.Open[Halves] = int64(len(t.halves.records))
 	for _, q := range t.queues() {
 		s.Last = append(s.Last, t.lists[q].last)
