@@ -191,11 +191,11 @@ func (l *Lane[Q, A]) Do(ctx context.Context, limit time.Duration, request Q, byt
 	return out
 }
 
-// prepare begins to open a stream, unless that is being done or was in vain not long ago.
+// prepare begins to open a stream, unless that is done, being done or was in vain not long ago.
 func (l *Lane[Q, A]) prepare() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.opening && time.Now().After(l.notYet) {
+	if !l.opening && l.open.Load() == nil && time.Now().After(l.notYet) {
 		l.opening = true
 		go l.run()
 	}
@@ -208,23 +208,24 @@ func (l *Lane[Q, A]) run() {
 	patience := time.AfterFunc(openTimeout, cancel)
 	stream, err := l.o.Open(ctx)
 	silent := !patience.Stop()
+	var s *line[Q, A]
 	l.mu.Lock()
 	l.opening = false
 	switch {
 	case silent:
-		err = context.DeadlineExceeded
 		l.notYet = time.Now().Add(silentFor)
 	case errors.Is(err, io.EOF), errdefs.ClassOf(err) == errdefs.Unavailable:
 		l.notYet = time.Now().Add(awayFor)
 	case err != nil:
 		l.notYet = time.Now().Add(refusedFor)
+	default:
+		s = newLine(l, stream)
+		l.open.Store(s)
 	}
 	l.mu.Unlock()
-	if err != nil {
+	if s == nil {
 		return
 	}
-	s := newLine(l, stream)
-	l.open.Store(s)
 	wrote := make(chan struct{})
 	go func() {
 		defer close(wrote)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -288,6 +290,35 @@ func TestAServerThatTakesNone(t *testing.T) {
 					t.Errorf("asked %d times in a minute", tries)
 				}
 			})
+		})
+	}
+}
+
+// TestCallersOpenOneStream: also those who come while the stream is being published.
+func TestCallersOpenOneStream(t *testing.T) {
+	for range 2000 {
+		synctest.Test(t, func(t *testing.T) {
+			var opened atomic.Int32
+			end := make(chan error)
+			l := share.New(share.Options[int, int]{
+				Open: func(ctx context.Context) (share.Stream[int, int], error) {
+					opened.Add(1)
+					return &wire{ctx: ctx, end: end}, nil
+				},
+				NotTaken: func(error) uint64 { return 0 },
+			})
+			for tries := 1; !l.Enter(); tries++ {
+				if tries%1000 == 0 {
+					runtime.Gosched()
+				}
+			}
+			synctest.Wait()
+			for range opened.Load() {
+				end <- io.EOF
+			}
+			if n := opened.Load(); n != 1 {
+				t.Fatalf("%d streams", n)
+			}
 		})
 	}
 }
