@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // call makes one connection and one call.
@@ -255,11 +256,15 @@ func TestUnexpectedPeersOnAPlainPort(t *testing.T) {
 	if err := call(t, f, grpcx.TLS{}); err != nil {
 		t.Error(err)
 	}
-	if counts, _ := sums(t, reader); counts["grpcx.handshake.failures"] == 0 { // counted before the server hangs up
-		t.Error("not counted")
-	}
-	if !strings.Contains(log.String(), "the caller speaks TLS") {
-		t.Errorf("not logged:\n%s", log.String())
+	// The server speaks first, so the client may give up before the server has read anything.
+	for began := time.Now(); ; sleep.For(t.Context(), time.Millisecond) {
+		counts, _ := sums(t, reader)
+		if counts["grpcx.handshake.failures"] > 0 && strings.Contains(log.String(), "the caller speaks TLS") {
+			return
+		}
+		if time.Since(began) > time.Minute {
+			t.Fatalf("counted %v, logged:\n%s", counts, log.String())
+		}
 	}
 }
 
