@@ -119,7 +119,10 @@ func (r *run) watchDisks(ctx context.Context) error {
 }
 
 func (r *run) story(ctx context.Context) error {
-	if err := r.procs[late].Stop(ctx); err != nil {
+	err := r.await(ctx, late, "a first message", func(s *client.NodeStatus) bool {
+		return s.GetWatermarks().GetDispatchedOffset() > 0 // an empty slave has nothing to give up
+	})
+	if err = errors.Join(err, r.procs[late].Stop(ctx)); err != nil {
 		return err
 	}
 	fmt.Printf("slave %d is stopped; %.0f MB/s for %v\n", late, r.rate, r.duration)
@@ -133,7 +136,7 @@ func (r *run) story(ctx context.Context) error {
 	if err := r.comeBack(ctx); err != nil {
 		return err
 	}
-	err := r.await(ctx, 0, "the group at the end", func(*client.NodeStatus) bool {
+	err = r.await(ctx, 0, "the group at the end", func(*client.NodeStatus) bool {
 		return r.read.count.Load() == r.put.count.Load()
 	})
 	if err != nil {
