@@ -40,7 +40,7 @@ func Loop(callers int, d time.Duration, caller func(i int) func() error) (Answer
 			return Answer{}, err // the others say the same
 		}
 	}
-	return report(slices.Concat(took...), d)
+	return Report(slices.Concat(took...), d)
 }
 
 // Window keeps n things under way for d: send begins one, and its callback is called at its end, by one goroutine in the order
@@ -80,11 +80,11 @@ func Window(n int, d time.Duration, send func(done func(error)) error) (Answer, 
 	if failed != nil {
 		return Answer{}, failed
 	}
-	return report(took, d)
+	return Report(took, d)
 }
 
-// report turns the durations of what was done within d into a rate and percentiles.
-func report(took []time.Duration, d time.Duration) (Answer, error) {
+// Report turns the durations of what was done within d into a rate and percentiles.
+func Report(took []time.Duration, d time.Duration) (Answer, error) {
 	if len(took) == 0 {
 		return Answer{}, errors.New("nothing was done in that time")
 	}
