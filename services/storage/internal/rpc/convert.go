@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -73,13 +72,17 @@ func messageOf(from caller, field string, m *storagev1.Message) (store.Message, 
 func propertiesOf(from caller, field string, m *storagev1.Message) ([]byte, error) {
 	props := m.GetProperties()
 	var b []byte
-	var names []string
-	if len(props) > 0 { // most messages have none
-		names = slices.Sorted(maps.Keys(props))
+	names, size := make([]string, 0, 8), 0 // on the stack
+	if len(props) > 0 {
+		for name, value := range props {
+			names, size = append(names, name), size+len(name)+len(value)+2
+		}
+		slices.Sort(names)
+		b = make([]byte, 0, size)
 	}
 	for _, name := range names {
 		value := props[name]
-		if name == "" || strings.ContainsAny(name, "\x01\x02") || strings.ContainsAny(value, "\x01\x02") {
+		if name == "" || hasSeparator(name) || hasSeparator(value) {
 			return nil, errdefs.Invalid(fmt.Sprintf("%s.properties[%q]", field, name), "names are not empty, and neither names nor values contain the bytes 01 and 02")
 		}
 		if name == message.PropertyCRC32 {
@@ -105,6 +108,8 @@ func propertiesOf(from caller, field string, m *storagev1.Message) ([]byte, erro
 	return b, nil
 }
 
+func hasSeparator(s string) bool { return strings.ContainsRune(s, 1) || strings.ContainsRune(s, 2) }
+
 // appendNamed appends a property that has a field of its own in the message.
 func appendNamed(b []byte, of, field, name, value string, props map[string]string) ([]byte, error) {
 	if value == "" {
@@ -113,7 +118,7 @@ func appendNamed(b []byte, of, field, name, value string, props map[string]strin
 	if _, twice := props[name]; twice {
 		return nil, errdefs.Invalid(of+"."+field, "is also set as property %s", name)
 	}
-	if strings.ContainsAny(value, "\x01\x02") {
+	if hasSeparator(value) {
 		return nil, errdefs.Invalid(of+"."+field, "contains the byte 01 or 02")
 	}
 	return message.AppendProperty(b, name, value), nil
