@@ -39,11 +39,14 @@
 //
 // Both sides have a master that waits for one slave, and asynchronous flush. Tandem is two storages, two config sync
 // nodes and a proxy. RocketMQ 5.5.0 is a name server and two brokers with heaps of 768 MiB, with the proxy inside the
-// master. One JVM with the official client sends to both, and to a stub that stores nothing; so does a load
-// generator in Go. The JVMs get two minutes of load first (-warm). Memory is that of all processes after each round,
-// without mapped files. The start on empty folders is measured once: Tandem's until a message is confirmed,
-// RocketMQ's only until its proxy listens. The exit code is 1 when a figure of these rows
-// meets none of its goals. They cannot be measured with REF.
+// master, its fastest layout: the goals refer to it. "Its proxy apart" is a second proxy for the same brokers in a
+// process of its own, as Tandem's is; it counts neither for memory nor for the start.
+//
+// One JVM with the official client sends to all of them, and to a stub that stores nothing; so does a load generator.
+// The JVMs get three and a half minutes of load first (-warm). Memory is that of all processes after each round, without
+// mapped files. The start on empty folders is measured once, until a message is confirmed; RocketMQ's processes start
+// one after the other. The exit code is 1 when a figure of these rows meets none of its goals. They cannot be measured
+// with REF.
 //
 // # Other systems
 //

@@ -38,7 +38,7 @@ func main() {
 	flag.StringVar(&s.ref, "ref", "", "commit to measure beside this revision, instead of other systems")
 	flag.IntVar(&s.rounds, "rounds", leastRounds, "interleaved rounds; fewer than the default only to try something")
 	flag.DurationVar(&s.time, "time", 500*time.Millisecond, "length of one measurement of puts, appends or a plain stream")
-	flag.DurationVar(&s.warmUp, "warm", 2*time.Minute, "load before the rows of the proxy, for the JVMs to compile")
+	flag.DurationVar(&s.warmUp, "warm", 210*time.Second, "load before the rows of the proxy, for the JVMs to compile")
 	flag.IntVar(&s.streamMiB, "stream-mib", 960, "MiB of one catch-up stream, at most 1000")
 	flag.StringVar(&s.disk, "disk", os.TempDir(), "folder for the files of streams")
 	flag.StringVar(&s.mem, "mem", memory(), "folder for all other files")

@@ -80,6 +80,8 @@ const (
 
 	java1, java64              = "Java client, 1", "Java client, 64"
 	javaRocket1, javaRocket64  = "Java to RocketMQ, 1", "Java to RocketMQ, 64"
+	javaApart1, javaApart64    = "Java to its proxy apart, 1", "Java to its proxy apart, 64"
+	goApart64                  = "generator to its proxy apart, 64"
 	javaStub1, javaStub64      = "Java to a stub, 1", "Java to a stub, 64"
 	go1, go64                  = "load generator, 1", "load generator, 64"
 	goStub64                   = "generator to a stub, 64"
@@ -154,14 +156,17 @@ func proxyProbes() []probe {
 		{java1, sendBy(byJava, toTandem, 1), besideProxy},
 		{javaStub1, sendBy(byJava, toStub, 1), besideProxy},
 		{javaRocket1, sendBy(byJava, toRocketMQ, 1), besideProxy},
+		{javaApart1, sendBy(byJava, toApart, 1), besideProxy},
 		{java64, sendBy(byJava, toTandem, 64), besideProxy},
 		{javaStub64, sendBy(byJava, toStub, 64), besideProxy},
 		{javaRocket64, sendBy(byJava, toRocketMQ, 64), besideProxy},
+		{javaApart64, sendBy(byJava, toApart, 64), besideProxy},
 		{go1, sendBy(byGo, toTandem, 1), besideProxy},
 		{goRocket1, sendBy(byGo, toRocketMQ, 1), besideProxy},
 		{go64, sendBy(byGo, toTandem, 64), besideProxy},
 		{goStub64, sendBy(byGo, toStub, 64), besideProxy},
 		{goRocket64, sendBy(byGo, toRocketMQ, 64), besideProxy},
+		{goApart64, sendBy(byGo, toApart, 64), besideProxy},
 		{allServices, footprint(toTandem), besideProxy},
 		{allOfRocketMQ, footprint(toRocketMQ), besideProxy},
 	}

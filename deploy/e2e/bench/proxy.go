@@ -5,11 +5,13 @@ import (
 	_ "embed" // Send.java
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,7 +39,8 @@ const (
 const (
 	toStub = iota
 	toTandem
-	toRocketMQ
+	toRocketMQ // its proxy in the master's process
+	toApart    // its proxy in a process of its own, as Tandem's is
 	servers
 )
 
@@ -145,13 +148,13 @@ func (s *server) first(ctx context.Context) error {
 }
 
 // startRocketMQ starts a name server, the master with the proxy in its process, and a slave, which finds the master at
-// once only in this order. In RocketMQ's favour, its start counts only until the proxy listens.
+// once only in this order. After their first message it starts a second proxy, apart from the brokers.
 func (p *proxies) startRocketMQ(ctx context.Context, v *revision) error {
 	q, err := rocketmq.ResolveProxy(ctx, v.disk, proxyVersion)
 	if err != nil {
 		return err
 	}
-	port, err := v.ports.Take(1 + rocketmq.ProxyPorts + rocketmq.BrokerPorts)
+	port, err := v.ports.Take(1 + 3*rocketmq.ProxyPorts)
 	if err != nil {
 		return err
 	}
@@ -163,23 +166,37 @@ func (p *proxies) startRocketMQ(ctx context.Context, v *revision) error {
 		both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2")
 	slave, err3 := q.Broker(dir+"/slave", dir+"/slave/store", port+1+rocketmq.ProxyPorts, heap,
 		both, "brokerId=1", "brokerRole=SLAVE")
-	if err := errors.Join(err1, err2, err3, writeTopic(dir+"/master/store/config")); err != nil {
+	apart, err4 := q.ProxyApart(dir+"/apart", port+1+2*rocketmq.ProxyPorts, spawn.Loopback(port), heap)
+	if err := errors.Join(err1, err2, err3, err4, writeTopic(dir+"/master/store/config")); err != nil {
 		return err
 	}
+	if err := p.startAll(ctx, v, s, names, master, slave); err != nil {
+		return err
+	}
+	p.servers[toApart] = server{addr: rocketmq.Endpoint(port + 1 + 2*rocketmq.ProxyPorts), processes: maps.Clone(s.processes)}
+	return p.startAll(ctx, v, &p.servers[toApart], apart)
+}
+
+// startAll starts JVMs of a server one after the other, and sends its first message.
+func (p *proxies) startAll(ctx context.Context, v *revision, s *server, cmds ...*exec.Cmd) error {
 	began := time.Now()
-	for i, cmd := range []*exec.Cmd{names, master, slave} {
+	for _, cmd := range cmds {
+		ready := rocketmq.Ready
+		if slices.Contains(cmd.Args, "-pm") {
+			ready = "startup successfully"
+		}
 		c, err := v.start(filepath.Base(cmd.Dir), cmd)
 		if p.ends = append(p.ends, c.end); err == nil {
-			err = c.printed(ctx, []string{rocketmq.Ready, "startup successfully", rocketmq.Ready}[i])
+			err = c.printed(ctx, ready)
 		}
 		if err != nil {
 			return err
 		}
-		if s.processes[c.Name] = c; cmd == master {
-			s.start = time.Since(began)
-		}
+		s.processes[c.Name] = c
 	}
-	return s.first(ctx)
+	err := s.first(ctx)
+	s.start = time.Since(began)
+	return err
 }
 
 // writeTopic gives a broker the topic before it starts, so that the JVM of mqadmin does not count as its time.
@@ -212,13 +229,17 @@ func (p *proxies) warm(ctx context.Context, v *revision) error {
 	}{
 		{byJava, toStub, 4, 4},
 		{byJava, toTandem, 64, 1},
+		{byGo, toApart, 64, 4},
+		{byGo, toApart, 2, 6},
+		{byJava, toApart, 64, 3},
+		{byJava, toApart, 1, 2},
 		{byGo, toRocketMQ, 64, 4},
 		{byGo, toRocketMQ, 2, 6},
 		{byJava, toRocketMQ, 64, 3},
 		{byJava, toRocketMQ, 1, 2},
 	} {
 		fmt.Fprint(os.Stderr, ".")
-		if _, err := p.send(ctx, step.by, step.to, step.callers, v.warmUp*time.Duration(step.shares)/20); err != nil {
+		if _, err := p.send(ctx, step.by, step.to, step.callers, v.warmUp*time.Duration(step.shares)/35); err != nil {
 			return err
 		}
 	}

@@ -83,13 +83,18 @@ const proxyID = "proxy"
 func proxyRows() []row {
 	return []row{
 		compare(proxyID, java1, javaRocket1, perSecond, 1.5),
+		compare(proxyID, java1, javaApart1, perSecond, 0),
 		compare(proxyID, java1, javaStub1, perSecond, 0.8),
 		compare(proxyID, java64, javaRocket64, perSecond, 1.5),
+		compare(proxyID, java64, javaApart64, perSecond, 0),
 		compare(proxyID, java64, javaStub64, perSecond, 0.8),
 		compare(proxyID, java1, javaRocket1, p50, 0.8),
+		compare(proxyID, java1, javaApart1, p50, 0),
 		compare(proxyID, java64, javaRocket64, p50, 0.8),
+		compare(proxyID, java64, javaApart64, p50, 0),
 		compare(proxyID, go1, goRocket1, perSecond, 0),
 		compare(proxyID, go64, goRocket64, perSecond, 3),
+		compare(proxyID, go64, goApart64, perSecond, 0),
 		compare(proxyID, goStub64, goRocket64, perSecond, 0), // the most that a server on gRPC for Go can reach
 		compare(proxyID, allServices, allOfRocketMQ, memoryMiB, 0.2),
 		compare(proxyID, allServices, allOfRocketMQ, firstMessage, 0.1),
