@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -60,7 +62,7 @@ func (a *app) consume(ctx context.Context, f *consumeFlags) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	t := &tailer{a: a, f: &f.readFlags, printer: a.printer(&f.readFlags)}
-	f.o.Topic, f.o.Filter, f.o.OnRetry = f.topic, f.filter, t.retrying
+	f.o.Topic, f.o.Filter, f.o.OnRetry = f.topic, f.filter, t.refused
 	f.o.Concurrency = 1 // takes no message beyond --max
 	f.o.Each = func(_ context.Context, m *consumer.Message) error {
 		err := t.print(m)
@@ -83,12 +85,41 @@ func (a *app) consume(ctx context.Context, f *consumeFlags) error {
 		if err != nil {
 			return wrapUsage(err)
 		}
+		a.adviseUnlisted(ctx, f.o.Group)
 		err = member.Run(ctx)
 		if cause := context.Cause(ctx); !errors.Is(cause, errEnough) && !errors.Is(cause, context.Canceled) {
 			err = cmp.Or(err, cause)
 		}
 		return err
 	})
+}
+
+// adviseUnlisted says that a group is not in the table. It adds no entry: one would admit the group at proxies that
+// run without autoCreateSubscriptionGroup.
+func (a *app) adviseUnlisted(ctx context.Context, group string) {
+	err := a.withConfig(func(c *config.Client) error {
+		_, err := c.Groups().Get(ctx, group)
+		return err
+	})
+	if errdefs.ClassOf(err) == errdefs.NotFound { // the receives report other failures
+		sayf(a.errOut, "the group %s is not in the group table: it has the default settings, and keeps its offsets\n", group)
+		a.advise("`tandemctl group create " + group + "` adds it")
+	}
+}
+
+// refused reports a failed call of a member. What lasts until someone acts is said once, with its remedy.
+func (t *tailer) refused(err error, pause time.Duration) {
+	if class := errdefs.ClassOf(err); class != errdefs.NotFound && class != errdefs.PermissionDenied {
+		t.retrying(err, pause)
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if reason := errdefs.ReasonOf(err); reason != t.refusal {
+		t.refusal = reason
+		t.a.tell(err)
+		say(t.a.errOut, "waiting for that; Ctrl-C stops")
+	}
 }
 
 func (t *tailer) warn(err error) {
@@ -162,6 +193,10 @@ func (a *app) showMembers(d *coordinator.Description) {
 	if len(queues) > 0 {
 		say(a.out)
 		table(a.out, []string{"TOPIC", "QUEUE", "OFFSET", "NEW", "IN FLIGHT", "DUE AGAIN", "ATTEMPTS", "LOCKED BY"}, queues)
+	}
+	if len(members)+len(queues) == 0 {
+		say(a.errOut, "this group is unknown, idle, or has only consumers that commit their own offsets")
+		a.advise("check the name with `tandemctl group list` and `tandemctl offset lag`")
 	}
 	if d.GetMixed() {
 		say(a.errOut, "! consumers that commit their own offsets are in this group too: both kinds get the same messages")

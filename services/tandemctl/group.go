@@ -12,6 +12,8 @@ func (a *app) groupCommand() *cobra.Command {
 	cmd := a.configParent(&cobra.Command{
 		Use:   "group",
 		Short: "List, show, create, change and delete consumer groups",
+		Long: "List, show, create, change and delete the settings of consumer groups. `tandemctl consume` and Tandem's\n" +
+			"Go consumers need no entry and add none; `tandemctl offset lag` shows every group that has offsets.",
 		Example: "  tandemctl group list\n" +
 			"  tandemctl group create billing\n" +
 			"  tandemctl group update billing --consume-enable=false",

@@ -37,8 +37,9 @@ type tailer struct {
 	f *readFlags
 	r *client.Reader
 
-	mu      sync.Mutex // guards the printer and stderr
+	mu      sync.Mutex // guards the following and stderr
 	printer *messagePrinter
+	refusal string // the reason that consume has reported since its last message
 
 	end     context.CancelCauseFunc
 	wg      sync.WaitGroup
@@ -129,6 +130,7 @@ func (t *tailer) retrying(err error, pause time.Duration) {
 func (t *tailer) print(m *client.StoredMessage) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.refusal = ""
 	if t.f.max > 0 && t.printer.n >= t.f.max {
 		return errEnough
 	}
