@@ -16,8 +16,10 @@ const (
 	TopicOffsetMoved         = "OFFSET_MOVED_EVENT"
 	TopicTimer               = "rmq_sys_wheel_timer"
 	SystemPrefix             = "rmq_sys_"
-	RetryPrefix              = "%RETRY%" // before a group's name
-	DeadLetterPrefix         = "%DLQ%"   // before a group's name
+	RevivePrefix             = "rmq_sys_REVIVE_LOG_"      // before a cluster's name: the receipts of pop
+	ReviveGroup              = "CID_RMQ_SYS_REVIVE_GROUP" // has the progress in them
+	RetryPrefix              = "%RETRY%"                  // before a group's name
+	DeadLetterPrefix         = "%DLQ%"                    // before a group's name
 )
 
 // Lengths of the longest names, bytes.

@@ -12,6 +12,8 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"google.golang.org/grpc"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -62,11 +64,11 @@ type app struct {
 	delivery *delivery.Service
 	waiting  *derived.Feed
 	handback *delivery.Handback
+	tables   *grpc.ClientConn   // to the config sync node; nil: there is none
 	cleaner  *retention.Cleaner // nil: retention is off
 	server   *grpcx.Server
 	built    bool
 
-	popped       int64                     // messages that a broker has handed out by pop, and that are not delivered again here
 	unconfirmed  unconfirmed               // of the goroutine of retention
 	queuesBehind bool                      // the queues could not follow a truncation of the log
 	stopped      atomic.Pointer[time.Time] // when the stop began
@@ -120,7 +122,8 @@ func (a *app) build() ([]service.Actor, error) {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "retention", Run: a.cleaner.Run})
 	}
 	return append(actors,
-		service.Actor{Name: "handback", Run: a.handback.Run}, service.Actor{Name: "delivery", Run: a.delivery.Run}), nil
+		service.Actor{Name: "handback", Run: a.handback.Run}, service.Actor{Name: "delivery", Run: a.delivery.Run},
+		service.Actor{Name: "revive", Run: a.runReviver}), nil
 }
 
 // introduce logs which node this is.
@@ -186,7 +189,6 @@ func (a *app) openLog() error {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	found.Log(a.env.Logger)
-	a.popped = found.Waiting.Popped
 	a.env.Defer("commitlog", func(cause error) error {
 		// A start that fails has written nothing: a folder that was closed cleanly stays so.
 		return a.log.Close(cause == nil && !a.queuesBehind || !a.built && a.recovery.Clean)

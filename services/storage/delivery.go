@@ -83,13 +83,12 @@ func (a *app) openDelivery() error {
 	if err != nil || c.ConfigSync.Address == "" {
 		return err
 	}
-	conn, err := a.dialer.Dial(c.ConfigSync.Address)
-	if err != nil {
+	if a.tables, err = a.dialer.Dial(c.ConfigSync.Address); err != nil {
 		return err
 	}
-	a.env.Defer("delay offsets", func(error) error { return conn.Close() })
+	a.env.Defer("tables", func(error) error { return a.tables.Close() })
 	a.handback.SaveLevels = func(ctx context.Context, levels map[int32]int64) error {
-		return a.commitLevels(ctx, configsyncv1.NewOffsetServiceClient(conn), levels)
+		return a.commitLevels(ctx, configsyncv1.NewOffsetServiceClient(a.tables), levels)
 	}
 	return nil
 }

@@ -453,20 +453,6 @@ func TestMoreWaitingMessagesThanTheLogMayHoldStayInPlace(t *testing.T) {
 	}
 }
 
-func TestReceiptsOfPopKeepTheirFile(t *testing.T) {
-	t.Parallel()
-	n := alone(t, keeps(0), func(c *Config) { c.FileReservedTime = 1 }).at(testkit.Folder(t, "timers"))
-	n.start().awaitWritable().awaitWaiting(0, 0, 4)
-	n.putLarge(int(n.status().GetFileSize()/(60<<10)) + 1)
-	n.await("the hold", func(s *storagev1.StatusResponse) bool {
-		return s.GetRetention().GetReason() == retention.ReasonMessagesWait
-	})
-	n.halt()
-	if got := n.start().status().GetWaitingMessages(); got != 2 {
-		t.Errorf("%d receipts", got)
-	}
-}
-
 func TestAStopLeavesTheProgressForRocketMQ(t *testing.T) {
 	t.Parallel()
 	n := alone(t, levels("0s 1h"), func(c *Config) { c.MappedFileSizeTimerLog = 1 << 10 }).start().awaitWritable()

@@ -8,7 +8,6 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
@@ -84,7 +83,7 @@ func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error
 		_ = r.delivery.Move(ctx, min(due, expired), retention.None)
 		_ = r.delivery.Move(ctx, due, (r.log.End()-r.log.FirstOffset())/2)
 	}
-	at, err := r.floor(ctx, 0)
+	at, err := r.delivery.Floor(ctx, 0)
 	if err == nil && len(c.HA.Peers) > 1 {
 		at = r.confirmedFloor(ctx, st, at, due)
 	}
@@ -97,7 +96,7 @@ func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error
 	// The upstream has moved what waited before it removed the file: this node has to have these records first.
 	up, err := r.peers.Promise(ctx, st.Upstream.Address, ask)
 	if err == nil && up.First > at && r.log.Readable().Wait(ctx, up.End) == nil {
-		return r.floor(ctx, up.First)
+		return r.delivery.Floor(ctx, up.First)
 	}
 	return at, nil
 }
@@ -134,16 +133,6 @@ func (r retained) confirmedFloor(ctx context.Context, st mastership.State, floor
 		*u = unconfirmed{safe: u.floor}
 	}
 	return min(floor, u.safe)
-}
-
-// floor returns the first log offset, from the offset from on, that Tandem or RocketMQ needs for a delivery.
-func (r retained) floor(ctx context.Context, from int64) (int64, error) {
-	at, err := r.delivery.Floor(ctx, from)
-	if err != nil || r.popped == 0 {
-		return at, err
-	}
-	popped, err := shape.FirstPopped(r.fs, r.cfg.StorePathRootDir, from)
-	return min(at, popped), err
 }
 
 func (r retained) Seed(ctx context.Context, addr string, first int64) error {

@@ -94,7 +94,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
 	out.Indexes, out.Delivery = a.indexes(), a.deliveryStatus()
 	out.TopicTable = topicTable(a.topics.State())
-	out.WaitingMessages, out.UnreachedPeers = a.popped, st.Unreached
+	out.UnreachedPeers = st.Unreached
 	if free, err := a.fs.FreeSpace(a.cfg.StorePathRootDir); err == nil {
 		out.DiskFree = free
 	}

@@ -223,8 +223,8 @@ func (p page) losses(addr string, s *client.NodeStatus) {
 	p.damage(addr, s.GetDamage())
 	p.indexes(s.GetIndexes())
 	if n := s.GetWaitingMessages(); n > 0 {
-		p.reason("a broker left "+plural(int(n), "message")+" handed out by pop and not acknowledged",
-			"only RocketMQ delivers them again, when it has the folder back")
+		p.reason("a broker left "+plural(int(n), "message")+" waiting, which this storage does not deliver",
+			"update the storage, or give the folder back to RocketMQ")
 	}
 	if s.GetDiskFree() < s.GetFileSize() {
 		p.reason(fmt.Sprintf("the disk has no room for another log file (%s): puts answer DISK_FULL once the last one is full", sizeText(s.GetFileSize())),

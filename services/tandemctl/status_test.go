@@ -112,8 +112,8 @@ func TestStatusTable(t *testing.T) {
     -> promote it
   SLAVE  ADDRESS        STATE    IN SYNC  ACKED  LAG  LAG TIME  LAST REPORT
   2      10.0.0.3:5000  in sync  yes      5000   0 B  0s        never
-  ! a broker left 6 messages handed out by pop and not acknowledged
-    -> only RocketMQ delivers them again, when it has the folder back
+  ! a broker left 6 messages waiting, which this storage does not deliver
+    -> update the storage, or give the folder back to RocketMQ
   ! the log may lack what it once had: the machine went down, files were damaged, or it is new
     -> a slave gets them from its master; until then do not make this node the master by force
 

@@ -55,7 +55,7 @@ func (f *Folder) Log(log *slog.Logger) {
 		log.Warn("the folder has a form that is refused where Tandem has not used it before", slog.String("reason", e.Reason), slog.Any("error", e))
 	}
 	if f.Waiting.Total() > 0 {
-		log.Info("messages wait in this folder; the master delivers all but the popped ones",
+		log.Info("messages wait in this folder; the master delivers them",
 			slog.Int64("messages", f.Waiting.Total()), slog.String("of", f.Waiting.String()))
 	}
 	for _, note := range f.Notes {

@@ -64,9 +64,6 @@ type store struct {
 	times bool // the checkpoint has times of messages
 
 	topics, light int // that have queues
-
-	from   int64 // log offset before which no waiting message counts
-	oldest int64 // log offset of the first one that does; only FirstPopped sets it above 0
 }
 
 // readCheckpoint finds out who has used the folder last. A broker keeps Tandem's files, and its own time in the checkpoint, which

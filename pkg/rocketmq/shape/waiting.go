@@ -3,7 +3,6 @@ package shape
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -17,19 +16,19 @@ const (
 	timerTopic = rocketmq.TopicTimer
 	halfTopic  = rocketmq.TopicTransactionHalf
 	opTopic    = rocketmq.TopicTransactionOp
-	popPrefix  = "rmq_sys_REVIVE_LOG_"
+	popPrefix  = rocketmq.RevivePrefix
 
 	transGroup = "CID_RMQ_SYS_TRANS"
-	popGroup   = "CID_RMQ_SYS_REVIVE_GROUP"
+	popGroup   = rocketmq.ReviveGroup
 )
 
 // Waiting counts the messages that wait according to RocketMQ's progress files. In a folder that Tandem was the last
-// to use it has only Popped: the others are in Status.
+// to use it is empty: see Status.
 type Waiting struct {
 	Delayed int64 `json:"delayed"` // of a delay level, retries of consumers among them
 	Timed   int64 `json:"timed"`   // of the timer
 	Half    int64 `json:"half"`    // of transactions that were not ended
-	Popped  int64 `json:"popped"`  // handed out by pop, and perhaps not acknowledged
+	Popped  int64 `json:"popped"`  // records about messages that were handed out by pop
 }
 
 // Total is all of them.
@@ -42,7 +41,7 @@ func (w Waiting) String() string {
 		n    int64
 		what string
 	}{
-		{w.Delayed, "delayed (retries of consumers too)"}, {w.Timed, "timed"}, {w.Half, "of open transactions"}, {w.Popped, "popped, perhaps not acknowledged"},
+		{w.Delayed, "delayed (retries of consumers too)"}, {w.Timed, "timed"}, {w.Half, "of open transactions"}, {w.Popped, "records of pop"},
 	} {
 		if p.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", p.n, p.what))
@@ -51,23 +50,17 @@ func (w Waiting) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// FirstPopped returns the log offset of the first receipt of pop, from the offset from on, that RocketMQ has not dealt
-// with; math.MaxInt64 when there is none. A storage may be running in the folder root: the answer then holds for the
-// receipts whose queue units it has flushed.
-func FirstPopped(fsys vfs.FS, root string, from int64) (offset int64, err error) {
-	s := &store{Folder: &Folder{}, dir: dir{fsys, root}, from: from, oldest: math.MaxInt64}
-	if s.log, err = openRow(s.sub(logDir)); err != nil {
-		return 0, err
-	}
-	defer s.log.close()
-	err = s.countPopped()
-	return s.oldest, err
+// PopProgress returns the offset of the last record that RocketMQ has dealt with, for each queue of a revive topic in
+// the folder root.
+func PopProgress(fsys vfs.FS, root, topic string) (map[int64]int64, error) {
+	done, err := (&store{dir: dir{fsys, root}}).consumed(popGroup)
+	return done[topic], err
 }
 
 // countWaiting counts what lies in the queues after what RocketMQ has noted as done.
 func (s *store) countWaiting() error {
 	if s.Own {
-		return s.countPopped()
+		return nil
 	}
 	for _, count := range []func() error{s.countDelayed, s.countTimed, s.countHalf, s.countPopped} {
 		if err := count(); err != nil {
@@ -90,7 +83,7 @@ func (s *store) each(topic string, visit func(id int32, q *queue, first int64) e
 		q, err := openQueue(d)
 		if err == nil {
 			var first int64
-			if first, err = q.from(q.min, max(s.from, s.log.first())); err == nil {
+			if first, err = q.from(q.min, s.log.first()); err == nil {
 				err = visit(d.id, q, first)
 			}
 			q.close()
@@ -155,14 +148,16 @@ func (s *store) countPopped() error {
 		}
 		const receipt = 'c'*31 + 'k' // hash of the tag "ck"; acknowledgements have others
 		if err := s.each(info.Name, func(id int32, q *queue, first int64) error {
-			for i := max(first, done[info.Name][int64(id)]); i < q.max; i++ {
+			if last, ok := done[info.Name][int64(id)]; ok { // unlike other groups, not the next one
+				first = max(first, last+1)
+			}
+			for i := first; i < q.max; i++ {
 				u, err := q.unit(i)
 				if err != nil {
 					return err
 				}
 				if u.tags == receipt {
 					s.Waiting.Popped++
-					s.oldest = min(s.oldest, u.offset)
 				}
 			}
 			return nil

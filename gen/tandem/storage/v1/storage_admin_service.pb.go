@@ -800,8 +800,8 @@ type StatusResponse struct {
 	Damage *KnownDamage `protobuf:"bytes,21,opt,name=damage,proto3" json:"damage,omitempty"`
 	// Unset: the storage runs without a config sync service.
 	TopicTable *TopicTableStatus `protobuf:"bytes,22,opt,name=topic_table,json=topicTable,proto3" json:"topic_table,omitempty"`
-	// Receipts of messages that a broker has handed out by pop and left in the folder, at the start of this process. These
-	// messages are not delivered again here, but by RocketMQ when it has the folder back. See delivery for all that is.
+	// Messages that a broker has left waiting in the folder and that this storage cannot deliver. A storage that reports
+	// delivery delivers all of them, and says 0.
 	WaitingMessages int64 `protobuf:"varint,23,opt,name=waiting_messages,json=waitingMessages,proto3" json:"waiting_messages,omitempty"`
 	// ha.required of those peers that have another one than this node, by node id. On a writable master, as last reported.
 	OtherRequired map[int64]int32 `protobuf:"bytes,24,rep,name=other_required,json=otherRequired,proto3" json:"other_required,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`

@@ -12,5 +12,5 @@
 // RocketMQ's names: ScheduleMessageService, TimerMessageStore, RecallMessageProcessor, EndTransactionProcessor,
 // TransactionalMessageCheckService.
 //
-// What this package does not do: it does not deliver again what RocketMQ has handed out by pop.
+// What this package does not do: what RocketMQ has handed out by pop is left to package revive.
 package delivery

@@ -129,3 +129,13 @@ func (t *term) backOff(it waiting.Item, most time.Duration) {
 	it.Retry.Failures++
 	t.table.Postpone(it)
 }
+
+// DeliveredUntil returns a time, ms, before which all that was due is delivered, or postponed as it is damaged.
+func (s *Service) DeliveredUntil(ctx context.Context) (int64, error) {
+	t, err := s.begin(ctx)
+	if err != nil {
+		return 0, err
+	}
+	until := min(time.Now().UnixMilli(), t.table.Next(waiting.Deliver))
+	return until, t.table.Err()
+}

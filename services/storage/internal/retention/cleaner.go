@@ -250,8 +250,7 @@ func remedy(reason string, f Facts, peer int64) string {
 		return fmt.Sprintf("wait: node %d is in sync and lacks the log from %d on", peer, f.Peer)
 	case ReasonMessagesWait:
 		return fmt.Sprintf("a message may wait from offset %d on: give the master its slaves, the same retention keys, "+
-			"and room for twice what waits;"+
-			" one that RocketMQ has handed out by pop stays until a broker has had the folder", f.Waiting)
+			"and room for twice what waits", f.Waiting)
 	case ReasonSizeTooSmall:
 		return fmt.Sprintf("raise maxLogSize to two files of the log, %d bytes, or more; the next start refuses less",
 			MinFiles*f.FileSize)

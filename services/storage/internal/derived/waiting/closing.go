@@ -3,6 +3,7 @@ package waiting
 import (
 	"math"
 	"strconv"
+	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -41,6 +42,9 @@ func (r Record) Delivered() (message.Draft, error) {
 	}
 	if _, waits := QueueOf(topic, 0); waits || d.Topic == rocketmq.TopicTransactionOp {
 		return d, errdefs.Invalid(field(propRealTopic), "%s belongs to the store itself", topic)
+	}
+	if strings.HasPrefix(d.Topic, rocketmq.RevivePrefix) { // ends with a cluster's name, which may have dots
+		return d, message.CheckTopic(strings.ReplaceAll(d.Topic, ".", "_"))
 	}
 	return d, message.CheckTopic(d.Topic)
 }

@@ -1,0 +1,121 @@
+package revive
+
+import (
+	"encoding/json"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+)
+
+// Tags of the records in a revive queue.
+const tagReceipt, tagAck, tagBatchAck = "ck", "ack", "bAck"
+
+const (
+	// maxBatch is the most messages that a receipt has bits for.
+	maxBatch = 32
+
+	propRetryTopic = "RETRY_TOPIC"
+)
+
+// popped is one message of a batch. As JSON it is the body of its acknowledgement.
+type popped struct {
+	Offset  int64  `json:"ao"`
+	Broker  string `json:"bn,omitempty"`
+	Group   string `json:"c"`
+	PopTime int64  `json:"pt"`
+	QueueID int32  `json:"q"`
+	Start   int64  `json:"so"` // queue offset of the batch
+	Topic   string `json:"t"`
+}
+
+// key leaves out the broker's name, which not every record of a batch has.
+func (p popped) key() popped {
+	p.Broker = ""
+	return p
+}
+
+// body has the fields of all three kinds of records.
+type body struct {
+	popped
+
+	Count     int     `json:"n"`
+	Distances []int64 `json:"d"`  // from Start; none: the messages follow each other
+	Acked     int32   `json:"bm"` // a bit for each message
+	Invisible int64   `json:"it"`
+	Suspended bool    `json:"sp"` // the attempt does not count
+	Offsets   []int64 `json:"aol"`
+}
+
+// pending is a message without an acknowledgement.
+type pending struct {
+	popped
+
+	receipt   int64 // offset in the revive queue
+	visible   int64 // ms since 1970
+	suspended bool
+}
+
+// unacknowledged is what a stretch of a revive queue leaves open.
+type unacknowledged map[popped]pending
+
+// add takes the record at an offset of the revive queue. One that names no message changes nothing.
+func (u unacknowledged) add(at int64, tag string, text []byte) {
+	var b body
+	if json.Unmarshal(text, &b) != nil || b.Topic == "" || b.Group == "" {
+		return
+	}
+	switch tag {
+	case tagAck:
+		delete(u, b.key())
+	case tagBatchAck:
+		for _, b.Offset = range b.Offsets {
+			delete(u, b.key())
+		}
+	case tagReceipt:
+		for i := range min(b.Count, maxBatch) {
+			if b.Offset = b.Start + int64(i); i < len(b.Distances) {
+				b.Offset = b.Start + b.Distances[i]
+			}
+			if b.Acked>>i&1 == 0 {
+				u[b.key()] = pending{b.popped, at, b.PopTime + b.Invisible, b.Suspended}
+			}
+		}
+	}
+}
+
+// retry returns the copy of the message v for the retry topic, without what has made v wait.
+func (p pending) retry(v *message.View) (message.Draft, error) {
+	d := message.Draft{
+		Topic: p.Topic, Flag: v.Flag, SysFlag: v.SysFlag &^ message.TransactionMask, BornTimestamp: v.BornTimestamp,
+		BornHost: v.BornHost, ReconsumeTimes: v.ReconsumeTimes, Body: v.Body,
+	}
+	if !p.suspended {
+		d.ReconsumeTimes++
+	}
+	first := !strings.HasPrefix(p.Topic, rocketmq.RetryPrefix)
+	message.EachProperty(v.Properties, func(key, value []byte) bool {
+		switch name := string(key); {
+		case name == message.PropertyDelay, name == message.PropertyTransactionMessage, name == message.PropertyCRC32:
+		case strings.HasPrefix(name, "TIMER_"), strings.HasPrefix(name, "REAL_"), first && name == propRetryTopic:
+		default:
+			d.Properties = message.AppendProperty(d.Properties, name, string(value))
+		}
+		return true
+	})
+	if !first {
+		return d, nil
+	}
+	d.Topic = receipt.Retry.Topic(p.Group, p.Topic)
+	return d, message.CheckTopic(d.Topic)
+}
+
+// ack returns the acknowledgement for a revive queue.
+func (p pending) ack(topic string, queueID int32) message.Draft {
+	text, _ := json.Marshal(p.popped) // numbers and strings
+	return message.Draft{
+		Topic: topic, QueueID: queueID, BornTimestamp: p.visible, Body: text,
+		Properties: message.AppendProperty(nil, message.PropertyTags, tagAck),
+	}
+}

@@ -1,0 +1,173 @@
+package revive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+const (
+	// ackMargin covers the rounding of RocketMQ's timer: an acknowledgement is due at most that much late, ms.
+	ackMargin = 1000
+	// roundBytes are appended before the slaves are waited for.
+	roundBytes = 8 << 20
+	// reportEvery is the number of failed passes for one log line: a config sync node that restarts is no news.
+	reportEvery = 30
+)
+
+// errGone says that a queue does not have the message, as after retention.
+var errGone = errors.New("the message is not in its queue")
+
+// Reviver works through the revive queues while its node accepts writes. Run owns it.
+type Reviver struct {
+	Store       *store.Store
+	Queues      *queue.Set
+	FirstOffset func() int64 // of the log
+	// Settled waits until the queues have the entire log, and returns a time, ms, before which no timed message is left.
+	Settled func(context.Context) (int64, error)
+	// Progress returns the offset of the last record that RocketMQ has dealt with, for each queue of a revive topic.
+	Progress func(ctx context.Context, topic string) (map[int64]int64, error)
+	// CreateTopic adds a retry topic to the topic table, unless it is there.
+	CreateTopic func(ctx context.Context, topic string) error
+	Log         *slog.Logger
+
+	// Of the present epoch.
+	writer    store.Writer
+	next      map[*queue.Queue]int64 // nothing is open before it
+	created   map[string]bool
+	confirmed int64 // log offset
+}
+
+// Run makes a pass every second until ctx ends; less often where the queues are so many that listing them takes time.
+func (r *Reviver) Run(ctx context.Context) error {
+	for pause, failures := time.Second, 0; sleep.For(ctx, pause); {
+		w, err := r.Store.Writer()
+		if err != nil {
+			continue
+		}
+		if w != r.writer {
+			r.writer, r.next, r.created, r.confirmed = w, map[*queue.Queue]int64{}, map[string]bool{}, 0
+		}
+		began := time.Now()
+		all := r.Queues.List()
+		pause = min(max(time.Second, 200*time.Since(began)), 10*time.Second)
+		for _, q := range all {
+			if strings.HasPrefix(q.Topic(), rocketmq.RevivePrefix) && r.next[q] < q.Max() {
+				err = cmp.Or(err, r.pass(ctx, q))
+			}
+		}
+		if err == nil {
+			failures = 0
+		} else if failures++; failures%reportEvery == 0 {
+			r.Log.WarnContext(ctx, "a message that RocketMQ has handed out by pop is not delivered yet", "error", err)
+		}
+	}
+	return nil
+}
+
+// pass delivers what is visible again. A record that cannot be read or copied stays open, and holds up no other.
+func (r *Reviver) pass(ctx context.Context, q *queue.Queue) error {
+	until, err := r.Settled(ctx)
+	if err != nil {
+		return err
+	}
+	from, err := r.start(ctx, q)
+	if err != nil {
+		return err
+	}
+	open, end := unacknowledged{}, q.Max()
+	next, count := end, 0
+	var problem error
+	for at := from; at < end && ctx.Err() == nil; at++ {
+		if v, err := r.read(q, at); err == nil {
+			tag, _ := v.Property(message.PropertyTags)
+			open.add(at, string(tag), v.Body)
+		} else if !errors.Is(err, errGone) {
+			next, problem = min(next, at), err
+		}
+	}
+	for _, p := range slices.SortedFunc(maps.Values(open), inOrder) {
+		if p.visible+ackMargin >= until || ctx.Err() != nil {
+			next = min(next, p.receipt)
+		} else if err := r.deliver(ctx, q, p); errdefs.ClassOf(err) == errdefs.Unavailable {
+			return err
+		} else if err == nil {
+			count++
+		} else if !errors.Is(err, errGone) {
+			next, problem = min(next, p.receipt), err
+		}
+	}
+	if r.next[q] = next; count > 0 {
+		r.Log.InfoContext(ctx, "messages that RocketMQ has handed out by pop are in their retry topics", "messages", count)
+	}
+	return problem
+}
+
+func inOrder(a, b pending) int {
+	return cmp.Or(cmp.Compare(a.receipt, b.receipt), cmp.Compare(a.Offset, b.Offset))
+}
+
+// start returns the offset at which a pass begins.
+func (r *Reviver) start(ctx context.Context, q *queue.Queue) (int64, error) {
+	from, known := r.next[q]
+	if !known {
+		done, err := r.Progress(ctx, q.Topic())
+		if err != nil {
+			return 0, err
+		}
+		if last, ok := done[int64(q.ID())]; ok {
+			from = last + 1
+		}
+	}
+	first, err := q.MinFrom(r.FirstOffset())
+	return max(from, first), err
+}
+
+func (r *Reviver) read(q *queue.Queue, at int64) (*message.View, error) {
+	if q == nil || at < q.Min() || at >= q.Max() {
+		return nil, errGone
+	}
+	var u [1]queue.Unit
+	if n, err := q.Read(at, u[:]); err != nil || n == 0 || u[0].Blank() || u[0].Offset < r.FirstOffset() {
+		return nil, cmp.Or(err, errGone)
+	}
+	rec, err := r.Store.Read(u[0].Offset, u[0].Size)
+	return &rec.View, err
+}
+
+// deliver appends the copy of a message, and its acknowledgement to the revive queue q.
+func (r *Reviver) deliver(ctx context.Context, q *queue.Queue, p pending) error {
+	v, err := r.read(r.Queues.Lookup(p.Topic, p.QueueID), p.Offset)
+	if err != nil {
+		return err
+	}
+	d, err := p.retry(v)
+	if err == nil && !r.created[d.Topic] {
+		err = r.CreateTopic(ctx, d.Topic)
+		r.created[d.Topic] = err == nil
+	}
+	if err == nil {
+		_, err = r.writer.Append(ctx, d)
+	}
+	if err != nil {
+		return err
+	}
+	end, err := r.writer.Append(ctx, p.ack(q.Topic(), q.ID()))
+	if err != nil || end < r.confirmed+roundBytes {
+		return err
+	}
+	r.confirmed = end
+	return r.writer.Confirm(ctx, end)
+}
