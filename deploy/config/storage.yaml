@@ -80,8 +80,8 @@ enabledAppendPropCRC: true
 enableLmq: false
 # how far ahead the time of a message may be, seconds; 40 days at most
 timerMaxDelaySec: 259200
-# length of the files in timerlog/, which a stop writes for RocketMQ: the broker's value
-mappedFileSizeTimerLog: 100MiB
+# length of the files in timerlog/, written for RocketMQ; 0: as the broker left them, else 100MiB
+mappedFileSizeTimerLog: "0"
 # time from a half message to the first check of its transaction
 transactionTimeOut: 6s
 # time between two checks of an open transaction

@@ -34,7 +34,7 @@ type Delivery struct {
 
 func defaultDelivery() Delivery {
 	return Delivery{
-		TimerMaxDelaySec: 3 * secondsPerDay, MappedFileSizeTimerLog: delivery.DefaultTimerLogSize,
+		TimerMaxDelaySec:   3 * secondsPerDay,
 		TransactionTimeOut: 6 * time.Second, TransactionCheckInterval: 30 * time.Second, TransactionCheckMax: 15,
 	}
 }
@@ -42,7 +42,7 @@ func defaultDelivery() Delivery {
 func (d *Delivery) checkDelivery() error {
 	return cmp.Or(
 		between("timerMaxDelaySec", d.TimerMaxDelaySec, 1, 40*secondsPerDay),
-		between("mappedFileSizeTimerLog", d.MappedFileSizeTimerLog, 1<<10, 1<<30),
+		between("mappedFileSizeTimerLog", cmp.Or(d.MappedFileSizeTimerLog, 1<<10), 1<<10, 1<<30),
 		between("transactionTimeOut", d.TransactionTimeOut, time.Millisecond, 24*time.Hour),
 		between("transactionCheckInterval", d.TransactionCheckInterval, 10*time.Millisecond, 24*time.Hour),
 		between("transactionCheckMax", d.TransactionCheckMax, 1, 1_000_000),

@@ -253,6 +253,9 @@ func (n *node) copies() (waited, others map[string]int) {
 		var err error
 		if at, err = records.Scan(at, func(v *message.View) {
 			id, _ := v.Property(message.PropertyUniqueKey)
+			if id == nil { // as the records of pop
+				id = v.Body
+			}
 			topic, _ := v.Property("REAL_TOPIC")
 			if q, waits := waiting.QueueOf(v.Topic, v.QueueID); !waits {
 				others[fmt.Sprintf("%s %s %d", v.Topic, id, v.ReconsumeTimes)]++

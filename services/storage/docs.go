@@ -24,7 +24,7 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"syncFlushTimeout":               "SYNC_FLUSH: longest wait of a put, then FLUSH_DISK_TIMEOUT",
 
 	"timerMaxDelaySec":         "how far ahead the time of a message may be, seconds; 40 days at most",
-	"mappedFileSizeTimerLog":   "length of the files in timerlog/, which a stop writes for RocketMQ: the broker's value",
+	"mappedFileSizeTimerLog":   "length of the files in timerlog/, written for RocketMQ; 0: as the broker left them, else 100MiB",
 	"transactionTimeOut":       "time from a half message to the first check of its transaction",
 	"transactionCheckInterval": "time between two checks of an open transaction",
 	"transactionCheckMax":      "checks that producers get before a transaction is given up",

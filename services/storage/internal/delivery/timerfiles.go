@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,8 +21,8 @@ import (
 
 // RocketMQ's timer; ../derived/waiting/FORMAT.md has the bytes.
 const (
-	// DefaultTimerLogSize is RocketMQ's mappedFileSizeTimerLog, bytes.
-	DefaultTimerLogSize = 100 << 20
+	// defaultFileSize is RocketMQ's mappedFileSizeTimerLog, bytes.
+	defaultFileSize = 100 << 20
 
 	unitSize, blankSize, checkSize = 52, 16, 4096
 	unitDeliver, unitRoll          = 1, 3
@@ -28,6 +30,8 @@ const (
 	rollAfter = 2 * 24 * 3600 * 1000
 
 	timerLog, timerWheel, timerCheck, timerTemp = "timerlog", "timerwheel", "config/timercheck", "tandem/timerlog.tmp"
+	// timerSize outlasts the broker's list: a broker does not start on files of another length.
+	timerSize = "tandem/timerlog.size"
 )
 
 // TimerFiles writes the files of RocketMQ's timer. Whatever a crash leaves of them, RocketMQ loses no message: a
@@ -35,7 +39,7 @@ const (
 type TimerFiles struct {
 	FS       vfs.FS
 	Root     string
-	FileSize int64
+	FileSize int64 // 0: that of the broker's files
 }
 
 // AddTimer takes a waiting record that was stored at that time, or later.
@@ -52,7 +56,12 @@ func (f TimerFiles) StartAt(queueOffset int64, now time.Time) error {
 }
 
 // List has RocketMQ deliver the records that each adds, and those after last, the newest of the queue.
-func (f TimerFiles) List(last waiting.Entry, now time.Time, each func(AddTimer) error) error {
+func (f TimerFiles) List(last waiting.Entry, now time.Time, each func(AddTimer) error) (err error) {
+	if f.FileSize == 0 {
+		if f.FileSize, err = f.keepFileSize(); err != nil {
+			return err
+		}
+	}
 	w := &unitWriter{TimerFiles: f, now: now.Unix() * 1000, newest: map[int64]int64{}}
 	temp := f.path(timerTemp)
 	for _, step := range []func() error{
@@ -73,6 +82,24 @@ func (f TimerFiles) List(last waiting.Entry, now time.Time, each func(AddTimer) 
 	return f.writeCheck(last.QueueOffset+1, now)
 }
 
+// keepFileSize returns the length of the list's files and notes it; without a list, the length that was noted last.
+func (f TimerFiles) keepFileSize() (int64, error) {
+	const least = unitSize + blankSize
+	text, _ := durable.ReadFile(f.FS, f.path(timerSize)) // most folders have none
+	size, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 32)
+	if err != nil || size < least {
+		size = defaultFileSize
+	}
+	files, _ := f.FS.ReadDir(f.path(timerLog))
+	if len(files) == 0 || files[0].Size < least || files[0].Size == size {
+		return size, nil
+	}
+	if err := durable.MkdirAll(f.FS, filepath.Dir(f.path(timerSize))); err != nil {
+		return 0, err
+	}
+	return files[0].Size, durable.WriteFile(f.FS, f.path(timerSize), fmt.Appendln(nil, files[0].Size))
+}
+
 // removeList removes the checkpoint, the wheels and the list, in this order, if there is a wheel or a list.
 func (f TimerFiles) removeList() error {
 	infos, err := f.FS.ReadDir(f.Root)
@@ -83,6 +110,9 @@ func (f TimerFiles) removeList() error {
 		}
 	}
 	if len(names) == 0 {
+		return err
+	}
+	if _, err := f.keepFileSize(); err != nil {
 		return err
 	}
 	for _, name := range append([]string{timerCheck}, names...) {

@@ -88,3 +88,24 @@ func TestCrashPointsOfTheTimerFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestTheBrokersFileSizeOutlastsItsList(t *testing.T) {
+	fsys := memfs.New()
+	if err := errors.Join(durable.MkdirAll(fsys, "/s"), listThree(TimerFiles{fsys, "/s", smallFile})); err != nil {
+		t.Fatal(err)
+	}
+	var left []*memfs.FS
+	fsys.SetHook(func(op memfs.Op) memfs.Action {
+		left = append(left, fsys.CrashClone(memfs.OnlySynced), fsys.CrashClone(memfs.Torn(uint32(op.Seq))))
+		return memfs.Proceed
+	})
+	if err := (TimerFiles{FS: fsys, Root: "/s"}).StartAt(3, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	for i, disk := range left {
+		f := TimerFiles{FS: disk, Root: "/s"}
+		if err := listThree(f); err != nil || len(f.list()) != 2*smallFile {
+			t.Fatalf("crash %d: a list of %d bytes, %v", i, len(f.list()), err)
+		}
+	}
+}
