@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
-
 	"google.golang.org/grpc"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"

@@ -35,9 +35,6 @@ func (a *app) popProgress(ctx context.Context, topic string) (map[int64]int64, e
 	}
 	resp, err := configsyncv1.NewOffsetServiceClient(a.tables).Query(ctx,
 		&configsyncv1.QueryRequest{Group: rocketmq.ReviveGroup, Topic: topic})
-	if errdefs.ClassOf(err) == errdefs.InvalidArgument { // the cluster's name has a dot
-		return shape.PopProgress(a.fs, a.cfg.StorePathRootDir, topic)
-	}
 	done := map[int64]int64{}
 	for _, o := range resp.GetOffsets() {
 		done[int64(o.GetQueueId())] = o.GetOffset()

@@ -88,7 +88,7 @@ func table() map[string]string {
 		"services/storage/internal/derived/keyindex":        "message derived durable vfs",
 		"services/storage/internal/derived":                 "message watermark vfs derived/queue",
 		"services/storage/internal/derived/waiting":         "message derived durable vfs rocketmq",
-		"services/storage/internal/revive":                  "message store derived/queue receipt rocketmq sleep",
+		"services/storage/internal/revive":                  "message store derived/queue derived/waiting receipt rocketmq sleep",
 		"services/storage/internal/delivery":                "message store derived derived/waiting durable mappedfile vfs rocketmq sleep watermark",
 		"services/storage/internal/replication":             "replication/wire replication/link replication/acks watermark backoff",
 		"services/storage/internal/replication/wire":        "",

@@ -34,7 +34,7 @@ func (f *Folder) Write(out io.Writer, root string, asJSON bool) error {
 		lines = append(lines, fmt.Sprintf("note    form    opened, as Tandem has used it before: %v", e))
 	}
 	if f.Waiting.Total() > 0 {
-		lines = append(lines, fmt.Sprintf("note    waiting %d messages, which a master delivers: %v",
+		lines = append(lines, fmt.Sprintf("note    waiting %d messages, which a master deals with: %v",
 			f.Waiting.Total(), f.Waiting))
 	}
 	for _, note := range f.Notes {

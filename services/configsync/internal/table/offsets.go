@@ -41,6 +41,9 @@ func ValidateOffsetTopic(topic, group string) error {
 	if err == nil {
 		return nil
 	}
+	if group == rocketmq.ReviveGroup && strings.HasPrefix(topic, rocketmq.RevivePrefix) {
+		return entry.ValidateTopicName(strings.ReplaceAll(topic, ".", "_")) // a cluster's name may have dots
+	}
 	rest, ok := strings.CutPrefix(topic, rocketmq.RetryPrefix+group)
 	if ok && strings.IndexAny(rest, "+_") == 0 && entry.ValidateTopicName(rest[1:]) == nil {
 		return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -77,7 +78,7 @@ func (r *Reviver) Run(ctx context.Context) error {
 	return nil
 }
 
-// pass delivers what is visible again. A record that cannot be read or copied stays open, and holds up no other.
+// pass delivers what is visible again. A record that cannot be read stays open, and holds up no other.
 func (r *Reviver) pass(ctx context.Context, q *queue.Queue) error {
 	until, err := r.Settled(ctx)
 	if err != nil {
@@ -88,12 +89,11 @@ func (r *Reviver) pass(ctx context.Context, q *queue.Queue) error {
 		return err
 	}
 	open, end := unacknowledged{}, q.Max()
-	next, count := end, 0
+	next, copied, removed := end, 0, 0
 	var problem error
 	for at := from; at < end && ctx.Err() == nil; at++ {
 		if v, err := r.read(q, at); err == nil {
-			tag, _ := v.Property(message.PropertyTags)
-			open.add(at, string(tag), v.Body)
+			open.add(at, tagOf(v), v.Body)
 		} else if !errors.Is(err, errGone) {
 			next, problem = min(next, at), err
 		}
@@ -101,38 +101,58 @@ func (r *Reviver) pass(ctx context.Context, q *queue.Queue) error {
 	for _, p := range slices.SortedFunc(maps.Values(open), inOrder) {
 		if p.visible+ackMargin >= until || ctx.Err() != nil {
 			next = min(next, p.receipt)
-		} else if err := r.deliver(ctx, q, p); errdefs.ClassOf(err) == errdefs.Unavailable {
+			continue
+		}
+		switch v, readErr := r.read(r.Queues.Lookup(p.Topic, p.QueueID), p.Offset); {
+		case readErr == nil:
+			copied, err = copied+1, r.appendRetry(ctx, p, v)
+		case errors.Is(readErr, errGone):
+			removed++
+		default:
+			next, problem = min(next, p.receipt), readErr
+			continue
+		}
+		if err == nil {
+			err = r.appendAck(ctx, p, q)
+		}
+		if err != nil {
 			return err
-		} else if err == nil {
-			count++
-		} else if !errors.Is(err, errGone) {
-			next, problem = min(next, p.receipt), err
 		}
 	}
-	if r.next[q] = next; count > 0 {
-		r.Log.InfoContext(ctx, "messages that RocketMQ has handed out by pop are in their retry topics", "messages", count)
+	if r.next[q] = next; copied > 0 {
+		r.Log.InfoContext(ctx, "messages that RocketMQ has handed out by pop come again", "messages", copied)
+	}
+	if removed > 0 {
+		r.Log.WarnContext(ctx, "messages that RocketMQ has handed out by pop are no longer in the log", "removed", removed)
 	}
 	return problem
 }
 
-func inOrder(a, b pending) int {
-	return cmp.Or(cmp.Compare(a.receipt, b.receipt), cmp.Compare(a.Offset, b.Offset))
-}
-
 // start returns the offset at which a pass begins.
 func (r *Reviver) start(ctx context.Context, q *queue.Queue) (int64, error) {
-	from, known := r.next[q]
-	if !known {
-		done, err := r.Progress(ctx, q.Topic())
-		if err != nil {
-			return 0, err
-		}
-		if last, ok := done[int64(q.ID())]; ok {
-			from = last + 1
+	first, err := q.MinFrom(r.FirstOffset())
+	if from, known := r.next[q]; known || err != nil {
+		return max(from, first), err
+	}
+	done, err := r.Progress(ctx, q.Topic())
+	last, ok := done[int64(q.ID())]
+	// The progress may be that of a longer log, so it only counts up to a receipt that RocketMQ's timer has delivered.
+	// Tandem's deliveries name their waiting record.
+	for last = min(last, q.Max()-1); ok && last >= first; last-- {
+		if v, err := r.read(q, last); err == nil && v.PreparedTransactionOffset == 0 && tagOf(v) == tagReceipt {
+			return last + 1, nil
 		}
 	}
-	first, err := q.MinFrom(r.FirstOffset())
-	return max(from, first), err
+	return first, err
+}
+
+func tagOf(v *message.View) string {
+	tag, _ := v.Property(message.PropertyTags)
+	return string(tag)
+}
+
+func inOrder(a, b pending) int {
+	return cmp.Or(cmp.Compare(a.receipt, b.receipt), cmp.Compare(a.Offset, b.Offset))
 }
 
 func (r *Reviver) read(q *queue.Queue, at int64) (*message.View, error) {
@@ -147,12 +167,7 @@ func (r *Reviver) read(q *queue.Queue, at int64) (*message.View, error) {
 	return &rec.View, err
 }
 
-// deliver appends the copy of a message, and its acknowledgement to the revive queue q.
-func (r *Reviver) deliver(ctx context.Context, q *queue.Queue, p pending) error {
-	v, err := r.read(r.Queues.Lookup(p.Topic, p.QueueID), p.Offset)
-	if err != nil {
-		return err
-	}
+func (r *Reviver) appendRetry(ctx context.Context, p pending, v *message.View) error {
 	d, err := p.retry(v)
 	if err == nil && !r.created[d.Topic] {
 		err = r.CreateTopic(ctx, d.Topic)
@@ -161,9 +176,16 @@ func (r *Reviver) deliver(ctx context.Context, q *queue.Queue, p pending) error 
 	if err == nil {
 		_, err = r.writer.Append(ctx, d)
 	}
-	if err != nil {
-		return err
+	if errdefs.ClassOf(err) == errdefs.InvalidArgument {
+		d.Topic = waiting.TopicUndeliverable
+		r.Log.ErrorContext(ctx, "a message cannot enter its retry topic and is set aside",
+			"in", d.Topic, "group", p.Group, "topic", p.Topic, "error", err)
+		_, err = r.writer.Append(ctx, d)
 	}
+	return err
+}
+
+func (r *Reviver) appendAck(ctx context.Context, p pending, q *queue.Queue) error {
 	end, err := r.writer.Append(ctx, p.ack(q.Topic(), q.ID()))
 	if err != nil || end < r.confirmed+roundBytes {
 		return err
