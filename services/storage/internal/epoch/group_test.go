@@ -82,6 +82,10 @@ func TestReadiness(t *testing.T) {
 		"disk full":       {func(v *view) { v.disk.Full = true }, ReasonDiskFull, "space", true},
 		"disk stalled":    {func(v *view) { v.disk.Busy = true }, ReasonDiskStalled, "does not end", true},
 		"as master":       {(*view).leads, "", "", false},
+		"as master, a ballot from before its election": {func(v *view) {
+			v.leads()
+			v.master.Ballot.Agreed = false
+		}, ReasonNotAgreed, "is new", false},
 		"as master, a slave's disk full": {func(v *view) {
 			v.leads()
 			v.master.Ballot.Obstacle = ReasonDiskFull

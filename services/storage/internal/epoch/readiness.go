@@ -106,6 +106,7 @@ func (e *Elector) Readiness(s Self) Readiness {
 		served = latest(served, e.peers[i].served)
 	}
 	r.Silence = s.Now.Sub(served)
+	master, _ := e.Master(s)
 	var obstacles []string // of the slaves that respond
 	if !s.Writable {
 		obstacles = append(obstacles, r.Obstacle)
@@ -115,12 +116,14 @@ func (e *Elector) Readiness(s Self) Readiness {
 		case e.absent(s, i):
 		case e.differs(c.PeerState):
 			obstacles = append(obstacles, ReasonConfigDiffers)
-		case !c.WritableMaster:
+		case c.WritableMaster:
+		case c.Ballot.Obstacle == "" && !c.Ballot.Agreed && (s.Writable || master != None):
+			obstacles = append(obstacles, ReasonNotAgreed) // it has counted on the vote of the node that is master now
+		default:
 			obstacles = append(obstacles, c.Ballot.Obstacle)
 		}
 	}
 	r.GroupReason = rootCause(obstacles)
-	master, _ := e.Master(s)
 	switch {
 	case len(obstacles) < len(e.peers)+1-e.Required: // the others may not have noticed yet
 		r.GroupReason = ReasonNoQuorum
