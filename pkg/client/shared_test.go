@@ -300,7 +300,7 @@ func TestPutsWithLessTimeThanSlavesShareToo(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if a.Calls("PutStream") < 2 || a.Calls("SharedPut") == 0 {
+	if a.Calls("PutStream") != 2 || a.Calls("SharedPut") == 0 {
 		t.Errorf("%d streams, %d puts shared one", a.Calls("PutStream"), a.Calls("SharedPut"))
 	}
 }

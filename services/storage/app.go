@@ -63,7 +63,7 @@ type app struct {
 	delivery *delivery.Service
 	waiting  *derived.Feed
 	handback *delivery.Handback
-	tables   *grpc.ClientConn   // to the config sync node; nil: there is none
+	syncConn *grpc.ClientConn   // to the config sync node; nil: there is none
 	cleaner  *retention.Cleaner // nil: retention is off
 	server   *grpcx.Server
 	built    bool

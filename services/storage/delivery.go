@@ -83,12 +83,12 @@ func (a *app) openDelivery() error {
 	if err != nil || c.ConfigSync.Address == "" {
 		return err
 	}
-	if a.tables, err = a.dialer.Dial(c.ConfigSync.Address); err != nil {
+	if a.syncConn, err = a.dialer.Dial(c.ConfigSync.Address); err != nil {
 		return err
 	}
-	a.env.Defer("tables", func(error) error { return a.tables.Close() })
+	a.env.Defer("config sync connection", func(error) error { return a.syncConn.Close() })
 	a.handback.SaveLevels = func(ctx context.Context, levels map[int32]int64) error {
-		return a.commitLevels(ctx, configsyncv1.NewOffsetServiceClient(a.tables), levels)
+		return a.commitLevels(ctx, configsyncv1.NewOffsetServiceClient(a.syncConn), levels)
 	}
 	return nil
 }

@@ -30,10 +30,10 @@ func (a *app) settled(ctx context.Context) (int64, error) {
 
 // popProgress asks config sync, whose folder may be another one; without it, the broker's file.
 func (a *app) popProgress(ctx context.Context, topic string) (map[int64]int64, error) {
-	if a.tables == nil {
+	if a.syncConn == nil {
 		return shape.PopProgress(a.fs, a.cfg.StorePathRootDir, topic)
 	}
-	resp, err := configsyncv1.NewOffsetServiceClient(a.tables).Query(ctx,
+	resp, err := configsyncv1.NewOffsetServiceClient(a.syncConn).Query(ctx,
 		&configsyncv1.QueryRequest{Group: rocketmq.ReviveGroup, Topic: topic})
 	done := map[int64]int64{}
 	for _, o := range resp.GetOffsets() {
@@ -44,10 +44,10 @@ func (a *app) popProgress(ctx context.Context, topic string) (map[int64]int64, e
 
 // createRetryTopic is for RocketMQ, when it has the folder back: the group coordinator reads the topic in any case.
 func (a *app) createRetryTopic(ctx context.Context, topic string) error {
-	if a.tables == nil {
+	if a.syncConn == nil {
 		return nil
 	}
-	_, err := configsyncv1.NewTopicServiceClient(a.tables).CreateTopic(ctx, &configsyncv1.CreateTopicRequest{
+	_, err := configsyncv1.NewTopicServiceClient(a.syncConn).CreateTopic(ctx, &configsyncv1.CreateTopicRequest{
 		Topic: &configsyncv1.Topic{Name: topic, ReadQueues: 1, WriteQueues: 1},
 	})
 	if class := errdefs.ClassOf(err); class == errdefs.AlreadyExists || class == errdefs.InvalidArgument {

@@ -42,10 +42,12 @@ func TestMatch(t *testing.T) {
 	properties := map[string]string{"price": "10.5", "city": "杭州"}
 	for source, want := range map[string]bool{
 		"TAGS IN ('paid', 'sent') -- comment\n AND city = '杭州'": true,
+
 		"tags = 'paid'":      false,
 		"price > 0.0":        true,
 		"price > 10 OR TRUE": false,
 		"NOT (missing = 1)":  false,
+
 		strings.Repeat("a = 1 OR ", 500) + "TRUE":                                true,
 		strings.Repeat("-(", 45) + "a" + strings.Repeat(") BETWEEN 1 AND 2", 45): false,
 	} {
