@@ -105,10 +105,10 @@ generate: $(BUF) ## Generate gen/ from proto/.
 	$(BUF) generate
 
 .PHONY: lint
-lint: $(BUF) $(LINT) ## Lint protos and code; check that the protos keep what release 1 had, and that gen/ and go.mod are up to date.
+lint: $(BUF) $(LINT) ## Lint protos and code; check that the protos keep what the releases had, and that gen/ and go.mod are up to date.
 	$(BUF) lint
 	$(BUF) format --diff --exit-code
-	$(BUF) breaking --against proto/release1.binpb
+	for image in proto/release*.binpb; do $(BUF) breaking --against $$image; done
 	@rm -rf .gen-check && $(BUF) generate -o .gen-check && diff -r gen .gen-check/gen >/dev/null || \
 	  { rm -rf .gen-check; echo 'gen/ does not match proto/: run make generate and commit'; exit 1; }
 	@rm -rf .gen-check

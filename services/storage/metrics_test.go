@@ -14,7 +14,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/pkg/testkit/release1"
+	"github.com/tandemlog/tandem/pkg/testkit/release"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
 )
@@ -56,13 +56,13 @@ func TestEveryMetricIsDescribed(t *testing.T) {
 	master.awaitPut("no write", reason("NO_PERMISSION"), to("read-only", 0))
 	topics.EndStreams()
 	master.await("the table again", func(st *storagev1.StatusResponse) bool { return st.GetTopicTable().GetCurrent() })
-	release1.Disturb(t, master.cfg.HAListen)
+	release.Disturb(t, master.cfg.HAListen)
 	bad := testkit.DialSlave(t, master.cfg.HAListen)
 	bad.Report(0)
 	bad.Next()
 	bad.Report(-1)
 	bad.AwaitClose()
-	release1.KeepMetrics(t, "storage", nodes[0].app.env.DebugAddr(), s.app.env.DebugAddr())
+	release.KeepMetrics(t, "storage", nodes[0].app.env.DebugAddr(), s.app.env.DebugAddr())
 	servicetest.BelongsTo(t, s.app.env.DebugAddr(), `tandem_cluster="DefaultCluster"`, `tandem_broker="broker-a"`, `tandem_node="1"`)
 	seen := map[string]bool{}
 	for _, n := range nodes {

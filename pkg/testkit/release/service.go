@@ -1,10 +1,11 @@
-package release1
+package release
 
 import (
 	"errors"
 	"fmt"
 	"net"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,10 +25,10 @@ func KeepService(t *testing.T, name, variable string, cfg any) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	have := append(usage(help), keys...)
-	Keep(t, name, "command ", have)
-	Keep(t, name, "flag ", have)
-	Keep(t, name, "key ", have)
+	have := slices.Concat([]string{"command " + name}, usage(help), keys)
+	for _, part := range []string{"command ", "flag ", "key "} {
+		Keep(t, name, part, have)
+	}
 
 	t.Run("variable of the file", func(t *testing.T) {
 		t.Setenv("TANDEM_"+strings.ToUpper(name)+"_CONFIG", t.TempDir())
@@ -69,8 +70,9 @@ func usage(help string) (have []string) {
 			}
 		}
 		if flag, ok := strings.CutPrefix(line, "  -"); ok {
-			flag, _, _ = strings.Cut(flag, "  ")
-			have = append(have, "flag -"+flag)
+			if flag, _, described := strings.Cut(flag, "  "); described { // else it is an example
+				have = append(have, "flag -"+flag)
+			}
 		}
 	}
 	return have

@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tandemlog/tandem/pkg/testkit/release1"
+	"github.com/tandemlog/tandem/pkg/testkit/release"
 )
 
-// TestRelease1: commands and flags, variables and exit codes of release 1 are there.
-func TestRelease1(t *testing.T) {
+// TestReleasedNames: commands and flags, variables and exit codes of all releases are there.
+func TestReleasedNames(t *testing.T) {
 	var have []string
 	a := &app{in: strings.NewReader(""), out: io.Discard, errOut: io.Discard, env: func(name string) string {
 		have = append(have, "variable "+name)
@@ -36,5 +36,5 @@ func TestRelease1(t *testing.T) {
 	for _, args := range []string{"--help", "--version", "nonsense", "status --nonsense", "status --addr 127.0.0.1:1"} {
 		have = append(have, fmt.Sprintf("exit %d of %s", ctl(t, "", "", strings.Fields(args)...).code, args))
 	}
-	release1.Keep(t, "tandemctl", "", have)
+	release.Keep(t, "tandemctl", "", have)
 }

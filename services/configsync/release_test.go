@@ -8,17 +8,16 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
-	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/pkg/testkit/release1"
+	"github.com/tandemlog/tandem/pkg/testkit/release"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
-// TestRelease1: commands, flags, keys, variables and exit codes of release 1 are there.
-func TestRelease1(t *testing.T) { release1.KeepService(t, "configsync", childVar, defaultConfig()) }
+// TestReleasedNames: commands, flags, keys, variables and exit codes of all releases are there.
+func TestReleasedNames(t *testing.T) { release.KeepService(t, "configsync", childVar, defaultConfig()) }
 
-// TestMetricsOfRelease1: so are the metrics, of a pair with a slave and a name server of RocketMQ's, and of a node that follows a
+// TestReleasedMetrics: so are the metrics, of a pair with a slave and a name server of RocketMQ's, and of a node that follows a
 // broker. They say to which group they belong.
-func TestMetricsOfRelease1(t *testing.T) {
+func TestReleasedMetrics(t *testing.T) {
 	t.Parallel()
 	java := newFakeJava(t)
 	java.fill(entry.Version{Counter: 1}, 3)
@@ -41,27 +40,31 @@ func TestMetricsOfRelease1(t *testing.T) {
 	if _, _, err := g[0].call(at).Call(t.Context(), 21, nil, nil); err != nil {
 		t.Error(err)
 	}
-	release1.Disturb(t, at)
+	release.Disturb(t, at)
 	var debug []net.Addr
 	for _, n := range g {
 		debug = append(debug, n.app.env.DebugAddr())
 	}
-	release1.KeepMetrics(t, "configsync", debug...)
+	release.KeepMetrics(t, "configsync", debug...)
 	servicetest.BelongsTo(t, debug[0], `tandem_cluster="DefaultCluster"`, `tandem_broker="broker-a"`, `tandem_node="0"`)
 }
 
-// TestFoldersOfRelease1: the tables that a master and a slave wrote are read as they were, and a master goes on with them.
-func TestFoldersOfRelease1(t *testing.T) {
+// TestReleasedFolders: the tables that a master and a slave wrote are read as they were, and a master goes on with them.
+func TestReleasedFolders(t *testing.T) {
 	t.Parallel()
-	dir := testkit.Golden(t, "release1-storage")
+	release.Each(t, 1, openReleasedFolders)
+}
+
+func openReleasedFolders(t *testing.T, r release.Release) {
+	dir := r.Folders(t, "storage")
 	for _, name := range []string{"slave", "master"} {
 		n := group(t, 1)[1] // the other one does not run
 		n.cfg.StorePathRootDir = filepath.Join(dir, name)
 		n.start()
 		for file, text := range n.export() {
-			want, err := os.ReadFile(filepath.Join("testdata", "release1", file))
+			want, err := os.ReadFile(filepath.Join("testdata", r.Name(), file))
 			if err != nil || text != string(want) {
-				t.Errorf("%s of the %s, %v:\n     got %s\nrelease 1 had %s", file, name, err, text, want)
+				t.Errorf("%s of the %s, %v:\n            got %s\nthe release had %s", file, name, err, text, want)
 			}
 		}
 		n.halt()

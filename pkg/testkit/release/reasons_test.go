@@ -1,4 +1,4 @@
-package release1
+package release
 
 import (
 	"go/ast"

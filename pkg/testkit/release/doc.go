@@ -1,0 +1,20 @@
+// Package release holds what the releases gave their users: names that programs, scripts and dashboards depend on, and
+// folders that their binaries wrote.
+//
+// The lists in testdata/releaseN have the names that release N added, and do not change. Tests compare them with what
+// the code has now: more is fine, a line that is gone is an error.
+//
+//	api        exported API of pkg/client and of the packages below it
+//	reasons    reasons of errors
+//	variables  environment variables of OpenTelemetry that count
+//	NAME       of a program: commands, flags, keys with variable, type and default, exit codes, metrics with labels
+//
+// To add a release, at its commit:
+//
+//  1. Add its row to the table in release.go.
+//  2. Run `TANDEM_RECORD_RELEASE=1 make test`, which writes its lists. Remove the lines that are no promise to users.
+//  3. Run `buf build --exclude-source-info -o proto/releaseN.binpb`. `make lint` compares the protos with each image.
+//  4. Let its binaries write the folders that the tests in services/*/release_test.go describe. Pack them as
+//     services/{storage,ledger}/testdata/golden/releaseN-SERVICE.tar.gz, beside a text for Stored, and export its
+//     tables to services/configsync/testdata/releaseN.
+package release
