@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // propertyUniqKey is the message id that the producer's side gives.
@@ -69,6 +70,7 @@ type Producer struct {
 	c     *Client
 	o     ProducerOptions
 	waits nodes.Waits
+	id    string // names it in its half messages, so that it is asked about them
 }
 
 // Producer returns a producer.
@@ -77,7 +79,7 @@ func (c *Client) Producer(o ProducerOptions) *Producer {
 	if o.Acks != nil {
 		w.HasAcks, w.Acks = true, *o.Acks
 	}
-	return &Producer{c: c, o: o.withDefaults(), waits: w}
+	return &Producer{c: c, o: o.withDefaults(), waits: w, id: newUniqKey()}
 }
 
 // timeout returns SlaveTimeout as the protos want it.
@@ -225,12 +227,14 @@ func (p *Producer) newRetry(limit time.Duration) *nodes.Retry[*nodes.Node] {
 	return r
 }
 
-// prepare returns the message as it goes out: with the trace of ctx and, where it may be sent twice, a UNIQ_KEY. The caller's
-// message is not changed.
+// prepare returns the message as it goes out: with the trace of ctx, a UNIQ_KEY where it may be sent twice, and its
+// sender where it is a half message. The caller's message is not changed.
 func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
 	traced := trace.SpanContextFromContext(ctx).IsValid()
 	keyed := p.o.Resend && m.GetProperties()[propertyUniqKey] == ""
-	if !traced && !keyed {
+	signed := strings.EqualFold(m.GetProperties()[propertyHalf], "true") &&
+		m.GetProperties()[rocketmq.PropertySender] == ""
+	if !traced && !keyed && !signed {
 		return m
 	}
 	m = editable(m)
@@ -239,6 +243,9 @@ func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
 	}
 	if keyed {
 		m.Properties[propertyUniqKey] = newUniqKey()
+	}
+	if signed {
+		m.Properties[rocketmq.PropertySender] = p.id
 	}
 	return m
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
+// propertyHalf is "true" in a half message.
+const propertyHalf = "TRAN_MSG"
+
 // Decision says how a transaction ends.
 type Decision = storagev1.TransactionOutcome
 
@@ -29,7 +32,7 @@ type Check = storagev1.CheckTransactionsResponse
 // AsHalf returns a copy of m that is the half message of a transaction of a producer group.
 func AsHalf(m *Message, group string) *Message {
 	m = editable(m)
-	m.Properties["TRAN_MSG"], m.Properties["PGROUP"] = "true", group
+	m.Properties[propertyHalf], m.Properties["PGROUP"] = "true", group
 	return m
 }
 
@@ -70,19 +73,29 @@ type CheckOptions struct {
 const parallelChecks = 16
 
 // AnswerChecks makes the caller a live producer of a group: the master asks it about transactions that have stayed
-// open, and what Decide says is stored. It follows the master and outlasts outages. It returns, after the last call of
-// Decide, when ctx ends (with its error), the client is closed or a node refuses the request.
+// open, and what Decide says is stored. A transaction is checked at the Producer that put it while that one answers
+// checks, and otherwise at the group's producers in turn.
+//
+// It follows the master and outlasts outages. It returns, after the last call of Decide, when ctx ends (with its
+// error), the client is closed or a node refuses the request.
 func (p *Producer) AnswerChecks(ctx context.Context, o CheckOptions) error {
 	if o.Decide == nil {
 		return errdefs.Invalid("Decide", "is nil")
 	}
 	c := &checker{p: p, o: o, slots: make(chan struct{}, parallelChecks)}
 	defer c.answers.Wait()
+	return p.atMaster(ctx, c.listen, func(err error) { c.report(ctx, err) })
+}
+
+// atMaster keeps a stream open at each master in turn, until ctx ends, the client is closed or a node refuses it.
+func (p *Producer) atMaster(
+	ctx context.Context, stream func(context.Context, *nodes.Node) error, report func(error),
+) error {
 	const forever = 100 * 365 * 24 * time.Hour
-	r := nodes.NewRetry(p.c.nodes, forever, func(err error, _ time.Duration) { c.report(ctx, err) })
+	r := nodes.NewRetry(p.c.nodes, forever, func(err error, _ time.Duration) { report(err) })
 	n, err := p.c.nodes.Guess()
 	for err == nil {
-		if err = nodes.Explain(c.listen(ctx, n), n.Addr); attempt.Judge(err, true) == attempt.NotStored {
+		if err = nodes.Explain(stream(ctx, n), n.Addr); attempt.Judge(err, true) == attempt.NotStored {
 			break
 		}
 		n, err = r.Next(ctx, n, err)
@@ -102,7 +115,8 @@ type checker struct {
 
 // listen reads one stream to its end. Answers that are under way go on, to the next master.
 func (c *checker) listen(ctx context.Context, n *nodes.Node) error {
-	stream, err := n.Delivery.CheckTransactions(ctx, &storagev1.CheckTransactionsRequest{ProducerGroup: c.o.Group})
+	stream, err := n.Delivery.CheckTransactions(ctx,
+		&storagev1.CheckTransactionsRequest{ProducerGroup: c.o.Group, ProducerId: c.p.id})
 	if err != nil {
 		return err
 	}

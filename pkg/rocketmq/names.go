@@ -5,6 +5,9 @@ import (
 	"unicode/utf8"
 )
 
+// PropertySender of a half message is the id of the producer to ask about it. RocketMQ ignores it.
+const PropertySender = "TANDEM_PRODUCER"
+
 // Topics that RocketMQ keeps for itself (TopicValidator).
 const (
 	TopicAutoCreate          = "TBW102"

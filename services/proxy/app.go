@@ -53,11 +53,11 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil, err
 	}
 	messaging := newMessaging(c, env, cluster)
-	env.Defer("checks", func(error) error { messaging.Close(); return nil })
 	v2.RegisterMessagingServiceServer(server, messaging)
 	env.SetReady(cluster.Ready)
 	return []service.Actor{
 		{Name: "brokers", Run: cluster.Run},
+		{Name: "checks", Run: messaging.RelayChecks},
 		{Name: "grpc", Run: func(ctx context.Context) error { return server.Serve(ctx, ln) }},
 		{Name: "drain", Run: func(ctx context.Context) error {
 			<-ctx.Done()

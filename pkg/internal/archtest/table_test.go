@@ -44,7 +44,7 @@ func table() map[string]string {
 		"pkg/service/ballast":              "",
 		"pkg/service/checkargs":            "",
 		"pkg/service/servicetest":          "service spawn telemetry testkit",
-		"pkg/client":                       "client/internal/nodes client/internal/attempt client/internal/share client/internal/stream client/internal/watchdog grpcx gen sleep",
+		"pkg/client":                       "client/internal/nodes client/internal/attempt client/internal/share client/internal/stream client/internal/watchdog grpcx gen sleep rocketmq",
 		"pkg/client/config":                "client/internal/nodes client/internal/attempt client/internal/watchdog grpcx gen",
 		"pkg/client/consumer":              "client client/config client/coordinator client/internal/nodes sleep",
 		"pkg/client/ledger":                "client/internal/nodes client/internal/attempt client/internal/group client/internal/share client/internal/stream client/internal/watchdog grpcx gen sleep",

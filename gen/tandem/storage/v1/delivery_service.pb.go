@@ -273,6 +273,8 @@ func (*EndTransactionResponse) Descriptor() ([]byte, []int) {
 type CheckTransactionsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ProducerGroup string                 `protobuf:"bytes,1,opt,name=producer_group,json=producerGroup,proto3" json:"producer_group,omitempty"`
+	// Property TANDEM_PRODUCER of the half messages that the caller puts; at most 255 bytes. May be empty.
+	ProducerId    string `protobuf:"bytes,2,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -310,6 +312,13 @@ func (*CheckTransactionsRequest) Descriptor() ([]byte, []int) {
 func (x *CheckTransactionsRequest) GetProducerGroup() string {
 	if x != nil {
 		return x.ProducerGroup
+	}
+	return ""
+}
+
+func (x *CheckTransactionsRequest) GetProducerId() string {
+	if x != nil {
+		return x.ProducerId
 	}
 	return ""
 }
@@ -376,6 +385,215 @@ func (x *CheckTransactionsResponse) GetCheck() int32 {
 	return 0
 }
 
+type RelayChecksRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to News:
+	//
+	//	*RelayChecksRequest_Live
+	//	*RelayChecksRequest_Gone
+	//	*RelayChecksRequest_Reached
+	News          isRelayChecksRequest_News `protobuf_oneof:"news"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RelayChecksRequest) Reset() {
+	*x = RelayChecksRequest{}
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelayChecksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelayChecksRequest) ProtoMessage() {}
+
+func (x *RelayChecksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelayChecksRequest.ProtoReflect.Descriptor instead.
+func (*RelayChecksRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RelayChecksRequest) GetNews() isRelayChecksRequest_News {
+	if x != nil {
+		return x.News
+	}
+	return nil
+}
+
+func (x *RelayChecksRequest) GetLive() *LiveProducer {
+	if x != nil {
+		if x, ok := x.News.(*RelayChecksRequest_Live); ok {
+			return x.Live
+		}
+	}
+	return nil
+}
+
+func (x *RelayChecksRequest) GetGone() string {
+	if x != nil {
+		if x, ok := x.News.(*RelayChecksRequest_Gone); ok {
+			return x.Gone
+		}
+	}
+	return ""
+}
+
+func (x *RelayChecksRequest) GetReached() bool {
+	if x != nil {
+		if x, ok := x.News.(*RelayChecksRequest_Reached); ok {
+			return x.Reached
+		}
+	}
+	return false
+}
+
+type isRelayChecksRequest_News interface {
+	isRelayChecksRequest_News()
+}
+
+type RelayChecksRequest_Live struct {
+	// A producer that is live from now on, or whose groups have changed.
+	Live *LiveProducer `protobuf:"bytes,1,opt,name=live,proto3,oneof"`
+}
+
+type RelayChecksRequest_Gone struct {
+	// The id of a producer that is no longer live.
+	Gone string `protobuf:"bytes,2,opt,name=gone,proto3,oneof"`
+}
+
+type RelayChecksRequest_Reached struct {
+	// Whether the oldest check without a report has reached its producer.
+	Reached bool `protobuf:"varint,3,opt,name=reached,proto3,oneof"`
+}
+
+func (*RelayChecksRequest_Live) isRelayChecksRequest_News() {}
+
+func (*RelayChecksRequest_Gone) isRelayChecksRequest_News() {}
+
+func (*RelayChecksRequest_Reached) isRelayChecksRequest_News() {}
+
+// LiveProducer is a producer that can be asked about transactions.
+type LiveProducer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Property TANDEM_PRODUCER of its half messages; 1 to 255 bytes. It is asked about these, whatever their group.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The producer groups for which it is also asked about the transactions of others.
+	Groups        []string `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiveProducer) Reset() {
+	*x = LiveProducer{}
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiveProducer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiveProducer) ProtoMessage() {}
+
+func (x *LiveProducer) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiveProducer.ProtoReflect.Descriptor instead.
+func (*LiveProducer) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *LiveProducer) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *LiveProducer) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+type RelayChecksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The producer to ask.
+	ProducerId    string                     `protobuf:"bytes,1,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
+	Check         *CheckTransactionsResponse `protobuf:"bytes,2,opt,name=check,proto3" json:"check,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RelayChecksResponse) Reset() {
+	*x = RelayChecksResponse{}
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelayChecksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelayChecksResponse) ProtoMessage() {}
+
+func (x *RelayChecksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelayChecksResponse.ProtoReflect.Descriptor instead.
+func (*RelayChecksResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *RelayChecksResponse) GetProducerId() string {
+	if x != nil {
+		return x.ProducerId
+	}
+	return ""
+}
+
+func (x *RelayChecksResponse) GetCheck() *CheckTransactionsResponse {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
 // DeliveryStatus says what waits in the log of a node.
 type DeliveryStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -396,7 +614,7 @@ type DeliveryStatus struct {
 
 func (x *DeliveryStatus) Reset() {
 	*x = DeliveryStatus{}
-	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -408,7 +626,7 @@ func (x *DeliveryStatus) String() string {
 func (*DeliveryStatus) ProtoMessage() {}
 
 func (x *DeliveryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -421,7 +639,7 @@ func (x *DeliveryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryStatus.ProtoReflect.Descriptor instead.
 func (*DeliveryStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeliveryStatus) GetDelivering() bool {
@@ -481,13 +699,27 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12%\n" +
 	"\x0eproducer_group\x18\x02 \x01(\tR\rproducerGroup\x12?\n" +
 	"\aoutcome\x18\x03 \x01(\x0e2%.tandem.storage.v1.TransactionOutcomeR\aoutcome\"\x18\n" +
-	"\x16EndTransactionResponse\"A\n" +
+	"\x16EndTransactionResponse\"b\n" +
 	"\x18CheckTransactionsRequest\x12%\n" +
-	"\x0eproducer_group\x18\x01 \x01(\tR\rproducerGroup\"\x94\x01\n" +
+	"\x0eproducer_group\x18\x01 \x01(\tR\rproducerGroup\x12\x1f\n" +
+	"\vproducer_id\x18\x02 \x01(\tR\n" +
+	"producerId\"\x94\x01\n" +
 	"\x19CheckTransactionsResponse\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12:\n" +
 	"\amessage\x18\x02 \x01(\v2 .tandem.storage.v1.StoredMessageR\amessage\x12\x14\n" +
-	"\x05check\x18\x03 \x01(\x05R\x05check\"\xee\x01\n" +
+	"\x05check\x18\x03 \x01(\x05R\x05check\"\x85\x01\n" +
+	"\x12RelayChecksRequest\x125\n" +
+	"\x04live\x18\x01 \x01(\v2\x1f.tandem.storage.v1.LiveProducerH\x00R\x04live\x12\x14\n" +
+	"\x04gone\x18\x02 \x01(\tH\x00R\x04gone\x12\x1a\n" +
+	"\areached\x18\x03 \x01(\bH\x00R\areachedB\x06\n" +
+	"\x04news\"6\n" +
+	"\fLiveProducer\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06groups\x18\x02 \x03(\tR\x06groups\"z\n" +
+	"\x13RelayChecksResponse\x12\x1f\n" +
+	"\vproducer_id\x18\x01 \x01(\tR\n" +
+	"producerId\x12B\n" +
+	"\x05check\x18\x02 \x01(\v2,.tandem.storage.v1.CheckTransactionsResponseR\x05check\"\xee\x01\n" +
 	"\x0eDeliveryStatus\x12\x1e\n" +
 	"\n" +
 	"delivering\x18\x01 \x01(\bR\n" +
@@ -500,11 +732,12 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\x12TransactionOutcome\x12#\n" +
 	"\x1fTRANSACTION_OUTCOME_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aTRANSACTION_OUTCOME_COMMIT\x10\x01\x12 \n" +
-	"\x1cTRANSACTION_OUTCOME_ROLLBACK\x10\x022\xb9\x02\n" +
+	"\x1cTRANSACTION_OUTCOME_ROLLBACK\x10\x022\x9b\x03\n" +
 	"\x0fDeliveryService\x12M\n" +
 	"\x06Recall\x12 .tandem.storage.v1.RecallRequest\x1a!.tandem.storage.v1.RecallResponse\x12e\n" +
 	"\x0eEndTransaction\x12(.tandem.storage.v1.EndTransactionRequest\x1a).tandem.storage.v1.EndTransactionResponse\x12p\n" +
-	"\x11CheckTransactions\x12+.tandem.storage.v1.CheckTransactionsRequest\x1a,.tandem.storage.v1.CheckTransactionsResponse0\x01B=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
+	"\x11CheckTransactions\x12+.tandem.storage.v1.CheckTransactionsRequest\x1a,.tandem.storage.v1.CheckTransactionsResponse0\x01\x12`\n" +
+	"\vRelayChecks\x12%.tandem.storage.v1.RelayChecksRequest\x1a&.tandem.storage.v1.RelayChecksResponse(\x010\x01B=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
 
 var (
 	file_tandem_storage_v1_delivery_service_proto_rawDescOnce sync.Once
@@ -519,7 +752,7 @@ func file_tandem_storage_v1_delivery_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_delivery_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_storage_v1_delivery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_tandem_storage_v1_delivery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_tandem_storage_v1_delivery_service_proto_goTypes = []any{
 	(TransactionOutcome)(0),           // 0: tandem.storage.v1.TransactionOutcome
 	(*RecallRequest)(nil),             // 1: tandem.storage.v1.RecallRequest
@@ -528,23 +761,30 @@ var file_tandem_storage_v1_delivery_service_proto_goTypes = []any{
 	(*EndTransactionResponse)(nil),    // 4: tandem.storage.v1.EndTransactionResponse
 	(*CheckTransactionsRequest)(nil),  // 5: tandem.storage.v1.CheckTransactionsRequest
 	(*CheckTransactionsResponse)(nil), // 6: tandem.storage.v1.CheckTransactionsResponse
-	(*DeliveryStatus)(nil),            // 7: tandem.storage.v1.DeliveryStatus
-	(*StoredMessage)(nil),             // 8: tandem.storage.v1.StoredMessage
+	(*RelayChecksRequest)(nil),        // 7: tandem.storage.v1.RelayChecksRequest
+	(*LiveProducer)(nil),              // 8: tandem.storage.v1.LiveProducer
+	(*RelayChecksResponse)(nil),       // 9: tandem.storage.v1.RelayChecksResponse
+	(*DeliveryStatus)(nil),            // 10: tandem.storage.v1.DeliveryStatus
+	(*StoredMessage)(nil),             // 11: tandem.storage.v1.StoredMessage
 }
 var file_tandem_storage_v1_delivery_service_proto_depIdxs = []int32{
-	0, // 0: tandem.storage.v1.EndTransactionRequest.outcome:type_name -> tandem.storage.v1.TransactionOutcome
-	8, // 1: tandem.storage.v1.CheckTransactionsResponse.message:type_name -> tandem.storage.v1.StoredMessage
-	1, // 2: tandem.storage.v1.DeliveryService.Recall:input_type -> tandem.storage.v1.RecallRequest
-	3, // 3: tandem.storage.v1.DeliveryService.EndTransaction:input_type -> tandem.storage.v1.EndTransactionRequest
-	5, // 4: tandem.storage.v1.DeliveryService.CheckTransactions:input_type -> tandem.storage.v1.CheckTransactionsRequest
-	2, // 5: tandem.storage.v1.DeliveryService.Recall:output_type -> tandem.storage.v1.RecallResponse
-	4, // 6: tandem.storage.v1.DeliveryService.EndTransaction:output_type -> tandem.storage.v1.EndTransactionResponse
-	6, // 7: tandem.storage.v1.DeliveryService.CheckTransactions:output_type -> tandem.storage.v1.CheckTransactionsResponse
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	0,  // 0: tandem.storage.v1.EndTransactionRequest.outcome:type_name -> tandem.storage.v1.TransactionOutcome
+	11, // 1: tandem.storage.v1.CheckTransactionsResponse.message:type_name -> tandem.storage.v1.StoredMessage
+	8,  // 2: tandem.storage.v1.RelayChecksRequest.live:type_name -> tandem.storage.v1.LiveProducer
+	6,  // 3: tandem.storage.v1.RelayChecksResponse.check:type_name -> tandem.storage.v1.CheckTransactionsResponse
+	1,  // 4: tandem.storage.v1.DeliveryService.Recall:input_type -> tandem.storage.v1.RecallRequest
+	3,  // 5: tandem.storage.v1.DeliveryService.EndTransaction:input_type -> tandem.storage.v1.EndTransactionRequest
+	5,  // 6: tandem.storage.v1.DeliveryService.CheckTransactions:input_type -> tandem.storage.v1.CheckTransactionsRequest
+	7,  // 7: tandem.storage.v1.DeliveryService.RelayChecks:input_type -> tandem.storage.v1.RelayChecksRequest
+	2,  // 8: tandem.storage.v1.DeliveryService.Recall:output_type -> tandem.storage.v1.RecallResponse
+	4,  // 9: tandem.storage.v1.DeliveryService.EndTransaction:output_type -> tandem.storage.v1.EndTransactionResponse
+	6,  // 10: tandem.storage.v1.DeliveryService.CheckTransactions:output_type -> tandem.storage.v1.CheckTransactionsResponse
+	9,  // 11: tandem.storage.v1.DeliveryService.RelayChecks:output_type -> tandem.storage.v1.RelayChecksResponse
+	8,  // [8:12] is the sub-list for method output_type
+	4,  // [4:8] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_delivery_service_proto_init() }
@@ -553,13 +793,18 @@ func file_tandem_storage_v1_delivery_service_proto_init() {
 		return
 	}
 	file_tandem_storage_v1_message_service_proto_init()
+	file_tandem_storage_v1_delivery_service_proto_msgTypes[6].OneofWrappers = []any{
+		(*RelayChecksRequest_Live)(nil),
+		(*RelayChecksRequest_Gone)(nil),
+		(*RelayChecksRequest_Reached)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_delivery_service_proto_rawDesc), len(file_tandem_storage_v1_delivery_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   7,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

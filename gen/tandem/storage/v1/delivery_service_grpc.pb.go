@@ -22,6 +22,7 @@ const (
 	DeliveryService_Recall_FullMethodName            = "/tandem.storage.v1.DeliveryService/Recall"
 	DeliveryService_EndTransaction_FullMethodName    = "/tandem.storage.v1.DeliveryService/EndTransaction"
 	DeliveryService_CheckTransactions_FullMethodName = "/tandem.storage.v1.DeliveryService/CheckTransactions"
+	DeliveryService_RelayChecks_FullMethodName       = "/tandem.storage.v1.DeliveryService/RelayChecks"
 )
 
 // DeliveryServiceClient is the client API for DeliveryService service.
@@ -41,9 +42,14 @@ type DeliveryServiceClient interface {
 	// the id names no half message of this log. PERMISSION_DENIED with WRONG_PRODUCER_GROUP: another group has put it.
 	EndTransaction(ctx context.Context, in *EndTransactionRequest, opts ...grpc.CallOption) (*EndTransactionResponse, error)
 	// CheckTransactions makes the caller a live producer of a group: it is sent open transactions of that group and
-	// answers with EndTransaction, or not at all while it does not know. Each check goes to one of the group's streams.
+	// answers with EndTransaction, or not at all while it does not know. A check goes to the producer that put the
+	// message while that is live, and otherwise to the group's producers in turn.
 	// The first response is empty and says that the stream is registered. It ends when the node stops accepting writes.
 	CheckTransactions(ctx context.Context, in *CheckTransactionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckTransactionsResponse], error)
+	// RelayChecks is CheckTransactions for a caller that stands for many producers, such as a proxy. It names them as
+	// they come and go, and reports for each check, in their order, whether it has reached its producer. Only then does
+	// the check count.
+	RelayChecks(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayChecksRequest, RelayChecksResponse], error)
 }
 
 type deliveryServiceClient struct {
@@ -93,6 +99,19 @@ func (c *deliveryServiceClient) CheckTransactions(ctx context.Context, in *Check
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type DeliveryService_CheckTransactionsClient = grpc.ServerStreamingClient[CheckTransactionsResponse]
 
+func (c *deliveryServiceClient) RelayChecks(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayChecksRequest, RelayChecksResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &DeliveryService_ServiceDesc.Streams[1], DeliveryService_RelayChecks_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RelayChecksRequest, RelayChecksResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type DeliveryService_RelayChecksClient = grpc.BidiStreamingClient[RelayChecksRequest, RelayChecksResponse]
+
 // DeliveryServiceServer is the server API for DeliveryService service.
 // All implementations must embed UnimplementedDeliveryServiceServer
 // for forward compatibility.
@@ -110,9 +129,14 @@ type DeliveryServiceServer interface {
 	// the id names no half message of this log. PERMISSION_DENIED with WRONG_PRODUCER_GROUP: another group has put it.
 	EndTransaction(context.Context, *EndTransactionRequest) (*EndTransactionResponse, error)
 	// CheckTransactions makes the caller a live producer of a group: it is sent open transactions of that group and
-	// answers with EndTransaction, or not at all while it does not know. Each check goes to one of the group's streams.
+	// answers with EndTransaction, or not at all while it does not know. A check goes to the producer that put the
+	// message while that is live, and otherwise to the group's producers in turn.
 	// The first response is empty and says that the stream is registered. It ends when the node stops accepting writes.
 	CheckTransactions(*CheckTransactionsRequest, grpc.ServerStreamingServer[CheckTransactionsResponse]) error
+	// RelayChecks is CheckTransactions for a caller that stands for many producers, such as a proxy. It names them as
+	// they come and go, and reports for each check, in their order, whether it has reached its producer. Only then does
+	// the check count.
+	RelayChecks(grpc.BidiStreamingServer[RelayChecksRequest, RelayChecksResponse]) error
 	mustEmbedUnimplementedDeliveryServiceServer()
 }
 
@@ -131,6 +155,9 @@ func (UnimplementedDeliveryServiceServer) EndTransaction(context.Context, *EndTr
 }
 func (UnimplementedDeliveryServiceServer) CheckTransactions(*CheckTransactionsRequest, grpc.ServerStreamingServer[CheckTransactionsResponse]) error {
 	return status.Error(codes.Unimplemented, "method CheckTransactions not implemented")
+}
+func (UnimplementedDeliveryServiceServer) RelayChecks(grpc.BidiStreamingServer[RelayChecksRequest, RelayChecksResponse]) error {
+	return status.Error(codes.Unimplemented, "method RelayChecks not implemented")
 }
 func (UnimplementedDeliveryServiceServer) mustEmbedUnimplementedDeliveryServiceServer() {}
 func (UnimplementedDeliveryServiceServer) testEmbeddedByValue()                         {}
@@ -200,6 +227,13 @@ func _DeliveryService_CheckTransactions_Handler(srv interface{}, stream grpc.Ser
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type DeliveryService_CheckTransactionsServer = grpc.ServerStreamingServer[CheckTransactionsResponse]
 
+func _DeliveryService_RelayChecks_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(DeliveryServiceServer).RelayChecks(&grpc.GenericServerStream[RelayChecksRequest, RelayChecksResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type DeliveryService_RelayChecksServer = grpc.BidiStreamingServer[RelayChecksRequest, RelayChecksResponse]
+
 // DeliveryService_ServiceDesc is the grpc.ServiceDesc for DeliveryService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -221,6 +255,12 @@ var DeliveryService_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "CheckTransactions",
 			Handler:       _DeliveryService_CheckTransactions_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "RelayChecks",
+			Handler:       _DeliveryService_RelayChecks_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "tandem/storage/v1/delivery_service.proto",

@@ -18,6 +18,7 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // Properties of a record, as RocketMQ's proxy writes them.
@@ -60,14 +61,14 @@ func reserved(name string) bool {
 		"ARRIVE_TIME", "PUSH_REPLY_TIME", "CLUSTER", "MSG_TYPE", "INNER_MULTI_QUEUE_OFFSET", "INNER_MULTI_DISPATCH",
 		"TIMER_DELAY_MS", "TIMER_DELAY_SEC", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS", "TIMER_ROLL_TIMES", "TIMER_OUT_MS",
 		"TIMER_DEL_UNIQKEY", "TIMER_DELAY_LEVEL", "__CRC32#", "__transactionId__", "TRANSACTION_CHECK_TIMES",
-		"TANDEM_DUE_MS":
+		"TANDEM_DUE_MS", rocketmq.PropertySender:
 		return true
 	}
 	return false
 }
 
 // incoming returns a checked message as the storage takes it. It takes over the map of the user properties.
-func incoming(m *v2.Message, from string) *client.Message {
+func incoming(m *v2.Message, from, sender string) *client.Message {
 	sys, props := m.GetSystemProperties(), m.GetUserProperties()
 	if props == nil {
 		props = map[string]string{}
@@ -87,6 +88,7 @@ func incoming(m *v2.Message, from string) *client.Message {
 	if sys.GetMessageType() == v2.MessageType_TRANSACTION {
 		set(propHalf, "true")
 		set(propProducers, m.GetTopic().GetName())
+		set(rocketmq.PropertySender, sender)
 		if seconds := sys.GetOrphanedTransactionRecoveryDuration().GetSeconds(); seconds > 0 {
 			set(propRecovery, strconv.FormatInt(seconds, 10))
 		}

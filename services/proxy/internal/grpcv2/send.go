@@ -36,7 +36,7 @@ func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendRe
 		return nil, err
 	}
 	if kind == v2.MessageType_TRANSACTION {
-		s.beganTransaction(clientID(ctx), t.Name)
+		s.producers.beganTransaction(clientID(ctx), t.Name)
 	}
 	batch := route.Batch{
 		Key:   messages[0].GetSystemProperties().GetMessageGroup(),
@@ -44,7 +44,7 @@ func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendRe
 	}
 	from := peerAddress(ctx)
 	for _, m := range messages {
-		batch.Messages = append(batch.Messages, incoming(m, from))
+		batch.Messages = append(batch.Messages, incoming(m, from, clientID(ctx)))
 	}
 	b, results, err := s.cluster.Send(ctx, t, batch)
 	if err != nil {

@@ -41,9 +41,9 @@ type Options struct {
 type Server struct {
 	v2.UnimplementedMessagingServiceServer
 
-	o       Options
-	cluster *route.Cluster
-	checks  checks
+	o         Options
+	cluster   *route.Cluster
+	producers *producers
 
 	durations          metric.Float64Histogram
 	series             sync.Map // outcome -> *series
@@ -55,7 +55,7 @@ type Server struct {
 
 // New makes a server.
 func New(o Options, c *route.Cluster) *Server {
-	s := &Server{o: o, cluster: c, checks: checks{topics: map[string]*checkedTopic{}}}
+	s := &Server{o: o, cluster: c, producers: newProducers(c.Brokers())}
 	set := instrument.New(o.Meter)
 	s.durations = set.Seconds("proxy.call.duration", "Calls by method and by the code of their answer",
 		.0005, .001, .0025, .005, .01, .025, .1, .25, 1, 2.5, 10)
@@ -69,9 +69,6 @@ func New(o Options, c *route.Cluster) *Server {
 	set.LogErr(o.Log)
 	return s
 }
-
-// Close waits for what the Telemetry streams have started. They must have ended.
-func (s *Server) Close() { s.checks.running.Wait() }
 
 const (
 	maxClientID = 255

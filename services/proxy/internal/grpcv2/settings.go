@@ -41,17 +41,19 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 	return errdefs.Invalid("settings", "have neither publishing nor subscription").WithRemedy("set one of them")
 }
 
-// registerProducer has a producer asked about those of its topics that have the type TRANSACTION. On other topics it
-// may have no checker, and would use up the checks of a transaction, which is then rolled back.
+// registerProducer has a producer asked about its own transactions, and about all on its topics of the type
+// TRANSACTION. On other topics it may have no checker, and would use up the checks of a transaction.
 func (s *Server) registerProducer(ctx context.Context, p *session, topics []*v2.Resource) {
+	var checked []string
 	for _, topic := range topics {
 		if checkTopic(topic.GetName()) != nil { // its sends say so; the other topics work
 			continue
 		}
 		if t, _ := s.cluster.Topic(ctx, topic.GetName()); t.Type == v2.MessageType_TRANSACTION.String() {
-			s.addProducer(p, topic.GetName())
+			checked = append(checked, topic.GetName())
 		}
 	}
+	s.producers.add(p, checked)
 }
 
 func (s *Server) fillConsumer(ctx context.Context, settings *v2.Settings) error {

@@ -3,6 +3,7 @@ package grpcv2
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -22,8 +23,10 @@ const (
 // session is an open Telemetry stream.
 type session struct {
 	id, namespace string
+	language      v2.Language
 	checks        chan *v2.RecoverOrphanedTransactionCommand
-	topics        map[string]*checkedTopic // nil after its end
+	stalled       atomic.Bool // it has not taken the last check
+	topics        []string    // on which it is asked about the transactions of others; sorted, guarded by producers.mu
 }
 
 // Telemetry answers the settings of a client and sends it checks. When the proxy stops, the stream ends with OK, and
@@ -38,12 +41,11 @@ func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	}
 	p := &session{
 		id: clientID(ctx), namespace: strings.ToValidUTF8(header(ctx, "x-mq-namespace"), ""),
-		checks: make(chan *v2.RecoverOrphanedTransactionCommand), topics: map[string]*checkedTopic{},
+		language: languageOf(ctx, nil), checks: make(chan *v2.RecoverOrphanedTransactionCommand),
 	}
 	s.sessions.Add(1)
 	defer s.sessions.Add(-1)
-	s.checks.clients.Store(p.id, p)
-	defer s.checks.remove(p)
+	defer s.producers.remove(p)
 	if err := s.converse(context.WithoutCancel(ctx), stream, p); ctx.Err() == nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -14,75 +13,29 @@ import (
 )
 
 const (
-	// offerTime is how long the producers of one group can hold up a round of checks.
+	// offerTime is how long one stream can hold up the offers of a round of checks.
 	offerTime = 250 * time.Millisecond
+	// reportTime is how long a round then waits to hear that its checks have reached their producers.
+	reportTime = time.Second
 	// minFailures is how often a producer is looked for before Options.MaxAge counts: after a start none is connected.
 	minFailures = 8
 )
 
-// Check asks a producer for the outcome of a transaction.
-type Check struct {
-	Half   waiting.Record
-	Number int32
+// round is one round of checks.
+type round struct {
+	waited map[*stream]time.Duration // for each stream to take its checks
+	sent   []sentCheck
 }
 
-// producers are the streams that take checks, by group.
-type producers struct {
-	mu     sync.Mutex
-	groups map[string]producerGroup
+type sentCheck struct {
+	item    waiting.Item
+	reached <-chan bool
 }
 
-type producerGroup struct {
-	checks  chan Check // without a buffer: the members take turns, and one that is stuck takes none
-	members int
-}
-
-// join adds n members to a group, and returns its channel; nil when it has none.
-func (p *producers) join(name string, n int) chan Check {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	g := p.groups[name]
-	if g.members += n; g.members == 0 {
-		delete(p.groups, name)
-		return nil
-	}
-	if g.checks == nil {
-		g.checks = make(chan Check)
-	}
-	p.groups[name] = g
-	return g.checks
-}
-
-// Serve sends checks to a producer of the group until ctx ends, send fails, or this node accepts no writes. The first
-// one is nil and says that the producer is registered.
-func (s *Service) Serve(ctx context.Context, group string, send func(*Check) error) error {
-	if group == "" || len(group) > rocketmq.MaxGroup {
-		return errdefs.Invalid("producer_group", "has %d bytes, not 1 to %d", len(group), rocketmq.MaxGroup)
-	}
-	if _, err := s.store.Writer(); err != nil {
-		return err
-	}
-	checks := s.producers.join(group, 1)
-	defer s.producers.join(group, -1)
-	look := time.NewTicker(offerTime)
-	defer look.Stop()
-	err := send(nil)
-	for err == nil {
-		select {
-		case c := <-checks:
-			err = send(&c)
-		case <-look.C:
-			_, err = s.store.Writer()
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
-	}
-	return err
-}
-
-// check is the round of half messages. Only a check that a producer has taken counts.
+// check is the round of half messages. Only a check that has reached a producer counts.
 func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error {
-	waited := map[string]time.Duration{}
+	rd := &round{waited: map[*stream]time.Duration{}}
+	defer s.count(ctx, t, rd)
 	for _, it := range due {
 		if slices.ContainsFunc(t.table.Siblings(it.Entry), func(n int64) bool { return n > it.QueueOffset }) {
 			t.backOff(it, s.o.CheckInterval) // the newest record of a transaction is checked for all
@@ -93,9 +46,7 @@ func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error 
 		case t.table.State(it.Ref) != waiting.Open:
 		case err != nil:
 			s.postpone(ctx, t, it, err)
-		case it.Retry.Checks < s.o.MaxChecks && s.offer(Check{r, it.Retry.Checks + 1}, waited):
-			it.Retry = waiting.Retry{At: time.Now().Add(s.o.CheckInterval).UnixMilli(), Checks: it.Retry.Checks + 1}
-			t.table.Postpone(it)
+		case it.Retry.Checks < s.o.MaxChecks && s.ask(ctx, t, rd, &it, r):
 		case it.Retry.Checks >= s.o.MaxChecks,
 			s.o.MaxAge > 0 && it.Retry.Failures >= minFailures && time.Since(time.UnixMilli(it.Due)) > s.o.MaxAge:
 			if err := s.giveUp(ctx, t, it, r); err != nil {
@@ -108,20 +59,66 @@ func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error 
 	return nil
 }
 
-// offer reports whether a producer has taken the check. waited has the time that each group has cost in this round.
-func (s *Service) offer(c Check, waited map[string]time.Duration) bool {
-	group := waiting.Group(c.Half.View)
-	checks := s.producers.join(group, 0)
-	if checks == nil || waited[group] >= offerTime {
+// ask sends a check to the producer whose turn it is, or puts it off while its sender may be about to connect again.
+// It returns false if no stream takes the check.
+func (s *Service) ask(ctx context.Context, t *term, rd *round, it *waiting.Item, r waiting.Record) bool {
+	sender, group, now := waiting.Sender(r.View), waiting.Group(r.View), time.Now()
+	if s.producers.expects(sender, group, time.UnixMilli(r.View.StoreTimestamp), now) {
+		it.Retry.At = now.Add(min(time.Second, s.o.CheckInterval)).UnixMilli()
+		t.table.Postpone(*it)
+		return true
+	}
+	p := s.producers.next(sender, group, *it)
+	if sender != "" && (p == nil || p.id != sender) && now.Sub(s.warnedAt) > time.Minute {
+		s.warnedAt = now
+		s.o.Log.WarnContext(ctx, "the producer of an open transaction takes no checks: it has ended, or lost its stream",
+			"producer", fmt.Sprintf("%.255s", sender), "group", group, "another_is_asked", p != nil)
+	}
+	if p == nil {
+		return false
+	}
+	it.Retry.Asked = p.number
+	c := &Check{Half: r, Number: it.Retry.Checks + 1, Producer: p.id, reached: make(chan bool, 1)}
+	if !rd.offer(p.stream, c) {
+		return false
+	}
+	rd.sent = append(rd.sent, sentCheck{*it, c.reached})
+	return true
+}
+
+// offer reports whether the stream has taken the check.
+func (rd *round) offer(to *stream, c *Check) bool {
+	if rd.waited[to] >= offerTime {
 		return false
 	}
 	began := time.Now()
-	defer func() { waited[group] += time.Since(began) }()
+	defer func() { rd.waited[to] += time.Since(began) }()
 	select {
-	case checks <- c:
+	case to.checks <- c:
 		return true
 	case <-time.After(offerTime):
 		return false
+	}
+}
+
+// count waits for the reports of a round, and sets when each of its transactions is checked again.
+func (s *Service) count(ctx context.Context, t *term, rd *round) {
+	ctx, cancel := context.WithTimeout(ctx, reportTime)
+	defer cancel()
+	for _, c := range rd.sent {
+		var reached bool
+		select {
+		case reached = <-c.reached:
+		case <-ctx.Done():
+			reached = len(c.reached) > 0 && <-c.reached
+		}
+		if !reached {
+			t.backOff(c.item, s.o.CheckInterval)
+			continue
+		}
+		retry := &c.item.Retry
+		retry.At, retry.Checks, retry.Failures = time.Now().Add(s.o.CheckInterval).UnixMilli(), retry.Checks+1, 0
+		t.table.Postpone(c.item)
 	}
 }
 

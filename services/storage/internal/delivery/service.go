@@ -49,10 +49,11 @@ type Service struct {
 	store     *store.Store
 	index     *waiting.Index
 	feed      *derived.Feed
-	producers producers
+	producers *producers
 	closed    [len(outcomeNames)]atomic.Int64
 	problems  atomic.Int64
 	lateness  metric.Float64Histogram
+	warnedAt  time.Time // of the last warning about an absent sender; only the round of checks uses it
 
 	mu   sync.Mutex // held from the look at a record's state to the append that closes it
 	term *term
@@ -61,8 +62,7 @@ type Service struct {
 // New makes a Service. feed is that of the index.
 func New(o Options, log Log, st *store.Store, index *waiting.Index, feed *derived.Feed) (*Service, error) {
 	o.Log = o.Log.With("component", "delivery")
-	s := &Service{o: o, log: log, store: st, index: index, feed: feed}
-	s.producers.groups = map[string]producerGroup{}
+	s := &Service{o: o, log: log, store: st, index: index, feed: feed, producers: newProducers(o.CheckInterval)}
 	return s, s.instrument()
 }
 

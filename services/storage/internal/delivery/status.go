@@ -48,12 +48,23 @@ func (s *Service) Status() Status {
 	return st
 }
 
+// unanswered returns how long ago the first open transaction of the log was due for its first check.
+func (s *Service) unanswered() (d time.Duration) {
+	_ = s.index.Table().Each(waiting.Halves, func(e waiting.Entry) bool { // a table that fails is built again
+		d = max(d, time.Since(time.UnixMilli(e.Due)))
+		return d == 0 // one that is not due yet says nothing of the later ones
+	})
+	return d
+}
+
 func (s *Service) instrument() error {
 	set := instrument.New(s.o.Meter)
 	s.lateness = set.Seconds("storage.delivery.lateness", "time from when a message is due until it is in its topic",
 		.01, .025, .05, .1, .2, .5, 1, 5, 30, 300)
 	set.Gauge("storage.delivery.behind", "s", "time for which the oldest undelivered message has been due",
 		func() int64 { return int64(s.Status().Behind.Seconds()) })
+	set.Gauge("storage.delivery.unanswered", "s", "time since the first check of the oldest open transaction was due",
+		func() int64 { return int64(s.unanswered().Seconds()) })
 	set.Gauges("storage.delivery.waiting", "{message}", "messages that wait", func(observe instrument.Observe) {
 		st := s.Status()
 		for kind, n := range map[string]int64{"level": st.Levels, "timer": st.Timers, "transaction": st.Halves} {

@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"context"
+	"errors"
+	"io"
 
 	"google.golang.org/grpc"
 
@@ -45,15 +47,54 @@ func (s *Delivery) EndTransaction(
 func (s *Delivery) CheckTransactions(
 	req *storagev1.CheckTransactionsRequest, stream grpc.ServerStreamingServer[storagev1.CheckTransactionsResponse],
 ) error {
-	return s.Service.Serve(stream.Context(), req.GetProducerGroup(), func(c *delivery.Check) error {
-		resp := &storagev1.CheckTransactionsResponse{}
-		if c != nil {
-			v := *c.Half.View
-			d, _ := c.Half.Delivered() // a commit reports what is wrong with it
-			v.Topic, v.QueueID, v.Properties = []byte(d.Topic), d.QueueID, d.Properties
-			resp.Message = storedOf([]store.Record{{Offset: v.PhysicalOffset, View: v}})[0]
-			resp.TransactionId, resp.Check = c.Half.Entry.Handle(), c.Number
+	return s.Service.Serve(stream.Context(), req.GetProducerGroup(), req.GetProducerId(),
+		func(c *delivery.Check) error { return stream.Send(checkOf(c)) })
+}
+
+// RelayChecks implements DeliveryService.
+func (s *Delivery) RelayChecks(stream storagev1.DeliveryService_RelayChecksServer) error {
+	listen := func(r *delivery.Relay) error { // ends with the stream, which ends when the handler has returned
+		for {
+			req, err := stream.Recv()
+			if err == nil {
+				err = applyNews(r, req)
+			}
+			if err != nil {
+				return err
+			}
 		}
-		return stream.Send(resp)
+	}
+	err := s.Service.ServeRelay(stream.Context(), listen, func(c *delivery.Check) error {
+		return stream.Send(&storagev1.RelayChecksResponse{ProducerId: c.Producer, Check: checkOf(c)})
 	})
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+func applyNews(r *delivery.Relay, req *storagev1.RelayChecksRequest) error {
+	switch news := req.GetNews().(type) {
+	case *storagev1.RelayChecksRequest_Live:
+		return r.Live(news.Live.GetId(), news.Live.GetGroups())
+	case *storagev1.RelayChecksRequest_Gone:
+		r.Gone(news.Gone)
+	case *storagev1.RelayChecksRequest_Reached:
+		return r.Report(news.Reached)
+	}
+	return nil
+}
+
+// checkOf returns a check as producers get it; an empty one for nil.
+func checkOf(c *delivery.Check) *storagev1.CheckTransactionsResponse {
+	if c == nil {
+		return &storagev1.CheckTransactionsResponse{}
+	}
+	v := *c.Half.View
+	d, _ := c.Half.Delivered() // a commit reports what is wrong with it
+	v.Topic, v.QueueID, v.Properties = []byte(d.Topic), d.QueueID, d.Properties
+	return &storagev1.CheckTransactionsResponse{
+		Message:       storedOf([]store.Record{{Offset: v.PhysicalOffset, View: v}})[0],
+		TransactionId: c.Half.Entry.Handle(), Check: c.Number,
+	}
 }

@@ -12,8 +12,9 @@ const maxDuePages = 512
 // Retry says when an open record is due again. It is not saved.
 type Retry struct {
 	At       int64
-	Checks   int32 // that a producer was sent
+	Checks   int32 // that have reached a producer
 	Failures int32 // in a row
+	Asked    int64 // number of the producer that had the last turn; 0: none
 }
 
 // Item is a record that is due.

@@ -131,6 +131,12 @@ func Group(v *message.View) string {
 	return string(group)
 }
 
+// Sender returns the id of the producer that has put a half message; empty if it gave none.
+func Sender(v *message.View) string {
+	id, _ := v.Property(rocketmq.PropertySender)
+	return string(id)
+}
+
 func number(v *message.View, name string) (int64, bool) {
 	text, ok := v.Property(name)
 	if !ok {

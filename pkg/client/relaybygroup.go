@@ -1,0 +1,101 @@
+package client
+
+import (
+	"context"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+const (
+	// maxGroupStreams leaves the puts half of the 4,096 streams of a connection.
+	maxGroupStreams = 2048
+	// idleGroup gets no checks, as a proxy's groups are topics. Its stream ends when the master changes.
+	idleGroup = rocketmq.SystemPrefix + "RELAY"
+)
+
+// serveByGroup is serve at a master of release 2, which knows only groups: it keeps a stream open for each group, and
+// chooses the producer itself.
+func (r *Relay) serveByGroup(ctx context.Context, n *nodes.Node) error {
+	all, ctx := errgroup.WithContext(ctx)
+	open := map[string]context.CancelFunc{}
+	for ctx.Err() == nil {
+		wanted := r.groups()
+		for group, stop := range open {
+			if !wanted[group] {
+				stop()
+				delete(open, group)
+			}
+		}
+		for group := range wanted {
+			if open[group] == nil && len(open) < maxGroupStreams {
+				open[group] = r.startGroup(ctx, all, n, group)
+			}
+		}
+		select {
+		case <-r.wake:
+		case <-ctx.Done():
+		}
+	}
+	if err := all.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+func (r *Relay) groups() map[string]bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := map[string]bool{idleGroup: true}
+	for _, groups := range r.live {
+		for _, group := range groups {
+			all[group] = true
+		}
+	}
+	return all
+}
+
+func (r *Relay) startGroup(ctx context.Context, all *errgroup.Group, n *nodes.Node, group string) context.CancelFunc {
+	ctx, stop := context.WithCancel(ctx)
+	all.Go(func() error {
+		stream, err := n.Delivery.CheckTransactions(ctx, &storagev1.CheckTransactionsRequest{ProducerGroup: group})
+		for err == nil {
+			var check *Check
+			if check, err = stream.Recv(); check.GetTransactionId() != "" {
+				r.ask(r.choose(group, check), check)
+			}
+		}
+		if ctx.Err() != nil {
+			return nil //nolint:nilerr // it was stopped
+		}
+		return ended(err)
+	})
+	return stop
+}
+
+// choose returns the sender of a transaction, or else the producer of the group whose turn it is; empty for none.
+func (r *Relay) choose(group string, check *Check) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	sender := check.GetMessage().GetMessage().GetProperties()[rocketmq.PropertySender]
+	if _, ok := r.live[sender]; ok {
+		return sender
+	}
+	var ids []string
+	for id, groups := range r.live {
+		if slices.Contains(groups, group) {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 {
+		return ""
+	}
+	slices.Sort(ids)
+	// Each round begins one further, or a relay that gets every other check would ask only half of its producers.
+	turn := max(0, int(check.GetCheck())-1)
+	return ids[(turn+turn/len(ids))%len(ids)]
+}

@@ -1,0 +1,169 @@
+package delivery
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+const (
+	// A sender that has lost its stream is waited for as long as the check interval, within these bounds. The upper one
+	// is the time in which a client gives up the connection to a frozen master.
+	minGrace, maxGrace = 2 * time.Second, 15 * time.Second
+	// maxRegistered bounds the producers of one stream and their groups, together.
+	maxRegistered = 1 << 20
+)
+
+// producer is a live producer as one stream has registered it. It is immutable.
+type producer struct {
+	id     string
+	groups []string
+	stream *stream
+	number int64 // grows with each registration
+}
+
+// producers knows who can be asked about open transactions.
+type producers struct {
+	grace time.Duration
+
+	mu       sync.Mutex
+	numbered int64
+	byID     lists // a producer that has moved is in two streams until the old one ends
+	byGroup  lists
+	left     map[string]time.Time // when each producer has left, for at least the grace
+	pruned   time.Time
+	epoch    store.Writer
+	began    time.Time // when the first stream of that epoch was opened
+}
+
+// lists has producers by a name, in the order of their numbers.
+type lists map[string][]*producer
+
+func (l lists) remove(name string, p *producer) {
+	if i, found := search(l[name], p.number); found {
+		l[name] = slices.Delete(l[name], i, i+1)
+	}
+	if len(l[name]) == 0 {
+		delete(l, name)
+	}
+}
+
+func search(list []*producer, number int64) (int, bool) {
+	return slices.BinarySearchFunc(list, number, func(p *producer, n int64) int { return cmp.Compare(p.number, n) })
+}
+
+func newProducers(checkInterval time.Duration) *producers {
+	return &producers{
+		grace: min(max(checkInterval, minGrace), maxGrace), byID: lists{}, byGroup: lists{}, left: map[string]time.Time{},
+	}
+}
+
+// open returns a stream without producers, for a master in that epoch.
+func (ps *producers) open(epoch store.Writer, group string) *stream {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.epoch != epoch {
+		ps.epoch, ps.began = epoch, time.Now()
+	}
+	return &stream{checks: make(chan *Check), group: group, producers: map[string]*producer{}}
+}
+
+// close removes the producers of a stream, which takes no more.
+func (ps *producers) close(st *stream) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for id := range st.producers {
+		ps.drop(st, id)
+	}
+	st.producers = nil
+}
+
+// add registers a producer, in place of the one that the stream has with this id.
+func (ps *producers) add(st *stream, id string, groups []string) error {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.drop(st, id)
+	switch {
+	case st.producers == nil:
+		return nil
+	case st.registered+1+len(groups) > maxRegistered:
+		return errdefs.Invalid("live", "the stream has more than %d producers and groups", maxRegistered).
+			WithRemedy("spread the producers over more streams")
+	}
+	ps.numbered++
+	p := &producer{id: id, groups: groups, stream: st, number: ps.numbered}
+	st.producers[id], st.registered = p, st.registered+1+len(groups)
+	if id != "" {
+		ps.byID[id] = append(ps.byID[id], p)
+	}
+	for _, group := range groups {
+		ps.byGroup[group] = append(ps.byGroup[group], p)
+	}
+	return nil
+}
+
+func (ps *producers) remove(st *stream, id string) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.drop(st, id)
+}
+
+func (ps *producers) drop(st *stream, id string) {
+	p, now := st.producers[id], time.Now()
+	if p == nil {
+		return
+	}
+	delete(st.producers, id)
+	st.registered -= 1 + len(p.groups)
+	ps.byID.remove(id, p)
+	for _, group := range p.groups {
+		ps.byGroup.remove(group, p)
+	}
+	if ps.left[id] = now; now.Sub(ps.pruned) > ps.grace {
+		maps.DeleteFunc(ps.left, func(_ string, at time.Time) bool { return now.Sub(at) > ps.grace })
+		ps.pruned = now
+	}
+}
+
+// named returns the registrations of a producer that take checks of the group.
+func (ps *producers) named(id, group string) []*producer {
+	return slices.DeleteFunc(slices.Clone(ps.byID[id]),
+		func(p *producer) bool { return p.stream.group != "" && p.stream.group != group })
+}
+
+// expects reports whether the sender of a message is absent, but may be about to connect: it has just left, or it put
+// the message before this node became master a moment ago. Another producer might roll its transaction back.
+func (ps *producers) expects(sender, group string, stored, now time.Time) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if sender == "" || len(ps.named(sender, group)) > 0 {
+		return false
+	}
+	return now.Sub(ps.left[sender]) < ps.grace || stored.Before(ps.began) && now.Sub(ps.began) < ps.grace
+}
+
+// next returns whom to ask about a transaction: its sender, or else the producer of its group after the one that was
+// asked last. It returns nil if there is none.
+func (ps *producers) next(sender, group string, it waiting.Item) *producer {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	list := ps.named(sender, group)
+	first := len(list) - 1 // its newest stream
+	if len(list) == 0 {
+		if list = ps.byGroup[group]; len(list) == 0 {
+			return nil
+		}
+		first = int(it.QueueOffset % int64(len(list))) // spreads the load
+	}
+	if it.Retry.Asked == 0 {
+		return list[first]
+	}
+	i, _ := search(list, it.Retry.Asked+1)
+	return list[i%len(list)]
+}

@@ -1,0 +1,67 @@
+package delivery
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+func TestTurnsGoRoundTheProducersOfAllStreams(t *testing.T) {
+	ps := newProducers(time.Minute)
+	small, large, single := ps.open(store.Writer{}, ""), ps.open(store.Writer{}, ""), ps.open(store.Writer{}, "other")
+	ps.add(small, "a", []string{"shop"})
+	for _, id := range []string{"b", "c", "d"} {
+		ps.add(large, id, []string{"shop"})
+	}
+	ps.add(large, "plain", nil)
+	ps.add(single, "e", []string{"other"})
+	var it waiting.Item
+	want := func(sender, ids string) {
+		t.Helper()
+		got := ""
+		for len(got) < len(ids) {
+			p := ps.next(sender, "shop", it)
+			got, it.Retry.Asked = got+p.id, p.number
+		}
+		if got != ids {
+			t.Errorf("for the sender %q asked %s, want %s", sender, got, ids)
+		}
+	}
+	want("", "abcdab")
+	want("e", "cda") // it does not answer for this group
+	ps.remove(large, "b")
+	want("b", "cdac")
+	want("plain", "plainplain")
+	ps.close(large)
+	want("plain", "aa")
+	if ps.close(small); ps.next("a", "shop", it) != nil || len(ps.byID)+len(ps.byGroup) != 2 {
+		t.Errorf("left over: %v, %v", ps.byID, ps.byGroup)
+	}
+}
+
+func TestASenderHasTimeToConnectAgain(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		ps, old := newProducers(time.Minute), time.Now().Add(-time.Hour)
+		ps.began = time.Now()
+		st := ps.open(store.Writer{}, "")
+		want := func(when string, stored time.Time, expected bool) {
+			t.Helper()
+			if got := ps.expects("p", "shop", stored, time.Now()); got != expected {
+				t.Errorf("%s: expected is %v", when, got)
+			}
+		}
+		want("at a new master", old, true)
+		want("put at this master, never connected", time.Now(), false)
+		<-time.After(maxGrace)
+		want("long after the change", old, false)
+		ps.add(st, "p", nil)
+		want("connected", old, false)
+		ps.close(st)
+		want("just after its proxy has ended", old, true)
+		<-time.After(maxGrace)
+		want("long after", old, false)
+	})
+}
