@@ -144,7 +144,7 @@ func (t *Telemetry) openTraces(ctx context.Context, c *Config, res *resource.Res
 	t.gate = newSpanGate(export, delay, t.to)
 	t.tracers = sdktrace.NewTracerProvider(
 		sdktrace.WithResource(res),
-		sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(c.SampleRatio))),
+		sdktrace.WithSampler(sampler(c.SampleRatio, t.log)),
 		sdktrace.WithSpanProcessor(t.gate),
 	)
 	t.TracerProvider = t.tracers
