@@ -73,6 +73,9 @@ type ServerOptions struct {
 	Ready func(context.Context) error
 	// Permissive takes TLS and plain text on one port. Without files in TLS the certificate is self-signed.
 	Permissive bool
+	// ProxyProtocol takes connections that begin with a header of the PROXY protocol, too. The peer of their calls is the
+	// address in it, which any caller can choose.
+	ProxyProtocol bool
 	// OwnCallTelemetry leaves the spans and metrics of calls to the handlers.
 	OwnCallTelemetry bool
 	// Tuning overrides this package's settings of gRPC, which suit a few busy connections.
@@ -114,6 +117,9 @@ func NewServer(o ServerOptions) (*Server, error) {
 	creds, err := serverCredentials(o, meters)
 	if err != nil {
 		return nil, err
+	}
+	if o.ProxyProtocol {
+		creds = balanced{creds}
 	}
 	s := &Server{
 		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(),
