@@ -71,7 +71,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 func newServer(c *Config, env *service.Env, ready func(context.Context) error) (*grpcx.Server, error) {
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
-		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true,
+		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
 		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},
 		StallTime:     100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
 		SlowCall:      -1,                     // during a failover every call is slow

@@ -48,17 +48,19 @@ func TestBadSends(t *testing.T) {
 	}
 	for code, cases := range map[v2.Code][]batch{
 		v2.Code_ILLEGAL_TOPIC: {
-			{{}}, to("a b"), to(long(128)), to("TBW102"), to("SCHEDULE_TOPIC_XXXX"), to("rmq_sys_x"), to("RMQ_SYS_X"),
+			{{}},
+			to("a b"), to(long(128)), to("TBW102"), to("SCHEDULE_TOPIC_XXXX"), to("rmq_sys_x"),
+			to("RMQ_SYS_TRACE_TOPIC"),
 		},
-		v2.Code_TOPIC_NOT_FOUND: {to(long(127)), to("%DLQ%none")},
+		v2.Code_TOPIC_NOT_FOUND: {to(long(127)), to("%DLQ%none"), to("RMQ_SYS_X")},
 		v2.Code_ILLEGAL_MESSAGE_TAG: {
 			with(&props{Tag: new(" ")}), with(&props{Tag: new("a|b")}), with(&props{Tag: new("\x01")}),
 		},
-		v2.Code_ILLEGAL_MESSAGE_KEY:   {with(&props{Keys: []string{""}}), with(&props{Keys: []string{"a\x02"}})},
+		v2.Code_ILLEGAL_MESSAGE_KEY:   {with(&props{Keys: []string{" "}}), with(&props{Keys: []string{"a\x02"}})},
 		v2.Code_ILLEGAL_MESSAGE_GROUP: {with(&props{MessageGroup: new(long(64))}), with(&props{MessageGroup: new(" ")})},
 		v2.Code_ILLEGAL_MESSAGE_ID:    {with(&props{MessageId: " "}), {{Topic: r.name, Body: []byte("x")}}},
 		v2.Code_ILLEGAL_MESSAGE_PROPERTY_KEY: {
-			user(1, "DELAY", "1"), user(1, "__SHARDINGKEY", "g"), user(1, "", "v"), user(1, "p", "\x02WAIT\x01false"),
+			user(1, "DELAY", "1"), user(1, "p", "\x02WAIT\x01false"),
 		},
 		v2.Code_MESSAGE_PROPERTIES_TOO_LARGE: {
 			user(129, "p", "v"), user(1, "p", long(16<<10)), with(&props{BornHost: long(32 << 10)}),
@@ -67,16 +69,22 @@ func TestBadSends(t *testing.T) {
 		v2.Code_MESSAGE_BODY_TOO_LARGE: {
 			{r.message(long(4<<20+1), nil)}, slices.Repeat(batch{r.message(long(3<<20), nil)}, 2),
 		},
-		v2.Code_MESSAGE_CORRUPTED: {nil, append(with(nil), to("other")...), append(with(nil), in(time.Hour)...)},
+		v2.Code_MESSAGE_CORRUPTED: {nil, append(with(nil), to("other")...)},
 		v2.Code_ILLEGAL_DELIVERY_TIME: {
 			in(25 * time.Hour), with(&props{DeliveryTimestamp: &timestamppb.Timestamp{Seconds: math.MaxInt64}}),
 		},
 		v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE: {
 			in(time.Hour), with(&props{MessageGroup: new("g")}), with(&props{MessageType: v2.MessageType_TRANSACTION}),
 			with(&props{MessageGroup: new("g"), DeliveryTimestamp: timestamppb.Now()}),
+			user(1, "__SHARDINGKEY", "g"), append(with(nil), in(time.Hour)...),
 		},
 		v2.Code_UNSUPPORTED: {with(&props{LiteTopic: new("l")}), with(&props{MessageType: v2.MessageType_PRIORITY})},
-		v2.Code_BAD_REQUEST: {with(&props{OrphanedTransactionRecoveryDuration: durationpb.New(2 * time.Hour)})},
+		v2.Code_BAD_REQUEST: {
+			with(&props{
+				MessageType: v2.MessageType_TRANSACTION, OrphanedTransactionRecoveryDuration: durationpb.New(2 * time.Hour),
+			}),
+			with(&props{BornHost: "\x02WAIT\x01false"}),
+		},
 	} {
 		for i, messages := range cases {
 			resp, err := r.trySend(messages...)
@@ -107,10 +115,9 @@ func TestBadReceives(t *testing.T) {
 		v2.Code_CONSUMER_GROUP_NOT_FOUND: {{}},
 		v2.Code_FORBIDDEN:                {of(off.Name)},
 		v2.Code_TOPIC_NOT_FOUND:          {{MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: "none"}}}},
-		v2.Code_ILLEGAL_POLLING_TIME:     {{LongPollingTimeout: durationpb.New(-1)}},
 		v2.Code_BAD_REQUEST:              {{BatchSize: -1}},
 		v2.Code_ILLEGAL_FILTER_EXPRESSION: {
-			by(v2.FilterType_SQL, "a >"), by(v2.FilterType_TAG, "||"), by(0, "a|b"), by(9, "*"),
+			by(v2.FilterType_SQL, "a >"), by(v2.FilterType_TAG, "||"), by(0, "a|b"),
 		},
 		v2.Code_ILLEGAL_INVISIBLE_TIME: {
 			{InvisibleDuration: durationpb.New(9 * time.Second)}, {InvisibleDuration: durationpb.New(13 * time.Hour)},

@@ -236,10 +236,11 @@ func TestOneTraceFromSendToAcknowledgement(t *testing.T) {
 	t.Parallel()
 	spans := &servicetest.Record{}
 	traced := func(c *Config) { c.Telemetry.Exporter, c.Telemetry.SpanWriter = "stdout", spans }
-	r := newRig(t, "NORMAL", traced)
+	r := newRig(t, "FIFO", traced)
 	other := r.twin(traced)
 	for _, source := range []string{"proxy", "header", "property"} {
-		ctx, m, parent := r.ctx(), r.message("traced", nil), fmt.Sprintf("00-%032x-b7ad6b7169203331-01", 1000+serial.Add(1))
+		m := r.message("traced", &props{MessageGroup: new("g")})
+		ctx, parent := r.ctx(), fmt.Sprintf("00-%032x-b7ad6b7169203331-01", 1000+serial.Add(1))
 		switch source {
 		case "header":
 			ctx = metadata.AppendToOutgoingContext(ctx, "traceparent", parent)
@@ -260,6 +261,16 @@ func TestOneTraceFromSendToAcknowledgement(t *testing.T) {
 				slave, _ := os.ReadFile(r.broker.Storages[1].Log)
 				return strings.Contains(spans.String()+string(slave), span)
 			}))
+		}
+	}
+	for _, value := range []string{"send", "receive", "settle"} {
+		if !strings.Contains(spans.String(), `"messaging.operation.type","Value":{"Type":"STRING","Value":"`+value) {
+			t.Errorf("no span has the operation type %s", value)
+		}
+	}
+	for _, key := range []string{"messaging.rocketmq.namespace", "messaging.rocketmq.message.group"} {
+		if !strings.Contains(spans.String(), key) {
+			t.Errorf("no span has %s", key)
 		}
 	}
 }

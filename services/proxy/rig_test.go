@@ -80,6 +80,7 @@ type rig struct {
 	env     *service.Env
 	running *servicetest.Running
 	conn    *grpc.ClientConn
+	log     *servicetest.Record
 }
 
 // newRig starts a proxy before the shared broker group, and creates a topic of this type unless that is empty.
@@ -90,6 +91,7 @@ func newRig(t testing.TB, kind string, changes ...func(*Config)) *rig {
 	r.broker, err = shared()
 	r.must(err)
 	c, log := r.cfg, &servicetest.Record{}
+	r.log = log
 	c.Listen, c.Storages, c.ConfigSyncs = servicetest.FreeAddr(t), r.broker.Addrs, r.broker.SyncAddrs
 	c.Telemetry.DebugListen, c.Telemetry.LogWriter, c.ShutdownTimeout = "127.0.0.1:0", log, time.Minute
 	for _, change := range changes {
@@ -172,10 +174,12 @@ type received struct {
 type request = v2.ReceiveMessageRequest
 
 // receive fills in what req leaves out.
-func (r *rig) receive(req *request) (got received, err error) {
+func (r *rig) receive(req *request) (received, error) { return r.receiveWith(r.ctx(), req) }
+
+func (r *rig) receiveWith(ctx context.Context, req *request) (got received, err error) {
 	req.Group, req.MessageQueue = cmp.Or(req.Group, r.name), cmp.Or(req.MessageQueue, &v2.MessageQueue{Topic: r.name})
 	req.InvisibleDuration = cmp.Or(req.InvisibleDuration, durationpb.New(time.Hour))
-	stream, err := r.ReceiveMessage(r.ctx(), req)
+	stream, err := r.ReceiveMessage(ctx, req)
 	for err == nil {
 		var resp *v2.ReceiveMessageResponse
 		if resp, err = stream.Recv(); resp.GetMessage() != nil {

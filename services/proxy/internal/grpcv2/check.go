@@ -24,9 +24,9 @@ const (
 	maxRecovery      = time.Hour
 )
 
-// maxSystemBytes bounds the id, the born host and the trace context together. With maxPropertyBytes and the separators
-// it leaves room in a record's 32,767 bytes for what a delay or a dead letter adds, which repeats the id.
-const maxSystemBytes = 2 << 10
+// maxRecordText bounds all that becomes properties of a record. It leaves room in a record's 32,767 bytes for
+// separators, names, and what a delay, a transaction or a dead letter adds.
+const maxRecordText = 30 << 10
 
 func checkName(code v2.Code, what, name string, longest int) error {
 	if name == "" || len(name) > longest {
@@ -43,7 +43,7 @@ func checkTopic(name string) error {
 		return err
 	}
 	if rocketmq.IsInternalTopic(name) || name == rocketmq.TopicAutoCreate || name == "BenchmarkTest" ||
-		strings.HasPrefix(name, "RMQ_SYS_") || strings.HasPrefix(name, rocketmq.SystemPrefix) {
+		name == "RMQ_SYS_TRACE_TOPIC" {
 		return refuse(v2.Code_ILLEGAL_TOPIC, "%s is a system topic; use another name", name)
 	}
 	return nil
@@ -65,16 +65,31 @@ func subscriptionOf(group, topic *v2.Resource) (subscription, error) {
 }
 
 func checkInvisible(d *durationpb.Duration, least time.Duration) error {
-	if t := d.AsDuration(); t < least || t > maxInvisible {
-		return refuse(v2.Code_ILLEGAL_INVISIBLE_TIME, "the invisible time is %v; use %v to %v", t, least, maxInvisible)
+	t, fault := d.AsDuration(), "small"
+	switch {
+	case t > maxInvisible:
+		fault = "large"
+	case t >= least:
+		return nil
 	}
-	return nil
+	// Applications look for RocketMQ's words.
+	return refuse(v2.Code_ILLEGAL_INVISIBLE_TIME,
+		"the invisibleTime is too %s: %v; use %v to %v", fault, t, least, maxInvisible)
 }
 
 func hasControl(s string) bool { return strings.ContainsFunc(s, unicode.IsControl) }
 
+// hasSeparator reports whether a text would break the properties of a record.
+func hasSeparator(s string) bool { return strings.ContainsAny(s, "\x01\x02") }
+
+// blank reports whether a text has only white space. As in Java, a space that does not break a line is none.
+func blank(s string) bool {
+	return strings.TrimSpace(s) == "" && !strings.ContainsAny(s, "\u00a0\u2007\u202f")
+}
+
+// checkText checks a text that may be left empty.
 func checkText(code v2.Code, what, text string) error {
-	if strings.TrimSpace(text) == "" || hasControl(text) {
+	if text != "" && blank(text) || hasControl(text) {
 		return refuse(code, "the %s %.64q is blank or has a control character; use printable text", what, text)
 	}
 	return nil
@@ -93,7 +108,8 @@ func (s *Server) checkMessage(m *v2.Message) error {
 		return refuse(v2.Code_ILLEGAL_DELIVERY_TIME, "the delivery time %s is invalid or more than %v ahead; "+
 			"use an earlier one, or raise maxDelayTime of the proxy", at.AsTime().Format(time.RFC3339), s.o.MaxDelay)
 	}
-	if d := sys.GetOrphanedTransactionRecoveryDuration().AsDuration(); d < 0 || d > maxRecovery {
+	if d := sys.GetOrphanedTransactionRecoveryDuration().AsDuration(); d > maxRecovery &&
+		sys.GetMessageType() == v2.MessageType_TRANSACTION {
 		return refuse(v2.Code_BAD_REQUEST, "the transaction recovery time is %v; use 0s to %v", d, maxRecovery)
 	}
 	return cmp.Or(checkSystemProperties(sys), checkUserProperties(m))
@@ -106,66 +122,68 @@ func (s *Server) tooLarge(size int) error {
 
 func checkSystemProperties(sys *v2.SystemProperties) error {
 	id, tag, group := sys.GetMessageId(), sys.GetTag(), sys.GetMessageGroup()
-	switch size := len(id) + len(sys.GetBornHost()) + len(sys.GetTraceContext()); {
+	switch {
 	case strings.Contains(tag, "|"):
 		return refuse(v2.Code_ILLEGAL_MESSAGE_TAG, "the tag %.64q has |, which separates tags in filters; remove it", tag)
 	case len(group) > maxMessageGroup:
 		return refuse(v2.Code_ILLEGAL_MESSAGE_GROUP,
 			"the message group has %d bytes; use %d at most", len(group), maxMessageGroup)
-	case size > maxSystemBytes:
-		return refuse(v2.Code_MESSAGE_PROPERTIES_TOO_LARGE,
-			"message id, born host and trace context have %d bytes; use %d at most", size, maxSystemBytes)
-	case hasControl(sys.GetBornHost()) || hasControl(sys.GetTraceContext()):
-		return refuse(v2.Code_BAD_REQUEST, "the born host or the trace context has a control character; remove it")
+	case blank(id) || hasSeparator(id):
+		return refuse(v2.Code_ILLEGAL_MESSAGE_ID,
+			"the message id %.64q is blank or has the byte 01 or 02; use printable text", id)
+	case hasSeparator(sys.GetBornHost()) || hasSeparator(sys.GetTraceContext()):
+		return refuse(v2.Code_BAD_REQUEST, "the born host or the trace context has the byte 01 or 02; remove it")
 	}
-	err := checkText(v2.Code_ILLEGAL_MESSAGE_ID, "message id", id)
-	if err == nil && tag != "" {
-		err = checkText(v2.Code_ILLEGAL_MESSAGE_TAG, "tag", tag)
-	}
-	if err == nil && group != "" {
-		err = checkText(v2.Code_ILLEGAL_MESSAGE_GROUP, "message group", group)
-	}
-	return err
+	return cmp.Or(checkText(v2.Code_ILLEGAL_MESSAGE_TAG, "tag", tag),
+		checkText(v2.Code_ILLEGAL_MESSAGE_GROUP, "message group", group))
 }
 
 func checkUserProperties(m *v2.Message) error {
-	size, keys := len(m.GetSystemProperties().GetTag()), m.GetSystemProperties().GetKeys()
-	for i, key := range keys {
+	sys := m.GetSystemProperties()
+	size := len(sys.GetTag())
+	for _, key := range sys.GetKeys() {
 		if err := checkText(v2.Code_ILLEGAL_MESSAGE_KEY, "key", key); err != nil {
 			return err
 		}
-		size += len(key) + min(i, 1) // and the space between two
+		size += len(key)
 	}
 	for name, value := range m.GetUserProperties() {
 		switch size += len(name) + len(value); {
 		case reserved(name):
 			return refuse(v2.Code_ILLEGAL_MESSAGE_PROPERTY_KEY, "the property %.64s is reserved; use another name", name)
-		case name == "" || hasControl(name) || hasControl(value):
+		case hasControl(name) || hasControl(value):
 			return refuse(v2.Code_ILLEGAL_MESSAGE_PROPERTY_KEY,
-				"the property %.64q has no name, or a control character in its name or value; use printable text", name)
+				"the property %.64q has a control character in its name or value; use printable text", name)
 		}
 	}
 	if n := len(m.GetUserProperties()); n > maxProperties || size > maxPropertyBytes {
 		return refuse(v2.Code_MESSAGE_PROPERTIES_TOO_LARGE, "%d properties have %d bytes with tag and keys; "+
 			"use %d and %d bytes at most, and move the rest to the body", n, size, maxProperties, maxPropertyBytes)
 	}
+	// A space follows each key, and a dead letter repeats the id.
+	size += len(sys.GetKeys()) + 2*len(sys.GetMessageId()) + len(sys.GetBornHost()) + len(sys.GetTraceContext())
+	if size > maxRecordText {
+		return refuse(v2.Code_MESSAGE_PROPERTIES_TOO_LARGE, "properties, keys, message id, born host and trace context "+
+			"take %d bytes; use %d at most, and move the rest to the body", size, maxRecordText)
+	}
 	return nil
 }
 
-// typeOf derives the type of a message from its properties, as RocketMQ does.
+// typeOf derives the type of a message from its properties, as RocketMQ does. A message group beside a delivery time or
+// a transaction only chooses the queue.
 func typeOf(sys *v2.SystemProperties) (v2.MessageType, error) {
-	fifo, timed := sys.GetMessageGroup() != "", sys.GetDeliveryTimestamp() != nil
+	timed := sys.GetDeliveryTimestamp() != nil
 	switch half := sys.GetMessageType() == v2.MessageType_TRANSACTION; {
 	case sys.GetMessageType() > v2.MessageType_TRANSACTION || sys.GetLiteTopic() != "" || sys.GetPriority() != 0:
 		return 0, errUnsupported
-	case fifo && timed, half && (fifo || timed):
+	case half && timed:
 		return 0, refuse(v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
-			"message group, delivery time and transaction exclude each other; use one of them")
+			"a transactional message cannot have a delivery time; use one of them")
 	case half:
 		return v2.MessageType_TRANSACTION, nil
 	case timed:
 		return v2.MessageType_DELAY, nil
-	case fifo:
+	case sys.GetMessageGroup() != "":
 		return v2.MessageType_FIFO, nil
 	}
 	return v2.MessageType_NORMAL, nil

@@ -3,7 +3,8 @@
 //
 // Every call is answered from its request, its headers, the tables and the coordinator, never from what the client said
 // before. Receipt handles, transaction ids and recall handles name their broker group and hold at every proxy. The only
-// memory of a client is its open Telemetry stream, over which transactions are checked.
+// memory of a client is its open Telemetry stream, over which transactions are checked; where it is at this proxy, its
+// request timeout also shortens a receive that names no polling time.
 //
 // What this package does not do: it checks no access keys, and has no lite topics and no priorities.
 package grpcv2

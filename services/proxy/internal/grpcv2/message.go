@@ -14,6 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -49,22 +50,47 @@ const (
 // MaxUnpacked bounds a body that the proxy decompresses, bytes.
 const MaxUnpacked = 16 << 20
 
-// reserved reports whether a property is the system's: producers cannot set it, and consumers do not see it.
+// reserved reports whether RocketMQ refuses a user property of this name.
 func reserved(name string) bool {
 	switch name {
-	case propID, propGroup, propDeliverAt, propHalf, propProducers, propRecovery, propBornHost, propBornAt,
-		propTraceContext, propDeadTopic, propDeadID,
+	case propID, propDeliverAt, propHalf, propProducers, propBornHost, propBornAt, propDeadTopic, propDeadID,
 		"TRACE_ON", "MSG_REGION", "KEYS", "TAGS", "WAIT", "DELAY", "RETRY_TOPIC", "REAL_TOPIC", "REAL_QID", "MIN_OFFSET",
 		"MAX_OFFSET", "BUYER_ID", "ORIGIN_MESSAGE_ID", "TRANSFER_FLAG", "CORRECTION_FLAG", "MQ2_FLAG", "RECONSUME_TIME",
 		"MAX_RECONSUME_TIMES", "CONSUME_START_TIME", "POP_CK", "POP_CK_OFFSET", "1ST_POP_TIME", "DUP_INFO",
 		"TRAN_PREPARED_QUEUE_OFFSET", "EXTEND_UNIQ_INFO", "INSTANCE_ID", "CORRELATION_ID", "REPLY_TO_CLIENT", "TTL",
-		"ARRIVE_TIME", "PUSH_REPLY_TIME", "CLUSTER", "MSG_TYPE", "INNER_MULTI_QUEUE_OFFSET", "INNER_MULTI_DISPATCH",
+		"ARRIVE_TIME", "PUSH_REPLY_TIME", "CLUSTER", "MSG_TYPE", "INNER_MULTI_QUEUE_OFFSET",
 		"TIMER_DELAY_MS", "TIMER_DELAY_SEC", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS", "TIMER_ROLL_TIMES", "TIMER_OUT_MS",
-		"TIMER_DEL_UNIQKEY", "TIMER_DELAY_LEVEL", "__CRC32#", "__transactionId__", "TRANSACTION_CHECK_TIMES",
-		"TANDEM_DUE_MS", rocketmq.PropertySender:
+		"TIMER_DEL_UNIQKEY", "TIMER_DELAY_LEVEL", "__CRC32#":
 		return true
 	}
 	return false
+}
+
+// internal reports whether a property is the system's, although RocketMQ takes a user property of this name.
+// Consumers see neither these nor the reserved ones.
+func internal(name string) bool {
+	switch name {
+	case propGroup, propRecovery, propTraceContext, "INNER_MULTI_DISPATCH", "__transactionId__",
+		"TRANSACTION_CHECK_TIMES", "TANDEM_DUE_MS", rocketmq.PropertySender:
+		return true
+	}
+	return false
+}
+
+// liftProperties moves the user properties that RocketMQ obeys to the system properties, where those are not set. For
+// most clients that is the only way to set the time of a transaction's first check.
+func liftProperties(m *v2.Message) {
+	sys, props := m.GetSystemProperties(), m.GetUserProperties()
+	if sys == nil || len(props) == 0 {
+		return
+	}
+	sys.MessageGroup = optional(cmp.Or(sys.GetMessageGroup(), props[propGroup]))
+	sys.TraceContext = optional(cmp.Or(sys.GetTraceContext(), props[propTraceContext]))
+	if text := props[propRecovery]; text != "" && sys.OrphanedTransactionRecoveryDuration == nil {
+		if seconds, err := strconv.ParseInt(text, 10, 64); err == nil {
+			sys.OrphanedTransactionRecoveryDuration = &durationpb.Duration{Seconds: min(seconds, int64(maxRecovery.Seconds()))}
+		}
+	}
 }
 
 // incoming returns a checked message as the storage takes it. It takes over the map of the user properties.
@@ -73,6 +99,8 @@ func incoming(m *v2.Message, from, sender string) *client.Message {
 	if props == nil {
 		props = map[string]string{}
 	}
+	// A record cannot hold an empty name or value; RocketMQ drops such a pair too.
+	maps.DeleteFunc(props, func(name, value string) bool { return name == "" || value == "" || internal(name) })
 	set := func(name, value string) {
 		if value != "" {
 			props[name] = value
@@ -134,7 +162,7 @@ func outgoing(topic *v2.Resource, stored *client.StoredMessage) *v2.Message {
 		sys.DeadLetterQueue = &v2.DeadLetterQueue{Topic: origin, MessageId: props[propDeadID]}
 	}
 	user := maps.Clone(props)
-	maps.DeleteFunc(user, func(name, _ string) bool { return reserved(name) })
+	maps.DeleteFunc(user, func(name, _ string) bool { return reserved(name) || internal(name) })
 	return &v2.Message{Topic: topic, UserProperties: user, SystemProperties: sys, Body: body}
 }
 

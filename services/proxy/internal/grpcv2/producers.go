@@ -12,13 +12,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-const (
-	// handoverTime is how long a Telemetry stream that takes no check holds up those of the other producers.
-	handoverTime = 100 * time.Millisecond
-	// cppFirstCheck is the age from which a C++ producer is asked about a transaction. Its checker cannot answer
-	// UNKNOWN, so it rolls back what is still running. RocketMQ first asks after 6 to 36 s.
-	cppFirstCheck = 30 * time.Second
-)
+// handoverTime is how long a Telemetry stream that takes no check holds up those of the other producers.
+const handoverTime = 100 * time.Millisecond
 
 // producers are the Telemetry streams over which transactions are checked. The master of each broker group knows them
 // through a relay, and chooses among those of all proxies.
@@ -128,11 +123,6 @@ func (ps *producers) ask(b *route.Broker, id string, check *client.Check) bool {
 		Message:       outgoing(&v2.Resource{ResourceNamespace: p.namespace, Name: half.GetMessage().GetTopic()}, half),
 		TransactionId: qualify(b, check.GetTransactionId()),
 	})
-}
-
-func tooEarly(language v2.Language, half *client.StoredMessage) bool {
-	return language == v2.Language_CPP && half.GetMessage().GetProperties()[propRecovery] == "" &&
-		time.Since(time.UnixMilli(half.GetStoreTimestamp())) < cppFirstCheck
 }
 
 // hand gives a check to the stream. One that has not taken the last check is hardly waited for.

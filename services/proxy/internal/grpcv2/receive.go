@@ -107,6 +107,7 @@ func (s *Server) deliver(
 	m := outgoing(echo(req.GetMessageQueue().GetTopic()), d.StoredMessage)
 	sys, sub := m.GetSystemProperties(), subscription{req.GetGroup().GetName(), m.GetTopic().GetName()}
 	span := s.startStep(stream.Context(), m.GetUserProperties()[propTraceParent], "deliver", sub, sys.GetMessageId())
+	annotate(span, m.GetTopic(), sys.GetMessageGroup())
 	sys.ReceiptHandle = new(receipt{b, d.Handle, traceParentOf(span)}.String())
 	sys.DeliveryAttempt, sys.InvisibleDuration = &d.Attempt, req.GetInvisibleDuration()
 	err := stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Message{Message: m}})
@@ -165,9 +166,11 @@ func outage(err error) bool {
 }
 
 func (s *Server) receiveAt(ctx context.Context, b *route.Broker, r coordinator.Request) (*coordinator.Batch, error) {
-	if _, err := s.cluster.GroupAt(ctx, b, r.Group); err != nil {
+	group, err := s.cluster.GroupAt(ctx, b, r.Group)
+	if err != nil {
 		return nil, err
 	}
+	s.fitToGroup(ctx, &r, group)
 	batch, err := b.Coordinator.Receive(ctx, r)
 	switch {
 	case err == nil && len(batch.Messages) == 0:

@@ -5,14 +5,17 @@ import (
 	"context"
 	"slices"
 
+	"go.opentelemetry.io/otel/trace"
+
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // maxEntries bounds the messages of a send and the entries of an acknowledgement.
 const maxEntries = 4096
 
-// SendMessage stores the messages of a request in one queue, all or none.
+// SendMessage stores the messages of a request. Those of one message group, or of none, go to one queue, all or none.
 func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*v2.SendMessageResponse, error) {
 	messages, resp := req.GetMessages(), &v2.SendMessageResponse{}
 	if s.o.Tracer != nil && len(messages) > 0 {
@@ -20,48 +23,76 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 		ctx = withParent(ctx, cmp.Or(m.GetUserProperties()[propTraceParent], m.GetSystemProperties().GetTraceContext()))
 	}
 	resp.Status = s.call(ctx, "SendMessage", func(ctx context.Context) (err error) {
+		if s.o.Tracer != nil && len(messages) > 0 {
+			describeSend(trace.SpanFromContext(ctx), messages[0])
+		}
 		resp.Entries, err = s.send(ctx, messages)
 		return err
 	})
 	return resp, nil
 }
 
+// part is the messages of a request that are stored together.
+type part struct {
+	kind   v2.MessageType
+	group  string
+	places []int // in the request
+}
+
 func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendResultEntry, error) {
-	kind, err := s.checkBatch(messages)
+	parts, err := s.split(messages)
+	var t route.Topic
+	for i := 0; i < len(parts) && err == nil; i++ {
+		t, err = s.topicFor(ctx, messages[0].GetTopic().GetName(), parts[i].kind)
+	}
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.topicFor(ctx, messages[0].GetTopic().GetName(), kind)
-	if err != nil {
-		return nil, err
+	entries := make([]*v2.SendResultEntry, len(messages))
+	for _, p := range parts {
+		err := s.store(ctx, t, p, messages, entries)
+		if err == nil {
+			continue
+		}
+		if len(parts) == 1 {
+			return nil, err
+		}
+		for _, i := range p.places {
+			entries[i] = &v2.SendResultEntry{
+				Status: statusOf(err), MessageId: messages[i].GetSystemProperties().GetMessageId(),
+			}
+		}
 	}
-	if kind == v2.MessageType_TRANSACTION {
-		s.producers.beganTransaction(clientID(ctx), t.Name)
+	return entries, overall(entries)
+}
+
+// store puts a part of the messages, and sets its entries unless it returns an error.
+func (s *Server) store(
+	ctx context.Context, t route.Topic, p part, messages []*v2.Message, entries []*v2.SendResultEntry,
+) error {
+	batch := route.Batch{Key: p.group, Timed: p.kind == v2.MessageType_DELAY, Half: p.kind == v2.MessageType_TRANSACTION}
+	from, sender := peerAddress(ctx), ""
+	if batch.Half {
+		sender = clientID(ctx)
+		s.producers.beganTransaction(sender, t.Name)
 	}
-	batch := route.Batch{
-		Key:   messages[0].GetSystemProperties().GetMessageGroup(),
-		Timed: kind == v2.MessageType_DELAY, Half: kind == v2.MessageType_TRANSACTION,
-	}
-	from := peerAddress(ctx)
-	for _, m := range messages {
-		batch.Messages = append(batch.Messages, incoming(m, from, clientID(ctx)))
+	for _, i := range p.places {
+		batch.Messages = append(batch.Messages, incoming(messages[i], from, sender))
 	}
 	b, results, err := s.cluster.Send(ctx, t, batch)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	entries := make([]*v2.SendResultEntry, len(results))
-	for i, r := range results {
+	for n, r := range results {
+		i, err := p.places[n], putError(r)
 		entries[i] = &v2.SendResultEntry{
-			Status: statusOf(putError(r)), MessageId: messages[i].GetSystemProperties().GetMessageId(),
+			Status: statusOf(err), MessageId: messages[i].GetSystemProperties().GetMessageId(),
 			Offset:        max(0, r.GetQueueOffset()),
 			TransactionId: qualify(b, r.GetTransactionId()), RecallHandle: qualify(b, r.GetRecallHandle()),
 		}
+		s.sent.Add(instrument.OneIf(err == nil))
 	}
-	if err = overall(entries); err == nil {
-		s.sent.Add(int64(len(entries)))
-	}
-	return entries, err
+	return nil
 }
 
 // waits reports whether the storage holds messages of a type back.
@@ -69,31 +100,36 @@ func waits(kind v2.MessageType) bool {
 	return kind == v2.MessageType_DELAY || kind == v2.MessageType_TRANSACTION
 }
 
-// checkBatch checks the messages of a request and returns their type.
-func (s *Server) checkBatch(messages []*v2.Message) (kind v2.MessageType, err error) {
+// split checks the messages of a request. Each message group is a part, as it has its own queue, and so is each
+// message that waits.
+func (s *Server) split(messages []*v2.Message) (parts []part, err error) {
 	if n := len(messages); n == 0 || n > maxEntries {
-		return 0, refuse(v2.Code_MESSAGE_CORRUPTED, "the request has %d messages; send 1 to %d", n, maxEntries)
+		return nil, refuse(v2.Code_MESSAGE_CORRUPTED, "the request has %d messages; send 1 to %d", n, maxEntries)
 	}
-	topic, group, size := messages[0].GetTopic().GetName(), messages[0].GetSystemProperties().GetMessageGroup(), 0
+	topic, size := messages[0].GetTopic().GetName(), 0
 	if err := checkTopic(topic); err != nil {
-		return 0, err
+		return nil, err
 	}
-	for _, m := range messages {
-		kind, err = typeOf(m.GetSystemProperties())
+	for i, m := range messages {
+		liftProperties(m)
+		kind, err := typeOf(m.GetSystemProperties())
 		switch err = cmp.Or(s.checkMessage(m), err); {
 		case err != nil:
-			return 0, err
-		case m.GetTopic().GetName() != topic || m.GetSystemProperties().GetMessageGroup() != group:
-			return 0, refuse(v2.Code_MESSAGE_CORRUPTED, "the messages differ in topic or message group; send them apart")
-		case waits(kind) && len(messages) > 1:
-			return 0, refuse(v2.Code_MESSAGE_CORRUPTED, "a %v message cannot be in a batch; send it alone", kind)
+			return nil, err
+		case m.GetTopic().GetName() != topic:
+			return nil, refuse(v2.Code_MESSAGE_CORRUPTED, "the messages differ in topic; send them apart")
 		}
-		size += len(m.GetBody())
+		group := m.GetSystemProperties().GetMessageGroup()
+		at := slices.IndexFunc(parts, func(p part) bool { return !waits(kind) && p.kind == kind && p.group == group })
+		if at < 0 {
+			at, parts = len(parts), append(parts, part{kind: kind, group: group})
+		}
+		parts[at].places, size = append(parts[at].places, i), size+len(m.GetBody())
 	}
 	if size > s.o.MaxBody {
-		return 0, s.tooLarge(size)
+		return nil, s.tooLarge(size)
 	}
-	return kind, nil
+	return parts, nil
 }
 
 // topicFor returns a topic that takes messages of a type. It refuses only by the current table, not by the cache.

@@ -44,6 +44,8 @@ type Server struct {
 	o         Options
 	cluster   *route.Cluster
 	producers *producers
+	consumers sync.Map // client id -> *session, its latest
+	unordered sync.Map // the subscriptions of which warnOfLostOrder has warned
 
 	durations          metric.Float64Histogram
 	series             sync.Map // outcome -> *series

@@ -36,6 +36,10 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 		s.registerProducer(ctx, p, pub.GetTopics())
 		return nil
 	case sub != nil:
+		if timeout := settings.GetRequestTimeout().AsDuration(); timeout > 0 {
+			p.requestTimeout.Store(int64(timeout))
+			s.consumers.Store(p.id, p)
+		}
 		return s.fillConsumer(ctx, settings)
 	}
 	return errdefs.Invalid("settings", "have neither publishing nor subscription").WithRemedy("set one of them")
@@ -73,29 +77,30 @@ func (s *Server) fillConsumer(ctx context.Context, settings *v2.Settings) error 
 	}
 	if err == nil {
 		s.join(ctx, name, sub.GetSubscriptions())
+		for _, e := range sub.GetSubscriptions() {
+			if topic := e.GetTopic().GetName(); checkTopic(topic) == nil {
+				s.warnOfLostOrder(ctx, subscription{name, topic}, group)
+			}
+		}
 	}
-	sub.Fifo, sub.ReceiveBatchSize = new(group.GetConsumeMessageOrderly()), new(int32(maxBatch))
+	language := languageOf(ctx, settings)
+	sub.Fifo, sub.ReceiveBatchSize = new(group.GetConsumeMessageOrderly()), new(pushBatch(language, group))
 	if settings.GetClientType() != v2.ClientType_SIMPLE_CONSUMER || sub.LongPollingTimeout == nil {
 		sub.LongPollingTimeout = durationpb.New(s.o.PushPolling)
 	}
 	version := cmp.Or(settings.GetUserAgent().GetVersion(), header(ctx, "x-mq-client-version"))
-	settings.BackoffPolicy = retryPolicy(group, languageOf(ctx, settings), version)
+	settings.BackoffPolicy = retryPolicy(group, language, version)
 	return nil
-}
-
-func languageOf(ctx context.Context, settings *v2.Settings) v2.Language {
-	name := header(ctx, "x-mq-language")
-	if name == "HTTP" {
-		name = "NODE_JS"
-	}
-	return cmp.Or(settings.GetUserAgent().GetLanguage(), v2.Language(v2.Language_value[name]))
 }
 
 // secondsAsMillis matches the versions of the Node client that take the seconds of a pause for milliseconds.
 var secondsAsMillis = regexp.MustCompile(`^1\.0\.[0-8]$`)
 
-// retryPolicy returns the policy of a group (nil: the defaults) in the form that a client knows: Python only has lists
-// of pauses, Node only exponential ones.
+// maxPadded bounds a list of pauses that is made as long as the attempts.
+const maxPadded = 256
+
+// retryPolicy returns the policy of a group (nil: the defaults) in the form that a client knows: Python and C++ only
+// have lists of pauses, Node only exponential ones.
 func retryPolicy(group *config.Group, language v2.Language, version string) *v2.RetryPolicy {
 	attempts := int32(17)
 	if group != nil && group.RetryMaxTimes != nil {
@@ -111,7 +116,11 @@ func retryPolicy(group *config.Group, language v2.Language, version string) *v2.
 		if secondsAsMillis.MatchString(version) {
 			first, longest = 1000*first, 1000*longest
 		}
-	case language == v2.Language_PYTHON || factor == 0:
+	case language == v2.Language_PYTHON || language == v2.Language_CPP || factor == 0:
+		// C++ appends the list to the one that it has, and would begin again after the last pause.
+		for language == v2.Language_CPP && len(pauses) < min(int(attempts), maxPadded) {
+			pauses = append(pauses, pauses[len(pauses)-1])
+		}
 		list := &v2.CustomizedBackoff{}
 		for _, d := range pauses {
 			list.Next = append(list.Next, durationpb.New(d))

@@ -37,15 +37,16 @@ func (s *Server) AckMessage(ctx context.Context, req *v2.AckMessageRequest) (*v2
 		if n := len(req.GetEntries()); err != nil || n == 0 || n > maxEntries {
 			return cmp.Or(err, refuse(v2.Code_BAD_REQUEST, "the request has %d entries; send 1 to %d", n, maxEntries))
 		}
-		resp.Entries = s.acknowledge(ctx, sub, req.GetEntries())
+		resp.Entries = s.acknowledge(ctx, sub, req)
 		return overall(resp.GetEntries())
 	})
-	return resp, nil
+	return resp, ackError(languageOf(ctx, nil), resp.GetStatus())
 }
 
 func (s *Server) acknowledge(
-	ctx context.Context, sub subscription, entries []*v2.AckMessageEntry,
+	ctx context.Context, sub subscription, req *v2.AckMessageRequest,
 ) []*v2.AckMessageResultEntry {
+	entries := req.GetEntries()
 	results, spans := make([]*v2.AckMessageResultEntry, len(entries)), make([]trace.Span, len(entries))
 	handles, places := map[*route.Broker][]string{}, map[*route.Broker][]int{}
 	for i, e := range entries {
@@ -56,6 +57,7 @@ func (s *Server) acknowledge(
 		if err == nil {
 			handles[r.broker], places[r.broker] = append(handles[r.broker], r.handle), append(places[r.broker], i)
 			spans[i] = s.startStep(ctx, r.traceParent, "ack", sub, e.GetMessageId())
+			annotate(spans[i], req.GetTopic(), "")
 		}
 	}
 	for b := range handles {
@@ -90,6 +92,7 @@ func (s *Server) settle(
 			return err
 		}
 		span := s.startStep(ctx, r.traceParent, step, sub, req.GetMessageId())
+		annotate(span, req.GetTopic(), "")
 		err = f(ctx, sub, r)
 		endSpan(span, statusOf(err))
 		return err

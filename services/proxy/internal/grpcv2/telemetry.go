@@ -22,11 +22,12 @@ const (
 
 // session is an open Telemetry stream.
 type session struct {
-	id, namespace string
-	language      v2.Language
-	checks        chan *v2.RecoverOrphanedTransactionCommand
-	stalled       atomic.Bool // it has not taken the last check
-	topics        []string    // on which it is asked about the transactions of others; sorted, guarded by producers.mu
+	id, namespace  string
+	language       v2.Language
+	requestTimeout atomic.Int64 // of a consumer
+	checks         chan *v2.RecoverOrphanedTransactionCommand
+	stalled        atomic.Bool // it has not taken the last check
+	topics         []string    // on which it is asked about the transactions of others; sorted, guarded by producers.mu
 }
 
 // Telemetry answers the settings of a client and sends it checks. When the proxy stops, the stream ends with OK, and
@@ -46,6 +47,7 @@ func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	s.sessions.Add(1)
 	defer s.sessions.Add(-1)
 	defer s.producers.remove(p)
+	defer s.consumers.CompareAndDelete(p.id, p)
 	if err := s.converse(context.WithoutCancel(ctx), stream, p); ctx.Err() == nil {
 		return err
 	}

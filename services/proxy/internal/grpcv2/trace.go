@@ -45,9 +45,14 @@ func (s *Server) startStep(ctx context.Context, traceParent, step string, sub su
 	if !trace.SpanContextFromContext(parent).IsSampled() {
 		return nil
 	}
+	kind := "settle"
+	if step == "deliver" {
+		kind = "receive"
+	}
 	_, span := s.o.Tracer.Start(parent, step+" "+sub.topic, trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithAttributes(
 			attribute.String("messaging.system", "rocketmq"), attribute.String("messaging.operation.name", step),
+			attribute.String("messaging.operation.type", kind),
 			attribute.String("messaging.destination.name", sub.topic), attribute.String("messaging.message.id", id),
 			attribute.String("messaging.consumer.group.name", sub.group),
 			attribute.String("messaging.client.id", clientID(ctx))))
@@ -55,6 +60,27 @@ func (s *Server) startStep(ctx context.Context, traceParent, step string, sub su
 		span.AddLink(link)
 	}
 	return span
+}
+
+// describeSend adds OpenTelemetry's attributes of messaging to the span of a send.
+func describeSend(span trace.Span, first *v2.Message) {
+	if span.IsRecording() {
+		span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
+			attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
+			attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", first.GetTopic().GetName())))
+		annotate(span, first.GetTopic(), first.GetSystemProperties().GetMessageGroup())
+	}
+}
+
+// annotate adds RocketMQ's attributes to a span, which may be nil. The message group is empty where it is not known.
+func annotate(span trace.Span, topic *v2.Resource, messageGroup string) {
+	if span == nil {
+		return
+	}
+	span.SetAttributes(attribute.String("messaging.rocketmq.namespace", echo(topic).GetResourceNamespace()))
+	if messageGroup != "" {
+		span.SetAttributes(attribute.String("messaging.rocketmq.message.group", fmt.Sprintf("%.64s", messageGroup)))
+	}
 }
 
 // traceParentOf names a span of startStep; empty for nil.

@@ -28,6 +28,8 @@ func TestRetryPolicyByLanguage(t *testing.T) {
 	}{
 		{doubling, v2.Language_JAVA, "", "1s to 5s by 2"},
 		{doubling, v2.Language_PYTHON, "", "1s 2s 4s 5s "},
+		{doubling, v2.Language_CPP, "", "1s 2s 4s 5s "},
+		{`{"customizedRetryPolicy":{"next":[1000,2000]}}`, v2.Language_CPP, "", "1s 2s 2s "},
 		{listed, v2.Language_JAVA, "", "1s 2s 9s "},
 		{listed, v2.Language_NODE_JS, "1.1.0", "1s to 9s by 3"},
 		{listed, v2.Language_NODE_JS, "1.0.8", "16m40s to 2h30m0s by 3"},
