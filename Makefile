@@ -34,7 +34,7 @@ interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both direct
 	@go run ./deploy/e2e/interop -bin $(BIN) -all
 
 .PHONY: clients
-clients: build ## RocketMQ's official Java, Python, Node and Rust clients against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one; Java 17, Maven, pip, npm, Cargo).
+clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one; Java 17, Maven, pip, npm, Cargo).
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)"
 
 ROUNDS ?= 20
@@ -114,6 +114,7 @@ lint: $(BUF) $(LINT) ## Lint protos and code; check that the protos keep what th
 	@rm -rf .gen-check
 	$(LINT) fmt --diff
 	$(LINT) run ./...
+	cd deploy/e2e/clients/programs/golang && $(abspath $(LINT)) run ./... && go mod tidy -diff
 	go mod tidy -diff
 	go test -count=1 ./pkg/internal/archtest
 

@@ -21,6 +21,7 @@ const (
 	Python  = "python-5.1.2"
 	Node    = "node-1.0.8"
 	Rust    = "rust-5.0.0"
+	Go      = "go-5.1.4"
 )
 
 //go:embed programs
@@ -81,6 +82,8 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 		files = []string{"rust/Cargo.toml", "rust/main.rs"}
 		steps = [][]string{{"cargo", "build", "-q", "--target-dir", "target"}}
 		run = []string{filepath.Join(c.Dir, "target", "debug", "grpc_client")}
+	case "go":
+		run = []string{filepath.Join(c.Dir, "grpc_client")}
 	}
 	return files, steps, run
 }
@@ -107,7 +110,29 @@ func Install(ctx context.Context, name string) (*Client, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return nil, err
 	}
+	if name == Go {
+		return c, c.buildGo(ctx)
+	}
 	return c, c.install(ctx, files, steps)
+}
+
+// buildGo builds the Go program in the checkout: a module of its own cannot be embedded.
+func (c *Client) buildGo(ctx context.Context) error {
+	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}").Output()
+	if err != nil {
+		return fmt.Errorf("install %s: find the checkout: %w", c.Name, err)
+	}
+	source := filepath.Join(strings.TrimSpace(string(root)), "deploy/e2e/clients/programs/golang")
+	return c.step(ctx, []string{"go", "build", "-C", source, "-o", c.run[0]})
+}
+
+func (c *Client) step(ctx context.Context, words []string) error {
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	cmd.Dir = c.Dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("install %s: %s: %w\n%s", c.Name, strings.Join(words, " "), err, bytes.TrimSpace(out))
+	}
+	return nil
 }
 
 func cacheDir() (string, error) {
@@ -140,10 +165,8 @@ func (c *Client) install(ctx context.Context, files []string, steps [][]string) 
 		}
 	}
 	for _, step := range steps {
-		cmd := exec.CommandContext(ctx, step[0], step[1:]...)
-		cmd.Dir = c.Dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("install %s: %s: %w\n%s", c.Name, strings.Join(step, " "), err, bytes.TrimSpace(out))
+		if err := c.step(ctx, step); err != nil {
+			return err
 		}
 	}
 	return os.WriteFile(stamp, sum[:], 0o600)

@@ -58,11 +58,11 @@ func main() {
 	where := flag.String("layouts", "", "one, two, brokers, restarts; empty: all")
 	quick := flag.Bool("quick", false, "the choice of CI")
 	if flag.Parse(); *quick {
-		*who, *where = clients.Java+",python,node", "two"
+		*who, *where = clients.Java+",python,node,go", "two"
 		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err"
 	}
 	cluster.Main("clients", func(ctx context.Context, dir string, report *cluster.Report) error {
-		all := []string{clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust}
+		all := []string{clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go}
 		names, errWho := choice(*who).of(all)
 		chosen, errOnly := choice(*only).of(scenarios)
 		layouts, errWhere := choice(*where).of([]string{one, two, brokers, restarts})

@@ -18,11 +18,18 @@ var scenarios = []string{
 	"change-invisible", "new-group", "tls", "err-topic", "err-name", "err-body", "err-delay", "err-type",
 }
 
+var goScenarios = []string{
+	"send-receive", "push", "tag-filter", "sql-filter", "fifo", "fifo-retry", "delay-time", "recall", "tx-commit",
+	"tx-check", "retry-dlq",
+}
+
 // applies reports whether a client runs a scenario in a layout.
 func applies(scenario, client, layout string) bool {
 	switch {
 	case client == clients.Rust:
 		return layout != restarts && (scenario == "send-receive" || scenario == "tag-filter")
+	case client == clients.Go && !slices.Contains(goScenarios, scenario):
+		return false
 	case layout == restarts:
 		return slices.Contains([]string{"steady", "push", "fifo", "share", "tx-commit"}, scenario)
 	case scenario == "tls": // the balancer of calls speaks plain text
