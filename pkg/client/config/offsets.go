@@ -50,6 +50,13 @@ func (o *Offsets) Query(ctx context.Context, group, topic string) ([]*HeldOffset
 	return resp.GetOffsets(), err
 }
 
+// Starts returns where a group without offsets begins in a topic that was once deleted: after the old messages.
+// It is empty for any other group or topic.
+func (o *Offsets) Starts(ctx context.Context, group, topic string) ([]*HeldOffset, error) {
+	resp, err := o.read.Query(ctx, &configsyncv1.QueryRequest{Group: group, Topic: topic})
+	return resp.GetStarts(), err
+}
+
 // MayConsume reports whether consumption is enabled for a group, as it is for one that is not in the table.
 func (o *Offsets) MayConsume(ctx context.Context, group string) (bool, error) {
 	g, err := o.c.Groups().Get(ctx, group)

@@ -151,6 +151,10 @@ func (c *Consumer) discover(ctx context.Context, first bool) ([]*queue, error) {
 	if err != nil {
 		return nil, err
 	}
+	starts, err := c.starts(ctx, held)
+	if err != nil {
+		return nil, err
+	}
 	c.permit(may)
 	found := make([]*queue, 0, len(ids))
 	for _, id := range ids {
@@ -161,7 +165,7 @@ func (c *Consumer) discover(ctx context.Context, first bool) ([]*queue, error) {
 		if q.next, err = c.begin(ctx, q, bounds[id], first); err != nil {
 			return nil, err
 		}
-		found = append(found, q)
+		q.next, found = max(q.next, starts[id]), append(found, q)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -169,6 +173,22 @@ func (c *Consumer) discover(ctx context.Context, first bool) ([]*queue, error) {
 		c.queues[q.id] = q
 	}
 	return found, nil
+}
+
+// starts returns, by queue, where the messages of a deleted topic end that a new group passes over.
+func (c *Consumer) starts(ctx context.Context, held []*config.HeldOffset) (map[int32]int64, error) {
+	source, knows := c.offsets.(interface {
+		Starts(ctx context.Context, group, topic string) ([]*config.HeldOffset, error)
+	})
+	starts := map[int32]int64{}
+	if !knows || len(held) > 0 || c.o.From == AtTime {
+		return starts, nil
+	}
+	all, err := source.Starts(ctx, c.o.Group, c.o.Topic)
+	for _, s := range all {
+		starts[s.GetQueueId()] = s.GetOffset()
+	}
+	return starts, err
 }
 
 // begin returns the offset that a queue begins at; there is nil where the storage has no such queue yet.

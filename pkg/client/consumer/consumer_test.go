@@ -27,7 +27,7 @@ type rig struct {
 	storages []*clienttest.Storage
 	configs  *configtest.Group
 	reader   *client.Reader
-	offsets  *config.Offsets
+	offsets  consumer.Offsets
 
 	mu   sync.Mutex
 	seen map[int32][]int64 // queue offsets by queue, in the order of the handler's calls
@@ -245,6 +245,24 @@ func TestWhereItBegins(t *testing.T) {
 			}
 		})
 	}
+}
+
+// afterDeletion are the offsets in a topic that was deleted when queue 0 had two messages.
+type afterDeletion struct{ consumer.Offsets }
+
+func (afterDeletion) Starts(context.Context, string, string) ([]*config.HeldOffset, error) {
+	return []*config.HeldOffset{{QueueId: 0, Offset: 2}}, nil
+}
+
+func TestANewGroupStartsAfterADeletedTopic(t *testing.T) {
+	r := newRig(t, 1)
+	r.offsets = afterDeletion{r.offsets}
+	r.put(0, 3)
+	r.put(1, 1)
+	r.start(consumer.Options{})
+	r.awaitOffset(0, 3)
+	r.awaitOffset(1, 1)
+	r.wantSeen(map[int32][]int64{0: {2}, 1: {0}})
 }
 
 // TestGoesOnAtTheOtherSide: the masters of log and offsets are killed in the middle; nothing is skipped, nothing comes twice.

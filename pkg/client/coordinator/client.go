@@ -3,11 +3,13 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
+	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -78,6 +80,8 @@ type Client struct {
 	search   singleflight.Group
 	movers   chan struct{} // a token for each batch of copies under way
 	reports  reports
+	journal  journal
+	arrivals arrivals
 
 	life       context.Context //nolint:containedctx // of the work that outlives a call
 	stop       context.CancelFunc
@@ -92,6 +96,7 @@ func Dial(o Options) (*Client, error) {
 		timeout: cmp.Or(max(o.Config.Timeout, 0), defaultTimeout), onError: o.OnError,
 		movers: make(chan struct{}, maxMovers),
 	}
+	c.journal.caller = rand.Uint64() | 1
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.Storage.TLS, MaxMessage: o.Storage.MaxMessage, Timeout: o.Storage.Timeout,
 		Providers: grpcx.Providers{TracerProvider: o.Storage.TracerProvider, MeterProvider: o.Storage.MeterProvider},
@@ -109,8 +114,10 @@ func Dial(o Options) (*Client, error) {
 	return c, nil
 }
 
-// Close sends what Batch.Done has reported, for a second at most, and closes all connections.
+// Close sends what Batch.Done has reported, for a second at most, and closes all connections. Forwarded batches whose
+// connection has not broken count as arrived.
 func (c *Client) Close() error {
+	c.confirmArrivals(true)
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
@@ -147,6 +154,8 @@ func (c *Client) bounded(ctx context.Context, wait time.Duration) (context.Conte
 // Heartbeat keeps a member in its group for two minutes and prolongs its renewed leases. Without subscriptions the
 // member keeps those that it has. With them, a new group's start in their topics is fixed when the call returns.
 func (c *Client) Heartbeat(ctx context.Context, m *Member) error {
+	m = proto.CloneOf(m)
+	m.Caller = c.journal.caller
 	_, err := call(ctx, c, service.Heartbeat, m)
 	return err
 }

@@ -38,6 +38,7 @@ type fetch struct {
 	spare            int // messages that the batch has room for besides the runs that are still to be read
 	bytes            int
 	out, dead, retry []Delivery
+	delivery         uint64 // of the first of out
 	back             []*report
 }
 
@@ -67,7 +68,10 @@ func (f *fetch) all(ctx context.Context) (err error) {
 			err, stopped = failure, f.lease.GetOrdered()
 		}
 	}
-	f.c.post(f.back)
+	if !f.lease.GetRepeated() { // else only an answer that gets through without them ends their lease
+		f.c.post(f.back)
+		f.back = nil
+	}
 	f.c.moveLater(ctx, f.dead, false)
 	f.c.moveLater(ctx, f.retry, true)
 	return err
@@ -133,12 +137,12 @@ func (f *fetch) take(r *run, m *client.StoredMessage) {
 	}
 	to := &f.out
 	switch {
-	case r.GetAction() == configsyncv1.LeaseAction_LEASE_ACTION_DEAD_LETTER, limit > 0 && before >= limit:
+	case r.GetAction() == configsyncv1.LeaseAction_LEASE_ACTION_DEAD_LETTER, limit > 0 && before-r.GetExcused() >= limit:
 		to = &f.dead
 	case r.GetAction() == configsyncv1.LeaseAction_LEASE_ACTION_RETRY:
-		to = &f.retry
+		to, before = &f.retry, before-r.GetExcused()
 	default:
-		before++
+		before, f.delivery = before+1, cmp.Or(f.delivery, r.GetDelivery())
 	}
 	*to = append(*to, Delivery{m, f.handle(r, m.GetQueueOffset(), m.GetOffset(), before), before})
 }

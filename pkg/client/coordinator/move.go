@@ -32,7 +32,7 @@ type target = configsyncv1.PrepareCopyResponse
 // DeadLetter copies a message to %DLQ%group, and finishes it when slaves have confirmed the copy. A message that is
 // finished already, or that the handle may no longer finish, is left alone without an error.
 func (c *Client) DeadLetter(ctx context.Context, group, topic, handle string) error {
-	r, err := parse(group, topic, handle)
+	r, err := c.parse(group, topic, handle)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -37,13 +36,14 @@ type Request struct {
 	MaxMessages int32
 	// Invisible is how long other members do not get the messages; 0: 60 s.
 	Invisible time.Duration
-	// Renew counts Invisible from the member's last Heartbeat or Receive, up to the group's consume timeout.
+	// Renew counts Invisible from the member's last Heartbeat or Receive, until the member has reported nothing about
+	// the batch, or an earlier one, for the group's consume timeout.
 	Renew bool
 	// Wait is the longest wait for a message. It ends shortly before the deadline of the call.
 	Wait time.Duration
 	// Ordered hands out one batch at a time per queue, also where the group is not set to be orderly.
 	Ordered bool
-	// MaxAttempts is the number of deliveries before a message is a dead letter; 0: as the group says; negative: any.
+	// MaxAttempts is how often a message may fail before it is a dead letter; 0: as the group says; negative: any.
 	MaxAttempts int32
 	// Start counts where the group has no offset in the topic.
 	Start Start
@@ -64,52 +64,6 @@ type Delivery struct {
 	Attempt int32
 }
 
-// Batch is the result of a Receive. The messages of each queue are in order.
-type Batch struct {
-	Messages []Delivery
-	// Ordered and MaxAttempts are what holds by request and group; 0 attempts: no limit.
-	Ordered     bool
-	MaxAttempts int32
-
-	c *Client // nil after Done
-}
-
-// Done reports that the consumer got the first n messages: their attempts count, and their invisible time begins.
-// The others are given back. It does not wait, and only the first call counts. Without it, the messages are handed out
-// again after 10 s at most.
-func (b *Batch) Done(n int) {
-	if b.c != nil {
-		b.c.post(b.reports(n))
-		b.c = nil
-	}
-}
-
-func (b *Batch) reports(n int) []*report {
-	all := make([]*report, len(b.Messages))
-	for i, m := range b.Messages {
-		if all[i] = (&report{Handle: m.Handle, Outcome: sent}); i >= n {
-			all[i].Outcome = returned
-		}
-	}
-	return all
-}
-
-// Confirm is Done that waits until the attempts are counted, for a caller that a message may crash. The batch then has
-// those of its first n messages that no other member is known to hold.
-func (b *Batch) Confirm(ctx context.Context, n int) {
-	var errs []error
-	if b.c != nil && len(b.Messages) > 0 {
-		errs = b.c.settle(ctx, b.reports(n)...)
-	}
-	held := b.Messages[:0]
-	for i, m := range b.Messages {
-		if i < n && (errs == nil || !errors.Is(errs[i], ErrInvalidHandle)) {
-			held = append(held, m)
-		}
-	}
-	b.Messages, b.c = held, nil
-}
-
 // Receive returns the next messages for a member, or an empty batch when the wait is over. The caller calls Done on it.
 // An outage that lasts until the end of the wait is an error of the class Unavailable.
 func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
@@ -128,7 +82,7 @@ func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
 		}
 		f := fetch{c: c, req: &r, lease: lease}
 		err = f.all(ctx)
-		b := &Batch{Messages: f.out, Ordered: lease.GetOrdered(), MaxAttempts: lease.GetMaxAttempts(), c: c}
+		b := c.newBatch(&f)
 		if b.Ordered && time.Since(asked)-lease.GetWaited().AsDuration() > staleAfter {
 			b.Done(0) // another member may be past these messages
 			b.Messages = nil
@@ -156,20 +110,22 @@ func (c *Client) lease(
 			return err
 		}
 		defer c.leaders.release(ln)
-		asked = time.Now()
-		stream, err := ln.Lease(ctx, &configsyncv1.LeaseRequest{
-			Group: r.Group, Topic: r.Topic, QueueId: r.QueueID, ClientId: r.ClientID, AttemptId: r.AttemptID,
-			MaxMessages: r.MaxMessages, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
-			Wait: durationpb.New(max(0, time.Until(waitEnd))), Ordered: r.Ordered, MaxAttempts: r.MaxAttempts,
-			Start: r.Start, Filter: cmp.Or(r.Filter, r.Tags),
-		})
-		if err != nil {
+		return c.afterReplay(ctx, n, func() error {
+			asked = time.Now()
+			stream, err := ln.Lease(ctx, &configsyncv1.LeaseRequest{
+				Group: r.Group, Topic: r.Topic, QueueId: r.QueueID, ClientId: r.ClientID, AttemptId: r.AttemptID,
+				MaxMessages: r.MaxMessages, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
+				Wait: durationpb.New(max(0, time.Until(waitEnd))), Ordered: r.Ordered, MaxAttempts: r.MaxAttempts,
+				Start: r.Start, Filter: cmp.Or(r.Filter, r.Tags), Caller: c.journal.caller,
+			})
+			if err != nil {
+				return err
+			}
+			if resp, err = stream.Recv(); err == nil {
+				_, _ = stream.Recv() // the end of the stream; the lease holds however it ends
+			}
 			return err
-		}
-		if resp, err = stream.Recv(); err == nil {
-			_, _ = stream.Recv() // the end of the stream; the lease holds however it ends
-		}
-		return err
+		})
 	})
 	if err != nil && c.life.Err() != nil {
 		return nil, asked, nodes.ErrClosed

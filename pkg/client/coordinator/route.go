@@ -179,9 +179,11 @@ func call[Q, R any](
 	ctx, cancel := c.bounded(ctx, 0)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
-	err = c.leaders.do(ctx, deadline, func(n *node) (err error) {
-		resp, err = method(n.service, ctx, req)
-		return err
+	err = c.leaders.do(ctx, deadline, func(n *node) error {
+		return c.afterReplay(ctx, n, func() (err error) {
+			resp, err = method(n.service, ctx, req)
+			return err
+		})
 	})
 	return resp, err
 }

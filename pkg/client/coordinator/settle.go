@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // MaxInvisible is the longest invisible time.
@@ -21,6 +22,8 @@ const MaxInvisible = 7 * 24 * time.Hour
 const (
 	maxReports = 2048 // in one call
 	maxRounds  = 64   // calls that wait; beyond them reports fail with ErrFull
+	// postFor is how long reports that no caller waits for are tried.
+	postFor = 2 * time.Minute
 
 	sent         = configsyncv1.Outcome_OUTCOME_SENT
 	returned     = configsyncv1.Outcome_OUTCOME_RETURNED
@@ -40,6 +43,7 @@ type reports struct {
 // round is one call of Settle.
 type round struct {
 	reports []*report
+	since   time.Time     // of its oldest report
 	done    chan struct{} // closed when the following are set
 	refused map[int32]string
 	err     error
@@ -52,7 +56,7 @@ func (c *Client) Ack(ctx context.Context, group, topic string, handles ...string
 	var all []*report
 	var places []int
 	for i, h := range handles {
-		if _, errs[i] = parse(group, topic, h); errs[i] == nil {
+		if _, errs[i] = c.parse(group, topic, h); errs[i] == nil {
 			all, places = append(all, &report{Handle: h, Outcome: acknowledged}), append(places, i)
 		}
 	}
@@ -70,17 +74,19 @@ func (c *Client) ChangeInvisible(ctx context.Context, group, topic, handle strin
 	if d < 0 || d > MaxInvisible {
 		return errdefs.Invalid("invisible", "%v is not within 0 and %v", d, MaxInvisible)
 	}
-	if _, err := parse(group, topic, handle); err != nil {
+	if _, err := c.parse(group, topic, handle); err != nil {
 		return err
 	}
 	return c.settle(ctx, &report{Handle: handle, Outcome: postponed, Invisible: durationpb.New(d)})[0]
 }
 
-func parse(group, topic, handle string) (receipt.Receipt, error) {
+// parse checks a handle that a consumer names. That shows that its batch has arrived.
+func (c *Client) parse(group, topic, handle string) (receipt.Receipt, error) {
 	r, err := receipt.Parse(handle)
 	if err == nil && (r.Group != group || r.Topic != topic) {
 		err = ErrInvalidHandle.WithMsg("the receipt handle is of group %q and topic %q", r.Group, r.Topic)
 	}
+	c.arrivals.drop(r.Delivery)
 	return r, err
 }
 
@@ -128,10 +134,10 @@ func (c *Client) enqueue(all []*report) (r *round, at int, err error) {
 		return nil, 0, nodes.ErrClosed
 	}
 	if n := len(q.rounds); n == 0 || len(q.rounds[n-1].reports)+len(all) > maxReports {
-		if n == maxRounds {
+		if n >= maxRounds {
 			return nil, 0, ErrFull.WithMsg("too many acknowledgements wait for the coordinator")
 		}
-		q.rounds = append(q.rounds, &round{done: make(chan struct{})})
+		q.rounds = append(q.rounds, &round{since: time.Now(), done: make(chan struct{})})
 	}
 	r = q.rounds[len(q.rounds)-1]
 	r.reports = append(r.reports, all...)
@@ -150,14 +156,32 @@ func (c *Client) sendRounds() {
 		q.mu.Unlock()
 		r.err = c.send(c.life, r)
 		close(r.done)
-		if r.err != nil && slices.ContainsFunc(r.reports, func(x *report) bool { return x.GetOutcome() <= returned }) {
-			c.failed(r.err) // no call returns it
+		if r.err != nil {
+			c.postAgain(r)
 		}
 	}
 }
 
+// postAgain puts the reports of a failed round that no caller waits for in front of the others. Without them the
+// coordinator would hand out batches again that consumers are working on.
+func (c *Client) postAgain(r *round) {
+	posted := slices.DeleteFunc(slices.Clone(r.reports), func(x *report) bool { return x.GetOutcome() > returned })
+	passing := outage(r.err) || errdefs.ClassOf(r.err) == errdefs.DeadlineExceeded
+	switch {
+	case len(posted) == 0:
+	case !passing || time.Since(r.since) > postFor || !sleep.For(c.life, answerTime):
+		c.failed(r.err)
+	default:
+		q := &c.reports
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.rounds = slices.Insert(q.rounds, 0, &round{reports: posted, since: r.since, done: make(chan struct{})})
+	}
+}
+
 func (c *Client) send(ctx context.Context, r *round) error {
-	resp, err := call(ctx, c, service.Settle, &configsyncv1.SettleRequest{Settlements: r.reports})
+	resp, err := call(ctx, c, service.Settle, &configsyncv1.SettleRequest{Settlements: r.reports, Caller: c.journal.caller})
 	r.refused = resp.GetRefused()
+	c.journal.add(r.reports, resp)
 	return err
 }

@@ -189,6 +189,123 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{2}
 }
 
+// Transit qualifies an outcome for a caller that passes messages on over a connection, as the proxy does.
+type Transit int32
+
+const (
+	Transit_TRANSIT_UNSPECIFIED Transit = 0
+	// With OUTCOME_SENT: the message is still being written. Its lease lasts another 10 s, and no attempt counts yet.
+	Transit_TRANSIT_UNDER_WAY Transit = 1
+	// With OUTCOME_SENT: the message was written. Its delivery ends after 45 s, unless a message of it is reported as
+	// arrived, acknowledged or postponed.
+	Transit_TRANSIT_WRITTEN Transit = 2
+	// With OUTCOME_SENT: the connection has outlasted the delivery of this message.
+	Transit_TRANSIT_ARRIVED Transit = 3
+	// With OUTCOME_RETURNED: the consumer got its answer without this message. That also ends a repeated lease.
+	Transit_TRANSIT_LEFT_OUT Transit = 4
+)
+
+// Enum value maps for Transit.
+var (
+	Transit_name = map[int32]string{
+		0: "TRANSIT_UNSPECIFIED",
+		1: "TRANSIT_UNDER_WAY",
+		2: "TRANSIT_WRITTEN",
+		3: "TRANSIT_ARRIVED",
+		4: "TRANSIT_LEFT_OUT",
+	}
+	Transit_value = map[string]int32{
+		"TRANSIT_UNSPECIFIED": 0,
+		"TRANSIT_UNDER_WAY":   1,
+		"TRANSIT_WRITTEN":     2,
+		"TRANSIT_ARRIVED":     3,
+		"TRANSIT_LEFT_OUT":    4,
+	}
+)
+
+func (x Transit) Enum() *Transit {
+	p := new(Transit)
+	*p = x
+	return p
+}
+
+func (x Transit) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Transit) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_configsync_v1_coordinator_service_proto_enumTypes[3].Descriptor()
+}
+
+func (Transit) Type() protoreflect.EnumType {
+	return &file_tandem_configsync_v1_coordinator_service_proto_enumTypes[3]
+}
+
+func (x Transit) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Transit.Descriptor instead.
+func (Transit) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{3}
+}
+
+// Replay marks settlements that are sent again.
+type Replay int32
+
+const (
+	Replay_REPLAY_UNSPECIFIED Replay = 0
+	// Another call follows.
+	Replay_REPLAY_MORE Replay = 1
+	// These are the last, and none is missing.
+	Replay_REPLAY_COMPLETE Replay = 2
+	// These are the last; the caller no longer has all.
+	Replay_REPLAY_INCOMPLETE Replay = 3
+)
+
+// Enum value maps for Replay.
+var (
+	Replay_name = map[int32]string{
+		0: "REPLAY_UNSPECIFIED",
+		1: "REPLAY_MORE",
+		2: "REPLAY_COMPLETE",
+		3: "REPLAY_INCOMPLETE",
+	}
+	Replay_value = map[string]int32{
+		"REPLAY_UNSPECIFIED": 0,
+		"REPLAY_MORE":        1,
+		"REPLAY_COMPLETE":    2,
+		"REPLAY_INCOMPLETE":  3,
+	}
+)
+
+func (x Replay) Enum() *Replay {
+	p := new(Replay)
+	*p = x
+	return p
+}
+
+func (x Replay) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Replay) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_configsync_v1_coordinator_service_proto_enumTypes[4].Descriptor()
+}
+
+func (Replay) Type() protoreflect.EnumType {
+	return &file_tandem_configsync_v1_coordinator_service_proto_enumTypes[4]
+}
+
+func (x Replay) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Replay.Descriptor instead.
+func (Replay) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{4}
+}
+
 type LeaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -203,7 +320,8 @@ type LeaseRequest struct {
 	MaxMessages int32 `protobuf:"varint,6,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
 	// How long other members do not get the messages, 7 days at most; unset: 60 s.
 	Invisible *durationpb.Duration `protobuf:"bytes,7,opt,name=invisible,proto3" json:"invisible,omitempty"`
-	// The invisible time counts from the member's last call, up to the group's consume_timeout_minutes.
+	// The invisible time counts from the member's last call. The lease ends when the member has settled nothing of it,
+	// nor of an older one that it waits behind, for the group's consume_timeout_minutes.
 	Renew bool `protobuf:"varint,8,opt,name=renew,proto3" json:"renew,omitempty"`
 	// Longest wait for a message; unset: none. More than 5 minutes count as 5.
 	Wait *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
@@ -213,7 +331,9 @@ type LeaseRequest struct {
 	MaxAttempts int32         `protobuf:"varint,11,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	Start       StartPosition `protobuf:"varint,12,opt,name=start,proto3,enum=tandem.configsync.v1.StartPosition" json:"start,omitempty"`
 	// The caller's filter, only to be shown and compared.
-	Filter        string `protobuf:"bytes,13,opt,name=filter,proto3" json:"filter,omitempty"`
+	Filter string `protobuf:"bytes,13,opt,name=filter,proto3" json:"filter,omitempty"`
+	// See SettleRequest.
+	Caller        uint64 `protobuf:"fixed64,14,opt,name=caller,proto3" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +459,13 @@ func (x *LeaseRequest) GetFilter() string {
 	return ""
 }
 
+func (x *LeaseRequest) GetCaller() uint64 {
+	if x != nil {
+		return x.Caller
+	}
+	return 0
+}
+
 // LeasedRun is consecutive messages of one queue.
 type LeasedRun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -354,7 +481,9 @@ type LeasedRun struct {
 	// A number that no other delivery has.
 	Delivery uint64 `protobuf:"fixed64,8,opt,name=delivery,proto3" json:"delivery,omitempty"`
 	// A caller that filters may read on up to this queue offset, see Skip; 0: it may not.
-	ScanEnd       int64 `protobuf:"varint,9,opt,name=scan_end,json=scanEnd,proto3" json:"scan_end,omitempty"`
+	ScanEnd int64 `protobuf:"varint,9,opt,name=scan_end,json=scanEnd,proto3" json:"scan_end,omitempty"`
+	// Those of the attempts that do not count toward max_attempts, as the message may not have been tried.
+	Excused       int32 `protobuf:"varint,10,opt,name=excused,proto3" json:"excused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -452,6 +581,13 @@ func (x *LeasedRun) GetScanEnd() int64 {
 	return 0
 }
 
+func (x *LeasedRun) GetExcused() int32 {
+	if x != nil {
+		return x.Excused
+	}
+	return 0
+}
+
 type LeaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// None: the wait is over.
@@ -465,7 +601,11 @@ type LeaseResponse struct {
 	MaxAttempts int32 `protobuf:"varint,5,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	Ordered     bool  `protobuf:"varint,6,opt,name=ordered,proto3" json:"ordered,omitempty"`
 	// Time from the arrival of the request to the start of the lease.
-	Waited        *durationpb.Duration `protobuf:"bytes,7,opt,name=waited,proto3" json:"waited,omitempty"`
+	Waited *durationpb.Duration `protobuf:"bytes,7,opt,name=waited,proto3" json:"waited,omitempty"`
+	// The runs are those of an earlier request with the same attempt id.
+	Repeated bool `protobuf:"varint,8,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	// The coordinator knows Transit; release 2 ignores it.
+	KnowsTransit  bool `protobuf:"varint,9,opt,name=knows_transit,json=knowsTransit,proto3" json:"knows_transit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -547,6 +687,20 @@ func (x *LeaseResponse) GetWaited() *durationpb.Duration {
 		return x.Waited
 	}
 	return nil
+}
+
+func (x *LeaseResponse) GetRepeated() bool {
+	if x != nil {
+		return x.Repeated
+	}
+	return false
+}
+
+func (x *LeaseResponse) GetKnowsTransit() bool {
+	if x != nil {
+		return x.KnowsTransit
+	}
+	return false
 }
 
 type SkipRequest struct {
@@ -658,10 +812,14 @@ func (x *SkipResponse) GetHeld() []int64 {
 }
 
 type Settlement struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Handle        string                 `protobuf:"bytes,1,opt,name=handle,proto3" json:"handle,omitempty"`
-	Outcome       Outcome                `protobuf:"varint,2,opt,name=outcome,proto3,enum=tandem.configsync.v1.Outcome" json:"outcome,omitempty"`
-	Invisible     *durationpb.Duration   `protobuf:"bytes,3,opt,name=invisible,proto3" json:"invisible,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Handle    string                 `protobuf:"bytes,1,opt,name=handle,proto3" json:"handle,omitempty"`
+	Outcome   Outcome                `protobuf:"varint,2,opt,name=outcome,proto3,enum=tandem.configsync.v1.Outcome" json:"outcome,omitempty"`
+	Invisible *durationpb.Duration   `protobuf:"bytes,3,opt,name=invisible,proto3" json:"invisible,omitempty"`
+	Transit   Transit                `protobuf:"varint,4,opt,name=transit,proto3,enum=tandem.configsync.v1.Transit" json:"transit,omitempty"`
+	// With OUTCOME_SENT in an ordered queue: client_id, attempt_id, invisible and renew of the lease. They tell a
+	// coordinator that has started after a crash of a delivery that its snapshot lacks.
+	Terms         *LeaseRequest `protobuf:"bytes,5,opt,name=terms,proto3" json:"terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -717,10 +875,29 @@ func (x *Settlement) GetInvisible() *durationpb.Duration {
 	return nil
 }
 
+func (x *Settlement) GetTransit() Transit {
+	if x != nil {
+		return x.Transit
+	}
+	return Transit_TRANSIT_UNSPECIFIED
+}
+
+func (x *Settlement) GetTerms() *LeaseRequest {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
 type SettleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 4,096 at most, applied in order.
-	Settlements   []*Settlement `protobuf:"bytes,1,rep,name=settlements,proto3" json:"settlements,omitempty"`
+	// 4,096 at most, applied in order; may be empty with a replay.
+	Settlements []*Settlement `protobuf:"bytes,1,rep,name=settlements,proto3" json:"settlements,omitempty"`
+	// A random number of a caller that keeps its latest reports about ordered queues; 0: it does not. After a crash the
+	// next coordinator refuses its calls with REPLAY_REPORTS, until it has sent again those that were taken at or after
+	// the `version` in the error's metadata.
+	Caller        uint64 `protobuf:"fixed64,2,opt,name=caller,proto3" json:"caller,omitempty"`
+	Replay        Replay `protobuf:"varint,3,opt,name=replay,proto3,enum=tandem.configsync.v1.Replay" json:"replay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -762,10 +939,27 @@ func (x *SettleRequest) GetSettlements() []*Settlement {
 	return nil
 }
 
+func (x *SettleRequest) GetCaller() uint64 {
+	if x != nil {
+		return x.Caller
+	}
+	return 0
+}
+
+func (x *SettleRequest) GetReplay() Replay {
+	if x != nil {
+		return x.Replay
+	}
+	return Replay_REPLAY_UNSPECIFIED
+}
+
 type SettleResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Why a handle was refused, by index in the request.
-	Refused       map[int32]string `protobuf:"bytes,1,rep,name=refused,proto3" json:"refused,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Refused map[int32]string `protobuf:"bytes,1,rep,name=refused,proto3" json:"refused,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Indexes of the settlements that an ordered queue has taken. Every snapshot with a higher version has them.
+	Ordered       []int32 `protobuf:"varint,2,rep,packed,name=ordered,proto3" json:"ordered,omitempty"`
+	Version       int64   `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -805,6 +999,20 @@ func (x *SettleResponse) GetRefused() map[int32]string {
 		return x.Refused
 	}
 	return nil
+}
+
+func (x *SettleResponse) GetOrdered() []int32 {
+	if x != nil {
+		return x.Ordered
+	}
+	return nil
+}
+
+func (x *SettleResponse) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
 }
 
 type PrepareCopyRequest struct {
@@ -1000,7 +1208,9 @@ type HeartbeatRequest struct {
 	// Replace the member's, 1,024 at most; none: they stay.
 	Subscriptions []*Subscription `protobuf:"bytes,3,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	// Where the member runs, only to be shown; empty: it stays.
-	Address       string `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
+	Address string `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
+	// See SettleRequest.
+	Caller        uint64 `protobuf:"fixed64,5,opt,name=caller,proto3" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1061,6 +1271,13 @@ func (x *HeartbeatRequest) GetAddress() string {
 		return x.Address
 	}
 	return ""
+}
+
+func (x *HeartbeatRequest) GetCaller() uint64 {
+	if x != nil {
+		return x.Caller
+	}
+	return 0
 }
 
 type HeartbeatResponse struct {
@@ -1500,7 +1717,9 @@ type FetchSnapshotRequest struct {
 	Epoch   int64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Version int64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	// Wait up to 2 s for a newer one.
-	Wait          bool `protobuf:"varint,5,opt,name=wait,proto3" json:"wait,omitempty"`
+	Wait bool `protobuf:"varint,5,opt,name=wait,proto3" json:"wait,omitempty"`
+	// The highest format that the caller reads; 0: format 1.
+	Format        int32 `protobuf:"varint,6,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1570,6 +1789,13 @@ func (x *FetchSnapshotRequest) GetWait() bool {
 	return false
 }
 
+func (x *FetchSnapshotRequest) GetFormat() int32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
 type FetchSnapshotResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next bytes (services/configsync/internal/coordinator/FORMAT.md).
@@ -1619,7 +1845,7 @@ var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescrip
 
 const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\"\xd4\x03\n" +
+	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\"\xec\x03\n" +
 	"\fLeaseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -1635,8 +1861,9 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	" \x01(\bR\aordered\x12!\n" +
 	"\fmax_attempts\x18\v \x01(\x05R\vmaxAttempts\x129\n" +
 	"\x05start\x18\f \x01(\x0e2#.tandem.configsync.v1.StartPositionR\x05start\x12\x16\n" +
-	"\x06filter\x18\r \x01(\tR\x06filterB\v\n" +
-	"\t_queue_id\"\xa6\x02\n" +
+	"\x06filter\x18\r \x01(\tR\x06filter\x12\x16\n" +
+	"\x06caller\x18\x0e \x01(\x06R\x06callerB\v\n" +
+	"\t_queue_id\"\xc0\x02\n" +
 	"\tLeasedRun\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12!\n" +
@@ -1647,7 +1874,9 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\vreset_epoch\x18\a \x01(\rR\n" +
 	"resetEpoch\x12\x1a\n" +
 	"\bdelivery\x18\b \x01(\x06R\bdelivery\x12\x19\n" +
-	"\bscan_end\x18\t \x01(\x03R\ascanEnd\"\xfd\x01\n" +
+	"\bscan_end\x18\t \x01(\x03R\ascanEnd\x12\x18\n" +
+	"\aexcused\x18\n" +
+	" \x01(\x05R\aexcused\"\xbe\x02\n" +
 	"\rLeaseResponse\x123\n" +
 	"\x04runs\x18\x01 \x03(\v2\x1f.tandem.configsync.v1.LeasedRunR\x04runs\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1656,22 +1885,30 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\x06R\x03key\x12!\n" +
 	"\fmax_attempts\x18\x05 \x01(\x05R\vmaxAttempts\x12\x18\n" +
 	"\aordered\x18\x06 \x01(\bR\aordered\x121\n" +
-	"\x06waited\x18\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\"Q\n" +
+	"\x06waited\x18\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12\x1a\n" +
+	"\brepeated\x18\b \x01(\bR\brepeated\x12#\n" +
+	"\rknows_transit\x18\t \x01(\bR\fknowsTransit\"Q\n" +
 	"\vSkipRequest\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12\x18\n" +
 	"\amatches\x18\x03 \x03(\x03R\amatches\"\"\n" +
 	"\fSkipResponse\x12\x12\n" +
-	"\x04held\x18\x01 \x03(\x03R\x04held\"\x96\x01\n" +
+	"\x04held\x18\x01 \x03(\x03R\x04held\"\x89\x02\n" +
 	"\n" +
 	"Settlement\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x127\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2\x1d.tandem.configsync.v1.OutcomeR\aoutcome\x127\n" +
-	"\tinvisible\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\tinvisible\"S\n" +
+	"\tinvisible\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\tinvisible\x127\n" +
+	"\atransit\x18\x04 \x01(\x0e2\x1d.tandem.configsync.v1.TransitR\atransit\x128\n" +
+	"\x05terms\x18\x05 \x01(\v2\".tandem.configsync.v1.LeaseRequestR\x05terms\"\xa1\x01\n" +
 	"\rSettleRequest\x12B\n" +
-	"\vsettlements\x18\x01 \x03(\v2 .tandem.configsync.v1.SettlementR\vsettlements\"\x99\x01\n" +
+	"\vsettlements\x18\x01 \x03(\v2 .tandem.configsync.v1.SettlementR\vsettlements\x12\x16\n" +
+	"\x06caller\x18\x02 \x01(\x06R\x06caller\x124\n" +
+	"\x06replay\x18\x03 \x01(\x0e2\x1c.tandem.configsync.v1.ReplayR\x06replay\"\xcd\x01\n" +
 	"\x0eSettleResponse\x12K\n" +
-	"\arefused\x18\x01 \x03(\v21.tandem.configsync.v1.SettleResponse.RefusedEntryR\arefused\x1a:\n" +
+	"\arefused\x18\x01 \x03(\v21.tandem.configsync.v1.SettleResponse.RefusedEntryR\arefused\x12\x18\n" +
+	"\aordered\x18\x02 \x03(\x05R\aordered\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x03R\aversion\x1a:\n" +
 	"\fRefusedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"B\n" +
@@ -1686,12 +1923,13 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\fSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x129\n" +
-	"\x05start\x18\x03 \x01(\x0e2#.tandem.configsync.v1.StartPositionR\x05start\"\xa9\x01\n" +
+	"\x05start\x18\x03 \x01(\x0e2#.tandem.configsync.v1.StartPositionR\x05start\"\xc1\x01\n" +
 	"\x10HeartbeatRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12H\n" +
 	"\rsubscriptions\x18\x03 \x03(\v2\".tandem.configsync.v1.SubscriptionR\rsubscriptions\x12\x18\n" +
-	"\aaddress\x18\x04 \x01(\tR\aaddress\"\x13\n" +
+	"\aaddress\x18\x04 \x01(\tR\aaddress\x12\x16\n" +
+	"\x06caller\x18\x05 \x01(\x06R\x06caller\"\x13\n" +
 	"\x11HeartbeatResponse\"A\n" +
 	"\fLeaveRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
@@ -1720,14 +1958,15 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\amembers\x18\x01 \x03(\v2!.tandem.configsync.v1.GroupMemberR\amembers\x12!\n" +
 	"\fmember_count\x18\x02 \x01(\x05R\vmemberCount\x128\n" +
 	"\x06queues\x18\x03 \x03(\v2 .tandem.configsync.v1.GroupQueueR\x06queues\x12\x14\n" +
-	"\x05mixed\x18\x04 \x01(\bR\x05mixed\"\x95\x01\n" +
+	"\x05mixed\x18\x04 \x01(\bR\x05mixed\"\xad\x01\n" +
 	"\x14FetchSnapshotRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
 	"brokerName\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x03R\aversion\x12\x12\n" +
-	"\x04wait\x18\x05 \x01(\bR\x04wait\"-\n" +
+	"\x04wait\x18\x05 \x01(\bR\x04wait\x12\x16\n" +
+	"\x06format\x18\x06 \x01(\x05R\x06format\"-\n" +
 	"\x15FetchSnapshotResponse\x12\x14\n" +
 	"\x05piece\x18\x01 \x01(\fR\x05piece*g\n" +
 	"\rStartPosition\x12\x1e\n" +
@@ -1744,7 +1983,18 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\fOUTCOME_SENT\x10\x01\x12\x14\n" +
 	"\x10OUTCOME_RETURNED\x10\x02\x12\x18\n" +
 	"\x14OUTCOME_ACKNOWLEDGED\x10\x03\x12\x15\n" +
-	"\x11OUTCOME_POSTPONED\x10\x042\xf6\x05\n" +
+	"\x11OUTCOME_POSTPONED\x10\x04*y\n" +
+	"\aTransit\x12\x17\n" +
+	"\x13TRANSIT_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11TRANSIT_UNDER_WAY\x10\x01\x12\x13\n" +
+	"\x0fTRANSIT_WRITTEN\x10\x02\x12\x13\n" +
+	"\x0fTRANSIT_ARRIVED\x10\x03\x12\x14\n" +
+	"\x10TRANSIT_LEFT_OUT\x10\x04*]\n" +
+	"\x06Replay\x12\x16\n" +
+	"\x12REPLAY_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vREPLAY_MORE\x10\x01\x12\x13\n" +
+	"\x0fREPLAY_COMPLETE\x10\x02\x12\x15\n" +
+	"\x11REPLAY_INCOMPLETE\x10\x032\xf6\x05\n" +
 	"\x12CoordinatorService\x12R\n" +
 	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse0\x01\x12M\n" +
 	"\x04Skip\x12!.tandem.configsync.v1.SkipRequest\x1a\".tandem.configsync.v1.SkipResponse\x12S\n" +
@@ -1767,74 +2017,79 @@ func file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_coordinator_service_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_coordinator_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_tandem_configsync_v1_coordinator_service_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
 var file_tandem_configsync_v1_coordinator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(StartPosition)(0),            // 0: tandem.configsync.v1.StartPosition
 	(LeaseAction)(0),              // 1: tandem.configsync.v1.LeaseAction
 	(Outcome)(0),                  // 2: tandem.configsync.v1.Outcome
-	(*LeaseRequest)(nil),          // 3: tandem.configsync.v1.LeaseRequest
-	(*LeasedRun)(nil),             // 4: tandem.configsync.v1.LeasedRun
-	(*LeaseResponse)(nil),         // 5: tandem.configsync.v1.LeaseResponse
-	(*SkipRequest)(nil),           // 6: tandem.configsync.v1.SkipRequest
-	(*SkipResponse)(nil),          // 7: tandem.configsync.v1.SkipResponse
-	(*Settlement)(nil),            // 8: tandem.configsync.v1.Settlement
-	(*SettleRequest)(nil),         // 9: tandem.configsync.v1.SettleRequest
-	(*SettleResponse)(nil),        // 10: tandem.configsync.v1.SettleResponse
-	(*PrepareCopyRequest)(nil),    // 11: tandem.configsync.v1.PrepareCopyRequest
-	(*PrepareCopyResponse)(nil),   // 12: tandem.configsync.v1.PrepareCopyResponse
-	(*Subscription)(nil),          // 13: tandem.configsync.v1.Subscription
-	(*HeartbeatRequest)(nil),      // 14: tandem.configsync.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),     // 15: tandem.configsync.v1.HeartbeatResponse
-	(*LeaveRequest)(nil),          // 16: tandem.configsync.v1.LeaveRequest
-	(*LeaveResponse)(nil),         // 17: tandem.configsync.v1.LeaveResponse
-	(*DescribeGroupRequest)(nil),  // 18: tandem.configsync.v1.DescribeGroupRequest
-	(*GroupMember)(nil),           // 19: tandem.configsync.v1.GroupMember
-	(*GroupQueue)(nil),            // 20: tandem.configsync.v1.GroupQueue
-	(*DescribeGroupResponse)(nil), // 21: tandem.configsync.v1.DescribeGroupResponse
-	(*FetchSnapshotRequest)(nil),  // 22: tandem.configsync.v1.FetchSnapshotRequest
-	(*FetchSnapshotResponse)(nil), // 23: tandem.configsync.v1.FetchSnapshotResponse
-	nil,                           // 24: tandem.configsync.v1.SettleResponse.RefusedEntry
-	(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
+	(Transit)(0),                  // 3: tandem.configsync.v1.Transit
+	(Replay)(0),                   // 4: tandem.configsync.v1.Replay
+	(*LeaseRequest)(nil),          // 5: tandem.configsync.v1.LeaseRequest
+	(*LeasedRun)(nil),             // 6: tandem.configsync.v1.LeasedRun
+	(*LeaseResponse)(nil),         // 7: tandem.configsync.v1.LeaseResponse
+	(*SkipRequest)(nil),           // 8: tandem.configsync.v1.SkipRequest
+	(*SkipResponse)(nil),          // 9: tandem.configsync.v1.SkipResponse
+	(*Settlement)(nil),            // 10: tandem.configsync.v1.Settlement
+	(*SettleRequest)(nil),         // 11: tandem.configsync.v1.SettleRequest
+	(*SettleResponse)(nil),        // 12: tandem.configsync.v1.SettleResponse
+	(*PrepareCopyRequest)(nil),    // 13: tandem.configsync.v1.PrepareCopyRequest
+	(*PrepareCopyResponse)(nil),   // 14: tandem.configsync.v1.PrepareCopyResponse
+	(*Subscription)(nil),          // 15: tandem.configsync.v1.Subscription
+	(*HeartbeatRequest)(nil),      // 16: tandem.configsync.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),     // 17: tandem.configsync.v1.HeartbeatResponse
+	(*LeaveRequest)(nil),          // 18: tandem.configsync.v1.LeaveRequest
+	(*LeaveResponse)(nil),         // 19: tandem.configsync.v1.LeaveResponse
+	(*DescribeGroupRequest)(nil),  // 20: tandem.configsync.v1.DescribeGroupRequest
+	(*GroupMember)(nil),           // 21: tandem.configsync.v1.GroupMember
+	(*GroupQueue)(nil),            // 22: tandem.configsync.v1.GroupQueue
+	(*DescribeGroupResponse)(nil), // 23: tandem.configsync.v1.DescribeGroupResponse
+	(*FetchSnapshotRequest)(nil),  // 24: tandem.configsync.v1.FetchSnapshotRequest
+	(*FetchSnapshotResponse)(nil), // 25: tandem.configsync.v1.FetchSnapshotResponse
+	nil,                           // 26: tandem.configsync.v1.SettleResponse.RefusedEntry
+	(*durationpb.Duration)(nil),   // 27: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
-	25, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
-	25, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
+	27, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
+	27, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
 	0,  // 2: tandem.configsync.v1.LeaseRequest.start:type_name -> tandem.configsync.v1.StartPosition
 	1,  // 3: tandem.configsync.v1.LeasedRun.action:type_name -> tandem.configsync.v1.LeaseAction
-	4,  // 4: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
-	25, // 5: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
+	6,  // 4: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
+	27, // 5: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
 	2,  // 6: tandem.configsync.v1.Settlement.outcome:type_name -> tandem.configsync.v1.Outcome
-	25, // 7: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
-	8,  // 8: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
-	24, // 9: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
-	0,  // 10: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
-	13, // 11: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	13, // 12: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	25, // 13: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
-	19, // 14: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
-	20, // 15: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
-	3,  // 16: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
-	6,  // 17: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
-	9,  // 18: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
-	11, // 19: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
-	14, // 20: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
-	16, // 21: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
-	18, // 22: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	22, // 23: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	5,  // 24: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	7,  // 25: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	10, // 26: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	12, // 27: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	15, // 28: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	17, // 29: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	21, // 30: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	23, // 31: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	24, // [24:32] is the sub-list for method output_type
-	16, // [16:24] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	27, // 7: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
+	3,  // 8: tandem.configsync.v1.Settlement.transit:type_name -> tandem.configsync.v1.Transit
+	5,  // 9: tandem.configsync.v1.Settlement.terms:type_name -> tandem.configsync.v1.LeaseRequest
+	10, // 10: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
+	4,  // 11: tandem.configsync.v1.SettleRequest.replay:type_name -> tandem.configsync.v1.Replay
+	26, // 12: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
+	0,  // 13: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
+	15, // 14: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	15, // 15: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	27, // 16: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
+	21, // 17: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
+	22, // 18: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
+	5,  // 19: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
+	8,  // 20: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
+	11, // 21: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
+	13, // 22: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
+	16, // 23: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
+	18, // 24: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
+	20, // 25: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
+	24, // 26: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
+	7,  // 27: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	9,  // 28: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	12, // 29: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	14, // 30: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	17, // 31: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	19, // 32: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	23, // 33: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	25, // 34: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	27, // [27:35] is the sub-list for method output_type
+	19, // [19:27] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_coordinator_service_proto_init() }
@@ -1848,7 +2103,7 @@ func file_tandem_configsync_v1_coordinator_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_coordinator_service_proto_rawDesc), len(file_tandem_configsync_v1_coordinator_service_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      5,
 			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,

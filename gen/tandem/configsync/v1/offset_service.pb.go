@@ -540,7 +540,10 @@ func (x *QueryRequest) GetQueueId() int32 {
 type QueryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By queue; a queue without an offset is missing.
-	Offsets       []*QueryOffset `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	Offsets []*QueryOffset `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
+	// For a group without any offset in a topic that was once deleted: the ends that its queues had then, by queue. The
+	// group begins there or later.
+	Starts        []*QueryOffset `protobuf:"bytes,2,rep,name=starts,proto3" json:"starts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -578,6 +581,13 @@ func (*QueryResponse) Descriptor() ([]byte, []int) {
 func (x *QueryResponse) GetOffsets() []*QueryOffset {
 	if x != nil {
 		return x.Offsets
+	}
+	return nil
+}
+
+func (x *QueryResponse) GetStarts() []*QueryOffset {
+	if x != nil {
+		return x.Starts
 	}
 	return nil
 }
@@ -921,7 +931,7 @@ type ListLagRequest struct {
 	// next_page_token of the answer before.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// What a consumer would still read: also queues of the storage in which a group has no offset, while it has one in another queue of
-	// the topic; and nothing in queues that the topic does not have for readers.
+	// the topic. Left out are hidden queues without lag or removed messages, and groups that were deleted.
 	IncludeUncommitted bool `protobuf:"varint,5,opt,name=include_uncommitted,json=includeUncommitted,proto3" json:"include_uncommitted,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -1002,8 +1012,13 @@ type Lag struct {
 	// First and next offset of the queue at this node's storage, 0 where it has no such queue; -1 where no storage is configured.
 	MinOffset int64 `protobuf:"varint,5,opt,name=min_offset,json=minOffset,proto3" json:"min_offset,omitempty"`
 	MaxOffset int64 `protobuf:"varint,6,opt,name=max_offset,json=maxOffset,proto3" json:"max_offset,omitempty"`
-	// Messages that are left to consume; -1 where max_offset is.
-	Lag           int64 `protobuf:"varint,7,opt,name=lag,proto3" json:"lag,omitempty"`
+	// Messages that are left to consume: new ones, and those that members hold or that wait for a retry; -1 where
+	// max_offset is. 0 for a group that was deleted and not used since. A slave counts all from `offset` on.
+	Lag int64 `protobuf:"varint,7,opt,name=lag,proto3" json:"lag,omitempty"`
+	// Messages that retention has removed before the group finished them, since the last reset of the queue's offset.
+	Removed int64 `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The topic's read_queues or perm keep consumers from this queue.
+	Hidden        bool `protobuf:"varint,9,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1085,6 +1100,20 @@ func (x *Lag) GetLag() int64 {
 		return x.Lag
 	}
 	return 0
+}
+
+func (x *Lag) GetRemoved() int64 {
+	if x != nil {
+		return x.Removed
+	}
+	return 0
+}
+
+func (x *Lag) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
 }
 
 type ListLagResponse struct {
@@ -1507,9 +1536,10 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
 	"\bqueue_id\x18\x03 \x01(\x05H\x00R\aqueueId\x88\x01\x01B\v\n" +
-	"\t_queue_id\"L\n" +
+	"\t_queue_id\"\x87\x01\n" +
 	"\rQueryResponse\x12;\n" +
-	"\aoffsets\x18\x01 \x03(\v2!.tandem.configsync.v1.QueryOffsetR\aoffsets\"a\n" +
+	"\aoffsets\x18\x01 \x03(\v2!.tandem.configsync.v1.QueryOffsetR\aoffsets\x129\n" +
+	"\x06starts\x18\x02 \x03(\v2!.tandem.configsync.v1.QueryOffsetR\x06starts\"a\n" +
 	"\vQueryOffset\x12\x19\n" +
 	"\bqueue_id\x18\x01 \x01(\x05R\aqueueId\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x1f\n" +
@@ -1541,7 +1571,7 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12/\n" +
-	"\x13include_uncommitted\x18\x05 \x01(\bR\x12includeUncommitted\"\xb4\x01\n" +
+	"\x13include_uncommitted\x18\x05 \x01(\bR\x12includeUncommitted\"\xe6\x01\n" +
 	"\x03Lag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
@@ -1551,7 +1581,9 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"min_offset\x18\x05 \x01(\x03R\tminOffset\x12\x1d\n" +
 	"\n" +
 	"max_offset\x18\x06 \x01(\x03R\tmaxOffset\x12\x10\n" +
-	"\x03lag\x18\a \x01(\x03R\x03lag\"h\n" +
+	"\x03lag\x18\a \x01(\x03R\x03lag\x12\x18\n" +
+	"\aremoved\x18\b \x01(\x03R\aremoved\x12\x16\n" +
+	"\x06hidden\x18\t \x01(\bR\x06hidden\"h\n" +
 	"\x0fListLagResponse\x12-\n" +
 	"\x04lags\x18\x01 \x03(\v2\x19.tandem.configsync.v1.LagR\x04lags\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\\\n" +
@@ -1633,34 +1665,35 @@ var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	7,  // 3: tandem.configsync.v1.CommitStreamResponse.failures:type_name -> tandem.configsync.v1.CommitFailure
 	0,  // 4: tandem.configsync.v1.CommitFailure.offset:type_name -> tandem.configsync.v1.ConsumerOffset
 	10, // 5: tandem.configsync.v1.QueryResponse.offsets:type_name -> tandem.configsync.v1.QueryOffset
-	24, // 6: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
-	13, // 7: tandem.configsync.v1.ResetResponse.offsets:type_name -> tandem.configsync.v1.ResetOffset
-	15, // 8: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
-	17, // 9: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	17, // 10: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	1,  // 11: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
-	3,  // 12: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
-	5,  // 13: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
-	8,  // 14: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
-	11, // 15: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
-	14, // 16: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
-	18, // 17: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
-	20, // 18: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
-	22, // 19: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
-	2,  // 20: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
-	4,  // 21: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
-	6,  // 22: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
-	9,  // 23: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
-	12, // 24: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
-	16, // 25: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
-	19, // 26: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
-	21, // 27: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
-	23, // 28: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
-	20, // [20:29] is the sub-list for method output_type
-	11, // [11:20] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	10, // 6: tandem.configsync.v1.QueryResponse.starts:type_name -> tandem.configsync.v1.QueryOffset
+	24, // 7: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
+	13, // 8: tandem.configsync.v1.ResetResponse.offsets:type_name -> tandem.configsync.v1.ResetOffset
+	15, // 9: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
+	17, // 10: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	17, // 11: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	1,  // 12: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
+	3,  // 13: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
+	5,  // 14: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
+	8,  // 15: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
+	11, // 16: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
+	14, // 17: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
+	18, // 18: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
+	20, // 19: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
+	22, // 20: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
+	2,  // 21: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
+	4,  // 22: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
+	6,  // 23: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
+	9,  // 24: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
+	12, // 25: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
+	16, // 26: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
+	19, // 27: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
+	21, // 28: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
+	23, // 29: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
+	21, // [21:30] is the sub-list for method output_type
+	12, // [12:21] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_offset_service_proto_init() }

@@ -1,0 +1,136 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+)
+
+// prolongEvery is the pause between two reports that a batch is still being written. Its lease lasts 10 s.
+const prolongEvery = 1500 * time.Millisecond
+
+// Batch is the result of a Receive. The messages of each queue are in order.
+type Batch struct {
+	Messages []Delivery
+	// Ordered and MaxAttempts are what holds by request and group; 0 attempts: no limit.
+	Ordered     bool
+	MaxAttempts int32
+	// Repeated says that an earlier request with the same AttemptID got these messages, and so lost its answer.
+	Repeated bool
+
+	c       *Client // nil after Done
+	details *details
+}
+
+// details are what the reports about a batch need besides its handles.
+type details struct {
+	delivery     uint64
+	terms        *configsyncv1.LeaseRequest // of an ordered batch
+	unread       []*report                  // of a repeated lease: what did not fit into the batch
+	knowsTransit bool
+}
+
+func (c *Client) newBatch(f *fetch) *Batch {
+	l, r := f.lease, f.req
+	d := &details{delivery: f.delivery, unread: f.back, knowsTransit: l.GetKnowsTransit()}
+	if l.GetOrdered() {
+		d.terms = &configsyncv1.LeaseRequest{
+			ClientId: r.ClientID, AttemptId: r.AttemptID, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
+			MaxAttempts: r.MaxAttempts,
+		}
+	}
+	if l.GetRepeated() {
+		c.arrivals.drop(d.delivery)
+	}
+	return &Batch{
+		Messages: f.out, Ordered: l.GetOrdered(), MaxAttempts: l.GetMaxAttempts(), Repeated: l.GetRepeated(),
+		c: c, details: d,
+	}
+}
+
+// reports say that the first n messages were sent, and give the others back. answered says that the consumer has got
+// an answer, and so will not ask for the others by their attempt id.
+func (b *Batch) reports(n int, how configsyncv1.Transit, answered bool) []*report {
+	all := make([]*report, 0, len(b.Messages)+len(b.details.unread))
+	for _, m := range b.Messages[:min(max(n, 0), len(b.Messages))] {
+		all = append(all, &report{Handle: m.Handle, Outcome: sent, Transit: how, Terms: b.details.terms})
+	}
+	n = len(all)
+	for _, m := range b.Messages[n:] {
+		all = append(all, &report{Handle: m.Handle, Outcome: returned})
+	}
+	if all = append(all, b.details.unread...); answered {
+		for _, r := range all[n:] {
+			r.Transit = configsyncv1.Transit_TRANSIT_LEFT_OUT
+		}
+	}
+	return all
+}
+
+// Done reports that the consumer got the first n messages: their attempts count, and their invisible time begins.
+// The others are given back. It does not wait, and only the first call counts. Without it, the messages are handed out
+// again after 10 s at most.
+func (b *Batch) Done(n int) {
+	if b.c != nil {
+		b.c.post(b.reports(n, 0, n > 0))
+		b.c = nil
+	}
+}
+
+// Confirm is Done that waits until the attempts are counted, for a caller that a message may crash. The batch then has
+// those of its first n messages that no other member is known to hold.
+func (b *Batch) Confirm(ctx context.Context, n int) {
+	var errs []error
+	if b.c != nil && len(b.Messages) > 0 {
+		errs = b.c.settle(ctx, b.reports(n, 0, true)...)
+	}
+	held := b.Messages[:0]
+	for i, m := range b.Messages {
+		if i < n && (errs == nil || !errors.Is(errs[i], ErrInvalidHandle)) {
+			held = append(held, m)
+		}
+	}
+	b.Messages, b.c = held, nil
+}
+
+// Forwarded is Done for a caller that has written an answer with the first n messages to a connection, and cannot know
+// whether it arrives. If the connection is broken after ArrivalTime, or this process has crashed, and the consumer has
+// reported nothing about the messages, they are handed out again 45 s after this call, one at a time.
+func (b *Batch) Forwarded(n int, broken func() bool) {
+	if b.c == nil {
+		return
+	}
+	if n > 0 && len(b.Messages) > 0 && b.details.knowsTransit {
+		b.c.awaitArrival(b.details.delivery, b.Messages[0].Handle, broken)
+	}
+	b.c.post(b.reports(n, configsyncv1.Transit_TRANSIT_WRITTEN, true))
+	b.c = nil
+}
+
+// Prolong keeps the messages leased until stop is called, for a caller that writes them to a slow connection.
+// It comes before Done or Forwarded.
+func (b *Batch) Prolong() (stop func()) {
+	c, messages, stopped := b.c, b.Messages, make(chan struct{})
+	if c == nil || !b.details.knowsTransit {
+		return func() {}
+	}
+	first := time.AfterFunc(prolongEvery, func() {
+		for {
+			all := make([]*report, len(messages))
+			for i, m := range messages {
+				all[i] = &report{Handle: m.Handle, Outcome: sent, Transit: configsyncv1.Transit_TRANSIT_UNDER_WAY}
+			}
+			c.post(all)
+			select {
+			case <-stopped:
+				return
+			case <-time.After(prolongEvery):
+			}
+		}
+	})
+	return func() { first.Stop(); close(stopped) }
+}

@@ -1,0 +1,111 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+const (
+	// journalTime is how long a report is kept after a later one. The coordinator takes a snapshot every second.
+	journalTime  = 5 * time.Second
+	journalLimit = 1 << 17 // reports
+
+	reasonReplay = "REPLAY_REPORTS"
+)
+
+// journal keeps the latest reports about ordered queues. After a crash the next coordinator asks for those that its
+// snapshot lacks, and so knows which batches members still work on.
+type journal struct {
+	caller uint64
+	replay singleflight.Group
+
+	mu        sync.Mutex
+	entries   []journaled // the oldest first
+	forgotten int64       // the highest version of the reports that were dropped
+}
+
+type journaled struct {
+	*report
+	version int64 // of the coordinator's latest snapshot when it took the report
+	at      time.Time
+}
+
+// add keeps those reports of a call that an ordered queue has taken.
+func (j *journal) add(reports []*report, resp *configsyncv1.SettleResponse) {
+	if len(resp.GetOrdered()) == 0 {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	now := time.Now()
+	for _, i := range resp.GetOrdered() {
+		if 0 <= i && int(i) < len(reports) {
+			j.entries = append(j.entries, journaled{reports[i], resp.GetVersion(), now})
+		}
+	}
+	for len(j.entries) > journalLimit || len(j.entries) > 0 && now.Sub(j.entries[0].at) > journalTime {
+		j.forgotten = max(j.forgotten, j.entries[0].version)
+		j.entries[0], j.entries = journaled{}, j.entries[1:]
+	}
+}
+
+// since returns the reports that a snapshot of this version may lack, and whether they are all.
+func (j *journal) since(version int64) (reports []*report, end configsyncv1.Replay) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, e := range j.entries {
+		if e.version >= version {
+			reports = append(reports, e.report)
+		}
+	}
+	if j.forgotten >= version {
+		return reports, configsyncv1.Replay_REPLAY_INCOMPLETE
+	}
+	return reports, configsyncv1.Replay_REPLAY_COMPLETE
+}
+
+// afterReplay calls f, and again after a replay if the node asks for one.
+func (c *Client) afterReplay(ctx context.Context, n *node, f func() error) error {
+	err := f()
+	if err == nil {
+		return nil
+	}
+	refusal := errdefs.As(nodes.Explain(err, n.addr))
+	if refusal == nil || refusal.Reason != reasonReplay {
+		return err
+	}
+	version, _ := strconv.ParseInt(refusal.Meta["version"], 10, 64) // 0 asks for all
+	_, err = together(ctx, &c.journal.replay, func(ctx context.Context) (*struct{}, error) {
+		ctx, cancel := context.WithTimeout(ctx, c.timeout)
+		defer cancel()
+		return nil, c.replay(ctx, n, version)
+	})
+	if err != nil {
+		return err
+	}
+	return f()
+}
+
+func (c *Client) replay(ctx context.Context, n *node, version int64) error {
+	reports, end := c.journal.since(version)
+	for {
+		req := &configsyncv1.SettleRequest{Settlements: reports, Caller: c.journal.caller, Replay: end}
+		if len(reports) > maxReports {
+			req.Settlements, req.Replay = slices.Clip(reports[:maxReports]), configsyncv1.Replay_REPLAY_MORE
+		}
+		resp, err := n.service.Settle(ctx, req)
+		if c.journal.add(req.GetSettlements(), resp); err != nil || req.GetReplay() == end {
+			return err
+		}
+		reports = reports[maxReports:]
+	}
+}
