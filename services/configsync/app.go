@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/coordinator"
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
@@ -39,7 +40,9 @@ type app struct {
 	syncer   *syncer.Syncer
 	role     *role.Manager
 	masters  *upstream.Masters
+	marks    *deletion.Marks
 	groups   *coordinator.Coordinator
+	offsets  *offset.Service
 	sync     *rpc.Sync
 	server   *grpcx.Server
 
@@ -76,8 +79,9 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "registry", Run: a.registry.Run},
 		{Name: "storage", Run: a.source.Run},
 		{Name: "role", Run: a.role.Run},
-		{Name: "coordinator", Run: a.groups.Run},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, ln) }},
+		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
+		{Name: "offsets", Run: a.offsets.Run},
 	}, a.remoting...), nil
 }
 
@@ -169,13 +173,15 @@ func (a *app) openRole() error {
 
 func (a *app) openCoordinator() (err error) {
 	c := a.cfg
+	a.marks = &deletion.Marks{Tables: a.registry, Role: a.role}
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.Master, Dial: a.conns.Get,
+		Unpolled: func() []string { return a.role.State().Unpolled }, Deletions: a.marks,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 	}
 	if a.queues != nil {
-		o.Storage = a.queues
+		o.Storage, a.marks.List = a.queues, a.queues.List
 	}
 	a.groups, err = coordinator.Open(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), o)
 	return err
@@ -217,12 +223,12 @@ func (a *app) openServer() error {
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
 	}, a.registry, a.role, a.role)
 	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
-	configsyncv1.RegisterTopicServiceServer(a.server, rpc.NewTopic(a.registry, a.role))
-	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, rpc.NewGroup(a.registry, a.role))
-	offsets := offset.New(a.registry, a.registry, a.role, queues)
-	offsets.Coordinator = a.groups
+	configsyncv1.RegisterTopicServiceServer(a.server, rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role))
+	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role))
+	a.offsets = offset.New(a.registry, a.registry, a.marks, a.role, queues)
+	a.offsets.Coordinator = a.groups
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
-	configsyncv1.RegisterOffsetServiceServer(a.server, offsets)
+	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, rpc.NewAdmin(a.registry, a.role, a.masters, a.status))
-	return offsets.Measure(a.env.MeterProvider.Meter(scope + "offset"))
+	return a.offsets.Measure(a.env.MeterProvider.Meter(scope + "offset"))
 }

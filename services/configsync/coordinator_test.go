@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
@@ -272,5 +274,121 @@ func TestAResetWaitsForThePeers(t *testing.T) {
 	})
 	if got := s.nodes[1].offset("T", "G"); got != 2 {
 		t.Errorf("the slave has offset %d", got)
+	}
+}
+
+func (s *sharing) ack(all ...coordinator.Delivery) {
+	s.t.Helper()
+	for _, d := range all {
+		s.is(s.Ack(s.t.Context(), "G", "T", d.Handle)[0], nil)
+	}
+}
+
+// expectHolder checks that member a holds so many messages of the only queue, and that the others are finished.
+func (s *sharing) expectHolder(count int32) {
+	s.t.Helper()
+	s.is(s.Heartbeat(s.t.Context(), &coordinator.Member{Group: "G", ClientId: "a"}), nil)
+	d, err := s.Describe(s.t.Context(), "G")
+	s.is(err, nil)
+	if q := d.GetQueues(); len(q) != 1 || q[0].GetLockedBy() != "a" || q[0].GetInFlight() != count || q[0].GetDue() != 0 {
+		s.t.Fatalf("%v, want %d messages at member a", d, count)
+	}
+}
+
+var inOrder = coordinator.Request{ClientID: "a", Renew: true, Ordered: true, MaxMessages: 3}
+
+// TestTheNextCoordinatorHasTheLastState: the old one is a slave now, and then the process of the second one ends.
+func TestTheNextCoordinatorHasTheLastState(t *testing.T) {
+	t.Parallel()
+	s := newSharing(t, 3, plain(4)...)
+	b := s.receive(inOrder, 0, 1, 2)
+	b.Confirm(t.Context(), 3)
+	for i, d := range b.Messages[:2] {
+		s.ack(d)
+		if i == 1 {
+			until(t, "a slave that copies snapshots", func(context.Context) (bool, string) {
+				a, b := s.snapshot(1, 2), s.snapshot(2, 2)
+				return bytes.Equal(a, b), fmt.Sprintf("%x, %x", a, b)
+			})
+			s.nodes[1].halt()
+		}
+		promote(s.storages, i+1, int64(i+2))
+		s.Client = s.dial() // it knows of no report
+		s.expectHolder(int32(2 - i))
+	}
+	s.ack(b.Messages[2])
+	s.receive(inOrder, 3)
+}
+
+// snapshot returns that of a node as a peer gets it.
+func (s *sharing) snapshot(node int, format int32) []byte {
+	n := s.nodes[node]
+	stream, err := configsyncv1.NewCoordinatorServiceClient(n.conn).FetchSnapshot(s.t.Context(),
+		&configsyncv1.FetchSnapshotRequest{Cluster: n.cfg.BrokerClusterName, BrokerName: n.cfg.BrokerName, Format: format})
+	s.is(err, nil)
+	resp, _ := stream.Recv() // it has one piece, or none
+	return resp.GetPiece()
+}
+
+// TestAClientRepeatsWhatACrashHasLost: the snapshot is put back to one from before the member's first batch.
+func TestAClientRepeatsWhatACrashHasLost(t *testing.T) {
+	t.Parallel()
+	s := newSharing(t, 1)
+	n := s.nodes[0]
+	n.create("T")
+	s.receive(inOrder)
+	var old []byte
+	until(t, "a snapshot", func(context.Context) (bool, string) {
+		old = s.snapshot(0, 2)
+		return old != nil, ""
+	})
+	if forOlder := s.snapshot(0, 0); !bytes.HasPrefix(forOlder, []byte("TDIF\x01")) {
+		t.Errorf("a peer of release 2 gets %x", forOlder)
+	}
+	s.storages[0].add(plain(6)...)
+	until(t, "the messages", func(ctx context.Context) (bool, string) {
+		d, err := s.Describe(ctx, "G")
+		return len(d.GetQueues()) > 0, fmt.Sprint(d, err)
+	})
+	first := s.receive(inOrder, 0, 1, 2)
+	first.Done(3)
+	s.ack(first.Messages...)
+	second := s.receive(inOrder, 3, 4, 5)
+	second.Done(3)
+	s.ack(second.Messages[0])
+	n.halt()
+	s.is(os.WriteFile(filepath.Join(n.cfg.StorePathRootDir, "config/tandem/inflight"), old, 0o600), nil)
+	n.start()
+	s.expectHolder(2)
+}
+
+func TestATopicThatIsCreatedAgainStartsEmpty(t *testing.T) {
+	t.Parallel()
+	s, ctx := newSharing(t, 2, plain(3)...), t.Context()
+	s.nodes[0].create("T")
+	s.ack(s.receive(coordinator.Request{MaxMessages: 1}, 0).Messages...)
+	_, err := s.nodes[0].topics().DeleteTopic(ctx, &configsyncv1.DeleteTopicRequest{Name: "T"})
+	s.is(err, nil)
+	s.nodes[0].awaitOffset("T", "G", 1)
+	for _, f := range s.storages {
+		f.add(plain(1)...)
+	}
+	promote(s.storages, 1, 2)
+	s.nodes[1].awaitOpen().create("T")
+	s.receive(coordinator.Request{}, 1, 2, 3)
+	s.receive(coordinator.Request{Group: "new", Start: coordinator.StartEarliest}, 3)
+
+	tables, err := config.Dial(s.options.Config)
+	s.is(err, nil)
+	defer tables.Close()
+	for group, want := range map[string]int{"G": 0, "plain": 1} {
+		if starts, err := tables.Offsets().Starts(ctx, group, "T"); err != nil || len(starts) != want {
+			t.Errorf("group %s starts at %v, %v", group, starts, err)
+		}
+	}
+	for _, l := range s.nodes[1].lags(&configsyncv1.ListLagRequest{}) {
+		if strings.Contains(l, "TANDEM") {
+			t.Errorf("a mark is listed: %s", l)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,17 +48,67 @@ func TestLag(t *testing.T) {
 	}
 }
 
-// TestLagOfServedQueues: messages that the topic hides from consumers are not left to them.
-func TestLagOfServedQueues(t *testing.T) {
+func (n *node) measured(name string) (all []string) {
+	for _, line := range servicetest.Metrics(n.t, n.app.env.DebugAddr()) {
+		if series, ok := strings.CutPrefix(line, name); ok {
+			all = append(all, series)
+		}
+	}
+	return all
+}
+
+func (n *node) expect(what string, got []string, want ...string) {
+	if n.t.Helper(); !slices.Equal(got, want) {
+		n.t.Errorf("%s: %q, want %q", what, got, want)
+	}
+}
+
+func TestLagOfHiddenQueues(t *testing.T) {
 	t.Parallel()
 	m, _ := led(t)
 	m.commit(topicA, groupA, 90)
-	if _, err := m.topics().CreateTopic(t.Context(), &configsyncv1.CreateTopicRequest{Topic: &configsyncv1.Topic{Name: topicA, ReadQueues: 1, WriteQueues: 1}}); err != nil {
+	topic := &configsyncv1.Topic{Name: topicA, ReadQueues: 1, WriteQueues: 1}
+	if _, err := m.topics().CreateTopic(t.Context(), &configsyncv1.CreateTopicRequest{Topic: topic}); err != nil {
 		t.Fatal(err)
 	}
-	if got := m.lags(&configsyncv1.ListLagRequest{IncludeUncommitted: true}); !slices.Equal(got, []string{topicA + "@" + groupA + "/0 at 90: 10"}) {
-		t.Errorf("%q", got)
+	m.expect("lag", m.lags(&configsyncv1.ListLagRequest{IncludeUncommitted: true}),
+		"TopicA@GroupA/0 at 90: 10", "TopicA@GroupA/1 at -1: 95")
+	m.expect("hidden", m.measured("tandem_consumer_hidden_messages"), `{consumer_group="GroupA",topic="TopicA"} 95`)
+}
+
+// TestRemovedMessagesStayCounted: a consumer that commits by itself passes over them before anybody has looked.
+func TestRemovedMessagesStayCounted(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t) // the queues begin at 5
+	m.commit(topicA, groupA, 2)
+	m.commit(topicA, groupA, 90)
+	want := `{consumer_group="GroupA",topic="TopicA"} 3`
+	m.expect("removed", m.measured("tandem_consumer_removed_messages"), want)
+	m.halt()
+	m.start().awaitOpen()
+	until(t, "the count after a restart", func(context.Context) (bool, string) {
+		got := m.measured("tandem_consumer_removed_messages")
+		return slices.Equal(got, []string{want}), fmt.Sprint(got)
+	})
+}
+
+func TestADeletedGroupHasNoLag(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t)
+	m.createGroups(groupA)
+	m.commit(topicA, groupA, 90)
+	m.commit(topicA, "Unlisted", 99)
+	_, err := m.groups().DeleteSubscriptionGroup(t.Context(), &configsyncv1.DeleteSubscriptionGroupRequest{Name: groupA})
+	if err != nil {
+		t.Fatal(err)
 	}
+	m.halt()
+	m.start().awaitOpen()
+	m.expect("offsets", m.lags(&configsyncv1.ListLagRequest{}), "TopicA@GroupA/0 at 90: 0", "TopicA@Unlisted/0 at 99: 1")
+	m.expect("lag", m.lags(&configsyncv1.ListLagRequest{Group: groupA, IncludeUncommitted: true}))
+	m.expect("metric", m.measured("tandem_consumer_lag_messages"), `{consumer_group="Unlisted",topic="TopicA"} 96`)
+	m.commit(topicA, groupA, 91)
+	m.expect("used again", m.lags(&configsyncv1.ListLagRequest{Group: groupA}), "TopicA@GroupA/0 at 91: 9")
 }
 
 // TestLagMetric: the leading node measures what ListLag says, by group and topic, and no more series than 1,000: the largest.
@@ -70,14 +121,7 @@ func TestLagMetric(t *testing.T) {
 	for q := range 2 {
 		storages[0].set(topicA, q, queueEnds{5, 5000, 5000})
 	}
-	measured := func(n *node) (all []string) {
-		for _, line := range servicetest.Metrics(t, n.app.env.DebugAddr()) {
-			if series, ok := strings.CutPrefix(line, "tandem_consumer_lag_messages"); ok {
-				all = append(all, series)
-			}
-		}
-		return all
-	}
+	measured := func(n *node) []string { return n.measured("tandem_consumer_lag_messages") }
 	if got := measured(m); got != nil {
 		t.Errorf("before a commit: %q", got)
 	}

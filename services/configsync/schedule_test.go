@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/role"
@@ -210,8 +211,8 @@ func (n *simNode) start() {
 		Probe: n.w.seed%3 == 0, // probes are most of a schedule's calls
 	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
 	p.sync = rpc.NewSync(rpc.Self{Cluster: "c", BrokerName: "b", NodeID: int64(n.id), Address: simAddr(n.id)}, p.registry, p.role, p.role)
-	p.topics = rpc.NewTopic(tables, p.role)
-	p.offsets = offset.New(p.registry, p.registry, p.role, nil)
+	p.topics = rpc.NewTopic(tables, tables.DeleteTopic, p.role)
+	p.offsets = offset.New(p.registry, p.registry, &deletion.Marks{Tables: p.registry, Role: p.role}, p.role, nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
 	p.done.Go(func() { _ = p.registry.Run(ctx) }) // a disk that died with the node

@@ -105,7 +105,7 @@ func TestLeaveTakesLateAcks(t *testing.T) {
 		_, err := r.c.Leave(r.t.Context(), &configsyncv1.LeaveRequest{Group: "G", ClientId: "a"})
 		r.must(err)
 		time.AfterFunc(time.Second, func() { r.ack(held[0]) })
-		r.expectAfter(3*time.Second, &request{}, 1)
+		r.expectAfter(4*time.Second, &request{}, 1) // 3 s after its last report
 		r.check(r.describe().GetMemberCount() == 0, "%v", r.describe())
 	})
 }
@@ -119,7 +119,7 @@ func TestOrderedQueue(t *testing.T) {
 		r.ack(held[0])
 		time.AfterFunc(time.Millisecond, func() { r.ack(held[1]) })
 		r.settle(later, 5*time.Second, r.expectAfter(time.Millisecond, &request{MaxMessages: 1}, 2)...)
-		r.settle(later, 0, r.expectAfter(5*time.Second, &request{}, 2, 3)...)
+		r.settle(later, 0, r.expectAfter(5*time.Second, &request{}, 2)...)
 		r.expect(&request{}, 2) // its copy fails
 		dead := r.expectAfter(10*time.Second, &request{}, 2)
 		r.check(dead[0].action == deadLetter && r.ack(dead...), "%v", dead)
@@ -137,8 +137,8 @@ func TestRestartKeepsAttemptsTimesAndHandles(t *testing.T) {
 		pass(9 * time.Second)
 		r.restart(snapshot)
 		r.check(r.ack(held[2]), "a handle from before the restart is refused")
-		r.ack(r.expectAfter(3*time.Second, &request{}, 3)...)
-		r.check(r.expectAfter(87*time.Second, &request{MaxAttempts: 1}, 0)[0].action == deadLetter, "attempt lost")
+		r.ack(r.expectAfter(10*time.Second, &request{}, 3)...)
+		r.check(r.expectAfter(80*time.Second, &request{MaxAttempts: 1}, 0)[0].action == deadLetter, "attempt lost")
 	})
 }
 
@@ -271,7 +271,9 @@ func TestSkipLeavesOtherDeliveriesAlone(t *testing.T) {
 			r.check(err == nil && slices.Equal(resp.GetHeld(), []int64{1, 50}), "%v, %v", resp, err)
 		}
 		pass(time.Second)
-		r.expect(&request{}, 2, 3, 99)
+		r.expect(&request{}, 2)
+		r.expect(&request{}, 99)
+		r.expect(&request{}, 3)
 		r.check(strings.Count(r.logged.Tail(), "another filter") == 1, "%s", r.logged.Tail())
 	})
 }

@@ -48,6 +48,25 @@ func checkLease(req *configsyncv1.LeaseRequest) error {
 	)
 }
 
+func checkSettle(req *configsyncv1.SettleRequest) error {
+	least := 1
+	if req.GetReplay() != 0 {
+		least = 0
+	}
+	err := cmp.Or(within("settlements", len(req.GetSettlements()), least, maxSettlements),
+		within("replay", req.GetReplay(), 0, configsyncv1.Replay_REPLAY_INCOMPLETE))
+	for _, x := range req.GetSettlements() {
+		err = cmp.Or(err, within("settlements.invisible", x.GetInvisible().AsDuration(), 0, maxInvisible),
+			within("settlements.outcome", x.GetOutcome(),
+				configsyncv1.Outcome_OUTCOME_SENT, configsyncv1.Outcome_OUTCOME_POSTPONED))
+		if t := x.GetTerms(); t != nil {
+			err = cmp.Or(err, checkClient(t.GetClientId(), t.GetRenew()),
+				within("settlements.terms.invisible", t.GetInvisible().AsDuration(), 0, maxInvisible))
+		}
+	}
+	return err
+}
+
 // millis rounds up.
 func millis(d *durationpb.Duration) int64 {
 	return (d.AsDuration() + time.Millisecond - 1).Milliseconds()

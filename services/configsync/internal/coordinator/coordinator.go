@@ -39,6 +39,14 @@ type Tables interface {
 	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
 }
 
+// Deletions say what calls have deleted, see package deletion.
+type Deletions interface {
+	// Starts returns the ends that the queues of a topic had when it was last deleted.
+	Starts(topic string) []entry.QueueOffset
+	// Use notes that a group is used.
+	Use(ctx context.Context, group string) error
+}
+
 // Storage is the node's storage, see storage.Queues.
 type Storage interface {
 	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
@@ -52,10 +60,12 @@ type Options struct {
 	Cluster, BrokerName string
 	Role                Role
 	Tables              Tables
+	Deletions           Deletions
 	Storage             Storage // nil: none, and every call is refused
 	StorageRole         func() storage.Role
-	Peers               []string      // the other nodes
-	Master              func() string // whom this node follows, or ""
+	Peers               []string        // the other nodes
+	Master              func() string   // whom this node follows, or ""
+	Unpolled            func() []string // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)
 	StartWait           time.Duration // longest wait for the last messages of the log to become readable
 	Log                 *slog.Logger
@@ -79,11 +89,15 @@ type Coordinator struct {
 	file    *file
 	session atomic.Pointer[session] // nil while the node does not lead
 	events  [eventKinds]atomic.Int64
+	// copied is the highest version of this node's snapshots that a peer has, and askedAt when a peer last asked, in
+	// milliseconds since 1970.
+	copied  *watermark.Mark
+	askedAt atomic.Int64
 }
 
 // Open reads the snapshot in dir, which exists and is locked by this process.
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
-	c := &Coordinator{o: o, file: openFile(fsys, dir, o.Log)}
+	c := &Coordinator{o: o, file: openFile(fsys, dir, o.Log), copied: watermark.New(0)}
 	return c, c.measure()
 }
 
@@ -144,7 +158,7 @@ func (c *Coordinator) leading() (*session, error) {
 		return nil, errNoStorage
 	case err != nil:
 		return nil, err
-	case s == nil || s.over != over:
+	case s == nil || s.over != over || s.closed.Load():
 		return nil, errChanging
 	default:
 		return s, nil

@@ -48,18 +48,22 @@ func (f *file) unreadable(err error) {
 
 func (f *file) latest() *snapshot { return f.newest.Load() }
 
-// keep saves a snapshot and shows it to peers. On a full disk it only shows it, as any snapshot is safe to start from.
-// An error is fatal.
+// show shows a snapshot to peers. It need not be saved for that, as any snapshot is safe to start from.
+func (f *file) show(s *snapshot) {
+	if f.newest.Swap(s) != s {
+		f.changes.Advance(f.changes.Load() + 1)
+	}
+}
+
+// keep shows a snapshot, and saves it unless the disk is full. An error is fatal.
 func (f *file) keep(s *snapshot) error {
+	f.show(s)
 	err := durable.WriteFile(f.fsys, f.path, s.data)
 	if err != nil && !vfs.IsScarce(err) {
 		return fmt.Errorf("save %s: %w", f.path, err)
 	}
 	if was := f.unsaved.Swap(err != nil); err != nil && !was {
 		f.log.Warn("messages in flight are not saved; a restart delivers more of them again", slog.Any("error", err))
-	}
-	if f.newest.Swap(s) != s {
-		f.changes.Advance(f.changes.Load() + 1)
 	}
 	return nil
 }

@@ -16,48 +16,64 @@ import (
 
 // example is that of FORMAT.md, with a version.
 func example(version int64) *snapshot {
-	q := &queue{id: 3}
+	q, m := &queue{id: 3}, &inflight.Member{ID: "m", Seen: 1}
 	q.SetBounds(10, 13)
-	q.Take(1, &inflight.Lease{Delivery: 9, Invisible: 100, MaxOpen: maxOpen}, 3, false)
-	q.Sent(1, 10, 9)
-	q.Acknowledge(11, 9)
-	s := &snapshot{version: version, taken: 1000, lineage: lineage.List{{Epoch: 2, Start: 0, ID: 7}}}
-	s.data = seal(saved{"G", "T", []*queue{q}}.append(s.appendHead(nil), 1))
+	q.Take(1, &inflight.Lease{Delivery: 9, Member: m, Invisible: 5000, MaxAttempts: 17, MaxOpen: maxOpen}, 3, false)
+	q.Sent(1, 10, 9, true)
+	q.Acknowledge(1, 11, 9)
+	s := &snapshot{version: version, taken: 1000, delivery: 9, lineage: lineage.List{{Epoch: 2, Start: 0, ID: 7}}}
+	removed := losses{all: map[groupQueue]loss{{"G", "T", 3}: {upTo: 10, count: 4}}}
+	s.data = seal(removed.append(saved{"G", "T", nil, []*queue{q}}.append(s.appendHead(nil, format), 1, format)))
 	return s
 }
 
 func TestFormatPage(t *testing.T) {
 	page, err := os.ReadFile("FORMAT.md")
-	_, text, _ := strings.Cut(string(page), "```hex")
-	text, _, _ = strings.Cut(text, "```")
-	if data := example(5).data; err != nil || strings.Join(strings.Fields(text), "") != hex.EncodeToString(data) {
-		t.Errorf("the example is % x (%v)", data, err)
+	rest := string(page)
+	for _, data := range [][]byte{example(5).data, example(5).inFormat1()} {
+		var text string
+		_, rest, _ = strings.Cut(rest, "```hex")
+		text, rest, _ = strings.Cut(rest, "```")
+		if err != nil || strings.Join(strings.Fields(text), "") != hex.EncodeToString(data) {
+			t.Errorf("the example is % x (%v)", data, err)
+		}
 	}
 }
 
-// TestClockJumps: a wall clock that went back lengthens no lease.
+// TestClockJumps: a wall clock that went back lengthens no lease. A member has at least 3 s to report.
 func TestClockJumps(t *testing.T) {
-	for wall, left := range map[int64]int64{0: 100, 1040: 60, 1 << 40: 0} {
-		all, err := decode(example(1).data, 1, wall)
+	for wall, left := range map[int64]int64{0: 5000, 1040: 4960, 1 << 40: inflight.Grace} {
+		st, err := decode(example(1).data, wall, false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if q := all[0].queues[0]; q.Summarize(left, nil).Due != 0 || q.Summarize(left+1, nil).Due != 1 {
+		q := st.subscriptions[0].queues[0]
+		q.Return(12, 9, false)
+		if held := map[string]int32{}; q.Summarize(left, held).Due != 1 || q.Summarize(left+1, held).Due != 2 {
 			t.Errorf("at %d the lease has not %d ms left", wall, left)
 		}
 	}
 }
 
 func FuzzSnapshot(f *testing.F) {
-	data := example(1).data
-	f.Add(data[:len(data)-4])
+	for _, data := range [][]byte{example(1).data, example(1).inFormat1()} {
+		f.Add(data[:len(data)-4])
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		all, _ := decode(seal(bytes.Clone(data)), 1, 1000)
-		for _, s := range all {
+		st, _ := decode(seal(bytes.Clone(data)), 1000, len(data)%2 == 0)
+		for _, s := range st.subscriptions {
+			s.append(nil, 1, 1)
+			s.append(nil, 1, format)
 			for _, q := range s.queues {
 				if q.Floor() < 0 || q.Floor()+int64(q.Open()) > q.Next() {
 					t.Fatalf("%+v", q)
 				}
+				q.SetBounds(0, q.Next())
+				for _, now := range []int64{1, 1 << 50} {
+					q.TakeAlone(now, &inflight.Lease{MaxOpen: maxOpen})
+					q.Take(now, &inflight.Lease{MaxOpen: maxOpen}, 3, true)
+				}
+				q.Truncate(0)
 			}
 		}
 	})

@@ -34,7 +34,7 @@ type group struct {
 }
 
 type member struct {
-	inflight.Member
+	*inflight.Member
 	address       string
 	subscriptions []*configsyncv1.Subscription
 	waits         int
@@ -84,7 +84,7 @@ func (g *group) touch(id string, now int64) (*member, error) {
 		if err := g.s.members.take("members"); err != nil {
 			return nil, err
 		}
-		if m = (&member{Member: inflight.Member{ID: id}}); g.members == nil {
+		if m = (&member{Member: &inflight.Member{ID: id}}); g.members == nil {
 			g.members = map[string]*member{}
 		}
 		g.members[id] = m

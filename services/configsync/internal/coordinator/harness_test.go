@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -33,6 +34,9 @@ const (
 	returned = configsyncv1.Outcome_OUTCOME_RETURNED
 	acked    = configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED
 	later    = configsyncv1.Outcome_OUTCOME_POSTPONED
+
+	written = configsyncv1.Transit_TRANSIT_WRITTEN
+	arrived = configsyncv1.Transit_TRANSIT_ARRIVED
 
 	deliver    = configsyncv1.LeaseAction_LEASE_ACTION_DELIVER
 	deadLetter = configsyncv1.LeaseAction_LEASE_ACTION_DEAD_LETTER
@@ -104,6 +108,7 @@ func (r *rig) start() {
 	var err error
 	r.c, err = Open(r.fs, "/", Options{
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: r, Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
+		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
 		StorageRole: func() storage.Role { return storage.Role{Lineage: r.lineage} },
 	})
 	r.must(err)
@@ -123,6 +128,13 @@ func (r *rig) restart(snapshot []byte, starts ...int64) {
 		r.newEpoch(start)
 	}
 	r.start()
+}
+
+// handOver is a planned change of the master, during which no coordinator leads for a while.
+func (r *rig) handOver(pause time.Duration) {
+	r.stop()
+	pass(pause)
+	r.restart(r.c.file.latest().data, r.log.Readable)
 }
 
 func (r *rig) newEpoch(start int64) {
@@ -156,7 +168,7 @@ func (r *rig) LeadingEpoch() (int64, <-chan struct{}, error) {
 }
 func (*rig) LeadCount() *watermark.Mark { return watermark.New(1) }
 func (r *rig) Enter() error {
-	if r.c.session.Load() == nil { // a stop commits nothing, like a crash
+	if s := r.c.session.Load(); s == nil || s.closed.Load() { // a stop commits nothing, like a crash
 		return errChanging
 	}
 	return nil
@@ -325,6 +337,23 @@ func (r *rig) settle(outcome configsyncv1.Outcome, d time.Duration, all ...messa
 	resp, err := r.c.Settle(r.t.Context(), req)
 	r.must(err)
 	return len(resp.GetRefused()) == 0
+}
+
+// send makes reports as a caller, and returns the answer.
+func (r *rig) send(
+	caller uint64, replay configsyncv1.Replay, all ...*configsyncv1.Settlement,
+) *configsyncv1.SettleResponse {
+	r.t.Helper()
+	resp, err := r.c.Settle(r.t.Context(), &configsyncv1.SettleRequest{Settlements: all, Caller: caller, Replay: replay})
+	r.must(err)
+	return resp
+}
+
+// transit reports how far messages have got on their way to a member.
+func (r *rig) transit(how configsyncv1.Transit, all ...message) {
+	for _, m := range all {
+		r.send(0, 0, &configsyncv1.Settlement{Handle: m.handle, Outcome: sent, Transit: how})
+	}
 }
 
 func (r *rig) ack(all ...message) bool { return r.settle(acked, 0, all...) }

@@ -31,6 +31,7 @@ type waiter struct {
 	member *member // may be nil
 	lease  *inflight.Lease
 	runs   []*configsyncv1.LeasedRun
+	repeat bool          // they are those of an earlier request
 	got    time.Time     // the runs
 	place  *list.Element // nil: it does not wait
 	woken  chan struct{}
@@ -45,6 +46,9 @@ func (c *Coordinator) Lease(
 		return err
 	}
 	s, err := c.leading()
+	if err == nil {
+		err = cmp.Or(s.admit(req.GetCaller()), s.o.Deletions.Use(ctx, req.GetGroup()))
+	}
 	if err == nil {
 		err = s.awaitEnds(ctx)
 	}
@@ -62,6 +66,7 @@ func (c *Coordinator) Lease(
 		err = stream.Send(&configsyncv1.LeaseResponse{
 			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].key,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
+			Repeated: w.repeat, KnowsTransit: true,
 		})
 	}
 	if err != nil {
@@ -83,7 +88,9 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 		return nil, err
 	}
 	defer sub.serve(now)
-	sub.noteFilter(now, req.GetFilter())
+	if sub.noteFilter(now, req.GetFilter()); w.lease.Ordered {
+		sub.noteCaller(now, req.GetCaller())
+	}
 	if attempt := w.lease.Attempt; attempt != 0 {
 		// An earlier copy of the request must not get what this one waits for.
 		if other := sub.attempts[attempt]; other != nil {
@@ -91,11 +98,11 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 		}
 		for _, q := range sub.queues {
 			if w.reads(q) {
-				w.add(q, q.Repeat(now, attempt))
+				w.add(q, q.Repeat(now, w.lease))
 			}
 		}
 	}
-	if len(w.runs) > 0 || w.take(now) || req.GetWait().AsDuration() == 0 {
+	if w.repeat = len(w.runs) > 0; w.repeat || w.take(now) || req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
 	if err := s.waiting.take("waiting_calls"); err != nil {
@@ -110,15 +117,20 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 	return w, nil
 }
 
-func (sub *subscription) newWaiter(now int64, req *configsyncv1.LeaseRequest) (w *waiter, err error) {
+func (sub *subscription) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
 	if sub.refusal != nil {
 		return nil, sub.refusal
 	}
 	if req.GetQueueId() >= sub.readQueues {
 		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), sub.readQueues)
 	}
+	l, m, err := sub.newLease(now, req)
+	return &waiter{sub: sub, req: req, lease: l, member: m}, err
+}
+
+// newLease returns the terms of a request, and its member if it names one.
+func (sub *subscription) newLease(now int64, req *configsyncv1.LeaseRequest) (*inflight.Lease, *member, error) {
 	l := &inflight.Lease{
-		Delivery:    sub.g.s.deliveries.Add(1),
 		Invisible:   cmp.Or(millis(req.GetInvisible()), minute),
 		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), sub.config.RetryMax+1)),
 		Ordered:     req.GetOrdered() || sub.config.ConsumeMessageOrderly,
@@ -130,14 +142,17 @@ func (sub *subscription) newWaiter(now int64, req *configsyncv1.LeaseRequest) (w
 	if id := req.GetAttemptId(); id != "" {
 		l.Attempt = xxhash.Sum64String(req.GetClientId()+" "+id) | 1
 	}
-	w = &waiter{sub: sub, req: req, lease: l}
-	if id := req.GetClientId(); id != "" {
-		if w.member, err = sub.g.touch(id, now); err != nil {
-			return nil, err
-		}
-		l.Member = &w.member.Member
+	if req.GetClientId() == "" {
+		return l, nil, nil
 	}
-	return w, nil
+	m, err := sub.g.touch(req.GetClientId(), now)
+	if err != nil {
+		return nil, nil, err
+	}
+	if l.Member = m.Member; req.GetRenew() {
+		l.Timeout = int64(max(sub.config.ConsumeTimeoutMinutes, 1)) * minute
+	}
+	return l, m, nil
 }
 
 func deadLetterTopic(group string) (topic string, fits bool) {
@@ -160,21 +175,41 @@ func (w *waiter) reads(q *queue) bool {
 	return q.readable && (w.req.QueueId == nil || q.id == w.req.GetQueueId() || q.source != receipt.Original)
 }
 
-// take leases from the queues in turn, and reports whether it got anything.
+// take leases a message in doubt or a batch of others, and reports whether it got anything.
 func (w *waiter) take(now int64) bool {
+	sub, s := w.sub, w.sub.g.s
+	if s.closed.Load() || w.lease.Blocked(now) {
+		return false
+	}
+	w.lease.Delivery, w.lease.MaxOpen = s.deliveries.Add(1), s.openLimit()
+	for _, alone := range [...]bool{sub.aloneFirst, !sub.aloneFirst} {
+		if w.takeInTurn(now, alone); len(w.runs) > 0 {
+			sub.aloneFirst = !alone
+			return true
+		}
+	}
+	return false
+}
+
+func (w *waiter) takeInTurn(now int64, alone bool) {
 	sub, room := w.sub, int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
-	if w.lease.MaxOpen = sub.g.s.openLimit(); w.req.GetRenew() {
-		w.lease.RenewUntil = now + int64(max(sub.config.ConsumeTimeoutMinutes, 1))*minute
+	if alone {
+		room = 1
 	}
 	for i, first := 0, sub.turn; i < len(sub.queues) && room > 0; i++ {
 		at := (first + i) % len(sub.queues)
-		if q := sub.queues[at]; w.reads(q) {
-			if n := w.add(q, q.Take(now, w.lease, room, sub.spill && q.source == receipt.Original)); n > 0 {
-				room, sub.turn = room-n, at+1
-			}
+		var runs []inflight.Run
+		switch q := sub.queues[at]; {
+		case !w.reads(q):
+		case alone:
+			runs = q.TakeAlone(now, w.lease)
+		default:
+			runs = q.Take(now, w.lease, room, sub.spill && q.source == receipt.Original)
+		}
+		if n := w.add(sub.queues[at], runs); n > 0 {
+			room, sub.turn = room-n, at+1
 		}
 	}
-	return len(w.runs) > 0
 }
 
 func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
@@ -185,7 +220,7 @@ func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
 		w.runs = append(w.runs, &configsyncv1.LeasedRun{
 			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.Attempts,
 			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
-			Delivery: r.Delivery, ScanEnd: r.ScanEnd,
+			Delivery: r.Delivery, ScanEnd: r.ScanEnd, Excused: r.Excused,
 		})
 	}
 	return count
@@ -203,7 +238,9 @@ func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
 	}
 	w.sub.g.mu.Lock()
 	defer w.sub.g.mu.Unlock()
-	w.wake()
+	if w.wake(); len(w.runs) > 0 {
+		err = nil // the last snapshot has them
+	}
 	return cmp.Or(err, w.sub.refusal)
 }
 
@@ -241,7 +278,7 @@ func (w *waiter) giveBack() {
 	for _, r := range w.runs {
 		at, _ := sub.search(receipt.Source(r.GetSource()), r.GetQueueId())
 		for i := range int64(r.GetCount()) {
-			sub.queues[at].Return(r.GetQueueOffset()+i, r.GetDelivery())
+			sub.queues[at].Return(r.GetQueueOffset()+i, r.GetDelivery(), false)
 		}
 	}
 	sub.serve(sub.g.s.now())

@@ -35,6 +35,9 @@ func (c *Coordinator) Heartbeat(
 		}
 	}
 	if err == nil {
+		err = s.admit(req.GetCaller())
+	}
+	if err == nil {
 		err = s.join(req, kept)
 	}
 	if err != nil {
@@ -79,12 +82,13 @@ func (c *Coordinator) Leave(_ context.Context, req *configsyncv1.LeaveRequest) (
 			g.leave(m, s.now())
 		}
 	}
-	return &configsyncv1.LeaveResponse{}, nil
+	return &configsyncv1.LeaveResponse{}, s.kept()
 }
 
 func (g *group) leave(m *member, now int64) {
 	m.Seen, m.Left = now, true
 	g.forget(m)
+	g.s.dirty.Store(true)
 	for _, sub := range g.topics {
 		sub.wakeAll(func(w *waiter) bool { return w.member == m })
 		for _, q := range sub.queues {

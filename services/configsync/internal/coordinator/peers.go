@@ -25,6 +25,7 @@ const (
 	fetchSilence = fetchWait + time.Second
 	// How long peers are waited for: for their snapshots, and until they have a new group's start, or a reset.
 	pollSilence, startWait, resetWait = 300 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second
+	copyWait                          = time.Second
 )
 
 // FetchSnapshot implements CoordinatorService.
@@ -34,18 +35,52 @@ func (c *Coordinator) FetchSnapshot(
 	if req.GetCluster() != c.o.Cluster || req.GetBrokerName() != c.o.BrokerName {
 		return errdefs.Invalid("broker_name", "this node is of broker %s in cluster %s", c.o.BrokerName, c.o.Cluster)
 	}
+	if s := c.session.Load(); s != nil {
+		s.awaitEnd(stream.Context())
+	}
+	c.askedAt.Store(time.Now().UnixMilli())
+	if own := c.file.latest(); !own.after(req.GetEpoch(), req.GetVersion()) {
+		c.copied.Advance(own.version)
+	}
 	seen := c.file.changes.Load()
 	if req.GetWait() && !c.file.latest().after(req.GetEpoch(), req.GetVersion()) {
 		_ = c.file.changes.WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or there is none
 	}
 	if s := c.file.latest(); s.after(req.GetEpoch(), req.GetVersion()) {
-		for piece := range slices.Chunk(s.data, pieceBytes) {
+		data := s.data
+		if req.GetFormat() < format {
+			data = s.inFormat1()
+		}
+		for piece := range slices.Chunk(data, pieceBytes) {
 			if err := stream.Send(&configsyncv1.FetchSnapshotResponse{Piece: piece}); err != nil {
 				return err
 			}
 		}
+		if !req.GetWait() { // the caller is the next coordinator
+			c.copied.Advance(s.version)
+		}
 	}
 	return context.Cause(stream.Context())
+}
+
+// awaitEnd waits for the last snapshot of a session whose node no longer leads.
+func (s *session) awaitEnd(ctx context.Context) {
+	select {
+	case <-s.over:
+	default:
+		return
+	}
+	select {
+	case <-s.ended.done:
+	case <-ctx.Done():
+	}
+}
+
+// awaitCopy gives the peers that follow this node a moment to fetch its last snapshot, as the process may be ending.
+func (c *Coordinator) awaitCopy(ctx context.Context) {
+	if now := time.Now(); now.Sub(time.UnixMilli(c.askedAt.Load())) < fetchSilence {
+		_ = c.copied.WaitUntil(ctx, c.file.latest().version, now.Add(copyWait)) // else the change is like a crash
+	}
 }
 
 // fetch returns the newer one of a peer's snapshot and the own one. It gives up after a silence.
@@ -61,7 +96,7 @@ func (c *Coordinator) fetch(ctx context.Context, addr string, silence time.Durat
 	defer silent.Stop()
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
 		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: own.epoch(), Version: own.version,
-		Wait: silence > fetchWait,
+		Wait: silence > fetchWait, Format: format,
 	})
 	var data []byte
 	for err == nil && len(data) <= maxSnapshot {
@@ -109,7 +144,11 @@ func (c *Coordinator) newestOfAll(ctx context.Context) *snapshot {
 	found := make([]*snapshot, len(c.o.Peers))
 	var all sync.WaitGroup
 	for i, addr := range c.o.Peers {
-		all.Go(func() { found[i], _ = c.fetch(ctx, addr, pollSilence) }) // an older one only repeats messages
+		silence := fetchWait // it has just responded, and may be taking its last snapshot
+		if slices.Contains(c.o.Unpolled(), addr) {
+			silence = pollSilence
+		}
+		all.Go(func() { found[i], _ = c.fetch(ctx, addr, silence) }) // an older one only repeats messages
 	}
 	all.Wait()
 	newest := c.file.latest()

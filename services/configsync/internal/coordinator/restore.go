@@ -3,13 +3,16 @@ package coordinator
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 )
@@ -30,30 +33,69 @@ func (s *session) restore(ctx context.Context) error {
 	if from.data == nil {
 		return nil
 	}
-	if _, listed := s.issuers[from.epoch()]; !listed { // the log has nothing of that epoch
-		s.issuers[from.epoch()] = issuer{s.keyOf(from.lineage.Last()), shared}
-	}
-	all, err := decode(from.data, 1, time.Now().UnixMilli())
+	s.keepIssuers(from, shared)
+	// A coordinator of an epoch in between may have gone on from it.
+	s.crashed = !from.last || s.epoch > from.epoch()+1
+	state, err := decode(from.data, time.Now().UnixMilli(), s.crashed)
 	if err != nil {
 		s.file.unreadable(err)
 	}
-	if err := s.truncate(ctx, all, shared); err != nil {
+	if err := s.truncate(ctx, state.subscriptions, shared); err != nil {
 		return err
 	}
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
-	for _, x := range all[:min(len(all), maxCount)] {
-		g, err := s.use(x.group)
-		if err == nil {
-			_, err = g.subscribe(x.topic, x.queues)
-			g.mu.Unlock()
-		}
-		if err != nil {
+	s.restored, s.losses.all = from.version, state.losses
+	s.version.Store(from.version)
+	s.dirty.Store(true)
+	for _, x := range state.subscriptions[:min(len(state.subscriptions), maxCount)] {
+		if err := s.resume(x, state.members[x.group]); err != nil {
 			return err
 		}
 	}
-	s.restored = from.version
-	s.dirty.Store(true)
+	if from.delivery > 0 { // far above the numbers that a crash has lost, and those of other sessions from this snapshot
+		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40)) //nolint:gosec // unique, not secret
+	}
 	return nil
+}
+
+// maxUnlisted bounds the epochs without a message whose receipts still count.
+const maxUnlisted = 64
+
+// keepIssuers lets the receipts of a snapshot's epochs count that the lineage lacks. Each change of the master of an
+// idle log drops one there, and members may hold a batch over several.
+func (s *session) keepIssuers(from *snapshot, shared int64) {
+	s.unlisted = map[int64]issuer{}
+	if _, listed := s.issuers[from.epoch()]; !listed {
+		s.unlisted[from.epoch()] = issuer{s.keyOf(from.lineage.Last()), shared}
+	}
+	for epoch, by := range from.unlisted {
+		if _, listed := s.issuers[epoch]; !listed {
+			s.unlisted[epoch] = issuer{by.key, min(by.shared, shared)}
+		}
+	}
+	epochs := slices.Sorted(maps.Keys(s.unlisted))
+	for _, epoch := range epochs[:max(0, len(epochs)-maxUnlisted)] {
+		delete(s.unlisted, epoch)
+	}
+	maps.Copy(s.issuers, s.unlisted)
+}
+
+// resume goes on with a subscription of a snapshot, and with the members of its group.
+func (s *session) resume(x saved, members map[string]*inflight.Member) error {
+	g, err := s.use(x.group)
+	if err != nil {
+		return err
+	}
+	defer g.mu.Unlock()
+	if g.members == nil {
+		g.members = make(map[string]*member, len(members))
+		for id, m := range members {
+			g.members[id] = &member{Member: m}
+		}
+		s.members.Add(int64(len(members)))
+	}
+	_, err = g.subscribe(x)
+	return err
 }
 
 // keyOf derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do not.

@@ -20,9 +20,9 @@ const (
 	saveInterval = time.Second
 	// maxCount bounds each of groups, subscriptions, members and waiting calls.
 	maxCount = 100_000
-	// maxOpen bounds the unfinished messages of a group in a queue. While all together have more than maxOpenInAll, the
-	// bound is scarceOpen.
-	maxOpen, maxOpenInAll, scarceOpen = 10_000, 2_000_000, 64
+	// maxOpen bounds the unfinished messages of a group in a queue. While all together have more than half of
+	// maxOpenInAll the bound is fairOpen, and beyond maxOpenInAll it is scarceOpen.
+	maxOpen, maxOpenInAll, fairOpen, scarceOpen = 500_000, 2_000_000, 10_000, 64
 )
 
 // session is the state of all groups while the node leads in one epoch.
@@ -34,9 +34,15 @@ type session struct {
 	began    time.Time
 	lineage  lineage.List
 	issuers  map[int64]issuer // by epoch
+	unlisted map[int64]issuer // those of them that lineage lacks
 	restored int64            // version of the snapshot that it began with
+	crashed  bool             // that snapshot was not the last state of its coordinator
+	replayed sync.Map         // the callers that have repeated their reports since
+	losses   losses
 
-	deliveries atomic.Uint64 // from a random number, as a restart keeps the epoch
+	version    atomic.Int64  // of the latest snapshot that was begun
+	closed     atomic.Bool   // the last snapshot was begun, so a change may be lost
+	deliveries atomic.Uint64 // the last number
 	dirty      atomic.Bool   // since the last snapshot
 	open       atomic.Int64  // as of the last sweep
 	mixed      atomic.Pointer[[]string]
@@ -44,6 +50,7 @@ type session struct {
 	subscribed quota
 	waiting    quota
 
+	ended   *signal // the last snapshot is taken
 	wanted  *signal // a caller needs the ends of the queues
 	tried   *signal // they have come, or noEnds says why not
 	noEnds  atomic.Pointer[errdefs.Error]
@@ -78,10 +85,10 @@ func (q *quota) take(what string) error {
 func newSession(c *Coordinator, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
 		Coordinator: c, epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{},
-		wanted: newSignal(), tried: newSignal(),
+		ended: newSignal(), wanted: newSignal(), tried: newSignal(),
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
 	}
-	s.deliveries.Store(rand.Uint64()>>1 + 1) //nolint:gosec // unique, not secret
+	s.deliveries.Store(rand.Uint64()>>2 + 1) //nolint:gosec // unique, not secret
 	s.mixed.Store(new([]string))
 	return s
 }
@@ -90,14 +97,20 @@ func newSession(c *Coordinator, epoch int64, over, done <-chan struct{}) *sessio
 func (s *session) now() int64 { return time.Since(s.began).Milliseconds() + 1 }
 
 func (s *session) openLimit() int32 {
-	if s.open.Load() > maxOpenInAll {
+	switch open := s.open.Load(); {
+	case open > maxOpenInAll:
 		return scarceOpen
+	case open > maxOpenInAll/2:
+		return fairOpen
 	}
 	return maxOpen
 }
 
-// run serves until ctx ends, and leaves a last snapshot.
+// run serves until ctx ends, and leaves a last snapshot for the next coordinator.
 func (s *session) run(ctx context.Context) error {
+	if err := s.sweep(ctx); err != nil { // after a crash, the one that it began with must not pass for the last state
+		return err
+	}
 	s.session.Store(s)
 	defer s.session.Store(nil)
 	tick := time.NewTicker(saveInterval)
@@ -109,25 +122,38 @@ func (s *session) run(ctx context.Context) error {
 				return err
 			}
 		case <-ctx.Done():
-			s.session.Store(nil)
-			return s.sweep(context.WithoutCancel(ctx))
+			return s.close(context.WithoutCancel(ctx))
 		}
 	}
 }
 
-// sweep forgets what has expired, commits the floors, and saves a snapshot if anything has changed.
+func (s *session) close(ctx context.Context) error {
+	s.closed.Store(true)
+	if s.file.latest().data != nil {
+		s.dirty.Store(true)
+	}
+	err := s.sweep(ctx)
+	s.ended.fire()
+	if err == nil && s.subscribed.Load() > 0 {
+		s.awaitCopy(ctx)
+	}
+	return err
+}
+
+// sweep forgets what has expired, saves a snapshot if anything has changed, and commits the floors.
 func (s *session) sweep(ctx context.Context) error {
-	s.mu.RLock()
-	groups := slices.AppendSeq(make([]*group, 0, len(s.groups)), maps.Values(s.groups))
-	s.mu.RUnlock()
 	var out swept
 	last, wall := s.file.latest(), time.Now().UnixMilli()
 	// The time keeps versions growing where a restart has lost the file.
-	next := &snapshot{version: max(last.version+1, s.restored+1, wall), taken: wall, lineage: s.lineage.Tail()}
-	if s.dirty.Swap(false) {
-		out.snapshot = next.appendHead(make([]byte, 0, len(last.data)+len(last.data)/8))
+	next := &snapshot{
+		version: max(last.version+1, s.restored+1, wall), taken: wall, last: s.closed.Load(),
+		lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(),
 	}
-	for _, g := range groups {
+	if s.dirty.Swap(false) {
+		s.version.Store(next.version)
+		out.snapshot = next.appendHead(make([]byte, 0, len(last.data)+len(last.data)/8), format)
+	}
+	for _, g := range s.allGroups() {
 		g.mu.Lock()
 		g.sweep(s.now(), &out)
 		g.mu.Unlock()
@@ -135,16 +161,26 @@ func (s *session) sweep(ctx context.Context) error {
 	mixed := slices.Sorted(slices.Values(out.mixed))
 	s.mixed.Store(&mixed)
 	s.open.Store(out.open)
-	if len(out.floors) > 0 {
+	s.losses.report(s.o.Log)
+	var err error
+	if out.snapshot == nil {
+		err = s.file.retry()
+	} else {
+		next.data = seal(s.losses.append(out.snapshot))
+		err = s.file.keep(next)
+	}
+	if err == nil && len(out.floors) > 0 {
 		if err := s.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
 			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
 		}
 	}
-	if out.snapshot == nil {
-		return s.file.retry()
-	}
-	next.data = seal(out.snapshot)
-	return s.file.keep(next)
+	return err
+}
+
+func (s *session) allGroups() []*group {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.AppendSeq(make([]*group, 0, len(s.groups)), maps.Values(s.groups))
 }
 
 // swept is what a sweep collects.

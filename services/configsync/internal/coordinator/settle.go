@@ -58,8 +58,8 @@ func (c *cursor) close() {
 	}
 }
 
-// seek returns the queue of a handle. One that the session does not know has nothing in flight.
-func (c *cursor) seek(handle string) (receipt.Receipt, *inflight.Queue, error) {
+// seek returns the queue of a handle. One that the session does not know has nothing in flight, unless create is set.
+func (c *cursor) seek(handle string, create bool) (receipt.Receipt, *inflight.Queue, error) {
 	r, err := c.s.verify(handle)
 	if err != nil {
 		return r, nil, err
@@ -69,73 +69,116 @@ func (c *cursor) seek(handle string) (receipt.Receipt, *inflight.Queue, error) {
 	}
 	if c.sub == nil || c.sub.g.name != r.Group || c.sub.topic() != r.Topic {
 		c.close()
-		if g := c.s.find(r.Group); g != nil {
-			if c.sub = g.topics[r.Topic]; c.sub == nil {
-				g.mu.Unlock()
-			}
-		}
+		c.sub = c.s.lock(r.Group, r.Topic, create)
 	}
 	if c.sub == nil {
 		return r, &inflight.Queue{}, nil
 	}
-	c.sub.refresh()
-	switch i, known := c.sub.search(r.Source, r.QueueID); {
-	case !known:
+	if _, known := c.sub.search(r.Source, r.QueueID); !known && !create {
 		return r, &inflight.Queue{}, nil
-	case c.sub.queues[i].ResetEpoch() != r.ResetEpoch:
-		return r, nil, errReset
-	default:
-		return r, &c.sub.queues[i].Queue, nil
 	}
+	q := c.sub.queue(r.Source, r.QueueID)
+	if c.sub.refresh(); q.ResetEpoch() != r.ResetEpoch {
+		return r, &q.Queue, errReset
+	}
+	return r, &q.Queue, nil
+}
+
+// lock returns a subscription with its group locked, or nil.
+func (s *session) lock(name, topic string, create bool) *subscription {
+	g := s.find(name)
+	if g == nil && create {
+		g, _ = s.use(name) // at a limit its messages come again
+	}
+	if g == nil {
+		return nil
+	}
+	sub := g.topics[topic]
+	if sub == nil && create {
+		sub, _ = g.subscribe(saved{topic: topic}) // likewise
+	}
+	if sub == nil {
+		g.mu.Unlock()
+	}
+	return sub
+}
+
+// kept returns nil when the changes that a call has made are in the last snapshot, if the session should end now.
+// Otherwise the caller makes them again at the next coordinator.
+func (s *session) kept() error {
+	if s.closed.Load() {
+		return errChanging
+	}
+	return nil
 }
 
 // Settle implements CoordinatorService.
 func (c *Coordinator) Settle(_ context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
 	s, err := c.leading()
-	err = cmp.Or(err, within("settlements", len(req.GetSettlements()), 1, maxSettlements))
-	for _, x := range req.GetSettlements() {
-		err = cmp.Or(err, within("settlements.invisible", x.GetInvisible().AsDuration(), 0, maxInvisible),
-			within("settlements.outcome", x.GetOutcome(),
-				configsyncv1.Outcome_OUTCOME_SENT, configsyncv1.Outcome_OUTCOME_POSTPONED))
+	if err = cmp.Or(err, checkSettle(req)); err == nil && req.GetReplay() == 0 {
+		err = s.admit(req.GetCaller())
 	}
 	if err != nil {
 		return nil, err
 	}
 	resp, at := &configsyncv1.SettleResponse{Refused: map[int32]string{}}, cursor{s: s}
-	defer at.close()
 	for i, x := range req.GetSettlements() {
-		if err := at.settle(x); err != nil {
+		switch ordered, err := at.settle(x, req.GetReplay() != 0); {
+		case err != nil:
 			c.events[eventRefused].Add(1)
 			resp.Refused[int32(i)] = errdefs.As(err).Msg
+		case ordered:
+			at.sub.noteCaller(s.now(), req.GetCaller())
+			resp.Ordered = append(resp.Ordered, int32(i))
 		}
 	}
-	return resp, nil
+	at.close()
+	if req.GetReplay() > configsyncv1.Replay_REPLAY_MORE {
+		s.endReplay(req.GetCaller(), req.GetReplay() == configsyncv1.Replay_REPLAY_COMPLETE)
+	}
+	resp.Version = s.version.Load()
+	return resp, s.kept()
 }
 
-func (c *cursor) settle(x *configsyncv1.Settlement) error {
-	r, q, err := c.seek(x.GetHandle())
+// settle applies a report, and says whether its queue is ordered.
+func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, err error) {
+	recovering := c.s.recovering()
+	r, q, err := c.seek(x.GetHandle(), recovering && x.GetTerms() != nil)
+	if errors.Is(err, errReset) && q != nil && x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
+		q.Voided(c.s.now(), r.Delivery)
+	}
 	if err != nil {
-		return err
+		return false, err
 	}
-	var result inflight.Result
-	var counted event
-	switch x.GetOutcome() {
-	case configsyncv1.Outcome_OUTCOME_SENT:
-		result, counted = q.Sent(c.s.now(), r.QueueOffset, r.Delivery), eventSent
-	case configsyncv1.Outcome_OUTCOME_RETURNED:
-		result, counted = q.Return(r.QueueOffset, r.Delivery), eventReturned
-	case configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
-		result, counted = q.Acknowledge(r.QueueOffset, r.Delivery), eventAcknowledged
-	default:
-		result, counted = q.Postpone(r.QueueOffset, r.Delivery, c.s.now()+millis(x.GetInvisible())), eventPostponed
+	if recovering && c.sub != nil {
+		c.sub.recover(q, r, x, replay)
 	}
+	result, counted := apply(q, c.s.now(), r, x)
 	if result == inflight.Superseded {
-		return errSuperseded
+		return false, errSuperseded
 	}
 	if result == inflight.Applied {
 		c.s.events[counted].Add(1)
 	}
-	return nil
+	return q.Ordered(), nil
+}
+
+func apply(q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Settlement) (inflight.Result, event) {
+	switch outcome, transit := x.GetOutcome(), x.GetTransit(); {
+	case outcome == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
+		return q.Acknowledge(now, r.QueueOffset, r.Delivery), eventAcknowledged
+	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED:
+		return q.Postpone(now, r.QueueOffset, r.Delivery, now+millis(x.GetInvisible())), eventPostponed
+	case outcome == configsyncv1.Outcome_OUTCOME_RETURNED:
+		return q.Return(r.QueueOffset, r.Delivery, transit == configsyncv1.Transit_TRANSIT_LEFT_OUT), eventReturned
+	case transit == configsyncv1.Transit_TRANSIT_UNDER_WAY:
+		q.Prolong(now, r.QueueOffset, r.Delivery)
+	case transit == configsyncv1.Transit_TRANSIT_ARRIVED:
+		q.Arrived(r.QueueOffset, r.Delivery)
+	default:
+		return q.Sent(now, r.QueueOffset, r.Delivery, transit != configsyncv1.Transit_TRANSIT_WRITTEN), eventSent
+	}
+	return inflight.Unchanged, eventSent
 }
 
 // Skip implements CoordinatorService.
@@ -158,13 +201,18 @@ func (c *Coordinator) Skip(_ context.Context, req *configsyncv1.SkipRequest) (*c
 	}
 	resp, at := &configsyncv1.SkipResponse{}, cursor{s: s}
 	defer at.close()
-	// A delivery from before a reset holds nothing, and one of another epoch may have read other messages.
-	if _, q, _ := at.seek(req.GetHandle()); q != nil && r.Epoch == s.epoch {
+	switch _, q, stale := at.seek(req.GetHandle(), false); {
+	case stale != nil: // a delivery from before a reset holds nothing
+	case r.Epoch != s.epoch: // it may have read other messages
+		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
+			q.Return(offset, r.Delivery, false)
+		}
+	default:
 		finished := q.Next() - int64(q.Open())
 		resp.Held = q.Skip(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
 		c.events[eventFiltered].Add(q.Next() - int64(q.Open()) - finished)
 	}
-	return resp, nil
+	return resp, s.kept()
 }
 
 // PrepareCopy implements CoordinatorService.
@@ -179,7 +227,7 @@ func (c *Coordinator) PrepareCopy(
 		return nil, err
 	}
 	at := cursor{s: s}
-	r, q, stale := at.seek(req.GetHandle())
+	r, q, stale := at.seek(req.GetHandle(), false)
 	held := stale == nil && q.MayFinish(r.QueueOffset, r.Delivery) == inflight.Applied
 	at.close()
 	topic, _ := deadLetterTopic(r.Group)

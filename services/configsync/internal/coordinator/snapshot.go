@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"encoding/binary"
 	"hash/crc32"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/packed"
@@ -15,7 +17,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
-const magic = "TDIF\x01"
+// magic is followed by a byte with the format. Release 2 has format 1.
+const magic, format = "TDIF", 2
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -24,22 +27,40 @@ type snapshot struct {
 	version int64
 	taken   int64 // milliseconds since 1970
 	lineage lineage.List
-	data    []byte
+	last    bool // its coordinator changed nothing after it
+	// delivery is a number that its coordinator has used.
+	delivery uint64
+	// unlisted are the epochs whose receipts count although the lineage lacks them, as the log has nothing of them.
+	unlisted map[int64]issuer
+	data     []byte
 }
 
 func (s *snapshot) epoch() int64 { return s.lineage.Last().Epoch }
+
+func (s *snapshot) format() byte { return s.data[len(magic)] }
 
 func (s *snapshot) after(epoch, version int64) bool {
 	return cmp.Or(cmp.Compare(s.epoch(), epoch), cmp.Compare(s.version, version)) > 0
 }
 
-func (s *snapshot) appendHead(b []byte) []byte {
-	b = binary.AppendVarint(binary.AppendVarint(append(b, magic...), s.version), s.taken)
+func (s *snapshot) appendHead(b []byte, format byte) []byte {
+	b = binary.AppendVarint(binary.AppendVarint(append(append(b, magic...), format), s.version), s.taken)
 	b = binary.AppendUvarint(b, uint64(len(s.lineage)))
 	for _, e := range s.lineage {
 		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, e.Epoch), e.Start), e.ID)
 	}
-	return b
+	if format == 1 {
+		return b
+	}
+	b = binary.AppendUvarint(binary.AppendUvarint(b, s.delivery), uint64(len(s.unlisted)))
+	for _, epoch := range slices.Sorted(maps.Keys(s.unlisted)) {
+		by := s.unlisted[epoch]
+		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, epoch), by.shared), by.key)
+	}
+	if s.last {
+		return append(b, 1)
+	}
+	return append(b, 0)
 }
 
 func seal(b []byte) []byte { return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)) }
@@ -47,15 +68,23 @@ func seal(b []byte) []byte { return binary.BigEndian.AppendUint32(b, crc32.Check
 // parseSnapshot checks data and reads its head. The reader is at the first subscription.
 func parseSnapshot(data []byte) (*snapshot, *packed.Reader, error) {
 	end := len(data) - crc32.Size
-	if end < len(magic) || !bytes.HasPrefix(data, []byte(magic)) ||
+	if end <= len(magic) || !bytes.HasPrefix(data, []byte(magic)) || data[len(magic)]-1 >= format ||
 		binary.BigEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], castagnoli) {
-		return nil, nil, durable.ErrCorrupt.WithMsg("the snapshot has a wrong magic or checksum")
+		return nil, nil, durable.ErrCorrupt.WithMsg("the snapshot has a wrong magic, format or checksum")
 	}
-	r := packed.NewReader(data[len(magic):end], false)
+	r := packed.NewReader(data[len(magic)+1:end], false)
 	s := &snapshot{version: r.Varint(), taken: r.Varint(), data: data}
 	for range r.Count() {
 		s.lineage = append(s.lineage,
 			lineage.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
+	}
+	if s.format() > 1 {
+		s.delivery, s.unlisted = r.Uvarint(math.MaxUint64), map[int64]issuer{}
+		for range r.Count() {
+			epoch := r.Varint()
+			s.unlisted[epoch] = issuer{shared: r.Varint(), key: r.Uvarint(math.MaxUint64)}
+		}
+		s.last = r.Uvarint(1) == 1
 	}
 	return s, r, r.Err()
 }
@@ -63,36 +92,89 @@ func parseSnapshot(data []byte) (*snapshot, *packed.Reader, error) {
 // saved is a subscription in a snapshot.
 type saved struct {
 	group, topic string
+	callers      []uint64
 	queues       []*queue
 }
 
-func (s saved) append(b []byte, now int64) []byte {
-	b = binary.AppendUvarint(packed.AppendText(packed.AppendText(b, s.group), s.topic), uint64(len(s.queues)))
+func (s saved) append(b []byte, now int64, format byte) []byte {
+	w := inflight.Writer{Now: now}
+	appendQueue := w.AppendFormat1
+	if b = packed.AppendText(packed.AppendText(b, s.group), s.topic); format > 1 {
+		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.callers))), w.Append
+		for _, id := range s.callers {
+			b = binary.AppendUvarint(b, id)
+		}
+	}
+	b = binary.AppendUvarint(b, uint64(len(s.queues)))
 	for _, q := range s.queues {
-		b = q.Append(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.source)), uint64(max(q.id, 0))), now)
+		b = appendQueue(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.source)), uint64(max(q.id, 0))), &q.Queue)
 	}
 	return b
 }
 
-// decode returns all subscriptions of a snapshot, or none. wall is the time since 1970 that now corresponds to.
-func decode(data []byte, now, wall int64) (all []saved, err error) {
+func (s *saved) read(r *inflight.Reader, format byte) {
+	readQueue := r.ReadFormat1
+	if s.topic, s.callers = r.Text(), []uint64{unknownCaller}; format > 1 {
+		readQueue, s.callers = r.Read, make([]uint64, r.Count())
+		for i := range s.callers {
+			s.callers[i] = r.Uvarint(math.MaxUint64)
+		}
+	}
+	for i, n := 0, r.Count(); i < n && r.Err() == nil; i++ {
+		q := &queue{ //nolint:gosec // bounded
+			source: receipt.Source(r.Uvarint(uint64(receipt.Sources - 1))),
+			id:     int32(r.Uvarint(entry.MaxQueues - 1)),
+		}
+		if q.Queue = readQueue(); i > 0 && s.queues[i-1].compare(q.source, q.id) >= 0 {
+			r.Failf("queue %d is out of order", q.id)
+		}
+		s.queues = append(s.queues, q)
+	}
+	r.Finish()
+}
+
+// state is what a snapshot has.
+type state struct {
+	subscriptions []saved
+	members       map[string]map[string]*inflight.Member // by group and id
+	losses        map[groupQueue]loss
+}
+
+// decode returns all of a snapshot, or nothing. Time 1 of the queues is wall, milliseconds since 1970.
+func decode(data []byte, wall int64, crashed bool) (state, error) {
+	st := state{members: map[string]map[string]*inflight.Member{}}
 	head, r, err := parseSnapshot(data)
 	for err == nil && r.Left() > 0 {
-		s := saved{group: r.Text(), topic: r.Text()}
-		for i, n := 0, r.Count(); i < n && r.Err() == nil; i++ {
-			q := &queue{ //nolint:gosec // bounded
-				source: receipt.Source(r.Uvarint(uint64(receipt.Sources - 1))),
-				id:     int32(r.Uvarint(entry.MaxQueues - 1)),
-			}
-			if q.Queue = inflight.Read(r, now, wall-head.taken); i > 0 && s.queues[i-1].compare(q.source, q.id) >= 0 {
-				r.Failf("queue %d is out of order", q.id)
-			}
-			s.queues = append(s.queues, q)
+		s := saved{group: r.Text()}
+		if s.group == "" && head.format() > 1 {
+			st.losses = readLosses(r)
+			err = r.Err()
+			break
 		}
-		all, err = append(all, s), cmp.Or(r.Err(), entry.ValidateGroupName(s.group), entry.ValidateTopicName(s.topic))
+		if st.members[s.group] == nil {
+			st.members[s.group] = map[string]*inflight.Member{}
+		}
+		s.read(&inflight.Reader{
+			Reader: r, Now: 1, Age: wall - head.taken, Crashed: crashed, Members: st.members[s.group],
+		}, head.format())
+		st.subscriptions = append(st.subscriptions, s)
+		err = cmp.Or(r.Err(), entry.ValidateGroupName(s.group), entry.ValidateTopicName(s.topic))
 	}
 	if err != nil {
-		return nil, err
+		return state{}, err
 	}
-	return all, nil
+	return st, nil
+}
+
+// inFormat1 returns the snapshot as a node of release 2 reads it.
+func (s *snapshot) inFormat1() []byte {
+	if s.format() == 1 {
+		return s.data
+	}
+	st, _ := decode(s.data, s.taken, false) // without subscriptions, groups go on from their committed offsets
+	b := s.appendHead(nil, 1)
+	for _, x := range st.subscriptions {
+		b = x.append(b, 1, 1)
+	}
+	return seal(b)
 }

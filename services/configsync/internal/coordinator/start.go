@@ -33,7 +33,7 @@ func (s *session) subscription(
 		}
 		sub := g.topics[topic]
 		if sub == nil && fixed {
-			sub, err = g.subscribe(topic, nil)
+			sub, err = g.subscribe(saved{topic: topic})
 		}
 		if sub != nil {
 			sub.used = g.used
@@ -120,6 +120,9 @@ func (s *session) starts(ctx context.Context, topic string, start configsyncv1.S
 		if starts[id] = b.Max; start == earliest || start != latest && b.Min == 0 && old.Max(topic, id) == 0 {
 			starts[id] = b.Min
 		}
+	}
+	for _, old := range s.o.Deletions.Starts(topic) {
+		starts[old.Queue] = max(starts[old.Queue], old.Offset)
 	}
 	maps.DeleteFunc(starts, func(id int32, _ int64) bool { return id < 0 || id >= entry.MaxQueues })
 	return starts, nil

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"container/list"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -27,10 +28,15 @@ type subscription struct {
 	queues []*queue                // by source and id
 	turn   int                     // index of the queue that the next lease begins with
 	used   int64
+	// aloneFirst alternates, so that messages in doubt and all others do not keep each other out.
+	aloneFirst bool
 
 	filter     string
 	filtered   bool  // filter is set
 	quietUntil int64 // no other filter is logged before
+
+	callers callers
+	warned  int64 // no warning about its queues is logged before
 
 	waiters  list.List          // of *waiter, the oldest first
 	attempts map[uint64]*waiter // those with an attempt id
@@ -54,13 +60,14 @@ type queue struct {
 func (sub *subscription) topic() string { return sub.stored[receipt.Original] }
 
 // subscribe adds a topic to the group, with the queues that a snapshot has of it.
-func (g *group) subscribe(topic string, queues []*queue) (*subscription, error) {
-	s := g.s
+func (g *group) subscribe(x saved) (*subscription, error) {
+	s, topic := g.s, x.topic
 	if err := s.subscribed.take("subscriptions"); err != nil {
 		return nil, err
 	}
-	sub := &subscription{g: g, queues: queues, used: s.now(), attempts: map[uint64]*waiter{}}
+	sub := &subscription{g: g, queues: x.queues, used: s.now(), attempts: map[uint64]*waiter{}}
 	g.topics[topic] = sub
+	sub.awaitCallers(x.callers)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for source := range receipt.Sources {
@@ -94,19 +101,30 @@ func (sub *subscription) search(source receipt.Source, id int32) (int, bool) {
 	return slices.BinarySearchFunc(sub.queues, id, func(q *queue, id int32) int { return q.compare(source, id) })
 }
 
-// setBounds takes news of a stored topic. A queue that is new to the group starts at its committed offset, or at 0.
+// queue returns a queue. One that is new to the group starts at its committed offset, or at 0.
+func (sub *subscription) queue(source receipt.Source, id int32) *queue {
+	i, known := sub.search(source, id)
+	if !known {
+		q := &queue{source: source, id: id}
+		q.Hold(sub.callers.hold)
+		sub.queues = slices.Insert(sub.queues, i, q)
+		clear(sub.tables[:])
+	}
+	return sub.queues[i]
+}
+
+// setBounds takes news of a stored topic.
 func (sub *subscription) setBounds(topic string, bounds map[int32]storage.Bounds) {
 	source := receipt.Source(slices.Index(sub.stored[:], topic)) //nolint:gosec // it is one of them
 	for id, b := range bounds {
 		if id < 0 || id >= entry.MaxQueues {
 			continue // no offset can be committed for it
 		}
-		i, known := sub.search(source, id)
-		if !known {
-			sub.queues = slices.Insert(sub.queues, i, &queue{source: source, id: id})
-			clear(sub.tables[:])
+		q := sub.queue(source, id)
+		if b.Min > q.Floor() {
+			sub.countRemoved(q, b.Min)
 		}
-		sub.queues[i].SetBounds(b.Min, b.Max)
+		q.SetBounds(b.Min, b.Max)
 	}
 }
 
@@ -136,7 +154,7 @@ func (sub *subscription) refresh() {
 		if at.Epoch != q.ResetEpoch() {
 			s.dirty.Store(true)
 		}
-		q.Follow(at.Epoch, at.Offset)
+		q.Follow(s.now(), at.Epoch, at.Offset)
 	}
 	sub.readQueues, sub.refusal = readable[receipt.Original], nil
 	sub.spill = readable[receipt.Retry] > 0 && len(sub.stored[receipt.Retry]) <= rocketmq.MaxTopic
@@ -160,9 +178,36 @@ func readQueues(t *entry.TopicConfig) int32 {
 	return t.ReadQueues
 }
 
+// warn logs why messages stay away from members that are asking for them.
+func (sub *subscription) warn(now int64) {
+	if now < sub.warned || now-sub.used > minute || sub.refusal != nil {
+		return
+	}
+	for _, q := range sub.queues {
+		attrs := func() []any {
+			return []any{
+				slog.String("group", sub.g.name), slog.String("topic", sub.stored[q.source]),
+				slog.Int("queue_id", int(q.id)), slog.Int64("lag", q.Unfinished(0, q.End())),
+			}
+		}
+		switch log := sub.g.s.o.Log; {
+		case !q.readable && q.Floor() < q.End():
+			log.Warn("unread messages lie in a queue that the topic hides; raise its read queues", attrs()...)
+		case q.Open() >= int(sub.g.s.openLimit()) && q.Next() < q.End():
+			log.Warn("a queue has too many unfinished messages, and hands out no new ones", attrs()...)
+		default:
+			continue
+		}
+		sub.warned = now + 10*minute
+		return
+	}
+}
+
 func (sub *subscription) sweep(now int64, out *swept) {
 	sub.refresh()
 	sub.serve(now)
+	sub.warn(now)
+	sub.sweepCallers(now)
 	open, floors := 0, len(out.floors)
 	for _, q := range sub.queues {
 		if open += q.Open(); q.Floor() > q.committed {
@@ -177,6 +222,6 @@ func (sub *subscription) sweep(now int64, out *swept) {
 		return
 	}
 	if out.open += int64(open); out.snapshot != nil {
-		out.snapshot = saved{sub.g.name, sub.topic(), sub.queues}.append(out.snapshot, now)
+		out.snapshot = saved{sub.g.name, sub.topic(), sub.callers.list(), sub.queues}.append(out.snapshot, now, format)
 	}
 }

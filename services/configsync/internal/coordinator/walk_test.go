@@ -125,7 +125,7 @@ func (w *walk) takeOver(starts ...int64) {
 	clear(w.pledges)
 	for f, p := range from.pledges {
 		if !p.acked {
-			w.pledges[f] = pledge{attempt: p.attempt}
+			w.pledges[f] = pledge{delivery: p.delivery, attempt: p.attempt}
 		}
 	}
 }
@@ -187,7 +187,7 @@ func (w *walk) filter(m message) {
 }
 
 func (w *walk) deliver(h holding, batch []message) {
-	if p := w.pledges[h.fact]; !w.running(h) {
+	if p := w.pledges[h.fact]; p.delivery != h.Delivery { // else it is repeated, also by a later coordinator
 		w.check(!p.acked && !p.until.After(time.Now()), "TWICE: %v, %v", h, p)
 		w.check(h.Attempt > p.attempt, "ATTEMPT: %v after %d", h, p.attempt)
 		h.fact.sent++

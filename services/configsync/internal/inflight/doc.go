@@ -9,6 +9,9 @@
 // A queue keeps next, the first offset that was never handed out, and the open offsets below it. The others there are
 // finished. Any older state of both together is safe: it repeats messages and loses none. A mixture of two is not.
 //
+// Only a message's own failures count toward its limit of attempts. A delivery that ends without a report may have
+// failed through another message, so it is excused, and the message is handed out alone the next time: expiry.go.
+//
 // Times are milliseconds of the caller's clock, above 0.
 //
 // What this package does not do: it has no clock, lock, disk or network, and sees no message.

@@ -2,92 +2,37 @@ package inflight
 
 import (
 	"cmp"
-	"math"
 	"slices"
 )
-
-const (
-	// Never is later than any time.
-	Never = math.MaxInt64
-	// Unconfirmed is how long a lease lasts whose message was not reported as sent.
-	Unconfirmed = 10_000
-	// Grace is how long a member may still acknowledge what it held when it left, or when the coordinator changed.
-	Grace = 3_000
-)
-
-// Member is a consumer. Its owner keeps the fields up to date.
-type Member struct {
-	ID   string
-	Seen int64 // its last call
-	Left bool
-}
-
-// Lease is one delivery: the terms on which a request gets messages. It is not changed once it holds one.
-type Lease struct {
-	Delivery    uint64 // no other lease ever has it
-	Attempt     uint64 // the same for a request that is repeated; 0: none
-	Member      *Member
-	Invisible   int64
-	RenewUntil  int64 // up to then Invisible counts from Member.Seen; 0: it does not
-	MaxAttempts int32 // 0: no limit
-	MaxOpen     int32 // with so many open offsets a queue gives no new ones
-	Ordered     bool
-}
-
-// Action says what to do with leased messages. The numbers are those of the proto's LeaseAction.
-type Action uint8
-
-// Actions.
-const (
-	Deliver Action = iota + 1
-	DeadLetter
-	Retry
-)
-
-// Run is consecutive leased offsets.
-type Run struct {
-	Offset   int64
-	Count    int32
-	Attempts int32 // earlier deliveries
-	Action   Action
-	Delivery uint64
-	ScanEnd  int64 // up to where Skip may extend it; 0: not at all
-}
 
 type phase uint8
 
 const (
 	leased    phase = iota // not sent yet
 	repeated               // likewise, but two requests have it, so that neither may give it back
+	sent                   // its attempt is counted
 	moving                 // on its way to another topic
-	sent                   // counted
 	postponed              // counted, and its time is fixed
+	due                    // it may be handed out again
 )
 
 // entry is an open offset.
 type entry struct {
 	offset   int64
 	until    int64
-	lease    *Lease // the current delivery; nil: none
-	attempts int32
+	lease    *Lease // the latest delivery; nil: none whose handle is current
+	attempts int32  // deliveries that were sent
+	excused  int32  // of these, the ones that were no failure of this message
 	phase    phase
+	doubts   uint8
+	counted  bool // the latest delivery is among the attempts
+	unmoved  bool // it could not be copied to another topic
 }
 
 func (e *entry) of(delivery uint64) bool { return e.lease != nil && e.lease.Delivery == delivery }
 
-func (e *entry) renewed() bool { return e.phase == sent && e.lease != nil && e.lease.RenewUntil > 0 }
-
-// deadline is when the entry is due again.
-func (e *entry) deadline() int64 {
-	switch l := e.lease; {
-	case !e.renewed():
-		return e.until
-	case l.Member.Left:
-		return l.Member.Seen + Grace
-	default:
-		return max(e.until, min(l.Member.Seen+l.Invisible, l.RenewUntil))
-	}
-}
+// held reports whether the entry counts among the messages of its lease.
+func (e *entry) held() bool { return e.phase <= sent && e.lease != nil }
 
 // Queue is the state of one group in one queue. The zero value starts at offset 0.
 type Queue struct {
@@ -95,11 +40,53 @@ type Queue struct {
 	next       int64
 	open       []entry // ascending
 	ordered    bool
+	latest     uint64 // the last delivery
 
-	begin, end int64 // of what is readable
-	due        int64 // before this time no open offset can be taken
-	hold       int64 // before this time nothing can
-	newFirst   bool  // new messages get the larger half of the next batch
+	begin, end int64      // of what is readable
+	wake       int64      // before this time no further entry becomes due
+	waiting    [2]backlog // the due entries: those for a batch, and those that go alone
+	hold       int64      // before this time an ordered queue gives nothing
+	voided     int        // messages that a member held at a reset and has not reported about
+	used       bool       // this coordinator has handed out messages
+	newFirst   bool       // new messages get the larger half of the next batch
+}
+
+// backlog finds due entries of one kind without a scan from the start.
+type backlog struct {
+	count int
+	from  int64 // no such entry has a lower offset
+}
+
+func (q *Queue) backlogOf(e *entry) *backlog { return &q.waiting[min(e.doubts, alone)] }
+
+// enter and leave count an entry in and out, with its lease and among the due ones.
+func (q *Queue) enter(e *entry) {
+	switch b := q.backlogOf(e); {
+	case e.phase == due && b.count == 0:
+		*b = backlog{1, e.offset}
+	case e.phase == due:
+		*b = backlog{b.count + 1, min(b.from, e.offset)}
+	case e.held():
+		e.lease.hold()
+	}
+}
+
+func (q *Queue) leave(e *entry) {
+	if e.phase == due {
+		q.backlogOf(e).count--
+	} else if e.held() {
+		e.lease.release()
+	}
+}
+
+func (q *Queue) setPhase(e *entry, to phase) {
+	if e.held() && to <= sent {
+		e.phase = to
+		return
+	}
+	q.leave(e)
+	e.phase = to
+	q.enter(e)
 }
 
 // Floor is the lowest unfinished offset.
@@ -119,22 +106,49 @@ func (q *Queue) End() int64 { return q.end }
 // Open is the number of unfinished offsets below Next.
 func (q *Queue) Open() int { return len(q.open) }
 
+// Ordered reports whether the queue hands out one batch at a time.
+func (q *Queue) Ordered() bool { return q.ordered }
+
+// Unfinished counts the offsets in [from, to) that are open or were never handed out.
+func (q *Queue) Unfinished(from, to int64) int64 {
+	first, _ := q.search(from)
+	last, _ := q.search(to)
+	return int64(max(0, last-first)) + max(0, to-max(from, q.next))
+}
+
 // ResetEpoch is that of the group's offset which this state continues.
 func (q *Queue) ResetEpoch() uint32 { return q.resetEpoch }
 
-// Follow takes the group's committed offset. With another reset epoch the queue starts there anew.
-func (q *Queue) Follow(resetEpoch uint32, offset int64) {
+// afterReset is how long an ordered queue waits for the next report about a batch from before a reset.
+const afterReset = 10_000
+
+// Follow takes the group's committed offset. With another reset epoch the queue starts there anew. A renewing member
+// works its ordered batch off all the same, and the replay must not run beside that.
+func (q *Queue) Follow(now int64, resetEpoch uint32, offset int64) {
 	if resetEpoch != q.resetEpoch {
-		*q = Queue{resetEpoch: resetEpoch, next: q.begin, begin: q.begin, end: q.end}
+		for i := range q.open {
+			if e := &q.open[i]; q.ordered && e.held() && e.lease.renewed() && e.deadline() > now {
+				q.voided, q.hold = q.voided+1, now+afterReset
+			}
+		}
+		q.remove(0, len(q.open))
+		q.resetEpoch, q.next = resetEpoch, q.begin
 	}
 	q.finishBelow(offset)
 }
 
+// Voided takes a report about a delivery from before a reset.
+func (q *Queue) Voided(now int64, delivery uint64) {
+	if q.voided == 0 || delivery != q.latest {
+		return
+	}
+	if q.voided, q.hold = q.voided-1, now+afterReset; q.voided == 0 {
+		q.hold = 0
+	}
+}
+
 // SetBounds takes the first and the next offset that the storage shows.
 func (q *Queue) SetBounds(begin, end int64) {
-	if q.end < q.next {
-		q.due = 0
-	}
 	q.begin, q.end = begin, end
 	q.finishBelow(begin)
 }
@@ -159,6 +173,13 @@ func (q *Queue) search(offset int64) (int, bool) {
 }
 
 func (q *Queue) remove(from, to int) {
+	for i := from; i < to; i++ {
+		q.leave(&q.open[i])
+	}
+	q.closeGap(from, to)
+}
+
+func (q *Queue) closeGap(from, to int) {
 	if from < len(q.open)-to { // acknowledgements come near the front
 		copy(q.open[to-from:], q.open[:from])
 		clear(q.open[:to-from])
@@ -167,32 +188,12 @@ func (q *Queue) remove(from, to int) {
 		q.open = slices.Delete(q.open, from, to)
 	}
 	if len(q.open) == 0 {
-		q.open = nil
-	}
-	if q.ordered {
-		q.due = 0
+		q.open, q.wake = nil, Never
 	}
 }
 
 // Recheck is called when a member has left.
-func (q *Queue) Recheck() { q.due = 0 }
-
-// Due returns a time before which Take gives nothing, unless the queue is changed. After a Take that gave nothing it
-// lies in the future.
-func (q *Queue) Due(maxOpen int32) int64 {
-	switch {
-	case q.fresh(maxOpen) > 0 && (!q.ordered || len(q.open) == 0):
-		return q.hold
-	case len(q.open) == 0:
-		return Never
-	}
-	return max(q.due, q.hold)
-}
-
-// fresh is the number of new offsets that may be handed out.
-func (q *Queue) fresh(maxOpen int32) int {
-	return int(max(0, min(q.end-q.next, int64(maxOpen)-int64(len(q.open)))))
-}
+func (q *Queue) Recheck() { q.wake = 0 }
 
 // Summary describes the open offsets.
 type Summary struct {
@@ -204,7 +205,7 @@ type Summary struct {
 func (q *Queue) Summarize(now int64, held map[string]int32) (s Summary) {
 	for i := range q.open {
 		e := &q.open[i]
-		if s.MaxAttempts = max(s.MaxAttempts, e.attempts); e.deadline() <= now {
+		if s.MaxAttempts = max(s.MaxAttempts, e.attempts); e.phase == due || e.deadline() <= now {
 			s.Due++
 			continue
 		}

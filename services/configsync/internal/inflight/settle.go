@@ -24,45 +24,94 @@ func (q *Queue) current(offset int64, delivery uint64) (*entry, Result) {
 	}
 }
 
-// advance moves an entry to a phase in which it is counted.
-func (q *Queue) advance(e *entry, to phase, until int64) {
-	if e.phase < moving && e.attempts < math.MaxInt32-1 {
-		e.attempts++
+// count counts the attempt of the current delivery, unless that was done. A report may come after its lease has ended.
+func (e *entry) count() bool {
+	if e.counted || e.phase == moving {
+		return false
 	}
-	e.phase, e.until = to, until
-	q.due = min(q.due, e.deadline())
+	e.counted, e.attempts = true, min(e.attempts+1, math.MaxInt32-1)
+	e.lease.sent++
+	return true
 }
 
-// Sent counts the attempt and begins the invisible time.
-func (q *Queue) Sent(now, offset int64, delivery uint64) Result {
+// Prolong keeps a message leased that is still being sent.
+func (q *Queue) Prolong(now, offset int64, delivery uint64) {
+	switch e, _ := q.current(offset, delivery); {
+	case e == nil:
+	case e.phase < sent:
+		e.until = now + Unconfirmed
+	case e.phase == sent && e.lease.arriveBy > 0:
+		e.lease.arriveBy = now + Arrival
+	}
+}
+
+// Sent counts the attempt and begins the invisible time. Unless arrived, the lease ends after Arrival or needs a call
+// of Arrived or a report by its member.
+func (q *Queue) Sent(now, offset int64, delivery uint64, arrived bool) Result {
 	e, result := q.current(offset, delivery)
 	if e == nil {
 		return result
 	}
-	if e.phase >= moving {
-		return Unchanged
+	l := e.lease
+	if !arrived && !l.reported {
+		l.arriveBy = now + Arrival
 	}
-	q.advance(e, sent, now+e.lease.Invisible)
-	return Applied
+	if result = Unchanged; e.count() {
+		result, e.until, l.active = Applied, now+l.Invisible, now
+		q.setPhase(e, sent)
+	}
+	q.wake = min(q.wake, e.deadline())
+	return result
 }
 
-// Return ends the lease of a message that was not sent.
-func (q *Queue) Return(offset int64, delivery uint64) Result {
-	e, _ := q.current(offset, delivery)
-	if e == nil || e.phase != leased && e.phase != moving {
-		return Unchanged
+// Arrived notes that the member has got a delivery.
+func (q *Queue) Arrived(offset int64, delivery uint64) {
+	if e, _ := q.current(offset, delivery); e != nil {
+		e.lease.arriveBy = 0
 	}
-	e.lease, e.until, q.due = nil, 0, 0
-	return Applied
+}
+
+// Return ends the lease of a message that was not sent. With leftOut its member is known to lack it, even if an
+// earlier answer to the same request had it.
+func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) Result {
+	switch e, _ := q.current(offset, delivery); {
+	case e == nil:
+	case e.phase == leased, e.phase == moving, leftOut && e.held():
+		if e.phase == sent {
+			e.attempts--
+			e.lease.sent--
+		}
+		e.unmoved = e.phase == moving
+		q.setPhase(e, due)
+		e.lease = nil
+		return Applied
+	}
+	return Unchanged
 }
 
 // Postpone sets the time at which a message is due again. It may overtake Sent.
-func (q *Queue) Postpone(offset int64, delivery uint64, until int64) Result {
+func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result {
 	e, result := q.current(offset, delivery)
-	if e != nil {
-		q.advance(e, postponed, until)
+	if e == nil {
+		return result
 	}
-	return result
+	l := e.lease
+	first := e.count() || e.phase == sent
+	q.setPhase(e, postponed)
+	e.until, q.wake = until, min(q.wake, until)
+	if l.report(now); !first {
+		return Applied
+	}
+	// A member that fails on one message may put off the rest of its batch with it. So in an ordered queue only the
+	// first counts, and the last attempt is made alone.
+	if q.ordered && e != &q.open[0] {
+		e.excused++
+	}
+	last := !l.renewed() && e.attempts-e.excused == l.MaxAttempts-1
+	if e.doubts = 0; q.ordered || last {
+		e.doubts = alone
+	}
+	return Applied
 }
 
 // MayFinish returns what Acknowledge would. In an ordered queue only the current delivery may finish a message.
@@ -74,11 +123,17 @@ func (q *Queue) MayFinish(offset int64, delivery uint64) Result {
 }
 
 // Acknowledge finishes a message.
-func (q *Queue) Acknowledge(offset int64, delivery uint64) Result {
+func (q *Queue) Acknowledge(now, offset int64, delivery uint64) Result {
 	result := q.MayFinish(offset, delivery)
-	if result == Applied {
-		i, _ := q.search(offset)
-		q.remove(i, i+1)
+	if result != Applied {
+		return result
 	}
-	return result
+	i, _ := q.search(offset)
+	e := q.open[i]
+	if q.remove(i, i+1); e.of(delivery) && e.phase != moving {
+		e.count()
+		e.lease.acknowledged++
+		e.lease.report(now)
+	}
+	return Applied
 }

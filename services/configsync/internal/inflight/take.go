@@ -2,31 +2,58 @@ package inflight
 
 import "slices"
 
+// Action says what to do with leased messages. The numbers are those of the proto's LeaseAction.
+type Action uint8
+
+// Actions.
+const (
+	Deliver Action = iota + 1
+	DeadLetter
+	Retry
+)
+
+// Run is consecutive leased offsets.
+type Run struct {
+	Offset   int64
+	Count    int32
+	Attempts int32 // earlier deliveries
+	Excused  int32 // those of them that do not count toward the limit
+	Action   Action
+	Delivery uint64
+	ScanEnd  int64 // up to where Skip may extend it; 0: not at all
+}
+
+// crowded is the number of open offsets from which failed messages go to the retry topic.
+const crowded = 5000
+
 // appendRun adds an offset to the last run where it fits.
 func appendRun(runs []Run, e *entry, action Action) []Run {
-	r := Run{Offset: e.offset, Count: 1, Attempts: e.attempts, Action: action, Delivery: e.lease.Delivery}
+	r := Run{Offset: e.offset, Attempts: e.attempts, Excused: e.excused, Action: action, Delivery: e.lease.Delivery}
 	if e.phase == sent {
 		r.Attempts--
 	}
 	if n := len(runs) - 1; n >= 0 {
-		if l := &runs[n]; l.Offset+int64(l.Count) == r.Offset && l.Attempts == r.Attempts && l.Action == action &&
-			l.Delivery == r.Delivery {
-			l.Count++
+		after := runs[n]
+		if after.Offset, after.Count = after.Offset+int64(after.Count), 0; after == r {
+			runs[n].Count++
 			return runs
 		}
 	}
+	r.Count = 1
 	return append(runs, r)
 }
 
 // Repeat returns what an earlier request with the same attempt id still holds, with the same delivery and count.
 // In an ordered queue that ends at the first message which it does not hold.
-func (q *Queue) Repeat(now int64, attempt uint64) (runs []Run) {
-	for i := 0; attempt != 0 && i < len(q.open); i++ {
+func (q *Queue) Repeat(now int64, l *Lease) (runs []Run) {
+	for i := 0; l.Attempt != 0 && i < len(q.open); i++ {
 		e := &q.open[i]
-		switch held := e.lease != nil && e.lease.Attempt == attempt && e.deadline() > now; {
+		switch held := e.held() && e.lease.Attempt == l.Attempt && e.deadline() > now; {
 		case held && e.phase == sent:
-			e.until = now + e.lease.Invisible
-		case held && e.phase < moving:
+			if e.until = now + e.lease.Invisible; e.lease.arriveBy > 0 {
+				e.lease.arriveBy = now + Arrival
+			}
+		case held:
 			e.phase, e.until = repeated, now+Unconfirmed
 		case q.ordered:
 			return runs
@@ -38,20 +65,46 @@ func (q *Queue) Repeat(now int64, attempt uint64) (runs []Run) {
 	return runs
 }
 
-// Take leases up to room offsets: those that are due again, and new ones. With spill, failed messages go to the
-// retry topic while more than half of MaxOpen are open.
-func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
-	if ordered := l.Ordered || q.ordered && len(q.open) > 0; ordered != q.ordered {
-		q.ordered, q.due = ordered, 0
+// Due returns a time before which Take and TakeAlone give nothing, unless the queue is changed.
+func (q *Queue) Due(maxOpen int32) int64 {
+	waiting := q.waiting[0].count + q.waiting[alone].count
+	switch {
+	case len(q.open) == 0 && q.fresh(maxOpen) == 0:
+		return Never
+	case !q.ordered && (waiting > 0 || q.fresh(maxOpen) > 0):
+		return 0
+	case !q.ordered:
+		return q.wake
+	case q.next > q.end:
+		return Never
+	case waiting < len(q.open):
+		return max(q.wake, q.hold)
 	}
-	if q.Due(l.MaxOpen) > now {
+	return q.hold
+}
+
+// fresh is the number of new offsets that may be handed out.
+func (q *Queue) fresh(maxOpen int32) int {
+	return int(max(0, min(q.end-q.next, int64(maxOpen)-int64(len(q.open)))))
+}
+
+// ready reports whether the queue may give something to a lease now.
+func (q *Queue) ready(now int64, l *Lease) bool {
+	q.ordered = l.Ordered || q.ordered && len(q.open) > 0
+	q.expire(now)
+	return q.Due(l.MaxOpen) <= now
+}
+
+// Take leases up to room offsets that may share an answer: those that are due again, and new ones. With spill, failed
+// messages of a crowded queue go to the retry topic.
+func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
+	if !q.ready(now, l) {
 		return nil
 	}
-	if q.ordered {
-		runs, room = q.retakeInOrder(now, l, room)
-	} else {
-		runs, room = q.retake(now, l, room, spill)
+	if q.ordered && len(q.open) > 0 {
+		return q.retakeInOrder(now, l, room)
 	}
+	runs, room = q.retake(now, l, room, spill && len(q.open) > min(crowded, int(l.MaxOpen/2)))
 	if n := min(room, q.fresh(l.MaxOpen)); n > 0 {
 		runs = append(runs, Run{ //nolint:gosec // n is at most MaxOpen
 			Offset: q.next, Count: int32(n), Action: Deliver, Delivery: l.Delivery, ScanEnd: q.end,
@@ -64,23 +117,73 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
 	return runs
 }
 
-func (q *Queue) add(now int64, l *Lease, offset int64) {
-	q.open = append(q.open, entry{offset: offset, until: now + Unconfirmed, lease: l})
-	q.next, q.due = offset+1, min(q.due, now+Unconfirmed)
+// TakeAlone leases a message in doubt, if one is due. The lease is empty, and must get nothing else after it.
+func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
+	b := &q.waiting[alone]
+	if !q.ready(now, l) || b.count == 0 {
+		return nil
+	}
+	i, _ := q.search(b.from)
+	for left := b.count; left > 0 && q.open[i].offset < q.end && (i == 0 || !q.ordered); i++ {
+		e := &q.open[i]
+		if e.phase != due || e.doubts == 0 {
+			continue
+		}
+		if left == b.count {
+			b.from = e.offset
+		}
+		if left--; l.exhausts(e) {
+			return q.give(now, l, nil, e, DeadLetter)
+		}
+		if e.doubts < isolated || l.trying(now) == nil {
+			if l.doubts, l.active = e.doubts, now; l.renewed() {
+				l.Member.doubtful = l
+			}
+			return q.give(now, l, nil, e, Deliver)
+		}
+	}
+	return nil
 }
 
-func (l *Lease) exhausts(e *entry) bool { return l.MaxAttempts > 0 && e.attempts >= l.MaxAttempts }
+func (q *Queue) add(now int64, l *Lease, offset int64) {
+	q.open, q.next = append(q.open, entry{offset: offset, until: now + Unconfirmed, lease: l}), offset+1
+	l.hold()
+	q.handOut(now, l)
+}
 
-func (l *Lease) give(now int64, runs []Run, e *entry, action Action) []Run {
-	if e.lease, e.until, e.phase = l, now+Unconfirmed, leased; action != Deliver {
-		e.phase = moving
+func (q *Queue) handOut(now int64, l *Lease) {
+	q.wake, q.latest, q.used, q.voided = min(q.wake, now+Unconfirmed), l.Delivery, true, 0
+}
+
+func (l *Lease) exhausts(e *entry) bool {
+	return l.MaxAttempts > 0 && e.attempts-e.excused >= l.MaxAttempts
+}
+
+// give leases an entry that is due.
+func (q *Queue) give(now int64, l *Lease, runs []Run, e *entry, action Action) []Run {
+	if q.ordered && q.latest != l.Delivery {
+		for i := range q.open {
+			q.open[i].lease = nil // a new delivery ends all older ones
+		}
 	}
+	// RocketMQ's push consumers compare the number of the attempt with the limit themselves, and so does Tandem's.
+	if l.renewed() {
+		e.attempts, e.excused = e.attempts-e.excused, 0
+	}
+	to := leased
+	if action != Deliver {
+		to = moving
+	}
+	e.lease, e.until, e.counted = l, now+Unconfirmed, false
+	q.setPhase(e, to)
+	q.handOut(now, l)
 	return appendRun(runs, e, action)
 }
 
 // retake leases what is due. It leaves half of the room to new messages, which failing ones must not keep out.
 func (q *Queue) retake(now int64, l *Lease, room int, spill bool) (runs []Run, left int) {
-	if q.due > now {
+	b := &q.waiting[0]
+	if b.count == 0 {
 		return nil, room
 	}
 	reserved := room / 2
@@ -88,55 +191,36 @@ func (q *Queue) retake(now int64, l *Lease, room int, spill bool) (runs []Run, l
 		reserved = room - reserved
 	}
 	reserved = min(reserved, q.fresh(l.MaxOpen))
-	crowded, due := spill && len(q.open) > int(l.MaxOpen/2), int64(Never)
-	for i := 0; i < len(q.open) && q.open[i].offset < q.end; i++ {
+	for i, _ := q.search(b.from); b.count > 0 && room > reserved && q.open[i].offset < q.end; i++ {
 		e := &q.open[i]
-		if at := e.deadline(); at > now {
-			due = min(due, at)
+		if b.from = e.offset; e.phase != due || e.doubts > 0 {
 			continue
-		}
-		if room == reserved {
-			return runs, room
 		}
 		action := Deliver
 		if l.exhausts(e) {
 			action = DeadLetter
-		} else if crowded && e.attempts > 0 && e.phase != moving { // after a move that failed it is delivered
+		} else if spill && e.attempts > e.excused && !e.unmoved {
 			action = Retry
 		}
-		runs = l.give(now, runs, e, action)
-		room, due = room-1, min(due, e.until)
+		runs, room = q.give(now, l, runs, e, action), room-1
 	}
-	q.due = due
 	return runs, room
 }
 
-// retakeInOrder leases from the first unfinished offset on, and nothing while any is held. Nothing passes a message
-// that is on its way to the dead letters.
-func (q *Queue) retakeInOrder(now int64, l *Lease, room int) (runs []Run, left int) {
-	if q.due = 0; q.next > q.end {
-		q.due = Never
-	}
-	for i := range q.open {
-		q.due = max(q.due, q.open[i].deadline())
-	}
-	if q.due > now {
-		return nil, 0
-	}
-	for i := range q.open {
-		e := &q.open[i]
-		e.lease = nil // a new delivery ends all older ones
-		switch {
-		case room == 0:
+// retakeInOrder leases from the first unfinished offset on; all are due. Nothing passes a message that goes alone or
+// to the dead letters, and nothing new is handed out before all of these are finished.
+func (q *Queue) retakeInOrder(now int64, l *Lease, room int) (runs []Run) {
+	for i := 0; i < min(room, len(q.open)) && q.open[i].doubts == 0; i++ {
+		switch e := &q.open[i]; {
 		case !l.exhausts(e):
-			runs, room = l.give(now, runs, e, Deliver), room-1
+			runs = q.give(now, l, runs, e, Deliver)
 		case i == 0:
-			runs, room = l.give(now, runs, e, DeadLetter), 0
+			return q.give(now, l, nil, e, DeadLetter)
 		default:
-			room = 0
+			return runs
 		}
 	}
-	return runs, room
+	return runs
 }
 
 // Skip takes the result of a filter over [from, to): matches, ascending and within that range, pass it. The other
@@ -151,6 +235,7 @@ func (q *Queue) Skip(now int64, delivery uint64, from, to int64, matches []int64
 		if e.of(delivery) {
 			l = e.lease
 			if _, match := slices.BinarySearch(matches, e.offset); !match {
+				q.leave(&e)
 				continue
 			}
 			held = append(held, e.offset)
@@ -158,7 +243,7 @@ func (q *Queue) Skip(now int64, delivery uint64, from, to int64, matches []int64
 		q.open[kept] = e
 		kept++
 	}
-	q.remove(kept, last)
+	q.closeGap(kept, last)
 	if l == nil {
 		return nil
 	}

@@ -70,7 +70,7 @@ type entries[C interface{ Clone() C }, M message] struct {
 	role     Role
 	snapshot func(entry.Kind) *table.Table
 	save     func(context.Context, C, registry.Condition) (table.Entry, error)
-	remove   func(context.Context, string, registry.Condition) error
+	remove   Remove
 }
 
 func (s *entries[C, M]) version() *configsyncv1.DataVersion {

@@ -16,7 +16,6 @@ import (
 type Groups interface {
 	Snapshot(k entry.Kind) *table.Table
 	PutGroup(ctx context.Context, g *entry.GroupConfig, c registry.Condition) (table.Entry, error)
-	DeleteGroup(ctx context.Context, name string, c registry.Condition) error
 }
 
 // Group implements SubscriptionGroupService.
@@ -27,10 +26,10 @@ type Group struct {
 }
 
 // NewGroup makes the service.
-func NewGroup(t Groups, r Role) *Group {
+func NewGroup(t Groups, remove Remove, r Role) *Group {
 	return &Group{entries: entries[*groupConfig, *wireGroup]{
 		what: "group", kind: entry.Groups, fields: groupFields, fresh: entry.NewGroup,
-		role: r, snapshot: t.Snapshot, save: t.PutGroup, remove: t.DeleteGroup,
+		role: r, snapshot: t.Snapshot, save: t.PutGroup, remove: remove,
 	}}
 }
 

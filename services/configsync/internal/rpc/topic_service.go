@@ -16,8 +16,10 @@ import (
 type Topics interface {
 	Snapshot(k entry.Kind) *table.Table
 	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
-	DeleteTopic(ctx context.Context, name string, c registry.Condition) error
 }
+
+// Remove deletes a topic or a group.
+type Remove func(ctx context.Context, name string, c registry.Condition) error
 
 // Topic implements TopicService.
 type Topic struct {
@@ -27,10 +29,10 @@ type Topic struct {
 }
 
 // NewTopic makes the service.
-func NewTopic(t Topics, r Role) *Topic {
+func NewTopic(t Topics, remove Remove, r Role) *Topic {
 	return &Topic{entries: entries[*topicConfig, *wireTopic]{
 		what: "topic", kind: entry.Topics, fields: topicFields, fresh: entry.NewTopic,
-		role: r, snapshot: t.Snapshot, save: t.PutTopic, remove: t.DeleteTopic,
+		role: r, snapshot: t.Snapshot, save: t.PutTopic, remove: remove,
 	}}
 }
 

@@ -2,7 +2,9 @@ package storage
 
 import (
 	"context"
+	"math"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -31,6 +33,7 @@ type Queues struct {
 	mu         sync.Mutex
 	generation int64 // grows with Forget: answers from before are not kept
 	ends       Ends
+	looked     map[string]time.Time // when the ends of each topic came
 	running    map[string]*lookup
 }
 
@@ -45,7 +48,7 @@ type lookup struct {
 func NewQueues(conn grpc.ClientConnInterface) *Queues {
 	return &Queues{
 		client: storagev1.NewMessageServiceClient(conn), admin: storagev1.NewStorageAdminServiceClient(conn),
-		ends: Ends{}, running: map[string]*lookup{},
+		ends: Ends{}, looked: map[string]time.Time{}, running: map[string]*lookup{},
 	}
 }
 
@@ -55,6 +58,7 @@ func (q *Queues) Forget() {
 	defer q.mu.Unlock()
 	q.generation++
 	clear(q.ends)
+	clear(q.looked)
 	clear(q.running)
 }
 
@@ -86,6 +90,33 @@ func (q *Queues) Allow(ctx context.Context, topic string, queue int32, offset in
 	}
 }
 
+// recent is the age up to which Bounds does not ask the storage.
+const recent = 100 * time.Millisecond
+
+// Bounds returns the bounds of a queue as they were a moment ago, or the last known ones if the storage does not answer.
+func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
+	q.mu.Lock()
+	b, fresh := q.ends[topic][queue], time.Since(q.looked[topic]) < recent
+	q.mu.Unlock()
+	if fresh {
+		return b
+	}
+	l, mine, generation := q.join(topic, queue, math.MaxInt64)
+	if mine {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		q.look(ctx, topic, l, generation)
+	}
+	select {
+	case <-l.done:
+		if l.err == nil {
+			b = l.ends[queue]
+		}
+	case <-ctx.Done():
+	}
+	return b
+}
+
 // join returns the call for topic to wait for, and whether the caller shall make it; nil where offset is known to be allowed.
 func (q *Queues) join(topic string, queue int32, offset int64) (l *lookup, mine bool, generation int64) {
 	q.mu.Lock()
@@ -111,7 +142,7 @@ func (q *Queues) look(ctx context.Context, topic string, l *lookup, generation i
 	}
 	delete(q.running, topic)
 	if err == nil {
-		q.ends[topic] = l.ends
+		q.ends[topic], q.looked[topic] = l.ends, time.Now()
 	}
 }
 

@@ -33,12 +33,13 @@ func (e Ends) add(queues []*storagev1.Queue) {
 
 // Log is the state of a master's log.
 type Log struct {
-	Readable         int64 // bytes
+	First, Readable  int64 // bytes
 	Required, InSync int32 // slaves
 }
 
 // Log asks for the state of the log.
 func (q *Queues) Log(ctx context.Context) (Log, error) {
 	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
-	return Log{st.GetWatermarks().GetReadableOffset(), st.GetRequiredAcks(), st.GetInSyncSlaves()}, err
+	marks := st.GetWatermarks()
+	return Log{marks.GetFirstOffset(), marks.GetReadableOffset(), st.GetRequiredAcks(), st.GetInSyncSlaves()}, err
 }

@@ -10,6 +10,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/paging"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -36,17 +37,14 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
 			break
 		}
-		if req.GetGroup() != "" && group != req.GetGroup() {
+		if req.GetGroup() != "" && group != req.GetGroup() || deletion.IsMark(topic, group) {
 			continue
 		}
 		bounds, err := ends.of(ctx, topic)
 		if err != nil {
 			return nil, err
 		}
-		if req.GetIncludeUncommitted() {
-			bounds = s.served(topic, bounds)
-		}
-		for _, l := range lags(queues, bounds, req.GetIncludeUncommitted()) {
+		for _, l := range s.lags(group, topic, queues, bounds, req.GetIncludeUncommitted()) {
 			if at == key && l.GetQueueId() <= queue {
 				continue
 			}
@@ -56,7 +54,6 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 				return resp, nil
 			}
 			bytes += len(at) + lagSize
-			l.Topic, l.Group = topic, group
 			resp.Lags = append(resp.Lags, l)
 		}
 	}
@@ -64,7 +61,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 }
 
 // lagSize is what a Lag takes beside its names, at most.
-const lagSize = 64
+const lagSize = 80
 
 func parseLagToken(token string) (key string, queue int32, err error) {
 	raw, err := paging.Parse(token)
@@ -79,52 +76,43 @@ func parseLagToken(token string) (key string, queue int32, err error) {
 	return key, int32(n), nil
 }
 
-// lags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows them. A queue that the
-// storage does not have yet is an empty one. With uncommitted, queues without an offset are there too: a consumer begins them at their first
-// message.
-func lags(offsets *entry.Offsets, bounds map[int32]storage.Bounds, uncommitted bool) []*configsyncv1.Lag {
-	var all []*configsyncv1.Lag
-	for q := range offsets.All() {
-		if q.Offset == entry.NoOffset {
-			continue
-		}
-		l := &configsyncv1.Lag{QueueId: q.Queue, Offset: q.Offset, MinOffset: -1, MaxOffset: -1, Lag: -1}
-		if bounds != nil {
-			b := bounds[q.Queue]
-			l.MinOffset, l.MaxOffset, l.Lag = b.Min, b.Max, left(q.Offset, b)
-		}
-		all = append(all, l)
+// lags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows
+// them. A queue that the storage does not have yet is an empty one. With toRead the list is what consumers have before
+// them: it also has the queues without an offset, and lacks deleted groups and hidden queues that are of no concern.
+func (s *Service) lags(
+	group, topic string, offsets *entry.Offsets, bounds map[int32]storage.Bounds, toRead bool,
+) (all []*configsyncv1.Lag) {
+	deleted, config := s.deletions.Deleted(group), s.delays.Snapshot(entry.Topics).Topic(topic)
+	if toRead && (deleted || !committed(offsets)) {
+		return nil
 	}
-	if !uncommitted || len(all) == 0 {
-		return all
+	add := func(at entry.QueueOffset) {
+		b := bounds[at.Queue]
+		l := &configsyncv1.Lag{
+			Group: group, Topic: topic, QueueId: at.Queue, Offset: at.Offset, MinOffset: b.Min, MaxOffset: b.Max,
+			Hidden: config != nil && (at.Queue >= config.ReadQueues || config.Perm&entry.PermRead == 0),
+		}
+		if bounds == nil {
+			l.MinOffset, l.MaxOffset, l.Lag = -1, -1, -1
+		} else if !deleted {
+			l.Lag, l.Removed = s.Coordinator.Account(group, topic, at, b)
+		}
+		if !toRead || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {
+			all = append(all, l)
+		}
 	}
-	for id, b := range bounds {
-		if q, ok := offsets.Get(id); !ok || q.Offset == entry.NoOffset {
-			all = append(all, &configsyncv1.Lag{QueueId: id, Offset: -1, MinOffset: b.Min, MaxOffset: b.Max, Lag: left(entry.NoOffset, b)})
+	for at := range offsets.All() {
+		if _, stored := bounds[at.Queue]; at.Offset != entry.NoOffset || toRead && stored {
+			add(at)
+		}
+	}
+	for id := range bounds {
+		if _, known := offsets.Get(id); toRead && !known {
+			add(entry.QueueOffset{Queue: id, Offset: entry.NoOffset})
 		}
 	}
 	slices.SortFunc(all, func(a, b *configsyncv1.Lag) int { return cmp.Compare(a.GetQueueId(), b.GetQueueId()) })
 	return all
-}
-
-// left returns how many messages of a queue follow an offset; all of them where there is none.
-func left(offset int64, b storage.Bounds) int64 { return max(b.Max-max(offset, b.Min), 0) }
-
-// served returns the bounds of the queues that consumers are served: a topic may have fewer than hold messages.
-func (s *Service) served(topic string, bounds map[int32]storage.Bounds) map[int32]storage.Bounds {
-	t := s.delays.Snapshot(entry.Topics).Topic(topic)
-	if t == nil {
-		return bounds
-	}
-	hidden := func(id int32, _ storage.Bounds) bool { return id >= t.ReadQueues }
-	for id, b := range bounds {
-		if hidden(id, b) {
-			bounds = maps.Clone(bounds)
-			maps.DeleteFunc(bounds, hidden)
-			break
-		}
-	}
-	return bounds
 }
 
 // manyTopics is from where on all queues are asked for at once.

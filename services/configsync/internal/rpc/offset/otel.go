@@ -10,6 +10,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -19,71 +21,106 @@ const (
 	maxMeasured = 1000
 	// measureTimeout bounds what a scrape waits for the storage.
 	measureTimeout = 2 * time.Second
+	lookEvery      = 2 * time.Second
 )
 
-// Measure makes the gauge tandem.consumer.lag.messages: what ListLag says, by consumer group and topic. Only the node that leads has
-// it, so that a sum over all nodes counts each message once.
+// Measure makes the gauges of what ListLag says, by consumer group and topic. Only the node that leads has them, so that
+// a sum over all nodes counts each message once.
 func (s *Service) Measure(m metric.Meter) error {
 	if s.queues == nil {
 		return nil // the ends of the queues are unknown
 	}
-	_, err := m.Int64ObservableGauge("tandem.consumer.lag.messages", metric.WithUnit("{message}"),
-		metric.WithDescription("Messages that a consumer group has left in a topic; the 1,000 groups and topics with the most."),
-		metric.WithInt64Callback(func(ctx context.Context, o metric.Int64Observer) error {
-			ctx, cancel := context.WithTimeout(ctx, measureTimeout)
-			defer cancel()
-			all, err := s.topicLags(ctx)
-			if err != nil {
-				return fmt.Errorf("measure consumer lag: %w", err)
-			}
-			for _, l := range all {
-				o.Observe(l.messages, metric.WithAttributes(attribute.String("consumer_group", l.group), attribute.String("topic", l.topic)))
-			}
-			return nil
-		}))
-	if err != nil {
-		return fmt.Errorf("make instruments: %w", err)
+	var gauges [figures]metric.Int64ObservableGauge
+	var all []metric.Observable
+	for i, x := range [figures]struct{ name, about string }{
+		{"tandem.consumer.lag.messages", "Messages that a consumer group has left in a topic"},
+		{"tandem.consumer.hidden.messages", "Those of the lag that lie in queues which consumers may not read"},
+		{"tandem.consumer.removed.messages", "Messages that retention took from a group since its last reset"},
+	} {
+		g, err := m.Int64ObservableGauge(x.name, metric.WithUnit("{message}"),
+			metric.WithDescription(x.about+"; the 1,000 groups and topics with the most."))
+		if err != nil {
+			return fmt.Errorf("make instruments: %w", err)
+		}
+		gauges[i], all = g, append(all, g)
 	}
-	return nil
+	_, err := m.RegisterCallback(func(ctx context.Context, o metric.Observer) error {
+		lags, err := s.topicLags(ctx)
+		if err != nil {
+			return fmt.Errorf("measure consumer lag: %w", err)
+		}
+		for i, g := range gauges {
+			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.messages[i], a.messages[i]) })
+			for _, l := range lags[:min(len(lags), maxMeasured)] {
+				if i == left || l.messages[i] > 0 {
+					o.ObserveInt64(g, l.messages[i], metric.WithAttributes(
+						attribute.String("consumer_group", l.group), attribute.String("topic", l.topic)))
+				}
+			}
+		}
+		return nil
+	}, all...)
+	return err
 }
 
-// topicLag is what a consumer group has left in a topic.
+// The figures of a group in a topic.
+const (
+	left = iota
+	hidden
+	removed
+	figures
+)
+
+// topicLag is where a consumer group stands in a topic.
 type topicLag struct {
 	group, topic string
-	messages     int64
+	messages     [figures]int64
 }
 
-// topicLags returns the largest lags; none on a node that does not lead.
+// topicLags returns those of all groups; none on a node that does not lead.
 func (s *Service) topicLags(ctx context.Context) ([]topicLag, error) {
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, nil // another node measures
 	}
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
 	var all []topicLag
 	ends := topicEnds{queues: s.queues, known: storage.Ends{}}
 	for at, offsets := range s.tables.AllOffsets("") {
-		if !committed(offsets) {
+		topic, group, _ := entry.SplitOffsetKey(at)
+		if !committed(offsets) || deletion.IsMark(topic, group) || s.deletions.Deleted(group) {
 			continue
 		}
-		topic, group, _ := entry.SplitOffsetKey(at)
 		bounds, err := ends.of(ctx, topic)
 		if err != nil {
 			return nil, err
 		}
-		l := topicLag{group: group, topic: topic}
-		for id, b := range s.served(topic, bounds) {
-			offset := int64(entry.NoOffset)
-			if q, ok := offsets.Get(id); ok {
-				offset = q.Offset
+		sum := topicLag{group: group, topic: topic}
+		for _, l := range s.lags(group, topic, offsets, bounds, true) {
+			sum.messages[left] += l.GetLag()
+			if sum.messages[removed] += l.GetRemoved(); l.GetHidden() {
+				sum.messages[hidden] += l.GetLag()
 			}
-			l.messages += left(offset, b)
 		}
-		all = append(all, l)
-	}
-	if len(all) > maxMeasured {
-		slices.SortFunc(all, func(a, b topicLag) int { return cmp.Compare(b.messages, a.messages) })
-		all = all[:maxMeasured]
+		all = append(all, sum)
 	}
 	return all, nil
+}
+
+// Run looks at all groups after retention has removed messages, so that their losses are logged without a call or a
+// scrape. It returns nil when ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	for seen := int64(0); sleep.For(ctx, lookEvery); {
+		if _, _, err := s.role.LeadingEpoch(); err != nil || s.queues == nil {
+			continue
+		}
+		if log, err := s.queues.Log(ctx); err == nil && log.First != seen {
+			if _, err := s.topicLags(ctx); err == nil { // else the next look tries again
+				seen = log.First
+			}
+		}
+	}
+	return nil
 }
 
 // committed reports whether a group has an offset in any queue.

@@ -54,8 +54,11 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	case req.GetDryRun():
 		return resp, nil
 	}
+	if err := s.deletions.Use(ctx, req.GetGroup()); err != nil {
+		return nil, err
+	}
 	epoch, err := s.reset(ctx, rs)
-	if err == nil && s.Coordinator != nil {
+	if err == nil && s.queues != nil {
 		resp.UnconfirmedPeers = s.Coordinator.WasReset(ctx, rs[0], epoch) // all were saved in one change
 	}
 	return resp, err

@@ -49,6 +49,8 @@ type Delays interface {
 type Queues interface {
 	// Allow refuses an offset after the queue's end.
 	Allow(ctx context.Context, topic string, queue int32, offset int64) error
+	Bounds(ctx context.Context, topic string, queue int32) storage.Bounds
+	Log(ctx context.Context) (storage.Log, error)
 	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 }
@@ -59,24 +61,34 @@ type Coordinator interface {
 	Committed(group string)
 	// WasReset returns the peers that have not saved a reset in time.
 	WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
+	// Account returns the messages that a group has left in a queue, and those that retention has taken from it.
+	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
+}
+
+// Deletions say what calls have deleted, see package deletion.
+type Deletions interface {
+	Starts(topic string) []entry.QueueOffset
+	Deleted(group string) bool
+	Use(ctx context.Context, group string) error
 }
 
 // Service implements OffsetService.
 type Service struct {
 	configsyncv1.UnimplementedOffsetServiceServer
 
-	// Coordinator may be set before the service is used.
+	// Coordinator is set before a service with queues is used.
 	Coordinator Coordinator
 
-	tables Consumers
-	delays Delays
-	role   Role
-	queues Queues // nil: none
+	tables    Consumers
+	delays    Delays
+	deletions Deletions
+	role      Role
+	queues    Queues // nil: none
 }
 
 // New makes the service; queues may be nil: then no offset is beyond an end, and Reset takes only offsets.
-func New(t Consumers, d Delays, r Role, q Queues) *Service {
-	return &Service{tables: t, delays: d, role: r, queues: q}
+func New(t Consumers, d Delays, deletions Deletions, r Role, q Queues) *Service {
+	return &Service{tables: t, delays: d, deletions: deletions, role: r, queues: q}
 }
 
 // maxBatch bounds the offsets of a request.
@@ -152,13 +164,19 @@ func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (ta
 	if err := c.Validate(); err != nil {
 		return c, err
 	}
-	if s.Coordinator != nil {
+	if s.queues != nil {
 		s.Coordinator.Committed(c.Group)
+		if err := s.queues.Allow(ctx, c.Topic, c.Queue, c.Offset); err != nil {
+			return c, err
+		}
+		// This commit may pass over messages that retention has removed, and then nothing else would show them.
+		if at, ok := s.tables.Offset(c.Topic, c.Group, c.Queue); ok && at.Offset < c.Offset {
+			if b := s.queues.Bounds(ctx, c.Topic, c.Queue); at.Offset < b.Min {
+				s.Coordinator.Account(c.Group, c.Topic, at, b)
+			}
+		}
 	}
-	if s.queues == nil {
-		return c, nil
-	}
-	return c, s.queues.Allow(ctx, c.Topic, c.Queue, c.Offset)
+	return c, s.deletions.Use(ctx, c.Group)
 }
 
 // commit takes checked commits and returns the offsets that hold then.
@@ -215,9 +233,15 @@ func (s *Service) Query(_ context.Context, req *configsyncv1.QueryRequest) (*con
 		return nil, err
 	}
 	resp := &configsyncv1.QueryResponse{}
-	for _, q := range s.tables.Offsets(req.GetTopic(), req.GetGroup()) {
+	offsets := s.tables.Offsets(req.GetTopic(), req.GetGroup())
+	for _, q := range offsets {
 		if q.Offset != entry.NoOffset && (req.QueueId == nil || q.Queue == req.GetQueueId()) {
 			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.Epoch})
+		}
+	}
+	if !committed(entry.NewOffsets(offsets...)) {
+		for _, q := range s.deletions.Starts(req.GetTopic()) {
+			resp.Starts = append(resp.Starts, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset})
 		}
 	}
 	return resp, nil

@@ -43,16 +43,20 @@ func (open) Leave()                                        {}
 func (open) LeadingEpoch() (int64, <-chan struct{}, error) { return 1, nil, nil }
 func (open) Serves() error                                 { return nil }
 
+type noDeletions struct{ Deletions }
+
+func (noDeletions) Use(context.Context, string) error { return nil }
+
 // TestAResetBetweenLookAndCommit: the consumer learns of it, and no other offset of a batch is taken; a stream goes on without it.
 func TestAResetBetweenLookAndCommit(t *testing.T) {
 	offsets := []*configsyncv1.ConsumerOffset{
 		{Topic: "T", Group: "G", QueueId: 1, Offset: 150, ResetEpoch: new(uint32)}, {Topic: "T", Group: "G", QueueId: 0, Offset: 150, ResetEpoch: new(uint32)},
 	}
-	_, err := New(&resetBetween{}, nil, open{}, nil).CommitBatch(t.Context(), &configsyncv1.CommitBatchRequest{Offsets: offsets})
+	_, err := New(&resetBetween{}, nil, noDeletions{}, open{}, nil).CommitBatch(t.Context(), &configsyncv1.CommitBatchRequest{Offsets: offsets})
 	if e := errdefs.As(err); e == nil || e.Reason != "OFFSET_WAS_RESET" || e.Field != "offsets[1].reset_epoch" {
 		t.Errorf("%v", err)
 	}
-	failures, err := New(&resetBetween{}, nil, open{}, nil).commitSome(t.Context(), &configsyncv1.CommitStreamRequest{Sequence: 1, Offsets: offsets})
+	failures, err := New(&resetBetween{}, nil, noDeletions{}, open{}, nil).commitSome(t.Context(), &configsyncv1.CommitStreamRequest{Sequence: 1, Offsets: offsets})
 	if err != nil || len(failures) != 1 || failures[0].GetReason() != "OFFSET_WAS_RESET" || failures[0].GetOffset().GetQueueId() != 0 || failures[0].GetOffset().GetOffset() != 150 {
 		t.Errorf("%v, %v", failures, err)
 	}

@@ -1,0 +1,146 @@
+package coordinator
+
+import (
+	"cmp"
+	"encoding/binary"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// groupQueue names a group's place in a queue of a stored topic.
+type groupQueue struct {
+	group, topic string
+	id           int32
+}
+
+// loss is what retention has taken from a group in a queue since the last reset.
+type loss struct {
+	resetEpoch uint32
+	upTo       int64 // the offsets below it have been looked at
+	count      int64
+}
+
+// losses are those of all groups, also of the ones that commit offsets by themselves. Its lock is taken last.
+type losses struct {
+	mu       sync.Mutex
+	all      map[groupQueue]loss
+	unlogged map[[2]string]int64 // by group and topic
+}
+
+// count adds the unfinished messages below begin that were not counted yet. It returns the total, and whether that
+// has changed.
+func (l *losses) count(
+	at groupQueue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
+) (total int64, changed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	x, known := l.all[at]
+	if changed = known && x.resetEpoch < resetEpoch; changed {
+		x = loss{}
+		delete(l.all, at)
+	}
+	n := unfinished(x.upTo, begin)
+	if n == 0 {
+		return x.count, changed
+	}
+	if l.all == nil {
+		l.all = map[groupQueue]loss{}
+	}
+	if l.unlogged == nil {
+		l.unlogged = map[[2]string]int64{}
+	}
+	l.all[at] = loss{resetEpoch, begin, x.count + n}
+	l.unlogged[[2]string{at.group, at.topic}] += n
+	return x.count + n, true
+}
+
+// report logs what was counted since its last call.
+func (l *losses) report(log *slog.Logger) {
+	l.mu.Lock()
+	news := l.unlogged
+	l.unlogged = nil
+	l.mu.Unlock()
+	for at, n := range news {
+		log.Warn("retention has removed messages before a group finished them",
+			slog.String("group", at[0]), slog.String("topic", at[1]), slog.Int64("messages", n))
+	}
+}
+
+// append ends a snapshot with the losses.
+func (l *losses) append(b []byte) []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	b = binary.AppendUvarint(packed.AppendText(b, ""), uint64(len(l.all)))
+	for _, at := range slices.SortedFunc(maps.Keys(l.all), func(a, b groupQueue) int {
+		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
+	}) {
+		x := l.all[at]
+		b = packed.AppendText(packed.AppendText(b, at.group), at.topic)
+		for _, n := range [...]int64{int64(at.id), int64(x.resetEpoch), x.upTo, x.count} {
+			b = binary.AppendUvarint(b, uint64(max(n, 0)))
+		}
+	}
+	return b
+}
+
+func readLosses(r *packed.Reader) map[groupQueue]loss {
+	all := map[groupQueue]loss{}
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		at := groupQueue{r.Text(), r.Text(), int32(r.Uvarint(math.MaxInt32))}
+		all[at] = loss{uint32(r.Uvarint(math.MaxUint32)), int64(r.Uvarint(1 << 61)), int64(r.Uvarint(1 << 61))}
+	}
+	return all
+}
+
+func (s *session) countRemoved(
+	at groupQueue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
+) int64 {
+	total, changed := s.losses.count(at, resetEpoch, begin, unfinished)
+	if changed {
+		s.dirty.Store(true)
+	}
+	return total
+}
+
+// countRemoved counts what a queue that begins at an offset now has lost, and returns all that it has lost.
+func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
+	if sub.refresh(); q.committed == entry.NoOffset && q.source != receipt.Original && q.Next() == 0 {
+		begin = 0 // a retry topic from before the group's time
+	}
+	return sub.g.s.countRemoved(groupQueue{sub.g.name, sub.stored[q.source], q.id}, q.ResetEpoch(), begin, q.Unfinished)
+}
+
+// Account returns how many messages a group has left in a queue with these bounds, and how many retention has removed
+// before the group finished them. It counts such messages when it first sees them. A node that does not lead goes by
+// the committed offset alone.
+func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64) {
+	unfinished := func(from, to int64) int64 { return max(0, to-max(from, at.Offset)) }
+	lag, begin := unfinished(b.Min, b.Max), b.Min
+	if at.Offset == entry.NoOffset {
+		begin = 0 // the group would have begun at the first message
+	}
+	s := c.session.Load()
+	if s == nil {
+		return lag, unfinished(0, begin)
+	}
+	if g := s.find(group); g != nil {
+		defer g.mu.Unlock()
+		for _, sub := range g.topics {
+			source := slices.Index(sub.stored[:], topic)
+			if i, known := sub.search(receipt.Source(source), at.Queue); source >= 0 && known { //nolint:gosec // below 3
+				q := sub.queues[i]
+				removed = sub.countRemoved(q, b.Min)
+				return q.Unfinished(max(b.Min, at.Offset), b.Max), removed
+			}
+		}
+	}
+	return lag, s.countRemoved(groupQueue{group, topic, at.Queue}, at.Epoch, begin, unfinished)
+}

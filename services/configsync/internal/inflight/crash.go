@@ -1,0 +1,81 @@
+package inflight
+
+// After a crash the snapshot lacks the last second. In an ordered queue that matters: a member may hold a batch that
+// the snapshot does not know, or have finished one that it shows as held. This file takes such news, until the queue
+// hands out messages again.
+
+// maxGap bounds the offsets that a report about an unknown delivery opens.
+const maxGap = 10_000
+
+// Hold keeps an ordered queue from giving anything before a time.
+func (q *Queue) Hold(until int64) { q.hold = max(q.hold, until) }
+
+// Trust is called when all reports that the crash has lost were made again.
+func (q *Queue) Trust(hold int64) {
+	q.hold = min(q.hold, hold)
+	for i := range q.open {
+		if l := q.open[i].lease; l != nil {
+			l.uncertainSince = 0
+		}
+	}
+}
+
+// reach opens the offsets up to one that a lost delivery had. The ones before it are probably finished, but only
+// their own reports may say so.
+func (q *Queue) reach(offset int64) *entry {
+	if q.used || offset-q.next > maxGap {
+		return nil
+	}
+	for ; q.next <= offset; q.next++ {
+		q.open = append(q.open, entry{offset: q.next, phase: due})
+		q.enter(&q.open[len(q.open)-1])
+	}
+	if i, open := q.search(offset); open {
+		return &q.open[i]
+	}
+	return nil
+}
+
+// Adopt leases an offset on the terms of an ordered delivery that the snapshot may lack. Sent follows. trusted says
+// that Trust was called.
+func (q *Queue) Adopt(now int64, l *Lease, offset int64, trusted bool) {
+	if l.Delivery < q.latest {
+		return
+	}
+	e := q.reach(offset)
+	if e == nil || e.of(l.Delivery) {
+		return
+	}
+	for i := range q.open {
+		switch other := &q.open[i]; {
+		case other.of(l.Delivery):
+			if other.held() {
+				l = other.lease
+			}
+		case other.lease != nil: // the queue was free when this delivery began
+			q.setPhase(other, due)
+			other.lease = nil
+		}
+	}
+	if !trusted {
+		l.uncertainSince = now
+	}
+	q.ordered = true
+	q.give(now, l, nil, e, Deliver)
+	q.used = false
+}
+
+// AcknowledgeLost finishes a message of an ordered queue by a delivery that the snapshot lacks. It reports whether it
+// has: then the member may hold more of that delivery.
+func (q *Queue) AcknowledgeLost(offset int64, delivery uint64) bool {
+	if !q.ordered {
+		return false
+	}
+	e := q.reach(offset)
+	if e == nil || e.held() && e.lease.Delivery >= delivery {
+		return false
+	}
+	i, _ := q.search(offset)
+	q.remove(i, i+1)
+	return true
+}

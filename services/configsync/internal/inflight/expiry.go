@@ -1,0 +1,117 @@
+package inflight
+
+import "math"
+
+// Times, milliseconds.
+const (
+	// Never is later than any time.
+	Never = math.MaxInt64
+	// Unconfirmed is how long a lease lasts whose message was not reported as sent.
+	Unconfirmed = 10_000
+	// Grace is how long a member may still report about what it held when it left, or when the coordinator changed.
+	Grace = 3_000
+	// Arrival is how long a lease lasts that was written to a connection and is not known to have arrived.
+	Arrival = 45_000
+	// A lease whose reports a crash may have lost ends when it has been idle so long. In an ordered queue a second
+	// copy breaks the order, so the wait is longer there.
+	uncertainIdle, uncertainIdleInOrder = 10_000, 45_000
+	// trial is how long a message in doubt may take to crash its member.
+	trial = 30_000
+)
+
+// Degrees of doubt about a message: deliveries that ended without a report.
+const (
+	// alone: the message gets an answer of its own.
+	alone = 1
+	// isolated: also, a renewing member gets nothing else meanwhile. Such a member handles its answers side by side,
+	// so only then is a crash known to be this message's.
+	isolated = 2
+	// atWork is how far beyond its last report a member may be working; later messages only lay in its cache.
+	atWork = 64
+)
+
+// deadline is when an entry that is not due yet will be.
+func (e *entry) deadline() int64 {
+	l, end := e.lease, e.until
+	switch {
+	case e.phase != sent:
+		return end
+	case l.renewed() && l.Member.Left:
+		return l.Member.Seen + Grace
+	case l.renewed():
+		end = max(end, min(l.Member.Seen+l.Invisible, l.idleSince()+l.Timeout))
+	}
+	if l.arriveBy > 0 {
+		end = min(end, l.arriveBy)
+	}
+	switch idle := max(l.idleSince(), l.uncertainSince); {
+	case l.uncertainSince == 0:
+	case l.Ordered:
+		end = min(end, idle+uncertainIdleInOrder)
+	case l.renewed():
+		end = min(end, idle+uncertainIdle)
+	}
+	return end
+}
+
+// expire makes the entries due whose time is over. It runs only when a member asks for messages, so that members keep
+// their leases over a time in which none of them could reach the coordinator.
+func (q *Queue) expire(now int64) {
+	if q.wake > now {
+		return
+	}
+	q.wake = Never
+	for i := range q.open {
+		e := &q.open[i]
+		if e.phase == due {
+			continue
+		}
+		if at := e.deadline(); at > now {
+			q.wake = min(q.wake, at)
+			continue
+		}
+		if e.phase == sent {
+			e.judge(now)
+		}
+		e.unmoved = e.phase == moving
+		q.setPhase(e, due)
+	}
+	q.wake = max(q.wake, now+int64(len(q.open)/scannedPerMilli))
+}
+
+// scannedPerMilli bounds the share of a core that a queue with very many open offsets takes.
+const scannedPerMilli = 2000
+
+// judge decides whether a delivery that ended without a report counts as a failure of the message.
+func (e *entry) judge(now int64) {
+	l := e.lease
+	if l.excused || l.uncertainSince > 0 || l.renewed() && l.Member.Left {
+		e.excused++
+		return
+	}
+	if !l.failedByItself(now) {
+		e.excused++
+	}
+	switch {
+	case l.exhausts(e):
+		e.doubts = 0
+	case e.doubts < alone:
+		e.doubts = alone
+	case !l.renewed() || l.position < l.Member.reached+atWork:
+		e.doubts = isolated
+	}
+}
+
+// failedByItself reports whether a message that is still held at the end of the lease is the cause of that.
+func (l *Lease) failedByItself(now int64) bool {
+	m, last := l.Member, l.sent-l.acknowledged == 1
+	switch {
+	case l.doubts >= isolated:
+		return true
+	case l.arriveBy > 0 && l.arriveBy <= now && m != nil && m.Seen > l.arriveBy-trial:
+		return false // the member has outlived its connection, so the answer was lost
+	case !l.renewed():
+		return last
+	}
+	return m.sole || last && l.begun && m.Seen+l.Invisible > now // or it hangs while the member works on
+}

@@ -1,0 +1,54 @@
+package inflight
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+// graceOnly is the flag of format 1 for an offset that is invisible for Grace after loading. That format has no
+// members, so it cannot tell how long a renewed or ordered lease lasts.
+const graceOnly = 4
+
+// AppendFormat1 appends the state of q for a node of release 2.
+func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
+	b = appendNumbers(b, int64(q.resetEpoch), q.next, bits(q.ordered), int64(len(q.open)))
+	var from int64
+	var last *Lease
+	for i := range q.open {
+		e := &q.open[i]
+		changed := e.lease != nil && e.lease != last
+		flags, left := bits(e.lease != nil, changed), e.deadline()-w.Now
+		if e.phase == due {
+			left = 0
+		} else if left > 0 && e.phase != postponed && (q.ordered || e.phase != sent || e.lease.renewed()) {
+			flags, left = flags|graceOnly, 0
+		}
+		b, from = appendNumbers(b, e.offset-from, int64(e.attempts-e.excused), left, flags), e.offset+1
+		if changed {
+			b, last = binary.AppendUvarint(b, e.lease.Delivery), e.lease
+		}
+	}
+	return b
+}
+
+// ReadFormat1 reads a queue that release 2 wrote.
+func (r *Reader) ReadFormat1() Queue {
+	q := r.head()
+	var lease *Lease
+	for n, from := r.Count(), int64(0); n > 0 && r.Err() == nil; n-- {
+		e := entry{offset: from + r.number(maxSaved), attempts: r.count(), phase: postponed, counted: true}
+		from, e.until = e.offset+1, r.remaining(r.number(maxLeft))
+		flags := r.number(2*graceOnly - 1)
+		if flags&graceOnly != 0 {
+			e.until, e.excused = r.Now+Grace, min(e.attempts, 1)
+		}
+		if flags&newDelivery != 0 {
+			lease = &Lease{Delivery: r.Uvarint(math.MaxUint64)}
+		}
+		if flags&hasLease != 0 {
+			e.lease = lease
+		}
+		r.push(&q, e)
+	}
+	return q
+}

@@ -1,0 +1,123 @@
+package inflight
+
+import "container/list"
+
+// Member is a consumer. Its owner keeps the exported fields up to date.
+type Member struct {
+	ID   string
+	Seen int64 // its last call
+	Left bool
+
+	// A member that renews its leases fetches ahead and works them off in order. The following tell how far it is.
+	leases   list.List     // of *Lease: those that hold messages, the oldest first
+	cached   *list.Element // the first of them that it has not been seen to work on
+	progress int64         // its last report
+	handed   int64         // messages that it ever got
+	reached  int64         // of these, those up to the latest lease that it has reported about
+	held     int
+	sole     bool   // it held one message when it last got or reported one
+	doubtful *Lease // its latest lease of a message in doubt
+}
+
+// Lease is one delivery: the terms on which a request gets messages, and what has become of them. The exported fields
+// are not changed once it holds one.
+type Lease struct {
+	Delivery    uint64 // no other lease ever has it, and later ones have higher numbers
+	Attempt     uint64 // the same for a request that is repeated; 0: none
+	Member      *Member
+	Invisible   int64
+	Timeout     int64 // Invisible counts from Member.Seen until the lease has been idle so long; 0: it does not
+	MaxAttempts int32 // 0: no limit
+	MaxOpen     int32 // with so many open offsets a queue gives no new ones
+	Ordered     bool
+
+	doubts   uint8 // of its message, if that was handed out alone
+	reported bool  // the member has acknowledged or postponed one of its messages
+	begun    bool  // the member has reported about this lease or a later one
+	excused  bool  // the member could not report when its time ended
+
+	held, sent, acknowledged int32 // messages
+	active                   int64 // when it was sent, or last known to be worked on
+	arriveBy                 int64 // it ends then, unless it is known to have arrived; 0: it has
+	uncertainSince           int64 // a crash may have lost reports about it; 0: none was lost
+	position                 int64 // Member.handed at its start
+	place                    *list.Element
+}
+
+func (l *Lease) renewed() bool { return l.Timeout > 0 }
+
+// hold notes that the lease has got a message.
+func (l *Lease) hold() {
+	if l.held++; !l.renewed() {
+		return
+	}
+	m := l.Member
+	if l.held == 1 {
+		if l.position, l.place = m.handed, m.leases.PushBack(l); m.cached == nil && !l.begun {
+			m.cached = l.place
+		}
+	}
+	m.handed, m.held = m.handed+1, m.held+1
+	m.sole = m.held == 1
+}
+
+// release undoes hold.
+func (l *Lease) release() {
+	if l.held--; !l.renewed() {
+		return
+	}
+	m := l.Member
+	if m.held--; l.held == 0 {
+		if m.cached == l.place {
+			m.cached = l.place.Next()
+		}
+		m.leases.Remove(l.place)
+	}
+}
+
+// report notes that the member has acknowledged or postponed a message, which the lease has released. The member has
+// the whole lease then, and has begun all older ones.
+func (l *Lease) report(now int64) {
+	l.reported, l.begun, l.arriveBy, l.active = true, true, 0, now
+	m := l.Member
+	if m == nil {
+		return
+	}
+	if m.Seen = now; !l.renewed() {
+		return
+	}
+	m.progress, m.reached, m.sole = now, max(m.reached, l.position+int64(l.sent)), m.held == 1
+	for ; m.cached != nil; m.cached = m.cached.Next() {
+		older, _ := m.cached.Value.(*Lease)
+		if older.position > l.position {
+			break
+		}
+		older.begun, older.active = true, now
+	}
+}
+
+// idleSince returns the time from which the member has shown no work on the lease. The wait in its cache does not
+// count while it works off older leases.
+func (l *Lease) idleSince() int64 {
+	if l.begun || !l.renewed() {
+		return l.active
+	}
+	return max(l.active, l.Member.progress)
+}
+
+// trying returns the lease of a message in doubt that a renewing member is probably working on, or nil.
+func (l *Lease) trying(now int64) *Lease {
+	if !l.renewed() {
+		return nil
+	}
+	if d := l.Member.doubtful; d != nil && d.held > 0 && now < d.idleSince()+trial {
+		return d
+	}
+	return nil
+}
+
+// Blocked reports whether the lease must stay empty, as its member is trying a message in isolation.
+func (l *Lease) Blocked(now int64) bool {
+	d := l.trying(now)
+	return d != nil && d.doubts >= isolated
+}
