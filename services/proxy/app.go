@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
 	"runtime/debug"
 	"sync/atomic"
+	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
@@ -29,6 +32,9 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err != nil {
 		return nil, err
 	}
+	if err := limitUnsent(ln); err != nil {
+		env.Logger.Warn("slow links to consumers will be noticed later", slog.Any("error", err))
+	}
 	if a, ok := ln.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() && !c.TLS.RequireClientCert {
 		env.Logger.Warn("access keys are not checked: every client that reaches the port may send and receive",
 			slog.String("listen", c.Listen))
@@ -42,8 +48,8 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil, err
 	}
 	env.Defer("brokers", func(error) error { return cluster.Close() })
-	var stopping atomic.Bool
-	server, err := newServer(c, env, func(ctx context.Context) error {
+	var stopping, closing atomic.Bool
+	server, err := newServer(c, env, closing.Load, func(ctx context.Context) error {
 		if stopping.Load() {
 			return grpcx.ErrDraining
 		}
@@ -63,12 +69,33 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 			<-ctx.Done()
 			stopping.Store(true)
 			sleep.For(context.WithoutCancel(ctx), c.DrainDelay)
+			closing.Store(true)
 			return nil
 		}},
 	}, nil
 }
 
-func newServer(c *Config, env *service.Env, ready func(context.Context) error) (*grpcx.Server, error) {
+// limitUnsent keeps the system from taking megabytes for a slow link, which would hide from a receive that its answer
+// is late. Accepted connections inherit the limit.
+func limitUnsent(ln net.Listener) error {
+	tcp, ok := ln.(syscall.Conn)
+	if !ok {
+		return nil
+	}
+	raw, err := tcp.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var refused error
+	err = raw.Control(func(fd uintptr) {
+		refused = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, 64<<10)
+	})
+	return cmp.Or(err, refused)
+}
+
+func newServer(
+	c *Config, env *service.Env, closing func() bool, ready func(context.Context) error,
+) (*grpcx.Server, error) {
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
@@ -81,7 +108,9 @@ func newServer(c *Config, env *service.Env, ready func(context.Context) error) (
 			grpc.ReadBufferSize(16 << 10),
 			grpc.NumStreamWorkers(256),
 			grpc.MaxSendMsgSize(c.maxMessage() + grpcv2.MaxUnpacked),
-			grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second}),
+			// Together these are less than coordinator.ArrivalTime.
+			grpc.KeepaliveParams(keepalive.ServerParameters{Time: 11 * time.Second, Timeout: 20 * time.Second}),
+			grpc.StatsHandler(grpcv2.Connections{Stopping: closing}),
 		},
 	})
 }

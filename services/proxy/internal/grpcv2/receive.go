@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -52,26 +50,11 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 		}
 		return err
 	})
-	err := stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Status{Status: status}})
-	if batch != nil {
-		defer batch.Done(0) // clients drop all of a stream that fails
-		var size int64
-		for _, d := range batch.Messages {
-			size += int64(d.GetSize())
-		}
-		s.held.Add(size)
-		defer s.held.Add(-size)
-		for i := 0; i < len(batch.Messages) && err == nil; i++ {
-			err = s.deliver(stream, req, from, batch.Messages[i])
-		}
-	}
-	if err == nil {
-		now := &v2.ReceiveMessageResponse_DeliveryTimestamp{DeliveryTimestamp: timestamppb.Now()}
-		err = stream.Send(&v2.ReceiveMessageResponse{Content: now})
-	}
-	if err == nil && batch != nil {
-		batch.Done(len(batch.Messages))
-		s.delivered.Add(int64(len(batch.Messages)))
+	var err error
+	if a := (answer{s, req, stream}); batch != nil {
+		err = a.batch(ctx, from, batch)
+	} else {
+		err = a.empty(status)
 	}
 	if err != nil {
 		return cmp.Or(stream.Context().Err(), err) // a client that has gone is no failure to log
@@ -98,21 +81,6 @@ func lingering(stream context.Context) (context.Context, func()) {
 		cancel()
 	})
 	return ctx, func() { stop(); cancel() }
-}
-
-func (s *Server) deliver(
-	stream v2.MessagingService_ReceiveMessageServer, req *v2.ReceiveMessageRequest, b *route.Broker,
-	d coordinator.Delivery,
-) error {
-	m := outgoing(echo(req.GetMessageQueue().GetTopic()), d.StoredMessage)
-	sys, sub := m.GetSystemProperties(), subscription{req.GetGroup().GetName(), m.GetTopic().GetName()}
-	span := s.startStep(stream.Context(), m.GetUserProperties()[propTraceParent], "deliver", sub, sys.GetMessageId())
-	annotate(span, m.GetTopic(), sys.GetMessageGroup())
-	sys.ReceiptHandle = new(receipt{b, d.Handle, traceParentOf(span)}.String())
-	sys.DeliveryAttempt, sys.InvisibleDuration = &d.Attempt, req.GetInvisibleDuration()
-	err := stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Message{Message: m}})
-	endSpan(span, statusOf(err))
-	return err
 }
 
 // receive returns a batch that has messages, or an error. The queue id of the request is ignored, as clients expect.

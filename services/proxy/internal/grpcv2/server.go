@@ -51,6 +51,7 @@ type Server struct {
 	series             sync.Map // outcome -> *series
 	sessions, receives atomic.Int64
 	held               atomic.Int64 // see MaxHeld
+	slowLogged         atomic.Int64 // the period of logEvery that had the last line about a slow link
 
 	sent, delivered, acknowledged atomic.Int64 // messages
 }

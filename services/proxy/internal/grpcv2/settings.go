@@ -36,10 +36,8 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 		s.registerProducer(ctx, p, pub.GetTopics())
 		return nil
 	case sub != nil:
-		if timeout := settings.GetRequestTimeout().AsDuration(); timeout > 0 {
-			p.requestTimeout.Store(int64(timeout))
-			s.consumers.Store(p.id, p)
-		}
+		p.requestTimeout.Store(int64(cmp.Or(max(settings.GetRequestTimeout().AsDuration(), 0), defaultRequestTimeout)))
+		s.consumers.Store(p.id, p)
 		return s.fillConsumer(ctx, settings)
 	}
 	return errdefs.Invalid("settings", "have neither publishing nor subscription").WithRemedy("set one of them")

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -28,6 +30,24 @@ type session struct {
 	checks         chan *v2.RecoverOrphanedTransactionCommand
 	stalled        atomic.Bool // it has not taken the last check
 	topics         []string    // on which it is asked about the transactions of others; sorted, guarded by producers.mu
+
+	patience chan time.Duration // see askToWait
+	polling  time.Duration      // the last of these
+}
+
+// longestPolling bounds what askToWait asks for. With it a message of 4 MiB gets through a link of 256 kbit/s.
+const longestPolling = 160 * time.Second
+
+// askToWait gives a push consumer whose stream is at this proxy a longer polling time, and so a later deadline for its
+// receives.
+func (s *Server) askToWait(clientID string, polling time.Duration) {
+	v, _ := s.consumers.Load(clientID)
+	if p, ok := v.(*session); ok {
+		select {
+		case p.patience <- min(polling, longestPolling):
+		default:
+		}
+	}
 }
 
 // Telemetry answers the settings of a client and sends it checks. When the proxy stops, the stream ends with OK, and
@@ -43,6 +63,7 @@ func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	p := &session{
 		id: clientID(ctx), namespace: strings.ToValidUTF8(header(ctx, "x-mq-namespace"), ""),
 		language: languageOf(ctx, nil), checks: make(chan *v2.RecoverOrphanedTransactionCommand),
+		patience: make(chan time.Duration, 1),
 	}
 	s.sessions.Add(1)
 	defer s.sessions.Add(-1)
@@ -86,6 +107,13 @@ func (s *Server) converse(ctx context.Context, stream v2.MessagingService_Teleme
 			}
 		case <-repeat:
 			pause *= 2
+		case p.polling = <-p.patience:
+			if answer.GetSubscription() == nil {
+				continue
+			}
+		}
+		if sub := answer.GetSubscription(); sub != nil && p.polling > 0 {
+			sub.LongPollingTimeout = durationpb.New(p.polling)
 		}
 		if pause <= lastRepeat && languageOf(ctx, answer) == v2.Language_NODE_JS {
 			repeat = time.After(pause)

@@ -1,0 +1,118 @@
+package grpcv2
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// answer is the stream of responses to one receive: the status, the messages and the time.
+type answer struct {
+	s      *Server
+	req    *v2.ReceiveMessageRequest
+	stream v2.MessagingService_ReceiveMessageServer
+}
+
+func (a answer) empty(status *v2.Status) error {
+	if err := a.begin(status); err != nil {
+		return err
+	}
+	return a.end()
+}
+
+func (a answer) begin(status *v2.Status) error {
+	return a.stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Status{Status: status}})
+}
+
+func (a answer) end() error {
+	now := &v2.ReceiveMessageResponse_DeliveryTimestamp{DeliveryTimestamp: timestamppb.Now()}
+	return a.stream.Send(&v2.ReceiveMessageResponse{Content: now})
+}
+
+// batch sends as much of a batch as the client's link carries in time, and gives the rest back.
+func (a answer) batch(ctx context.Context, from *route.Broker, b *coordinator.Batch) error {
+	defer b.Done(0) // clients drop all of a stream that fails
+	var size int64
+	for _, d := range b.Messages {
+		size += int64(d.GetSize())
+	}
+	a.s.held.Add(size)
+	defer a.s.held.Add(-size)
+	conn := connectionOf(ctx)
+	if b.Repeated && size > 4*smallAnswer {
+		a.tooSlow(ctx, size, len(b.Messages))
+	}
+	stop := b.Prolong()
+	n, err := a.paced(ctx, from, b.Messages)
+	if stop(); err == nil {
+		b.Forwarded(n, conn.broken.Load)
+		a.s.delivered.Add(int64(n))
+	}
+	return err
+}
+
+// paced sends the first messages, and returns how many. It begins none after a third of the time up to the client's
+// deadline: what was sent last is still on its way then.
+func (a answer) paced(ctx context.Context, from *route.Broker, all []coordinator.Delivery) (n int, err error) {
+	deadline, _ := ctx.Deadline()
+	began, share := time.Now(), time.Until(deadline)/3
+	limit, turn := connectionOf(ctx).paceOf(clientID(ctx))
+	if turn != nil {
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+		case <-time.After(share):
+			return 0, a.empty(statusOf(errNoMessage))
+		}
+	}
+	var bytes int64
+	for err = a.begin(statusOK); err == nil && n < len(all); {
+		size := int64(all[n].GetSize())
+		if n > 0 && (turn != nil && bytes+size > limit || bytes > smallAnswer && time.Since(began) > share) {
+			break
+		}
+		if err = a.message(from, all[n]); err == nil {
+			n, bytes = n+1, bytes+size
+		}
+	}
+	if err == nil {
+		err = a.end()
+	}
+	if err != nil && bytes > smallAnswer && time.Since(began) > share {
+		a.tooSlow(ctx, bytes, n)
+	}
+	return n, err
+}
+
+func (a answer) message(from *route.Broker, d coordinator.Delivery) error {
+	m := outgoing(echo(a.req.GetMessageQueue().GetTopic()), d.StoredMessage)
+	sys, sub := m.GetSystemProperties(), subscription{a.req.GetGroup().GetName(), m.GetTopic().GetName()}
+	span := a.s.startStep(a.stream.Context(), m.GetUserProperties()[propTraceParent], "deliver", sub, sys.GetMessageId())
+	annotate(span, m.GetTopic(), sys.GetMessageGroup())
+	sys.ReceiptHandle = new(receipt{from, d.Handle, traceParentOf(span)}.String())
+	sys.DeliveryAttempt, sys.InvisibleDuration = &d.Attempt, a.req.GetInvisibleDuration()
+	err := a.stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Message{Message: m}})
+	endSpan(span, statusOf(err))
+	return err
+}
+
+// tooSlow notes that an answer of this size did not reach the client in time. A single message cannot be made smaller,
+// so the client is asked to wait longer.
+func (a answer) tooSlow(ctx context.Context, bytes int64, messages int) {
+	connectionOf(ctx).slowDown(clientID(ctx), bytes/4)
+	if messages == 1 && a.req.GetAutoRenew() {
+		a.s.askToWait(clientID(ctx), 2*max(a.req.GetLongPollingTimeout().AsDuration(), a.s.o.PushPolling))
+	}
+	period := time.Now().UnixNano() / int64(logEvery)
+	if a.s.slowLogged.Swap(period) != period {
+		a.s.o.Log.Warn("an answer did not reach a consumer before its deadline; it gets smaller batches",
+			slog.String("client", clientID(ctx)), slog.String("group", a.req.GetGroup().GetName()),
+			slog.String("peer", peerAddress(ctx)), slog.Int64("bytes", bytes), slog.Int("messages", messages))
+	}
+}

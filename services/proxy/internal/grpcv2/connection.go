@@ -1,0 +1,98 @@
+package grpcv2
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/stats"
+)
+
+// connection is what the proxy knows of the way to its clients: whether it has broken, and for whom it is too slow.
+type connection struct {
+	broken atomic.Bool // it has ended, and not because the proxy stops
+
+	mu    sync.Mutex
+	paces map[string]*pace // by client id, as a balancer shares its connections
+}
+
+type connectionKey struct{}
+
+func connectionOf(ctx context.Context) *connection {
+	if c, ok := ctx.Value(connectionKey{}).(*connection); ok {
+		return c
+	}
+	return &connection{}
+}
+
+// Connections is the stats handler that a Server needs in its gRPC server.
+type Connections struct {
+	// Stopping reports whether the proxy has begun to end its connections.
+	Stopping func() bool
+}
+
+// TagConn implements stats.Handler.
+func (Connections) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
+	return context.WithValue(ctx, connectionKey{}, &connection{})
+}
+
+// HandleConn implements stats.Handler.
+func (h Connections) HandleConn(ctx context.Context, s stats.ConnStats) {
+	if _, ended := s.(*stats.ConnEnd); ended && !h.Stopping() {
+		connectionOf(ctx).broken.Store(true)
+	}
+}
+
+// TagRPC implements stats.Handler.
+func (Connections) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+
+// HandleRPC implements stats.Handler.
+func (Connections) HandleRPC(context.Context, stats.RPCStats) {}
+
+const (
+	// smallAnswer is a size that any usable link carries within a client's deadline, bytes.
+	smallAnswer = 16 << 10
+	// A pace doubles its bytes each time that this long has passed without trouble, and ends after paceLasts.
+	doubleEvery, paceLasts = 30 * time.Second, 5 * time.Minute
+)
+
+// pace bounds the answers to a client whose link did not carry one in time. Clients drop all of an answer that
+// misses their deadline, so without it they would get the same large batch again and again.
+type pace struct {
+	bytes int64
+	since time.Time
+	turn  chan struct{} // capacity 1: answers that share the link would all be late, so they go one by one
+}
+
+// paceOf returns the bytes that an answer to a client may have, and its turn; nil for a client without trouble.
+func (c *connection) paceOf(client string) (bytes int64, turn chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.paces[client]
+	if p == nil || time.Since(p.since) > paceLasts {
+		return 0, nil
+	}
+	return p.bytes << (time.Since(p.since) / doubleEvery), p.turn
+}
+
+// slowDown bounds the answers to a client from now on.
+func (c *connection) slowDown(client string, bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, p := range c.paces {
+		if time.Since(p.since) > paceLasts {
+			delete(c.paces, id)
+		}
+	}
+	p := c.paces[client]
+	if p == nil {
+		if p = (&pace{turn: make(chan struct{}, 1)}); c.paces == nil {
+			c.paces = map[string]*pace{}
+		}
+		c.paces[client] = p
+	} else {
+		bytes = min(bytes, p.bytes<<(time.Since(p.since)/doubleEvery))
+	}
+	p.bytes, p.since = max(bytes, smallAnswer), time.Now()
+}
