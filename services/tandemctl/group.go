@@ -29,7 +29,7 @@ func (a *app) groupCommand() *cobra.Command {
 		k.list("  tandemctl group list --prefix bill"), k.get(), a.membersCommand(),
 		k.create("  tandemctl group create billing --consume-enable=false"),
 		k.update("  tandemctl group update billing --consume-enable=false"),
-		k.remove("Remove a group; its offsets stay"),
+		k.remove("Remove a group; its offsets stay, and it has no lag until it is used again"),
 	)
 	return cmd
 }

@@ -85,8 +85,10 @@ type groupLag struct {
 	Unknown int    `json:"unknown"` // queues whose end is not known
 	Lag     int64  `json:"lag,string"`
 	Most    int64  `json:"most,string"` // of one queue
-	// Removed counts the messages after the group's offsets that retention has removed.
+	// Removed counts the messages that retention has removed before the group finished them.
 	Removed int64 `json:"removed,string,omitempty"`
+	// Hidden counts those of Lag that lie in queues which consumers may not read.
+	Hidden int64 `json:"hidden,string,omitempty"`
 }
 
 func (a *app) offsetLagCommand() *cobra.Command {
@@ -95,8 +97,9 @@ func (a *app) offsetLagCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lag",
 		Short: "Show how many messages each group has left in each topic",
-		Long: "Show how many messages each group has left in the topics in which it has committed an offset. A queue without an offset counts\n" +
-			"in full, as a consumer begins at its first message.",
+		Long: "Show how many messages each group has left in the topics in which it has an offset: new ones, those that\n" +
+			"members hold, and those that wait for a retry. A queue without an offset counts in full. Notes say what\n" +
+			"lies in queues that the topic hides, and what retention has taken since the group's last reset.",
 		Example: "  tandemctl offset lag --min 1000",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.offsetLag(cmd.Context(), &f, least) },
@@ -120,7 +123,9 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 				return nil
 			}
 			sum.Removed += removedUnread(l)
-			sum.Lag += l.GetLag()
+			if sum.Lag += l.GetLag(); l.GetHidden() {
+				sum.Hidden += l.GetLag()
+			}
 			sum.Most = max(sum.Most, l.GetLag())
 			return nil
 		})

@@ -13,20 +13,26 @@ func (a *app) skipped(topic string, queue int32, from, to int64) {
 		queue, topic, plural(int(to-from), "message"), from, to)
 }
 
-// removedUnread counts the messages between a group's offset, if it has one, and the first of the queue.
+// removedUnread counts the messages that retention has taken from a group. A node of release 2 does not count them;
+// then they are those between the group's offset, if it has one, and the first of the queue.
 func removedUnread(l *config.Lag) int64 {
-	if l.GetOffset() < 0 {
-		return 0
+	if l.GetRemoved() > 0 || l.GetOffset() < 0 {
+		return l.GetRemoved()
 	}
 	return max(l.GetMinOffset()-l.GetOffset(), 0)
 }
 
-// unread reports the groups that retention has overtaken.
+// unread reports the groups that retention has overtaken, and those whose messages lie in hidden queues.
 func (a *app) unread(sums []groupLag) {
 	for _, s := range sums {
 		if s.Removed > 0 && !a.json() {
 			sayf(a.errOut, "! retention has removed %s of %s before group %s read them; LAG does not count them\n",
 				plural(int(s.Removed), "message"), s.Topic, s.Group)
+		}
+		if s.Hidden > 0 && !a.json() {
+			sayf(a.errOut, "! group %s cannot reach %s in queues that %s hides from readers; "+
+				"show them with `tandemctl topic update %[3]s --read-queues N --perm rw`\n",
+				s.Group, plural(int(s.Hidden), "message"), s.Topic)
 		}
 	}
 }

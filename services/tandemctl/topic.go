@@ -25,7 +25,9 @@ func (a *app) topicCommand() *cobra.Command {
 		a: a, what: "topic", of: topicsOf, flags: func() entryFlags[*config.Topic] { return &topicFlags{} },
 		header: []string{"TOPIC", "READ QUEUES", "WRITE QUEUES", "PERM", "FILTER", "ORDER", "ATTRIBUTES"},
 		row:    topicRow, changed: a.adviseTopic, question: func(t *config.Topic) string {
-			return fmt.Sprintf("%s has %d queues for writers, permission %s. Delete it?", t.GetName(), t.GetWriteQueues(), permText(t.GetPerm()))
+			return fmt.Sprintf("Messages stay, but new groups will not get them. "+
+				"%s has %d queues for writers, permission %s. Delete it?",
+				t.GetName(), t.GetWriteQueues(), permText(t.GetPerm()))
 		},
 	}
 	cmd.AddCommand(
@@ -33,7 +35,7 @@ func (a *app) topicCommand() *cobra.Command {
 		k.get(),
 		k.create("  tandemctl topic create orders --queues 8\n  tandemctl topic create archive --perm r"),
 		k.update("  tandemctl topic update orders --queues 16\n  tandemctl topic update orders --perm r --create"),
-		k.remove("Remove a topic; its messages and its groups' offsets stay"),
+		k.remove("Remove a topic; its messages and its groups' offsets stay, and new groups start after them"),
 	)
 	return cmd
 }
