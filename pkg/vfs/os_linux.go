@@ -139,7 +139,7 @@ func lock(name string, flag int, kind int16) (io.Closer, error) {
 		return unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: kind, Whence: io.SeekStart, Start: 0, Len: 1})
 	})
 	if err == nil {
-		return f, nil
+		return heldLock{f}, nil
 	}
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
 		err = ErrLocked.With("file", name).WithRemedy("stop the process that uses the folder, which `fuser %s` names, or choose another folder", name)
@@ -147,6 +147,14 @@ func lock(name string, flag int, kind int16) (io.Closer, error) {
 		err = classify(name, &fs.PathError{Op: "lock", Path: name, Err: err})
 	}
 	return nil, errors.Join(err, f.Close())
+}
+
+// heldLock unlocks before it closes: a child process that is being started shares the file, and would keep the lock.
+type heldLock struct{ f *os.File }
+
+func (l heldLock) Close() error {
+	_ = unix.FcntlFlock(l.f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_UNLCK, Len: 1}) // or the close unlocks
+	return l.f.Close()
 }
 
 func (osFS) FreeSpace(dir string) (int64, error) {
