@@ -18,6 +18,7 @@ x-node: &node
   command: ["-config", "/etc/tandem.yaml"]
   read_only: true
   cap_drop: [ALL]
+  restart: unless-stopped
   stop_grace_period: 30s
   healthcheck:
     test: ["CMD", "/tandem", "-config", "/etc/tandem.yaml", "-health"]

@@ -12,5 +12,7 @@ ha:
   peers: [master:10911, slave1:10911, slave2:10911]
   required: 1
   failover: true
+configsync:
+  address: config-slave2:10921
 telemetry:
   debugListen: 0.0.0.0:10913

@@ -121,6 +121,8 @@ ha:
   failover: false
   # how long a master may be silent before it is replaced, 500ms to 5m; the same on all nodes
   failoverTimeout: 3s
+  # how long the master's config sync node may be away before the master hands over, 1s to 24h
+  configSyncTimeout: 10s
   # 0 to 100: of slaves with nearly equal logs the highest is elected; 0 never is
   priority: 1
   # how long a starting ASYNC_MASTER waits for its peers

@@ -141,7 +141,7 @@ func (a *app) openStorage() error {
 		return err
 	}
 	a.source = storage.NewLink(storage.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
 		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Log: a.env.Logger,
 	}, conn)
 	a.queues = storage.NewQueues(conn)

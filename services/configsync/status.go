@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
@@ -72,6 +74,11 @@ func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	}
 	if disk.SaveError != nil && err == nil {
 		err = disk.SaveError
+	}
+	if up := a.source.Role().Upstream; up != "" && errors.Is(err, syncer.ErrNoMaster) {
+		err = errdefs.As(err).WithRemedy("the storage %s runs, and no config sync node leads beside the master: start "+
+			"that one, or look at its status. With ha.failover the master hands over by itself; else "+
+			"`tandemctl promote` a storage that has its config sync node", up)
 	}
 	if err != nil {
 		out.LastError = err.Error()

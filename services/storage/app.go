@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/delivery"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -68,6 +69,8 @@ type app struct {
 	server   *grpcx.Server
 	built    bool
 
+	configLink *configlink.Link
+
 	unconfirmed  unconfirmed               // of the goroutine of retention
 	queuesBehind bool                      // the queues could not follow a truncation of the log
 	stopped      atomic.Pointer[time.Time] // when the stop began
@@ -91,8 +94,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRole, a.openDelivery, a.openRetention,
-		a.openServer,
+		a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openConfigLink, a.openRole, a.openDelivery,
+		a.openRetention, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -113,6 +116,7 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	if a.cfg.ConfigSync.Address != "" {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "topics", Run: a.topics.Run}) // puts need it to the end
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "configlink", Run: a.configLink.Run})
 	}
 	if a.cfg.SlaveReadEnable {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "slavereads", Run: a.pollSlaves})
@@ -318,7 +322,7 @@ func (a *app) savedTopics() map[string]topics.Saved {
 	}
 	saved := make(map[string]topics.Saved, len(all))
 	for name, t := range all {
-		saved[name] = topics.Saved{WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch}
+		saved[name] = topics.Saved{ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch}
 	}
 	if len(saved) > 0 && a.cfg.ConfigSync.Address == "" {
 		a.env.Logger.Info("topics are taken from config/topics.json; one that is not there is unknown to RocketMQ when it has the folder back, until `mqadmin updateTopic` makes it",
@@ -340,7 +344,8 @@ func (a *app) openRole() error {
 		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, RollbackKeep: int64(c.HA.RollbackKeep),
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset, //nolint:gosec // bounded by Validate
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
-		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
+		ConfigSync: a.configLink.ConfigSync,
+		Recovery:   mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage}, links{a.master, a}, a.slave, a.peers)
 	if err != nil {
@@ -389,7 +394,7 @@ func (a *app) openServer() error {
 		return err
 	}
 	storagev1.RegisterStorageAdminServiceServer(a.server, rpc.NewAdmin(commitlog.Intact{Log: a.log}, flusher{a.log, a.queues}, a.status,
-		a.role, rollback.New(a.fs, a.cfg.StorePathRootDir)).WithRepairer(repairer))
+		a.role, rollback.New(a.fs, a.cfg.StorePathRootDir)).WithRepairer(repairer).WithWatched(a.configLink.Watched))
 	storagev1.RegisterReplicationServiceServer(a.server, rpc.NewReplication(a.role).WithStarts(a.queueStarts))
 	return nil
 }

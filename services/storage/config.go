@@ -95,6 +95,7 @@ type HA struct {
 	RefuseWithoutReplicas bool          `yaml:"refuseWithoutReplicas"`
 	Failover              bool          `yaml:"failover"`
 	FailoverTimeout       time.Duration `yaml:"failoverTimeout"`
+	ConfigSyncTimeout     time.Duration `yaml:"configSyncTimeout"`
 	Priority              int           `yaml:"priority"`
 	StartWait             time.Duration `yaml:"startWait"`
 	RollbackKeep          service.Size  `yaml:"rollbackKeep"`
@@ -147,7 +148,7 @@ func defaultConfig() *Config {
 		Delivery:  defaultDelivery(),
 		HA: HA{
 			Required: 1, StartWait: 3 * time.Second, RollbackKeep: 1 << 30, FrameSize: 256 << 10, MaxSlaves: 16, StartFrom: fromFirst,
-			FailoverTimeout: 3 * time.Second, Priority: 1,
+			FailoverTimeout: 3 * time.Second, ConfigSyncTimeout: 10 * time.Second, Priority: 1,
 		},
 		AccessMessageInMemoryMaxRatio: 40,
 	}
@@ -389,6 +390,8 @@ func (c *Config) checkFailover() error {
 	switch {
 	case ha.FailoverTimeout < 500*time.Millisecond || ha.FailoverTimeout > 5*time.Minute:
 		return errdefs.Invalid("ha.failoverTimeout", "%v is not within 500ms and 5m", ha.FailoverTimeout)
+	case ha.ConfigSyncTimeout < time.Second || ha.ConfigSyncTimeout > 24*time.Hour:
+		return errdefs.Invalid("ha.configSyncTimeout", "%v is not within 1s and 24h", ha.ConfigSyncTimeout)
 	case ha.Priority < 0 || ha.Priority > 100:
 		return errdefs.Invalid("ha.priority", "%d is not within 0 and 100", ha.Priority)
 	case !ha.Failover:

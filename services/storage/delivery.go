@@ -74,7 +74,8 @@ func (a *app) openDelivery() error {
 	a.waiting = a.dispatch.Add("waiting", index, derived.AtOnce)
 	a.delivery, err = delivery.New(delivery.Options{
 		CheckInterval: c.TransactionCheckInterval, MaxChecks: int32(c.TransactionCheckMax), MaxAge: policy.Age,
-		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "delivery"),
+		Queue: a.configLink.Queue,
+		Log:   a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "delivery"),
 	}, a.log, a.store, index, a.waiting)
 	a.handback = &delivery.Handback{
 		Service: a.delivery, SaveLevels: a.writeLevels,
@@ -83,10 +84,6 @@ func (a *app) openDelivery() error {
 	if err != nil || c.ConfigSync.Address == "" {
 		return err
 	}
-	if a.syncConn, err = a.dialer.Dial(c.ConfigSync.Address); err != nil {
-		return err
-	}
-	a.env.Defer("config sync connection", func(error) error { return a.syncConn.Close() })
 	a.handback.SaveLevels = func(ctx context.Context, levels map[int32]int64) error {
 		return a.commitLevels(ctx, configsyncv1.NewOffsetServiceClient(a.syncConn), levels)
 	}

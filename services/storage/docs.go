@@ -62,6 +62,7 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"ha.refuseWithoutReplicas": "refuse puts while fewer than ha.required slaves are in sync",
 	"ha.failover":              "the nodes elect a new master by themselves; needs 3 ha.peers or more and SYNC_MASTER; the same on all nodes",
 	"ha.failoverTimeout":       "how long a master may be silent before it is replaced, 500ms to 5m; the same on all nodes",
+	"ha.configSyncTimeout":     "how long the master's config sync node may be away before the master hands over, 1s to 24h",
 	"ha.priority":              "0 to 100: of slaves with nearly equal logs the highest is elected; 0 never is",
 	"ha.startWait":             "how long a starting ASYNC_MASTER waits for its peers",
 	"ha.rollbackKeep":          "bytes truncated from the log that may be kept under rollback/",

@@ -93,7 +93,8 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Damage = knownDamage(a.damage.Known())
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
 	out.Indexes, out.Delivery = a.indexes(), a.deliveryStatus()
-	out.TopicTable = topicTable(a.topics.State())
+	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus()
+	out.GroupSize = int32(len(a.cfg.HA.Peers))
 	out.UnreachedPeers = st.Unreached
 	if free, err := a.fs.FreeSpace(a.cfg.StorePathRootDir); err == nil {
 		out.DiskFree = free
@@ -111,7 +112,7 @@ func (a *app) failover() *storagev1.FailoverStatus {
 		GroupReady: r.GroupReason == "", GroupReason: r.GroupReason, GroupRemedy: r.GroupRemedy,
 		Obstacle: r.Obstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.Candidate,
 		Silence: durationpb.New(r.Silence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
-		Priority: int32(a.cfg.HA.Priority),
+		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.WithoutConfigSync,
 	}
 }
 

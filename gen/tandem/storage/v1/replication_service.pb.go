@@ -21,6 +21,66 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// ConfigSyncState says whether the config sync node beside a storage could lead.
+type ConfigSyncState int32
+
+const (
+	// The storage's version does not say.
+	ConfigSyncState_CONFIG_SYNC_STATE_UNSPECIFIED ConfigSyncState = 0
+	// The storage has no configsync.address.
+	ConfigSyncState_CONFIG_SYNC_STATE_NOT_CONFIGURED ConfigSyncState = 1
+	// It does not answer, or it could not lead.
+	ConfigSyncState_CONFIG_SYNC_STATE_DOWN ConfigSyncState = 2
+	ConfigSyncState_CONFIG_SYNC_STATE_UP   ConfigSyncState = 3
+	// It has been up for ha.configSyncTimeout.
+	ConfigSyncState_CONFIG_SYNC_STATE_STEADY ConfigSyncState = 4
+)
+
+// Enum value maps for ConfigSyncState.
+var (
+	ConfigSyncState_name = map[int32]string{
+		0: "CONFIG_SYNC_STATE_UNSPECIFIED",
+		1: "CONFIG_SYNC_STATE_NOT_CONFIGURED",
+		2: "CONFIG_SYNC_STATE_DOWN",
+		3: "CONFIG_SYNC_STATE_UP",
+		4: "CONFIG_SYNC_STATE_STEADY",
+	}
+	ConfigSyncState_value = map[string]int32{
+		"CONFIG_SYNC_STATE_UNSPECIFIED":    0,
+		"CONFIG_SYNC_STATE_NOT_CONFIGURED": 1,
+		"CONFIG_SYNC_STATE_DOWN":           2,
+		"CONFIG_SYNC_STATE_UP":             3,
+		"CONFIG_SYNC_STATE_STEADY":         4,
+	}
+)
+
+func (x ConfigSyncState) Enum() *ConfigSyncState {
+	p := new(ConfigSyncState)
+	*p = x
+	return p
+}
+
+func (x ConfigSyncState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ConfigSyncState) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_storage_v1_replication_service_proto_enumTypes[0].Descriptor()
+}
+
+func (ConfigSyncState) Type() protoreflect.EnumType {
+	return &file_tandem_storage_v1_replication_service_proto_enumTypes[0]
+}
+
+func (x ConfigSyncState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ConfigSyncState.Descriptor instead.
+func (ConfigSyncState) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{0}
+}
+
 // FollowAction is the upstream's decision on a Follow.
 type FollowAction int32
 
@@ -78,11 +138,11 @@ func (x FollowAction) String() string {
 }
 
 func (FollowAction) Descriptor() protoreflect.EnumDescriptor {
-	return file_tandem_storage_v1_replication_service_proto_enumTypes[0].Descriptor()
+	return file_tandem_storage_v1_replication_service_proto_enumTypes[1].Descriptor()
 }
 
 func (FollowAction) Type() protoreflect.EnumType {
-	return &file_tandem_storage_v1_replication_service_proto_enumTypes[0]
+	return &file_tandem_storage_v1_replication_service_proto_enumTypes[1]
 }
 
 func (x FollowAction) Number() protoreflect.EnumNumber {
@@ -91,7 +151,7 @@ func (x FollowAction) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FollowAction.Descriptor instead.
 func (FollowAction) EnumDescriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{0}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{1}
 }
 
 // Epoch is the period of one master.
@@ -535,7 +595,12 @@ type Ballot struct {
 	// The epoch that it is a candidate for; 0: none.
 	CandidateEpoch int64 `protobuf:"varint,7,opt,name=candidate_epoch,json=candidateEpoch,proto3" json:"candidate_epoch,omitempty"`
 	// Why it could not take over if the master were lost now; empty: it could.
-	Obstacle      string `protobuf:"bytes,8,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	Obstacle string `protobuf:"bytes,8,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// Whether its config sync node would lead if it were master.
+	ConfigSync ConfigSyncState `protobuf:"varint,9,opt,name=config_sync,json=configSync,proto3,enum=tandem.storage.v1.ConfigSyncState" json:"config_sync,omitempty"`
+	// Topics and groups of that node: a sum of their content, and the number of their changes.
+	TablesSum     uint64 `protobuf:"fixed64,10,opt,name=tables_sum,json=tablesSum,proto3" json:"tables_sum,omitempty"`
+	TablesChanges int64  `protobuf:"varint,11,opt,name=tables_changes,json=tablesChanges,proto3" json:"tables_changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -624,6 +689,27 @@ func (x *Ballot) GetObstacle() string {
 		return x.Obstacle
 	}
 	return ""
+}
+
+func (x *Ballot) GetConfigSync() ConfigSyncState {
+	if x != nil {
+		return x.ConfigSync
+	}
+	return ConfigSyncState_CONFIG_SYNC_STATE_UNSPECIFIED
+}
+
+func (x *Ballot) GetTablesSum() uint64 {
+	if x != nil {
+		return x.TablesSum
+	}
+	return 0
+}
+
+func (x *Ballot) GetTablesChanges() int64 {
+	if x != nil {
+		return x.TablesChanges
+	}
+	return 0
 }
 
 type TakeOverRequest struct {
@@ -1556,7 +1642,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05empty\x18\f \x01(\bR\x05empty\x12\x1a\n" +
 	"\brequired\x18\r \x01(\x05R\brequired\x12N\n" +
 	"\x11required_in_force\x18\x0e \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x121\n" +
-	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\"\xfb\x01\n" +
+	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\"\x86\x03\n" +
 	"\x06Ballot\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\x03R\amembers\x12\x16\n" +
 	"\x06agreed\x18\x02 \x01(\bR\x06agreed\x12\x14\n" +
@@ -1565,7 +1651,13 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x0efollows_caller\x18\x05 \x01(\bR\rfollowsCaller\x12\x1a\n" +
 	"\bpriority\x18\x06 \x01(\x05R\bpriority\x12'\n" +
 	"\x0fcandidate_epoch\x18\a \x01(\x03R\x0ecandidateEpoch\x12\x1a\n" +
-	"\bobstacle\x18\b \x01(\tR\bobstacle\"\x8b\x01\n" +
+	"\bobstacle\x18\b \x01(\tR\bobstacle\x12C\n" +
+	"\vconfig_sync\x18\t \x01(\x0e2\".tandem.storage.v1.ConfigSyncStateR\n" +
+	"configSync\x12\x1d\n" +
+	"\n" +
+	"tables_sum\x18\n" +
+	" \x01(\x06R\ttablesSum\x12%\n" +
+	"\x0etables_changes\x18\v \x01(\x03R\rtablesChanges\"\x8b\x01\n" +
 	"\x0fTakeOverRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1649,7 +1741,13 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"QueueStart\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12!\n" +
-	"\fqueue_offset\x18\x03 \x01(\x03R\vqueueOffset*\xe7\x01\n" +
+	"\fqueue_offset\x18\x03 \x01(\x03R\vqueueOffset*\xae\x01\n" +
+	"\x0fConfigSyncState\x12!\n" +
+	"\x1dCONFIG_SYNC_STATE_UNSPECIFIED\x10\x00\x12$\n" +
+	" CONFIG_SYNC_STATE_NOT_CONFIGURED\x10\x01\x12\x1a\n" +
+	"\x16CONFIG_SYNC_STATE_DOWN\x10\x02\x12\x18\n" +
+	"\x14CONFIG_SYNC_STATE_UP\x10\x03\x12\x1c\n" +
+	"\x18CONFIG_SYNC_STATE_STEADY\x10\x04*\xe7\x01\n" +
 	"\fFollowAction\x12\x1d\n" +
 	"\x19FOLLOW_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14FOLLOW_ACTION_STREAM\x10\x01\x12\x1a\n" +
@@ -1679,53 +1777,55 @@ func file_tandem_storage_v1_replication_service_proto_rawDescGZIP() []byte {
 	return file_tandem_storage_v1_replication_service_proto_rawDescData
 }
 
-var file_tandem_storage_v1_replication_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_tandem_storage_v1_replication_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_tandem_storage_v1_replication_service_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_tandem_storage_v1_replication_service_proto_goTypes = []any{
-	(FollowAction)(0),             // 0: tandem.storage.v1.FollowAction
-	(*Epoch)(nil),                 // 1: tandem.storage.v1.Epoch
-	(*PromiseRequest)(nil),        // 2: tandem.storage.v1.PromiseRequest
-	(*RequiredInForce)(nil),       // 3: tandem.storage.v1.RequiredInForce
-	(*PromiseResponse)(nil),       // 4: tandem.storage.v1.PromiseResponse
-	(*Ballot)(nil),                // 5: tandem.storage.v1.Ballot
-	(*TakeOverRequest)(nil),       // 6: tandem.storage.v1.TakeOverRequest
-	(*TakeOverResponse)(nil),      // 7: tandem.storage.v1.TakeOverResponse
-	(*FollowRequest)(nil),         // 8: tandem.storage.v1.FollowRequest
-	(*FollowResponse)(nil),        // 9: tandem.storage.v1.FollowResponse
-	(*DrainRequest)(nil),          // 10: tandem.storage.v1.DrainRequest
-	(*DrainResponse)(nil),         // 11: tandem.storage.v1.DrainResponse
-	(*RangeChecksumRequest)(nil),  // 12: tandem.storage.v1.RangeChecksumRequest
-	(*RangeChecksumResponse)(nil), // 13: tandem.storage.v1.RangeChecksumResponse
-	(*QueueStartsRequest)(nil),    // 14: tandem.storage.v1.QueueStartsRequest
-	(*QueueStartsResponse)(nil),   // 15: tandem.storage.v1.QueueStartsResponse
-	(*QueueStart)(nil),            // 16: tandem.storage.v1.QueueStart
+	(ConfigSyncState)(0),          // 0: tandem.storage.v1.ConfigSyncState
+	(FollowAction)(0),             // 1: tandem.storage.v1.FollowAction
+	(*Epoch)(nil),                 // 2: tandem.storage.v1.Epoch
+	(*PromiseRequest)(nil),        // 3: tandem.storage.v1.PromiseRequest
+	(*RequiredInForce)(nil),       // 4: tandem.storage.v1.RequiredInForce
+	(*PromiseResponse)(nil),       // 5: tandem.storage.v1.PromiseResponse
+	(*Ballot)(nil),                // 6: tandem.storage.v1.Ballot
+	(*TakeOverRequest)(nil),       // 7: tandem.storage.v1.TakeOverRequest
+	(*TakeOverResponse)(nil),      // 8: tandem.storage.v1.TakeOverResponse
+	(*FollowRequest)(nil),         // 9: tandem.storage.v1.FollowRequest
+	(*FollowResponse)(nil),        // 10: tandem.storage.v1.FollowResponse
+	(*DrainRequest)(nil),          // 11: tandem.storage.v1.DrainRequest
+	(*DrainResponse)(nil),         // 12: tandem.storage.v1.DrainResponse
+	(*RangeChecksumRequest)(nil),  // 13: tandem.storage.v1.RangeChecksumRequest
+	(*RangeChecksumResponse)(nil), // 14: tandem.storage.v1.RangeChecksumResponse
+	(*QueueStartsRequest)(nil),    // 15: tandem.storage.v1.QueueStartsRequest
+	(*QueueStartsResponse)(nil),   // 16: tandem.storage.v1.QueueStartsResponse
+	(*QueueStart)(nil),            // 17: tandem.storage.v1.QueueStart
 }
 var file_tandem_storage_v1_replication_service_proto_depIdxs = []int32{
-	1,  // 0: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	3,  // 1: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	5,  // 2: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
-	1,  // 3: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
-	0,  // 4: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
-	1,  // 5: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	3,  // 6: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	16, // 7: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
-	2,  // 8: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
-	8,  // 9: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
-	10, // 10: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
-	6,  // 11: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
-	12, // 12: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
-	14, // 13: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
-	4,  // 14: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
-	9,  // 15: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
-	11, // 16: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
-	7,  // 17: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
-	13, // 18: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
-	15, // 19: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
-	14, // [14:20] is the sub-list for method output_type
-	8,  // [8:14] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	2,  // 0: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	4,  // 1: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	6,  // 2: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
+	0,  // 3: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
+	2,  // 4: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
+	1,  // 5: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
+	2,  // 6: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	4,  // 7: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	17, // 8: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
+	3,  // 9: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
+	9,  // 10: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
+	11, // 11: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
+	7,  // 12: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
+	13, // 13: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
+	15, // 14: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
+	5,  // 15: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
+	10, // 16: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
+	12, // 17: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
+	8,  // 18: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
+	14, // 19: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
+	16, // 20: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
+	15, // [15:21] is the sub-list for method output_type
+	9,  // [9:15] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_replication_service_proto_init() }
@@ -1738,7 +1838,7 @@ func file_tandem_storage_v1_replication_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_replication_service_proto_rawDesc), len(file_tandem_storage_v1_replication_service_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,

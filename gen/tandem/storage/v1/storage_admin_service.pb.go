@@ -819,7 +819,11 @@ type StatusResponse struct {
 	// The indexes that the node builds beside its queues.
 	Indexes []*IndexStatus `protobuf:"bytes,35,rep,name=indexes,proto3" json:"indexes,omitempty"`
 	// Delayed messages and open transactions.
-	Delivery      *DeliveryStatus `protobuf:"bytes,30,opt,name=delivery,proto3" json:"delivery,omitempty"`
+	Delivery *DeliveryStatus `protobuf:"bytes,30,opt,name=delivery,proto3" json:"delivery,omitempty"`
+	// Unset: the storage knows of no config sync node beside it.
+	ConfigSync *ConfigSyncStatus `protobuf:"bytes,36,opt,name=config_sync,json=configSync,proto3" json:"config_sync,omitempty"`
+	// Number of nodes in ha.peers, this one included; 0: it has no peers, or its version does not say.
+	GroupSize     int32 `protobuf:"varint,37,opt,name=group_size,json=groupSize,proto3" json:"group_size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1071,6 +1075,84 @@ func (x *StatusResponse) GetDelivery() *DeliveryStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetConfigSync() *ConfigSyncStatus {
+	if x != nil {
+		return x.ConfigSync
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetGroupSize() int32 {
+	if x != nil {
+		return x.GroupSize
+	}
+	return 0
+}
+
+// ConfigSyncStatus is what a storage knows of the config sync node beside it.
+type ConfigSyncStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its gRPC address, host:port.
+	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// What is wrong, and what to do: CONFIG_SYNC_DOWN, CONFIG_SYNC_UNFIT (it could not lead), CONFIG_SYNC_NOT_LEADING,
+	// CONFIG_SYNC_NOT_FOLLOWING, TOPIC_TABLE_STALE, or TOPIC_TABLE_NOT_USED (the storage lacks configsync.address).
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Remedy        string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigSyncStatus) Reset() {
+	*x = ConfigSyncStatus{}
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigSyncStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigSyncStatus) ProtoMessage() {}
+
+func (x *ConfigSyncStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigSyncStatus.ProtoReflect.Descriptor instead.
+func (*ConfigSyncStatus) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ConfigSyncStatus) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *ConfigSyncStatus) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ConfigSyncStatus) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 // FailoverStatus is one node's view of automatic failover.
 type FailoverStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1090,13 +1172,15 @@ type FailoverStatus struct {
 	Priority int32                `protobuf:"varint,8,opt,name=priority,proto3" json:"priority,omitempty"`
 	// The epoch that this node is a candidate for; 0: none.
 	CandidateEpoch int64 `protobuf:"varint,9,opt,name=candidate_epoch,json=candidateEpoch,proto3" json:"candidate_epoch,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Addresses of the peers that respond, and whose config sync node is down or could not lead.
+	PeersWithoutConfigSync []string `protobuf:"bytes,10,rep,name=peers_without_config_sync,json=peersWithoutConfigSync,proto3" json:"peers_without_config_sync,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *FailoverStatus) Reset() {
 	*x = FailoverStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1108,7 +1192,7 @@ func (x *FailoverStatus) String() string {
 func (*FailoverStatus) ProtoMessage() {}
 
 func (x *FailoverStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1121,7 +1205,7 @@ func (x *FailoverStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverStatus.ProtoReflect.Descriptor instead.
 func (*FailoverStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FailoverStatus) GetGroupReady() bool {
@@ -1187,6 +1271,13 @@ func (x *FailoverStatus) GetCandidateEpoch() int64 {
 	return 0
 }
 
+func (x *FailoverStatus) GetPeersWithoutConfigSync() []string {
+	if x != nil {
+		return x.PeersWithoutConfigSync
+	}
+	return nil
+}
+
 // TopicTableStatus is the view of the topic table that the config sync service keeps.
 type TopicTableStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1207,7 +1298,7 @@ type TopicTableStatus struct {
 
 func (x *TopicTableStatus) Reset() {
 	*x = TopicTableStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1310,7 @@ func (x *TopicTableStatus) String() string {
 func (*TopicTableStatus) ProtoMessage() {}
 
 func (x *TopicTableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1323,7 @@ func (x *TopicTableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTableStatus.ProtoReflect.Descriptor instead.
 func (*TopicTableStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TopicTableStatus) GetAddress() string {
@@ -1287,14 +1378,16 @@ func (x *TopicTableStatus) GetRemedy() string {
 type WatchStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time between answers, 100 ms to 1 h; unset: 1 s.
-	Interval      *durationpb.Duration `protobuf:"bytes,1,opt,name=interval,proto3" json:"interval,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Interval *durationpb.Duration `protobuf:"bytes,1,opt,name=interval,proto3" json:"interval,omitempty"`
+	// Set by the config sync node that takes its role from this storage: its own gRPC address, host:port.
+	ConfigSyncAddress string `protobuf:"bytes,2,opt,name=config_sync_address,json=configSyncAddress,proto3" json:"config_sync_address,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *WatchStatusRequest) Reset() {
 	*x = WatchStatusRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1399,7 @@ func (x *WatchStatusRequest) String() string {
 func (*WatchStatusRequest) ProtoMessage() {}
 
 func (x *WatchStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1412,7 @@ func (x *WatchStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStatusRequest.ProtoReflect.Descriptor instead.
 func (*WatchStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WatchStatusRequest) GetInterval() *durationpb.Duration {
@@ -1327,6 +1420,13 @@ func (x *WatchStatusRequest) GetInterval() *durationpb.Duration {
 		return x.Interval
 	}
 	return nil
+}
+
+func (x *WatchStatusRequest) GetConfigSyncAddress() string {
+	if x != nil {
+		return x.ConfigSyncAddress
+	}
+	return ""
 }
 
 type WatchStatusResponse struct {
@@ -1338,7 +1438,7 @@ type WatchStatusResponse struct {
 
 func (x *WatchStatusResponse) Reset() {
 	*x = WatchStatusResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1450,7 @@ func (x *WatchStatusResponse) String() string {
 func (*WatchStatusResponse) ProtoMessage() {}
 
 func (x *WatchStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1463,7 @@ func (x *WatchStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStatusResponse.ProtoReflect.Descriptor instead.
 func (*WatchStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WatchStatusResponse) GetStatus() *StatusResponse {
@@ -1384,7 +1484,7 @@ type RangeRequest struct {
 
 func (x *RangeRequest) Reset() {
 	*x = RangeRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1496,7 @@ func (x *RangeRequest) String() string {
 func (*RangeRequest) ProtoMessage() {}
 
 func (x *RangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1509,7 @@ func (x *RangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRequest.ProtoReflect.Descriptor instead.
 func (*RangeRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RangeRequest) GetFromOffset() int64 {
@@ -1437,7 +1537,7 @@ type RangeResponse struct {
 
 func (x *RangeResponse) Reset() {
 	*x = RangeResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1549,7 @@ func (x *RangeResponse) String() string {
 func (*RangeResponse) ProtoMessage() {}
 
 func (x *RangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1562,7 @@ func (x *RangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeResponse.ProtoReflect.Descriptor instead.
 func (*RangeResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RangeResponse) GetOffset() int64 {
@@ -1492,7 +1592,7 @@ type ChecksumRequest struct {
 
 func (x *ChecksumRequest) Reset() {
 	*x = ChecksumRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1504,7 +1604,7 @@ func (x *ChecksumRequest) String() string {
 func (*ChecksumRequest) ProtoMessage() {}
 
 func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1517,7 +1617,7 @@ func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumRequest.ProtoReflect.Descriptor instead.
 func (*ChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ChecksumRequest) GetFromOffset() int64 {
@@ -1555,7 +1655,7 @@ type ChecksumResponse struct {
 
 func (x *ChecksumResponse) Reset() {
 	*x = ChecksumResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1567,7 +1667,7 @@ func (x *ChecksumResponse) String() string {
 func (*ChecksumResponse) ProtoMessage() {}
 
 func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1580,7 +1680,7 @@ func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumResponse.ProtoReflect.Descriptor instead.
 func (*ChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ChecksumResponse) GetChecksums() []uint32 {
@@ -1619,7 +1719,7 @@ type FlushNowRequest struct {
 
 func (x *FlushNowRequest) Reset() {
 	*x = FlushNowRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1631,7 +1731,7 @@ func (x *FlushNowRequest) String() string {
 func (*FlushNowRequest) ProtoMessage() {}
 
 func (x *FlushNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1644,7 +1744,7 @@ func (x *FlushNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushNowRequest.ProtoReflect.Descriptor instead.
 func (*FlushNowRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{17}
 }
 
 type FlushNowResponse struct {
@@ -1656,7 +1756,7 @@ type FlushNowResponse struct {
 
 func (x *FlushNowResponse) Reset() {
 	*x = FlushNowResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1768,7 @@ func (x *FlushNowResponse) String() string {
 func (*FlushNowResponse) ProtoMessage() {}
 
 func (x *FlushNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1781,7 @@ func (x *FlushNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushNowResponse.ProtoReflect.Descriptor instead.
 func (*FlushNowResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FlushNowResponse) GetFlushedOffset() int64 {
@@ -1704,7 +1804,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1816,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1829,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PromoteRequest) GetForce() bool {
@@ -1756,7 +1856,7 @@ type PromoteResponse struct {
 
 func (x *PromoteResponse) Reset() {
 	*x = PromoteResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1868,7 @@ func (x *PromoteResponse) String() string {
 func (*PromoteResponse) ProtoMessage() {}
 
 func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +1881,7 @@ func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteResponse.ProtoReflect.Descriptor instead.
 func (*PromoteResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PromoteResponse) GetEpoch() int64 {
@@ -1827,7 +1927,7 @@ type DemoteRequest struct {
 
 func (x *DemoteRequest) Reset() {
 	*x = DemoteRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1939,7 @@ func (x *DemoteRequest) String() string {
 func (*DemoteRequest) ProtoMessage() {}
 
 func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1952,7 @@ func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteRequest.ProtoReflect.Descriptor instead.
 func (*DemoteRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{21}
 }
 
 type DemoteResponse struct {
@@ -1869,7 +1969,7 @@ type DemoteResponse struct {
 
 func (x *DemoteResponse) Reset() {
 	*x = DemoteResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +1981,7 @@ func (x *DemoteResponse) String() string {
 func (*DemoteResponse) ProtoMessage() {}
 
 func (x *DemoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +1994,7 @@ func (x *DemoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteResponse.ProtoReflect.Descriptor instead.
 func (*DemoteResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DemoteResponse) GetEndOffset() int64 {
@@ -1926,7 +2026,7 @@ type ListRollbacksRequest struct {
 
 func (x *ListRollbacksRequest) Reset() {
 	*x = ListRollbacksRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2038,7 @@ func (x *ListRollbacksRequest) String() string {
 func (*ListRollbacksRequest) ProtoMessage() {}
 
 func (x *ListRollbacksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2051,7 @@ func (x *ListRollbacksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRollbacksRequest.ProtoReflect.Descriptor instead.
 func (*ListRollbacksRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{23}
 }
 
 type ListRollbacksResponse struct {
@@ -1963,7 +2063,7 @@ type ListRollbacksResponse struct {
 
 func (x *ListRollbacksResponse) Reset() {
 	*x = ListRollbacksResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1975,7 +2075,7 @@ func (x *ListRollbacksResponse) String() string {
 func (*ListRollbacksResponse) ProtoMessage() {}
 
 func (x *ListRollbacksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1988,7 +2088,7 @@ func (x *ListRollbacksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRollbacksResponse.ProtoReflect.Descriptor instead.
 func (*ListRollbacksResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListRollbacksResponse) GetRollbacks() []*Rollback {
@@ -2010,7 +2110,7 @@ type ReadRollbackRequest struct {
 
 func (x *ReadRollbackRequest) Reset() {
 	*x = ReadRollbackRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2122,7 @@ func (x *ReadRollbackRequest) String() string {
 func (*ReadRollbackRequest) ProtoMessage() {}
 
 func (x *ReadRollbackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2135,7 @@ func (x *ReadRollbackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRollbackRequest.ProtoReflect.Descriptor instead.
 func (*ReadRollbackRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadRollbackRequest) GetName() string {
@@ -2068,7 +2168,7 @@ type ReadRollbackResponse struct {
 
 func (x *ReadRollbackResponse) Reset() {
 	*x = ReadRollbackResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2180,7 @@ func (x *ReadRollbackResponse) String() string {
 func (*ReadRollbackResponse) ProtoMessage() {}
 
 func (x *ReadRollbackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2193,7 @@ func (x *ReadRollbackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRollbackResponse.ProtoReflect.Descriptor instead.
 func (*ReadRollbackResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadRollbackResponse) GetOffset() int64 {
@@ -2137,7 +2237,7 @@ type RollbackGap struct {
 
 func (x *RollbackGap) Reset() {
 	*x = RollbackGap{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2249,7 @@ func (x *RollbackGap) String() string {
 func (*RollbackGap) ProtoMessage() {}
 
 func (x *RollbackGap) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2262,7 @@ func (x *RollbackGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackGap.ProtoReflect.Descriptor instead.
 func (*RollbackGap) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RollbackGap) GetFromOffset() int64 {
@@ -2201,7 +2301,7 @@ type IndexStatus struct {
 
 func (x *IndexStatus) Reset() {
 	*x = IndexStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2313,7 @@ func (x *IndexStatus) String() string {
 func (*IndexStatus) ProtoMessage() {}
 
 func (x *IndexStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2326,7 @@ func (x *IndexStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexStatus.ProtoReflect.Descriptor instead.
 func (*IndexStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{27}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *IndexStatus) GetName() string {
@@ -2312,7 +2412,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\x8d\f\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xf2\f\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2350,10 +2450,18 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\tretention\x18\x1c \x01(\v2\".tandem.storage.v1.RetentionStatusR\tretention\x12A\n" +
 	"\fstarted_anew\x18\x1d \x01(\v2\x1e.tandem.storage.v1.StartedAnewR\vstartedAnew\x128\n" +
 	"\aindexes\x18# \x03(\v2\x1e.tandem.storage.v1.IndexStatusR\aindexes\x12=\n" +
-	"\bdelivery\x18\x1e \x01(\v2!.tandem.storage.v1.DeliveryStatusR\bdelivery\x1a@\n" +
+	"\bdelivery\x18\x1e \x01(\v2!.tandem.storage.v1.DeliveryStatusR\bdelivery\x12D\n" +
+	"\vconfig_sync\x18$ \x01(\v2#.tandem.storage.v1.ConfigSyncStatusR\n" +
+	"configSync\x12\x1d\n" +
+	"\n" +
+	"group_size\x18% \x01(\x05R\tgroupSize\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xeb\x02\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\\\n" +
+	"\x10ConfigSyncStatus\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\xa6\x03\n" +
 	"\x0eFailoverStatus\x12\x1f\n" +
 	"\vgroup_ready\x18\x01 \x01(\bR\n" +
 	"groupReady\x12!\n" +
@@ -2364,7 +2472,9 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\asilence\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\asilence\x123\n" +
 	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x1a\n" +
 	"\bpriority\x18\b \x01(\x05R\bpriority\x12'\n" +
-	"\x0fcandidate_epoch\x18\t \x01(\x03R\x0ecandidateEpoch\"\xdf\x01\n" +
+	"\x0fcandidate_epoch\x18\t \x01(\x03R\x0ecandidateEpoch\x129\n" +
+	"\x19peers_without_config_sync\x18\n" +
+	" \x03(\tR\x16peersWithoutConfigSync\"\xdf\x01\n" +
 	"\x10TopicTableStatus\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x18\n" +
 	"\acurrent\x18\x02 \x01(\bR\acurrent\x12\x14\n" +
@@ -2373,9 +2483,10 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x16\n" +
-	"\x06remedy\x18\a \x01(\tR\x06remedy\"K\n" +
+	"\x06remedy\x18\a \x01(\tR\x06remedy\"{\n" +
 	"\x12WatchStatusRequest\x125\n" +
-	"\binterval\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\binterval\"P\n" +
+	"\binterval\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\binterval\x12.\n" +
+	"\x13config_sync_address\x18\x02 \x01(\tR\x11configSyncAddress\"P\n" +
 	"\x13WatchStatusResponse\x129\n" +
 	"\x06status\x18\x01 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06status\"L\n" +
 	"\fRangeRequest\x12\x1f\n" +
@@ -2473,7 +2584,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_storage_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(Role)(0),                     // 0: tandem.storage.v1.Role
 	(LinkState)(0),                // 1: tandem.storage.v1.LinkState
@@ -2485,101 +2596,103 @@ var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(*KnownDamage)(nil),           // 7: tandem.storage.v1.KnownDamage
 	(*DamagedPlace)(nil),          // 8: tandem.storage.v1.DamagedPlace
 	(*StatusResponse)(nil),        // 9: tandem.storage.v1.StatusResponse
-	(*FailoverStatus)(nil),        // 10: tandem.storage.v1.FailoverStatus
-	(*TopicTableStatus)(nil),      // 11: tandem.storage.v1.TopicTableStatus
-	(*WatchStatusRequest)(nil),    // 12: tandem.storage.v1.WatchStatusRequest
-	(*WatchStatusResponse)(nil),   // 13: tandem.storage.v1.WatchStatusResponse
-	(*RangeRequest)(nil),          // 14: tandem.storage.v1.RangeRequest
-	(*RangeResponse)(nil),         // 15: tandem.storage.v1.RangeResponse
-	(*ChecksumRequest)(nil),       // 16: tandem.storage.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),      // 17: tandem.storage.v1.ChecksumResponse
-	(*FlushNowRequest)(nil),       // 18: tandem.storage.v1.FlushNowRequest
-	(*FlushNowResponse)(nil),      // 19: tandem.storage.v1.FlushNowResponse
-	(*PromoteRequest)(nil),        // 20: tandem.storage.v1.PromoteRequest
-	(*PromoteResponse)(nil),       // 21: tandem.storage.v1.PromoteResponse
-	(*DemoteRequest)(nil),         // 22: tandem.storage.v1.DemoteRequest
-	(*DemoteResponse)(nil),        // 23: tandem.storage.v1.DemoteResponse
-	(*ListRollbacksRequest)(nil),  // 24: tandem.storage.v1.ListRollbacksRequest
-	(*ListRollbacksResponse)(nil), // 25: tandem.storage.v1.ListRollbacksResponse
-	(*ReadRollbackRequest)(nil),   // 26: tandem.storage.v1.ReadRollbackRequest
-	(*ReadRollbackResponse)(nil),  // 27: tandem.storage.v1.ReadRollbackResponse
-	(*RollbackGap)(nil),           // 28: tandem.storage.v1.RollbackGap
-	(*IndexStatus)(nil),           // 29: tandem.storage.v1.IndexStatus
-	nil,                           // 30: tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	(*durationpb.Duration)(nil),   // 31: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
-	(*Epoch)(nil),                 // 33: tandem.storage.v1.Epoch
-	(*RequiredInForce)(nil),       // 34: tandem.storage.v1.RequiredInForce
-	(*RetentionStatus)(nil),       // 35: tandem.storage.v1.RetentionStatus
-	(*StartedAnew)(nil),           // 36: tandem.storage.v1.StartedAnew
-	(*DeliveryStatus)(nil),        // 37: tandem.storage.v1.DeliveryStatus
-	(*StoredMessage)(nil),         // 38: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 39: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 40: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 41: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 42: tandem.storage.v1.RepairResponse
+	(*ConfigSyncStatus)(nil),      // 10: tandem.storage.v1.ConfigSyncStatus
+	(*FailoverStatus)(nil),        // 11: tandem.storage.v1.FailoverStatus
+	(*TopicTableStatus)(nil),      // 12: tandem.storage.v1.TopicTableStatus
+	(*WatchStatusRequest)(nil),    // 13: tandem.storage.v1.WatchStatusRequest
+	(*WatchStatusResponse)(nil),   // 14: tandem.storage.v1.WatchStatusResponse
+	(*RangeRequest)(nil),          // 15: tandem.storage.v1.RangeRequest
+	(*RangeResponse)(nil),         // 16: tandem.storage.v1.RangeResponse
+	(*ChecksumRequest)(nil),       // 17: tandem.storage.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),      // 18: tandem.storage.v1.ChecksumResponse
+	(*FlushNowRequest)(nil),       // 19: tandem.storage.v1.FlushNowRequest
+	(*FlushNowResponse)(nil),      // 20: tandem.storage.v1.FlushNowResponse
+	(*PromoteRequest)(nil),        // 21: tandem.storage.v1.PromoteRequest
+	(*PromoteResponse)(nil),       // 22: tandem.storage.v1.PromoteResponse
+	(*DemoteRequest)(nil),         // 23: tandem.storage.v1.DemoteRequest
+	(*DemoteResponse)(nil),        // 24: tandem.storage.v1.DemoteResponse
+	(*ListRollbacksRequest)(nil),  // 25: tandem.storage.v1.ListRollbacksRequest
+	(*ListRollbacksResponse)(nil), // 26: tandem.storage.v1.ListRollbacksResponse
+	(*ReadRollbackRequest)(nil),   // 27: tandem.storage.v1.ReadRollbackRequest
+	(*ReadRollbackResponse)(nil),  // 28: tandem.storage.v1.ReadRollbackResponse
+	(*RollbackGap)(nil),           // 29: tandem.storage.v1.RollbackGap
+	(*IndexStatus)(nil),           // 30: tandem.storage.v1.IndexStatus
+	nil,                           // 31: tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	(*durationpb.Duration)(nil),   // 32: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 33: google.protobuf.Timestamp
+	(*Epoch)(nil),                 // 34: tandem.storage.v1.Epoch
+	(*RequiredInForce)(nil),       // 35: tandem.storage.v1.RequiredInForce
+	(*RetentionStatus)(nil),       // 36: tandem.storage.v1.RetentionStatus
+	(*StartedAnew)(nil),           // 37: tandem.storage.v1.StartedAnew
+	(*DeliveryStatus)(nil),        // 38: tandem.storage.v1.DeliveryStatus
+	(*StoredMessage)(nil),         // 39: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),          // 40: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),         // 41: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),         // 42: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),        // 43: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
-	31, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
-	32, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
-	32, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
+	32, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
+	33, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
+	33, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: tandem.storage.v1.UpstreamStatus.state:type_name -> tandem.storage.v1.LinkState
-	32, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
-	32, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
+	33, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
+	33, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
 	8,  // 7: tandem.storage.v1.KnownDamage.places:type_name -> tandem.storage.v1.DamagedPlace
 	0,  // 8: tandem.storage.v1.StatusResponse.role:type_name -> tandem.storage.v1.Role
 	3,  // 9: tandem.storage.v1.StatusResponse.watermarks:type_name -> tandem.storage.v1.Watermarks
-	33, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	34, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
 	4,  // 11: tandem.storage.v1.StatusResponse.slaves:type_name -> tandem.storage.v1.SlaveStatus
 	5,  // 12: tandem.storage.v1.StatusResponse.upstream:type_name -> tandem.storage.v1.UpstreamStatus
 	6,  // 13: tandem.storage.v1.StatusResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	32, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	33, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	7,  // 15: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
-	11, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
-	30, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	34, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	10, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
-	35, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
-	36, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
-	29, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
-	37, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
-	31, // 24: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	31, // 25: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	32, // 26: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	31, // 27: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 28: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 29: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 30: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	38, // 31: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	28, // 32: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	2,  // 33: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	12, // 34: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	14, // 35: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	16, // 36: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	18, // 37: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	20, // 38: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	22, // 39: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	24, // 40: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	26, // 41: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	39, // 42: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	40, // 43: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 44: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	13, // 45: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	15, // 46: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	17, // 47: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	19, // 48: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	21, // 49: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	23, // 50: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	25, // 51: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	27, // 52: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	41, // 53: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	42, // 54: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	44, // [44:55] is the sub-list for method output_type
-	33, // [33:44] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	12, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
+	31, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	35, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	11, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
+	36, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
+	37, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
+	30, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
+	38, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
+	10, // 24: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
+	32, // 25: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	32, // 26: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	33, // 27: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	32, // 28: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 29: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 30: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 31: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	39, // 32: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	29, // 33: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	2,  // 34: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	13, // 35: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	15, // 36: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	17, // 37: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	19, // 38: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	21, // 39: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	23, // 40: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	25, // 41: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	27, // 42: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	40, // 43: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	41, // 44: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 45: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	14, // 46: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	16, // 47: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	18, // 48: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	20, // 49: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	22, // 50: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	24, // 51: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	26, // 52: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	28, // 53: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	42, // 54: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	43, // 55: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	45, // [45:56] is the sub-list for method output_type
+	34, // [34:45] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -2598,7 +2711,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_storage_admin_service_proto_rawDesc), len(file_tandem_storage_v1_storage_admin_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -39,12 +39,15 @@ type Role struct {
 	// Lineage is that of a master's log, and ends with Epoch; empty where there is no storage to ask.
 	Lineage lineage.List
 	Err     error // why it is no master; nil for an ordinary slave
+	// Upstream is the address of the storage that a slave has a link to.
+	Upstream string
 }
 
 // Options of a Link. Zero times get the defaults that are named.
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
+	Address             string        // of this node, which the storage is given
 	Interval            time.Duration // between two answers of the storage (250 ms)
 	Timeout             time.Duration // silence after which the role is gone (3 s)
 	Log                 *slog.Logger
@@ -115,7 +118,9 @@ func (l *Link) watch(ctx context.Context, silence *time.Timer) error {
 	defer cancel()
 	stalled := time.AfterFunc(l.o.Timeout, cancel)
 	defer stalled.Stop()
-	stream, err := l.client.WatchStatus(ctx, &storagev1.WatchStatusRequest{Interval: durationpb.New(l.o.Interval)})
+	stream, err := l.client.WatchStatus(ctx, &storagev1.WatchStatusRequest{
+		Interval: durationpb.New(l.o.Interval), ConfigSyncAddress: l.o.Address,
+	})
 	if err != nil {
 		return err
 	}
@@ -158,6 +163,10 @@ func (l *Link) roleOf(st *storagev1.StatusResponse) Role {
 			With("node_id", st.GetNodeId())}
 	}
 	r := Role{Epoch: st.GetPromisedEpoch()}
+	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
+		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
+		r.Upstream = up.GetAddress()
+	}
 	var last *storagev1.Epoch
 	if es := st.GetEpochs(); len(es) > 0 {
 		last = es[len(es)-1]

@@ -92,7 +92,7 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 // Errors of finding a master.
 var (
 	ErrNoMaster = errdefs.New(errdefs.Unavailable, "NO_MASTER", "no peer leads").
-			WithRemedy("start the master; without ha.failover, `tandemctl promote` makes another one")
+			WithRemedy("start the master and its config sync node; `tandemctl status` says which of them is missing")
 	ErrStaleEpoch = errdefs.New(errdefs.FailedPrecondition, "STALE_EPOCH", "the epoch of the node that answered is over")
 	errMasterGone = errdefs.New(errdefs.Aborted, "MASTER_GONE", "the master no longer leads")
 )

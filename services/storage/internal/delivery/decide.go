@@ -72,7 +72,7 @@ func (s *Service) End(ctx context.Context, group, id string, commit bool) error 
 			return message.Draft{}, ErrWrongGroup
 		}
 		if commit {
-			return r.Delivered()
+			return s.release(ctx, r)
 		}
 		return waiting.Op(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
 	})

@@ -11,10 +11,12 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -38,8 +40,10 @@ type Options struct {
 	MaxChecks     int32
 	// MaxAge is the time after which a transaction is given up whose group has no producer; 0: never.
 	MaxAge time.Duration
-	Log    *slog.Logger
-	Meter  metric.Meter
+	// Queue returns a queue of the topic that is read now, queueID if it is one. The error is that of ctx.
+	Queue func(ctx context.Context, topic string, queueID int32) (int32, error)
+	Log   *slog.Logger
+	Meter metric.Meter
 }
 
 // Service closes waiting records. Its methods may be called concurrently.
@@ -129,7 +133,7 @@ func (s *Service) deliver(ctx context.Context, t *term, due []waiting.Item) erro
 			s.postpone(ctx, t, it, err)
 			continue
 		}
-		d, err := r.Delivered()
+		d, err := s.release(ctx, r)
 		if err == nil {
 			_, err = s.close(ctx, t, r, delivered, d)
 		}
@@ -150,6 +154,15 @@ func (s *Service) deliver(ctx context.Context, t *term, due []waiting.Item) erro
 		}
 	}
 	return nil
+}
+
+// release returns the message of r for a queue that is read: the topic may have been shrunk since the put.
+func (s *Service) release(ctx context.Context, r waiting.Record) (message.Draft, error) {
+	d, err := r.Delivered()
+	if err == nil && !rocketmq.IsInternalTopic(d.Topic) { // the queue of a receipt of pop has a meaning
+		d.QueueID, err = s.o.Queue(ctx, d.Topic, d.QueueID)
+	}
+	return d, err
 }
 
 func (s *Service) read(e waiting.Entry) (waiting.Record, error) {

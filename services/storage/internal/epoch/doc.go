@@ -53,6 +53,9 @@
 // One that stops asks its Successors, which need no votes (DecideTakeOver). Readiness tells an operator whether the
 // group would survive the loss of its master.
 //
+// Consumers need the config sync node beside the master. A SyncWatch judges it from probes. Slaves that have one come
+// first among candidates and successors, and a master whose own one stays away asks them to take over (DecideRelief).
+//
 // A quorum is N - required complete nodes that have the same agreed members (Group). After a change of ha.peers or
 // ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers
 // counts as a lost copy until then, so remove one node at a time. An operator's promotion trusts its node's ha.peers.
@@ -62,5 +65,5 @@
 // Two seeded simulations run these functions: sim_test.go without time, timed_test.go with clocks, heartbeats and
 // elections. Each rule of rules.go is switched off once in one of them, and has to be missed. For a long run:
 //
-//	go test -run 'TestTimedWalks$|TestScenes$' -timeout 1h -walks 200000
+//	go test -run 'Walks$|Scenes$' -timeout 1h -walks 200000
 package epoch

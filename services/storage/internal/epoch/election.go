@@ -18,8 +18,11 @@ const (
 	voteOtherCandidate = "another candidate comes first"
 )
 
-// nearBest is how far a log may end below the best one, bytes, for ha.priority to decide between them.
-const nearBest = 1 << 20
+// How far a log may end below the best one, bytes: for ha.priority to decide between them, and for config sync.
+const (
+	nearBest   = 1 << 20
+	soonCopied = 32 << 20
+)
 
 // Refuses returns why the node makes no promise for r; with "" DecidePromise decides.
 func (e *Elector) Refuses(s Self, r PromiseRequest) string {
@@ -77,20 +80,34 @@ func (e *Elector) priority(s Self) int {
 	return e.Priority
 }
 
-// order returns the ids of the nodes that would be candidates, this one included, the preferred one first.
-func (e *Elector) order(s Self) []int64 {
-	type runner struct {
-		Rank
-		id       int64
-		priority int
-	}
-	all := []runner{{e.rules.rank(s.Lineage.Epochs, s.End), e.NodeID, e.priority(s)}}
+// runner is a node that would be a candidate.
+type runner struct {
+	Rank
+	id       int64
+	priority int
+	sync     SyncState
+}
+
+// runners returns the nodes that would be candidates, this one included.
+func (e *Elector) runners(s Self) []runner {
+	all := []runner{{e.rules.rank(s.Lineage.Epochs, s.End), e.NodeID, e.priority(s), s.ConfigSync.State}}
 	for i := range e.peers {
 		if c := &e.peers[i]; e.Responds(s, i) {
-			all = append(all, runner{e.rules.rank(c.Epochs, c.End), c.NodeID, c.Ballot.Priority})
+			all = append(all, runner{e.rules.rank(c.Epochs, c.End), c.NodeID, c.Ballot.Priority, c.Ballot.ConfigSync})
 		}
 	}
-	all = slices.DeleteFunc(all, func(r runner) bool { return r.priority <= 0 })
+	return slices.DeleteFunc(all, func(r runner) bool { return r.priority <= 0 })
+}
+
+// order returns the ids of the nodes that would be candidates, the preferred one first. Candidates yield to each other
+// by it, so all have to compute the same: config sync counts only where none of them is of a version that ignores it.
+func (e *Elector) order(s Self) []int64 {
+	all := e.runners(s)
+	return e.rules.sortRunners(all, !slices.ContainsFunc(all, func(r runner) bool { return r.sync == SyncUnknown }))
+}
+
+// sortRunners returns the ids by the highest epoch, then with bySync by config sync, then by priority and log.
+func (w disabledRules) sortRunners(all []runner, bySync bool) []int64 {
 	var best Rank
 	for _, r := range all {
 		if Less(best, r.Rank) {
@@ -102,9 +119,18 @@ func (e *Elector) order(s Self) []int64 {
 			all[i].priority = 0
 		}
 	}
+	merit := func(r runner) int {
+		switch {
+		case !bySync || !w.enabled(ruleSyncFirst) || r.sync == SyncDown || r.End < best.End-soonCopied:
+			return 0
+		case r.sync == SyncUnknown || r.sync == SyncNotConfigured: // it may have one
+			return 1
+		}
+		return 2
+	}
 	slices.SortFunc(all, func(a, b runner) int {
-		return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(b.priority, a.priority),
-			cmp.Compare(b.End, a.End), cmp.Compare(a.id, b.id))
+		return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(merit(b), merit(a)),
+			cmp.Compare(b.priority, a.priority), cmp.Compare(b.End, a.End), cmp.Compare(a.id, b.id))
 	})
 	ids := make([]int64, len(all))
 	for i, r := range all {
@@ -123,7 +149,7 @@ func (e *Elector) place(s Self) int {
 
 // Successors returns the peers that a master asks to take over, the preferred one first.
 func (e *Elector) Successors(s Self) (peers []int) {
-	for _, id := range e.order(s) {
+	for _, id := range e.rules.sortRunners(e.runners(s), true) {
 		follows := func(c contact) bool { return c.NodeID == id && c.Epochs.Last() == s.Lineage.Epochs.Last() }
 		if i := slices.IndexFunc(e.peers, follows); i >= 0 {
 			peers = append(peers, i)

@@ -46,6 +46,8 @@ type Self struct {
 	FewInSync bool
 	// Stopping: the process is about to end.
 	Stopping bool
+	// ConfigSync is the config sync node beside it.
+	ConfigSync ConfigSync
 }
 
 // Disk is how the appends of a log fare.
@@ -73,6 +75,9 @@ type Ballot struct {
 	Candidate int64
 	// Obstacle is why it could not take over if the master were lost now.
 	Obstacle string
+	// ConfigSync and Tables are those of its config sync node.
+	ConfigSync SyncState
+	Tables     Tables
 }
 
 // contact is the last answer of a peer. Its times are those at which a heartbeat was sent; zero is never.
@@ -112,6 +117,7 @@ type Elector struct {
 	losses     int  // of elections in a row
 	notBefore  time.Time
 	jitter     time.Duration
+	nextRelief time.Time
 }
 
 // NewElector makes the Elector of a process that starts.
@@ -289,7 +295,7 @@ func (e *Elector) ballot(s Self, r PromiseRequest) Ballot {
 	return Ballot{
 		On: true, Members: e.members(s), Agreed: e.Agreed(s), Votes: e.withholds(s, r) == "",
 		Follows: s.Upstream == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
-		Candidate: e.candidacy(s), Obstacle: e.diskFault(),
+		Candidate: e.candidacy(s), Obstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
 	}
 }
 

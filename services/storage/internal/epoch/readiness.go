@@ -41,6 +41,8 @@ type Readiness struct {
 	Silence time.Duration
 	// Candidate is the epoch that the node is a candidate for.
 	Candidate int64
+	// WithoutConfigSync are the addresses of the peers that respond, and whose config sync node is down.
+	WithoutConfigSync []string
 }
 
 // differs reports whether the peer has no ha.failover, or other members.
@@ -104,6 +106,9 @@ func (e *Elector) Readiness(s Self) Readiness {
 	served := latest(e.started, e.served, e.lastServed(s, None))
 	for i := range e.peers {
 		served = latest(served, e.peers[i].served)
+		if !e.absent(s, i) && e.peers[i].Ballot.ConfigSync == SyncDown {
+			r.WithoutConfigSync = append(r.WithoutConfigSync, e.Peers[i])
+		}
 	}
 	r.Silence = s.Now.Sub(served)
 	master, _ := e.Master(s)

@@ -48,6 +48,10 @@ const (
 	ruleAgree       // without agreed members it takes all nodes
 	ruleAgreedPeers // and only peers that still have that agreement count for a quorum
 	ruleUndecided   // a node that has forgotten its promises waits for the end of a peer's candidacy
+	ruleSyncFirst   // a slave with a config sync node comes before one without
+	ruleSyncSteady  // a master hands over for lack of one only to a slave that has had one for a while
+	ruleSyncFutile  // and not to one whose config sync node has failed to lead
+	ruleSyncTables  // or lacks topics or groups
 )
 
 // disabledRules is a set of rules. Production code uses the zero value: every rule is enabled.

@@ -30,7 +30,11 @@ func (w *world) apply(a simAct) {
 	for _, n := range w.nodes {
 		if n.id == id || id == everyNode {
 			n.note("* " + a.what)
-			timedEvents[a.what](n, a.b)
+			do := timedEvents[a.what]
+			if do == nil {
+				do = syncEvents[a.what]
+			}
+			do(n, a.b)
 		}
 	}
 	w.run(a.c)

@@ -27,6 +27,7 @@ type timedNode struct {
 	synced, boots int
 	clean         bool
 	full, stalled bool // a full disk takes no append, a stalled one no lineage either
+	sync          timedSync
 }
 
 // process is what a node forgets when it stops.
@@ -37,6 +38,9 @@ type process struct {
 	peers    []*timedNode
 	beats    []call
 	nextTick time.Duration
+
+	watch       *SyncWatch // nil on an old node, and without config sync
+	probedSince int        // step
 
 	writable          bool
 	begun, readable   int
@@ -63,9 +67,13 @@ func (n *timedNode) reaches(p *timedNode) bool {
 }
 
 func (n *timedNode) self() Self {
-	return Self{
+	s := Self{
 		Now: n.now(), Lineage: n.lin, End: n.end(), Writable: n.writable, Upstream: int64(n.link), Stopping: n.stopsAt > 0,
 	}
+	if n.watch != nil {
+		s.ConfigSync = n.watch.State()
+	}
+	return s
 }
 
 // start begins a process. The config of node 0 names it as master.
@@ -100,6 +108,10 @@ func (n *timedNode) start() {
 	}
 	n.up, n.beats, n.e = true, make([]call, len(n.peers)), w.rules.newElector(f, n.self())
 	n.nextTick = n.clock + f.Jitter(f.Interval())
+	if w.configSync && !w.oldNodes.has(n.id) {
+		n.watch, n.probedSince = NewSyncWatch(syncTimeout), w.step
+		n.watch.rules = w.rules
+	}
 }
 
 func (n *timedNode) stop(clean bool) {
@@ -121,6 +133,9 @@ func (n *timedNode) act() {
 	}
 	if observed := n.heartbeats(tick); (observed || tick) && !n.stalled {
 		n.decide(tick)
+	}
+	if tick && n.w.configSync {
+		n.runConfigSync()
 	}
 	if n.phase != idle && !n.stalled {
 		n.campaign()
@@ -145,6 +160,9 @@ func (n *timedNode) heartbeats(tick bool) (observed bool) {
 			c.from, c.to, c.active, c.answered, c.sent, c.request, c.due = n, p, true, false, n.clock, r, n.w.arrival(n, p)
 		}
 		if c.active && n.w.carry(c) {
+			if n.watch == nil {
+				c.answer.Ballot.ConfigSync = SyncUnknown
+			}
 			n.e.Observe(n.self(), i, n.w.origin.Add(c.sent), c.answer)
 			c.active, observed = false, true
 		}
@@ -361,10 +379,11 @@ func (n *timedNode) acceptWrites() {
 
 // handOver has the first successor that agrees drain this master.
 func (n *timedNode) handOver() bool {
-	if !n.failover || !n.writable {
-		return false
-	}
-	for _, i := range n.e.Successors(n.self()) {
+	return n.failover && n.writable && n.askSuccessors(n.e.Successors(n.self()))
+}
+
+func (n *timedNode) askSuccessors(peers []int) bool {
+	for _, i := range peers {
 		p := n.peers[i]
 		if !n.reaches(p) || !p.failover || p.phase != idle {
 			continue

@@ -94,7 +94,7 @@ var scenes = map[string]scene{
 }
 
 // play returns what is wrong with one run of the scene.
-func (s scene) play(w *world) string {
+func (s scene) play(w *world, checks ...func(*world)) string {
 	w.run(10)
 	w.gap = 0
 	for _, a := range parseTrace(s.trace) {
@@ -107,17 +107,20 @@ func (s scene) play(w *world) string {
 	if w.gap > s.gap*tickSteps {
 		w.fail("gap: no put is confirmed for %.1f ticks, want at most %d", float64(w.gap)/tickSteps, s.gap)
 	}
+	for _, check := range checks {
+		check(w)
+	}
 	w.settle()
 	return w.violation
 }
 
 // check plays the scene with some seeds and returns the first violation, with what has led to it.
-func (s scene) check(rules disabledRules, seeds uint64) string {
+func (s scene) check(rules disabledRules, seeds uint64, checks ...func(*world)) string {
 	for s.c.seed = range seeds {
-		if s.play(newWorld(rules, s.c)) != "" {
+		if s.play(newWorld(rules, s.c), checks...) != "" {
 			w := newWorld(rules, s.c)
 			w.trace = &strings.Builder{}
-			return fmt.Sprintf("%s\nseed %d\n%s", s.play(w), s.c.seed, w.trace)
+			return fmt.Sprintf("%s\nseed %d\n%s", s.play(w, checks...), s.c.seed, w.trace)
 		}
 	}
 	return ""

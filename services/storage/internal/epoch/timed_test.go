@@ -61,6 +61,8 @@ type timedConfig struct {
 	drift         [simMost]int // of the clocks, percent
 	delay         int          // of a message at most, steps
 	loss          int          // of messages, percent
+	configSync    bool         // see timed_configsync_test.go
+	oldNodes      nodeSet      // of a version that knows nothing of config sync
 }
 
 type timedRecord struct {

@@ -105,7 +105,9 @@ func (w *world) play(trace []simAct) string {
 		}
 	}
 	w.keepQuorum()
-	w.settle()
+	if w.settle(); w.configSync {
+		w.keepConfigSync()
+	}
 	return w.violation
 }
 

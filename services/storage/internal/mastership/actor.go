@@ -29,6 +29,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer heartbeats.Wait()
 	if m.o.Failover {
 		heartbeats.Go(func() { m.runHeartbeats(ctx) })
+		heartbeats.Go(func() { m.runRelief(ctx) })
 	}
 	for ctx.Err() == nil {
 		if m.task == nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -22,10 +23,29 @@ func (m *Manager) Retire(ctx context.Context) {
 	m.handOver(ctx)
 }
 
-// handOver asks one slave after the other to take over, and returns the address of the one that did, or "".
+// runRelief hands over whenever this node is a master whose config sync node stays away, until ctx ends.
+func (m *Manager) runRelief(ctx context.Context) {
+	for sleep.For(ctx, min(m.elector.Interval(), time.Second)) {
+		var successors []int
+		m.consult(func(e *epoch.Elector, s epoch.Self) { successors = e.DecideRelief(s) })
+		if len(successors) == 0 {
+			continue
+		}
+		m.slog.Warn("hands over, as the config sync node beside this master does not lead")
+		m.askSuccessors(ctx, successors)
+		m.consult((*epoch.Elector).Relieves)
+	}
+}
+
+// handOver returns the address of the slave that has taken over, or "".
 func (m *Manager) handOver(ctx context.Context) string {
 	var successors []int
 	m.consult(func(e *epoch.Elector, s epoch.Self) { successors = e.Successors(s) })
+	return m.askSuccessors(ctx, successors)
+}
+
+// askSuccessors asks one slave after the other to take over, and returns the address of the one that did, or "".
+func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()
 	begun := time.Now()

@@ -31,8 +31,9 @@ func (m *Manager) self() epoch.Self {
 	s := &m.st
 	return epoch.Self{
 		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID, Stopping: s.stopping,
-		Writable:  s.leads && s.Lineage.Writable, // a step-down is saved before puts end
-		FewInSync: s.leads && m.links.InSync() < m.o.Required,
+		Writable:   s.leads && s.Lineage.Writable, // a step-down is saved before puts end
+		FewInSync:  s.leads && m.links.InSync() < m.o.Required,
+		ConfigSync: m.o.ConfigSync(),
 	}
 }
 

@@ -61,6 +61,8 @@ type Options struct {
 	Failover                      bool
 	Priority                      int
 	FailoverTimeout, FlushTimeout time.Duration
+	// ConfigSync returns the state of the config sync node beside this one, without waiting; nil: there is none.
+	ConfigSync func() epoch.ConfigSync
 
 	Recovery Recovery
 	BootID   string
@@ -103,6 +105,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.MasterRole == epoch.RoleUnset {
 		o.MasterRole = o.defaultMasterRole()
+	}
+	if o.ConfigSync == nil {
+		o.ConfigSync = func() epoch.ConfigSync { return epoch.ConfigSync{State: epoch.SyncNotConfigured} }
 	}
 	if o.NewID == nil {
 		o.NewID = randomID

@@ -8,6 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/services/storage/internal/rangehash"
 )
 
@@ -33,11 +34,18 @@ type Admin struct {
 	operator  Operator
 	rollbacks Rollbacks
 	repairer  Repairer
+	watched   func(configSync string)
 }
 
 // NewAdmin makes the service; status composes one Status answer.
 func NewAdmin(log RawLog, f Flusher, status func() *storagev1.StatusResponse, o Operator, r Rollbacks) *Admin {
 	return &Admin{log: log, flusher: f, status: status, operator: o, rollbacks: r}
+}
+
+// WithWatched has f called when a config sync node begins or ends to watch the status.
+func (s *Admin) WithWatched(f func(configSync string)) *Admin {
+	s.watched = f
+	return s
 }
 
 // Status implements StorageAdminService.
@@ -52,6 +60,13 @@ func (s *Admin) WatchStatus(req *storagev1.WatchStatusRequest, stream grpc.Serve
 		if interval = d.AsDuration(); d.CheckValid() != nil || interval < 100*time.Millisecond || interval > time.Hour {
 			return errdefs.Invalid("interval", "%v is not within 100ms and 1h", interval)
 		}
+	}
+	if addr := req.GetConfigSyncAddress(); addr != "" && s.watched != nil {
+		if err := identity.CheckAddress("config_sync_address", addr); err != nil {
+			return err
+		}
+		s.watched(addr)
+		defer s.watched(addr)
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

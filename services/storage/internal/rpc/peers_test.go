@@ -26,7 +26,7 @@ func TestPeersLoseNothing(t *testing.T) {
 			Required: 2, InForce: epoch.Required{Least: 1, Most: 2},
 			Ballot: epoch.Ballot{
 				On: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
-				Candidate: 5, Obstacle: "O",
+				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady, Tables: epoch.Tables{Sum: 6, Changes: 7},
 			},
 		},
 		answer: epoch.FollowAnswer{

@@ -212,7 +212,7 @@ func (s *Store) draft(ctx context.Context, m *Message, record int, sc *scratch, 
 	}
 	switch {
 	case m.QueueID < 0:
-		d.QueueID = int32(s.turn.Add(1) % uint32(n)) //nolint:gosec // n is a queue count, above 0
+		d.QueueID = s.topics.ReadableQueue(m.Topic, int32(s.turn.Add(1)%uint32(n))) //nolint:gosec // n is above 0
 	case int(m.QueueID) >= n:
 		return errdefs.Invalid("queue_id", "%d is not a queue of topic %s, which has %d", m.QueueID, m.Topic, n)
 	}

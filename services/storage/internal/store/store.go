@@ -54,6 +54,8 @@ type Queues interface {
 type Topics interface {
 	// WriteQueues is how many queues of the topic take puts, from 0 on. For a topic that is to be created first it waits.
 	WriteQueues(ctx context.Context, topic string) (int, error)
+	// ReadableQueue returns queueID, or another queue if that one is not read.
+	ReadableQueue(topic string, queueID int32) int32
 	// Prepare returns what creates a topic that WriteQueues would create; nil: there is nothing to do.
 	Prepare(topic string) func(context.Context)
 	// CheckRead returns nil when the queue may be read.

@@ -59,8 +59,9 @@ func (cs *creations) end(topic string, c *creation, err error, gone bool) {
 	close(c.done)
 }
 
-// create has the topic put into the table. nil: the view had it, or it was deleted since.
-func (v *View) create(ctx context.Context, topic string) error {
+// create has the topic put into the table. nil: the view had it, or it was deleted since. Without wait it
+// leaves a topic alone that is being created.
+func (v *View) create(ctx context.Context, topic string, wait bool) error {
 	if err := v.o.MayCreate(); err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (v *View) create(ctx context.Context, topic string) error {
 	defer cancel()
 	for { // repeats when the caller that began the creation goes away
 		c, mine, err := v.creations.join(topic, maxCreations+len(v.ahead))
-		if err != nil {
+		if err != nil || !mine && !wait {
 			return err
 		}
 		if mine {
@@ -105,7 +106,7 @@ func (v *View) Prepare(topic string) func(context.Context) {
 	return func(ctx context.Context) {
 		select {
 		case v.ahead <- struct{}{}:
-			_ = v.create(ctx, topic) // the caller that puts gets the error
+			_ = v.create(ctx, topic, false) // the caller that puts gets the error
 			<-v.ahead
 		case <-ctx.Done():
 		}

@@ -10,7 +10,8 @@
 //
 // What holds for a topic:
 //
-//	in the table        writers get its write queues, readers its read queues; without the permission ErrNoPermission
+//	in the table        writers get its write queues, readers its read queues; without the permission ErrNoPermission.
+//	                    Where the storage chooses the queue, it takes one that is both
 //	not in the table    a put has it created with the default queue count through TopicService, on the configsync that leads, and
 //	                    waits until the view has it (AutoCreate), or is refused with ErrNotFound; a get is not judged, as what was
 //	                    put before a topic was deleted stays readable

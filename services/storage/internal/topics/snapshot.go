@@ -21,6 +21,9 @@ type snapshot struct {
 // config is what counts of a topic.
 type config struct{ read, write, perm int32 }
 
+// inUse returns how many queues are both written and read, at least 1.
+func (c config) inUse() int32 { return max(min(c.read, c.write), 1) }
+
 var seed = maphash.MakeSeed() //nolint:gochecknoglobals // the same for all snapshots
 
 func part(topic string) uint64 { return maphash.String(seed, topic) % parts }

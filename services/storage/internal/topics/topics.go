@@ -40,7 +40,7 @@ type Options struct {
 // Saved is what config/topics.json in the storage's folder says of a topic. It counts while there is no table, so that puts go to
 // queues that RocketMQ reads.
 type Saved struct {
-	WriteQueues, Perm int32
+	ReadQueues, WriteQueues, Perm int32
 
 	Batch bool // of type BatchCQ: a plain queue of it would keep a broker from its start
 }
@@ -113,7 +113,7 @@ func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 	}
 	c, ok := s.get(topic)
 	if !ok {
-		if err := v.create(ctx, topic); err != nil {
+		if err := v.create(ctx, topic, true); err != nil {
 			return 0, v.refused(err)
 		}
 		if c, ok = v.table.Load().get(topic); !ok { // it was deleted again
@@ -133,6 +133,20 @@ func (v *View) writeQueues(topic string, c config) (int, error) {
 			WithRemedy("give it some: `tandemctl topic update %s --write-queues 8`%s", topic, v.needs()))
 	}
 	return int(c.write), nil
+}
+
+// ReadableQueue returns queueID if that queue is both written and read, else another one that is. Permissions do not
+// count: a message that was held back is confirmed already. A topic that is not in the table may be created again with
+// any number of queues, and gets queue 0.
+func (v *View) ReadableQueue(topic string, queueID int32) int32 {
+	if s := v.table.Load(); s != nil {
+		c, _ := s.get(topic)
+		return queueID % c.inUse()
+	}
+	if t, ok := v.o.Saved[topic]; ok {
+		return queueID % config{read: t.ReadQueues, write: t.WriteQueues}.inUse()
+	}
+	return queueID
 }
 
 // needs ends a remedy that takes a config sync service where there is none.

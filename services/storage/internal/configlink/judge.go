@@ -1,0 +1,110 @@
+package configlink
+
+import (
+	"cmp"
+	"fmt"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/topics"
+)
+
+// Reasons of a Report.
+const (
+	ReasonDown         = "CONFIG_SYNC_DOWN"
+	ReasonUnfit        = "CONFIG_SYNC_UNFIT"
+	ReasonNotLeading   = "CONFIG_SYNC_NOT_LEADING"
+	ReasonNotFollowing = "CONFIG_SYNC_NOT_FOLLOWING"
+	ReasonTableStale   = "TOPIC_TABLE_STALE"
+	ReasonTableNotUsed = "TOPIC_TABLE_NOT_USED"
+)
+
+// Report says what is wrong with the config sync node at Address, and what to do. Reason is empty when nothing is.
+type Report struct{ Address, Reason, Remedy string }
+
+func notUsed(addr string) Report {
+	return Report{addr, ReasonTableNotUsed, "this storage ignores the queues and permissions of topics, so messages " +
+		"can land where no group reads: set configsync.address: " + addr + " and restart it"}
+}
+
+// finding is what one probe has shown.
+type finding struct {
+	probe  epoch.SyncProbe
+	report Report
+	fixed  bool // the node takes its role from no storage
+}
+
+// judge interprets the answer to a probe, or its error.
+func (o Options) judge(role Role, table topics.State, st *configsyncv1.StatusResponse, err error) finding {
+	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // of another service, the table's state tells
+		remedy := "start it, or correct configsync.address" + o.outlook(role)
+		return finding{report: Report{o.Address, ReasonDown, remedy}}
+	}
+	ours := st.GetCluster() == o.Cluster && st.GetBrokerName() == o.BrokerName
+	f := finding{fixed: st.GetStorageAddress() == "" && (ours || st == nil), report: Report{Address: o.Address}}
+	tables, follows, broken := tablesOf(st)
+	own := !f.fixed && ours && st.GetNodeId() == o.NodeID // storages may share one, which leads with one of them only
+	unfit := ""
+	switch reason := st.GetReason(); {
+	case f.fixed:
+	case !ours:
+		unfit = fmt.Sprintf("it belongs to %s of cluster %s: correct configsync.address",
+			st.GetBrokerName(), st.GetCluster())
+	case own && (reason == "STORAGE_UNREACHABLE" || reason == "OTHER_STORAGE" || reason == "STARTING"):
+		unfit = reason + ": " + st.GetRemedy()
+	default:
+		unfit = broken
+	}
+	f.probe = epoch.SyncProbe{
+		Answers: true, Process: st.GetStartedAt().AsTime().UnixNano(), Able: own && unfit == "",
+		Serves:  f.fixed || ours && st.GetOpen() && st.GetEpoch() == role.Epoch,
+		Follows: ours && follows, Tables: tables,
+	}
+	switch r := &f.report; {
+	case unfit != "":
+		r.Reason, r.Remedy = ReasonUnfit, unfit+o.outlook(role)
+	case role.Epoch > 0 && !f.probe.Serves && !own:
+		r.Reason, r.Remedy = ReasonNotLeading,
+			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.outlook(role)
+	case role.Epoch > 0 && !f.probe.Serves:
+		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.outlook(role)
+	case role.Follows && own && !follows:
+		r.Reason, r.Remedy = ReasonNotFollowing, "`tandemctl config status` says why its tables are not in sync"
+	case !table.Current:
+		r.Reason, r.Remedy = ReasonTableStale, table.Reason+": "+table.Remedy
+	}
+	return f
+}
+
+// outlook ends a remedy with what follows from a config sync node that cannot lead.
+func (o Options) outlook(role Role) string {
+	const stopped = ". Until then consumer groups get no messages, and topics cannot be changed"
+	switch {
+	case role.Epoch == 0:
+		return ". If this storage became master now, consumer groups would get no messages"
+	case o.Failover:
+		return fmt.Sprintf("%s. This master hands over by itself, after ha.configSyncTimeout (%v), to a slave whose "+
+			"config sync node has been up as long and has all topics and groups", stopped, o.Timeout)
+	}
+	return stopped + ". `tandemctl promote` of a slave that has its config sync node helps too"
+}
+
+// tablesOf sums up topics and groups: what they hold, whether both are in sync with a leader, and why one is broken.
+func tablesOf(st *configsyncv1.StatusResponse) (t epoch.Tables, follows bool, broken string) {
+	inSync := 0
+	for _, k := range st.GetKinds() {
+		if k.GetKind() != configsyncv1.Kind_KIND_TOPICS && k.GetKind() != configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS {
+			continue
+		}
+		t.Sum += k.GetVersion().GetSum()
+		t.Changes += k.GetVersion().GetDataVersion().GetCounter()
+		if k.GetState() == configsyncv1.SyncState_SYNC_STATE_IN_SYNC {
+			inSync++
+		}
+		if k.GetState() == configsyncv1.SyncState_SYNC_STATE_BROKEN {
+			broken = cmp.Or(k.GetLastError(), "a table is broken")
+		}
+	}
+	return t, inSync == 2, broken
+}

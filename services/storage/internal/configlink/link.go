@@ -1,0 +1,224 @@
+package configlink
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/topics"
+)
+
+const (
+	probeEvery, probeSoon = 500 * time.Millisecond, 20 * time.Millisecond
+	probeTimeout          = 2 * time.Second
+	// grace is how long a config sync node may take to lead or to follow: it waits 3 s for peers that are away.
+	grace = 5 * time.Second
+)
+
+// Role is what the storage is at one moment.
+type Role struct {
+	// Epoch is that in which it takes puts; 0: it takes none.
+	Epoch int64
+	// Follows: it is a slave with a link, in a group with ha.peers.
+	Follows bool
+}
+
+// Table is the storage's view of the topic table.
+type Table interface {
+	State() topics.State
+	ReadableQueue(topic string, queueID int32) int32
+}
+
+// Options of a Link.
+type Options struct {
+	Cluster, BrokerName string
+	NodeID              int64
+	// Address is configsync.address; empty: there is none, and Run is not called.
+	Address string
+	// Ask returns the status of the node at Address.
+	Ask   func(context.Context) (*configsyncv1.StatusResponse, error)
+	Role  func() Role
+	Table Table
+	// Failover and Timeout are ha.failover and ha.configSyncTimeout.
+	Failover bool
+	Timeout  time.Duration
+	Log      *slog.Logger
+	Meter    metric.Meter
+}
+
+// Link watches one config sync node. Its methods may be called concurrently.
+type Link struct {
+	o   Options
+	due chan struct{} // a probe is due now
+
+	mu       sync.Mutex // guards the following
+	watch    *epoch.SyncWatch
+	report   Report
+	troubled time.Time // since when the probes find something wrong; zero: they do not
+	fixed    bool      // its role comes from its configuration, so its tables carry no epoch of the storage
+	epoch    int64     // the storage's, at the last look
+	began    time.Time // of that epoch
+}
+
+// New makes a link.
+func New(o Options) (*Link, error) {
+	o.Log = o.Log.With("component", "configsync")
+	l := &Link{o: o, due: make(chan struct{}, 1), watch: epoch.NewSyncWatch(o.Timeout)}
+	l.report.Address = o.Address
+	if o.Address == "" {
+		return l, nil
+	}
+	set := instrument.New(o.Meter)
+	set.Gauge("storage.configsync.up", "{node}", "1 while the config sync node beside this storage does its work.",
+		func() int64 { return instrument.OneIf(l.Report().Reason == "") })
+	return l, set.Err()
+}
+
+// ConfigSync returns what elections need to know.
+func (l *Link) ConfigSync() epoch.ConfigSync {
+	if l.o.Address == "" {
+		return epoch.ConfigSync{State: epoch.SyncNotConfigured}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.watch.State()
+	if l.fixed { // it would not lead with this storage, and is not meant to
+		s.State = epoch.SyncNotConfigured
+	}
+	return s
+}
+
+// Report returns what Status shows; the zero value where no config sync node is known.
+func (l *Link) Report() Report {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.report
+}
+
+// Watched records that the config sync node at addr begins or ends to take its role from this storage.
+func (l *Link) Watched(addr string) {
+	if l.o.Address == "" {
+		l.publish(notUsed(addr))
+		return
+	}
+	select {
+	case l.due <- struct{}{}:
+	default:
+	}
+}
+
+// Run probes until ctx ends; it returns nil.
+func (l *Link) Run(ctx context.Context) error {
+	// Below a span that is not sampled: a trace of each probe would bury those of puts.
+	ctx = trace.ContextWithSpanContext(ctx,
+		trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
+	soon := backoff.Backoff{Min: probeSoon, Max: probeEvery}
+	for {
+		call, cancel := context.WithTimeout(ctx, min(probeTimeout, l.o.Timeout/2))
+		st, err := l.o.Ask(call)
+		if cancel(); ctx.Err() != nil {
+			return nil //nolint:nilerr // the end was asked for
+		}
+		pause := probeEvery
+		if l.observe(st, err) {
+			soon.Reset()
+		} else {
+			pause = soon.Next()
+		}
+		select {
+		case <-time.After(pause):
+		case <-l.due:
+			soon.Reset()
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// observe takes the result of a probe, and reports whether all is well.
+func (l *Link) observe(st *configsyncv1.StatusResponse, err error) bool {
+	role, now := l.o.Role(), time.Now()
+	f := l.o.judge(role, l.o.Table.State(), st, err)
+	l.mu.Lock()
+	l.enter(role.Epoch)
+	l.watch.Observe(now, role.Epoch, f.probe)
+	if f.probe.Answers {
+		l.fixed = f.fixed
+	}
+	if f.report.Reason == "" {
+		l.troubled = time.Time{}
+	} else if l.troubled.IsZero() {
+		l.troubled = now
+	}
+	shown := f.report
+	if f.probe.Answers && now.Sub(l.troubled) < min(grace, l.o.Timeout) {
+		shown = Report{Address: l.o.Address}
+	}
+	l.mu.Unlock()
+	l.publish(shown)
+	return f.report.Reason == ""
+}
+
+// enter records the storage's epoch. l.mu is held.
+func (l *Link) enter(number int64) {
+	if number != l.epoch {
+		l.epoch, l.began, l.troubled = number, time.Now(), time.Time{}
+	}
+}
+
+func (l *Link) publish(r Report) {
+	l.mu.Lock()
+	was := l.report
+	l.report = r
+	l.mu.Unlock()
+	switch r.Reason {
+	case was.Reason:
+	case "":
+		l.o.Log.Info("the config sync node does its work again", "address", r.Address)
+	default:
+		l.o.Log.Warn("something is wrong with the config sync node", "address", r.Address, "reason", r.Reason,
+			"remedy", r.Remedy)
+	}
+}
+
+// Queue returns the queue that a master puts a message into that was held back for queueID. Early in an epoch it waits
+// for the topic table. Without it the message goes to queue 0, which every topic has. The error is that of ctx.
+func (l *Link) Queue(ctx context.Context, topic string, queueID int32) (int32, error) {
+	for queueID > 0 {
+		current, waited := l.tableIsCurrent()
+		switch {
+		case current:
+			return l.o.Table.ReadableQueue(topic, queueID), nil
+		case waited:
+			return 0, nil
+		case !sleep.For(ctx, probeSoon):
+			return 0, context.Cause(ctx)
+		}
+	}
+	return 0, nil
+}
+
+// tableIsCurrent reports whether the view has all changes of earlier epochs, and whether the wait for that is over.
+// Later changes are made by this node's config sync, so the view stays right while that is away.
+func (l *Link) tableIsCurrent() (current, waited bool) {
+	if l.o.Address == "" {
+		return true, false
+	}
+	role, table := l.o.Role(), l.o.Table.State()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if role.Epoch > 0 { // else puts are held back or refused, and so is the message
+		l.enter(role.Epoch)
+	}
+	current = table.Known && (l.fixed || role.Epoch > 0 && table.Version.State >= role.Epoch)
+	return current, time.Since(l.began) >= grace
+}

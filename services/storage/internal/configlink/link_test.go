@@ -1,0 +1,191 @@
+package configlink_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/services/storage/internal/configlink"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/topics"
+	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+)
+
+// rig is a link of the master of epoch 2, whose config sync node leads.
+type rig struct {
+	*configlink.Link
+	t *testing.T
+
+	mu     sync.Mutex
+	status *configsyncv1.StatusResponse // nil: dead
+	frozen bool
+	role   configlink.Role
+	table  topics.State
+}
+
+func start(t *testing.T, address string, change func(*rig)) *rig {
+	r := &rig{
+		t: t, role: configlink.Role{Epoch: 2},
+		table: topics.State{Current: true, Known: true, Version: chunk.Version{State: 2}},
+		status: &configsyncv1.StatusResponse{
+			Cluster: "c", BrokerName: "a", NodeId: 1, StorageAddress: "s:1", Open: true, Epoch: 2,
+			Kinds: []*configsyncv1.KindStatus{
+				{Kind: configsyncv1.Kind_KIND_TOPICS}, {Kind: configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS},
+			},
+		},
+	}
+	change(r)
+	var err error
+	r.Link, err = configlink.New(configlink.Options{
+		Cluster: "c", BrokerName: "a", NodeID: 1, Address: address, Ask: r.ask, Table: r, Failover: true,
+		Timeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
+		Role: func() (role configlink.Role) { r.with(func() { role = r.role }); return role },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if address != "" {
+		go r.Run(t.Context())
+	}
+	return r
+}
+
+func (r *rig) with(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f()
+}
+
+func (r *rig) ask(ctx context.Context) (st *configsyncv1.StatusResponse, err error) {
+	frozen := false
+	r.with(func() { st, frozen = proto.CloneOf(r.status), r.frozen })
+	if frozen {
+		<-ctx.Done()
+	}
+	if st == nil || frozen {
+		return nil, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "no answer")
+	}
+	return st, nil
+}
+
+func (r *rig) State() (s topics.State) {
+	r.with(func() { s = r.table })
+	return s
+}
+
+func (*rig) ReadableQueue(_ string, queueID int32) int32 { return queueID % 4 }
+
+func (r *rig) wait(d time.Duration) { sleep.For(r.t.Context(), d) }
+
+func asSlave(r *rig) {
+	r.role, r.status.Open, r.status.Reason = configlink.Role{Follows: true}, false, "SLAVE"
+	for _, k := range r.status.GetKinds() {
+		k.State = configsyncv1.SyncState_SYNC_STATE_IN_SYNC
+	}
+}
+
+func TestWhatProbesShow(t *testing.T) {
+	const never = time.Hour
+	for name, tc := range map[string]struct {
+		change  func(*rig)
+		reason  string
+		state   epoch.SyncState
+		overdue time.Duration
+	}{
+		"it leads":   {func(*rig) {}, "", epoch.SyncSteady, never},
+		"it follows": {asSlave, "", epoch.SyncSteady, never},
+		"dead":       {func(r *rig) { r.status = nil }, configlink.ReasonDown, epoch.SyncDown, 10 * time.Second},
+		"frozen":     {func(r *rig) { r.frozen = true }, configlink.ReasonDown, epoch.SyncDown, 12 * time.Second},
+		"a slave's is dead": {
+			func(r *rig) { asSlave(r); r.status = nil }, configlink.ReasonDown, epoch.SyncDown, never,
+		},
+		"it never leads": {
+			func(r *rig) { r.status.Open = false }, configlink.ReasonNotLeading, epoch.SyncDown, 20 * time.Second,
+		},
+		"it leads an old epoch": {
+			func(r *rig) { r.status.Epoch = 1 }, configlink.ReasonNotLeading, epoch.SyncDown, 20 * time.Second,
+		},
+		"it is another group's": {
+			func(r *rig) { r.status.BrokerName = "b" }, configlink.ReasonUnfit, epoch.SyncDown, 20 * time.Second,
+		},
+		"it does not reach its storage": {
+			func(r *rig) { asSlave(r); r.status.Reason = "STORAGE_UNREACHABLE" }, configlink.ReasonUnfit, epoch.SyncDown, never,
+		},
+		"a table is broken": {
+			func(r *rig) { asSlave(r); r.status.Kinds[1].State = configsyncv1.SyncState_SYNC_STATE_BROKEN },
+			configlink.ReasonUnfit, epoch.SyncDown, never,
+		},
+		"it finds no leader": {
+			func(r *rig) { asSlave(r); r.status.Kinds[0].State = configsyncv1.SyncState_SYNC_STATE_FAILED },
+			configlink.ReasonNotFollowing, epoch.SyncSteady, never,
+		},
+		"a slave shares the master's": {func(r *rig) { asSlave(r); r.status.NodeId = 0 }, "", epoch.SyncDown, never},
+		"its role is fixed": {
+			func(r *rig) { r.status.StorageAddress, r.status.Epoch = "", 7 }, "", epoch.SyncNotConfigured, never,
+		},
+		"its table is refused": {
+			func(r *rig) { r.table.Current = false }, configlink.ReasonTableStale, epoch.SyncSteady, never,
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, overdue := start(t, "c:1", tc.change), never
+			for at := time.Duration(0); at < 30*time.Second; at += 100 * time.Millisecond {
+				if r.ConfigSync().Overdue == 2 {
+					overdue = min(overdue, at)
+				}
+				if got := r.Report().Reason; at == 3*time.Second && (got != "") != (tc.reason == configlink.ReasonDown) {
+					t.Errorf("%s: the reason is %q while it may be about to lead", name, got)
+				}
+				r.wait(100 * time.Millisecond)
+			}
+			report, state := r.Report(), r.ConfigSync().State
+			if report.Reason != tc.reason || state != tc.state || overdue < tc.overdue || overdue > tc.overdue+3*time.Second {
+				t.Errorf("%s: %+v, state %d, overdue after %v", name, report, state, overdue)
+			}
+		})
+	}
+}
+
+func TestAStorageThatIgnoresItsConfigSyncNode(t *testing.T) {
+	r := start(t, "", func(*rig) {})
+	if queue, _ := r.Queue(t.Context(), "t", 3); r.Report() != (configlink.Report{}) || queue != 3 {
+		t.Errorf("alone: %+v, queue %d", r.Report(), queue)
+	}
+	r.Watched("c:1")
+	if got := r.Report(); got.Reason != configlink.ReasonTableNotUsed || !strings.Contains(got.Remedy, "address: c:1") {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestANewMasterWaitsForTheTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, "c:1", func(*rig) {})
+		expect := func(what string, want int32, after time.Duration) {
+			t.Helper()
+			began := time.Now()
+			queue, err := r.Queue(t.Context(), "t", 7)
+			if took := time.Since(began); queue != want || err != nil || took < after || took > after+50*time.Millisecond {
+				t.Errorf("%s: queue %d, %v, after %v", what, queue, err, took)
+			}
+		}
+		expect("the table is of this epoch", 3, 0)
+		r.with(func() { r.status, r.table.Current = nil, false })
+		r.wait(time.Minute)
+		expect("no other node can have changed it", 3, 0)
+		r.with(func() { r.role.Epoch = 3 })
+		time.AfterFunc(time.Second, func() { r.with(func() { r.table.Version.State = 3 }) })
+		expect("it comes", 3, time.Second)
+		r.with(func() { r.role.Epoch = 4 })
+		expect("it does not come", 0, 5*time.Second)
+		expect("the wait is over", 0, 0)
+	})
+}

@@ -1,0 +1,163 @@
+package epoch
+
+import "time"
+
+// SyncState says whether a node's config sync node could lead. The numbers are those of the proto's ConfigSyncState.
+type SyncState int32
+
+// States of a config sync node.
+const (
+	// SyncUnknown is that of a peer whose version does not say.
+	SyncUnknown SyncState = iota
+	// SyncNotConfigured: the storage has no configsync.address, or that node takes its role from no storage.
+	SyncNotConfigured
+	// SyncDown: it does not answer, or it could not lead.
+	SyncDown
+	// SyncUp: it would lead if its storage were master. SyncSteady: and that has been so for the timeout.
+	SyncUp
+	SyncSteady
+)
+
+// Tables identifies the topics and groups of a config sync node.
+type Tables struct {
+	// Sum is equal for equal content. Changes grows with each change, and with each epoch.
+	Sum     uint64
+	Changes int64
+}
+
+// covers reports whether t has all changes of other.
+func (t Tables) covers(other Tables) bool { return t.Sum == other.Sum || t.Changes >= other.Changes }
+
+// ConfigSync is what elections need to know of the config sync node beside a storage.
+type ConfigSync struct {
+	State SyncState
+	// Tables are those of its last answer. Settled are those of a moment before, which its slaves have had time to copy.
+	Tables, Settled Tables
+	// Overdue is the epoch of this master in which it has stayed away, or has not led, for too long; 0: none.
+	Overdue int64
+}
+
+// SyncProbe is the result of asking a config sync node for its status. The zero value is no answer.
+type SyncProbe struct {
+	Answers bool
+	// Process differs after each restart.
+	Process int64
+	// Able: it takes its role from this storage, and its tables are complete.
+	Able bool
+	// Serves: consumers need no other master, as it leads in the storage's epoch or takes its role from no storage.
+	Serves bool
+	// Follows: it is in sync with a config sync node that leads.
+	Follows bool
+	Tables  Tables
+}
+
+const (
+	// settleTime, 2 s, is how long a change of the tables may take to reach the slaves.
+	settleTime time.Duration = 2e9
+	// mostDoublings bounds how often the time doubles after which a node that has failed counts as steady.
+	mostDoublings = 6
+)
+
+// SyncWatch turns the probes of a config sync node into a ConfigSync. Times count from the first probe that saw a
+// condition, so a pause of the storage is no silence of its config sync node. It is not safe for concurrent use.
+type SyncWatch struct {
+	timeout time.Duration
+	rules   disabledRules
+	state   ConfigSync
+
+	epoch              int64
+	able, silent, idle time.Time // since when it is able, does not answer, does not serve; zero: it is not so
+	process            int64
+	failures           int  // epochs in which it was overdue, since the group last had a leader
+	futile             bool // this process has answered for the timeout and has not led
+
+	settling      Tables
+	settlingSince time.Time
+}
+
+// NewSyncWatch makes a watch; timeout is ha.configSyncTimeout.
+func NewSyncWatch(timeout time.Duration) *SyncWatch {
+	return &SyncWatch{timeout: timeout, state: ConfigSync{State: SyncDown}}
+}
+
+// State returns the result of the probes so far.
+func (w *SyncWatch) State() ConfigSync { return w.state }
+
+// Observe takes a probe. epoch is that in which the storage takes puts, 0 where it takes none.
+func (w *SyncWatch) Observe(now time.Time, epoch int64, p SyncProbe) {
+	if epoch != w.epoch {
+		w.epoch, w.silent, w.idle, w.state.Overdue = epoch, time.Time{}, time.Time{}, 0
+	}
+	if p.Answers {
+		w.answered(now, p)
+	}
+	steadyAfter := w.timeout << min(max(w.failures-1, 0), mostDoublings)
+	steady := lasts(&w.able, p.Able, now, steadyAfter) || !w.rules.enabled(ruleSyncSteady)
+	// A node that has restarted needs some more seconds to lead: it polls its peers first.
+	silent := lasts(&w.silent, epoch > 0 && !p.Answers, now, w.timeout)
+	idle := lasts(&w.idle, epoch > 0 && !p.Serves, now, 2*w.timeout)
+	switch {
+	case p.Serves:
+		w.state.Overdue = 0
+	case w.state.Overdue != 0 && p.Answers && !idle: // it is back in time after all
+		w.state.Overdue = 0
+	case w.state.Overdue == 0 && (silent || idle):
+		w.state.Overdue = epoch
+		w.failures++
+	}
+	w.futile = w.futile || idle && p.Answers && (!p.Able || now.Sub(w.able) >= w.timeout)
+	switch {
+	case !p.Able || w.futile && w.rules.enabled(ruleSyncFutile):
+		w.state.State = SyncDown
+	case steady:
+		w.state.State = SyncSteady
+	default:
+		w.state.State = SyncUp
+	}
+}
+
+// answered takes what only an answer tells.
+func (w *SyncWatch) answered(now time.Time, p SyncProbe) {
+	if p.Process != w.process {
+		w.process, w.able, w.futile = p.Process, time.Time{}, false
+	}
+	if p.Serves || p.Follows {
+		w.failures, w.futile = 0, false
+	}
+	if w.state.Tables = p.Tables; now.Sub(w.settlingSince) >= settleTime {
+		w.state.Settled, w.settling, w.settlingSince = w.settling, p.Tables, now
+	}
+}
+
+// lasts keeps in since when a condition began to hold, and reports whether it has held for d.
+func lasts(since *time.Time, holds bool, now time.Time, d time.Duration) bool {
+	switch {
+	case !holds:
+		*since = time.Time{}
+	case since.IsZero():
+		*since = now
+	}
+	return holds && now.Sub(*since) >= d
+}
+
+// DecideRelief returns the peers that a master asks to take over because its config sync node is overdue, the preferred
+// one first. Each has a steady one that lacks no topic or group: what the next leader lacks is lost.
+func (e *Elector) DecideRelief(s Self) (peers []int) {
+	own := s.ConfigSync
+	if own.Overdue == 0 || own.Overdue != s.Lineage.Epochs.Last().Number || !e.serves(s) || s.Stopping ||
+		s.Now.Before(e.nextRelief) {
+		return nil
+	}
+	for _, i := range e.Successors(s) {
+		c := &e.peers[i]
+		current := c.Ballot.Tables.covers(own.Settled) || !e.rules.enabled(ruleSyncTables)
+		if c.Ballot.ConfigSync == SyncSteady && current && c.Ballot.Follows && c.End >= c.ownEnd-soonCopied {
+			peers = append(peers, i)
+		}
+	}
+	return peers
+}
+
+// Relieves records that the master has asked these peers. A handover that fails may have held puts back, so the next
+// one waits.
+func (e *Elector) Relieves(s Self) { e.nextRelief = s.Now.Add(3 * e.Timeout) }
