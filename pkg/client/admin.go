@@ -104,7 +104,7 @@ func (a *Admin) FlushNow(ctx context.Context) (int64, error) {
 func (a *Admin) ListQueues(ctx context.Context, topic string) ([]*Queue, error) {
 	ctx, cancel := a.c.bounded(ctx)
 	defer cancel()
-	qs, err := a.n.Queues(ctx, topic)
+	qs, err := a.n.OwnQueues(ctx, topic)
 	return qs, nodes.Explain(err, a.n.Addr)
 }
 

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
@@ -34,6 +35,8 @@ type Options struct {
 	TracerProvider trace.TracerProvider
 	// MeterProvider takes the metrics of the calls; nil: none.
 	MeterProvider metric.MeterProvider
+	// Roster keeps calls away from nodes of another broker group; nil: one of the client's own.
+	Roster *roster.Roster
 }
 
 // Client speaks to the nodes of one broker. All methods may be called concurrently.
@@ -62,7 +65,7 @@ func Dial(ctx context.Context, o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	set, err := nodes.NewStorages(o.Addresses, dialer)
+	set, err := nodes.NewStorages(o.Addresses, dialer, o.Roster)
 	if err != nil {
 		return nil, err
 	}

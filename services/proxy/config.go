@@ -116,7 +116,11 @@ func (c *Config) checkBrokers() error {
 	}
 	c.brokers = nil
 	for _, name := range names {
-		c.brokers = append(c.brokers, route.Addresses{Name: name, Storages: storages[name], ConfigSyncs: tables[name]})
+		named := func(entry string) bool { return strings.HasPrefix(entry, name+"/") }
+		c.brokers = append(c.brokers, route.Addresses{
+			Name: name, Storages: storages[name], ConfigSyncs: tables[name],
+			Unnamed: !slices.ContainsFunc(slices.Concat(c.Storages, c.ConfigSyncs), named),
+		})
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
@@ -60,6 +61,8 @@ type Options struct {
 	TracerProvider trace.TracerProvider
 	// MeterProvider takes the metrics of the calls; nil: none.
 	MeterProvider metric.MeterProvider
+	// Roster keeps calls away from nodes of another broker group; nil: one of the client's own.
+	Roster *roster.Roster
 }
 
 // Client speaks to the config sync nodes of one broker. All methods may be called concurrently.
@@ -86,7 +89,7 @@ func Dial(o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := newSet(o.Addresses, dialer)
+	all, err := newSet(o.Addresses, dialer, o.Roster)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
@@ -20,15 +21,16 @@ type set struct {
 // node is a connection to one config sync node.
 type node struct {
 	addr  string
-	conn  *grpc.ClientConn
+	conn  grpc.ClientConnInterface // behind the gate
 	admin configsyncv1.ConfigAdminServiceClient
 }
 
-func newSet(addresses []string, dialer *grpcx.Dialer) (set, error) {
-	all, err := nodes.New(addresses, dialer, nodes.Kind[*node, *configsyncv1.StatusResponse]{
+func newSet(addresses []string, dialer *grpcx.Dialer, r *roster.Roster) (s set, err error) {
+	s.Set, err = nodes.New(addresses, dialer, nodes.Kind[*node, *configsyncv1.StatusResponse]{
 		Example: "node, such as 127.0.0.1:10921", Timeout: 2 * time.Second,
+		Report: nodes.ReportOf[*configsyncv1.StatusResponse], Roster: r,
 		New: func(addr string, conn *grpc.ClientConn) *node {
-			return &node{addr: addr, conn: conn, admin: configsyncv1.NewConfigAdminServiceClient(conn)}
+			return &node{addr: addr, conn: s.Gate(addr, conn), admin: configsyncv1.NewConfigAdminServiceClient(conn)}
 		},
 		Status: func(ctx context.Context, n *node) (*configsyncv1.StatusResponse, error) {
 			return n.admin.Status(ctx, &configsyncv1.StatusRequest{})
@@ -37,8 +39,8 @@ func newSet(addresses []string, dialer *grpcx.Dialer) (set, error) {
 	if err != nil {
 		return set{}, err
 	}
-	all.Moved("") // the first call asks who it is
-	return set{all}, nil
+	s.Moved("") // the first call asks who it is
+	return s, nil
 }
 
 // known returns the master that took the last change, or one found by asking.
@@ -83,5 +85,6 @@ func noMaster(replies []nodes.Reply[*node, *configsyncv1.StatusResponse]) error 
 	if err != nil {
 		return err
 	}
+	remedy = cmp.Or(remedy, "name all config sync nodes; `tandemctl status` says whether the master storage has its own")
 	return ErrNoMaster.WithMsg("no node takes changes: %s", why).WithRemedy("%s", remedy)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/receipt"
@@ -62,6 +63,7 @@ const (
 )
 
 // Options name the nodes of one broker. Of both, Addresses, TLS, Timeout, MaxMessage and the providers count.
+// Storages and config sync nodes share one Roster: that of Storage, else that of Config.
 type Options struct {
 	Storage client.Options
 	Config  config.Options
@@ -104,7 +106,8 @@ func Dial(o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.storages, err = nodes.NewStorages(o.Storage.Addresses, dialer); err != nil {
+	o.Config.Roster = cmp.Or(o.Storage.Roster, o.Config.Roster, roster.New(roster.Options{}))
+	if c.storages, err = nodes.NewStorages(o.Storage.Addresses, dialer, o.Config.Roster); err != nil {
 		return nil, err
 	}
 	if c.leaders, err = newLeaders(o.Config); err != nil {

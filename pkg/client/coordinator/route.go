@@ -55,6 +55,7 @@ func newLeaders(o config.Options) (*leaders, error) {
 	l := &leaders{dialer: dialer}
 	l.Set, err = nodes.New(o.Addresses, dialer, nodes.Kind[*node, *config.NodeStatus]{
 		Example: "config sync node, such as 127.0.0.1:10921", Timeout: 2 * time.Second,
+		Report: nodes.ReportOf[*config.NodeStatus], Roster: o.Roster,
 		New: func(addr string, conn *grpc.ClientConn) *node {
 			s := l.watched(addr, conn)
 			return &node{addr, configsyncv1.NewConfigAdminServiceClient(conn), s, []*line{{service: s}}}
@@ -69,7 +70,7 @@ func newLeaders(o config.Options) (*leaders, error) {
 
 // watched ends the calls to a node when another one leads: a node that hangs closes no connection.
 func (l *leaders) watched(addr string, conn *grpc.ClientConn) service {
-	return configsyncv1.NewCoordinatorServiceClient(nodes.Watched(conn, func() bool {
+	return configsyncv1.NewCoordinatorServiceClient(nodes.Watched(l.Gate(addr, conn), func() bool {
 		n, err := l.Find(context.Background())
 		return err == nil && n.addr != addr
 	}))

@@ -10,6 +10,8 @@
 // Where storages have ha.failover, a search does not wait for a silent node once a master has responded, and puts and
 // reads at a node that is silent or cut off end as soon as another one is master.
 //
+// Calls pass a Gate, which refuses nodes of another broker group (package roster); a search passes over them.
+//
 // Retry says when and where a call is tried again that changes something: at the node that the error names, at one found by
 // asking, or after a pause. It goes on until its limit; its pauses become shorter near the end.
 //

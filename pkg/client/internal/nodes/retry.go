@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/sleep"
@@ -107,7 +108,8 @@ func (r *Retry[N]) pause(last error) (time.Duration, bool) {
 // saysMore prefers what the search found over the failure of one node; it speaks of all of them.
 func saysMore(call, search error) error {
 	switch errdefs.ReasonOf(call) {
-	case ReasonNotMaster, ReasonNotLeader, ErrNoMaster.Reason, ReasonNoConfigMaster, ReasonNoLeader, grpcx.ReasonUnreachable:
+	case ReasonNotMaster, ReasonNotLeader, ErrNoMaster.Reason, ReasonNoConfigMaster, ReasonNoLeader,
+		grpcx.ReasonUnreachable, roster.ErrOtherGroup.Reason:
 		return search
 	}
 	if call == nil || errors.Is(search, ErrClosed) {

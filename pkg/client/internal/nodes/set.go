@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/sleep"
@@ -28,6 +29,10 @@ type Kind[N comparable, S any] struct {
 	Status  func(context.Context, N) (S, error)
 	// Elects says that the node's group replaces its master by itself, and that an old one confirms nothing; may be nil.
 	Elects func(S) bool
+	// Report says which broker group a node belongs to; nil: the service has none. Roster may be nil.
+	Report   func(S) roster.Report
+	Roster   *roster.Roster
+	Storages bool
 }
 
 // Set holds the connections to nodes, and which one takes changes, as far as that is known. All methods may be called
@@ -56,7 +61,9 @@ func New[N comparable, S any](addresses []string, dialer *grpcx.Dialer, kind Kin
 		}
 	}
 	all := slices.Clone(addresses)
-	return &Set[N, S]{kind: kind, addresses: all, dialer: dialer, nodes: map[string]N{}, chosen: all[0]}, nil
+	s := &Set[N, S]{kind: kind, addresses: all, dialer: dialer, nodes: map[string]N{}, chosen: all[0]}
+	s.enlist()
+	return s, nil
 }
 
 // CheckAddress returns a field error unless a is host:port.
@@ -122,7 +129,13 @@ func (s *Set[N, S]) Chosen() string {
 }
 
 // Guess returns the node that changes go to.
-func (s *Set[N, S]) Guess() (N, error) { return s.Get(s.Chosen()) }
+func (s *Set[N, S]) Guess() (N, error) {
+	addr, err := s.usable(s.Chosen())
+	if err != nil {
+		return *new(N), err
+	}
+	return s.Get(addr)
+}
 
 // Moved notes that changes go to addr from now on; "": unknown.
 func (s *Set[N, S]) Moved(addr string) {
@@ -147,13 +160,20 @@ type Reply[N, S any] struct {
 	Err    error
 }
 
-// Ask asks the node at addr for its status.
+// Ask asks the node at addr for its status. That of a node of another broker group is an error.
 func (s *Set[N, S]) Ask(ctx context.Context, addr string) Reply[N, S] {
+	return s.sift(addr, s.status(ctx, addr))
+}
+
+func (s *Set[N, S]) status(ctx context.Context, addr string) Reply[N, S] {
 	n, err := s.Get(addr)
 	if err != nil {
 		return Reply[N, S]{Err: err}
 	}
 	st, err := s.kind.Status(ctx, n)
+	if err == nil && s.kind.Report != nil {
+		s.kind.Roster.Note(addr, s.kind.Report(st))
+	}
 	return Reply[N, S]{n, st, Explain(err, addr)}
 }
 
@@ -164,10 +184,10 @@ func (s *Set[N, S]) Survey(ctx context.Context, addrs []string) []Reply[N, S] {
 	replies := make([]Reply[N, S], len(addrs))
 	var all sync.WaitGroup
 	for i, addr := range addrs {
-		all.Go(func() { replies[i] = s.Ask(ctx, addr) })
+		all.Go(func() { replies[i] = s.status(ctx, addr) })
 	}
 	all.Wait()
-	return replies
+	return s.siftAll(addrs, replies)
 }
 
 // Search surveys the addresses, and where none takes changes those that the answers name. It returns the node that does
@@ -215,20 +235,20 @@ func (s *Set[N, S]) poll(ctx context.Context, addrs []string, takes func(S) (int
 	var all sync.WaitGroup
 	for i, addr := range addrs {
 		all.Go(func() {
-			if replies[i] = s.Ask(ctx, addr); replied.Add(1) == int64(len(addrs)) {
+			if replies[i] = s.status(ctx, addr); replied.Add(1) == int64(len(addrs)) {
 				cancel()
 			}
 			for s.elects(replies[i]) && sleep.For(ctx, pollEvery) {
-				if _, ok := takes(replies[i].Status); ok {
+				if _, ok := takes(replies[i].Status); ok && s.kind.Roster.Refusal(addr) == nil {
 					cancel()
-				} else if r := s.Ask(ctx, addr); r.Err == nil {
+				} else if r := s.status(ctx, addr); r.Err == nil {
 					replies[i] = r
 				}
 			}
 		})
 	}
 	all.Wait()
-	return replies
+	return s.siftAll(addrs, replies)
 }
 
 func newest[N, S any](replies []Reply[N, S], takes func(S) (int64, bool)) (best N) {
@@ -252,7 +272,11 @@ func Reasons[N, S any](replies []Reply[N, S], say func(N, S) string) (string, er
 			continue
 		}
 		errs = append(errs, r.Err)
-		if e := errdefs.As(r.Err); e != nil {
+		switch e := errdefs.As(r.Err); {
+		case e == nil:
+		case e.Meta["broker_name"] != "":
+			away = append(away, fmt.Sprintf("%s is not used (%s)", e.Meta["address"], e.Msg))
+		default:
 			addr := e.Meta["address"]
 			why := strings.TrimPrefix(strings.TrimPrefix(e.Msg, grpcx.UnreachableText), "dial tcp "+addr+": connect: ")
 			away = append(away, fmt.Sprintf("%s is not reached (%s)", addr, strings.Replace(why, " from "+addr, "", 1)))

@@ -13,6 +13,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
+	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/sleep"
@@ -45,7 +46,8 @@ type Node struct {
 	// SlaveTimeout is how long puts wait for slaves that do not say it, nanoseconds; 0: not known yet.
 	SlaveTimeout atomic.Int64
 
-	watch *watch // carries the calls of Msg and Delivery
+	watch  *watch                         // carries the calls of Msg and Delivery
+	direct storagev1.MessageServiceClient // passes no gate
 }
 
 // LeftBehind reports whether the node was just found silent or cut off from a group that has another master.
@@ -58,20 +60,22 @@ type Waits struct {
 	Timeout time.Duration // for slaves; 0: the store's
 }
 
-// NewStorages is New for storages.
-func NewStorages(addresses []string, dialer *grpcx.Dialer) (Storages, error) {
+// NewStorages is New for storages; r may be nil.
+func NewStorages(addresses []string, dialer *grpcx.Dialer, r *roster.Roster) (Storages, error) {
 	var s Storages
 	var err error
 	s.Set, err = New(addresses, dialer, Kind[*Node, *storagev1.StatusResponse]{
 		Example: "storage, such as 127.0.0.1:10911", Timeout: surveyTimeout,
+		Report: storageReport, Roster: r, Storages: true,
 		New: func(addr string, conn *grpc.ClientConn) *Node {
 			w := &watch{
-				conn: conn, calls: map[context.Context]context.CancelCauseFunc{},
+				conn: s.Gate(addr, conn), calls: map[context.Context]context.CancelCauseFunc{},
 				check: func() (bool, time.Duration) { return s.leftBehind(addr) },
 			}
 			return &Node{
 				Addr: addr, Msg: storagev1.NewMessageServiceClient(w), Admin: storagev1.NewStorageAdminServiceClient(conn),
 				Delivery: storagev1.NewDeliveryServiceClient(w), watch: w,
+				direct: storagev1.NewMessageServiceClient(conn),
 			}
 		},
 		Elects: func(st *storagev1.StatusResponse) bool { return st.GetFailover() != nil },
@@ -80,6 +84,20 @@ func NewStorages(addresses []string, dialer *grpcx.Dialer) (Storages, error) {
 		},
 	})
 	return s, err
+}
+
+func storageReport(st *storagev1.StatusResponse) roster.Report {
+	r := ReportOf(st)
+	if st.GetRole() == storagev1.Role_ROLE_SLAVE {
+		return r
+	}
+	r.Alive, r.Size = 1, int(st.GetGroupSize())
+	for _, s := range st.GetSlaves() {
+		if s.GetInSync() && !s.GetLegacy() {
+			r.Alive++
+		}
+	}
+	return r
 }
 
 // leftBehind reports whether the node at addr does not respond or has lost its group, while another one is the master
@@ -121,9 +139,18 @@ func (s Storages) unlinked(addr string, st *storagev1.StatusResponse) (is bool, 
 
 // Queues reads all pages of ListQueues.
 func (n *Node) Queues(ctx context.Context, topic string) ([]*storagev1.Queue, error) {
+	return listQueues(ctx, n.Msg, topic)
+}
+
+// OwnQueues is Queues for a caller that means this node, whichever broker group it belongs to.
+func (n *Node) OwnQueues(ctx context.Context, topic string) ([]*storagev1.Queue, error) {
+	return listQueues(ctx, n.direct, topic)
+}
+
+func listQueues(ctx context.Context, from storagev1.MessageServiceClient, topic string) ([]*storagev1.Queue, error) {
 	var all []*storagev1.Queue
 	for token := ""; ; {
-		resp, err := n.Msg.ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: topic, PageToken: token})
+		resp, err := from.ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: topic, PageToken: token})
 		if err != nil {
 			return nil, err
 		}

@@ -8,31 +8,27 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
-const (
-	probeEvery   = time.Second
-	probeTimeout = 4 * time.Second
-	// avoidFor is how long a broker group that has failed a send gets none that another group can take.
-	avoidFor = 3 * time.Second
-)
+// avoidFor is how long a broker group that has failed a send gets none that another group can take.
+const avoidFor = 3 * time.Second
 
 // Addresses are the nodes of one broker group.
 type Addresses struct {
 	Name                  string
 	Storages, ConfigSyncs []string
+	// Unnamed: Name is the default of addresses without one.
+	Unnamed bool
 }
 
 // Options describe the cluster.
@@ -65,13 +61,15 @@ type Broker struct {
 	topics    cache[config.Topic]
 	groups    cache[config.Group]
 
-	up       atomic.Bool
+	nodes    Addresses
+	roster   *roster.Roster // of all its clients
+	found    health
 	failedAt atomic.Pointer[time.Time] // the last send that failed
 	silentAt atomic.Pointer[time.Time] // the last receive that met an outage
 }
 
 // Up reports whether the group had a writable master when it was last polled.
-func (b *Broker) Up() bool { return b.up.Load() }
+func (b *Broker) Up() bool { return b.found.up.Load() }
 
 // Receivable reports whether the group is up, and no receive has lately met an outage there.
 func (b *Broker) Receivable() bool {
@@ -112,23 +110,26 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	set := instrument.New(o.Meter)
 	c.rerouted = set.Counter("proxy.sends.rerouted", "{call}", "Sends that a broker group failed and another one got")
-	set.Gauges("proxy.broker.up", "{master}", "1 if the group has a writable master", func(see instrument.Observe) {
-		for _, b := range c.brokers {
-			see(instrument.OneIf(b.Up()), attribute.String("broker", b.Name))
-		}
-	})
+	c.measureHealth(set)
 	set.LogErr(o.Log)
 	return c, nil
 }
 
 func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	var logged atomic.Int64 // the second of the last line
+	expected := roster.Options{Name: a.Name, NameIsDefault: a.Unnamed}
+	for _, other := range c.o.Brokers {
+		if other.Name != a.Name {
+			expected.OtherNames = append(expected.OtherNames, other.Name)
+		}
+	}
+	r := roster.New(expected)
 	o := coordinator.Options{
 		Storage: client.Options{
-			Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer,
+			Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer, Roster: r,
 		},
 		Config: config.Options{
-			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer,
+			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,
 		},
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
@@ -149,7 +150,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		return nil, errors.Join(err, storage.Close(), tables.Close())
 	}
 	return &Broker{
-		Name: a.Name, Coordinator: groups, storage: storage, tables: tables,
+		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
 		Producer:  storage.Producer(client.ProducerOptions{}),
 		resending: storage.Producer(client.ProducerOptions{Resend: true}),
 		hasty:     storage.Producer(client.ProducerOptions{RetryFor: -1}),
@@ -196,40 +197,4 @@ func (c *Cluster) Ready(context.Context) error {
 		return errNotReady
 	}
 	return nil
-}
-
-// Run polls the broker groups until ctx ends.
-func (c *Cluster) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	for _, b := range c.brokers {
-		all.Go(func() { c.poll(Untraced(ctx), b) })
-	}
-	all.Wait()
-	return nil
-}
-
-func (c *Cluster) poll(ctx context.Context, b *Broker) {
-	log, last := c.o.Log.With(slog.String("broker", b.Name)), "?"
-	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: probeEvery}
-	for {
-		probe, cancel := context.WithTimeout(ctx, probeTimeout)
-		master, err := b.storage.FindMaster(probe)
-		if cancel(); ctx.Err() != nil {
-			return
-		}
-		b.up.Store(err == nil)
-		changed := master != last
-		if last = master; err != nil {
-			if changed {
-				log.Warn("the broker group has no writable master", slog.Any("error", err))
-			}
-			pause.Wait(ctx)
-			continue
-		}
-		if c.reached.Store(true); changed {
-			log.Info("master found", slog.String("address", master))
-		}
-		pause.Reset()
-		sleep.For(ctx, probeEvery)
-	}
 }

@@ -83,11 +83,11 @@ func TestCache(t *testing.T) {
 func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		a, b, readOnly := &Broker{Name: "a"}, &Broker{Name: "b"}, &Broker{Name: "c"}
-		readOnly.up.Store(true)
+		readOnly.found.up.Store(true)
 		expect := func(want string) {
 			t.Helper()
 			got := ""
-			for _, s := range usable([]Share{{a, 1, 1}, {b, 1, 1}, {readOnly, 1, 0}}) {
+			for _, s := range usable([]Share{{a, 1, 1, 1}, {b, 1, 1, 1}, {readOnly, 1, 0, 0}}) {
 				got += s.Name
 			}
 			if got != want {
@@ -95,10 +95,10 @@ func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 			}
 		}
 		expect("ab")
-		b.up.Store(true)
+		b.found.up.Store(true)
 		b.failedAt.Store(new(time.Now()))
 		expect("b")
-		a.up.Store(true)
+		a.found.up.Store(true)
 		expect("a")
 		sleep.For(t.Context(), avoidFor)
 		expect("ab")

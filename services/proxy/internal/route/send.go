@@ -86,7 +86,7 @@ func usable(all []Share) []Share {
 	best, highest := make([]Share, 0, len(all)), 0
 	for _, s := range all {
 		switch h := s.health(); {
-		case s.Writable == 0:
+		case s.targets == 0:
 		case h > highest:
 			best, highest = append(best[:0], s), h
 		case h == highest:
@@ -169,18 +169,18 @@ func (b *Broker) put(
 	return b, results, err
 }
 
-// queues counts the writable queues.
+// queues counts the queues that sends go to.
 func queues(shares []Share) (n int32) {
 	for _, s := range shares {
-		n += s.Writable
+		n += s.targets
 	}
 	return n
 }
 
-// nth returns one of the writable queues, counted across the shares.
+// nth returns one of these queues, counted across the shares.
 func nth(shares []Share, n int32) (*Broker, int32) {
-	for ; n >= shares[0].Writable; shares = shares[1:] {
-		n -= shares[0].Writable
+	for ; n >= shares[0].targets; shares = shares[1:] {
+		n -= shares[0].targets
 	}
 	return shares[0].Broker, n
 }

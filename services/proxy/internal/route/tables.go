@@ -32,6 +32,9 @@ type Share struct {
 	*Broker
 	// Readable and Writable count the queues, from 0 on, that permit it.
 	Readable, Writable int32
+
+	// targets counts the writable queues that sends go to: one beyond the topic's read queues would hide them.
+	targets int32
 }
 
 // Topic is a topic across the broker groups that have it.
@@ -97,7 +100,7 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 			s.Readable = e.GetReadQueues()
 		}
 		if e.GetPerm()&permWrite != 0 {
-			s.Writable = e.GetWriteQueues()
+			s.Writable, s.targets = e.GetWriteQueues(), min(e.GetWriteQueues(), max(e.GetReadQueues(), 1))
 		}
 		t.Shares, t.Type = append(t.Shares, s), cmp.Or(t.Type, typeOf(e))
 	}

@@ -1,0 +1,93 @@
+package nodes
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/tandemlog/tandem/pkg/client/roster"
+)
+
+// enlist adds the addresses to the roster, or to one of the set's own.
+func (s *Set[N, S]) enlist() {
+	if s.kind.Roster == nil {
+		s.kind.Roster = roster.New(roster.Options{})
+	}
+	if s.kind.Report == nil {
+		return
+	}
+	for _, addr := range s.addresses {
+		s.kind.Roster.Add(addr, s.kind.Storages, s.asker(addr))
+	}
+}
+
+func (s *Set[N, S]) asker(addr string) roster.Ask {
+	return func(ctx context.Context) error { return s.status(ctx, addr).Err }
+}
+
+// sift turns the reply of a node of another broker group into an error.
+func (s *Set[N, S]) sift(addr string, r Reply[N, S]) Reply[N, S] {
+	if err := s.kind.Roster.Refusal(addr); err != nil && r.Err == nil {
+		return Reply[N, S]{Node: r.Node, Err: err}
+	}
+	return r
+}
+
+// siftAll judges replies when all are there: each may change the verdict on the others.
+func (s *Set[N, S]) siftAll(addrs []string, replies []Reply[N, S]) []Reply[N, S] {
+	for i, addr := range addrs {
+		replies[i] = s.sift(addr, replies[i])
+	}
+	return replies
+}
+
+// usable returns addr, or another address where that node belongs to another broker group. A stream that was opened
+// before that was known passes no gate any more.
+func (s *Set[N, S]) usable(addr string) (string, error) {
+	err := s.kind.Roster.Refusal(addr)
+	if err == nil {
+		return addr, nil
+	}
+	if i := slices.IndexFunc(s.addresses, func(a string) bool { return s.kind.Roster.Refusal(a) == nil }); i >= 0 {
+		return s.addresses[i], nil
+	}
+	return "", err
+}
+
+// Gate returns a connection whose calls fail, without being sent, if the node belongs to another broker group.
+func (s *Set[N, S]) Gate(addr string, conn grpc.ClientConnInterface) grpc.ClientConnInterface {
+	ask := s.asker(addr)
+	return gate{conn, func(ctx context.Context) error { return s.kind.Roster.Admit(ctx, addr, ask) }}
+}
+
+type gate struct {
+	conn  grpc.ClientConnInterface
+	admit func(context.Context) error
+}
+
+// Invoke implements grpc.ClientConnInterface.
+func (g gate) Invoke(ctx context.Context, method string, req, resp any, o ...grpc.CallOption) error {
+	if err := g.admit(ctx); err != nil {
+		return err
+	}
+	return g.conn.Invoke(ctx, method, req, resp, o...)
+}
+
+// NewStream implements grpc.ClientConnInterface.
+func (g gate) NewStream(
+	ctx context.Context, desc *grpc.StreamDesc, method string, o ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	if err := g.admit(ctx); err != nil {
+		return nil, err
+	}
+	return g.conn.NewStream(ctx, desc, method, o...)
+}
+
+// ReportOf is Kind.Report for a status that only names its group.
+func ReportOf[S interface {
+	GetCluster() string
+	GetBrokerName() string
+}](st S) roster.Report {
+	return roster.Report{Group: roster.Group{Cluster: st.GetCluster(), BrokerName: st.GetBrokerName()}}
+}

@@ -1,0 +1,108 @@
+package roster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/roster"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+var errDead = errors.New("dead")
+
+// admitted lists a node for each word and returns, for each, + where it is used, - where it is of another group, ? where
+// that is unsure, and x where it does not answer. A word is the brokerName, then for a master ALIVE/SIZE. With ~ before
+// it the node answers late, with ! never; with = before that it is a config sync node.
+func admitted(t *testing.T, o roster.Options, nodes string) (marks string) {
+	r := roster.New(o)
+	var asks []roster.Ask
+	for i, word := range strings.Fields(nodes) {
+		addr, rest := fmt.Sprint(i), strings.TrimLeft(word, "=~!")
+		report := roster.Report{Group: roster.Group{Cluster: "c", BrokerName: rest[:1]}}
+		fmt.Sscanf(rest[1:], "%d/%d", &report.Alive, &report.Size)
+		asks = append(asks, func(ctx context.Context) error {
+			if strings.Contains(word, "!") || strings.Contains(word, "~") && !sleep.For(ctx, 900*time.Millisecond) {
+				return errDead
+			}
+			r.Note(addr, report)
+			return nil
+		})
+		r.Add(addr, word[0] != '=', asks[i])
+	}
+	for i, ask := range asks {
+		switch err := r.Admit(t.Context(), fmt.Sprint(i), ask); {
+		case err == nil:
+			marks += "+"
+		case errors.Is(err, roster.ErrOtherGroup):
+			marks += "-"
+		case errors.Is(err, roster.ErrUnsure):
+			marks += "?"
+		default:
+			marks += "x"
+		}
+	}
+	return marks
+}
+
+func TestWhichNodesAreUsed(t *testing.T) {
+	plain, named, unnamed := roster.Options{}, roster.Options{Name: "a"}, roster.Options{Name: "a", NameIsDefault: true}
+	besideB := roster.Options{Name: "a", OtherNames: []string{"b"}}
+	for _, tc := range []struct {
+		what        string
+		o           roster.Options
+		nodes, want string
+	}{
+		{"one group", plain, "a a a", "+++"},
+		{"one address is not asked", plain, "!a", "+"},
+		{"the wrong one is listed first", plain, "b a a", "-++"},
+		{"the wrong one answers first", plain, "b ~a ~a", "-++"},
+		{"a tie", plain, "~b a", "+-"},
+		{"only one answers", plain, "!a !a b3/3", "xx+"},
+		{"the name beats a majority", named, "b b b ~a", "---+"},
+		{"a default name does not", unnamed, "a x x x", "-+++"},
+		{"a default name breaks a tie", unnamed, "b b b a a a", "---+++"},
+		{"storages of one, config sync of another", named, "b3/3 b b =a =a =a", "---+++"},
+		{"another name", named, "x3/3 x x =x =x =x", "++++++"},
+		{"another name, a machine is down", named, "x1/2 !x =x =!x", "+x+x"},
+		{"another name, two machines are down", named, "x1/3 !x !x =x =!x =!x", "+xx+xx"},
+		{"another name, not all are listed", named, "x2/3 !x =x =!x", "+x+x"},
+		{"another name, the size is unknown", named, "x2/0 !x =x =!x", "+x+x"},
+		{"the right group is down", named, "!a !a !a b3/3 =!a =!a =!a =b", "xxx?xxx?"},
+		{"the right group is down, the size is unknown", unnamed, "!a !a !a b3/0", "xxx?"},
+		{"two entire groups, the right one is down", unnamed, "!a !a !a b3/3 b b", "xxx???"},
+		{"the right one is down, the wrong one is listed elsewhere", besideB, "!a b1/0", "x?"},
+		{"names are swapped", besideB, "b2/2 b =b =!b", "+++x"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if got := admitted(t, tc.o, tc.nodes); got != tc.want {
+				t.Errorf("%s: %s, want %s", tc.what, got, tc.want)
+			}
+		})
+	}
+}
+
+func TestASilentNodeDelaysOnlyAnOpenDecision(t *testing.T) {
+	for nodes, want := range map[string]time.Duration{"aa_": 0, "a_": 0, "_a": time.Second, "a__": time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			r, began := roster.New(roster.Options{}), time.Now()
+			for i, name := range nodes {
+				r.Add(fmt.Sprint(i), true, func(ctx context.Context) error {
+					if name == '_' {
+						<-ctx.Done()
+						return ctx.Err()
+					}
+					r.Note(fmt.Sprint(i), roster.Report{Group: roster.Group{BrokerName: "a"}})
+					return nil
+				})
+			}
+			if err := errors.Join(r.Survey(t.Context()), r.Survey(t.Context())); err != nil || time.Since(began) != want {
+				t.Errorf("%s: %v after %v, want %v", nodes, err, time.Since(began), want)
+			}
+		})
+	}
+}

@@ -1,0 +1,156 @@
+package route
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+const (
+	probeEvery   = time.Second
+	probeTimeout = 4 * time.Second
+)
+
+// health is what the polls have found of a broker group.
+type health struct {
+	up    atomic.Bool // a storage accepts writes
+	leads atomic.Bool // a config sync node does
+	// withoutTable counts the storages that judge puts without the topic table.
+	withoutTable atomic.Int64
+}
+
+// Run polls the broker groups until ctx ends.
+func (c *Cluster) Run(ctx context.Context) error {
+	ctx = Untraced(ctx)
+	var all sync.WaitGroup
+	for _, b := range c.brokers {
+		log := c.o.Log.With(slog.String("broker", b.Name))
+		all.Go(func() { c.pollMaster(ctx, b, log) })
+		all.Go(func() { b.pollLeader(ctx, log) })
+		all.Go(func() { b.reportRefusals(ctx, log) })
+		for _, addr := range b.nodes.Storages {
+			all.Go(func() { b.pollTopicTable(ctx, addr, log) })
+		}
+	}
+	all.Wait()
+	return nil
+}
+
+// poll calls find until ctx ends, sooner while it fails, and found with the first result and each change.
+func (b *Broker) poll(ctx context.Context, find func(context.Context) (string, error), found func(string, error)) {
+	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: probeEvery}
+	for last := "?"; b.roster.Survey(ctx) == nil; {
+		probe, cancel := context.WithTimeout(ctx, probeTimeout)
+		addr, err := find(probe)
+		if cancel(); ctx.Err() != nil {
+			return
+		}
+		if addr != last {
+			found(addr, err)
+		}
+		if last = addr; err != nil {
+			pause.Wait(ctx)
+			continue
+		}
+		pause.Reset()
+		sleep.For(ctx, probeEvery)
+	}
+}
+
+func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
+	b.poll(ctx, b.storage.FindMaster, func(master string, err error) {
+		if b.found.up.Store(err == nil); err != nil {
+			log.Warn("the broker group has no writable master", slog.Any("error", err))
+			return
+		}
+		c.reached.Store(true)
+		log.Info("master found", slog.String("address", master))
+	})
+}
+
+func (b *Broker) pollLeader(ctx context.Context, log *slog.Logger) {
+	b.poll(ctx, b.tables.FindMaster, func(leader string, err error) {
+		if b.found.leads.Store(err == nil); err != nil {
+			log.Warn("no config sync node leads: consumers get no messages of this broker group", slog.Any("error", err))
+			return
+		}
+		log.Info("a config sync node leads", slog.String("address", leader))
+	})
+}
+
+// pollTopicTable finds out whether a storage has the topic table. One that does not answer counts as it did last.
+func (b *Broker) pollTopicTable(ctx context.Context, addr string, log *slog.Logger) {
+	admin, err := b.storage.Admin(addr)
+	// One that has just started gets its table in a moment.
+	const startTime = 10 * time.Second
+	for lacked := false; err == nil && ctx.Err() == nil; sleep.For(ctx, probeEvery) {
+		probe, cancel := context.WithTimeout(ctx, probeTimeout)
+		st, err := admin.Status(probe)
+		if cancel(); err != nil {
+			continue
+		}
+		table := st.GetTopicTable()
+		lacks := b.roster.Refusal(addr) == nil &&
+			(table == nil || !table.GetKnown() && time.Since(st.GetStartedAt().AsTime()) > startTime)
+		switch {
+		case lacks && !lacked:
+			b.found.withoutTable.Add(1)
+			log.Warn("a storage lacks the topic table: sends can fail, and messages can land where no group reads",
+				slog.String("address", addr),
+				slog.String("remedy", "set its configsync.address, and start the config sync node there"))
+		case lacked && !lacks:
+			b.found.withoutTable.Add(-1)
+		}
+		lacked = lacks
+	}
+}
+
+// reportRefusals logs each listed node that is not used, as it belongs to another broker group or may.
+func (b *Broker) reportRefusals(ctx context.Context, log *slog.Logger) {
+	for logged := map[string]string{}; b.roster.Survey(ctx) == nil && ctx.Err() == nil; sleep.For(ctx, probeEvery) {
+		for _, addr := range slices.Concat(b.nodes.Storages, b.nodes.ConfigSyncs) {
+			err := b.roster.Refusal(addr)
+			if reason := errdefs.ReasonOf(err); reason != logged[addr] {
+				if logged[addr] = reason; err != nil {
+					log.Warn("a listed node is not used", slog.String("address", addr), slog.Any("error", err))
+				}
+			}
+		}
+	}
+}
+
+func (b *Broker) refused() (n int64) {
+	for _, addr := range slices.Concat(b.nodes.Storages, b.nodes.ConfigSyncs) {
+		n += instrument.OneIf(b.roster.Refusal(addr) != nil)
+	}
+	return n
+}
+
+// measureHealth makes the gauges of what the polls find.
+func (c *Cluster) measureHealth(set *instrument.Set) {
+	gauge := func(name, unit, about string, of func(*Broker) int64) {
+		set.Gauges(name, unit, about, func(see instrument.Observe) {
+			for _, b := range c.brokers {
+				see(of(b), attribute.String("broker", b.Name))
+			}
+		})
+	}
+	gauge("proxy.broker.up", "{master}", "1 if the group has a writable master",
+		func(b *Broker) int64 { return instrument.OneIf(b.Up()) })
+	gauge("proxy.configsync.up", "{leader}", "1 if a config sync node of the group leads",
+		func(b *Broker) int64 { return instrument.OneIf(b.found.leads.Load()) })
+	gauge("proxy.storages.without_topic_table", "{node}", "Storages of the group that lack the topic table",
+		func(b *Broker) int64 { return b.found.withoutTable.Load() })
+	gauge("proxy.nodes.refused", "{node}", "Listed nodes that are not used, as they belong to another group",
+		(*Broker).refused)
+}
