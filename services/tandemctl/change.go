@@ -109,6 +109,8 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 		question := promoteQuestion(addr, st, force)
 		if writable(st) {
 			yes = true // it will say that there is nothing to do
+		} else if yes {
+			sayf(a.errOut, "%s", promoteWarning(st))
 		}
 		if err := a.confirm(yes, "%s", question); err != nil {
 			return err
@@ -145,6 +147,7 @@ func promoteQuestion(addr string, s *client.NodeStatus, force bool) string {
 	if !s.GetWhole() {
 		what += "It may lack messages that it once had, as its machine went down or its folder is new.\n"
 	}
+	what += promoteWarning(s)
 	if groupReason(s) == reasonNoMaster {
 		what += "The group is about to elect a master by itself (ha.failover): no promotion is needed.\n"
 	}

@@ -42,8 +42,9 @@ type entryCommands[E entry] struct {
 	flags    func() entryFlags[E]
 	header   []string
 	row      func(E) []string
-	changed  func(*cobra.Command, *config.Client, E) // advises after a change
-	question func(E) string                          // before a deletion
+	before   func(cmd *cobra.Command, c *config.Client, name string) // is called before an update; may be nil
+	changed  func(*cobra.Command, *config.Client, E)                 // advises after a change
+	question func(E) string                                          // before a deletion
 }
 
 func (k *entryCommands[E]) list(example string) *cobra.Command {
@@ -100,9 +101,9 @@ func (k *entryCommands[E]) get() *cobra.Command {
 }
 
 // change has a changed entry saved, and shows it.
-func (k *entryCommands[E]) change(cmd *cobra.Command, save func(entryTable[E]) (E, error)) error {
+func (k *entryCommands[E]) change(cmd *cobra.Command, save func(*config.Client) (E, error)) error {
 	return k.a.withConfig(func(c *config.Client) error {
-		e, err := save(k.of(c))
+		e, err := save(c)
 		if err != nil {
 			return wrapUsage(err)
 		}
@@ -127,7 +128,7 @@ func (k *entryCommands[E]) create(example string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return k.change(cmd, func(t entryTable[E]) (E, error) { return t.Create(cmd.Context(), e, nil) })
+		return k.change(cmd, func(c *config.Client) (E, error) { return k.of(c).Create(cmd.Context(), e, nil) })
 	})
 	cmd.ValidArgsFunction = nil // the name is new
 	f.register(cmd)
@@ -146,8 +147,11 @@ func (k *entryCommands[E]) update(example string) *cobra.Command {
 		if len(fields) == 0 && !create {
 			return usagef("nothing to change is given; see %s --help", cmd.CommandPath())
 		}
-		return k.change(cmd, func(t entryTable[E]) (E, error) {
-			return t.Update(cmd.Context(), e, fields, create, config.Condition{Etag: etag})
+		return k.change(cmd, func(c *config.Client) (E, error) {
+			if k.before != nil {
+				k.before(cmd, c, name)
+			}
+			return k.of(c).Update(cmd.Context(), e, fields, create, config.Condition{Etag: etag})
 		})
 	})
 	f.register(cmd)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -49,9 +50,17 @@ func (p *playground) awaitStorages(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
+	storages, err := p.a.dial(ctx, strings.Split(p.addresses(), ",")...)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = storages.Close() }() // as above
 	return p.await(ctx, "not all tables were in sync in time", func(string) (string, error) {
 		if waiting := tableProgress(p.a.configNodes(c).ask(ctx)); waiting != "" {
 			return waiting, nil
+		}
+		if slices.ContainsFunc(p.a.storages(storages).ask(ctx), lacksConfigSync) {
+			return "not all storages have reached their config sync node yet", nil
 		}
 		return p.proxyProgress(ctx), nil
 	})

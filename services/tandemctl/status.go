@@ -21,6 +21,8 @@ func (a *app) statusCommand() *cobra.Command {
 		Long: "Show role, log and links of each node of --addr. Lines with ! say what is wrong, those with -> what to do.\n\n" +
 			"Exit code 0: all nodes answer, masters accept writes, and nothing keeps a node or a link from replicating. 1: a node does not\n" +
 			"answer, or has a reason that keeps it from that, such as NOT_ENOUGH_NODES or WRONG_CLUSTER. 2: wrong command line.\n" +
+			"It is also 1 when a storage's config sync node is down or fails, or when the storage does not use\n" +
+			"its topic table. Storages without config sync nodes are valid.\n" +
 			"Damage, a full disk and what was truncated and kept are shown and do not count. With -w it is 0 after Ctrl-C.\n\n" +
 			"FAILOVER is off, ready, waiting 1.2s/3s (the master's silence, and ha.failoverTimeout), candidate for\n" +
 			"epoch 7, or what keeps the node from taking over. The last lines say whether the group would survive\n" +
@@ -34,7 +36,7 @@ func (a *app) statusCommand() *cobra.Command {
 			}
 			views, err := a.storages(c).once(ctx)
 			wrong := slices.ContainsFunc(views, func(v storageNode) bool { return hindered(v.status) })
-			if err == nil && (wrong || unprotected(views)) {
+			if err == nil && (wrong || unprotected(views) || slices.ContainsFunc(views, lacksConfigSync)) {
 				return errReported
 			}
 			return err
@@ -169,6 +171,7 @@ func (p page) storage(v storageNode) {
 	p.retention(s)
 	p.delivery(s.GetDelivery())
 	p.obstacle(s.GetFailover())
+	p.configSync(s)
 	if peers := s.GetUnreachedPeers(); len(peers) > 0 {
 		p.reason("no answer from "+strings.Join(peers, ", ")+" since this master started",
 			"start them, or let this node reach them: one of them may have become master meanwhile")

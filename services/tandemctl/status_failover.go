@@ -125,5 +125,6 @@ func (p page) failover(all []storageNode) {
 			say(p.w, label, "not ready; no master serves, and the group cannot elect one")
 			p.reason(reason, f.GetGroupRemedy())
 		}
+		p.groupConfigSync(s, all)
 	}
 }

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,10 +19,11 @@ func (a *app) topicCommand() *cobra.Command {
 			"  tandemctl topic create orders --queues 8\n" +
 			"  tandemctl topic update orders --perm r",
 	})
+	advisor := &topicAdvisor{a: a}
 	k := entryCommands[*config.Topic]{
 		a: a, what: "topic", of: topicsOf, flags: func() entryFlags[*config.Topic] { return &topicFlags{} },
 		header: []string{"TOPIC", "READ QUEUES", "WRITE QUEUES", "PERM", "FILTER", "ORDER", "ATTRIBUTES"},
-		row:    topicRow, changed: a.adviseTopic, question: func(t *config.Topic) string {
+		row:    topicRow, before: advisor.before, changed: advisor.changed, question: func(t *config.Topic) string {
 			return fmt.Sprintf("Messages stay, but new groups will not get them. "+
 				"%s has %d queues for writers, permission %s. Delete it?",
 				t.GetName(), t.GetWriteQueues(), permText(t.GetPerm()))
@@ -129,31 +128,6 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 		fields = append(fields, "attributes")
 	}
 	return t, fields, nil
-}
-
-// adviseTopic says what of the flags that were given does not do what one may expect.
-func (a *app) adviseTopic(cmd *cobra.Command, c *config.Client, t *config.Topic) {
-	a.adviseKept(cmd, "filter-type sys-flag order")
-	if kind := t.GetAttributes()["message.type"]; cmd.Flags().Changed("attribute") && kind != "" && kind != "NORMAL" {
-		a.advise("message.type=" + kind + " holds for clients of the proxy; other puts are not refused for it")
-	}
-	// The ends of all queues that the storage has are what a group without offsets would be reset to. Without a storage they are unknown.
-	ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Second) // the topic is made, so the advice must not take long
-	defer cancel()
-	ends, _ := c.Offsets().Reset(ctx, &config.ResetRequest{
-		Group: "tandemctl", Topic: t.GetName(), To: &configsyncv1.ResetRequest_Latest{Latest: true}, DryRun: true,
-	})
-	var hidden []string
-	last := int32(0)
-	for _, q := range ends {
-		if q.GetQueueId() >= t.GetReadQueues() && q.GetNewOffset() > 0 {
-			hidden, last = append(hidden, itoa(q.GetQueueId())), q.GetQueueId()
-		}
-	}
-	if len(hidden) > 0 {
-		a.advise(fmt.Sprintf("the storage has messages in queue %s, which cannot be read now: `tandemctl topic update %s --read-queues %d` shows them",
-			strings.Join(hidden, ", "), t.GetName(), last+1))
-	}
 }
 
 // Bits of a permission, as RocketMQ has them.
