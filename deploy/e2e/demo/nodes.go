@@ -85,9 +85,11 @@ ha:
   peers: %s
   required: 1
   failover: true
+configsync:
+  address: %s
 telemetry:
   debugListen: %s
-`, i, role, u.folder, u.addr, ha, c.list(c.names, noPrefix), u.debug), nil
+`, i, role, u.folder, u.addr, ha, c.list(c.names, noPrefix), c.addr(c.configs[i]), u.debug), nil
 }
 
 func (c *cluster) configSyncConfig(i int) string {

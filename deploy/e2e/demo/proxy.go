@@ -28,24 +28,39 @@ func (s *story) useProxy(ctx context.Context) error {
 	if err := s.cluster.start("proxy"); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", "demo"), 2*patience)
+	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", "demo"), 6*patience)
 	defer cancel()
+	a, err := s.application(ctx, "DemoOrders")
+	if err != nil {
+		return err
+	}
+	if err := a.play(ctx); err != nil {
+		return fmt.Errorf("through the proxy: %w", err)
+	}
+	if err := s.useQueues(ctx); err != nil {
+		return err
+	}
+	if err := s.killConfigSync(ctx); err != nil {
+		return err
+	}
+	return s.cluster.stop("proxy")
+}
+
+// application asks the proxy for the route of a topic, as a client does at its start.
+func (s *story) application(ctx context.Context, topic string) (*application, error) {
 	a := &application{v2.NewMessagingServiceClient(s.cluster.conns["proxy"]), nil, &v2.Resource{Name: "shipping"}}
 	at := netip.MustParseAddrPort(s.cluster.addr("proxy"))
 	endpoints := &v2.Endpoints{
 		Scheme: v2.AddressScheme_IPv4, Addresses: []*v2.Address{{Host: at.Addr().String(), Port: int32(at.Port())}},
 	}
 	route, err := await(ctx, "a route", func(ctx context.Context) (*v2.QueryRouteResponse, error) {
-		return a.QueryRoute(ctx, &v2.QueryRouteRequest{Topic: &v2.Resource{Name: "DemoOrders"}, Endpoints: endpoints})
+		return a.QueryRoute(ctx, &v2.QueryRouteRequest{Topic: &v2.Resource{Name: topic}, Endpoints: endpoints})
 	}, func(r *v2.QueryRouteResponse) bool { return len(r.GetMessageQueues()) > 0 })
 	if err != nil {
-		return err
+		return nil, err
 	}
 	a.queue = route.GetMessageQueues()[0]
-	if err := a.play(ctx); err != nil {
-		return fmt.Errorf("through the proxy: %w", err)
-	}
-	return s.cluster.stop("proxy")
+	return a, nil
 }
 
 // play uses one queue, so a message that is delivered in error comes before the one that is expected.
@@ -116,10 +131,19 @@ func (a *application) end(ctx context.Context, half *v2.SendResultEntry, how v2.
 
 // expect receives exactly one message, with this body, and acknowledges it.
 func (a *application) expect(ctx context.Context, body string) error {
+	got, err := a.receive(ctx, patience/2)
+	if err != nil || !slices.Equal(got, []string{body}) {
+		return fmt.Errorf("expected %q and received %q: %w", body, got, err)
+	}
+	return nil
+}
+
+// receive waits for messages, acknowledges them and returns their bodies. None is an error.
+func (a *application) receive(ctx context.Context, wait time.Duration) ([]string, error) {
 	stream, err := a.ReceiveMessage(ctx, &v2.ReceiveMessageRequest{
 		Group: a.group, MessageQueue: a.queue, BatchSize: 16,
 		FilterExpression:  &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: "*"},
-		InvisibleDuration: durationpb.New(patience), LongPollingTimeout: durationpb.New(patience / 2),
+		InvisibleDuration: durationpb.New(patience), LongPollingTimeout: durationpb.New(wait),
 	})
 	ack := &v2.AckMessageRequest{Group: a.group, Topic: a.queue.GetTopic()}
 	var got []string
@@ -134,8 +158,8 @@ func (a *application) expect(ctx context.Context, body string) error {
 			})
 		}
 	}
-	if !errors.Is(err, io.EOF) || !slices.Equal(got, []string{body}) {
-		return fmt.Errorf("expected %q and received %q: %w", body, got, err)
+	if !errors.Is(err, io.EOF) {
+		return got, err
 	}
-	return refusal(a.AckMessage(ctx, ack))
+	return got, refusal(a.AckMessage(ctx, ack))
 }

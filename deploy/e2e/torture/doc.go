@@ -36,7 +36,7 @@
 //   - the longest pause of a producer of pkg/client (2 s more; no more at a planned change) and of a reader (5 s more)
 //
 // -scenes plays one kind of fault to each group; scenes.go lists them with their bounds. They have no retention
-// and no messages that wait. -failover plays random faults
+// and no messages that wait; those of configsync.go harm config sync nodes alone. -failover plays random faults
 // that overlap and last up to three timeouts to one group of each size. There each storage has its config sync node,
 // which is killed and frozen with it, and consumers of pkg/client/consumer may skip nothing. The links between config
 // sync nodes are not disturbed. faults.log, beside the logs of a group's nodes, says what was done when; -v prints it.

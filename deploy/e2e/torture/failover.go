@@ -143,6 +143,9 @@ func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scen
 // stage plays a scene on a fresh cluster.
 func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
 	s.failover, s.refuse, s.required, s.flush = true, true, s.copies/2, cmp.Or(s.flush, "ASYNC_FLUSH")
+	if s.syncTimeout = syncTimeout; f.short && s.ci > 0 {
+		s.syncTimeout = shortSyncTimeout
+	}
 	if s.old {
 		s.release1 = f.oldStorage
 	}
@@ -190,7 +193,7 @@ func (f *failover) finish(s scene, o *outcome) {
 	delete(f.running, s.title())
 	f.outcomes[s.title()] = o
 	f.addWaited(&o.history)
-	fmt.Printf("%4.0f s  %-14s %s\n", time.Since(f.began).Seconds(), s.title(), o.verdict())
+	fmt.Printf("%4.0f s  %-16s %s\n", time.Since(f.began).Seconds(), s.title(), o.verdict())
 	for _, b := range o.bad[:min(len(o.bad), mostBad)] {
 		fmt.Println("   VIOLATION:", b)
 	}
@@ -209,12 +212,12 @@ func (o *outcome) verdict() string {
 
 // table prints the outcomes and says whether everything held.
 func (f *failover) table(scenes, random []scene) bool {
-	fmt.Println("\n                               no master, s   longest pause, s")
-	fmt.Println("scene/nodes    steps changes     p50     max  producer  reader   PUT_OK    reads")
+	fmt.Println("\n                                 no master, s   longest pause, s")
+	fmt.Println("scene/nodes      steps changes     p50     max  producer  reader   PUT_OK    reads")
 	bad, elections, longest := 0, 0, time.Duration(0)
 	for i, s := range slices.Concat(scenes, random) {
 		o := f.outcomes[s.title()]
-		fmt.Printf("%-14s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
+		fmt.Printf("%-16s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
 			quantile(o.pauses, 0.5).Seconds(), quantile(o.pauses, 1).Seconds(), o.producers.Seconds(), o.readers.Seconds(),
 			o.confirmed, o.reads, o.verdict())
 		if bad += len(o.bad); i >= len(scenes) {

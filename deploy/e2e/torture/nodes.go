@@ -35,10 +35,11 @@ type settings struct {
 	copies, required int
 	logSize          int64 // maxLogSize; 0: no retention, and no messages that wait
 
-	failover   bool // no operator promotes, all times are the defaults, and the load is paced
-	configSync bool
-	smallDisk  bool   // n0 has a disk that can be filled
-	release1   string // the storage of release 1, to be run in place of this tree's
+	failover    bool // no operator promotes, all times are the defaults, and the load is paced
+	configSync  bool
+	syncTimeout time.Duration // ha.configSyncTimeout, with failover
+	smallDisk   bool          // n0 has a disk that can be filled
+	release1    string        // the storage of release 1, to be run in place of this tree's
 }
 
 // slaveGone is the silence after which a master gives a slave up.
@@ -76,7 +77,7 @@ ha:
 	if !s.failover {
 		text += fmt.Sprintf("haSendHeartbeatInterval: 100ms\nhaHousekeepingInterval: %v\nslaveTimeout: 500ms\n", slaveGone)
 	} else if s.release1 == "" {
-		text += "  failover: true\n"
+		text += fmt.Sprintf("  failover: true\n  configSyncTimeout: %v\n", s.syncTimeout)
 	}
 	if s.logSize > 0 {
 		text += fmt.Sprintf("maxLogSize: %dMiB\ncleanResourceInterval: 100ms\n", s.logSize>>20) +

@@ -41,6 +41,9 @@ func allScenes() []scene {
 		{name: "one-way", ci: 3, play: oneWay},
 		{name: "freeze", ci: 3, play: func(t *trial) { t.replace(replaced, 30*time.Second, frozen) }},
 		{name: "required", only: 5, ci: 5, play: changeRequired},
+		{name: "sync-away", ci: 3, settings: settings{configSync: true}, play: syncAway},
+		{name: "sync-lost", ci: 3, settings: settings{configSync: true}, play: syncLost},
+		{name: "sync-preferred", ci: 3, settings: settings{configSync: true}, play: syncPreferred},
 		{name: "mixed", old: true, play: mixedVersions},
 		{name: "upgrade", old: true, play: upgrade},
 		{name: "full-disk", ci: 3, settings: settings{smallDisk: true}, play: func(t *trial) {
