@@ -233,7 +233,7 @@ func (g *group) leaveTail(ctx context.Context) error {
 	return g.showTruncation(ctx, old, before)
 }
 
-// isolate kills the leader's followers under load and waits until it has got entries since; ok is false when it had lost its term
+// isolate kills the leader's followers under load and waits until it has entries that they lack; ok is false when it had lost its term
 // before. It returns the leader's last status.
 func (g *group) isolate(ctx context.Context) (st *ledgerv1.StatusResponse, ok bool, err error) {
 	if err := g.find(ctx, g.term); err != nil {
@@ -244,14 +244,20 @@ func (g *group) isolate(ctx context.Context) (st *ledgerv1.StatusResponse, ok bo
 		return nil, false, err
 	}
 	const enough, least = 100, 10
-	alone, err := g.cluster.ledgerAdmin(g.leader).Status(ctx, &ledgerv1.StatusRequest{})
-	if err != nil {
-		return nil, false, err
+	// The followers' files say where the tail begins. The leader cannot: the kill of a container may return when it
+	// has long given up its term.
+	shared := int64(-1)
+	for _, n := range rest {
+		entries, err := readEntries(g.cluster.folder(n))
+		if err != nil {
+			return nil, false, err
+		}
+		shared = max(shared, int64(len(entries))-1)
 	}
 	st, err = g.cluster.awaitLedger(ctx, g.leader, "appends without followers", func(st *ledgerv1.StatusResponse) bool {
-		return st.GetRole() != ledgerv1.Role_ROLE_LEADER || st.GetLastIndex()-alone.GetLastIndex() >= enough
+		return st.GetRole() != ledgerv1.Role_ROLE_LEADER || st.GetLastIndex()-shared >= enough
 	})
-	if err != nil || st.GetLastIndex()-alone.GetLastIndex() < least {
+	if err != nil || st.GetLastIndex()-shared < least {
 		return nil, false, err
 	}
 	say("%s and %s are killed under %s, the leader of term %d: it takes appends and acknowledges none", g.id(rest[0]), g.id(rest[1]), g.id(g.leader), g.term)
