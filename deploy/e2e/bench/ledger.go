@@ -24,14 +24,15 @@ type ledger struct {
 func (v *revision) group(ctx context.Context) (*ledger, error) {
 	if v.ledger == nil {
 		v.ledger = new(ledger)
-		if err := v.ledger.open(ctx, v); err != nil {
+		if err := v.ledger.open(ctx, v, v.folder); err != nil {
 			return nil, err
 		}
 	}
 	return v.ledger, nil
 }
 
-func (l *ledger) open(ctx context.Context, v *revision) error {
+// open starts a new group. folder makes the name of a node's.
+func (l *ledger) open(ctx context.Context, v *revision, folder func() string) error {
 	addrs, err := v.addresses(copies)
 	if err != nil {
 		return err
@@ -43,7 +44,7 @@ func (l *ledger) open(ctx context.Context, v *revision) error {
 		peers = append(peers, ids[i]+"-"+addr)
 	}
 	for i, addr := range l.addrs {
-		dir := v.folder()
+		dir := folder()
 		l.folders = append(l.folders, dir)
 		c, err := v.service(ctx, "ledger", "ledger", dir, "storePath: "+dir, "listen: "+addr, "selfId: "+ids[i],
 			"peers: ["+strings.Join(peers, ", ")+"]", "mappedFileSizeForEntryData: 256MiB", "mappedFileSizeForEntryIndex: 32MiB")
@@ -93,18 +94,22 @@ func appendBy(plain string, under int) measurement {
 		if err != nil {
 			return nil, err
 		}
-		c, err := v.load(ctx)
-		if err != nil {
-			return nil, err
-		}
-		all := map[string]process{"client": helper{c}}
-		for i, n := range l.nodes {
-			all[fmt.Sprint("n", i)] = n
-		}
-		return v.watched(name, all, func() (worker.Answer, error) {
-			return c.Do("append addrs=%s under=%d time=%s plain=%s", strings.Join(l.addrs, ","), under, v.time, plain)
-		})
+		return l.measure(ctx, v, name, calls{plain: plain, under: under, body: bodySize, time: v.time})
 	}
+}
+
+func (l *ledger) measure(ctx context.Context, v *revision, name string, c calls) (map[string]float64, error) {
+	load, err := v.load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]process{"client": helper{load}}
+	for i, n := range l.nodes {
+		all[fmt.Sprint("n", i)] = n
+	}
+	return v.watched(name, all, func() (worker.Answer, error) {
+		return load.Do("append addrs=%s %v", strings.Join(l.addrs, ","), c)
+	})
 }
 
 // addresses returns free ones on this machine.

@@ -40,7 +40,7 @@ func main() {
 	flag.DurationVar(&s.time, "time", 500*time.Millisecond, "length of one measurement of puts, appends or a plain stream")
 	flag.DurationVar(&s.warmUp, "warm", 210*time.Second, "load before the rows of the proxy, for the JVMs to compile")
 	flag.IntVar(&s.streamMiB, "stream-mib", 960, "MiB of one catch-up stream, at most 1000")
-	flag.StringVar(&s.disk, "disk", os.TempDir(), "folder for the files of streams")
+	flag.StringVar(&s.disk, "disk", os.TempDir(), "folder for the files of streams and of the rows on a disk")
 	flag.StringVar(&s.mem, "mem", memory(), "folder for all other files")
 	flag.StringVar(&s.congestion, "congestion", "", "congestion control of storages and plain streams; empty: the system's")
 	flag.StringVar(&s.profile, "profile", "", "folder for CPU profiles of the first round")

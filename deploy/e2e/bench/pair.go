@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/spawn"
@@ -15,21 +16,25 @@ type pair struct {
 	master, slave *child
 	addr          string
 	folders       []string
+	folder        func() string // makes the name of a node's
+	fileSize      int           // of the log, bytes
 }
 
 // storages returns this round's pair.
 func (v *revision) storages(ctx context.Context) (*pair, error) {
 	if v.pair == nil {
-		v.pair = new(pair)
+		v.pair = &pair{folder: v.folder, fileSize: putFile}
 		if err := v.pair.open(ctx, v); err != nil {
+			return nil, err
+		}
+		if err := v.pair.fill(ctx); err != nil {
 			return nil, err
 		}
 	}
 	return v.pair, nil
 }
 
-// open starts both on new folders and puts until the first file is full: the one that follows was made ahead, as all later
-// ones are.
+// open starts both on new folders.
 func (p *pair) open(ctx context.Context, v *revision) (err error) {
 	if p.master, p.addr, err = p.start(ctx, v, "master", "brokerRole: SYNC_MASTER"); err != nil {
 		return err
@@ -46,18 +51,24 @@ func (p *pair) open(ctx context.Context, v *revision) (err error) {
 	if err != nil {
 		return err
 	}
-	err = p.master.await(ctx, "the slave in sync", func() (bool, error) {
+	return p.master.await(ctx, "the slave in sync", func() (bool, error) {
 		st, err := admin.Status(ctx)
 		return err == nil && st.GetOpen() && st.GetInSyncSlaves() == 1, nil // it starts
 	})
+}
+
+// fill puts until the first file is full: the one that follows was made ahead, as all later ones are.
+func (p *pair) fill(ctx context.Context) error {
+	c, err := client.Dial(ctx, client.Options{Addresses: []string{p.addr}})
 	if err != nil {
 		return err
 	}
+	defer c.Close() //nolint:errcheck // nothing is under way
 	const body = 32 << 10
 	var failed error
 	err = c.Producer(client.ProducerOptions{}).Stream(ctx, func(s *client.Sender) error {
 		m := &client.Message{Topic: "benchmark", Body: make([]byte, body)}
-		for range putFile / body {
+		for range p.fileSize / body {
 			if _, err := s.Send(ctx, m, func(o client.Outcome) { failed = errors.Join(failed, o.Err) }); err != nil {
 				return err
 			}
@@ -73,11 +84,12 @@ func (p *pair) start(ctx context.Context, v *revision, name string, more ...stri
 	if err != nil {
 		return nil, "", err
 	}
-	dir, addr := v.folder(), spawn.Loopback(port)
+	dir, addr := p.folder(), spawn.Loopback(port)
 	p.folders = append(p.folders, dir)
 	c, err := v.service(ctx, "storage", name, dir, append(more,
 		"storePathRootDir: "+dir, "listen: "+addr, "haListen: "+spawn.Loopback(port+1),
-		fmt.Sprintf("mappedFileSizeCommitLog: \"%d\"", putFile), fmt.Sprintf("ha: {congestionControl: %q}", v.congestion))...)
+		fmt.Sprintf("mappedFileSizeCommitLog: \"%d\"", p.fileSize),
+		fmt.Sprintf("ha: {congestionControl: %q}", v.congestion))...)
 	return c, addr, err
 }
 
@@ -98,12 +110,30 @@ func putBy(plain string, under, acks int) measurement {
 		if err != nil {
 			return nil, err
 		}
-		client, err := v.load(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return v.watched(name, map[string]process{"client": helper{client}, "master": p.master, "slave": p.slave}, func() (worker.Answer, error) {
-			return client.Do("put addr=%s under=%d acks=%d time=%s plain=%s", p.addr, under, acks, v.time, plain)
-		})
+		return p.measure(ctx, v, name, acks, calls{plain: plain, under: under, body: bodySize, time: v.time})
 	}
+}
+
+// calls are what the client of whole services does.
+type calls struct {
+	plain string // not empty: by as many callers, not over one stream
+	under int    // under way at a time
+	body  int    // bytes
+	time  time.Duration
+}
+
+// String returns the arguments of the program load.
+func (c calls) String() string {
+	return fmt.Sprintf("under=%d body=%d time=%s plain=%s", c.under, c.body, c.time, c.plain)
+}
+
+func (p *pair) measure(ctx context.Context, v *revision, name string, acks int, c calls) (map[string]float64, error) {
+	client, err := v.load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]process{"client": helper{client}, "master": p.master, "slave": p.slave}
+	return v.watched(name, all, func() (worker.Answer, error) {
+		return client.Do("put addr=%s acks=%d %v", p.addr, acks, c)
+	})
 }

@@ -19,7 +19,7 @@ type probe struct {
 type part int
 
 const (
-	inside  part = iota // masters and slaves without clients
+	inside  part = iota // masters and slaves without clients, and services that run for one measurement
 	outside             // whole services with clients
 	once                // whole services for minutes: measured in the first round only
 
@@ -64,6 +64,8 @@ const (
 	addStream1, addStream64              = "append by stream, 1", "append by stream, 64"
 	addStream512                         = "append by stream, 512"
 	addCall1, addCall64, addCall512      = "append by call, 1", "append by call, 64", "append by call, 512"
+	putDisk, putDiskSmall                = "put on a disk, 1 GiB files", "put on a disk, 64 MiB files"
+	addDisk                              = "append on a disk"
 	redis64, redis512                    = "Redis SET+WAIT, 64", "Redis SET+WAIT, 512"
 	rocket1, rocket64                    = "RocketMQ send, 1", "RocketMQ send, 64"
 	search1, search64                    = "search by key, 1", "search by key, 64"
@@ -92,7 +94,7 @@ const (
 // probes are all measurements in the order of a round.
 func probes() []probe {
 	const touched, plain, few, many = "touched=1", "yes", 1, 100_000
-	return append([]probe{
+	return slices.Concat([]probe{
 		{plainTCP, plainStream, inside},
 		{frames32Cached, catchUp(plainFrame, touched), inside},
 		{frames256Cached, catchUp(grantedFrame, touched), inside},
@@ -148,7 +150,7 @@ func probes() []probe {
 
 		{quarterScale, atScale(25_000, 12), once},
 		{fullScale, atScale(100_000, 60), once},
-	}, proxyProbes()...)
+	}, diskProbes(), proxyProbes())
 }
 
 func proxyProbes() []probe {

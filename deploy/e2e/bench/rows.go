@@ -37,6 +37,8 @@ func (f figure) rate() bool { return f.name == perSecond || f.name == mbPerSecon
 const (
 	perSecond, mbPerSecond = "per second", "MB/s"
 	p50, p99               = "p50 us", "p99 us"
+	p999, longest          = "p99.9 us", "longest us"
+	longestToP99           = "longest / p99"
 	cpuEach, cpuGB         = "cpu us each", "cpu s/GB"
 	memoryMiB              = "anonymous MiB"
 	firstMessage           = "s to the first message"
@@ -75,7 +77,7 @@ func compare(id, of, beside, name string, g goal) row {
 
 // rows are all lines. The ids group them; more than one line may share one.
 func rows() []row {
-	return slices.Concat(storageRows(), ledgerRows(), configRows(), proxyRows())
+	return slices.Concat(storageRows(), ledgerRows(), diskRows(), configRows(), proxyRows())
 }
 
 const proxyID = "proxy"
@@ -173,6 +175,17 @@ func ledgerRows() []row {
 		compare("15", addCall64, addStream64, perSecond, 0.8),
 		compare("15", addCall512, addStream512, perSecond, 0),
 	}
+}
+
+// diskRows show pauses, which files in memory hide.
+func diskRows() (all []row) {
+	for _, probe := range []string{putDisk, putDiskSmall, addDisk} {
+		for _, name := range []string{perSecond, p99, p999, longest} {
+			all = append(all, row{id: "disk", of: figure{probe, name}})
+		}
+		all = append(all, row{id: "disk", of: figure{probe, longestToP99}, goal: 10})
+	}
+	return all
 }
 
 // configRows are the lines of the config sync service; those of "config" a group of nine with 100,000 topics, 20,000 groups and

@@ -156,6 +156,6 @@ func machine(s settings) string {
 			congestion = "unknown"
 		}
 	}
-	return fmt.Sprintf("%d CPUs, %s, congestion control %s, streams to %s, all else to %s",
+	return fmt.Sprintf("%d CPUs, %s, congestion control %s, files on a disk in %s, all others in %s",
 		runtime.NumCPU(), runtime.Version(), congestion, s.disk, s.mem)
 }

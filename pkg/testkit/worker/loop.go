@@ -90,7 +90,9 @@ func Report(took []time.Duration, d time.Duration) (Answer, error) {
 	}
 	slices.Sort(took)
 	percentile := func(p float64) float64 { return float64(took[int(p*float64(len(took)-1))].Nanoseconds()) / 1e3 }
-	return Rated(float64(len(took)), d, percentile(0.50), percentile(0.99)), nil
+	a := Rated(float64(len(took)), d, percentile(0.50), percentile(0.99))
+	a.Number["p99.9 us"], a.Number["longest us"] = percentile(0.999), percentile(1)
+	return a, nil
 }
 
 // Rated is the answer for n things that were done within d; "done" is about what was done in all, with the warm-up.

@@ -11,8 +11,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-const bodySize = 200
-
 func main() {
 	commands := map[string]worker.Command{"put": put, "append": appendEntries}
 	if err := worker.Run(context.Background(), os.Stdin, os.Stdout, commands); err != nil {
@@ -29,7 +27,8 @@ func put(ctx context.Context, args *worker.Args, a *worker.Answer) error {
 	defer c.Close()                 //nolint:errcheck // nothing is under way
 	acks := int32(args.Int("acks")) //nolint:gosec // a small number
 	producer := c.Producer(client.ProducerOptions{Acks: &acks})
-	message := func() *client.Message { return &client.Message{Topic: "benchmark", Body: make([]byte, bodySize)} }
+	size := args.Int("body")
+	message := func() *client.Message { return &client.Message{Topic: "benchmark", Body: make([]byte, size)} }
 	if args.Text("plain") != "" {
 		if err := stored(producer.Put(ctx, message())); err != nil { // who connects is not measured
 			return err
@@ -64,7 +63,7 @@ func appendEntries(ctx context.Context, args *worker.Args, a *worker.Answer) err
 		return err
 	}
 	defer c.Close() //nolint:errcheck // nothing is under way
-	appender, body := c.Appender(ledger.AppenderOptions{}), make([]byte, bodySize)
+	appender, body := c.Appender(ledger.AppenderOptions{}), make([]byte, args.Int("body"))
 	if args.Text("plain") != "" {
 		if _, err := appender.Append(ctx, body); err != nil { // who connects is not measured
 			return err
