@@ -77,7 +77,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.StringVar(&f.bin, "storage-bin", "", "the storage `binary`; empty: beside tandemctl, or in PATH")
 	fs.DurationVar(&f.ready, "ready-timeout", time.Minute, "longest `time` until the nodes are in sync")
 	fs.DurationVar(&f.runsFor, "for", 0, "stop after this `time`; 0: at Ctrl-C")
-	fs.Int64Var(&f.fileSize, "file-size", 64<<20, "`bytes` of a log file where none exists yet")
+	fs.Int64Var(&f.fileSize, "file-size", 64<<20, "`bytes` of a log file where none exists yet; a message must fit in one")
 	return cmd
 }
 

@@ -114,6 +114,9 @@ func (n *playNode) write(config any) error {
 	return nil
 }
 
+// defaultMaxMessageSize is a storage's, bytes.
+const defaultMaxMessageSize = 4 << 20
+
 // nodeConfig is the part of a storage's configuration that the playground sets.
 type nodeConfig struct {
 	BrokerClusterName       string           `yaml:"brokerClusterName"`
@@ -124,6 +127,7 @@ type nodeConfig struct {
 	Listen                  string           `yaml:"listen"`
 	HAListen                string           `yaml:"haListen"`
 	MappedFileSizeCommitLog int64            `yaml:"mappedFileSizeCommitLog,omitempty"`
+	MaxMessageSize          int64            `yaml:"maxMessageSize,omitempty"`
 	ConfigSync              *addressSection  `yaml:"configsync,omitempty"`
 	HA                      haSection        `yaml:"ha"`
 	Telemetry               telemetrySection `yaml:"telemetry"`
@@ -162,6 +166,9 @@ func (p *playground) configOf(n *playNode) nodeConfig {
 		}
 		if !hasLog(n.dir) { // files that exist say their size themselves
 			c.MappedFileSizeCommitLog = p.f.fileSize
+			if p.f.fileSize <= defaultMaxMessageSize { // a storage refuses a limit that its files cannot hold
+				c.MaxMessageSize = p.f.fileSize - 1
+			}
 		}
 	}
 	return c

@@ -35,6 +35,7 @@ storePathRootDir: /p/master/data
 listen: 127.0.0.1:1
 haListen: 127.0.0.1:2
 mappedFileSizeCommitLog: 1048576
+maxMessageSize: 1048575
 ha:
   peers:
   - 127.0.0.1:1
@@ -63,8 +64,8 @@ telemetry:
 			t.Errorf("%s: %v\n%s\nwant\n%s", n.name, err, got, want[i])
 		}
 	}
-	p.f.async = true
-	if got := p.configOf(p.nodes[0]); got.BrokerRole != "ASYNC_MASTER" {
+	p.f.async, p.f.fileSize = true, 4<<20+1
+	if got := p.configOf(p.nodes[0]); got.BrokerRole != "ASYNC_MASTER" || got.MaxMessageSize != 0 {
 		t.Errorf("%+v", got)
 	}
 }
