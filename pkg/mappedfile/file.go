@@ -248,6 +248,9 @@ func (f *File) Sync() error {
 	return nil
 }
 
+// DataEnd returns an offset after which the file has only zeros, as far as the file system knows that without reading.
+func (f *File) DataEnd() int64 { return f.start + vfs.DataEnd(f.file, f.size) }
+
 // Fd returns the descriptor for sendfile, to be used under a lease; false where there is none.
 func (f *File) Fd() (uintptr, bool) { return f.file.Fd() }
 

@@ -6,6 +6,7 @@
 //	FakeMaster   plain TCP server: accepts a slave, reads its reports, sends any bytes cut anywhere
 //	Proxy        sits on a link: delays it, makes one way go silent, cuts it after so many bytes
 //	Unreadable   a disk that cannot read what lies after the first page of a file
+//	Hang         a disk whose syncs, or other operations, do not return
 //	Leaks        goroutines, open files and heap are back at the end of a test
 //	Diff         two store folders: log bytes from common start to common end, queue units
 //

@@ -124,6 +124,28 @@ func fillHoles(fd int, size int64) error {
 	return nil
 }
 
+// DataEnd returns a position from which on the first size bytes of f are zeros: holes, or blocks that are reserved and
+// were never written. It is size where the file system does not say.
+func DataEnd(f File, size int64) int64 {
+	fd, ok := f.Fd()
+	if !ok {
+		return size
+	}
+	for end := int64(0); end < size; {
+		from, err := unix.Seek(int(fd), end, unix.SEEK_DATA) //nolint:gosec // a descriptor fits an int
+		if errors.Is(err, unix.ENXIO) {
+			return end
+		}
+		if err == nil {
+			end, err = unix.Seek(int(fd), from, unix.SEEK_HOLE) //nolint:gosec // the same
+		}
+		if err != nil || end <= from {
+			break
+		}
+	}
+	return size
+}
+
 // zero clears what lies of [off, off+n) inside the file.
 func zero(fd int, off, n int64) error {
 	length, err := fileLength(fd)

@@ -3,6 +3,7 @@ package vfs
 import (
 	"bytes"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -51,4 +52,28 @@ func blocks(t *testing.T, fd int) int64 {
 		t.Fatal(err)
 	}
 	return st.Blocks * 512
+}
+
+// TestDataEnd: reserved blocks are no data, and what was written counts at once, without a sync.
+func TestDataEnd(t *testing.T) {
+	const size = 64 << 20
+	f, err := OS().OpenFile(filepath.Join(t.TempDir(), "a"), os.O_RDWR|os.O_CREATE, 0o644)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if err := f.Allocate(size); err != nil {
+		t.Fatal(err)
+	}
+	if end := DataEnd(f, size); end != 0 && f.InPlace() {
+		t.Errorf("a file that is only reserved has data up to %d", end)
+	}
+	for _, at := range []int64{0, 20 << 20, size - 1} {
+		if _, err := f.WriteAt([]byte{1}, at); err != nil {
+			t.Fatal(err)
+		}
+		if end := DataEnd(f, size); end <= at || end > at+4<<20 && f.InPlace() {
+			t.Errorf("the last byte is at %d, the data end at %d", at, end)
+		}
+	}
 }

@@ -76,7 +76,9 @@ func (l *Log) append(b *Batch, total int64) (Appended, error) {
 	if err := l.extend(l.end + total); err != nil {
 		return Appended{}, err
 	}
-	l.askAhead()
+	if l.ahead.Load() {
+		l.askAhead()
+	}
 	a := Appended{Offset: l.end, Next: l.end + total, StoreTimestamp: l.stamp(b.Now)}
 	l.pages.Use(l.tail, a.Offset-l.tail.Start(), total, a.StoreTimestamp)
 	if b.Cursor != nil {
@@ -185,18 +187,6 @@ func (l *Log) begin() error {
 	return l.tail.Reserve()
 }
 
-// askAhead lets Run, once a file, make the next one.
-func (l *Log) askAhead() {
-	if l.asked || !l.ahead.Load() {
-		return
-	}
-	l.asked = true
-	select {
-	case l.kick <- struct{}{}:
-	default:
-	}
-}
-
 func (l *Log) setTail(f *mappedfile.File, store []byte) {
 	l.tail, l.store, l.asked, l.pages = f, store, false, mappedfile.Pages{}
 	l.tailEnd.Store(f.End())
@@ -282,6 +272,8 @@ func (l *Log) appendRaw(offset int64, bodies [][]byte) (n int, err error) {
 		l.lastStamp = 0
 		if l.end == l.tail.End() {
 			l.tail, l.store = nil, nil
+		} else if l.tail.End()-l.end < l.FileSize()/slaveLead {
+			l.askAhead()
 		}
 	}
 	return n, nil

@@ -52,9 +52,7 @@ type Log struct {
 	pieces    [][]byte         // of AppendRaw, reused
 	abort     bool             // the abort file is there
 	unqueued  int64            // from this log offset on queues lack messages; -1: they hold all
-
-	reach atomic.Int64  // nothing is written at or behind it, as the checkpoint on the disk says
-	near  chan struct{} // capacity 1: the end comes near to reach
+	reach     int64            // nothing is written at or behind it, as the checkpoint file says
 
 	makeMu sync.Mutex // one file is made at a time
 	made   int64      // start of a file that was made ahead and not used yet, or -1
@@ -168,7 +166,8 @@ func (l *Log) usable() error {
 // Checkpoint returns what reads the checkpoint and sets what others know. Run and Close save it.
 func (l *Log) Checkpoint() checkpoint.View { return checkpoint.NewView(l.cp) }
 
-// SetAhead says whether the file after the one in use is made before it is needed. Run does it, after the first append.
+// SetAhead says whether Append has the file after the one in use made, and filled with zeros, before it is needed. Run
+// does it. AppendRaw always has it made, without the zeros.
 func (l *Log) SetAhead(on bool) { l.ahead.Store(on) }
 
 func (l *Log) path(name string) string { return filepath.Join(l.root, filepath.FromSlash(name)) }

@@ -50,7 +50,7 @@ func Open(fsys vfs.FS, root string, o Options) (l *Log, r *Recovery, err error) 
 	o = o.withDefaults()
 	l = &Log{
 		fsys: fsys, root: root, o: o, faulted: make(chan struct{}), kick: make(chan struct{}, 1),
-		near: make(chan struct{}, 1), made: -1, unqueued: -1,
+		made: -1, unqueued: -1,
 	}
 	l.writer = &overwrite.Writer{FS: fsys, Root: root, Grace: o.Grace, Log: o.Log}
 	l.ahead.Store(o.Ahead)
@@ -128,7 +128,7 @@ func (l *Log) open() (*Recovery, error) {
 		return nil, err
 	}
 	if err == nil {
-		l.reach.Store(r.End + reachStep)
+		l.reach = r.End + reachStep
 	}
 	if r.Clean || r.SameBoot {
 		if err := l.writeAbort(); err != nil && !vfs.IsScarce(err) {

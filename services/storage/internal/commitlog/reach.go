@@ -1,46 +1,27 @@
 package commitlog
 
-import "github.com/tandemlog/tandem/services/storage/internal/message"
-
-// How many bytes may be written before the checkpoint must be renewed: half of what this process has written, within these bounds. A
-// start after a crash reads at most that many bytes in vain.
-const (
-	reachStep = 32 << 20
-	mostStep  = 8 * reachStep
+import (
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
-func (l *Log) step(end int64) int64 { return min(max(reachStep, (end-l.own.Load())/2), mostStep) }
+// reachStep is how far the reach is set beyond the end of the log, and so what a start after a crash reads in vain at
+// most, bytes.
+const reachStep = 32 << 20
 
-// extend makes sure, before the log is written up to to, that the checkpoint on the disk covers that, with room for a blank record: a
-// start after a crash looks for no records after the reach of the checkpoint. mu is held.
+// extend makes sure, before the log is written up to to, that the reach in the checkpoint covers that, with room for a
+// blank record. It does not sync: a start after the end of the process finds the reach in the page cache, and one after
+// a crash of the machine does not rely on it. mu is held.
 func (l *Log) extend(to int64) error {
-	to += message.BlankSize
-	left := l.reach.Load() - to
-	if left < l.step(to)/2 {
-		select {
-		case l.near <- struct{}{}: // Run renews it, so that appends need not wait for the disk
-		default:
-		}
-	}
-	if left >= 0 {
+	if to += message.BlankSize; to <= l.reach {
 		return nil
 	}
-	return l.raiseReach(to)
-}
-
-func (l *Log) raiseReach(to int64) error {
-	to += l.step(to)
-	l.cp.RaiseReach(to)
-	if err := l.writeCheckpoint(); err != nil {
+	l.cp.SetReach(to + reachStep)
+	if err := l.cp.WriteUnsynced(); vfs.IsScarce(err) {
 		return err
+	} else if err != nil {
+		return l.fail(err)
 	}
-	l.reach.Store(to)
+	l.reach = to + reachStep
 	return nil
-}
-
-// reachAhead raises the reach in the checkpoint before the end of the log gets there.
-func (l *Log) reachAhead() error {
-	l.flushMu.Lock() // a truncation lowers it
-	defer l.flushMu.Unlock()
-	return l.raiseReach(l.End())
 }

@@ -2,6 +2,7 @@ package commitlog_test
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 	"testing"
 
@@ -60,8 +61,7 @@ func TestAStartReadsWhatWasWritten(t *testing.T) {
 	}
 }
 
-// TestTheReachGrowsAheadOfTheLog: a crash at any time finds everything, also where nothing runs what raises the reach ahead, and also
-// after a truncation.
+// TestTheReachGrowsAheadOfTheLog: a crash at any time finds everything, also after a truncation.
 func TestTheReachGrowsAheadOfTheLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short leaves out large files; make test writes them")
@@ -88,4 +88,41 @@ func TestTheReachGrowsAheadOfTheLog(t *testing.T) {
 	}
 	closeLog(t, left, false)
 	closeLog(t, l, true)
+}
+
+// TestAPowerLossLeavesNothingBeyondTheReach: a page far behind a hole has come to the disk, and the reach that covers it
+// has not. Later records could end where one in that page begins.
+func TestAPowerLossLeavesNothingBeyondTheReach(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short leaves out large files; make test writes them")
+	}
+	for name, durable := range map[string]int{"the log ends before the reach": 1, "it ends after it": 34} {
+		t.Run(name, func(t *testing.T) {
+			fsys, o, rec := memfs.New(), largeFiles(), sized(0, 1<<20)
+			l, _ := open(t, fsys, o)
+			for range durable {
+				put(t, l, bytes.Clone(rec))
+			}
+			flushNow(t, l)
+			end := l.End()
+			left := powerLoss(fsys)
+			closeLog(t, l, true)
+			name := root + "/commitlog/" + mappedfile.Name(0)
+			f, err := left.OpenFile(name, 2, 0)
+			must(t, err)
+			_, err = f.WriteAt(rec, 75<<20)
+			must(t, errors.Join(err, f.Sync(), f.Close()))
+
+			o.BootID = "boot-2"
+			l, r := open(t, left, o)
+			defer closeLog(t, l, true)
+			behind := readFile(t, powerLoss(left), name)[end:]
+			if r.End != end || bytes.Count(behind, []byte{0}) != len(behind) {
+				t.Errorf("the log ends at %d, want %d and only zeros after it", r.End, end)
+			}
+			if r.TruncatedBytes != 0 {
+				t.Errorf("the start has read %d bytes behind the end", r.TruncatedBytes)
+			}
+		})
+	}
 }

@@ -34,7 +34,7 @@ func (l *Log) recover(r *Recovery) error {
 		if !w.Clean {
 			r.Lost = max(r.Lost, recovery.Unreadable(l.queue.Find(w.End), w.End))
 			var err error
-			if r.TruncatedBytes, err = recovery.TruncateBehind(files, w.End, reach); err != nil {
+			if r.TruncatedBytes, err = truncateBehind(files, w.End, reach, !r.Clean && !r.SameBoot); err != nil {
 				return err
 			}
 		}
@@ -59,6 +59,18 @@ func (l *Log) recover(r *Recovery) error {
 	l.cp.SetFlushed(r.End, 0)
 	l.cp.SetReach(r.End + reachStep)
 	return nil
+}
+
+// truncateBehind makes zeros of all after end, and returns how many bytes it found there. Where the machine went down,
+// pages beyond the reach may have come to the disk before a higher reach did: they are cleared without being read.
+func truncateBehind(files []*mappedfile.File, end, reach int64, machineDown bool) (int64, error) {
+	if machineDown && reach > 0 {
+		reach = max(reach, end+reachStep)
+		if err := recovery.ClearFrom(files, reach); err != nil {
+			return 0, err
+		}
+	}
+	return recovery.TruncateBehind(files, end, reach)
 }
 
 // CompleteEnd returns the offset after the last complete record. It is below End where a slave's stream has stopped inside a

@@ -101,7 +101,7 @@ func (l *Log) truncate(c truncation.Op) error {
 	if err := l.carryOut(c); err != nil {
 		return l.fail(err)
 	}
-	l.reach.Store(c.To + reachStep)
+	l.reach = c.To + reachStep
 	l.own.Store(min(l.own.Load(), c.To))
 	l.end, l.tail, l.store, l.lastStamp, l.made = c.To, nil, nil, 0, -1
 	return nil

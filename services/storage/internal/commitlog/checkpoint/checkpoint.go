@@ -47,8 +47,10 @@ type File struct {
 	fsys vfs.FS
 	name string
 
-	writeMu sync.Mutex
-	file    vfs.File // nil until the file could be made; guarded by writeMu
+	syncMu   sync.Mutex // held by Write; before writeMu
+	writeMu  sync.Mutex // guards what follows; not held while the file is synced
+	file     vfs.File   // nil until the file could be made
+	unsynced bool       // it was written since its last sync began
 
 	mu    sync.Mutex
 	buf   [size]byte
@@ -120,21 +122,10 @@ func (c *File) SetFlushed(end, stamp int64) {
 	binary.BigEndian.PutUint32(c.buf[reachSum:], reachChecksum(c.buf[:]))
 }
 
-// RaiseReach notes that the log may be written up to the offset, which counts once Write has succeeded.
-func (c *File) RaiseReach(offset int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.setReach(max(offset, c.load(reach)))
-}
-
-// SetReach is RaiseReach after a truncation, when there is nothing after the offset any more.
+// SetReach notes that the log has nothing at or after the offset, and may be written up to there.
 func (c *File) SetReach(offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.setReach(offset)
-}
-
-func (c *File) setReach(offset int64) {
 	c.store(reach, offset)
 	binary.BigEndian.PutUint32(c.buf[reachSum:], reachChecksum(c.buf[:]))
 }
@@ -158,6 +149,27 @@ func (c *File) Flushed() (int64, bool) {
 
 // Write makes what was set durable, if anything changed.
 func (c *File) Write() error {
+	c.syncMu.Lock()
+	defer c.syncMu.Unlock()
+	if err := c.WriteUnsynced(); err != nil {
+		return err
+	}
+	c.writeMu.Lock()
+	file, unsynced := c.file, c.unsynced
+	c.unsynced = false
+	c.writeMu.Unlock()
+	if !unsynced {
+		return nil
+	}
+	if err := file.Sync(); err != nil {
+		c.touch()
+		return fmt.Errorf("write checkpoint: %w", mappedfile.ErrSync.With("file", filepath.Base(c.name)).Wrap(err))
+	}
+	return nil
+}
+
+// WriteUnsynced makes what was set outlast the process, though not the machine. It waits for no sync of a Write.
+func (c *File) WriteUnsynced() error {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	c.mu.Lock()
@@ -167,30 +179,30 @@ func (c *File) Write() error {
 	if !dirty {
 		return nil
 	}
-	err := c.put(buf[:])
-	if err != nil {
-		c.mu.Lock()
-		c.dirty = true
-		c.mu.Unlock()
+	if err := c.put(buf[:]); err != nil {
+		c.touch()
 		return fmt.Errorf("write checkpoint: %w", err)
 	}
 	return nil
 }
 
-func (c *File) put(buf []byte) error {
+// touch has the next call write again.
+func (c *File) touch() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.dirty = true
+}
+
+// put writes the file, and makes it where a full disk has prevented that so far. writeMu is held.
+func (c *File) put(buf []byte) (err error) {
 	if c.file != nil {
-		if _, err := c.file.WriteAt(buf, 0); err != nil {
-			return err
-		}
-		if err := c.file.Sync(); err != nil {
-			return mappedfile.ErrSync.With("file", filepath.Base(c.name)).Wrap(err)
-		}
-		return nil
+		c.unsynced = true
+		_, err = c.file.WriteAt(buf, 0)
+		return err
 	}
 	if err := durable.WriteFile(c.fsys, c.name, buf); err != nil {
 		return err
 	}
-	var err error
 	c.file, err = c.fsys.OpenFile(c.name, os.O_RDWR, 0)
 	return err
 }

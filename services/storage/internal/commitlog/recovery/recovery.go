@@ -212,6 +212,27 @@ func TruncateBehind(files []*mappedfile.File, end, reach int64) (int64, error) {
 	return last - end, nil
 }
 
+// ClearFrom makes everything from offset on zeros, durably, without reading it.
+func ClearFrom(files []*mappedfile.File, offset int64) error {
+	for _, f := range files {
+		if f.End() <= offset {
+			continue
+		}
+		from, to := max(offset, f.Start()), f.DataEnd()
+		if from >= to {
+			continue
+		}
+		err := f.Zero(from-f.Start(), to-from)
+		if err == nil {
+			err = f.Sync()
+		}
+		if err != nil {
+			return fmt.Errorf("clear the log from %d on: %w", from, err)
+		}
+	}
+	return nil
+}
+
 // usedBytes returns the length of b without the zeros at its end.
 func usedBytes(b []byte) int64 {
 	n := len(b)

@@ -1,0 +1,109 @@
+package commitlog
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tandemlog/tandem/pkg/mappedfile"
+)
+
+const (
+	// zeroPiece is how many zeros are written at a time, and zeroGroup how many between two syncs, bytes. A sync of all
+	// at once would keep every other write to the disk waiting for seconds.
+	zeroPiece = 256 << 10
+	zeroGroup = 16 * zeroPiece
+	// A slave asks for its next file when 1/slaveLead of the one in use is left: it fills none, so it needs little time.
+	slaveLead = 4
+)
+
+// askAhead lets Run, once a file, make the next one. mu is held.
+func (l *Log) askAhead() {
+	if l.asked {
+		return
+	}
+	l.asked = true
+	select {
+	case l.kick <- struct{}{}:
+	default:
+	}
+}
+
+// runAhead makes the file after the one in use, so that appends do not wait for the syncs which that takes.
+func (l *Log) runAhead(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.kick:
+		}
+		fill := l.ahead.Load()
+		f, err := l.makeNext(fill)
+		if f != nil && fill && f.InPlace() {
+			err = l.fillAhead(ctx, f)
+		}
+		if err != nil && ctx.Err() == nil {
+			l.o.Log.WarnContext(ctx, "next file not made ahead", "error", err)
+		}
+	}
+}
+
+// makeNext returns the file that it made, nil when there is none to make.
+func (l *Log) makeNext(forStores bool) (*mappedfile.File, error) {
+	l.makeMu.Lock()
+	defer l.makeMu.Unlock()
+	start := l.tailEnd.Load()
+	if last := l.queue.Last(); last == nil || last.End() != start {
+		return nil, nil //nolint:nilnil // nothing to make, no error
+	}
+	f, err := l.queue.Create(start, func(f *mappedfile.File) (err error) {
+		if forStores {
+			_, err = l.writable(f)
+		}
+		return err
+	})
+	if errors.Is(err, mappedfile.ErrSync) {
+		return nil, l.fail(err)
+	}
+	if err == nil {
+		l.made = start
+	}
+	return f, err
+}
+
+// fillAhead writes zeros into a file that was made ahead, until an append takes it. Its pages are in memory then, so
+// that a store costs no more than a protection fault, and its blocks need no change of the file system's tables when
+// they are synced. Making pages writable as well would have the next flush write the entire file.
+func (l *Log) fillAhead(ctx context.Context, f *mappedfile.File) error {
+	size := f.End() - f.Start()
+	zeros := make([]byte, min(size, zeroPiece))
+	for pos := int64(0); pos < size && ctx.Err() == nil; {
+		piece := zeros[:min(zeroPiece, size-pos)]
+		if unused, err := l.writeUnused(f, piece, pos); !unused || err != nil {
+			return err
+		}
+		pos += int64(len(piece))
+		if pos%zeroGroup != 0 && pos < size {
+			continue
+		}
+		if !f.Acquire() { // a truncation removes it
+			return nil
+		}
+		err := f.Sync()
+		f.Release()
+		if err != nil {
+			return l.fail(err)
+		}
+	}
+	return nil
+}
+
+// writeUnused writes into the file that was made ahead; false: an append or a truncation has taken it.
+func (l *Log) writeUnused(f *mappedfile.File, p []byte, pos int64) (bool, error) {
+	l.makeMu.Lock()
+	defer l.makeMu.Unlock()
+	if l.made != f.Start() {
+		return false, nil
+	}
+	_, err := f.WriteAt(p, pos)
+	return true, err
+}
