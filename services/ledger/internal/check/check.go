@@ -204,7 +204,7 @@ func (c *check) entries() error {
 		return c.damage("entry", raft.NoIndex, c.data.First().Start(), "the first entry cannot be read: %v", err)
 	}
 	c.r.First = base.Index + 1
-	res, err := recovery.Walk(c.data.Files(), base, 0, c.visit)
+	res, err := recovery.Walk(c.data.Files(), base, c.visit)
 	c.r.Last, c.r.Bytes = res.End.Index, res.Scanned
 	switch {
 	case errors.Is(err, recovery.ErrDamaged), errors.Is(err, entry.ErrUnsupported):

@@ -29,13 +29,6 @@ func (l *Log) Append(entries []raft.Entry) error {
 	if err := l.begin(); err != nil {
 		return err
 	}
-	size := int64(0)
-	for i := range entries {
-		size += int64(entries[i].Size)
-	}
-	if err := l.extend(l.origin(&entries[0]) + 2*size + slack); err != nil { // see Reserve
-		return err
-	}
 	at, err := l.place(entries)
 	if err != nil {
 		return err
@@ -44,6 +37,7 @@ func (l *Log) Append(entries []raft.Entry) error {
 		return err
 	}
 	l.last.Store(int64(l.end.Index))
+	l.askAhead()
 	return nil
 }
 
@@ -79,28 +73,6 @@ func (l *Log) origin(e *raft.Entry) int64 {
 		}
 	}
 	return 0
-}
-
-// reachStep is how much of the log may be written between two checkpoints before an append has to note more, and what a start after a
-// crash reads in vain at most, bytes.
-const reachStep = 64 << 20
-
-// extend sees, before anything is written up to to, that tandem/log says so: a start after a crash does not look for entries behind
-// that. It lets go of mu meanwhile.
-func (l *Log) extend(to int64) error {
-	if to <= l.known.Reach {
-		return nil
-	}
-	l.mu.Unlock() // keepMu comes first
-	l.keepMu.Lock()
-	defer l.keepMu.Unlock()
-	l.mu.Lock()
-	if err := l.usable(); err != nil {
-		return err
-	}
-	k := l.known
-	k.Reach = to + reachStep
-	return l.saveLog(k)
 }
 
 // place makes the files that the entries need, before anything is written, and returns where the first one goes if it
@@ -143,6 +115,16 @@ func (l *Log) ensure(q *mappedfile.Queue, offset int64) error {
 	if f := q.Find(offset); f != nil {
 		return f.Reserve()
 	}
+	l.makeMu.Lock()
+	defer l.makeMu.Unlock()
+	return l.create(q, offset)
+}
+
+// create makes the file that holds offset, unless it is there. makeMu is held.
+func (l *Log) create(q *mappedfile.Queue, offset int64) error {
+	if q.Find(offset) != nil {
+		return nil
+	}
 	_, err := q.Create(offset-offset%q.FileSize(), nil)
 	if errors.Is(err, mappedfile.ErrSync) {
 		return l.fail(err)
@@ -166,9 +148,6 @@ func (l *Log) Reserve(entries int, bytes int64) error {
 	}
 	// Of two neighbouring files one entry does not fit into, the entries fill at least one.
 	to := l.end.Pos + 2*bytes + slack
-	if err := l.extend(to + slack); err != nil { // the last of several appends asks for so much
-		return err
-	}
 	size := l.data.FileSize()
 	for at := l.end.Pos; at < to; at += size - at%size {
 		if err := l.ensure(l.data, at); err != nil {

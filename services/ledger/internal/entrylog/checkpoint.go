@@ -59,7 +59,6 @@ func (l *Log) begin() error {
 		return nil
 	}
 	k := l.known
-	k.Reach = max(k.Reach, l.end.Pos+reachStep)
 	k.Open, k.Owner = &meta.Session{BootID: l.o.BootID, Async: l.o.Async}, cmp.Or(l.o.Owner, k.Owner)
 	log, hard := func() error { return l.saveLog(k) }, func() error { return l.survive(l.saveHard(l.hard)) }
 	first, then := log, hard
@@ -123,7 +122,7 @@ func (l *Log) checkpoint(k meta.Log, mark meta.Point, committed raft.Index) erro
 	if err := l.idx.SyncRange((int64(k.Mark.Index)+1)*entry.UnitSize, (int64(mark.Index)+1)*entry.UnitSize); err != nil {
 		return l.fail(err)
 	}
-	k.Mark, k.Committed, k.Reach = mark, committed, max(k.Reach, mark.Pos+reachStep)
+	k.Mark, k.Committed = mark, committed
 	if err := meta.WriteLog(l.fsys, l.root, k); err != nil {
 		return l.survive(err)
 	}

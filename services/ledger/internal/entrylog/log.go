@@ -84,6 +84,10 @@ type Log struct {
 	inUse  bool       // known.Open is saved in tandem/log
 	found  bool       // tandem/log was there at Open
 	hard   raft.HardState
+	asked  [2]int64 // numbers of the data and index file that RunAhead was last asked for
+
+	makeMu sync.Mutex    // one file is made, or one truncation carried out, at a time; after mu
+	near   chan struct{} // capacity 1: the log has come near the end of a file
 
 	commitMu  sync.Mutex
 	committed raft.Index // as last passed to Checkpoint

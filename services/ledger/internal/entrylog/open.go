@@ -31,6 +31,7 @@ func Open(fsys vfs.FS, root string, o Options) (*Log, *Recovery, error) {
 		return nil, nil, err
 	}
 	n := &opening{Log: &Log{fsys: fsys, root: root, o: o, lock: lock}, r: &Recovery{}}
+	n.near = make(chan struct{}, 1)
 	if err := n.open(); err != nil {
 		return nil, nil, errors.Join(err, n.release())
 	}
@@ -112,7 +113,7 @@ func (n *opening) load() error {
 	}
 	switch {
 	case hardFound && termFound && term.Term > hard.Term:
-		n.r.Java, n.known.Reach = true, 0 // DLedger notes none
+		n.r.Java = true
 		hard.Term, hard.Vote = term.Term, term.Vote
 		if !hard.Voter {
 			hard.Vote = ""

@@ -3,7 +3,6 @@ package entrylog
 import (
 	"errors"
 	"fmt"
-	"math"
 	"sort"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
@@ -33,7 +32,7 @@ func (n *opening) recover() error {
 		}
 	}
 	units := &unitWriter{Log: n.Log}
-	res, err := recovery.Walk(n.data.Files(), from, n.known.Reach, units.visit)
+	res, err := recovery.Walk(n.data.Files(), from, units.visit)
 	if err == nil {
 		err = units.flush()
 	}
@@ -171,13 +170,9 @@ func (n *opening) clearBehind(behind bool) error {
 		}
 	}
 	at := (int64(n.end.Index) + 1) * entry.UnitSize
-	upTo := int64(math.MaxInt64) // no more units than entries without a body fit into what may have been written
-	if pos := max(0, n.end.Pos); pos < n.known.Reach {
-		upTo = at + ((n.known.Reach-pos)/entry.HeaderSize+1)*entry.UnitSize
-	}
 	for _, f := range n.idx.Files() {
 		used, from := 0, max(at, f.Start())
-		if to := min(upTo, f.End()); from < to {
+		if to := f.DataEnd(); from < to {
 			mappedfile.Guard(n.idx.Files(), func() { used = entry.Used(f.Bytes()[from-f.Start() : to-f.Start()]) })
 		}
 		if used > 0 {

@@ -165,8 +165,7 @@ func TestCommitIndexSurvivesAKill(t *testing.T) {
 	closeLog(t, l)
 }
 
-// TestAStartLooksAsFarAsWasWritten: where tandem/log says that nothing was written there is nothing but reserved space, unless DLedger
-// has had the folder since, which keeps no such note.
+// TestAStartLooksAsFarAsWasWritten: whoever has had the folder, bytes behind the end are found and cleared.
 func TestAStartLooksAsFarAsWasWritten(t *testing.T) {
 	o := options()
 	o.DataFileSize = 80 << 20
@@ -176,12 +175,11 @@ func TestAStartLooksAsFarAsWasWritten(t *testing.T) {
 		entries raft.Index
 		behind  int64 // the end, where the disk has bytes
 		dledger bool
-		want    bool
 	}{
-		{"torn", 1, 10, false, true},
-		{"torn, after many entries", 66, 10, false, true},
-		{"far behind", 1, 72 << 20, false, false},
-		{"far behind, by DLedger", 1, 72 << 20, true, true},
+		{"torn", 1, 10, false},
+		{"torn, after many entries", 66, 10, false},
+		{"far behind", 1, 72 << 20, false},
+		{"far behind, by DLedger", 1, 72 << 20, true},
 	} {
 		fsys := memfs.New()
 		l, _ := open(t, fsys, o)
@@ -195,7 +193,7 @@ func TestAStartLooksAsFarAsWasWritten(t *testing.T) {
 			write(t, left, "/currterm", []byte("voteLeader=n1\ncurrTerm=7\n"))
 		}
 		l, r := open(t, left, o)
-		if r.TailCleared != tc.want || r.Last != tc.entries-1 {
+		if !r.TailCleared || r.Last != tc.entries-1 {
 			t.Errorf("%s: %+v", tc.name, r)
 		}
 		closeLog(t, l)

@@ -73,6 +73,8 @@ func (l *Log) truncate(c meta.Truncation) error {
 	}
 	l.last.Store(int64(c.Index))
 	l.gen.Add(1)
+	l.makeMu.Lock()
+	defer l.makeMu.Unlock()
 	if err := apply(l.data, l.idx, c); err != nil {
 		return err
 	}
@@ -91,7 +93,7 @@ func settled(k meta.Log) meta.Log {
 	switch {
 	case c == nil:
 	case c.Reset:
-		k.Base, k.Mark, k.Committed, k.Reach = c.Point, c.Point, c.Index, 0
+		k.Base, k.Mark, k.Committed = c.Point, c.Point, c.Index
 	default:
 		if k.Mark.Index > c.Index {
 			k.Mark = c.Point

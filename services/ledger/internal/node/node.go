@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,8 @@ type Entries interface {
 	Sync() error
 	// Reserve says whether entries of bytes together would find space now.
 	Reserve(entries int, bytes int64) error
+	// RunAhead prepares, beside all else and until ctx ends, the room that later appends will need.
+	RunAhead(ctx context.Context)
 	// Checkpoint notes, beside all else, how far the log is complete and committed. A full disk does no harm.
 	Checkpoint(committed raft.Index) error
 	// NoteCommitted notes the commit index for the start after the end of the process alone.

@@ -18,6 +18,7 @@ func (n *Node) Run(ctx context.Context) error {
 	upkeep, stop := context.WithCancel(ctx)
 	var children sync.WaitGroup
 	children.Go(func() { n.upkeep(upkeep) })
+	children.Go(func() { n.log.RunAhead(upkeep) })
 	err := n.loop(ctx)
 	stop()
 	children.Wait()

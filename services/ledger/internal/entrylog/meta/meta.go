@@ -55,7 +55,6 @@ type Log struct {
 	Base       Point       `json:"base"` // the log begins after it
 	Mark       Point       `json:"mark"` // durable up to here, index included
 	Committed  raft.Index  `json:"committed"`
-	Reach      int64       `json:"reach,omitempty"` // offset after which nothing was written; 0: not known
 	Truncation *Truncation `json:"cut,omitempty"`
 	Open       *Session    `json:"open,omitempty"`  // nil after a clean end
 	Owner      *Owner      `json:"owner,omitempty"` // nil: not known

@@ -25,10 +25,10 @@ type Result struct {
 	Torn    error      // why the entry at End was not taken; nil: there is none
 }
 
-// Walk goes from entry to entry, from the point on, and calls visit for each. After the offset reach nothing was written, if it is
-// not 0. The error is ErrDamaged, entry.ErrUnsupported or that of visit.
-func Walk(files []*mappedfile.File, from meta.Point, reach int64, visit func(*entry.Header) error) (Result, error) {
-	w := walk{files: files, reach: reach, Result: Result{End: from}}
+// Walk goes from entry to entry, from the point on, and calls visit for each. The error is ErrDamaged,
+// entry.ErrUnsupported or that of visit.
+func Walk(files []*mappedfile.File, from meta.Point, visit func(*entry.Header) error) (Result, error) {
+	w := walk{files: files, Result: Result{End: from}}
 	if from.Pos < 0 {
 		w.End.Pos = 0
 		if len(files) > 0 {
@@ -65,7 +65,6 @@ func Walk(files []*mappedfile.File, from meta.Point, reach int64, visit func(*en
 type walk struct {
 	Result
 	files []*mappedfile.File
-	reach int64
 }
 
 // rest returns the file that holds pos and its bytes from there on.
@@ -127,12 +126,9 @@ func (w *walk) judge(cause error) error {
 		if f.End() <= from {
 			continue
 		}
-		begin, end := max(from, f.Start()), f.End()
-		if from < w.reach { // else somebody wrote who does not keep it
-			end = min(end, max(begin, w.reach))
-		}
-		b := f.Bytes()[begin-f.Start() : end-f.Start()]
-		used := entry.Used(b)
+		begin := max(from, f.Start())
+		b := f.Bytes()[begin-f.Start():]
+		used := entry.Used(b[:max(0, f.DataEnd()-begin)]) // what is only reserved is not read
 		if used == 0 {
 			continue
 		}
