@@ -33,7 +33,8 @@ type Feed struct {
 	// Of the goroutine that feeds.
 	pos         int64 // log offset of the next record
 	uncommitted bool
-	flushAt     time.Time // zero: all is flushed
+	flushAt     time.Time // zero: all is flushed, or is being flushed
+	flushing    *flush    // nil: none is under way
 
 	mu         sync.Mutex // never held across a call of the index
 	started    bool
@@ -144,6 +145,7 @@ func (f *Feed) await(ctx context.Context, target int64) (version int64, ok bool)
 
 // run feeds the index until ctx ends.
 func (f *Feed) run(ctx context.Context) {
+	defer f.awaitFlush()
 	for retry := pause; ctx.Err() == nil; {
 		dispatched := f.d.Dispatched()
 		seen := dispatched.Load()
@@ -176,9 +178,13 @@ func (f *Feed) idle(ctx context.Context, dispatched *watermark.Mark, seen int64)
 		return
 	default:
 	}
+	until := f.flushAt
+	if f.flushing != nil { // its end comes as a request
+		until = time.Time{}
+	}
 	if !started {
 		<-ctx.Done()
-	} else if dispatched.WaitUntil(ctx, seen+1, f.flushAt) == nil {
+	} else if dispatched.WaitUntil(ctx, seen+1, until) == nil {
 		sleep(ctx, gatherTime)
 	}
 }
@@ -239,6 +245,12 @@ func (f *Feed) report(err error) {
 // align makes the index agree with both ends of the log.
 func (f *Feed) align(ctx context.Context, stale bool, truncateAt, dropAt int64) error {
 	log := f.d.log
+	if stale || truncateAt != none {
+		f.awaitFlush()
+		if err := f.endFlush(); err != nil {
+			return err
+		}
+	}
 	if stale {
 		pos, err := f.index.Resume(ctx, Records{log, func() int64 { return log.Written().Load() }})
 		if err != nil {
@@ -279,11 +291,8 @@ func (f *Feed) advance() (more bool, err error) {
 			f.flushAt = time.Now().Add(flushEvery)
 		}
 	}
-	if !f.flushAt.IsZero() && !time.Now().Before(f.flushAt) {
-		if err := f.index.Flush(); err != nil {
-			return false, err
-		}
-		f.flushAt = time.Time{}
+	if err := f.flushIfDue(); err != nil {
+		return false, err
 	}
 	return f.pos < to, nil
 }
@@ -296,6 +305,8 @@ func (f *Feed) finish(ctx context.Context) {
 	for more := true; more && ctx.Err() == nil; {
 		more, err = f.step(ctx)
 	}
+	f.awaitFlush()
+	err = errors.Join(err, f.endFlush())
 	f.mu.Lock()
 	valid := f.indexed != none
 	f.mu.Unlock()

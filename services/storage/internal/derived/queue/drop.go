@@ -26,11 +26,33 @@ var ErrStartsUnknown = errdefs.New(errdefs.Unavailable, "QUEUE_STARTS_UNKNOWN",
 // DropBefore lets all queues begin at the first offset of the log. The next Flush removes their old files. It calls
 // first under its lock, so that it cannot undo a Reset.
 func (s *Set) DropBefore(first func() int64) error {
+	s.flushing.Lock()
+	defer s.flushing.Unlock()
+	offset := first()
+	found := s.searchMins(offset)
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	err := s.correctMin(first())
+	err := s.correctMin(offset, found)
 	s.dropped = err == nil
 	return err
+}
+
+// searchMins reads the files of all queues, which may take long, while the dispatcher goes on. It leaves out what it
+// cannot read, and all queues while they may still get messages from before first. s.flushing is held.
+func (s *Set) searchMins(first int64) map[*Queue]minSearch {
+	found := map[*Queue]minSearch{}
+	if s.Dispatched() < first {
+		return found
+	}
+	for _, q := range s.all() {
+		s.writing.Lock()
+		m := q.minSearch()
+		s.writing.Unlock()
+		if m.run(q, first) == nil {
+			found[q] = m
+		}
+	}
+	return found
 }
 
 // Secure makes the units of all messages before the log offset durable, unless they are.

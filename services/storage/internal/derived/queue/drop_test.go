@@ -1,8 +1,12 @@
 package queue
 
 import (
+	"errors"
 	"slices"
 	"testing"
+
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 // The log does not explain the queue, whose only record goes before the start or after it.
@@ -25,4 +29,29 @@ func TestAnEmptiedLightQueueHasAStart(t *testing.T) {
 		}
 		check(t, s.Close())
 	}
+}
+
+// TestUnitsAreTakenWhileADropReads: after the log has lost a file each queue is searched, on a disk that may be cold.
+func TestUnitsAreTakenWhileADropReads(t *testing.T) {
+	fsys := newFS(t)
+	s := open(t, fsys, Options{FileSize: 100})
+	add := func(topic string, i, offset int64) error {
+		_, err := s.Gather([]byte(topic), 0, i, offset, 100, 0)
+		return errors.Join(err, s.Commit(offset+100, 0))
+	}
+	for i := range int64(12) {
+		check(t, add("T", i, 100*i))
+	}
+	check(t, s.Flush())
+	hang := testkit.HangOn(t, fsys, func(op memfs.Op) bool { return op.Kind == memfs.KindRead })
+	dropped := make(chan error)
+	go func() { dropped <- s.DropBefore(func() int64 { return 550 }) }()
+	hang.Await()
+	hang.Meanwhile("the dispatcher", func() error { return errors.Join(add("T", 12, 1200), add("New", 0, 1300)) })
+	hang.End()
+	check(t, <-dropped)
+	if q, n := s.Lookup("T", 0), s.Lookup("New", 0); q.Min() != 6 || q.Max() != 13 || n.Min() != 0 || n.Max() != 1 {
+		t.Errorf("the queues have %d to %d, and %d to %d", q.Min(), q.Max(), n.Min(), n.Max())
+	}
+	check(t, s.Close())
 }

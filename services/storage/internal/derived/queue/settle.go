@@ -83,33 +83,55 @@ func (q *Queue) settle(complete bool) error {
 func (s *Set) CorrectMin(first int64) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	return s.correctMin(first)
+	return s.correctMin(first, nil)
 }
 
-func (s *Set) correctMin(first int64) error {
+// correctMin searches the queues for which found has no result that still holds. s.writing is held.
+func (s *Set) correctMin(first int64, found map[*Queue]minSearch) error {
 	s.first = first
 	for _, q := range s.all() {
-		if !q.known || q.min == q.max {
-			continue
-		}
-		lo := q.max
-		if q.doneEnd > s.first {
-			u, err := q.unit(q.min)
-			if err != nil {
-				return fmt.Errorf("correct first offset of queue %s/%d: %w", q.topic, q.id, err)
-			}
-			if !u.Blank() && u.Offset >= s.first {
-				continue
-			}
-			if lo, err = q.search(q.min, q.max, s.first); err != nil {
-				return fmt.Errorf("correct first offset of queue %s/%d: %w", q.topic, q.id, err)
+		m, ok := found[q]
+		if !ok || m.truncations != q.truncations {
+			m = q.minSearch()
+			if err := m.run(q, first); err != nil {
+				return err
 			}
 		}
 		q.mu.Lock()
-		q.min = lo
+		q.min = m.min
 		q.mu.Unlock()
 	}
 	s.corrected.Store(first)
+	return nil
+}
+
+// minSearch is the state of a queue that the search for its Min needs, so that the search itself needs no lock.
+type minSearch struct {
+	min, max, doneEnd int64
+	truncations       int
+}
+
+// minSearch needs s.writing.
+func (q *Queue) minSearch() minSearch {
+	if !q.known {
+		return minSearch{min: q.min, max: q.min, truncations: q.truncations}
+	}
+	return minSearch{q.min, q.max, q.doneEnd, q.truncations}
+}
+
+// run raises m.min to the first message at or after the log offset first.
+func (m *minSearch) run(q *Queue, first int64) error {
+	if m.min == m.max || m.doneEnd <= first {
+		m.min = m.max
+		return nil
+	}
+	u, err := q.unit(m.min)
+	if err == nil && (u.Blank() || u.Offset < first) {
+		m.min, err = q.search(m.min, m.max, first)
+	}
+	if err != nil {
+		return fmt.Errorf("correct first offset of queue %s/%d: %w", q.topic, q.id, err)
+	}
 	return nil
 }
 

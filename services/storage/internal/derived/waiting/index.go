@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -163,30 +164,58 @@ func (x *Index) Commit(end int64) error {
 
 // Flush implements derived.Index.
 func (x *Index) Flush() error {
-	t, f := x.Table(), &x.files
-	if err := t.Resolve(); err != nil || len(t.Summary().Last) == 0 || x.last == (anchor{}) || len(x.events) > 0 {
+	save, end, err := x.StartFlush()
+	if save == nil {
 		return err
 	}
-	for name := range x.dirty {
+	return end(save())
+}
+
+// StartFlush implements derived.FlushStarter: deliveries and the outcomes of transactions read the table.
+func (x *Index) StartFlush() (save func() error, end func(error) error, err error) {
+	t := x.Table()
+	if err := t.Resolve(); err != nil || len(t.Summary().Last) == 0 || x.last == (anchor{}) || len(x.events) > 0 {
+		return nil, nil, err
+	}
+	dirty, last, name := x.dirty, x.last, snapshotNames[x.turn]
+	b, needed := t.snapshot(last)
+	x.dirty, x.last = map[string]bool{}, anchor{}
+	save = func() error { return x.files.saveSnapshot(name, b, dirty) }
+	end = func(err error) error {
+		if err == nil {
+			return x.saved(needed)
+		}
+		maps.Copy(x.dirty, dirty)
+		x.last = cmp.Or(x.last, last)
+		return err
+	}
+	return save, end, nil
+}
+
+// saveSnapshot makes the entries in the dirty files durable, and then the snapshot b.
+func (f *entryFiles) saveSnapshot(name string, b []byte, dirty map[string]bool) error {
+	for name := range dirty {
 		if err := f.use(name, os.O_RDWR, vfs.File.Sync); err != nil {
 			return err
 		}
-		delete(x.dirty, name)
 	}
 	if err := cmp.Or(durable.MkdirAll(f.fs, f.dir), f.fs.SyncDir(filepath.Dir(f.dir))); err != nil {
 		return err
 	}
-	b, needed := t.snapshot(x.last)
-	if err := durable.WriteFile(f.fs, filepath.Join(f.dir, snapshotNames[x.turn]), b); err != nil {
-		return err
-	}
+	return durable.WriteFile(f.fs, filepath.Join(f.dir, name), b)
+}
+
+// saved removes the files that neither of the two snapshots needs, and that were not written since.
+func (x *Index) saved(needed map[string]bool) error {
+	f := &x.files
 	infos, err := f.fs.ReadDir(f.dir)
 	for _, info := range infos {
-		if !needed[info.Name] && !x.previous[info.Name] && !slices.Contains(snapshotNames[:], info.Name) {
-			err = errors.Join(err, f.fs.RemoveAll(filepath.Join(f.dir, info.Name)))
+		name := info.Name
+		if !needed[name] && !x.previous[name] && !x.dirty[name] && !slices.Contains(snapshotNames[:], name) {
+			err = errors.Join(err, f.fs.RemoveAll(filepath.Join(f.dir, name)))
 		}
 	}
-	x.previous, x.turn, x.last = needed, 1-x.turn, anchor{}
+	x.previous, x.turn = needed, 1-x.turn
 	return err
 }
 
