@@ -60,6 +60,20 @@ func TestACheckThatARelayCouldNotPassOnDoesNotCount(t *testing.T) {
 	n.wantBodies(rocketmq.TopicTransactionCheckMax, "x")
 }
 
+func TestAnOpenTransactionWithoutAProducerShowsInAMetric(t *testing.T) {
+	t.Parallel()
+	const name = "storage_delivery_unanswered_seconds"
+	n := alone(t, quickChecks(2)).start().awaitWritable()
+	n.half("not due", "CHECK_IMMUNITY_TIME_IN_SECONDS=3600")
+	id := n.half("x")
+	n.awaitMetric(1, name)
+	n.wantEnd(id, true, "")
+	n.awaitWaiting(0, 0, 1)
+	if seconds, _ := n.metric(name); seconds != 0 {
+		t.Errorf("%v s after the commit", seconds)
+	}
+}
+
 func TestBadNewsEndARelay(t *testing.T) {
 	t.Parallel()
 	n := alone(t).start().awaitWritable()
