@@ -14,6 +14,7 @@ LDFLAGS  := -s -w -X main.version=$(VERSION)
 BUF      := $(TOOLS)/buf-1.75.0
 LINT     := $(TOOLS)/golangci-lint-2.15.0
 GRPCURL  := $(TOOLS)/grpcurl-1.9.3
+PYTOOLS  := $(TOOLS)/ruff-0.17.8-mypy-2.5.0
 PKGS     := ./pkg/... ./services/...
 
 .PHONY: help
@@ -60,8 +61,8 @@ torture-ledger: build ## Whole ledgers killed, frozen, cut off and with a full d
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: torture-proxy
-torture-proxy: build ## RocketMQ's Java and Python clients while proxies, masters and config sync nodes are killed and frozen (DURATION=10m).
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -duration $(DURATION)
+torture-proxy: build ## A full account of messages while RocketMQ's Java and Python clients work through faults, restarts and an upgrade (DURATION=10m SCENES=faults,rolling,upgrade).
+	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -duration $(DURATION) -scenes $(SCENES)
 
 .PHONY: retention
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
@@ -105,7 +106,7 @@ generate: $(BUF) ## Generate gen/ from proto/.
 	$(BUF) generate
 
 .PHONY: lint
-lint: $(BUF) $(LINT) ## Lint protos and code; check that the protos keep what the releases had, and that gen/ and go.mod are up to date.
+lint: $(BUF) $(LINT) $(PYTOOLS) ## Lint protos and code; check that the protos keep what the releases had, and that gen/ and go.mod are up to date.
 	$(BUF) lint
 	$(BUF) format --diff --exit-code
 	for image in proto/release*.binpb; do $(BUF) breaking --against $$image; done
@@ -115,6 +116,8 @@ lint: $(BUF) $(LINT) ## Lint protos and code; check that the protos keep what th
 	$(LINT) fmt --diff
 	$(LINT) run ./...
 	cd deploy/e2e/clients/programs/golang && $(abspath $(LINT)) run ./... && go mod tidy -diff
+	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I deploy/e2e/tortureproxy
+	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/tortureproxy/steady.py
 	go mod tidy -diff
 	go test -count=1 ./pkg/internal/archtest
 
@@ -126,6 +129,7 @@ ci: lint test race build ## What CI runs: lint, tests, builds, the demo, 20 roun
 	@go run ./deploy/e2e/torture -bin $(BIN) -failover 60s -scenes all -short -noisy -parallel 4
 	@go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
+	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -duration 60s -scenes faults,rolling
 	@go run ./deploy/e2e/interop -bin $(BIN)
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -quick
 
@@ -148,6 +152,9 @@ $(BUF):
 
 $(LINT):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 && mv $(TOOLS)/golangci-lint $@
+
+$(PYTOOLS):
+	@python3 -m venv $@ && $@/bin/pip install -q ruff==0.17.8 mypy==2.5.0 || { rm -rf $@; exit 1; }
 
 $(GRPCURL):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3 && mv $(TOOLS)/grpcurl $@

@@ -1,11 +1,18 @@
+import java.io.BufferedReader;
+import java.io.File;
 import java.io.FileOutputStream;
 import java.io.IOException;
+import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
+import org.apache.rocketmq.client.apis.ClientException;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
@@ -13,77 +20,131 @@ import org.apache.rocketmq.client.apis.consumer.SimpleConsumer;
 import org.apache.rocketmq.client.apis.message.MessageBuilder;
 import org.apache.rocketmq.client.apis.message.MessageView;
 import org.apache.rocketmq.client.apis.producer.Producer;
+import org.apache.rocketmq.client.apis.producer.Transaction;
+import org.apache.rocketmq.client.apis.producer.TransactionResolution;
 
-/** Sends until its input ends, and consumes until it is killed. Arguments: endpoints, history, sends a second. */
+/** The same program as steady.py, but it leaves open transactions to the checks. */
 public class Steady {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
     private static FileOutputStream history;
-    private static volatile boolean sending = true;
 
-    public static void main(String[] args) throws Exception {
+    private Steady() {}
+
+    public static void main(String[] args) throws ClientException, IOException {
         history = new FileOutputStream(args[1], true);
         ClientConfiguration c = ClientConfiguration.newBuilder().setEndpoints(args[0]).enableSsl(false).build();
-        for (var e : Map.of("push", "normal", "fifo", "fifo").entrySet()) {
-            PROVIDER.newPushConsumerBuilder().setClientConfiguration(c).setConsumerGroup(e.getKey())
-                .setSubscriptionExpressions(Map.of(e.getValue(), FilterExpression.SUB_ALL)).setMessageListener(m -> {
-                    got(e.getKey(), m);
-                    return ConsumeResult.SUCCESS;
-                }).build();
+        for (int i = 2; i < args.length; i++) {
+            String[] words = args[i].split(":");
+            consume(c, words[0], Map.of(words[1], new FilterExpression(words[2])));
         }
-        SimpleConsumer simple = PROVIDER.newSimpleConsumerBuilder().setClientConfiguration(c).setConsumerGroup("simple")
-            .setAwaitDuration(Duration.ofSeconds(5))
-            .setSubscriptionExpressions(Map.of("normal", FilterExpression.SUB_ALL)).build();
-        new Thread(() -> receive(simple)).start();
-        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(c).setTopics("normal", "fifo").build();
-        for (String topic : new String[] {"normal", "fifo"}) {
-            new Thread(() -> send(producer, topic, Integer.parseInt(args[2]))).start();
-        }
-        System.in.readAllBytes();
-        sending = false;
+        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(c).setTopics("normal", "fifo", "tx")
+            .setTransactionChecker(Steady::check).build();
+        Map<String, ExecutorService> senders = new HashMap<>();
+        new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines().forEach(line -> {
+            String[] body = line.split(" ");
+            senders.computeIfAbsent(body[0], t -> Executors.newSingleThreadExecutor())
+                .execute(() -> send(producer, line, body));
+        });
+        Runtime.getRuntime().halt(0);
     }
 
-    private static void send(Producer producer, String topic, int rate) {
-        for (int n = 0; sending; n++) {
-            String stream = topic + "-java";
-            MessageBuilder m = PROVIDER.newMessageBuilder().setTopic(topic);
-            if (topic.equals("fifo")) {
-                stream += n % 8;
-                m.setMessageGroup(stream);
-            }
-            String body = stream + " " + n;
-            try {
-                producer.send(m.setBody(body.getBytes()).build());
-                note("sent", body);
-            } catch (Exception e) {
-                note("failed", body);
-                System.err.println(body + ": " + e);
-            }
-            LockSupport.parkNanos(1_000_000_000L / rate);
+    private static void consume(ClientConfiguration c, String group, Map<String, FilterExpression> topics)
+        throws ClientException {
+        if (!group.equals("simple")) {
+            PROVIDER.newPushConsumerBuilder().setClientConfiguration(c).setConsumerGroup(group)
+                .setSubscriptionExpressions(topics)
+                .setMessageListener(m -> work(group, m) ? ConsumeResult.SUCCESS : ConsumeResult.FAILURE).build();
+            return;
         }
-        note("done", topic + " 0");
+        SimpleConsumer simple = PROVIDER.newSimpleConsumerBuilder().setClientConfiguration(c).setConsumerGroup(group)
+            .setAwaitDuration(Duration.ofSeconds(5)).setSubscriptionExpressions(topics).build();
+        for (int i = 0; i < 2; i++) {
+            new Thread(() -> receive(simple)).start();
+        }
+    }
+
+    private static TransactionResolution check(MessageView m) {
+        String[] body = words(m);
+        if (!body[1].contains("java")) {
+            return TransactionResolution.UNKNOWN;
+        }
+        return body[3].equals("rollback") ? TransactionResolution.ROLLBACK : TransactionResolution.COMMIT;
+    }
+
+    private static void send(Producer producer, String line, String[] body) {
+        String kind = body[3];
+        if (kind.equals("mark")) {
+            note("marked", "-", body);
+            return;
+        }
+        MessageBuilder m = PROVIDER.newMessageBuilder().setTopic(body[0]).setTag(kind)
+            .setBody(line.getBytes(StandardCharsets.UTF_8));
+        if (body[0].equals("fifo")) {
+            m.setMessageGroup(body[1]);
+        }
+        if (kind.equals("delayed")) {
+            m.setDeliveryTimestamp(System.currentTimeMillis() + 8000);
+        }
+        String result = "unsent";
+        try {
+            if (!body[0].equals("tx")) {
+                producer.send(m.build());
+                result = "sent";
+                return;
+            }
+            Transaction transaction = producer.beginTransaction();
+            producer.send(m.build(), transaction);
+            result = "sent";
+            if (kind.equals("rollback")) {
+                transaction.rollback();
+            } else if (!kind.equals("open")) {
+                transaction.commit();
+            }
+        } catch (ClientException | RuntimeException e) {
+            System.err.println(body[1] + " " + body[2] + ": " + e);
+        } finally {
+            note(result, "-", body);
+        }
     }
 
     private static void receive(SimpleConsumer simple) {
         while (true) {
             try {
-                for (MessageView m : simple.receive(16, Duration.ofSeconds(15))) {
-                    got("simple", m);
+                for (MessageView m : simple.receive(8, Duration.ofSeconds(10))) {
+                    if (!work("simple", m)) {
+                        break;
+                    }
                     simple.ack(m);
                 }
-            } catch (Exception e) {
+            } catch (ClientException | RuntimeException e) {
                 System.err.println("simple: " + e);
                 LockSupport.parkNanos(200_000_000);
             }
         }
     }
 
-    private static void got(String group, MessageView m) {
-        note(group, StandardCharsets.UTF_8.decode(m.getBody()).toString());
+    private static String[] words(MessageView m) {
+        return StandardCharsets.UTF_8.decode(m.getBody()).toString().split(" ");
     }
 
-    private static void note(String what, String body) {
+    private static boolean work(String group, MessageView m) {
+        String[] body = words(m);
+        note("began", group, body);
         try {
-            history.write((System.currentTimeMillis() + " java " + what + " " + body + "\n").getBytes());
+            Thread.sleep(Long.parseLong(body[4]));
+            boolean fails = body[3].equals("poison")
+                || body[3].equals("flaky") && new File("met-" + group + "-" + body[1] + "-" + body[2]).createNewFile();
+            note(fails ? "failed" : "consumed", group, body);
+            return !fails;
+        } catch (InterruptedException | IOException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    private static void note(String what, String group, String[] body) {
+        String line = String.join(" ", Long.toString(System.currentTimeMillis()), "java", what, group, body[1], body[2]);
+        try {
+            history.write((line + "\n").getBytes(StandardCharsets.UTF_8));
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }

@@ -1,19 +1,22 @@
-// Command tortureproxy runs RocketMQ's official Java and Python clients through faults: `make torture-proxy`.
+// Command tortureproxy keeps a full account of messages while RocketMQ's official Java and Python clients work through
+// faults: `make torture-proxy`.
 //
-// Two proxies stand before three storages with ha.failover and their config sync nodes. Each client knows both
-// proxies, sends normal and FIFO messages, and is a member of three groups: push, simple, and fifo, which is orderly.
-// The faults of main.go come in turn; what was killed is started again as a supervisor would, and no operator helps.
+// Two proxies stand before three storages with ha.failover and their config sync nodes. The clients reach the proxies
+// over links that can be cut and slowed. Both send normal, delayed, FIFO and transactional messages, and are members of
+// the groups in load.go. This program tells them what to send; the body of a message tells a listener what to do with
+// it: take its time, fail once, fail always, or end the process.
 //
-// Both clients append to one file, history, a line for each event:
+// The clients append to one file, history, a line for each event:
 //
-//	MILLIS CLIENT WHAT STREAM NUMBER
+//	MILLIS CLIENT WHAT GROUP STREAM NUMBER
 //
-// WHAT is sent, failed, or the group that got the message. A stream is a client's normal messages or a message group.
-// The run holds when:
+// This program also reads all that is stored. When the load pauses, each confirmed message must be, for each group:
+// consumed, a dead letter after its own failures, filtered, skipped by a reset, in a hidden queue, or removed by
+// retention. The lag and the count of removed messages that Tandem reports must agree with that (account.go).
 //
-//   - each group got every message of its topic whose send was confirmed
-//   - the orderly group got no confirmed message before all confirmed ones that precede it in its stream
-//   - less than 0.1 % are repeats, of the messages that were sent and first consumed outside of the faults. A fault
-//     counts from 2 s before it begins until 3 s after the group is ready again
-//   - after each fault both clients send again, and consume again in the groups that are not orderly
+// The scenes:
+//
+//	faults   kills, freezes, cuts and restarts, and an operator who resizes topics, resets groups and fills the log
+//	rolling  all processes are restarted in turn under ordered listeners of 0.5 s; nothing may repeat or be refused
+//	upgrade  a group of release 2 is upgraded node by node, with changes of the master in both directions
 package main

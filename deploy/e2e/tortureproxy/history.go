@@ -5,52 +5,47 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
-
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 )
 
-// What of the time around a fault counts as the fault's.
-const before, after = 2 * time.Second, 3 * time.Second
-
-type message struct {
-	stream string
-	number int
+// story is what the members of a group have done with a message.
+type story struct {
+	consumed, failed int
+	parked           bool
+	first            time.Time // its first consumption
+	line             int       // of that
 }
 
-// groups returns the groups that consume the message.
-func (m message) groups() []string {
-	if strings.HasPrefix(m.stream, "fifo") {
-		return []string{"fifo"}
-	}
-	return []string{"push", "simple"}
-}
-
-type event struct {
-	what string
+type inGroup struct {
+	group string
 	message
 }
 
-// occurrence is when and in which line an event came first, and how often in all.
-type occurrence struct {
-	at          time.Time
-	line, times int
+// overlap is a listener that began while another one of the same message group ran.
+type overlap struct {
+	at           time.Time
+	began, other message
 }
 
 // history is what the clients have written so far.
 type history struct {
-	in      *bufio.Reader
-	partial string
-	err     error
-	lines   int
-	sent    []message // confirmed, in order
-	events  map[event]occurrence
-	counts  map[string]int // by "WHAT", and by "CLIENT WHAT"
+	in       *bufio.Reader
+	partial  string
+	err      error
+	lines    int
+	sent     []message // confirmed, in order
+	sentAt   map[message]time.Time
+	stories  map[inGroup]story
+	counts   map[string]int     // by "WHAT", and by "CLIENT WHAT GROUP"
+	running  map[string]message // in the ordered group, by stream
+	overlaps []overlap
 }
 
 func newHistory(in io.Reader) *history {
-	return &history{in: bufio.NewReader(in), events: map[event]occurrence{}, counts: map[string]int{}}
+	return &history{
+		in: bufio.NewReader(in), sentAt: map[message]time.Time{}, stories: map[inGroup]story{},
+		counts: map[string]int{}, running: map[string]message{},
+	}
 }
 
 // read takes the lines that are new.
@@ -65,50 +60,51 @@ func (h *history) read() {
 }
 
 func (h *history) add(line string) error {
-	var e event
-	millis, client := int64(0), ""
-	if _, err := fmt.Sscan(line, &millis, &client, &e.what, &e.stream, &e.number); err != nil {
+	var e inGroup
+	var millis int64
+	var client, what string
+	if _, err := fmt.Sscan(line, &millis, &client, &what, &e.group, &e.stream, &e.number); err != nil {
 		return fmt.Errorf("line %q of the history: %w", line, err)
 	}
 	h.lines++
-	h.counts[e.what]++
-	h.counts[client+" "+e.what]++
-	o := h.events[e]
-	if o.times++; o.times == 1 {
-		o.at, o.line = time.UnixMilli(millis), h.lines
+	h.counts[what]++
+	h.counts[client+" "+what+" "+e.group]++
+	at, s := time.UnixMilli(millis), h.stories[e]
+	switch what {
+	case "sent":
+		h.sent, h.sentAt[e.message] = append(h.sent, e.message), at
+	case "consumed":
+		if s.consumed++; s.consumed == 1 {
+			s.first, s.line = at, h.lines
+		}
+	case "failed":
+		s.failed++
+	case "parked":
+		s.parked = true
 	}
-	if h.events[e] = o; e.what == "sent" {
-		h.sent = append(h.sent, e.message)
+	if h.stories[e] = s; e.group != fifo.name {
+		return nil
+	}
+	if other, busy := h.running[e.stream]; busy && what == "began" {
+		h.overlaps = append(h.overlaps, overlap{at, e.message, other})
+	}
+	if delete(h.running, e.stream); what == "began" {
+		h.running[e.stream] = e.message
 	}
 	return nil
 }
 
-// verdict counts each message once for each of its groups.
-type verdict struct {
-	lost, disordered           []string
-	repeats, calm, calmRepeats int // calm: outside of the faults
-	slowest                    time.Duration
-}
-
-func (h *history) judge(faults cluster.Spans) (v verdict) {
+// disordered returns the confirmed FIFO messages that were consumed after a later one of their stream. It passes over
+// those that exempt names.
+func (h *history) disordered(exempt func(message) bool) (all []string) {
 	latest := map[string]int{} // line, by stream
 	for _, m := range h.sent {
-		sent := h.events[event{"sent", m}].at
-		for _, group := range m.groups() {
-			got := h.events[event{group, m}]
-			if got.times == 0 {
-				v.lost = append(v.lost, fmt.Sprintf("%v, sent at %s, in group %s", m, sent.Format(time.StampMilli), group))
-				continue
+		if s := h.stories[inGroup{fifo.name, m}]; s.consumed > 0 && !exempt(m) {
+			if s.line < latest[m.stream] {
+				all = append(all, fmt.Sprintf("%v in line %d of the history", m, s.line))
 			}
-			if group == "fifo" && got.line < latest[m.stream] {
-				v.disordered = append(v.disordered, fmt.Sprintf("%v in line %d of the history", m, got.line))
-			}
-			latest[m.stream] = max(latest[m.stream], got.line)
-			v.repeats, v.slowest = v.repeats+got.times-1, max(v.slowest, got.at.Sub(sent))
-			if !faults.Near(sent, before, after) && !faults.Near(got.at, before, after) {
-				v.calm, v.calmRepeats = v.calm+1, v.calmRepeats+got.times-1
-			}
+			latest[m.stream] = max(latest[m.stream], s.line)
 		}
 	}
-	return v
+	return all
 }

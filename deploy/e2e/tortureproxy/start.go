@@ -5,61 +5,178 @@ import (
 	"embed"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 //go:embed Steady.java steady.py
 var programs embed.FS
 
-// start creates topics and groups, and starts the proxies and the clients.
-func (r *run) start(ctx context.Context, dir, history string) error {
-	err := errors.Join(os.CopyFS(dir, programs), r.AddTopic(ctx, "normal", "NORMAL"), r.AddTopic(ctx, "fifo", "FIFO"))
+// program is a running client.
+type program struct {
+	*spawn.Process
+	name  string
+	input io.Writer
+}
+
+// start starts the broker group with the binaries in a folder, and then proxies and clients. They end with ctx.
+func (r *run) start(ctx context.Context, bin string) error {
+	file, err := os.OpenFile(filepath.Join(r.dir, "history"), os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{"push", "simple", "fifo"} {
-		group := &config.Group{Name: name, ConsumeMessageOrderly: name == "fifo"}
-		if _, err := r.Config.Groups().Create(ctx, group, nil); err != nil {
-			return err
+	context.AfterFunc(ctx, func() { _ = file.Close() })
+	r.history, r.removedBeforeReset = newHistory(&tail{file: file}), map[group]int64{}
+	r.facts = &facts{
+		kind: r.load.kind, copies: map[message][]stored{}, dead: map[inGroup]bool{}, begins: map[place]int64{},
+		ends: map[place]int64{}, readable: map[string]int32{push.topic: 4, fifo.topic: 4, tx.topic: 4},
+	}
+	r.Cluster, err = cluster.Start(ctx, bin, r.dir, 3, fmt.Sprint("mappedFileSizeCommitLog=", fileSize), "maxMessageSize=256KiB",
+		fmt.Sprintf("maxLogSize=%dMiB", logSize), "transactionTimeOut=2s", "transactionCheckInterval=4s")
+	if err == nil {
+		err = r.createTables(ctx)
+	}
+	for i := 0; i < len(r.proxies) && err == nil; i++ {
+		var addr string
+		if r.proxies[i], addr, err = r.AddProxy(ctx, i); err == nil {
+			r.links[i], err = faults.NewLink(0, addr)
+		}
+		if err == nil {
+			r.background.Go(r.links[i].Run)
+			context.AfterFunc(ctx, r.links[i].Close)
 		}
 	}
-	var addrs [len(r.proxies)]string
-	for i := range r.proxies {
-		if r.proxies[i], addrs[i], err = r.AddProxy(ctx, i); err != nil {
-			return err
-		}
+	if err == nil && slices.Contains(r.groups, parking) {
+		err = r.startParker(ctx, file)
 	}
+	if err != nil {
+		return err
+	}
+	return r.startClients(ctx, file.Name())
+}
+
+// tail reads a file that is also appended to.
+type tail struct {
+	file   *os.File
+	offset int64
+}
+
+func (t *tail) Read(b []byte) (int, error) {
+	n, err := t.file.ReadAt(b, t.offset)
+	t.offset += int64(n)
+	return n, err
+}
+
+func (r *run) stop(cancel func()) {
+	cancel()
+	if r.background.Wait(); r.Cluster != nil {
+		r.Close()
+	}
+}
+
+func (r *run) createTables(ctx context.Context) error {
+	err := errors.Join(r.AddTopic(ctx, push.topic, "MIXED"), r.AddTopic(ctx, fifo.topic, "FIFO"),
+		r.AddTopic(ctx, tx.topic, "TRANSACTION"), r.AddTopic(ctx, "filler", "NORMAL"))
+	for _, g := range r.groups {
+		_, failed := r.Config.Groups().Create(ctx, &config.Group{
+			Name: g.name, ConsumeMessageOrderly: g == fifo, RetryMaxTimes: new(int32(g.retries)),
+			RetryPolicyJson: `{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[1000]}}`,
+		}, nil)
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
+func (r *run) startParker(ctx context.Context, history io.Writer) error {
+	co, err := coordinator.Dial(coordinator.Options{
+		Storage: client.Options{Addresses: r.Addrs}, Config: config.Options{Addresses: r.SyncAddrs},
+	})
+	if err != nil {
+		return err
+	}
+	r.parker = &parker{co: co, parked: map[string]message{}, note: func(what string, m message) {
+		_, _ = fmt.Fprintln(history, time.Now().UnixMilli(), "go", what, parking.name, m.stream, m.number) // else it is missing
+	}}
+	r.background.Go(func() {
+		r.parker.run(ctx)
+		_ = co.Close()
+	})
+	return nil
+}
+
+func (r *run) startClients(ctx context.Context, history string) error {
 	java, err := clients.Install(ctx, clients.Java)
 	if err != nil {
 		return err
 	}
 	python, err := clients.Install(ctx, clients.Python)
-	if err != nil {
+	if err = errors.Join(err, os.CopyFS(r.dir, programs)); err != nil {
 		return err
 	}
-	rate := fmt.Sprint(r.rate)
-	return errors.Join(
-		r.startClient(ctx, dir, "java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.home="+dir,
-			"-Drocketmq.log.level=WARN", "-cp", java.Classpath(), "Steady.java", addrs[0]+";"+addrs[1], history, rate),
-		r.startClient(ctx, dir, python.Interpreter(), "steady.py", addrs[1]+";"+addrs[0], history, rate))
+	javac := exec.CommandContext(ctx, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", java.Classpath(),
+		filepath.Join(r.dir, "Steady.java"))
+	if out, err := javac.CombinedOutput(); err != nil {
+		return fmt.Errorf("javac: %w\n%s", err, out)
+	}
+	arguments := func(first int, groups ...group) []string {
+		words := []string{r.links[first].Addr() + ";" + r.links[1-first].Addr(), history}
+		for _, g := range groups {
+			words = append(words, g.name+":"+g.topic+":"+g.tags())
+		}
+		return words
+	}
+	shared, script := r.groups[:min(len(r.groups), 4)], []string{python.Interpreter(), "steady.py"}
+	for name, words := range map[string][]string{
+		"python": slices.Concat(script, arguments(1, shared...)),
+		"java": slices.Concat([]string{
+			"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.home=.",
+			"-Drocketmq.log.level=WARN", "-cp", ".:" + java.Classpath(), "Steady",
+		}, arguments(0, shared...)),
+	} {
+		p, err := r.startProgram(ctx, name, words)
+		if err != nil {
+			return err
+		}
+		r.load.clients = append(r.load.clients, p)
+	}
+	if slices.Contains(r.groups, fragile) {
+		r.background.Go(func() { r.supervise(ctx, slices.Concat(script, arguments(0, fragile))) })
+	}
+	return nil
 }
 
-func (r *run) startClient(ctx context.Context, dir, program string, args ...string) error {
-	cmd, name := exec.CommandContext(ctx, program, args...), filepath.Base(program)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir)
+func (r *run) startProgram(ctx context.Context, name string, words []string) (*program, error) {
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	cmd.Dir, cmd.Env = r.dir, append(os.Environ(), "HOME="+r.dir)
 	in, err := cmd.StdinPipe()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	p, err := spawn.Start(name, filepath.Join(dir, name+".log"), cmd)
-	if err == nil {
-		r.clients[p] = in
+	p, err := spawn.Start(name, filepath.Join(r.dir, name+".log"), cmd)
+	return &program{p, name, in}, err
+}
+
+// supervise starts the member of the group fragile again whenever it has ended.
+func (r *run) supervise(ctx context.Context, words []string) {
+	const crashed = 3 // see steady.py
+	for sleep.For(ctx, time.Second) {
+		if p, err := r.startProgram(ctx, fragile.name, words); err != nil {
+			r.Say("%v", err)
+		} else if p.Wait().ExitCode() == crashed {
+			r.crashes.Add(1)
+		}
 	}
-	return err
 }

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"bytes"
+	"maps"
+	"testing"
+)
+
+func historyOf(t *testing.T, text string) *history {
+	var file bytes.Buffer
+	h := newHistory(&file)
+	for _, b := range []byte(text) { // a line may be read before it is complete
+		file.WriteByte(b)
+		if h.read(); h.err != nil {
+			t.Fatal(h.err)
+		}
+	}
+	return h
+}
+
+func TestOrder(t *testing.T) {
+	const two = "1 j sent - fifo 1\n1 j sent - fifo 2\n"
+	for text, want := range map[string][2]int{
+		"2 j began fifo fifo 1\n2 j consumed fifo fifo 1\n2 p began fifo fifo 2\n2 p consumed fifo fifo 2\n": {0, 0},
+		"2 j began fifo fifo 1\n2 p began fifo fifo 2\n2 j consumed fifo fifo 1\n2 p consumed fifo fifo 2\n": {0, 1},
+		"2 j consumed fifo fifo 2\n2 p consumed fifo fifo 1\n":                                               {1, 0},
+	} {
+		h := historyOf(t, two+text)
+		if got := [2]int{len(h.disordered(func(message) bool { return false })), len(h.overlaps)}; got != want {
+			t.Errorf("%s%v out of order and overlaps; want %v", text, got, want)
+		}
+	}
+}
+
+func TestAccount(t *testing.T) {
+	text, shown, other := "", place{"normal", 0}, place{"normal", 1}
+	f := &facts{
+		kind:   func(m message) string { return map[int]string{5: "other", 9: "rollback"}[m.number] },
+		copies: map[message][]stored{}, begins: map[place]int64{shown: 2}, readable: map[string]int32{"normal": 1},
+		dead:    map[inGroup]bool{{"push", message{"normal", 3}}: true, {"push", message{"normal", 4}}: true},
+		skipped: []span{{"push", shown, 6, 7}},
+	}
+	for n := range 10 {
+		text += "1 j sent - normal " + string(rune('0'+n)) + "\n"
+		f.copies[message{"normal", n}] = []stored{{shown, int64(n)}}
+	}
+	delete(f.copies, message{"normal", 0})
+	f.copies[message{"normal", 7}] = []stored{{other, 0}}
+	text += "2 j consumed push normal 2\n" +
+		"2 j failed push normal 3\n2 j failed push normal 3\n2 j failed push normal 3\n2 j failed push normal 4\n"
+	a := f.account(push, historyOf(t, text))
+	want := map[string]int{missing: 2, removed: 1, consumed: 1, dead: 2, filtered: 1, skipped: 1, hidden: 1}
+	if !maps.Equal(a.ends, want) || len(a.wrong) != 2 {
+		t.Errorf("%v, %q; want %v, an early dead letter and a stored rollback", a.ends, a.wrong, want)
+	}
+	if a.disagreements(push, 1, 1) != nil || len(a.disagreements(push, 2, 0)) != 2 {
+		t.Errorf("lag %v, removed %v", a.lag, a.removed)
+	}
+}

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+// closeWithin bounds the wait for the last messages. One that crashes its listener needs four rounds of 30 s.
+const closeWithin = 4 * time.Minute
+
+// reported returns a group's lag and its removed messages, those from before its resets included.
+func (r *run) reported(ctx context.Context, g group) (lag, removed int64, err error) {
+	err = r.Config.Offsets().LagOfAllQueues(ctx, g.name, "", func(l *config.Lag) error {
+		lag, removed = lag+l.GetLag(), removed+l.GetRemoved()
+		return nil
+	})
+	return lag, removed + r.removedBeforeReset[g], err
+}
+
+// audit pauses the load, and waits until every message is accounted for and Tandem's figures agree.
+func (r *run) audit(ctx context.Context) error {
+	r.load.pause(true)
+	defer r.load.pause(false)
+	marks := r.history.counts["marked"]
+	for _, p := range r.load.clients {
+		for topic := range r.facts.readable {
+			r.load.order(p, topic, "mark")
+			marks++
+		}
+	}
+	err := r.await(ctx, "the last sends", func() bool { return r.history.counts["marked"] == marks })
+	if err == nil {
+		err = r.closeAccounts(ctx)
+	}
+	if err == nil && r.parker != nil && len(r.open) == 0 {
+		r.parker.release(ctx)
+		err = r.closeAccounts(ctx)
+	}
+	if err == nil && len(r.open) > 0 {
+		err = errors.New("the account does not close")
+	}
+	return err
+}
+
+func (r *run) closeAccounts(ctx context.Context) error {
+	began := time.Now()
+	for said := began; ; {
+		if err := errors.Join(r.collect(ctx), r.await(ctx, "the history", func() bool { return true })); err != nil {
+			return err
+		}
+		r.open = nil
+		var figures []string
+		for _, g := range r.groups {
+			lag, removed, err := r.reported(ctx, g)
+			if err != nil {
+				return err
+			}
+			a := r.facts.account(g, r.history)
+			r.open = slices.Concat(r.open, a.disagreements(g, lag, removed), a.unfinished)
+			figures = append(figures, fmt.Sprintf("%s %d, %d", g.name, lag, removed))
+		}
+		if len(r.open) == 0 {
+			r.Say("  the account closes after %.0f s; lag and removed: %s", time.Since(began).Seconds(), strings.Join(figures, "; "))
+			return nil
+		}
+		if time.Since(began) > closeWithin || !sleep.For(ctx, time.Second) {
+			return ctx.Err()
+		}
+		if time.Since(said) > 15*time.Second {
+			said = time.Now()
+			r.Say("  %d open, such as %s", len(r.open), r.open[len(r.open)-1])
+		}
+	}
+}
+
+// judge adds the account and the checks that hold in every scene to the report.
+func (r *run) judge() {
+	h, f := r.history, r.facts
+	r.Note(r.scene+": sends confirmed; not confirmed", "%d; %d", h.counts["sent"], h.counts["unsent"])
+	var wrong []string
+	for _, g := range r.groups {
+		a := f.account(g, h)
+		var ends []string
+		for _, end := range slices.Sorted(maps.Keys(a.ends)) {
+			ends = append(ends, fmt.Sprint(a.ends[end], " ", end))
+		}
+		r.Note(r.scene+": group "+g.name, "%s", strings.Join(ends, ", "))
+		wrong = append(wrong, a.wrong...)
+	}
+	r.None(r.scene+": missing messages, or figures that disagree", r.open)
+	r.None(r.scene+": dead letters without their own failures, stored rollbacks", wrong)
+	// A member goes on with a batch that retention has taken, beside the next one.
+	r.None(r.scene+": FIFO messages out of order", h.disordered(func(m message) bool {
+		return r.floods.Near(h.stories[inGroup{fifo.name, m}].first, 0, 20*time.Second)
+	}))
+}
+
+// judgeOverlaps is for the scenes in which no coordinator of release 2 leads.
+func (r *run) judgeOverlaps() {
+	var all []string
+	for _, o := range r.history.overlaps {
+		if !r.floods.Near(o.at, 0, 20*time.Second) {
+			all = append(all, fmt.Sprintf("%v began beside %v at %s", o.began, o.other, o.at.Format("15:04:05.0")))
+		}
+	}
+	r.None(r.scene+": listeners of one message group at the same time", all)
+}
+
+// repeats returns the messages that a group has consumed more often than they are stored or were replayed.
+func (r *run) repeats(g group, counts func(message, story) bool) (all []string, of int) {
+	for m, copies := range r.facts.copies {
+		s := r.history.stories[inGroup{g.name, m}]
+		replayed := slices.ContainsFunc(copies, func(c stored) bool { return covers(r.facts.replayed, g, c) })
+		if s.consumed == 0 || replayed || !counts(m, s) {
+			continue
+		}
+		if of++; s.consumed > len(copies) {
+			all = append(all, fmt.Sprintf("%v in group %s, first at %s", m, g.name, s.first.Format("15:04:05.0")))
+		}
+	}
+	return all, of
+}

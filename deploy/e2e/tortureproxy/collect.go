@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// collect reads what was stored since its last call, at the master.
+func (r *run) collect(ctx context.Context) error {
+	var end int64
+	master, err := r.Master(ctx, "a master", func(s *client.NodeStatus) bool {
+		end = min(s.GetWatermarks().GetReadableOffset(), s.GetWatermarks().GetDispatchedOffset())
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	c, err := client.Dial(ctx, client.Options{Addresses: r.Addrs[master : master+1]})
+	if err != nil {
+		return err
+	}
+	defer c.Close() //nolint:errcheck // only read
+	queues, err := c.Reader().Queues(ctx, "")
+	for _, q := range queues {
+		_, ours := r.facts.readable[q.GetTopic()]
+		if err == nil && (ours || strings.HasPrefix(q.GetTopic(), rocketmq.DeadLetterPrefix)) {
+			err = r.collectQueue(ctx, c.Reader(), q)
+		}
+	}
+	r.collected = end
+	return err
+}
+
+func (r *run) collectQueue(ctx context.Context, reader *client.Reader, q *client.Queue) error {
+	f, at := r.facts, place{q.GetTopic(), q.GetQueueId()}
+	if f.begins[at] = q.GetMinQueueOffset(); f.ends[at] < f.begins[at] {
+		return fmt.Errorf("retention has overtaken this program in %v", at)
+	}
+	for hidden, offset := false, r.collected; f.ends[at] < q.GetMaxQueueOffset(); {
+		if !hidden {
+			resp, err := reader.Get(ctx,
+				&client.GetRequest{Topic: at.topic, QueueId: at.id, QueueOffset: f.ends[at], MaxMessages: 1024})
+			if hidden = errdefs.ClassOf(err) == errdefs.InvalidArgument; err != nil && !hidden {
+				return err
+			}
+			f.add(resp.GetMessages()...)
+			continue
+		}
+		// Only the log shows the messages of a hidden queue.
+		switch m, err := reader.GetByOffset(ctx, offset); {
+		case errdefs.ReasonOf(err) == "NO_RECORD": // the blank at the end of a file
+			offset += fileSize - offset%fileSize
+		case err != nil:
+			return err
+		default:
+			offset += int64(m.GetSize())
+			f.add(m)
+		}
+	}
+	return nil
+}
+
+// add notes messages that are the next ones of their queue.
+func (f *facts) add(all ...*client.StoredMessage) {
+	for _, m := range all {
+		id, at := identify(m.GetMessage().GetBody()), place{m.GetMessage().GetTopic(), m.GetMessage().GetQueueId()}
+		if m.GetQueueOffset() != f.ends[at] {
+			continue
+		}
+		if name, ok := strings.CutPrefix(at.topic, rocketmq.DeadLetterPrefix); ok {
+			f.dead[inGroup{name, id}] = true
+		} else if at.topic == id.topic() {
+			f.copies[id] = append(f.copies[id], stored{at, m.GetQueueOffset()})
+		}
+		f.ends[at]++
+	}
+}

@@ -1,0 +1,224 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+const (
+	// outage is how long a process is gone: longer than ha.failoverTimeout and than a client waits for an answer.
+	outage = 6 * time.Second
+	// auditEvery is the time of faults between two pauses of the load.
+	auditEvery = 200 * time.Second
+	// logSize is the storages' maxLogSize in MiB. The load needs longer than auditEvery to fill it.
+	logSize  = 64
+	fileSize = 2 << 20
+)
+
+type step struct {
+	name string
+	do   func() error
+}
+
+// playFaults alternates between faults and what an operator does. The pauses of the load do not count as its time.
+func (r *run) playFaults(ctx context.Context) error {
+	var spans cluster.Spans
+	var played, audited time.Duration
+	for i := 0; played < r.duration; i++ {
+		began := time.Now()
+		master, err := r.Ready(ctx)
+		if err != nil {
+			return err
+		}
+		acts, plan := r.operations(ctx), r.faultPlan(ctx, master)
+		act, fault := acts[i%len(acts)], plan[i%len(plan)]
+		r.Say("%s; then %s (node %d leads)", act.name, fault.name, master)
+		if err := act.do(); err != nil {
+			return err
+		}
+		sleep.For(ctx, time.Second)
+		if err := errors.Join(fault.do(), r.awaitClients(ctx)); err != nil {
+			return err
+		}
+		spans = append(spans, cluster.Span{From: began, To: time.Now()})
+		sleep.For(ctx, r.calm)
+		if played += time.Since(began); played-audited >= auditEvery || played >= r.duration {
+			if audited, err = played, r.audit(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	r.Note("faults: faults; crashes of a listener", "%d; %d", len(spans), r.crashes.Load())
+	r.judgeOverlaps()
+	for _, g := range []group{push, fifo} {
+		all, of := r.repeats(g, func(m message, s story) bool {
+			return !spans.Near(r.history.sentAt[m], 2*time.Second, time.Second) && !spans.Near(s.first, 2*time.Second, time.Second)
+		})
+		r.Check("faults: repeats outside of the faults, group "+g.name, fmt.Sprint(len(all), " of ", of), "< 0.1 %",
+			len(all)*1000 < max(of, 1))
+	}
+	return nil
+}
+
+// faultPlan has the kinds of faults mixed, so that a short run has one of each.
+func (r *run) faultPlan(ctx context.Context, master int) []step {
+	end := func(how func(*faults.Process), all ...*faults.Process) func() error {
+		return func() (err error) {
+			for _, p := range all {
+				how(p)
+			}
+			sleep.For(ctx, outage)
+			for _, p := range all {
+				p.Freeze(false)
+				err = errors.Join(err, p.Start())
+			}
+			return err
+		}
+	}
+	links := func(how func(*faults.Link), d time.Duration, cut bool) func() error {
+		return func() error {
+			for _, l := range r.links {
+				how(l)
+				defer l.Heal()
+				if cut {
+					defer l.Cut()
+				}
+			}
+			sleep.For(ctx, d)
+			return nil
+		}
+	}
+	stop := func(all ...*faults.Process) func() error { return func() error { return restart(all...) } }
+	kill, freeze := (*faults.Process).Kill, func(p *faults.Process) { p.Freeze(true) }
+	storage, sync, slave := r.Storages[master], r.Syncs[master], (master+1)%len(r.Storages)
+	return []step{
+		{"answers are lost, and the links are cut", links(func(l *faults.Link) { l.Hold(faults.Down) }, time.Second, true)},
+		{"kill -9 of the master and its config sync node", end(kill, storage, sync)},
+		{"restart of proxy 0", stop(r.proxies[0])},
+		{"planned change of the master", func() error { return r.ChangeMaster(ctx, master) }},
+		{"slow links", links(func(l *faults.Link) { l.Slow(150 * time.Millisecond) }, 2*outage, false)},
+		{"kill -9 of proxy 1", end(kill, r.proxies[1])},
+		{"kill -9 of the leading config sync node", end(kill, sync)},
+		{"restart of the master", stop(storage)},
+		{"SIGSTOP of the master and its config sync node", end(freeze, storage, sync)},
+		{"restart of the leading config sync node", stop(sync)},
+		{"kill -9 of proxy 0", end(kill, r.proxies[0])},
+		{"kill -9 of the master", end(kill, storage)},
+		{"SIGSTOP of proxy 1", end(freeze, r.proxies[1])},
+		{"restart of a slave and its config sync node", stop(r.Storages[slave], r.Syncs[slave])},
+		{"SIGSTOP of the master", end(freeze, storage)},
+		{"restart of proxy 1", stop(r.proxies[1])},
+		{"SIGSTOP of the leading config sync node", end(freeze, sync)},
+	}
+}
+
+// restart ends processes at the same time, as an operator does, and starts them again.
+func restart(all ...*faults.Process) (err error) {
+	ended := make(chan error)
+	for _, p := range all {
+		go func() { ended <- p.Terminate(cluster.Patience) }()
+	}
+	for range all {
+		err = errors.Join(err, <-ended)
+	}
+	for _, p := range all {
+		err = errors.Join(err, p.Start())
+	}
+	return err
+}
+
+func (r *run) operations(ctx context.Context) []step {
+	send := func(kind string) func() error {
+		return func() error { r.load.order(r.load.clients[0], fragile.topic, kind); return nil }
+	}
+	resize := func(topic string, read, write int32) func() error {
+		return func() error {
+			if err := r.collect(ctx); err != nil {
+				return err
+			}
+			r.facts.readable[topic] = read
+			_, err := r.Config.Topics().Update(ctx, &config.Topic{Name: topic, ReadQueues: read, WriteQueues: write},
+				[]string{"read_queues", "write_queues"}, false, config.Condition{})
+			return err
+		}
+	}
+	reset := func(g group, back time.Duration) func() error { return func() error { return r.reset(ctx, g, back) } }
+	return []step{
+		{"a message crashes its listener once", send("crash-once")},
+		{"the log is filled", func() error { return r.flood(ctx) }},
+		{"normal grows to 8 queues", resize(push.topic, 8, 8)},
+		{"simple is reset to the end", reset(simple, 0)},
+		{"normal shrinks to 2 queues at once", resize(push.topic, 2, 2)},
+		{"push is reset by 5 s", reset(push, 5*time.Second)},
+		{"a message crashes its listener each time", send("crash")},
+		{"tx shrinks to 1 queue", resize(tx.topic, 1, 1)},
+		{"normal grows to 6 queues", resize(push.topic, 6, 6)},
+		{"fifo is reset to the end", reset(fifo, 0)},
+		{"normal keeps 3 queues for writers", resize(push.topic, 6, 3)},
+		{"tx grows to 4 queues", resize(tx.topic, 4, 4)},
+		{"normal keeps 3 queues for readers", resize(push.topic, 3, 3)},
+		{"push is reset to the end", reset(push, 0)},
+		{"normal has 4 queues", resize(push.topic, 4, 4)},
+	}
+}
+
+// reset moves a group to the end of its topic, or to so long ago.
+func (r *run) reset(ctx context.Context, g group, back time.Duration) error {
+	_, removed, err := r.reported(ctx, g)
+	if err != nil {
+		return err
+	}
+	r.removedBeforeReset[g] = removed
+	req := &config.ResetRequest{Group: g.name, Topic: g.topic, To: &configsyncv1.ResetRequest_Latest{Latest: true}}
+	if back > 0 {
+		req.To = &configsyncv1.ResetRequest_Time{Time: timestamppb.New(time.Now().Add(-back))}
+	}
+	offsets, err := r.Config.Offsets().Reset(ctx, req)
+	if err = errors.Join(err, r.collect(ctx)); err != nil {
+		return err
+	}
+	for _, o := range offsets {
+		at := place{g.topic, o.GetQueueId()}
+		from := max(o.GetOldOffset(), r.facts.begins[at]) // what was removed before is counted as that
+		r.facts.skipped = append(r.facts.skipped, span{g.name, at, from, o.GetNewOffset()})
+		r.facts.replayed = append(r.facts.replayed, span{g.name, at, o.GetNewOffset(), r.facts.ends[at]})
+	}
+	return nil
+}
+
+// flood has retention remove all messages of the load, finished or not.
+func (r *run) flood(ctx context.Context) error {
+	producer, filler := r.Client.Producer(client.ProducerOptions{Resend: true}), make([]byte, 128<<10)
+	if err := r.collect(ctx); err != nil {
+		return err
+	}
+	began, before := time.Now(), r.facts.ends[place{push.topic, 0}]
+	for i := range 8 * (logSize + 2) {
+		if _, err := producer.Put(ctx, &client.Message{Topic: "filler", Body: filler}); err != nil {
+			return err
+		}
+		if i%64 == 63 {
+			if err := r.collect(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	var err error
+	waited := r.Await(ctx, "retention", func() bool {
+		err = r.collect(ctx)
+		return err != nil || r.facts.begins[place{push.topic, 0}] >= before
+	})
+	r.floods = append(r.floods, cluster.Span{From: began, To: time.Now()})
+	return errors.Join(err, waited)
+}

@@ -1,0 +1,187 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/sleep"
+)
+
+// group is a consumer group of one topic.
+type group struct {
+	name, topic string
+	retries     int
+}
+
+// The groups. Both clients are members of the first four. fragile has a Python process of its own, which messages
+// crash. parking is consumed by this program: it puts every tenth message off until the load pauses.
+var (
+	push    = group{"push", "normal", 3}
+	simple  = group{"simple", "normal", 2}
+	fifo    = group{"fifo", "fifo", 3}
+	tx      = group{"tx", "tx", 3}
+	fragile = group{"fragile", "normal", 1}
+	parking = group{"parking", "normal", -1}
+)
+
+// tags is the group's filter. The tag of a message is its kind.
+func (g group) tags() string {
+	if g == push {
+		return "good||flaky||poison||delayed||crash||crash-once"
+	}
+	return "*"
+}
+
+func (g group) passes(kind string) bool { return g != push || kind != "other" }
+
+// message names one: a stream is a client's messages to a topic, or a message group.
+type message struct {
+	stream string
+	number int
+}
+
+func (m message) topic() string {
+	topic, _, _ := strings.Cut(m.stream, "-")
+	return topic
+}
+
+// load tells the clients what to send. Its methods may be called concurrently.
+type load struct {
+	// troubled has listeners fail and take up to a second; otherwise each takes work.
+	troubled bool
+	work     time.Duration
+
+	mu      sync.Mutex
+	clients []*program
+	paused  bool
+	numbers map[string]int     // the last of each stream
+	kinds   map[message]string // of all that was ordered
+}
+
+func (l *load) kind(m message) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.kinds[m]
+}
+
+func (l *load) pause(on bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.paused = on
+}
+
+// order has a client send a message; without a kind, one of the usual mixture.
+func (l *load) order(p *program, topic, kind string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.paused && kind == "" {
+		return
+	}
+	m, work, padding := message{stream: topic + "-" + p.name}, l.work, ""
+	if topic == fifo.topic {
+		m.stream += fmt.Sprint(rand.N(8))
+	}
+	if kind == "" {
+		kind = l.draw(topic)
+	}
+	if l.troubled && rand.N(25) == 0 {
+		work = rand.N(time.Second)
+	}
+	if l.troubled && rand.N(50) == 0 {
+		padding = strings.Repeat("x", 40<<10)
+	}
+	l.numbers[m.stream]++
+	m.number = l.numbers[m.stream]
+	l.kinds[m] = kind
+	// A client that has ended is noticed by run.await.
+	_, _ = fmt.Fprintln(p.input, topic, m.stream, m.number, kind, work.Milliseconds(), padding)
+}
+
+func (l *load) draw(topic string) string {
+	switch n := rand.N(200); {
+	case !l.troubled:
+	case n < 1:
+		return "poison"
+	case n < 5:
+		return "flaky"
+	case topic == tx.topic && n < 40:
+		return "rollback"
+	case topic == tx.topic && n < 100:
+		return "open"
+	case topic == push.topic && n < 30:
+		return "delayed"
+	case topic == push.topic && n < 50:
+		return "other"
+	}
+	return "good"
+}
+
+// run has each client send so many messages a second to each topic.
+func (l *load) run(ctx context.Context, rate int, topics ...string) {
+	for sleep.For(ctx, time.Second/time.Duration(rate)) {
+		for _, p := range l.clients {
+			for _, topic := range topics {
+				l.order(p, topic, "")
+			}
+		}
+	}
+}
+
+// parker is the member of the group parking.
+type parker struct {
+	co   *coordinator.Client
+	note func(what string, m message)
+
+	mu     sync.Mutex
+	parked map[string]message // by handle
+}
+
+func (p *parker) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		b, err := p.co.Receive(ctx, coordinator.Request{
+			Group: parking.name, Topic: parking.topic, Invisible: 10 * time.Second, Wait: 5 * time.Second,
+		})
+		if err != nil {
+			sleep.For(ctx, 200*time.Millisecond)
+			continue
+		}
+		b.Done(len(b.Messages))
+		for _, d := range b.Messages { // what a failed call leaves comes again
+			if m := identify(d.GetMessage().GetBody()); m.number%10 > 0 {
+				p.finish(ctx, d.Handle, m)
+			} else if p.co.ChangeInvisible(ctx, parking.name, parking.topic, d.Handle, time.Hour) == nil {
+				p.mu.Lock()
+				p.parked[d.Handle] = m
+				p.mu.Unlock()
+				p.note("parked", m)
+			}
+		}
+	}
+}
+
+func (p *parker) finish(ctx context.Context, handle string, m message) {
+	if p.co.Ack(ctx, parking.name, parking.topic, handle)[0] == nil {
+		p.note("consumed", m)
+	}
+}
+
+// release consumes what was put off.
+func (p *parker) release(ctx context.Context) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for handle, m := range p.parked {
+		p.finish(ctx, handle, m)
+	}
+	clear(p.parked)
+}
+
+func identify(body []byte) (m message) {
+	var topic string
+	_, _ = fmt.Sscan(string(body), &topic, &m.stream, &m.number) // any other body is no message of the load
+	return m
+}
