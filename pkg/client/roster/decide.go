@@ -76,27 +76,29 @@ func (o Options) decide(listed []entry, reports map[string]Report) (v verdict) {
 	return v
 }
 
-// explainsSilence reports whether the listed storages that have never answered can be nodes of g: as far as its master
-// knows, at least as many of its nodes are away.
+// explainsSilence reports whether the listed storages that have never answered can be nodes of g: its master knows
+// of at least as many that are away. The master need not be listed, as a slave may have named it.
 func explainsSilence(g Group, listed []entry, reports map[string]Report) bool {
 	storages, silent := 0, 0
 	var master Report
 	for _, e := range listed {
-		r, known := reports[e.addr]
+		_, known := reports[e.addr]
 		if e.storage {
 			storages++
 		}
 		if e.storage && !known {
 			silent++
 		}
+	}
+	for _, r := range reports {
 		if r.Group == g && r.Alive > master.Alive {
 			master = r
 		}
 	}
-	if master.Size < max(master.Alive, 1) { // it has no ha.peers, or slaves outside of them
+	if master.Size < master.Alive { // it has no ha.peers, or slaves outside of them
 		master.Size = max(storages, master.Alive+1)
 	}
-	return silent <= master.Size-master.Alive
+	return master.Alive > 0 && silent <= master.Size-master.Alive
 }
 
 // refusal returns why the node at addr is not used, or nil.
@@ -109,7 +111,7 @@ func (v verdict) refusal(addr string, r Report) error {
 		e = ErrOtherGroup.WithMsg("the node belongs to %s of cluster %s, not to %s of cluster %s",
 			r.BrokerName, r.Cluster, v.group.BrokerName, v.group.Cluster)
 	case v.unsure:
-		e = ErrUnsure.WithMsg("the node belongs to %s, and the listed nodes that are silent are not all of that group",
+		e = ErrUnsure.WithMsg("the node belongs to %s, and the listed nodes that are silent may be of another group",
 			r.BrokerName)
 	default:
 		return nil

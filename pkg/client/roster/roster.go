@@ -21,7 +21,7 @@ const (
 // Options say which broker group is expected. The zero value expects none.
 type Options struct {
 	// Name is the expected brokerName: a group that has it wins over any majority. Where no node has it, the group
-	// with most addresses is taken, unless its master's view shows that the silent addresses are of another one.
+	// with most addresses is taken; without a majority, only if its master misses as many nodes as are silent.
 	Name string
 	// NameIsDefault: the operator has not chosen Name, so it only breaks a tie.
 	NameIsDefault bool

@@ -76,6 +76,8 @@ func TestWhichNodesAreUsed(t *testing.T) {
 		{"the right group is down, the size is unknown", unnamed, "!a !a !a b3/0", "xxx?"},
 		{"two entire groups, the right one is down", unnamed, "!a !a !a b3/3 b b", "xxx???"},
 		{"the right one is down, the wrong one is listed elsewhere", besideB, "!a b1/0", "x?"},
+		{"the right group is down, a wrong config sync node", named, "!a !a =!a =!a =b", "xxxx?"},
+		{"the right group is down, a wrong slave", named, "!a !a b =!a =!a =b", "xx?xx?"},
 		{"names are swapped", besideB, "b2/2 b =b =!b", "+++x"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
