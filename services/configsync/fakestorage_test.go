@@ -33,6 +33,9 @@ type fakeStorage struct {
 	changed chan struct{}
 	lists   int // ListQueues calls
 
+	upstream *storagev1.UpstreamStatus
+	watcher  string // the address that the last watch has named
+
 	// With a lineage, each message is one byte of the log, and the last `hidden` ones are not readable yet.
 	lineage     []*storagev1.Epoch
 	end, hidden int64
@@ -95,7 +98,7 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 		st.Epochs = f.lineage
 		st.Watermarks = &storagev1.Watermarks{ReadableOffset: f.end - f.hidden, DispatchedOffset: f.end - f.hidden}
 	}
-	if f.master {
+	if st.Upstream = f.upstream; f.master {
 		st.Role, st.Open = storagev1.Role_ROLE_SYNC_MASTER, true
 	}
 	return st, f.changed
@@ -106,7 +109,10 @@ func (f *fakeStorage) Status(context.Context, *storagev1.StatusRequest) (*storag
 	return st, nil
 }
 
-func (f *fakeStorage) WatchStatus(_ *storagev1.WatchStatusRequest, stream grpc.ServerStreamingServer[storagev1.WatchStatusResponse]) error {
+func (f *fakeStorage) WatchStatus(req *storagev1.WatchStatusRequest, stream grpc.ServerStreamingServer[storagev1.WatchStatusResponse]) error {
+	f.mu.Lock()
+	f.watcher = req.GetConfigSyncAddress()
+	f.mu.Unlock()
 	for {
 		st, changed := f.status()
 		if err := stream.Send(&storagev1.WatchStatusResponse{Status: st}); err != nil {

@@ -40,10 +40,11 @@ func (a *app) linkRole() configlink.Role {
 	return configlink.Role{Follows: st.Upstream.State == replication.LinkInSync && len(a.cfg.HA.Peers) > 0}
 }
 
-// configSyncStatus is nil where no config sync node is known.
-func (a *app) configSyncStatus() *storagev1.ConfigSyncStatus {
+// configSyncStatus is nil where no config sync node is known. A slave of a RocketMQ broker judges no puts, and does
+// without the topic table.
+func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
 	r := a.configLink.Report()
-	if r.Address == "" {
+	if r.Address == "" || r.Reason == configlink.ReasonTableNotUsed && a.cfg.Master.Legacy && !master {
 		return nil
 	}
 	return &storagev1.ConfigSyncStatus{Address: r.Address, Reason: r.Reason, Remedy: r.Remedy}

@@ -38,13 +38,13 @@ func TestWhatWaitsEntersAQueueThatIsRead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n, f := withTable(t, levels("2s"))
+			n, f := withTable(t, levels("4s"))
 			var halves []string
 			for _, queue := range []int32{1, 7} {
 				in := to(laterTopic, queue)
 				halves = append(halves, n.put([]byte("x"), later("TRAN_MSG=true", "PGROUP=shop"), in).GetTransactionId())
 				n.put([]byte("x"), later("DELAY=1"), in)
-				n.put([]byte("x"), later("TIMER_DELAY_SEC=2"), in)
+				n.put([]byte("x"), later("TIMER_DELAY_SEC=4"), in)
 			}
 			if tc.read == 0 {
 				f.Delete(laterTopic)

@@ -93,7 +93,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Damage = knownDamage(a.damage.Known())
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
 	out.Indexes, out.Delivery = a.indexes(), a.deliveryStatus()
-	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus()
+	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
 	out.GroupSize = int32(len(a.cfg.HA.Peers))
 	out.UnreachedPeers = st.Unreached
 	if free, err := a.fs.FreeSpace(a.cfg.StorePathRootDir); err == nil {
