@@ -10,8 +10,8 @@ import (
 const (
 	// zeroPiece is how many zeros are written at a time, and zeroGroup how many between two syncs, bytes. A sync of all
 	// at once would keep every other write to the disk waiting for seconds.
-	zeroPiece = 256 << 10
-	zeroGroup = 16 * zeroPiece
+	zeroPiece = 1 << 20
+	zeroGroup = 8 * zeroPiece
 	// A slave asks for its next file when 1/slaveLead of the one in use is left: it fills none, so it needs little time.
 	slaveLead = 4
 )
