@@ -380,7 +380,7 @@ func (a *app) openServer() error {
 		LargeRequests: []string{storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName},
 		LargeReplies: []string{
 			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetByOffset_FullMethodName,
-			storagev1.MessageService_GetByKey_FullMethodName,
+			storagev1.MessageService_GetByKey_FullMethodName, storagev1.MessageService_GetMany_FullMethodName,
 		},
 		SlowCall: -1, // a put that waits for a slave is no news, one a message would flood the log
 	})

@@ -856,7 +856,9 @@ type GetRequest struct {
 	// into a reply.
 	MaxBytes int32 `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// Tag expression: empty or `*` for all, else tags joined by `||`.
-	TagFilter     string `protobuf:"bytes,6,opt,name=tag_filter,json=tagFilter,proto3" json:"tag_filter,omitempty"`
+	TagFilter string `protobuf:"bytes,6,opt,name=tag_filter,json=tagFilter,proto3" json:"tag_filter,omitempty"`
+	// Answer with `records` in place of `messages`.
+	Raw           bool `protobuf:"varint,7,opt,name=raw,proto3" json:"raw,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -933,6 +935,103 @@ func (x *GetRequest) GetTagFilter() string {
 	return ""
 }
 
+func (x *GetRequest) GetRaw() bool {
+	if x != nil {
+		return x.Raw
+	}
+	return false
+}
+
+type GetManyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 1,024.
+	Reads         []*GetRequest `protobuf:"bytes,1,rep,name=reads,proto3" json:"reads,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetManyRequest) Reset() {
+	*x = GetManyRequest{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetManyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetManyRequest) ProtoMessage() {}
+
+func (x *GetManyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetManyRequest.ProtoReflect.Descriptor instead.
+func (*GetManyRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *GetManyRequest) GetReads() []*GetRequest {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
+}
+
+type GetManyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Of the first reads, in their order.
+	Results       []*GetResponse `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetManyResponse) Reset() {
+	*x = GetManyResponse{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetManyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetManyResponse) ProtoMessage() {}
+
+func (x *GetManyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetManyResponse.ProtoReflect.Descriptor instead.
+func (*GetManyResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *GetManyResponse) GetResults() []*GetResponse {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
 // StoredMessage is a record of the log.
 type StoredMessage struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -953,7 +1052,7 @@ type StoredMessage struct {
 
 func (x *StoredMessage) Reset() {
 	*x = StoredMessage{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +1064,7 @@ func (x *StoredMessage) String() string {
 func (*StoredMessage) ProtoMessage() {}
 
 func (x *StoredMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,7 +1077,7 @@ func (x *StoredMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredMessage.ProtoReflect.Descriptor instead.
 func (*StoredMessage) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StoredMessage) GetMessage() *Message {
@@ -1061,14 +1160,16 @@ type GetResponse struct {
 	MinQueueOffset int64 `protobuf:"varint,4,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
 	MaxQueueOffset int64 `protobuf:"varint,5,opt,name=max_queue_offset,json=maxQueueOffset,proto3" json:"max_queue_offset,omitempty"`
 	// Where the next messages are better read, best first.
-	SlaveHints    []*SlaveHint `protobuf:"bytes,6,rep,name=slave_hints,json=slaveHints,proto3" json:"slave_hints,omitempty"`
+	SlaveHints []*SlaveHint `protobuf:"bytes,6,rep,name=slave_hints,json=slaveHints,proto3" json:"slave_hints,omitempty"`
+	// The records as they are in the log, in RocketMQ's format. Those of a light queue name their own topic and queue.
+	Records       [][]byte `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1181,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1194,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetResponse) GetStatus() GetStatus {
@@ -1138,6 +1239,13 @@ func (x *GetResponse) GetSlaveHints() []*SlaveHint {
 	return nil
 }
 
+func (x *GetResponse) GetRecords() [][]byte {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
 // SlaveHint is advice of a writable master with slaveReadEnable to a reader of old messages: a slave has the messages
 // from next_queue_offset on. A reader may ignore it, and comes back when the slave does not move it forward.
 type SlaveHint struct {
@@ -1152,7 +1260,7 @@ type SlaveHint struct {
 
 func (x *SlaveHint) Reset() {
 	*x = SlaveHint{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1164,7 +1272,7 @@ func (x *SlaveHint) String() string {
 func (*SlaveHint) ProtoMessage() {}
 
 func (x *SlaveHint) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1177,7 +1285,7 @@ func (x *SlaveHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlaveHint.ProtoReflect.Descriptor instead.
 func (*SlaveHint) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SlaveHint) GetAddress() string {
@@ -1210,7 +1318,7 @@ type GetStreamRequest struct {
 
 func (x *GetStreamRequest) Reset() {
 	*x = GetStreamRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1330,7 @@ func (x *GetStreamRequest) String() string {
 func (*GetStreamRequest) ProtoMessage() {}
 
 func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1343,7 @@ func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamRequest.ProtoReflect.Descriptor instead.
 func (*GetStreamRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetStreamRequest) GetTopic() string {
@@ -1294,7 +1402,7 @@ type GetStreamResponse struct {
 
 func (x *GetStreamResponse) Reset() {
 	*x = GetStreamResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1414,7 @@ func (x *GetStreamResponse) String() string {
 func (*GetStreamResponse) ProtoMessage() {}
 
 func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1427,7 @@ func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamResponse.ProtoReflect.Descriptor instead.
 func (*GetStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetStreamResponse) GetMessages() []*StoredMessage {
@@ -1362,7 +1470,7 @@ type GetByOffsetRequest struct {
 
 func (x *GetByOffsetRequest) Reset() {
 	*x = GetByOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1482,7 @@ func (x *GetByOffsetRequest) String() string {
 func (*GetByOffsetRequest) ProtoMessage() {}
 
 func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1495,7 @@ func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetRequest.ProtoReflect.Descriptor instead.
 func (*GetByOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetByOffsetRequest) GetOffset() int64 {
@@ -1413,7 +1521,7 @@ type GetByOffsetResponse struct {
 
 func (x *GetByOffsetResponse) Reset() {
 	*x = GetByOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1533,7 @@ func (x *GetByOffsetResponse) String() string {
 func (*GetByOffsetResponse) ProtoMessage() {}
 
 func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1546,7 @@ func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetResponse.ProtoReflect.Descriptor instead.
 func (*GetByOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetByOffsetResponse) GetMessage() *StoredMessage {
@@ -1464,7 +1572,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1584,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1597,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListQueuesRequest) GetTopic() string {
@@ -1532,7 +1640,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1652,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1665,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Queue) GetTopic() string {
@@ -1598,7 +1706,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1718,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1731,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -1648,7 +1756,7 @@ type WatchQueuesRequest struct {
 
 func (x *WatchQueuesRequest) Reset() {
 	*x = WatchQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1768,7 @@ func (x *WatchQueuesRequest) String() string {
 func (*WatchQueuesRequest) ProtoMessage() {}
 
 func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1781,7 @@ func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesRequest.ProtoReflect.Descriptor instead.
 func (*WatchQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
 }
 
 type WatchQueuesResponse struct {
@@ -1688,7 +1796,7 @@ type WatchQueuesResponse struct {
 
 func (x *WatchQueuesResponse) Reset() {
 	*x = WatchQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1808,7 @@ func (x *WatchQueuesResponse) String() string {
 func (*WatchQueuesResponse) ProtoMessage() {}
 
 func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1821,7 @@ func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesResponse.ProtoReflect.Descriptor instead.
 func (*WatchQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchQueuesResponse) GetQueues() []*Queue {
@@ -1742,7 +1850,7 @@ type SearchOffsetRequest struct {
 
 func (x *SearchOffsetRequest) Reset() {
 	*x = SearchOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1862,7 @@ func (x *SearchOffsetRequest) String() string {
 func (*SearchOffsetRequest) ProtoMessage() {}
 
 func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1875,7 @@ func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetRequest.ProtoReflect.Descriptor instead.
 func (*SearchOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SearchOffsetRequest) GetTopic() string {
@@ -1804,7 +1912,7 @@ type SearchOffsetResponse struct {
 
 func (x *SearchOffsetResponse) Reset() {
 	*x = SearchOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1924,7 @@ func (x *SearchOffsetResponse) String() string {
 func (*SearchOffsetResponse) ProtoMessage() {}
 
 func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +1937,7 @@ func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetResponse.ProtoReflect.Descriptor instead.
 func (*SearchOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SearchOffsetResponse) GetQueueOffset() int64 {
@@ -1874,7 +1982,7 @@ type GetByKeyRequest struct {
 
 func (x *GetByKeyRequest) Reset() {
 	*x = GetByKeyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +1994,7 @@ func (x *GetByKeyRequest) String() string {
 func (*GetByKeyRequest) ProtoMessage() {}
 
 func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +2007,7 @@ func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetByKeyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetByKeyRequest) GetTopic() string {
@@ -1970,7 +2078,7 @@ type GetByKeyResponse struct {
 
 func (x *GetByKeyResponse) Reset() {
 	*x = GetByKeyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2090,7 @@ func (x *GetByKeyResponse) String() string {
 func (*GetByKeyResponse) ProtoMessage() {}
 
 func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2103,7 @@ func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetByKeyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetByKeyResponse) GetMessages() []*StoredMessage {
@@ -2080,7 +2188,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0fwindow_messages\x18\x03 \x01(\x05R\x0ewindowMessages\x12!\n" +
 	"\fwindow_bytes\x18\x04 \x01(\x03R\vwindowBytes\x12>\n" +
 	"\rslave_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\fslaveTimeout\x12\x18\n" +
-	"\aclosing\x18\x06 \x01(\bR\aclosing\"\xbf\x01\n" +
+	"\aclosing\x18\x06 \x01(\bR\aclosing\"\xd1\x01\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -2089,7 +2197,12 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\fmax_messages\x18\x04 \x01(\x05R\vmaxMessages\x12\x1b\n" +
 	"\tmax_bytes\x18\x05 \x01(\x05R\bmaxBytes\x12\x1d\n" +
 	"\n" +
-	"tag_filter\x18\x06 \x01(\tR\ttagFilter\"\x8e\x03\n" +
+	"tag_filter\x18\x06 \x01(\tR\ttagFilter\x12\x10\n" +
+	"\x03raw\x18\a \x01(\bR\x03raw\"E\n" +
+	"\x0eGetManyRequest\x123\n" +
+	"\x05reads\x18\x01 \x03(\v2\x1d.tandem.storage.v1.GetRequestR\x05reads\"K\n" +
+	"\x0fGetManyResponse\x128\n" +
+	"\aresults\x18\x01 \x03(\v2\x1e.tandem.storage.v1.GetResponseR\aresults\"\x8e\x03\n" +
 	"\rStoredMessage\x124\n" +
 	"\amessage\x18\x01 \x01(\v2\x1a.tandem.storage.v1.MessageR\amessage\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
@@ -2102,7 +2215,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0freconsume_times\x18\b \x01(\x05R\x0ereconsumeTimes\x12>\n" +
 	"\x1bprepared_transaction_offset\x18\t \x01(\x03R\x19preparedTransactionOffset\x12*\n" +
 	"\x11offset_message_id\x18\n" +
-	" \x01(\tR\x0foffsetMessageId\"\xc0\x02\n" +
+	" \x01(\tR\x0foffsetMessageId\"\xda\x02\n" +
 	"\vGetResponse\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.tandem.storage.v1.GetStatusR\x06status\x12<\n" +
 	"\bmessages\x18\x02 \x03(\v2 .tandem.storage.v1.StoredMessageR\bmessages\x12*\n" +
@@ -2110,7 +2223,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x10min_queue_offset\x18\x04 \x01(\x03R\x0eminQueueOffset\x12(\n" +
 	"\x10max_queue_offset\x18\x05 \x01(\x03R\x0emaxQueueOffset\x12=\n" +
 	"\vslave_hints\x18\x06 \x03(\v2\x1c.tandem.storage.v1.SlaveHintR\n" +
-	"slaveHints\"S\n" +
+	"slaveHints\x12\x18\n" +
+	"\arecords\x18\a \x03(\fR\arecords\"S\n" +
 	"\tSlaveHint\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12,\n" +
 	"\x12until_queue_offset\x18\x02 \x01(\x03R\x10untilQueueOffset\"\xc5\x01\n" +
@@ -2188,12 +2302,13 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x19GET_STATUS_NO_NEW_MESSAGE\x10\x03\x12\x1f\n" +
 	"\x1bGET_STATUS_OFFSET_TOO_SMALL\x10\x04\x12\x1e\n" +
 	"\x1aGET_STATUS_OFFSET_OVERFLOW\x10\x05\x12\x17\n" +
-	"\x13GET_STATUS_NO_QUEUE\x10\x062\xf6\x06\n" +
+	"\x13GET_STATUS_NO_QUEUE\x10\x062\xc8\a\n" +
 	"\x0eMessageService\x12D\n" +
 	"\x03Put\x12\x1d.tandem.storage.v1.PutRequest\x1a\x1e.tandem.storage.v1.PutResponse\x12S\n" +
 	"\bPutBatch\x12\".tandem.storage.v1.PutBatchRequest\x1a#.tandem.storage.v1.PutBatchResponse\x12Z\n" +
 	"\tPutStream\x12#.tandem.storage.v1.PutStreamRequest\x1a$.tandem.storage.v1.PutStreamResponse(\x010\x01\x12D\n" +
-	"\x03Get\x12\x1d.tandem.storage.v1.GetRequest\x1a\x1e.tandem.storage.v1.GetResponse\x12X\n" +
+	"\x03Get\x12\x1d.tandem.storage.v1.GetRequest\x1a\x1e.tandem.storage.v1.GetResponse\x12P\n" +
+	"\aGetMany\x12!.tandem.storage.v1.GetManyRequest\x1a\".tandem.storage.v1.GetManyResponse\x12X\n" +
 	"\tGetStream\x12#.tandem.storage.v1.GetStreamRequest\x1a$.tandem.storage.v1.GetStreamResponse0\x01\x12\\\n" +
 	"\vGetByOffset\x12%.tandem.storage.v1.GetByOffsetRequest\x1a&.tandem.storage.v1.GetByOffsetResponse\x12S\n" +
 	"\bGetByKey\x12\".tandem.storage.v1.GetByKeyRequest\x1a#.tandem.storage.v1.GetByKeyResponse\x12Y\n" +
@@ -2215,7 +2330,7 @@ func file_tandem_storage_v1_message_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_message_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(PutStatus)(0),               // 0: tandem.storage.v1.PutStatus
 	(GetStatus)(0),               // 1: tandem.storage.v1.GetStatus
@@ -2228,73 +2343,79 @@ var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(*PutStreamRequest)(nil),     // 8: tandem.storage.v1.PutStreamRequest
 	(*PutStreamResponse)(nil),    // 9: tandem.storage.v1.PutStreamResponse
 	(*GetRequest)(nil),           // 10: tandem.storage.v1.GetRequest
-	(*StoredMessage)(nil),        // 11: tandem.storage.v1.StoredMessage
-	(*GetResponse)(nil),          // 12: tandem.storage.v1.GetResponse
-	(*SlaveHint)(nil),            // 13: tandem.storage.v1.SlaveHint
-	(*GetStreamRequest)(nil),     // 14: tandem.storage.v1.GetStreamRequest
-	(*GetStreamResponse)(nil),    // 15: tandem.storage.v1.GetStreamResponse
-	(*GetByOffsetRequest)(nil),   // 16: tandem.storage.v1.GetByOffsetRequest
-	(*GetByOffsetResponse)(nil),  // 17: tandem.storage.v1.GetByOffsetResponse
-	(*ListQueuesRequest)(nil),    // 18: tandem.storage.v1.ListQueuesRequest
-	(*Queue)(nil),                // 19: tandem.storage.v1.Queue
-	(*ListQueuesResponse)(nil),   // 20: tandem.storage.v1.ListQueuesResponse
-	(*WatchQueuesRequest)(nil),   // 21: tandem.storage.v1.WatchQueuesRequest
-	(*WatchQueuesResponse)(nil),  // 22: tandem.storage.v1.WatchQueuesResponse
-	(*SearchOffsetRequest)(nil),  // 23: tandem.storage.v1.SearchOffsetRequest
-	(*SearchOffsetResponse)(nil), // 24: tandem.storage.v1.SearchOffsetResponse
-	(*GetByKeyRequest)(nil),      // 25: tandem.storage.v1.GetByKeyRequest
-	(*GetByKeyResponse)(nil),     // 26: tandem.storage.v1.GetByKeyResponse
-	nil,                          // 27: tandem.storage.v1.Message.PropertiesEntry
-	(*durationpb.Duration)(nil),  // 28: google.protobuf.Duration
+	(*GetManyRequest)(nil),       // 11: tandem.storage.v1.GetManyRequest
+	(*GetManyResponse)(nil),      // 12: tandem.storage.v1.GetManyResponse
+	(*StoredMessage)(nil),        // 13: tandem.storage.v1.StoredMessage
+	(*GetResponse)(nil),          // 14: tandem.storage.v1.GetResponse
+	(*SlaveHint)(nil),            // 15: tandem.storage.v1.SlaveHint
+	(*GetStreamRequest)(nil),     // 16: tandem.storage.v1.GetStreamRequest
+	(*GetStreamResponse)(nil),    // 17: tandem.storage.v1.GetStreamResponse
+	(*GetByOffsetRequest)(nil),   // 18: tandem.storage.v1.GetByOffsetRequest
+	(*GetByOffsetResponse)(nil),  // 19: tandem.storage.v1.GetByOffsetResponse
+	(*ListQueuesRequest)(nil),    // 20: tandem.storage.v1.ListQueuesRequest
+	(*Queue)(nil),                // 21: tandem.storage.v1.Queue
+	(*ListQueuesResponse)(nil),   // 22: tandem.storage.v1.ListQueuesResponse
+	(*WatchQueuesRequest)(nil),   // 23: tandem.storage.v1.WatchQueuesRequest
+	(*WatchQueuesResponse)(nil),  // 24: tandem.storage.v1.WatchQueuesResponse
+	(*SearchOffsetRequest)(nil),  // 25: tandem.storage.v1.SearchOffsetRequest
+	(*SearchOffsetResponse)(nil), // 26: tandem.storage.v1.SearchOffsetResponse
+	(*GetByKeyRequest)(nil),      // 27: tandem.storage.v1.GetByKeyRequest
+	(*GetByKeyResponse)(nil),     // 28: tandem.storage.v1.GetByKeyResponse
+	nil,                          // 29: tandem.storage.v1.Message.PropertiesEntry
+	(*durationpb.Duration)(nil),  // 30: google.protobuf.Duration
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
-	27, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
+	29, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
 	2,  // 1: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
-	28, // 2: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
+	30, // 2: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
 	0,  // 3: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
 	4,  // 4: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
 	2,  // 5: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
-	28, // 6: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
+	30, // 6: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
 	4,  // 7: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
 	2,  // 8: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
-	28, // 9: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
+	30, // 9: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
 	4,  // 10: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	28, // 11: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
-	2,  // 12: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
-	1,  // 13: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
-	11, // 14: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	13, // 15: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	11, // 16: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	13, // 17: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	11, // 18: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
-	19, // 19: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	19, // 20: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	11, // 21: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	3,  // 22: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	6,  // 23: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	8,  // 24: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	10, // 25: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	14, // 26: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	16, // 27: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	25, // 28: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	18, // 29: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	21, // 30: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	23, // 31: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	5,  // 32: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	7,  // 33: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	9,  // 34: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	12, // 35: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	15, // 36: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	17, // 37: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	26, // 38: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	20, // 39: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	22, // 40: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	24, // 41: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	32, // [32:42] is the sub-list for method output_type
-	22, // [22:32] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	30, // 11: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	10, // 12: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
+	14, // 13: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
+	2,  // 14: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
+	1,  // 15: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
+	13, // 16: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	15, // 17: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	13, // 18: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	15, // 19: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	13, // 20: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
+	21, // 21: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	21, // 22: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	13, // 23: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	3,  // 24: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	6,  // 25: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	8,  // 26: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	10, // 27: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	11, // 28: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	16, // 29: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	18, // 30: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	27, // 31: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	20, // 32: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	23, // 33: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	25, // 34: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	5,  // 35: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	7,  // 36: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	9,  // 37: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	14, // 38: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	12, // 39: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	17, // 40: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	19, // 41: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	28, // 42: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	22, // 43: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	24, // 44: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	26, // 45: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	35, // [35:46] is the sub-list for method output_type
+	24, // [24:35] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }
@@ -2312,7 +2433,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_message_service_proto_rawDesc), len(file_tandem_storage_v1_message_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	MessageService_PutBatch_FullMethodName     = "/tandem.storage.v1.MessageService/PutBatch"
 	MessageService_PutStream_FullMethodName    = "/tandem.storage.v1.MessageService/PutStream"
 	MessageService_Get_FullMethodName          = "/tandem.storage.v1.MessageService/Get"
+	MessageService_GetMany_FullMethodName      = "/tandem.storage.v1.MessageService/GetMany"
 	MessageService_GetStream_FullMethodName    = "/tandem.storage.v1.MessageService/GetStream"
 	MessageService_GetByOffset_FullMethodName  = "/tandem.storage.v1.MessageService/GetByOffset"
 	MessageService_GetByKey_FullMethodName     = "/tandem.storage.v1.MessageService/GetByKey"
@@ -48,6 +49,9 @@ type MessageServiceClient interface {
 	// Get reads messages of a queue from a queue offset. It does not wait. A topic that may not be read is PERMISSION_DENIED, NO_PERMISSION,
 	// a queue behind its read queues INVALID_ARGUMENT.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
+	// GetMany makes several Gets in one call. It answers the first ones, at least one: it stops after 1 MiB of records,
+	// and before a read that fails. Only the failure of the first read is an error.
+	GetMany(ctx context.Context, in *GetManyRequest, opts ...grpc.CallOption) (*GetManyResponse, error)
 	// GetStream reads a queue from a queue offset and goes on with each new message until the caller ends it.
 	GetStream(ctx context.Context, in *GetStreamRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[GetStreamResponse], error)
 	// GetByOffset reads the one record that starts at an offset of the log. INVALID_ARGUMENT with NO_RECORD: none starts there; DATA_LOSS
@@ -110,6 +114,16 @@ func (c *messageServiceClient) Get(ctx context.Context, in *GetRequest, opts ...
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetResponse)
 	err := c.cc.Invoke(ctx, MessageService_Get_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *messageServiceClient) GetMany(ctx context.Context, in *GetManyRequest, opts ...grpc.CallOption) (*GetManyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetManyResponse)
+	err := c.cc.Invoke(ctx, MessageService_GetMany_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -211,6 +225,9 @@ type MessageServiceServer interface {
 	// Get reads messages of a queue from a queue offset. It does not wait. A topic that may not be read is PERMISSION_DENIED, NO_PERMISSION,
 	// a queue behind its read queues INVALID_ARGUMENT.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
+	// GetMany makes several Gets in one call. It answers the first ones, at least one: it stops after 1 MiB of records,
+	// and before a read that fails. Only the failure of the first read is an error.
+	GetMany(context.Context, *GetManyRequest) (*GetManyResponse, error)
 	// GetStream reads a queue from a queue offset and goes on with each new message until the caller ends it.
 	GetStream(*GetStreamRequest, grpc.ServerStreamingServer[GetStreamResponse]) error
 	// GetByOffset reads the one record that starts at an offset of the log. INVALID_ARGUMENT with NO_RECORD: none starts there; DATA_LOSS
@@ -247,6 +264,9 @@ func (UnimplementedMessageServiceServer) PutStream(grpc.BidiStreamingServer[PutS
 }
 func (UnimplementedMessageServiceServer) Get(context.Context, *GetRequest) (*GetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Get not implemented")
+}
+func (UnimplementedMessageServiceServer) GetMany(context.Context, *GetManyRequest) (*GetManyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetMany not implemented")
 }
 func (UnimplementedMessageServiceServer) GetStream(*GetStreamRequest, grpc.ServerStreamingServer[GetStreamResponse]) error {
 	return status.Error(codes.Unimplemented, "method GetStream not implemented")
@@ -344,6 +364,24 @@ func _MessageService_Get_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MessageServiceServer).Get(ctx, req.(*GetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MessageService_GetMany_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetManyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MessageServiceServer).GetMany(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MessageService_GetMany_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MessageServiceServer).GetMany(ctx, req.(*GetManyRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -460,6 +498,10 @@ var MessageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Get",
 			Handler:    _MessageService_Get_Handler,
+		},
+		{
+			MethodName: "GetMany",
+			Handler:    _MessageService_GetMany_Handler,
 		},
 		{
 			MethodName: "GetByOffset",

@@ -37,7 +37,7 @@ type Reader interface {
 	GetByOffset(offset int64, size int) (store.Record, error)
 	GetByKey(ctx context.Context, g *store.KeyGet) (found []store.Record, more bool, err error)
 	ListQueues(topic string, after store.QueueInfo, below int64, limit int) ([]store.QueueInfo, error)
-	ChangedQueues(c *store.QueueCursor) (changed []store.QueueInfo, behind bool)
+	WatchQueues(ctx context.Context, changed func([]store.QueueInfo) error) error
 	SearchOffset(topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
 }
 
@@ -105,18 +105,8 @@ func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) 
 
 // Get implements MessageService.
 func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	g, err := s.getOf(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), req.GetTagFilter(), req.GetMaxMessages(), req.GetMaxBytes())
-	if err != nil {
-		return nil, err
-	}
-	r, err := s.store.Get(ctx, g)
-	if err != nil {
-		return nil, err
-	}
-	return &storagev1.GetResponse{
-		Status: storagev1.GetStatus(r.Status), Messages: storedOf(r.Records),
-		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
-	}, nil
+	resp, _, err := s.get(ctx, req, 0)
+	return resp, err
 }
 
 func hintsOf(hints []store.SlaveHint) (out []*storagev1.SlaveHint) {

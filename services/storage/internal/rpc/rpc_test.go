@@ -455,4 +455,4 @@ func TestAStreamBeforeItsQueue(t *testing.T) {
 	}
 }
 
-func (*recorder) ChangedQueues(*store.QueueCursor) ([]store.QueueInfo, bool) { return nil, false }
+func (*recorder) WatchQueues(context.Context, func([]store.QueueInfo) error) error { return nil }

@@ -1,34 +1,60 @@
 package store
 
-import "github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
 
-// QueueCursor is what a caller of ChangedQueues has seen. The zero value has seen nothing.
-type QueueCursor struct {
-	first int64 // of the log
-	ends  map[*queue.Queue]int64
-	list  []*queue.Queue
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+)
+
+// lookAgain is the pause before another look at a queue that could not be read, or has messages that are not readable
+// yet. Neither is usual: the dispatcher follows what is readable.
+const lookAgain = 50 * time.Millisecond
+
+// WatchQueues calls changed with all queues, and then with those whose bounds change, until ctx ends or changed fails.
+// What changes during one call comes together in the next.
+func (s *Store) WatchQueues(ctx context.Context, changed func([]QueueInfo) error) error {
+	w := s.queues.Watch()
+	defer w.Close()
+	v := view{shown: map[*queue.Queue][2]int64{}, unsettled: map[*queue.Queue]bool{}}
+	for queues, first := s.queues.List(), true; ; queues, first = w.Take(queues[:0]), false {
+		if news := s.look(&v, slices.AppendSeq(queues, maps.Keys(v.unsettled))); first || len(news) > 0 {
+			if err := changed(news); err != nil {
+				return err
+			}
+		}
+		var again <-chan time.Time
+		if len(v.unsettled) > 0 {
+			again = time.After(lookAgain)
+		}
+		select {
+		case <-w.News():
+		case <-again:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 }
 
-// ChangedQueues returns the queues whose bounds may have changed since the last call with c. behind reports that a queue
-// has messages that are not readable yet. A queue that cannot be read is left out, so that it holds up no other.
-func (s *Store) ChangedQueues(c *QueueCursor) (changed []QueueInfo, behind bool) {
-	c.list = s.queues.Unsorted(c.list)
-	if first := s.log.FirstOffset(); c.ends == nil || first != c.first || len(c.ends) > len(c.list) {
-		c.first, c.ends = first, make(map[*queue.Queue]int64, len(c.list))
-	}
-	for _, q := range c.list {
-		end, seen := c.ends[q]
+// view is what a caller of WatchQueues has seen.
+type view struct {
+	shown     map[*queue.Queue][2]int64
+	unsettled map[*queue.Queue]bool // they need another look
+}
+
+// look returns those of the queues whose bounds are not the ones that were shown.
+func (s *Store) look(v *view, queues []*queue.Queue) (news []QueueInfo) {
+	for _, q := range queues {
 		built := q.Max()
-		if seen && end == built {
-			continue
-		}
 		lo, hi, err := s.bounds(q, s.log.Readable().Load())
-		if err != nil {
-			continue
+		if delete(v.unsettled, q); err != nil || hi < built {
+			v.unsettled[q] = true
 		}
-		if behind = behind || hi < built; !seen || hi != end {
-			c.ends[q], changed = hi, append(changed, QueueInfo{q.Topic(), q.ID(), lo, hi})
+		if was, known := v.shown[q]; err == nil && (!known || was != [2]int64{lo, hi}) {
+			v.shown[q], news = [2]int64{lo, hi}, append(news, QueueInfo{q.Topic(), q.ID(), lo, hi})
 		}
 	}
-	return changed, behind
+	return news
 }

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -331,11 +330,15 @@ func (s *Store) ListQueues(topic string, after QueueInfo, below int64, limit int
 		readable = min(readable, below)
 	}
 	var out []QueueInfo
-	for _, q := range s.queues.List() {
+	from := QueueInfo{Topic: topic}
+	if after.Topic >= topic {
+		from = after
+	}
+	for q := range s.queues.From(from.Topic, from.ID) {
 		if topic != "" && q.Topic() != topic {
-			continue
+			break
 		}
-		if c := cmp.Or(cmp.Compare(q.Topic(), after.Topic), cmp.Compare(q.ID(), after.ID)); after.Topic != "" && c <= 0 {
+		if q.Topic() == after.Topic && q.ID() == after.ID {
 			continue
 		}
 		lo, hi, err := s.bounds(q, readable)

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"net/netip"
 	"sync"
@@ -45,7 +46,8 @@ type Replicas interface {
 type Queues interface {
 	Lookup(topic string, queueID int32) *queue.Queue
 	List() []*queue.Queue
-	Unsorted(buf []*queue.Queue) []*queue.Queue
+	From(topic string, id int32) iter.Seq[*queue.Queue]
+	Watch() *queue.Watcher
 	// Batched reports whether the topic's messages are packed in batches, which have no queues here.
 	Batched(topic string) bool
 }

@@ -47,5 +47,6 @@ func (s *Set) Mend(topic []byte, queueID int32, queueOffset int64, u Unit, keep 
 	q.mu.Lock()
 	q.min = min(q.min, queueOffset) // what lies between is blank, or was there
 	q.mu.Unlock()
+	s.announce(q)
 	return true, nil
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"math"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -117,8 +116,13 @@ type Set struct {
 
 	corrected atomic.Int64 // first offset of the log for which the Min of every queue holds
 
-	mu     sync.RWMutex // guards topics; changed with writing held too
+	mu     sync.RWMutex // guards the following; topics is changed with writing held too
 	topics map[string]map[int32]*Queue
+	sorted []*Queue // see all
+	added  []*Queue // those that sorted lacks
+
+	watching sync.Mutex // guards watchers
+	watchers []*Watcher
 }
 
 // FileSize returns the length of every queue file, bytes.
@@ -139,27 +143,6 @@ func (q *Queue) visible() bool {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	return q.known
-}
-
-// List returns all queues in the order of topic and id.
-func (s *Set) List() []*Queue {
-	all := s.all()
-	return slices.DeleteFunc(all, func(q *Queue) bool { return !q.visible() })
-}
-
-func (s *Set) all() []*Queue {
-	s.mu.RLock()
-	var all []*Queue
-	for _, ids := range s.topics {
-		for _, q := range ids {
-			all = append(all, q)
-		}
-	}
-	s.mu.RUnlock()
-	slices.SortFunc(all, func(a, b *Queue) int {
-		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
-	})
-	return all
 }
 
 // MaxPhysical returns the log offset after the last message of all queues, 0 when there is none. It does not say that
@@ -316,7 +299,7 @@ func (s *Set) add(topic string, id int32) *Queue {
 		ids = map[int32]*Queue{}
 		s.topics[topic] = ids
 	}
-	ids[id] = q
+	ids[id], s.added = q, append(s.added, q)
 	return q
 }
 
@@ -347,6 +330,9 @@ func (s *Set) commit() error {
 	for _, q := range s.gathered {
 		units += q.next - q.max
 		q.publish()
+	}
+	if len(s.gathered) > 0 {
+		s.announce(s.gathered...)
 	}
 	s.gathered = s.gathered[:0]
 	s.metrics.units(units)

@@ -98,8 +98,11 @@ func (s *Set) correctMin(first int64, found map[*Queue]minSearch) error {
 			}
 		}
 		q.mu.Lock()
+		raised := q.min != m.min
 		q.min = m.min
-		q.mu.Unlock()
+		if q.mu.Unlock(); raised {
+			s.announce(q)
+		}
 	}
 	s.corrected.Store(first)
 	return nil

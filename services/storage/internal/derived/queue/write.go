@@ -118,6 +118,7 @@ func (q *Queue) show(lo, hi int64, known bool) {
 	q.grown = watermark.New(hi)
 	q.mu.Unlock()
 	old.Close(watermark.ErrTruncated)
+	q.set.announce(q)
 }
 
 // fillFront writes blank units wherever [start, at*UnitSize) of a file holds no unit.

@@ -1,0 +1,73 @@
+package rpc
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+const (
+	maxReads = 1024
+	// manyBytes is the size of records from which a reply of GetMany takes no further read.
+	manyBytes = 1 << 20
+)
+
+// GetMany implements MessageService.
+func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*storagev1.GetManyResponse, error) {
+	if n := len(req.GetReads()); n == 0 || n > maxReads {
+		return nil, errdefs.Invalid("reads", "has %d entries, not 1 to %d", n, maxReads)
+	}
+	resp, used := &storagev1.GetManyResponse{}, 0
+	for _, read := range req.GetReads() {
+		result, size, err := s.get(ctx, read, used)
+		if err == nil {
+			resp.Results = append(resp.Results, result)
+		} else if len(resp.GetResults()) == 0 {
+			return nil, err
+		}
+		// The caller meets a later failure when it asks for the rest.
+		if used += size; result == nil || used >= manyBytes {
+			break
+		}
+	}
+	return resp, nil
+}
+
+// get makes one read for a reply that has so many bytes of records already, and returns the bytes that it adds.
+func (s *Message) get(ctx context.Context, req *storagev1.GetRequest, used int) (*storagev1.GetResponse, int, error) {
+	g, err := s.getOf(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), req.GetTagFilter(),
+		req.GetMaxMessages(), req.GetMaxBytes())
+	if err != nil {
+		return nil, 0, err
+	}
+	g.HardBytes -= used
+	g.MaxBytes = min(g.MaxBytes, g.HardBytes)
+	r, err := s.store.Get(ctx, g)
+	if err != nil {
+		return nil, 0, err
+	}
+	resp := &storagev1.GetResponse{
+		Status:          storagev1.GetStatus(r.Status),
+		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
+	}
+	if req.GetRaw() {
+		resp.Records = bytesOf(r.Records)
+	} else {
+		resp.Messages = storedOf(r.Records)
+	}
+	size := 0
+	for i := range r.Records {
+		size += len(r.Records[i].Bytes)
+	}
+	return resp, size, nil
+}
+
+func bytesOf(records []store.Record) [][]byte {
+	all := make([][]byte, len(records))
+	for i := range records {
+		all[i] = records[i].Bytes
+	}
+	return all
+}
