@@ -76,6 +76,8 @@ type ServerOptions struct {
 	// ProxyProtocol takes connections that begin with a header of the PROXY protocol, too. The peer of their calls is the
 	// address in it, which any caller can choose.
 	ProxyProtocol bool
+	// WatchLateAnswers makes OnLateAnswer work.
+	WatchLateAnswers bool
 	// OwnCallTelemetry leaves the spans and metrics of calls to the handlers.
 	OwnCallTelemetry bool
 	// Tuning overrides this package's settings of gRPC, which suit a few busy connections.
@@ -120,6 +122,9 @@ func NewServer(o ServerOptions) (*Server, error) {
 	}
 	if o.ProxyProtocol {
 		creds = balanced{creds}
+	}
+	if o.WatchLateAnswers {
+		creds = watching{creds}
 	}
 	s := &Server{
 		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(),

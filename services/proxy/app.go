@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -32,9 +31,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err != nil {
 		return nil, err
 	}
-	if err := limitUnsent(ln); err != nil {
-		env.Logger.Warn("slow links to consumers will be noticed later", slog.Any("error", err))
-	}
+	ln = limitUnsent{ln}
 	if a, ok := ln.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() && !c.TLS.RequireClientCert {
 		env.Logger.Warn("access keys are not checked: every client that reaches the port may send and receive",
 			slog.String("listen", c.Listen))
@@ -76,22 +73,23 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 }
 
 // limitUnsent keeps the system from taking megabytes for a slow link, which would hide from a receive that its answer
-// is late. Accepted connections inherit the limit.
-func limitUnsent(ln net.Listener) error {
-	tcp, ok := ln.(syscall.Conn)
-	if !ok {
-		return nil
+// is late. The limit is set on each connection, as those of Go's multipath listener do not inherit it.
+type limitUnsent struct{ net.Listener }
+
+func (l limitUnsent) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if tcp, ok := conn.(syscall.Conn); ok {
+		if raw, err := tcp.SyscallConn(); err == nil {
+			// Where the system refuses, a slow link is noticed only after a late answer.
+			_ = raw.Control(func(fd uintptr) {
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent)
+			})
+		}
 	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var refused error
-	err = raw.Control(func(fd uintptr) {
-		refused = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, 64<<10)
-	})
-	return cmp.Or(err, refused)
+	return conn, err
 }
+
+const maxUnsent = 64 << 10
 
 func newServer(
 	c *Config, env *service.Env, closing func() bool, ready func(context.Context) error,
@@ -99,10 +97,11 @@ func newServer(
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
-		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},
-		StallTime:     100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
-		SlowCall:      -1,                     // during a failover every call is slow
-		DrainTimeout:  (env.ActorBudget() - c.DrainDelay) * 3 / 4,
+		WatchLateAnswers: true,
+		LargeRequests:    []string{v2.MessagingService_SendMessage_FullMethodName},
+		StallTime:        100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
+		SlowCall:         -1,                     // during a failover every call is slow
+		DrainTimeout:     (env.ActorBudget() - c.DrainDelay) * 3 / 4,
 		// Clients are many, mostly idle, and pause for their garbage collectors and event loops.
 		Tuning: []grpc.ServerOption{
 			grpc.ReadBufferSize(16 << 10),

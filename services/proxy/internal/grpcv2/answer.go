@@ -3,12 +3,14 @@ package grpcv2
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -44,34 +46,41 @@ func (a answer) batch(ctx context.Context, from *route.Broker, b *coordinator.Ba
 	}
 	a.s.held.Add(size)
 	defer a.s.held.Add(-size)
-	conn := connectionOf(ctx)
+	to := a.recipient(ctx)
 	if b.Repeated && size > 4*smallAnswer {
-		a.tooSlow(ctx, size, len(b.Messages))
+		to.tooSlow(size, len(b.Messages))
 	}
 	stop := b.Prolong()
-	n, err := a.paced(ctx, from, b.Messages)
-	if stop(); err == nil {
-		b.Forwarded(n, conn.broken.Load)
-		a.s.delivered.Add(int64(n))
+	n, bytes, err := a.paced(ctx, to, from, b.Messages)
+	if stop(); err != nil {
+		return err
 	}
-	return err
+	grpcx.OnLateAnswer(a.stream.Context(), func() {
+		if to.late.Store(true); bytes > smallAnswer {
+			to.tooSlow(bytes, n)
+		}
+	})
+	b.Forwarded(n, to.missed)
+	a.s.delivered.Add(int64(n))
+	return nil
 }
 
-// paced sends the first messages, and returns how many. It begins none after a third of the time up to the client's
-// deadline: what was sent last is still on its way then.
-func (a answer) paced(ctx context.Context, from *route.Broker, all []coordinator.Delivery) (n int, err error) {
+// paced sends the first messages, and returns their number and size. It begins none after a third of the time up to
+// the client's deadline: what was sent last is still on its way then.
+func (a answer) paced(
+	ctx context.Context, to *recipient, from *route.Broker, all []coordinator.Delivery,
+) (n int, bytes int64, err error) {
 	deadline, _ := ctx.Deadline()
 	began, share := time.Now(), time.Until(deadline)/3
-	limit, turn := connectionOf(ctx).paceOf(clientID(ctx))
+	limit, turn := to.conn.paceOf(to.client)
 	if turn != nil {
 		select {
 		case turn <- struct{}{}:
 			defer func() { <-turn }()
 		case <-time.After(share):
-			return 0, a.empty(statusOf(errNoMessage))
+			return 0, 0, a.empty(statusOf(errNoMessage))
 		}
 	}
-	var bytes int64
 	for err = a.begin(statusOK); err == nil && n < len(all); {
 		size := int64(all[n].GetSize())
 		if n > 0 && (turn != nil && bytes+size > limit || bytes > smallAnswer && time.Since(began) > share) {
@@ -85,9 +94,9 @@ func (a answer) paced(ctx context.Context, from *route.Broker, all []coordinator
 		err = a.end()
 	}
 	if err != nil && bytes > smallAnswer && time.Since(began) > share {
-		a.tooSlow(ctx, bytes, n)
+		to.tooSlow(bytes, n)
 	}
-	return n, err
+	return n, bytes, err
 }
 
 func (a answer) message(from *route.Broker, d coordinator.Delivery) error {
@@ -102,17 +111,39 @@ func (a answer) message(from *route.Broker, d coordinator.Delivery) error {
 	return err
 }
 
+// recipient is what is kept of a receive until its answer has arrived.
+type recipient struct {
+	s                   *Server
+	conn                *connection
+	client, group, peer string
+	polling             time.Duration // of a push consumer
+	late                atomic.Bool   // the client has given the receive up
+}
+
+func (a answer) recipient(ctx context.Context) *recipient {
+	to := &recipient{
+		s: a.s, conn: connectionOf(ctx), client: clientID(ctx), group: a.req.GetGroup().GetName(), peer: peerAddress(ctx),
+	}
+	if a.req.GetAutoRenew() {
+		to.polling = max(a.req.GetLongPollingTimeout().AsDuration(), a.s.o.PushPolling)
+	}
+	return to
+}
+
+// missed reports whether the answer may not have arrived.
+func (r *recipient) missed() bool { return r.late.Load() || r.conn.broken.Load() }
+
 // tooSlow notes that an answer of this size did not reach the client in time. A single message cannot be made smaller,
 // so the client is asked to wait longer.
-func (a answer) tooSlow(ctx context.Context, bytes int64, messages int) {
-	connectionOf(ctx).slowDown(clientID(ctx), bytes/4)
-	if messages == 1 && a.req.GetAutoRenew() {
-		a.s.askToWait(clientID(ctx), 2*max(a.req.GetLongPollingTimeout().AsDuration(), a.s.o.PushPolling))
+func (r *recipient) tooSlow(bytes int64, messages int) {
+	r.conn.slowDown(r.client, bytes/4)
+	if messages == 1 && r.polling > 0 {
+		r.s.askToWait(r.client, 2*r.polling)
 	}
 	period := time.Now().UnixNano() / int64(logEvery)
-	if a.s.slowLogged.Swap(period) != period {
-		a.s.o.Log.Warn("an answer did not reach a consumer before its deadline; it gets smaller batches",
-			slog.String("client", clientID(ctx)), slog.String("group", a.req.GetGroup().GetName()),
-			slog.String("peer", peerAddress(ctx)), slog.Int64("bytes", bytes), slog.Int("messages", messages))
+	if r.s.slowLogged.Swap(period) != period {
+		r.s.o.Log.Warn("an answer did not reach a consumer before its deadline; it gets smaller batches",
+			slog.String("client", r.client), slog.String("group", r.group), slog.String("peer", r.peer),
+			slog.Int64("bytes", bytes), slog.Int("messages", messages))
 	}
 }
