@@ -111,6 +111,31 @@ func TestADeletedGroupHasNoLag(t *testing.T) {
 	m.expect("used again", m.lags(&configsyncv1.ListLagRequest{Group: groupA}), "TopicA@GroupA/0 at 91: 9")
 }
 
+// TestAnImportBringsNoDeletions: what was deleted in another broker group says nothing about the messages of this one.
+func TestAnImportBringsNoDeletions(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t)
+	m.createGroups("Gone")
+	m.commit(topicA, "Gone", 90)
+	_, err := m.groups().DeleteSubscriptionGroup(t.Context(), &configsyncv1.DeleteSubscriptionGroupRequest{Name: "Gone"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const file = `{"offsetTable": {"TopicA@GroupA": {"0": 99}, "TopicA@Gone": {"0": 90},
+		"TopicA@CID_RMQ_SYS_TANDEM_DELETED": {"0": 50},
+		"rmq_sys_TANDEM_DELETED@GroupA": {"0": 0}, "rmq_sys_TANDEM_DELETED@Gone": {"0": 0}}}`
+	for _, mode := range []configsyncv1.ImportMode{merge, configsyncv1.ImportMode_IMPORT_MODE_REPLACE} {
+		if _, err := m.importText(configsyncv1.Kind_KIND_CONSUMER_OFFSETS, mode, file); err != nil {
+			t.Fatal(err)
+		}
+		m.expect("lag", m.lags(&configsyncv1.ListLagRequest{}), "TopicA@Gone/0 at 90: 0", "TopicA@GroupA/0 at 99: 1")
+		resp, err := m.offsets().Query(t.Context(), &configsyncv1.QueryRequest{Group: "new", Topic: topicA})
+		if err != nil || len(resp.GetStarts()) > 0 {
+			t.Errorf("%v: a new group starts at %v, %v", mode, resp.GetStarts(), err)
+		}
+	}
+}
+
 // TestLagMetric: the leading node measures what ListLag says, by group and topic, and no more series than 1,000: the largest.
 func TestLagMetric(t *testing.T) {
 	t.Parallel()

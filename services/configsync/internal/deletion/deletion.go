@@ -20,6 +20,24 @@ const (
 // IsMark reports whether the offsets of this group in this topic are a mark, and no consumer's.
 func IsMark(topic, group string) bool { return topic == markTopic || group == markGroup }
 
+// ForImport returns a table of consumer offsets in which each mark is the local one, or is left out. A mark of another
+// broker group, or of an earlier log, would hide the messages of a topic that was never deleted here.
+func ForImport(imported, local *table.Table) (*table.Table, error) {
+	b := table.NewBuilder(entry.ConsumerOffsets)
+	for e := range imported.Ascend("") {
+		if topic, group, _ := entry.SplitOffsetKey(e.Key); IsMark(topic, group) {
+			var known bool
+			if e, known = local.Get(e.Key); !known {
+				continue
+			}
+		}
+		if err := b.Add(e); err != nil {
+			return nil, err
+		}
+	}
+	return b.Table(imported.Version(), imported.Form(), imported.Unknown()), nil
+}
+
 // Tables are the node's tables.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table

@@ -10,6 +10,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -113,6 +114,11 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 	}
 	resp := &configsyncv1.ImportResponse{}
 	for _, t := range tables {
+		if t.Kind() == entry.ConsumerOffsets {
+			if t, err = deletion.ForImport(t, s.tables.Snapshot(t.Kind())); err != nil {
+				return err
+			}
+		}
 		r, err := s.tables.Import(stream.Context(), t, o)
 		if err != nil {
 			return err
