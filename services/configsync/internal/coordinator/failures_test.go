@@ -9,6 +9,8 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -57,6 +59,20 @@ func TestAPoisonMessageTakesNoOthersAlong(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestWithoutRetriesABatchThatIsPutOffIsTriedAgain(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 3)
+		req := &request{MaxAttempts: 1}
+		batch := r.expect(req, 0, 1, 2)
+		r.ack(batch[0])
+		r.settle(later, 0, batch[1:]...)
+		poison, good := r.expect(req, 1)[0], r.expect(req, 2)[0]
+		r.check(poison.action == deliver && good.action == deliver, "%v, %v", poison, good)
+		r.settle(later, 0, poison)
+		r.check(r.expect(req, 1)[0].action == deadLetter, "a failure alone does not count")
+	})
 }
 
 func TestAnOrderedQueueWaitsForItsFirstMessage(t *testing.T) {
@@ -118,6 +134,21 @@ func TestTheWaitInTheCacheDoesNotCount(t *testing.T) {
 			r.ack(m)
 		}
 		r.check(r.expectAfter(10*time.Second, push("b"), 40)[0].Attempt == 2, "the hung message's attempt is excused")
+	})
+}
+
+func TestAnAnswerThatWasOvertakenWaitsInTheCache(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.setGroup(func(g *entry.GroupConfig) { g.ConsumeTimeoutMinutes = 1 })
+		r.put("T", 0, 64)
+		first, second := r.lease(push("a")), r.lease(push("a"))
+		r.settle(sent, 0, slices.Concat(first, second)...)
+		for _, m := range slices.Concat(second, first[1:]) {
+			r.alive("a", 10*time.Second)
+			r.ack(m)
+		}
+		r.alive("a", 50*time.Second)
+		r.expectAfter(10*time.Second, push("b"), 0)
 	})
 }
 
@@ -255,6 +286,23 @@ func TestAfterACrashCallersRepeatTheirReports(t *testing.T) {
 	})
 }
 
+func TestACrashBeforeTheFirstSnapshot(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		req := push("a")
+		req.Ordered, req.Caller, req.MaxMessages = true, 7, 1
+		held := r.expect(req, 0)
+		r.restart(nil, r.log.Readable)
+		_, err := r.tryLease(r.t.Context(), req)
+		r.check(errors.Is(err, errReplay), "%v", err)
+		r.send(7, configsyncv1.Replay_REPLAY_INCOMPLETE,
+			&configsyncv1.Settlement{Handle: held[0].handle, Outcome: sent, Terms: req})
+		r.alive("a", 2*time.Minute)
+		r.check(r.ack(held...), "the handle is refused")
+		r.expect(req, 1)
+	})
+}
+
 func TestAfterACrashWithTheCallerMembersKeepTheirBatch(t *testing.T) {
 	simulate(t, func(r *rig) {
 		req, _, held := r.crashed()
@@ -320,6 +368,25 @@ func TestLagAndLosses(t *testing.T) {
 		r.reset(40)
 		want(60, 0)
 	})
+}
+
+func TestANewGroupGetsAllOfATopicThatWasCreatedAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		firstKept int64
+		want      []int64
+	}{"old messages removed": {3, []int64{3, 4}}, "new ones too": {4, nil}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(r *rig) {
+				r.put("T", 0, 3)
+				marks := deletion.Marks{Tables: r.tables, Role: r, List: r.List}
+				r.must(marks.DeleteTopic(r.t.Context(), "T", registry.Condition{}))
+				r.setTopic(func(*entry.TopicConfig) {})
+				r.put("T", 0, 2)
+				r.retain(c.firstKept)
+				r.expect(&request{}, c.want...)
+			})
+		})
+	}
 }
 
 func TestUnreadMessagesInHiddenQueuesAreLogged(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/tandemlog/tandem/pkg/packed"
@@ -133,14 +134,23 @@ func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b stora
 	}
 	if g := s.find(group); g != nil {
 		defer g.mu.Unlock()
-		for _, sub := range g.topics {
-			source := slices.Index(sub.stored[:], topic)
-			if i, known := sub.search(receipt.Source(source), at.Queue); source >= 0 && known { //nolint:gosec // below 3
-				q := sub.queues[i]
-				removed = sub.countRemoved(q, b.Min)
-				return q.Unfinished(max(b.Min, at.Offset), b.Max), removed
-			}
+		if sub, q := g.reader(topic, at.Queue); q != nil {
+			removed = sub.countRemoved(q, b.Min)
+			return q.Unfinished(max(b.Min, at.Offset), b.Max), removed
 		}
 	}
 	return lag, s.countRemoved(groupQueue{group, topic, at.Queue}, at.Epoch, begin, unfinished)
+}
+
+// reader returns the group's state in a queue of a stored topic, or nil.
+func (g *group) reader(stored string, id int32) (*subscription, *queue) {
+	for source := range receipt.Sources {
+		topic, fits := strings.CutPrefix(stored, source.Topic(g.name, ""))
+		if sub := g.topics[topic]; fits && sub != nil {
+			if i, known := sub.search(source, id); known {
+				return sub, sub.queues[i]
+			}
+		}
+	}
+	return nil, nil
 }

@@ -91,11 +91,11 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 	if sub.noteFilter(now, req.GetFilter()); w.lease.Ordered {
 		sub.noteCaller(now, req.GetCaller())
 	}
-	if attempt := w.lease.Attempt; attempt != 0 {
-		// An earlier copy of the request must not get what this one waits for.
-		if other := sub.attempts[attempt]; other != nil {
-			other.wake()
-		}
+	// An earlier copy of the request must not get what this one waits for.
+	if other := sub.attempts[w.lease.Attempt]; other != nil {
+		other.wake()
+	}
+	if w.lease.MayRepeat() {
 		for _, q := range sub.queues {
 			if w.reads(q) {
 				w.add(q, q.Repeat(now, w.lease))

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
 // askAgain is the pause between two questions whether a storage or a peer has caught up.
@@ -31,6 +32,8 @@ func (s *session) restore(ctx context.Context) error {
 		s.issuers[e.Epoch] = issuer{s.keyOf(e), s.lineage.Shared(e.Epoch, nil)}
 	}
 	if from.data == nil {
+		// A group's start is saved before it gets a message, so without offsets no member can hold one.
+		s.crashed = s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
 		return nil
 	}
 	s.keepIssuers(from, shared)

@@ -116,13 +116,15 @@ func (s *session) starts(ctx context.Context, topic string, start configsyncv1.S
 		return nil, unreachable(err)
 	}
 	starts := map[int32]int64{0: 0}
-	for id, b := range ends[topic] {
-		if starts[id] = b.Max; start == earliest || start != latest && b.Min == 0 && old.Max(topic, id) == 0 {
-			starts[id] = b.Min
-		}
+	for _, deleted := range s.o.Deletions.Starts(topic) {
+		starts[deleted.Queue] = deleted.Offset
 	}
-	for _, old := range s.o.Deletions.Starts(topic) {
-		starts[old.Queue] = max(starts[old.Queue], old.Offset)
+	for id, b := range ends[topic] {
+		first := starts[id] // of the topic as it was last created
+		young := b.Min <= first && old.Max(topic, id) <= first
+		if starts[id] = max(first, b.Max); start == earliest || start != latest && young {
+			starts[id] = max(first, b.Min)
+		}
 	}
 	maps.DeleteFunc(starts, func(id int32, _ int64) bool { return id < 0 || id >= entry.MaxQueues })
 	return starts, nil

@@ -15,6 +15,8 @@ const (
 	// A lease whose reports a crash may have lost ends when it has been idle so long. In an ordered queue a second
 	// copy breaks the order, so the wait is longer there.
 	uncertainIdle, uncertainIdleInOrder = 10_000, 45_000
+	// together is how close two leases must be for their answers to reach the member in either order.
+	together = 2_000
 	// trial is how long a message in doubt may take to crash its member.
 	trial = 30_000
 )
@@ -72,6 +74,8 @@ func (q *Queue) expire(now int64) {
 		}
 		if e.phase == sent {
 			e.judge(now)
+		} else if e.phase == postponed && e.putOffWithOthers() {
+			e.excused, e.doubts = e.excused+1, alone
 		}
 		e.unmoved = e.phase == moving
 		q.setPhase(e, due)
@@ -100,6 +104,13 @@ func (e *entry) judge(now int64) {
 	case !l.renewed() || l.position < l.Member.reached+atWork:
 		e.doubts = isolated
 	}
+}
+
+// putOffWithOthers reports whether a message has had its last attempt in a batch of which more is unfinished. Its member
+// may have put it off untried. That happens where the first attempt is the last, as any later one is made alone.
+func (e *entry) putOffWithOthers() bool {
+	l := e.lease
+	return l != nil && !l.renewed() && l.exhausts(e) && l.sent-l.acknowledged > 1
 }
 
 // failedByItself reports whether a message that is still held at the end of the lease is the cause of that.

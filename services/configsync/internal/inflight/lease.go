@@ -41,6 +41,7 @@ type Lease struct {
 	arriveBy                 int64 // it ends then, unless it is known to have arrived; 0: it has
 	uncertainSince           int64 // a crash may have lost reports about it; 0: none was lost
 	position                 int64 // Member.handed at its start
+	leasedAt                 int64 // 0: by an earlier coordinator
 	place                    *list.Element
 }
 
@@ -76,7 +77,8 @@ func (l *Lease) release() {
 }
 
 // report notes that the member has acknowledged or postponed a message, which the lease has released. The member has
-// the whole lease then, and has begun all older ones.
+// the whole lease then, and has begun the older ones. Answers that were on their way together may have overtaken each
+// other, so they say nothing about each other.
 func (l *Lease) report(now int64) {
 	l.reported, l.begun, l.arriveBy, l.active = true, true, 0, now
 	m := l.Member
@@ -89,7 +91,7 @@ func (l *Lease) report(now int64) {
 	m.progress, m.reached, m.sole = now, max(m.reached, l.position+int64(l.sent)), m.held == 1
 	for ; m.cached != nil; m.cached = m.cached.Next() {
 		older, _ := m.cached.Value.(*Lease)
-		if older.position > l.position {
+		if older != l && !older.begun && older.leasedAt+together > l.leasedAt || older.position > l.position {
 			break
 		}
 		older.begun, older.active = true, now
@@ -103,6 +105,20 @@ func (l *Lease) idleSince() int64 {
 		return l.active
 	}
 	return max(l.active, l.Member.progress)
+}
+
+// MayRepeat reports whether Repeat can find anything for the lease. It spares most requests of a renewing member a
+// scan of all open offsets.
+func (l *Lease) MayRepeat() bool {
+	if !l.renewed() {
+		return l.Attempt != 0
+	}
+	for e := l.Member.leases.Back(); e != nil && l.Attempt != 0; e = e.Prev() {
+		if earlier, _ := e.Value.(*Lease); earlier.Attempt == l.Attempt {
+			return true
+		}
+	}
+	return false
 }
 
 // trying returns the lease of a message in doubt that a renewing member is probably working on, or nil.

@@ -152,6 +152,7 @@ func (q *Queue) add(now int64, l *Lease, offset int64) {
 }
 
 func (q *Queue) handOut(now int64, l *Lease) {
+	l.leasedAt = now
 	q.wake, q.latest, q.used, q.voided = min(q.wake, now+Unconfirmed), l.Delivery, true, 0
 }
 
