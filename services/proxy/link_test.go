@@ -104,3 +104,19 @@ func TestAcceptedConnectionsLimitWhatIsUnsent(t *testing.T) {
 		}
 	}))
 }
+
+func TestPythonGetsTimeForALargeMessageAtOnce(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	for language, want := range map[v2.Language]time.Duration{
+		v2.Language_PYTHON: 20 * time.Second, v2.Language_JAVA: 5 * time.Second,
+	} {
+		asked := r.consumerSettings()
+		asked.UserAgent = &v2.UA{Language: language}
+		_, settings, err := greet(r.ctx(), r, asked)
+		r.must(err)
+		if got := settings.GetSubscription().GetLongPollingTimeout().AsDuration(); got != want {
+			t.Errorf("%v: the polling time is %v, want %v", language, got, want)
+		}
+	}
+}

@@ -34,6 +34,15 @@ func pushBatch(language v2.Language, group *config.Group) int32 {
 	return maxBatch
 }
 
+// pushPolling returns the polling time of a push consumer. Python's takes only its first settings, so it cannot be asked
+// to wait longer for a large message later on. It does not wait for its receives when it closes.
+func pushPolling(language v2.Language, configured time.Duration) time.Duration {
+	if language == v2.Language_PYTHON {
+		return max(configured, maxPolling)
+	}
+	return configured
+}
+
 // renewedFor returns how long a push consumer keeps its messages after its last call: for three of its heartbeats.
 func renewedFor(language v2.Language) time.Duration {
 	if language == v2.Language_RUST {

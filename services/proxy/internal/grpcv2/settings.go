@@ -84,7 +84,7 @@ func (s *Server) fillConsumer(ctx context.Context, settings *v2.Settings) error 
 	language := languageOf(ctx, settings)
 	sub.Fifo, sub.ReceiveBatchSize = new(group.GetConsumeMessageOrderly()), new(pushBatch(language, group))
 	if settings.GetClientType() != v2.ClientType_SIMPLE_CONSUMER || sub.LongPollingTimeout == nil {
-		sub.LongPollingTimeout = durationpb.New(s.o.PushPolling)
+		sub.LongPollingTimeout = durationpb.New(pushPolling(language, s.o.PushPolling))
 	}
 	version := cmp.Or(settings.GetUserAgent().GetVersion(), header(ctx, "x-mq-client-version"))
 	settings.BackoffPolicy = retryPolicy(group, language, version)
