@@ -14,7 +14,7 @@ import (
 )
 
 // goldenGlob finds an archive below the module root: each lies with the service that decodes it.
-const goldenGlob = "services/*/testdata/golden/"
+const goldenGlob = "services/*/app/testdata/golden/"
 
 // maxArchive bounds what one archive may unpack to.
 const maxArchive = 1 << 30

@@ -3,11 +3,11 @@
 package main
 
 import (
-	"context"
 	"os"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/configsync/app"
 )
 
 // version is set by the build.
@@ -15,15 +15,5 @@ var version string
 
 func main() {
 	grpcx.PoolBuffers()
-	os.Exit(service.Main(service.Spec[Config]{
-		Name: "configsync", Version: version,
-		Summary:   "keeps the topics, groups and offsets of a broker, and brings them from the master to its slaves",
-		NewConfig: defaultConfig, Docs: docs,
-		Validate: (*Config).Validate,
-		Health: func(ctx context.Context, c *Config) error {
-			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
-		},
-		Build:    build,
-		Commands: []service.Command[Config]{checkCommand()},
-	}))
+	os.Exit(service.Main(app.Spec(version)))
 }

@@ -3,11 +3,11 @@
 package main
 
 import (
-	"context"
 	"os"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/ledger/app"
 )
 
 // version is set by the build.
@@ -15,15 +15,5 @@ var version string
 
 func main() {
 	grpcx.PoolBuffers()
-	os.Exit(service.Main(service.Spec[Config]{
-		Name: "ledger", Version: version,
-		Summary:   "keeps one log together with the other members of a group, which elect a leader",
-		NewConfig: defaultConfig, Docs: docs,
-		Validate: (*Config).Validate,
-		Health: func(ctx context.Context, c *Config) error {
-			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
-		},
-		Build:    build,
-		Commands: []service.Command[Config]{checkCommand(), bootstrapCommand()},
-	}))
+	os.Exit(service.Main(app.Spec(version)))
 }

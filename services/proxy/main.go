@@ -2,11 +2,11 @@
 package main
 
 import (
-	"context"
 	"os"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/proxy/app"
 )
 
 // version is set by the build.
@@ -14,14 +14,5 @@ var version string
 
 func main() {
 	grpcx.PoolBuffers()
-	os.Exit(service.Main(service.Spec[Config]{
-		Name: "proxy", Version: version,
-		Summary:   "serves RocketMQ 5's gRPC clients from one or several broker groups",
-		NewConfig: defaultConfig, Docs: docs, Foreign: foreign,
-		Validate: (*Config).Validate,
-		Health: func(ctx context.Context, c *Config) error {
-			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
-		},
-		Build: build,
-	}))
+	os.Exit(service.Main(app.Spec(version)))
 }

@@ -2,12 +2,11 @@
 package main
 
 import (
-	"context"
 	"os"
-	_ "time/tzdata" // deleteWhen follows TZ also in an image without time zones
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/storage/app"
 )
 
 // version is set by the build.
@@ -15,15 +14,5 @@ var version string
 
 func main() {
 	grpcx.PoolBuffers()
-	os.Exit(service.Main(service.Spec[Config]{
-		Name: "storage", Version: version,
-		Summary:   "keeps the commitLog of a broker, streams it to slaves or follows a master",
-		NewConfig: defaultConfig, Docs: docs, Foreign: rocketMQ,
-		Validate: (*Config).Validate,
-		Health: func(ctx context.Context, c *Config) error {
-			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
-		},
-		Build:    build,
-		Commands: []service.Command[Config]{checkCommand(), adoptCommand()},
-	}))
+	os.Exit(service.Main(app.Spec(version)))
 }

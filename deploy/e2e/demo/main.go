@@ -15,7 +15,7 @@ import (
 
 func main() {
 	bin := flag.String("bin", "bin", "folder of the binaries (make build)")
-	store := flag.String("store", "services/storage/testdata/golden/rocketmq-5.3.3-crash.tar.gz", "archive with a store that RocketMQ wrote")
+	store := flag.String("store", "services/storage/app/testdata/golden/rocketmq-5.3.3-crash.tar.gz", "archive with a store that RocketMQ wrote")
 	compose := flag.String("compose", "", "run the nodes as containers of this compose file")
 	keep := flag.Bool("keep", false, "keep the data folder")
 	flag.Parse()

@@ -15,6 +15,6 @@
 //  2. Run `TANDEM_RECORD_RELEASE=1 make test`, which writes its lists. Remove the lines that are no promise to users.
 //  3. Run `buf build --exclude-source-info -o proto/releaseN.binpb`. `make lint` compares the protos with each image.
 //  4. Let its binaries write the folders that the tests in services/*/release_test.go describe. Pack them as
-//     services/{storage,ledger}/testdata/golden/releaseN-SERVICE.tar.gz, beside a text for Stored, and export its
-//     tables to services/configsync/testdata/releaseN.
+//     services/{storage,ledger}/app/testdata/golden/releaseN-SERVICE.tar.gz, beside a text for Stored, and export its
+//     tables to services/configsync/app/testdata/releaseN.
 package release

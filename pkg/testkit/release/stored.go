@@ -26,7 +26,7 @@ func Stored[T any, M interface {
 }](t *testing.T, r Release, service, word string,
 ) (found []M) {
 	t.Helper()
-	name := filepath.Join(testkit.ModuleRoot(t), "services", service, "testdata", "golden", r.Name()+"-"+service+".txt")
+	name := filepath.Join(testkit.ModuleRoot(t), "services", service, "app", "testdata", "golden", r.Name()+"-"+service+".txt")
 	lines, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)

@@ -1,5 +1,5 @@
 // Package coordinator serves CoordinatorService: it shares the messages of topics among the members of groups, by the
-// rules of package inflight. ../../COORDINATOR.md has the behaviour, FORMAT.md the snapshot.
+// rules of package inflight. ../../docs/COORDINATOR.md has the behaviour, FORMAT.md the snapshot.
 //
 // A session lasts as long as the node leads in one epoch. It starts from the newest snapshot of all nodes,
 // follows the ends of the storage's queues over one stream, and once a second saves a snapshot and commits the floors.

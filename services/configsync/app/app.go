@@ -1,0 +1,234 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/configsync/internal/coordinator"
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/remoting/register"
+	"github.com/tandemlog/tandem/services/configsync/internal/role"
+	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
+	"github.com/tandemlog/tandem/services/configsync/internal/rpc/offset"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
+)
+
+// app is one config sync node: the parts in the order in which they are built and started.
+type app struct {
+	cfg *Config
+	env *service.Env
+	fs  vfs.FS
+
+	registry *registry.Registry
+	conns    *grpcx.Conns
+	source   source
+	queues   *storage.Queues // nil: no storage
+	syncer   *syncer.Syncer
+	role     *role.Manager
+	masters  *upstream.Masters
+	marks    *deletion.Marks
+	groups   *coordinator.Coordinator
+	offsets  *offset.Service
+	sync     *rpc.Sync
+	server   *grpcx.Server
+
+	registrar *register.Registrar // nil: none
+	remoting  []service.Actor     // what RocketMQ's slaves and name servers need
+}
+
+// source says the node's role: its storage, or the configuration.
+type source interface {
+	role.Source
+	Run(ctx context.Context) error
+}
+
+// build makes the service.
+func build(_ context.Context, cfg *Config, env *service.Env) ([]service.Actor, error) {
+	return (&app{cfg: cfg, env: env, fs: vfs.OS()}).build()
+}
+
+// build opens the folder and the listener and wires the parts.
+func (a *app) build() ([]service.Actor, error) {
+	ln, err := a.env.Listen("listen", a.cfg.Listen)
+	if err != nil {
+		return nil, err
+	}
+	for _, open := range []func() error{
+		a.openTables, a.openConns, a.openStorage, a.openRole, a.openCoordinator, a.openServer, a.openRemoting,
+	} {
+		if err := open(); err != nil {
+			return nil, err
+		}
+	}
+	a.env.SetReady(a.ready)
+	return append([]service.Actor{
+		{Name: "registry", Run: a.registry.Run},
+		{Name: "storage", Run: a.source.Run},
+		{Name: "role", Run: a.role.Run},
+		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, ln) }},
+		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
+		{Name: "offsets", Run: a.offsets.Run},
+	}, a.remoting...), nil
+}
+
+// scope is the prefix of instrumentation scopes.
+const scope = "github.com/tandemlog/tandem/configsync/"
+
+// configDir is RocketMQ's name of the folder of the tables.
+const configDir = "config"
+
+func (a *app) openTables() error {
+	found, err := shape.Tables(a.fs, a.cfg.StorePathRootDir)
+	if err == nil {
+		err = found.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("storePathRootDir %s: %w", a.cfg.StorePathRootDir, err)
+	}
+	found.Log(a.env.Logger)
+	dir := filepath.Join(a.cfg.StorePathRootDir, configDir)
+	if err := durable.MkdirAll(a.fs, dir); err != nil {
+		return err
+	}
+	if err := telemetry.DiskFree(a.env.MeterProvider, func() (int64, error) { return a.fs.FreeSpace(dir) }); err != nil {
+		return err
+	}
+	a.registry, err = registry.Open(a.fs, dir, registry.Options{
+		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums), //nolint:gosec // bounded by Validate
+		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"),
+	})
+	if err != nil {
+		return fmt.Errorf("open the tables in %s: %w", dir, err)
+	}
+	a.env.Defer("registry", func(error) error { return a.registry.Close() })
+	return nil
+}
+
+func (a *app) openConns() error {
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
+		TLS: a.cfg.TLS.TLS(), MaxBackoff: role.Reconnect, Log: a.env.Logger, Providers: a.providers(),
+	})
+	if err != nil {
+		return err
+	}
+	a.conns = &grpcx.Conns{Dial: dialer.Dial}
+	a.env.Defer("connections", func(error) error { return a.conns.Close() })
+	return nil
+}
+
+func (a *app) openStorage() error {
+	c := a.cfg
+	if c.Storage.Address == "" {
+		a.source = storage.NewStatic(c.BrokerRole != slave, c.Epoch)
+		return nil
+	}
+	conn, err := a.conns.Get(c.Storage.Address)
+	if err != nil {
+		return err
+	}
+	a.source = storage.NewLink(storage.Options{
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
+		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Log: a.env.Logger,
+	}, conn)
+	a.queues = storage.NewQueues(conn)
+	return nil
+}
+
+func (a *app) openRole() error {
+	c := a.cfg
+	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
+	lineages := lineage.Open(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
+	a.syncer = syncer.New(syncer.Options{
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
+		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
+		SaveLineage: lineages.Save, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
+	}, a.registry, a.client)
+	if err := a.newMasters(); err != nil {
+		return err
+	}
+	epochs, err := epochfile.Open(a.fs, dir)
+	if err != nil {
+		return err
+	}
+	a.role = role.New(role.Options{
+		Address: c.Advertise, Peers: c.others(), StartWait: c.StartWait, Lineages: lineages, Log: a.env.Logger,
+		Probe: a.queues != nil, // without a storage a node becomes master only at its start
+	}, a.source, a.registry, a.syncer, a.masters, epochs, a.roleQueues())
+	return nil
+}
+
+func (a *app) openCoordinator() (err error) {
+	c := a.cfg
+	a.marks = &deletion.Marks{Tables: a.registry, Role: a.role}
+	o := coordinator.Options{
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
+		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.Master, Dial: a.conns.Get,
+		Unpolled: func() []string { return a.role.State().Unpolled }, Deletions: a.marks,
+		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
+	}
+	if a.queues != nil {
+		o.Storage, a.marks.List = a.queues, a.queues.List
+	}
+	a.groups, err = coordinator.Open(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), o)
+	return err
+}
+
+// roleQueues is a nil interface where there is no storage.
+func (a *app) roleQueues() role.Queues {
+	if a.queues == nil {
+		return nil
+	}
+	return a.queues
+}
+
+func (a *app) client(addr string) (configsyncv1.ConfigSyncServiceClient, error) {
+	conn, err := a.conns.Get(addr)
+	if err != nil {
+		return nil, err
+	}
+	return configsyncv1.NewConfigSyncServiceClient(conn), nil
+}
+
+func (a *app) providers() grpcx.Providers {
+	return grpcx.Providers{TracerProvider: a.env.TracerProvider, MeterProvider: a.env.MeterProvider}
+}
+
+func (a *app) openServer() error {
+	var err error
+	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
+		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, Providers: a.providers(), Ready: a.ready,
+	})
+	if err != nil {
+		return err
+	}
+	var queues offset.Queues
+	if a.queues != nil {
+		queues = a.queues
+	}
+	a.sync = rpc.NewSync(rpc.Self{
+		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
+	}, a.registry, a.role, a.role)
+	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
+	configsyncv1.RegisterTopicServiceServer(a.server, rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role))
+	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role))
+	a.offsets = offset.New(a.registry, a.registry, a.marks, a.role, queues)
+	a.offsets.Coordinator = a.groups
+	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
+	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
+	configsyncv1.RegisterConfigAdminServiceServer(a.server, rpc.NewAdmin(a.registry, a.role, a.masters, a.status))
+	return a.offsets.Measure(a.env.MeterProvider.Meter(scope + "offset"))
+}

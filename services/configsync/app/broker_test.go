@@ -1,0 +1,57 @@
+package app
+
+import (
+	"encoding/pem"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
+)
+
+func TestCredentialsFile(t *testing.T) {
+	for text, want := range map[string]remoting.Credentials{
+		"accessKey: rocketmq2\nsecretKey: 12345678\n": {AccessKey: "rocketmq2", SecretKey: "12345678"}, // RocketMQ's own tools.yml
+		"accessKey: rocketmq2\n":                      {},
+		"secretKey: [hidden\n":                        {},
+	} {
+		name := filepath.Join(t.TempDir(), "tools.yml")
+		write(t, name, text)
+		got, err := (&Master{CredentialsFile: name}).credentials()
+		if got != want || (err == nil) != (want.AccessKey != "") {
+			t.Errorf("%q: %v, %v", text, got, err)
+		}
+		if e := errdefs.As(err); e != nil && (e.Field != "master.credentialsFile" || strings.Contains(e.Error(), "hidden")) {
+			t.Errorf("%v", err)
+		}
+	}
+}
+
+// TestTheBrokersCertificate is checked where a CA is named.
+func TestTheBrokersCertificate(t *testing.T) {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	ca, other := filepath.Join(t.TempDir(), "ca.pem"), filepath.Join("..", "README.md")
+	write(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	for _, tc := range []struct {
+		ca, host string
+		good     bool
+	}{{"", "127.0.0.1", true}, {ca, "127.0.0.1", true}, {ca, "localhost", false}} {
+		dial, err := (&Master{TLS: true, TLSCAFile: tc.ca}).dialer()
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn, err := dial(t.Context(), "tcp", strings.Replace(server.Listener.Addr().String(), "127.0.0.1", tc.host, 1))
+		if (err == nil) != tc.good {
+			t.Errorf("%+v: %v", tc, err)
+		}
+		if err == nil {
+			_ = conn.Close()
+		}
+	}
+	if _, err := (&Master{TLS: true, TLSCAFile: other}).dialer(); errdefs.As(err) == nil || errdefs.As(err).Field != "master.tlsCaFile" {
+		t.Errorf("no certificate in it: %v", err)
+	}
+}

@@ -1,0 +1,170 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
+)
+
+// lags reads a list in pages.
+func (n *node) lags(req *configsyncv1.ListLagRequest) (all []string) {
+	n.t.Helper()
+	for {
+		resp, err := n.offsets().ListLag(n.t.Context(), req)
+		if err != nil {
+			n.t.Fatal(err)
+		}
+		for _, l := range resp.GetLags() {
+			all = append(all, fmt.Sprintf("%s@%s/%d at %d: %d", l.GetTopic(), l.GetGroup(), l.GetQueueId(), l.GetOffset(), l.GetLag()))
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+			return all
+		}
+	}
+}
+
+// TestLag: what a consumer would still read is counted, also in queues in which its group has committed nothing, and in pages of any size.
+func TestLag(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t) // two queues of topicA hold 5 to 100
+	m.commit(topicA, groupA, 90)
+	m.commit(topicA, "GroupB", 100)
+	m.commit("empty", groupA, 0)
+	a, b := topicA+"@"+groupA, topicA+"@GroupB"
+	want := []string{a + "/0 at 90: 10", a + "/1 at -1: 95", b + "/0 at 100: 0", b + "/1 at -1: 95", "empty@" + groupA + "/0 at 0: 0"}
+	for size := range int32(6) {
+		if got := m.lags(&configsyncv1.ListLagRequest{IncludeUncommitted: true, PageSize: size}); !slices.Equal(got, want) {
+			t.Errorf("pages of %d: %q, want %q", size, got, want)
+		}
+	}
+	want = []string{want[0], want[2], want[4]}
+	if got := m.lags(&configsyncv1.ListLagRequest{}); !slices.Equal(got, want) {
+		t.Errorf("only committed: %q, want %q", got, want)
+	}
+}
+
+func (n *node) measured(name string) (all []string) {
+	for _, line := range servicetest.Metrics(n.t, n.app.env.DebugAddr()) {
+		if series, ok := strings.CutPrefix(line, name); ok {
+			all = append(all, series)
+		}
+	}
+	return all
+}
+
+func (n *node) expect(what string, got []string, want ...string) {
+	if n.t.Helper(); !slices.Equal(got, want) {
+		n.t.Errorf("%s: %q, want %q", what, got, want)
+	}
+}
+
+func TestLagOfHiddenQueues(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t)
+	m.commit(topicA, groupA, 90)
+	topic := &configsyncv1.Topic{Name: topicA, ReadQueues: 1, WriteQueues: 1}
+	if _, err := m.topics().CreateTopic(t.Context(), &configsyncv1.CreateTopicRequest{Topic: topic}); err != nil {
+		t.Fatal(err)
+	}
+	m.expect("lag", m.lags(&configsyncv1.ListLagRequest{IncludeUncommitted: true}),
+		"TopicA@GroupA/0 at 90: 10", "TopicA@GroupA/1 at -1: 95")
+	m.expect("hidden", m.measured("tandem_consumer_hidden_messages"), `{consumer_group="GroupA",topic="TopicA"} 95`)
+}
+
+// TestRemovedMessagesStayCounted: a consumer that commits by itself passes over them before anybody has looked.
+func TestRemovedMessagesStayCounted(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t) // the queues begin at 5
+	m.commit(topicA, groupA, 2)
+	m.commit(topicA, groupA, 90)
+	want := `{consumer_group="GroupA",topic="TopicA"} 3`
+	m.expect("removed", m.measured("tandem_consumer_removed_messages"), want)
+	m.halt()
+	m.start().awaitOpen()
+	until(t, "the count after a restart", func(context.Context) (bool, string) {
+		got := m.measured("tandem_consumer_removed_messages")
+		return slices.Equal(got, []string{want}), fmt.Sprint(got)
+	})
+}
+
+func TestADeletedGroupHasNoLag(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t)
+	m.createGroups(groupA)
+	m.commit(topicA, groupA, 90)
+	m.commit(topicA, "Unlisted", 99)
+	_, err := m.groups().DeleteSubscriptionGroup(t.Context(), &configsyncv1.DeleteSubscriptionGroupRequest{Name: groupA})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.halt()
+	m.start().awaitOpen()
+	m.expect("offsets", m.lags(&configsyncv1.ListLagRequest{}), "TopicA@GroupA/0 at 90: 0", "TopicA@Unlisted/0 at 99: 1")
+	m.expect("lag", m.lags(&configsyncv1.ListLagRequest{Group: groupA, IncludeUncommitted: true}))
+	m.expect("metric", m.measured("tandem_consumer_lag_messages"), `{consumer_group="Unlisted",topic="TopicA"} 96`)
+	m.commit(topicA, groupA, 91)
+	m.expect("used again", m.lags(&configsyncv1.ListLagRequest{Group: groupA}), "TopicA@GroupA/0 at 91: 9")
+}
+
+// TestAnImportBringsNoDeletions: what was deleted in another broker group says nothing about the messages of this one.
+func TestAnImportBringsNoDeletions(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t)
+	m.createGroups("Gone")
+	m.commit(topicA, "Gone", 90)
+	_, err := m.groups().DeleteSubscriptionGroup(t.Context(), &configsyncv1.DeleteSubscriptionGroupRequest{Name: "Gone"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const file = `{"offsetTable": {"TopicA@GroupA": {"0": 99}, "TopicA@Gone": {"0": 90},
+		"TopicA@CID_RMQ_SYS_TANDEM_DELETED": {"0": 50},
+		"rmq_sys_TANDEM_DELETED@GroupA": {"0": 0}, "rmq_sys_TANDEM_DELETED@Gone": {"0": 0}}}`
+	for _, mode := range []configsyncv1.ImportMode{merge, configsyncv1.ImportMode_IMPORT_MODE_REPLACE} {
+		if _, err := m.importText(configsyncv1.Kind_KIND_CONSUMER_OFFSETS, mode, file); err != nil {
+			t.Fatal(err)
+		}
+		m.expect("lag", m.lags(&configsyncv1.ListLagRequest{}), "TopicA@Gone/0 at 90: 0", "TopicA@GroupA/0 at 99: 1")
+		resp, err := m.offsets().Query(t.Context(), &configsyncv1.QueryRequest{Group: "new", Topic: topicA})
+		if err != nil || len(resp.GetStarts()) > 0 {
+			t.Errorf("%v: a new group starts at %v, %v", mode, resp.GetStarts(), err)
+		}
+	}
+}
+
+// TestLagMetric: the leading node measures what ListLag says, by group and topic, and no more series than 1,000: the largest.
+func TestLagMetric(t *testing.T) {
+	t.Parallel()
+	g, storages := withStorages(t, 2)
+	promote(storages, 0, 1)
+	m := g[0].start().awaitOpen()
+	g[1].start()
+	for q := range 2 {
+		storages[0].set(topicA, q, queueEnds{5, 5000, 5000})
+	}
+	measured := func(n *node) []string { return n.measured("tandem_consumer_lag_messages") }
+	if got := measured(m); got != nil {
+		t.Errorf("before a commit: %q", got)
+	}
+	m.commit(topicA, groupA, 4000)
+	m.commit("empty", groupA, 0)
+	want := []string{`{consumer_group="GroupA",topic="TopicA"} 5995`, `{consumer_group="GroupA",topic="empty"} 0`}
+	if got := measured(m); !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+	same(t, g...)
+	if got := measured(g[1]); got != nil {
+		t.Errorf("on a slave: %q", got)
+	}
+	for i := range 1001 {
+		m.commit(topicA, fmt.Sprintf("group-%d", i), int64(i))
+	}
+	got := measured(m)
+	if len(got) != 1000 || slices.Contains(got, want[0]) || slices.Contains(got, want[1]) || strings.Contains(strings.Join(got, ""), "group-1000") {
+		t.Errorf("%d series: %q", len(got), got)
+	}
+}

@@ -1,0 +1,93 @@
+package app
+
+import (
+	"context"
+	"net"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/configsync/internal/remoting/follow"
+	"github.com/tandemlog/tandem/services/configsync/internal/remoting/register"
+	"github.com/tandemlog/tandem/services/configsync/internal/remoting/serve"
+	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
+)
+
+func (a *app) newMasters() error {
+	c := a.cfg
+	if !c.Master.Legacy {
+		a.masters = upstream.New(nil, a.syncer)
+		return nil
+	}
+	credentials, err := c.Master.credentials()
+	if err != nil {
+		return err
+	}
+	dial, err := c.Master.dialer()
+	if err != nil {
+		return err
+	}
+	o := follow.Options{
+		Address: c.Master.Address, Interval: c.SyncInterval, Timeout: c.SyncTimeout, MaxFrame: int(c.Remoting.MaxFrame),
+		TakeLower: c.Master.TakeLowerOffsets, Dial: dial, Credentials: credentials,
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/follow"),
+	}
+	if c.Storage.Address != "" {
+		o.Permit = func() error { return upstream.Permit(a.source.Role()) }
+	}
+	a.masters = upstream.New(follow.New(o, a.registry), a.syncer)
+	return nil
+}
+
+// openRemoting listens for RocketMQ's slaves.
+func (a *app) openRemoting() error {
+	c := &a.cfg.Remoting
+	if c.Listen == "" {
+		return nil
+	}
+	below, err := vip(c.Listen)
+	if err != nil {
+		return err
+	}
+	var lns []net.Listener
+	for _, addr := range []string{c.Listen, below} {
+		ln, err := a.env.Listen("remoting.listen", addr)
+		if err != nil {
+			return err
+		}
+		lns = append(lns, ln)
+	}
+	o := serve.Options{
+		BrokerAddr: c.BrokerAddr, HAServerAddr: c.HAServerAddr, MaxConns: c.MaxConnections, MaxFrame: int(c.MaxFrame),
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/serve"),
+	}
+	if a.cfg.Storage.Address != "" {
+		o.Flushed = a.flushed
+	}
+	server, err := serve.New(o, a.registry, a.role)
+	if err != nil {
+		return err
+	}
+	a.remoting = append(a.remoting, service.Actor{Name: "remoting", Run: func(ctx context.Context) error { return server.Serve(ctx, lns...) }})
+	if len(c.NameServers) == 0 {
+		return nil
+	}
+	a.registrar = register.New(register.Options{
+		NameServers: c.NameServers, Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName,
+		BrokerAddr: c.BrokerAddr, HAServerAddr: c.HAServerAddr, Dial: (&net.Dialer{}).DialContext,
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/register"),
+	}, a.registry, a.role)
+	a.remoting = append(a.remoting, service.Actor{Name: "name servers", Run: a.registrar.Run})
+	return nil
+}
+
+// flushed is the end of the log that is on the storage's disk.
+func (a *app) flushed(ctx context.Context) (int64, error) {
+	conn, err := a.conns.Get(a.cfg.Storage.Address)
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.cfg.Storage.Timeout)
+	defer cancel()
+	st, err := storagev1.NewStorageAdminServiceClient(conn).Status(ctx, &storagev1.StatusRequest{})
+	return st.GetWatermarks().GetFlushedOffset(), err
+}

@@ -1,0 +1,128 @@
+package app
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"runtime/debug"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// scope is the prefix of instrumentation scopes.
+const scope = "github.com/tandemlog/tandem/proxy/"
+
+// build opens the listener and wires the parts.
+func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, error) {
+	ln, err := env.Listen("listen", c.Listen)
+	if err != nil {
+		return nil, err
+	}
+	ln = limitUnsent{ln}
+	if a, ok := ln.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() && !c.TLS.RequireClientCert {
+		env.Logger.Warn("access keys are not checked: every client that reaches the port may send and receive",
+			slog.String("listen", c.Listen))
+	}
+	cluster, err := route.New(ctx, route.Options{
+		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), MaxMessage: c.maxMessage(),
+		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, Queues: c.DefaultTopicQueueNums,
+		Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
+	})
+	if err != nil {
+		return nil, err
+	}
+	env.Defer("brokers", func(error) error { return cluster.Close() })
+	var stopping, closing atomic.Bool
+	server, err := newServer(c, env, closing.Load, func(ctx context.Context) error {
+		if stopping.Load() {
+			return grpcx.ErrDraining
+		}
+		return cluster.Ready(ctx)
+	})
+	if err != nil {
+		return nil, err
+	}
+	messaging := newMessaging(c, env, cluster)
+	v2.RegisterMessagingServiceServer(server, messaging)
+	env.SetReady(cluster.Ready)
+	return []service.Actor{
+		{Name: "brokers", Run: cluster.Run},
+		{Name: "checks", Run: messaging.RelayChecks},
+		{Name: "grpc", Run: func(ctx context.Context) error { return server.Serve(ctx, ln) }},
+		{Name: "drain", Run: func(ctx context.Context) error {
+			<-ctx.Done()
+			stopping.Store(true)
+			sleep.For(context.WithoutCancel(ctx), c.DrainDelay)
+			closing.Store(true)
+			return nil
+		}},
+	}, nil
+}
+
+// limitUnsent keeps the system from taking megabytes for a slow link, which would hide from a receive that its answer
+// is late. The limit is set on each connection, as those of Go's multipath listener do not inherit it.
+type limitUnsent struct{ net.Listener }
+
+func (l limitUnsent) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if tcp, ok := conn.(syscall.Conn); ok {
+		if raw, err := tcp.SyscallConn(); err == nil {
+			// Where the system refuses, a slow link is noticed only after a late answer.
+			_ = raw.Control(func(fd uintptr) {
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent)
+			})
+		}
+	}
+	return conn, err
+}
+
+const maxUnsent = 64 << 10
+
+func newServer(
+	c *Config, env *service.Env, closing func() bool, ready func(context.Context) error,
+) (*grpcx.Server, error) {
+	return grpcx.NewServer(grpcx.ServerOptions{
+		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
+		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
+		WatchLateAnswers: true,
+		LargeRequests:    []string{v2.MessagingService_SendMessage_FullMethodName},
+		StallTime:        100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
+		SlowCall:         -1,                     // during a failover every call is slow
+		DrainTimeout:     (env.ActorBudget() - c.DrainDelay) * 3 / 4,
+		// Clients are many, mostly idle, and pause for their garbage collectors and event loops.
+		Tuning: []grpc.ServerOption{
+			grpc.ReadBufferSize(16 << 10),
+			grpc.NumStreamWorkers(256),
+			grpc.MaxSendMsgSize(c.maxMessage() + grpcv2.MaxUnpacked),
+			// Together these are less than coordinator.ArrivalTime.
+			grpc.KeepaliveParams(keepalive.ServerParameters{Time: 11 * time.Second, Timeout: 20 * time.Second}),
+			grpc.StatsHandler(grpcv2.Connections{Stopping: closing}),
+		},
+	})
+}
+
+func newMessaging(c *Config, env *service.Env, cluster *route.Cluster) *grpcv2.Server {
+	o := grpcv2.Options{
+		CheckTypes: c.EnableTopicMessageTypeCheck, MaxBody: int(c.MaxMessageSize), MaxDelay: c.MaxDelayTime,
+		MinInvisible: c.MinInvisibleTime, PushPolling: c.LongPollingTimeout, MaxReceives: c.MaxReceives,
+		MaxHeld: min(512<<20, debug.SetMemoryLimit(-1)/4),
+		Log:     env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"),
+	}
+	if e := c.Telemetry.Exporter; e != "" && e != telemetry.None {
+		o.Tracer = env.TracerProvider.Tracer(scope + "grpcv2")
+	}
+	return grpcv2.New(o, cluster)
+}

@@ -1,0 +1,185 @@
+package app
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
+)
+
+func TestConfig(t *testing.T) {
+	t.Parallel()
+	servicetest.PrintsTheExample(t, childVariable, "proxy")
+	if keys, err := service.Undocumented(defaultConfig(), docs); err != nil || len(keys) > 0 {
+		t.Errorf("undocumented: %v, %v", keys, err)
+	}
+	for key, change := range map[string]func(*Config){
+		"listen":                func(c *Config) { c.Listen = "8081" },
+		"storages":              func(c *Config) { c.Storages = nil },
+		"storages[0]":           func(c *Config) { c.Storages = []string{c.Listen} },
+		"storages[1]":           func(c *Config) { c.Storages = append(c.Storages, "a b/127.0.0.1:1") },
+		"configsyncs":           func(c *Config) { c.Storages = append(c.Storages, "b/127.0.0.1:1") },
+		"configsyncs[0]":        func(c *Config) { c.ConfigSyncs = c.Storages },
+		"maxMessageSize":        func(c *Config) { c.MaxMessageSize = 0 },
+		"drainDelay":            func(c *Config) { c.DrainDelay = c.ShutdownTimeout },
+		"allowPlainText":        func(c *Config) { c.AllowPlainText = false },
+		"tls.requireClientCert": func(c *Config) { c.TLS.RequireClientCert = true },
+		"brokerTls":             func(c *Config) { c.BrokerTLS.CAFile = filepath.Join(t.TempDir(), "missing") },
+	} {
+		c := defaultConfig()
+		change(c)
+		if e := errdefs.As(c.Validate()); e == nil || e.Field != key {
+			t.Errorf("%s: %v", key, e)
+		}
+	}
+}
+
+func TestTLSAndPlainTextOnOnePort(t *testing.T) {
+	t.Parallel()
+	cert := servicetest.SelfSigned(t)
+	verifying, err := credentials.NewClientTLSFromFile(cert+".crt", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	own := func(c *Config) { c.TLS.CertFile, c.TLS.KeyFile = cert+".crt", cert+".key" }
+	for want, r := range map[[3]bool]*rig{
+		{true, true, false}: newRig(t, ""),
+		{true, true, true}:  newRig(t, "", own),
+		{false, true, true}: newRig(t, "", own, func(c *Config) { c.AllowPlainText = false }),
+	} {
+		for i, creds := range []credentials.TransportCredentials{
+			insecure.NewCredentials(), credentials.NewTLS(&tls.Config{InsecureSkipVerify: true}), verifying,
+		} {
+			conn, err := grpc.NewClient(r.cfg.Listen, grpc.WithTransportCredentials(creds))
+			r.must(err)
+			_, err = v2.NewMessagingServiceClient(conn).Heartbeat(r.ctx(), &v2.HeartbeatRequest{})
+			if conn.Close(); want[i] != (err == nil) {
+				t.Errorf("client %d of %v: %v", i, want, err)
+			}
+		}
+		r.must(grpcx.CheckLocal(r.ctx(), r.cfg.Listen, r.cfg.TLS.TLS()))
+	}
+}
+
+func TestRouteFollowsTheTable(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "")
+	r.expect(v2.Code_TOPIC_NOT_FOUND)(r.queryRoute())
+	r.expect(v2.Code_OK)(r.twin(func(c *Config) { c.AutoCreateTopicEnable = true }).queryRoute())
+	r.send(r.message("x", &props{MessageGroup: new("g")}))
+	_, err := r.broker.Config.Topics().Update(r.ctx(), &config.Topic{Name: r.name.Name, Perm: new(int32(4))},
+		[]string{"perm", "attributes"}, false, config.Condition{})
+	r.must(err)
+	want := &v2.MessageQueue{
+		Topic: r.name, Permission: v2.Permission_READ, Broker: &v2.Broker{Name: "broker-a", Endpoints: endpoints},
+		AcceptMessageTypes: []v2.MessageType{v2.MessageType_NORMAL},
+	}
+	r.must(r.broker.Await(r.ctx(), "the new route", func() bool {
+		resp, _ := r.queryRoute()
+		return len(resp.GetMessageQueues()) == 8 && proto.Equal(resp.GetMessageQueues()[0], want)
+	}))
+	r.expect(v2.Code_FORBIDDEN)(r.trySend(r.message("x", nil)))
+}
+
+func TestNodeGetsItsSettingsAgain(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	ctx := metadata.AppendToOutgoingContext(r.ctx(), "x-mq-language", "HTTP")
+	stream, first, err := greet(ctx, r, r.producerSettings())
+	r.must(err)
+	again, err := stream.Recv()
+	r.expect(v2.Code_OK)(again, err)
+	if first.GetPublishing().GetMaxBodySize() != 4<<20 || first.Metric == nil ||
+		!proto.Equal(again.GetSettings(), first) {
+		t.Errorf("settings %v, then %v", first, again)
+	}
+}
+
+func TestStopEndsCallsWithoutAnError(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "TRANSACTION", func(c *Config) { c.MaxReceives = 1 })
+	stream, _, err := greet(r.ctx(), r, r.producerSettings())
+	r.must(err)
+	var got received
+	var waiting errgroup.Group
+	waiting.Go(func() (err error) { got, err = r.receive(&request{}); return err })
+	r.awaitMetric("proxy_receives", 1)
+	r.expect(v2.Code_TOO_MANY_REQUESTS)(r.receive(&request{}))
+	r.must(errors.Join(r.running.Stop(), waiting.Wait()))
+	r.expect(v2.Code_MESSAGE_NOT_FOUND)(got, nil)
+	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
+		t.Errorf("the Telemetry stream ended with %v", err)
+	}
+}
+
+func TestBrokerGroupThatIsDown(t *testing.T) {
+	t.Parallel()
+	second, err := startBroker(t.TempDir(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(second.Close)
+	both := func(c *Config) {
+		c.Storages = append([]string{"broker-b/" + second.Addrs[0]}, c.Storages...)
+		c.ConfigSyncs = append([]string{"broker-b/" + second.SyncAddrs[0]}, c.ConfigSyncs...)
+		c.AutoCreateTopicEnable, c.DefaultTopicQueueNums = true, 1
+	}
+	r := newRig(t, "", both)
+	from := func(r *rig) (broker string) { // one message that is sent and received
+		r.send(r.message("x", nil))
+		r.must(r.broker.Await(r.ctx(), "the message", func() bool {
+			got, err := r.receive(&request{
+				MessageQueue:       &v2.MessageQueue{Topic: r.name, Broker: &v2.Broker{Name: "broker-b"}},
+				LongPollingTimeout: durationpb.New(0),
+			})
+			r.must(err)
+			for _, m := range got.messages {
+				broker, _, _ = strings.Cut(handleOf(m), "/")
+				r.expect(v2.Code_OK)(r.ack(handleOf(m)))
+			}
+			return broker != ""
+		}))
+		return broker
+	}
+	for _, want := range []string{"broker-a", "broker-b"} {
+		r.must(r.broker.Await(r.ctx(), "a message in "+want, func() bool { return from(r) == want }))
+	}
+
+	second.Storages[0].Kill()
+	second.Syncs[0].Kill()
+	fresh := r.twin(both) // has never seen the tables of broker-b
+	for _, r := range []*rig{r, fresh} {
+		for range 4 {
+			if b := from(r); b != "broker-a" {
+				t.Errorf("received from %s", b)
+			}
+		}
+	}
+	r.awaitMetric(`proxy_broker_up{.*broker="broker-b"`, 0)
+	r.expect(v2.Code_HA_NOT_AVAILABLE)(fresh.trySend(r.message("x", &props{MessageGroup: new("g")})))
+	unknown := &v2.Resource{Name: r.name.Name + "-perhaps-ordered-in-b"}
+	r.expect(v2.Code_MESSAGE_NOT_FOUND)(fresh.receive(&request{Group: unknown}))
+	if g, _ := r.broker.Config.Groups().Get(r.ctx(), unknown.Name); g != nil {
+		t.Errorf("created with defaults: %v", g)
+	}
+	if resp, err := r.queryRoute(); len(resp.GetMessageQueues()) != 2 {
+		t.Errorf("the route has changed: %v, %v", resp, err)
+	}
+}

@@ -1,0 +1,42 @@
+package app
+
+// docs say in one line what each key of the config means; -print-config prints them.
+var docs = map[string]string{ //nolint:gochecknoglobals // a table
+	"listen":      "address of gRPC on this host: the endpoint of RocketMQ's clients",
+	"storages":    "gRPC addresses of the storages; of several broker groups: NAME/host:port, the same on all proxies",
+	"configsyncs": "gRPC addresses of the config sync nodes, written like those of the storages",
+
+	"autoCreateTopicEnable":       "create a topic that a client asks for, of type MIXED, in every broker group",
+	"defaultTopicQueueNums":       "queues of such a topic in each broker group",
+	"autoCreateSubscriptionGroup": "create a consumer group at its first receive",
+	"enableTopicMessageTypeCheck": "refuse a message whose type is not the attribute message.type of its topic",
+
+	"maxMessageSize":     "largest body; at most maxMessageSize of the storages",
+	"maxDelayTime":       "how far ahead a delivery time may be; the storages have a limit of their own",
+	"minInvisibleTime":   "shortest invisible time that a receive may ask for",
+	"longPollingTimeout": "how long a receive of a push consumer waits for messages; its close() waits as long",
+	"maxReceives":        "receives that may wait at a time; more are answered with TOO_MANY_REQUESTS",
+	"drainDelay":         "time for which a stopping proxy is not ready and still serves, so that a balancer notices",
+
+	"allowPlainText":        "take plain text beside TLS on the port",
+	"tls.certFile":          "certificate (PEM) of the port; empty: a self-signed one is made at each start",
+	"tls.keyFile":           "its private key (PEM)",
+	"tls.caFile":            "authorities (PEM) that clients' certificates are checked with",
+	"tls.requireClientCert": "refuse clients without a certificate of tls.caFile; needs allowPlainText: false",
+	"brokerTls.enable":      "speak TLS to storages and config sync nodes although no file is named",
+	"brokerTls.certFile":    "client certificate (PEM) for them",
+	"brokerTls.keyFile":     "its private key (PEM)",
+	"brokerTls.caFile":      "authorities (PEM) that their certificates are checked with; empty: the system's",
+}
+
+// foreign are keys of RocketMQ's proxy, and what takes their place.
+var foreign = map[string]string{ //nolint:gochecknoglobals // a table
+	"grpcServerPort":             "set `listen`",
+	"namesrvAddr":                "name the nodes in `storages` and `configsyncs`",
+	"rocketMQClusterName":        "leave it out: `storages` and `configsyncs` name the cluster",
+	"proxyMode":                  "leave it out: the proxy is always a process of its own",
+	"useEndpointPortFromRequest": "leave it out: routes always have the endpoints of the request",
+	"maxDelayTimeMills":          "set `maxDelayTime`, such as 24h",
+	"tlsCertPath":                "set `tls.certFile`",
+	"tlsKeyPath":                 "set `tls.keyFile`",
+}

@@ -1,0 +1,97 @@
+package app
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/damage"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+)
+
+// The types of this file let packages that do not know each other meet: each turns one package's values into another's.
+
+// sink is the log that a slave appends to.
+type sink struct {
+	*commitlog.Log
+	sync bool
+}
+
+// Report is what the slave may confirm.
+func (s sink) Report() *watermark.Mark {
+	if s.sync {
+		return s.Flushed()
+	}
+	return s.Written()
+}
+
+// roleLog is the log for package mastership. Its truncations also truncate the queues and the known damage.
+type roleLog struct {
+	commitlog.Intact
+	dispatch *derived.Dispatcher
+	damage   *damage.Registry
+}
+
+func (l roleLog) Rollback(to, epoch, keep int64) error {
+	_, err := l.Log.Rollback(to, epoch, keep)
+	return err
+}
+
+func (l roleLog) RecordStart(offset int64) (int64, error) { return l.dispatch.RecordStart(offset) }
+
+func (l roleLog) CompleteEnd() (int64, error) {
+	return l.CompleteEndFrom(l.dispatch.Dispatched().Load())
+}
+
+func (l roleLog) Ready() error { return l.dispatch.Ready() }
+
+// Health counts the disk as full once the queues find no space: the log's reserved file may last for hours more.
+func (l roleLog) Health() (full, busy bool, done int64) {
+	full, busy, done = l.Log.Health()
+	return full || l.dispatch.Full(), busy, done
+}
+
+func (l roleLog) Truncate(to int64) error {
+	if err := l.Log.Truncate(to); err != nil {
+		return err
+	}
+	l.damage.Truncated(to)
+	return l.dispatch.Truncated(to)
+}
+
+func (l roleLog) Reset(start int64) error {
+	if err := l.Log.Reset(start); err != nil {
+		return err
+	}
+	l.damage.Truncated(0)
+	return l.dispatch.Reset(start)
+}
+
+// links are the links to slaves as mastership opens and ends them.
+type links struct {
+	*replication.Master
+	*app
+}
+
+// Prepare builds the queues from all that is readable: a folder that RocketMQ wrote is read through once. Then it
+// reads the queue offsets that puts go on with.
+func (l links) Prepare(ctx context.Context) error {
+	if err := l.dispatch.CatchUp(ctx, l.log.Readable().Load()); err != nil {
+		return err
+	}
+	return l.store.BeginEpoch(l.dispatch.Dispatched().Load(), l.log.End())
+}
+
+// flusher flushes log and queues.
+type flusher struct {
+	log    *commitlog.Log
+	queues *queue.Set
+}
+
+func (f flusher) FlushNow(ctx context.Context) (int64, error) {
+	n, err := f.log.FlushNow(ctx)
+	return n, errors.Join(err, f.queues.Flush())
+}

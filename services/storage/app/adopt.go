@@ -1,0 +1,77 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
+)
+
+// adoptCommand is `storage adopt`. It is no key of the configuration: one that stays there would let every wrong folder pass.
+func adoptCommand() service.Command[Config] {
+	return service.Command[Config]{
+		Name:    "adopt",
+		Summary: "make the folder of a stopped storage (storePathRootDir) that of the broker in the configuration, after the broker was\n                renamed (brokerClusterName, brokerName); once, on each of its nodes. A folder that a start refuses, and whose error\n                names this command, is opened after it",
+		Run: func(_ context.Context, c *Config, args []string, out io.Writer) error {
+			return runAdopt(vfs.OS(), c, args, out)
+		},
+	}
+}
+
+func runAdopt(fsys vfs.FS, c *Config, args []string, out io.Writer) error {
+	if len(args) > 0 {
+		return errdefs.Invalid("adopt", "takes no arguments; usage: storage [-config FILE] adopt")
+	}
+	dir, now := c.StorePathRootDir, lineagefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
+	was, err := lineagefile.Adopt(fsys, dir, now)
+	switch {
+	case err != nil:
+		return fmt.Errorf("storePathRootDir %s: %w", dir, err)
+	case was == lineagefile.Broker{}:
+		passed, err := adoptForm(fsys, dir)
+		if err != nil {
+			return fmt.Errorf("storePathRootDir %s: %w", dir, err)
+		}
+		if passed != "" {
+			_, err = fmt.Fprintf(out, "%s is opened by the next start, though its form is one that is refused (%s)\n", dir, passed)
+			return err
+		}
+		_, err = fmt.Fprintf(out, "%s belongs to no broker yet: the first storage that starts there takes it\n", dir)
+		return err
+	case was == now:
+		_, err = fmt.Fprintf(out, "%s is that of %v already\n", dir, now)
+	default:
+		_, err = fmt.Fprintf(out, "%s was that of %v, and is that of %v now\n", dir, was, now)
+	}
+	return err
+}
+
+// adoptForm notes in the folder that an operator lets its form pass, and returns the reason that it was refused for; "": for none.
+func adoptForm(fsys vfs.FS, dir string) (reason string, err error) {
+	found, err := shape.Store(fsys, dir)
+	if err != nil {
+		return "", err
+	}
+	e := found.Adoptable()
+	if e == nil {
+		return "", found.Err()
+	}
+	lock, err := durable.Lock(fsys, filepath.Join(dir, "lock"))
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	name := filepath.Join(dir, filepath.FromSlash(shape.AdoptedFile))
+	if err := durable.MkdirAll(fsys, filepath.Dir(name)); err != nil {
+		return "", err
+	}
+	return e.Reason, durable.WriteFile(fsys, name, []byte(e.Reason+"\n"))
+}

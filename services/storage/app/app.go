@@ -1,0 +1,408 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/configlink"
+	"github.com/tandemlog/tandem/services/storage/internal/damage"
+	"github.com/tandemlog/tandem/services/storage/internal/delivery"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/guard"
+	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+	"github.com/tandemlog/tandem/services/storage/internal/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/rollback"
+	"github.com/tandemlog/tandem/services/storage/internal/rpc"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+	"github.com/tandemlog/tandem/services/storage/internal/topics"
+)
+
+// app is one storage: the parts in the order in which they are built and started.
+type app struct {
+	cfg *Config
+	env *service.Env
+	fs  vfs.FS
+
+	slaveLogs slaveLogs
+
+	folder   *guard.Guard
+	damage   *damage.Registry
+	log      *commitlog.Log
+	recovery *commitlog.Recovery
+	queues   *queue.Set
+	dispatch *derived.Dispatcher
+	master   *replication.Master
+	slave    *replication.Slave
+	dialer   *grpcx.Dialer
+	topics   *topics.View
+	peers    *rpc.Peers
+	role     *mastership.Manager
+	store    *store.Store
+	delivery *delivery.Service
+	waiting  *derived.Feed
+	handback *delivery.Handback
+	syncConn *grpc.ClientConn   // to the config sync node; nil: there is none
+	cleaner  *retention.Cleaner // nil: retention is off
+	server   *grpcx.Server
+	built    bool
+
+	configLink *configlink.Link
+
+	unconfirmed  unconfirmed               // of the goroutine of retention
+	queuesBehind bool                      // the queues could not follow a truncation of the log
+	stopped      atomic.Pointer[time.Time] // when the stop began
+}
+
+// build makes the service.
+func build(_ context.Context, cfg *Config, env *service.Env) ([]service.Actor, error) {
+	return (&app{cfg: cfg, env: env, fs: vfs.OS()}).build()
+}
+
+// build opens the folder and the listeners and wires the parts.
+func (a *app) build() ([]service.Actor, error) {
+	a.folder = guard.New(a.fs, a.cfg.StorePathRootDir)
+	a.fs = a.folder
+	grpcLn, err := a.env.Listen("listen", a.cfg.Listen)
+	if err != nil {
+		return nil, err
+	}
+	haLn, err := a.env.Listen("haListen", a.cfg.HAListen)
+	if err != nil {
+		return nil, err
+	}
+	for _, open := range []func() error{
+		a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openConfigLink, a.openRole, a.openDelivery,
+		a.openRetention, a.openServer,
+	} {
+		if err := open(); err != nil {
+			return nil, err
+		}
+	}
+	a.env.SetReady(a.ready)
+	a.built = true
+	a.introduce()
+	actors := []service.Actor{
+		{Name: "folder", Run: a.folder.Run},
+		{Name: "commitlog", Run: a.log.Run},
+		{Name: "consumequeue", Run: a.queues.Run},
+		{Name: "dispatch", Run: a.runDispatch},
+		{Name: "replication", Run: func(ctx context.Context) error { return a.master.Run(ctx, haLn) }},
+		{Name: "role", Run: a.role.Run},
+		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, grpcLn) }},
+		{Name: "puts", Run: a.lastPuts},
+	}
+	if a.cfg.ConfigSync.Address != "" {
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "topics", Run: a.topics.Run}) // puts need it to the end
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "configlink", Run: a.configLink.Run})
+	}
+	if a.cfg.SlaveReadEnable {
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "slavereads", Run: a.pollSlaves})
+	}
+	if a.cleaner != nil {
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "retention", Run: a.cleaner.Run})
+	}
+	return append(actors,
+		service.Actor{Name: "handback", Run: a.handback.Run}, service.Actor{Name: "delivery", Run: a.delivery.Run},
+		service.Actor{Name: "revive", Run: a.runReviver}), nil
+}
+
+// introduce logs which node this is.
+func (a *app) introduce() {
+	c := a.cfg
+	a.env.Logger.Info("this node", slog.String("cluster", c.BrokerClusterName), slog.String("broker", c.BrokerName), slog.Int64("node", c.BrokerID),
+		slog.String("role", a.role.State().Role.String()), slog.String("configured_role", c.BrokerRole), slog.String("folder", c.StorePathRootDir),
+		slog.String("listen", c.Listen), slog.String("ha_listen", c.HAListen), slog.String("advertise", c.Advertise), slog.String("ha_advertise", c.HAAdvertise),
+		slog.String("debug_listen", c.Telemetry.DebugListen), slog.Any("peers", c.HA.Peers), slog.String("master", c.Master.Address))
+}
+
+// lastWait is how long a stop waits for slaves to confirm what was put.
+const lastWait = time.Second
+
+// lastPuts ends the puts before the links end that they wait for. It stops first: with ha.failover a master hands over;
+// then no put is taken any more, the slaves in sync get a moment to confirm the last ones, and what still waits gets its
+// status.
+func (a *app) lastPuts(ctx context.Context) error {
+	<-ctx.Done()
+	now := time.Now()
+	a.stopped.Store(&now)
+	handOver, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.env.ActorBudget()/2)
+	defer cancel()
+	a.role.Retire(handOver)
+	a.store.Stop()
+	if k := min(a.master.InSync(), a.cfg.HA.Required); k > 0 {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWait)
+		defer cancel()
+		_ = a.master.Acked(k).Wait(ctx, a.log.End()) // or the time is over, or this is no master
+	}
+	a.master.Shut(store.ErrStopping)
+	return nil
+}
+
+func (a *app) openLog() error {
+	c := a.cfg
+	err := checkFolder(a.fs, "storePathRootDir", c.StorePathRootDir)
+	if err != nil {
+		return err
+	}
+	found, err := lookAt(a.fs, c.StorePathRootDir)
+	if err != nil {
+		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
+	}
+	owner := lineagefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
+	if err := errors.Join(lineagefile.New(a.fs, c.StorePathRootDir).CheckOwner(owner), folder.CheckSizes(a.fs, c.StorePathRootDir)); err != nil { // before the recovery, which changes the folder
+		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
+	}
+	if err := telemetry.DiskFree(a.env.MeterProvider, func() (int64, error) { return a.fs.FreeSpace(c.StorePathRootDir) }); err != nil {
+		return err
+	}
+	if a.damage, err = damage.NewRegistry(a.env.MeterProvider.Meter(scope + "damage")); err != nil {
+		return err
+	}
+	a.log, a.recovery, err = commitlog.Open(a.fs, c.StorePathRootDir, commitlog.Options{
+		FileSize: int64(c.MappedFileSizeCommitLog), SyncFlush: c.FlushDiskType == syncFlush,
+		FlushInterval: c.FlushIntervalCommitLog, FlushLeastPages: int64(c.FlushCommitLogLeastPages),
+		FlushThoroughInterval: c.FlushCommitLogThoroughInterval, BootID: vfs.Run(c.StorePathRootDir),
+		Unreadable: func(from, to int64) { a.damage.Record(damage.ByDisk, from, to) },
+		Log:        a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "commitlog"),
+	})
+	if err != nil {
+		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
+	}
+	found.Log(a.env.Logger)
+	a.env.Defer("commitlog", func(cause error) error {
+		// A start that fails has written nothing: a folder that was closed cleanly stays so.
+		return a.log.Close(cause == nil && !a.queuesBehind || !a.built && a.recovery.Clean)
+	})
+	if err := a.folder.Hold(); err != nil {
+		return err
+	}
+	for _, bad := range a.recovery.Rot {
+		a.damage.Record(damage.ByRecovery, bad.Offset, bad.Next)
+	}
+	return a.checkLog()
+}
+
+// lookAt refuses a folder of a form that Tandem cannot keep, before anything is changed in it.
+func lookAt(fsys vfs.FS, root string) (*shape.Folder, error) {
+	found, err := shape.Store(fsys, root)
+	if err != nil {
+		return nil, err
+	}
+	return found, found.Err()
+}
+
+// checkFolder refuses a file where a folder must be.
+func checkFolder(fsys vfs.FS, key, dir string) error {
+	if info, err := fsys.Stat(dir); err == nil && !info.Dir {
+		return errdefs.Invalid(key, "%s is a file", dir).WithRemedy("name a folder")
+	}
+	return nil
+}
+
+// checkLog looks for what the configuration alone cannot show.
+func (a *app) checkLog() error {
+	c := a.cfg
+	empty := a.log.End() == a.log.FirstOffset()
+	if empty && c.Master.Legacy && c.MappedFileSizeCommitLog == 0 {
+		return errdefs.Invalid("mappedFileSizeCommitLog", "a RocketMQ master does not send the size of its files").
+			WithRemedy("set it to the broker's mappedFileSizeCommitLog; RocketMQ's default is 1GiB")
+	}
+	if free, err := a.fs.FreeSpace(c.StorePathRootDir); err == nil && free < a.log.FileSize() {
+		a.env.Logger.Warn("the disk has no room for another file of the log, puts will answer DISK_FULL",
+			slog.String("folder", c.StorePathRootDir), slog.Int64("free", free), slog.Int64("file_size", a.log.FileSize()))
+	}
+	return nil
+}
+
+// scope is the prefix of instrumentation scopes.
+const scope = "github.com/tandemlog/tandem/storage/"
+
+func (a *app) openQueues() error {
+	c := a.cfg
+	var err error
+	a.queues, err = queue.Open(a.fs, c.StorePathRootDir, queue.Options{
+		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean, Taken: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
+		Light: c.EnableLmq, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "consumequeue"),
+	})
+	if err != nil {
+		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
+	}
+	a.env.Defer("consumequeue", func(error) error { return a.queues.Close() })
+	a.dispatch, err = derived.New(derived.Options{
+		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observer(),
+		Bad: func(offset, next int64) { a.damage.Record(damage.ByDispatch, offset, next) },
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),
+	}, a.log, a.queues)
+	return err
+}
+
+func (a *app) openReplication() error {
+	c := a.cfg
+	var legacy []netip.Addr
+	for _, p := range c.HA.LegacyPeers {
+		addr, err := netip.ParseAddr(p)
+		if err != nil {
+			return err
+		}
+		legacy = append(legacy, addr)
+	}
+	meter := a.env.MeterProvider.Meter(scope + "replication")
+	a.master = replication.NewMaster(replication.MasterOptions{
+		Heartbeat: c.HASendHeartbeatInterval, Housekeeping: c.HAHousekeepingInterval, BatchSize: int(c.HATransferBatchSize),
+		MaxFrame: int(c.HA.FrameSize), MaxSlaves: c.HA.MaxSlaves, LegacySlaves: c.HA.LegacySlaves, LegacyPeers: legacy, LegacyOutside: len(c.HA.Peers) > 0,
+		StartFromLast: c.HA.StartFrom == fromLast, FallBehindMax: int64(c.HASlaveFallbehindMax),
+		Congestion: c.HA.CongestionControl, Log: a.env.Logger, Meter: meter,
+	}, commitlog.Intact{Log: a.log})
+	a.slave = replication.NewSlave(replication.SlaveOptions{
+		Heartbeat: c.HASendHeartbeatInterval, Housekeeping: c.HAHousekeepingInterval,
+		Congestion: c.HA.CongestionControl, Log: a.env.Logger, Meter: meter,
+	}, sink{Log: a.log, sync: c.FlushDiskType == syncFlush})
+	return nil
+}
+
+// openTopics makes what other nodes are called with, and the view of the topic table.
+func (a *app) openTopics() error {
+	c := a.cfg
+	o := grpcx.ClientOptions{TLS: c.TLS.TLS(), Log: a.env.Logger, MaxMessage: c.maxReply(), Providers: a.providers()}
+	if t := c.HA.FailoverTimeout; c.HA.Failover { // else a link that is back would be used only seconds later
+		o.MaxBackoff, o.ConnectTimeout, o.KeepaliveTimeout = min(t/8, time.Second), max(t/4, time.Second), max(t, time.Second)
+	}
+	var err error
+	a.dialer, err = grpcx.NewDialer(o)
+	if err != nil {
+		return err
+	}
+	saved := a.savedTopics()
+	if c.ConfigSync.Address == "" {
+		a.topics = topics.NewStatic(c.DefaultTopicQueueNums, saved)
+		return nil
+	}
+	a.topics, err = topics.New(topics.Options{
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
+		Queues: c.DefaultTopicQueueNums, AutoCreate: c.AutoCreateTopicEnable, Saved: saved, Dial: a.dialer.Dial,
+		MayCreate: func() error { return a.role.CheckWritable() },
+		Log:       a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "topics"),
+	})
+	if err != nil {
+		return err
+	}
+	a.env.Defer("topics", func(error) error { return a.topics.Close() })
+	return nil
+}
+
+// savedTopics are those that a broker, or a config sync service, has left in the folder.
+func (a *app) savedTopics() map[string]topics.Saved {
+	all, err := shape.Topics(a.fs, a.cfg.StorePathRootDir)
+	if err != nil {
+		a.env.Logger.Warn("config/topics.json cannot be read: its topics have the default number of queues until a config sync service answers",
+			slog.Int("queues", a.cfg.DefaultTopicQueueNums), slog.Any("error", err))
+	}
+	saved := make(map[string]topics.Saved, len(all))
+	for name, t := range all {
+		saved[name] = topics.Saved{ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch}
+	}
+	if len(saved) > 0 && a.cfg.ConfigSync.Address == "" {
+		a.env.Logger.Info("topics are taken from config/topics.json; one that is not there is unknown to RocketMQ when it has the folder back, until `mqadmin updateTopic` makes it",
+			slog.Int("topics", len(saved)))
+	}
+	return saved
+}
+
+func (a *app) openRole() error {
+	c := a.cfg
+	var err error
+	a.peers = rpc.NewPeers(a.dialer.Dial)
+	a.env.Defer("peers", func(error) error { return a.peers.Close() })
+	others := slices.DeleteFunc(slices.Clone(c.HA.Peers), func(p string) bool { return p == c.Advertise })
+	a.role, err = mastership.Open(mastership.Options{
+		FS: a.fs, Root: c.StorePathRootDir, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
+		Address: c.Advertise, HAAddress: c.HAAdvertise, Role: roles[c.BrokerRole], MasterRole: roles[c.HA.MasterRole], Peers: others,
+		Required: c.HA.Required, RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, SyncFlush: c.FlushDiskType == syncFlush,
+		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, RollbackKeep: int64(c.HA.RollbackKeep),
+		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset, //nolint:gosec // bounded by Validate
+		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
+		ConfigSync: a.configLink.ConfigSync,
+		Recovery:   mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
+	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage}, links{a.master, a}, a.slave, a.peers)
+	if err != nil {
+		return err
+	}
+	a.store, err = store.New(store.Options{
+		StoreHost: c.storeHost(a.env.Logger, lookupHost, ownAddresses), SyncMaster: c.HA.MasterRole == syncMaster, SyncFlush: c.FlushDiskType == syncFlush,
+		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
+		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
+		Limits: message.Limits{MaxBody: int(c.MaxMessageSize)},
+		Keys:   a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(),
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
+	}, a.log, a.master, a.queues, a.topics, a.role)
+	return err
+}
+
+// roles are the names of the config.
+var roles = map[string]epoch.Role{
+	asyncMaster: epoch.RoleAsyncMaster, syncMaster: epoch.RoleSyncMaster, slave: epoch.RoleSlave,
+}
+
+func (a *app) providers() grpcx.Providers {
+	return grpcx.Providers{TracerProvider: a.env.TracerProvider, MeterProvider: a.env.MeterProvider}
+}
+
+func (a *app) tracer() trace.Tracer { return a.env.TracerProvider.Tracer(scope + "store") }
+
+func (a *app) openServer() error {
+	var err error
+	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
+		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, MaxMessage: a.maxMessage(), Providers: a.providers(), Ready: a.ready,
+		LargeRequests: []string{storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName},
+		LargeReplies: []string{
+			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetByOffset_FullMethodName,
+			storagev1.MessageService_GetByKey_FullMethodName, storagev1.MessageService_GetMany_FullMethodName,
+		},
+		SlowCall: -1, // a put that waits for a slave is no news, one a message would flood the log
+	})
+	if err != nil {
+		return err
+	}
+	storagev1.RegisterMessageServiceServer(a.server, rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply()))
+	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})
+	repairer, err := a.newRepairer()
+	if err != nil {
+		return err
+	}
+	storagev1.RegisterStorageAdminServiceServer(a.server, rpc.NewAdmin(commitlog.Intact{Log: a.log}, flusher{a.log, a.queues}, a.status,
+		a.role, rollback.New(a.fs, a.cfg.StorePathRootDir)).WithRepairer(repairer).WithWatched(a.configLink.Watched))
+	storagev1.RegisterReplicationServiceServer(a.server, rpc.NewReplication(a.role).WithStarts(a.queueStarts))
+	return nil
+}
+
+// requestRoom is what a request has besides its bodies at most, bytes.
+const requestRoom = 1 << 20
+
+// maxMessage lets the largest put and the largest reply through.
+func (a *app) maxMessage() int {
+	return max(int(a.cfg.MaxMessageSize)+requestRoom, a.cfg.maxReply())
+}

@@ -1,0 +1,141 @@
+package app
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/storage/internal/retention"
+)
+
+// minLogFile is the least mappedFileSizeCommitLog.
+const minLogFile = 4 << 10
+
+// Retention are the keys that remove old files of the log. Each rule is off unless its key is set.
+type Retention struct {
+	FileReservedTime            Hours         `yaml:"fileReservedTime"`
+	DeleteWhen                  string        `yaml:"deleteWhen"`
+	DiskMaxUsedSpaceRatio       int           `yaml:"diskMaxUsedSpaceRatio"`
+	DiskSpaceCleanForciblyRatio int           `yaml:"diskSpaceCleanForciblyRatio"`
+	MaxLogSize                  service.Size  `yaml:"maxLogSize"`
+	CleanResourceInterval       time.Duration `yaml:"cleanResourceInterval"`
+}
+
+// Hours is a duration that may be written as RocketMQ does, as a number of hours, or in whole days.
+type Hours time.Duration
+
+// String leaves out minutes and seconds where there are none.
+func (h Hours) String() string {
+	switch d := time.Duration(h); {
+	case d == 0:
+		return "0"
+	case d%time.Hour == 0:
+		return fmt.Sprintf("%dh", int64(d/time.Hour))
+	default:
+		return d.String()
+	}
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (h Hours) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (h *Hours) UnmarshalText(text []byte) error {
+	s := string(text)
+	if _, err := strconv.Atoi(s); err == nil {
+		s += "h"
+	}
+	if text, ok := strings.CutSuffix(s, "d"); ok {
+		if days, err := strconv.ParseInt(text, 10, 32); err == nil {
+			s = fmt.Sprintf("%dh", 24*days)
+		}
+	}
+	d, err := time.ParseDuration(s)
+	if err != nil {
+		return fmt.Errorf("%q is no time: write hours, or a number and a unit, such as 72, 72h, 3d, 30m", text)
+	}
+	*h = Hours(d)
+	return nil
+}
+
+func (r *Retention) policy() (retention.Policy, error) {
+	p := retention.Policy{
+		Age: time.Duration(r.FileReservedTime), Size: int64(r.MaxLogSize),
+		AnyHourAbove: r.DiskMaxUsedSpaceRatio, ForceAbove: r.DiskSpaceCleanForciblyRatio,
+	}
+	if r.DeleteWhen == "" {
+		return p, nil
+	}
+	for text := range strings.SplitSeq(strings.TrimSuffix(r.DeleteWhen, ";"), ";") {
+		hour, err := strconv.Atoi(strings.TrimSpace(text))
+		if err != nil || hour < 0 || hour > 23 {
+			return p, errdefs.Invalid("deleteWhen", "%q is no hour of the day", text).
+				WithRemedy("write hours from 00 to 23, with ; between them")
+		}
+		p.Hours = append(p.Hours, hour)
+	}
+	return p, nil
+}
+
+// describe names the rules that are on.
+func (r *Retention) describe() string {
+	var parts []string
+	for _, k := range [][2]string{
+		{"fileReservedTime", r.FileReservedTime.String()},
+		{"diskMaxUsedSpaceRatio", strconv.Itoa(r.DiskMaxUsedSpaceRatio)},
+		{"diskSpaceCleanForciblyRatio", strconv.Itoa(r.DiskSpaceCleanForciblyRatio)},
+		{"maxLogSize", r.MaxLogSize.String()},
+	} {
+		if k[1] != "0" {
+			parts = append(parts, k[0]+" "+k[1])
+		}
+	}
+	if r.DeleteWhen != "" {
+		parts = append(parts, "deleteWhen "+r.DeleteWhen)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// checkRetention also refuses a key that would remove nothing, though it reads as if it did.
+func (c *Config) checkRetention() error {
+	p, err := c.policy()
+	switch {
+	case err != nil:
+		return err
+	case p.Age < 0:
+		return errdefs.Invalid("fileReservedTime", "%v is negative", c.FileReservedTime).WithRemedy("0 keeps all files")
+	case p.Size < 0:
+		return errdefs.Invalid("maxLogSize", "%v is negative", c.MaxLogSize).WithRemedy("0 keeps all files")
+	case p.Size > 0 && p.Size < retention.MinFiles*minLogFile:
+		return errdefs.Invalid("maxLogSize", "%d bytes are less than two files of any log", p.Size).
+			WithRemedy("write a unit, such as 500GiB")
+	case c.CleanResourceInterval < time.Millisecond || c.CleanResourceInterval > 30*time.Minute:
+		return errdefs.Invalid("cleanResourceInterval", "%v is not within 1ms and 30m", c.CleanResourceInterval)
+	case p.AnyHourAbove != 0 && (p.AnyHourAbove < 10 || p.AnyHourAbove > 95):
+		return errdefs.Invalid("diskMaxUsedSpaceRatio", "%d is not within 10 and 95 percent", p.AnyHourAbove)
+	case p.ForceAbove != 0 && (p.ForceAbove < 30 || p.ForceAbove > 95):
+		return errdefs.Invalid("diskSpaceCleanForciblyRatio", "%d is not within 30 and 95 percent", p.ForceAbove)
+	case p.Age == 0 && len(p.Hours) > 0:
+		return errdefs.Invalid("deleteWhen", "removes expired files, and none expires without fileReservedTime").
+			WithRemedy("set fileReservedTime; RocketMQ's default is 72h")
+	case p.Age == 0 && p.AnyHourAbove > 0:
+		return errdefs.Invalid("diskMaxUsedSpaceRatio", "removes expired files, and none expires without fileReservedTime").
+			WithRemedy("set fileReservedTime, such as 72h; diskSpaceCleanForciblyRatio removes files of any age")
+	case p.ForceAbove > 0 && p.AnyHourAbove > p.ForceAbove:
+		return errdefs.Invalid("diskMaxUsedSpaceRatio", "%d is above diskSpaceCleanForciblyRatio %d",
+			p.AnyHourAbove, p.ForceAbove).WithRemedy("lower it: expired files go before others")
+	}
+	return c.checkLogSize(c.MappedFileSizeCommitLog)
+}
+
+// checkLogSize refuses a size at which a message could be removed a moment after its put.
+func (r *Retention) checkLogSize(file service.Size) error {
+	if r.MaxLogSize > 0 && r.MaxLogSize < retention.MinFiles*file {
+		return errdefs.Invalid("maxLogSize", "%v is less than two files of the log, of %v each", r.MaxLogSize, file).
+			WithRemedy("raise it; a new log can have smaller files, see mappedFileSizeCommitLog")
+	}
+	return nil
+}

@@ -1,0 +1,51 @@
+package app
+
+import (
+	"context"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/storage/internal/configlink"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+)
+
+// openConfigLink makes the connection to the config sync node, if there is one, and what watches that node.
+func (a *app) openConfigLink() (err error) {
+	c := a.cfg
+	if c.ConfigSync.Address != "" {
+		if a.syncConn, err = a.dialer.Dial(c.ConfigSync.Address); err != nil {
+			return err
+		}
+		a.env.Defer("config sync connection", func(error) error { return a.syncConn.Close() })
+	}
+	a.configLink, err = configlink.New(configlink.Options{
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
+		Ask: a.askConfigSync, Role: a.linkRole, Table: a.topics,
+		Failover: c.HA.Failover, Timeout: c.HA.ConfigSyncTimeout,
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "configlink"),
+	})
+	return err
+}
+
+func (a *app) askConfigSync(ctx context.Context) (*configsyncv1.StatusResponse, error) {
+	a.syncConn.ResetConnectBackoff() // the link has its own, which is shorter
+	return configsyncv1.NewConfigAdminServiceClient(a.syncConn).Status(ctx, &configsyncv1.StatusRequest{})
+}
+
+func (a *app) linkRole() configlink.Role {
+	st := a.role.State()
+	if st.Writable {
+		return configlink.Role{Epoch: st.Lineage.Epochs.Last().Number}
+	}
+	return configlink.Role{Follows: st.Upstream.State == replication.LinkInSync && len(a.cfg.HA.Peers) > 0}
+}
+
+// configSyncStatus is nil where no config sync node is known. A slave of a RocketMQ broker judges no puts, and does
+// without the topic table.
+func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
+	r := a.configLink.Report()
+	if r.Address == "" || r.Reason == configlink.ReasonTableNotUsed && a.cfg.Master.Legacy && !master {
+		return nil
+	}
+	return &storagev1.ConfigSyncStatus{Address: r.Address, Reason: r.Reason, Remedy: r.Remedy}
+}

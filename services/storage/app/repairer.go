@@ -1,0 +1,53 @@
+package app
+
+import (
+	"cmp"
+
+	"github.com/tandemlog/tandem/services/storage/internal/check"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/services/storage/internal/repair"
+)
+
+// newRepairer wires scrub and repair.
+func (a *app) newRepairer() (*repair.Repairer, error) {
+	scrubs, err := check.NewScrubber(a.log, a.queues, func() int64 { return a.dispatch.Dispatched().Load() }, a.cfg.levels,
+		a.env.MeterProvider.Meter(scope+"check"))
+	if err != nil {
+		return nil, err
+	}
+	return repair.New(repair.Options{
+		Self:   epoch.PromiseRequest{Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID},
+		Epochs: func() epoch.List { return a.role.State().Lineage.Epochs },
+		Keep:   int64(a.cfg.HA.RollbackKeep),
+		Scrubs: scrubs, Queues: mender{a}, Sources: a.peers, Registry: a.damage,
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "repair"),
+	}, a.log)
+}
+
+// mender writes units anew, durably.
+type mender struct{ *app }
+
+func (m mender) Mend(from, to int64) (int, error) {
+	n, err := m.dispatch.Mend(m.queues, from, to)
+	if n > 0 && err == nil {
+		err = m.queues.Flush()
+	}
+	return n, cmp.Or(err, m.mendWaiting(from, to))
+}
+
+// mendWaiting has the index of waiting messages read what it may have passed over, or misread, in a repaired range.
+func (m mender) mendWaiting(from, to int64) error {
+	at, err := m.dispatch.RecordStart(from)
+	records, start, found := derived.Records{Viewer: m.log, End: m.log.End}, at, false
+	for before := int64(-1); err == nil && !found && before < at && at < to; {
+		before = at
+		at, err = records.Scan(at, func(v *message.View) { found = found || v.PhysicalOffset < to && waiting.Concerns(v) })
+	}
+	if found {
+		m.waiting.Rewind(start)
+	}
+	return err
+}

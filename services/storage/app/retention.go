@@ -1,0 +1,177 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/replication/link"
+	"github.com/tandemlog/tandem/services/storage/internal/retention"
+)
+
+// upstreamTimeout bounds the calls of this file. The token of a link is valid for twice as long.
+const upstreamTimeout = 5 * time.Second
+
+func (a *app) openRetention() error {
+	p, err := a.cfg.policy()
+	if err != nil || !p.On() {
+		return err
+	}
+	if a.log.End() > 0 || a.role.State().Role.Master() { // an empty slave takes the file size of its master
+		if err := a.cfg.checkLogSize(service.Size(a.log.FileSize())); err != nil {
+			return err
+		}
+	}
+	a.env.Logger.Info("retention is on: old files of the log are removed", "policy", a.cfg.describe())
+	a.cleaner, err = retention.New(retention.Options{
+		Policy: p, Interval: a.cfg.CleanResourceInterval,
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "retention"),
+	}, a.log, retained{a}, retained{a})
+	return err
+}
+
+// retained is a node whose log may begin above 0: retention.Indexes, retention.Holds and mastership.Seeder.
+type retained struct{ *app }
+
+func (r retained) Dispatched() int64 { return r.dispatch.Dispatched().Load() }
+
+// Secure does not fail on a full disk: only the removal makes room, and Follow flushes right after it.
+func (r retained) Secure(offset int64) error {
+	if err := r.queues.Secure(min(offset, r.Dispatched())); !errors.Is(err, vfs.ErrNoSpace) {
+		return err
+	}
+	return nil
+}
+
+func (r retained) Follow() error {
+	first := r.log.FirstOffset()
+	r.damage.Repaired(0, first)
+	r.dispatch.DropBefore(first)
+	if err := r.queues.DropBefore(r.log.FirstOffset); err != nil {
+		return err
+	}
+	return r.queues.Flush()
+}
+
+func (r retained) Peer() (offset, nodeID int64) {
+	offset = retention.None
+	for _, s := range r.master.Slaves() {
+		if s.InSync && s.Acked < offset {
+			offset, nodeID = s.Acked, s.NodeID
+		}
+	}
+	return offset, nodeID
+}
+
+// Waiting has a master move what waits before the offset due. A slave holds nothing that its upstream has removed, and
+// nothing at all for a RocketMQ master, which removes files whatever waits in them.
+func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error) {
+	c, st := r.cfg, r.role.State()
+	if c.Master.Legacy && !st.Role.Master() {
+		return retention.None, nil
+	}
+	if st.Writable {
+		// What is not moved now holds its file. Below half of the log, moving costs less than it frees.
+		_ = r.delivery.Move(ctx, min(due, expired), retention.None)
+		_ = r.delivery.Move(ctx, due, (r.log.End()-r.log.FirstOffset())/2)
+	}
+	at, err := r.delivery.Floor(ctx, 0)
+	if err == nil && len(c.HA.Peers) > 1 {
+		at = r.confirmedFloor(ctx, st, at, due)
+	}
+	if err != nil || at >= due || st.Role.Master() || st.Upstream.Address == "" {
+		return at, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, upstreamTimeout)
+	defer cancel()
+	ask := epoch.PromiseRequest{Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID}
+	// The upstream has moved what waited before it removed the file: this node has to have these records first.
+	up, err := r.peers.Promise(ctx, st.Upstream.Address, ask)
+	if err == nil && up.First > at && r.log.Readable().Wait(ctx, up.End) == nil {
+		return r.delivery.Floor(ctx, up.First)
+	}
+	return at, nil
+}
+
+// unconfirmed is a floor that holds once slaves have the log up to basis; until then safe holds.
+type unconfirmed struct{ floor, basis, safe int64 }
+
+// confirmedFloor keeps waiting records until slaves have the records that close them. Else a master that is replaced
+// could lose both: the first by retention, the second by truncation.
+func (r retained) confirmedFloor(ctx context.Context, st mastership.State, floor, due int64) int64 {
+	u := &r.unconfirmed
+	if !st.Writable {
+		if u.basis == 0 || r.ready(ctx) == nil { // a node that follows has been truncated
+			*u = unconfirmed{}
+			return floor
+		}
+		return min(floor, u.safe)
+	}
+	if u.basis == 0 || u.basis > r.log.End() {
+		u.floor, u.basis = floor, r.delivery.Basis()
+	}
+	required := max(r.cfg.HA.Required, 1)
+	acked := r.master.Acked(required)
+	if r.master.InSync() >= required {
+		_ = acked.WaitUntil(ctx, u.basis, time.Now().Add(lastWait))
+	}
+	shared, file := max(acked.Load(), st.Lineage.Epochs[len(st.Lineage.Epochs)-1].Start), r.log.FileSize()
+	switch _, _, free, err := r.log.Space(); {
+	case min(floor, due) > shared+2*file, // nothing would be left after a truncation, and the node would start anew
+		err == nil && free < 2*file:
+		*u = unconfirmed{}
+		return floor
+	case shared >= u.basis:
+		*u = unconfirmed{safe: u.floor}
+	}
+	return min(floor, u.safe)
+}
+
+func (r retained) Seed(ctx context.Context, addr string, first int64) error {
+	ctx, cancel := context.WithTimeout(ctx, upstreamTimeout)
+	defer cancel()
+	starts, err := r.peers.QueueStarts(ctx, addr, first)
+	if errdefs.ClassOf(err) == errdefs.Unimplemented {
+		r.env.Logger.Warn("the upstream's version does not say where its queues start: "+
+			"one without a message in the log starts at 0 here", "upstream", addr)
+	} else if err != nil {
+		return fmt.Errorf("ask where the queues start: %w", err)
+	}
+	return r.queues.Seed(first, starts)
+}
+
+// queueStarts answers the Seed of another node.
+func (a *app) queueStarts(first int64) ([]queue.Start, error) {
+	if now := a.log.FirstOffset(); now != first {
+		return nil, link.ErrHistoryGone.With("offset", first).With("first", now)
+	}
+	return a.queues.Starts(first, first > 0 && a.log.End() == first && !a.role.State().Writable)
+}
+
+// retentionStatus is nil when retention is off.
+func (a *app) retentionStatus() *storagev1.RetentionStatus {
+	if a.cleaner == nil {
+		return nil
+	}
+	s := a.cleaner.State()
+	return &storagev1.RetentionStatus{
+		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.Oldest), RemovedBytes: s.Removed, ForcedBytes: s.Forced,
+		HeldBytes: s.Held, Reason: s.Reason, Remedy: s.Remedy, Overridden: s.Overridden,
+	}
+}
+
+// startedAnew is nil without a gap.
+func startedAnew(g mastership.Gap) *storagev1.StartedAnew {
+	if g.At.IsZero() {
+		return nil
+	}
+	return &storagev1.StartedAnew{FromOffset: g.From, ToOffset: g.To, Time: stamp(g.At)}
+}

@@ -1,0 +1,24 @@
+package app
+
+import (
+	"context"
+	_ "time/tzdata" // deleteWhen follows TZ also in an image without time zones
+
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/service"
+)
+
+// Spec describes the service.
+func Spec(version string) service.Spec[Config] {
+	return service.Spec[Config]{
+		Name: "storage", Version: version,
+		Summary:   "keeps the commitLog of a broker, streams it to slaves or follows a master",
+		NewConfig: defaultConfig, Docs: docs, Foreign: rocketMQ,
+		Validate: (*Config).Validate,
+		Health: func(ctx context.Context, c *Config) error {
+			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
+		},
+		Build:    build,
+		Commands: []service.Command[Config]{checkCommand(), adoptCommand()},
+	}
+}

@@ -1,0 +1,70 @@
+package app
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"strconv"
+	"time"
+)
+
+// lookupTime bounds the look-up of the advertised name, which happens once, at the start.
+const lookupTime = 2 * time.Second
+
+// storeHost is the address in records and so in message ids: of the first that has one that others can reach,
+// brokerIP1, the advertised host, this machine. lookup and own ask the resolver and the machine.
+func (c *Config) storeHost(log *slog.Logger, lookup func(name string) []netip.Addr, own func() []netip.Addr) netip.AddrPort {
+	host, port, err := net.SplitHostPort(c.Advertise)
+	if err != nil {
+		return netip.AddrPort{}
+	}
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil {
+		return netip.AddrPort{}
+	}
+	if c.BrokerIP1 != "" {
+		host = c.BrokerIP1
+	}
+	ip, err := netip.ParseAddr(host)
+	if err != nil && host != "localhost" {
+		ip = reachable(lookup(host))
+	}
+	if host != "localhost" && (!ip.IsValid() || ip.IsUnspecified()) {
+		if ip = reachable(own()); !ip.IsValid() {
+			log.Warn("records carry a loopback address: set brokerIP1 to one that others reach", slog.String("advertise", c.Advertise))
+		}
+	}
+	if !ip.IsValid() {
+		ip = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	}
+	return netip.AddrPortFrom(ip.Unmap().WithZone(""), uint16(n))
+}
+
+// reachable picks an address that means the same machine elsewhere, IPv4 before IPv6; the zero one: there is none.
+func reachable(all []netip.Addr) netip.Addr {
+	var found netip.Addr
+	for _, ip := range all {
+		if ip = ip.Unmap(); ip.IsGlobalUnicast() && (!found.IsValid() || ip.Is4() && found.Is6()) {
+			found = ip
+		}
+	}
+	return found
+}
+
+func lookupHost(name string) []netip.Addr {
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTime)
+	defer cancel()
+	found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name) // without an answer the machine's own address counts
+	return found
+}
+
+func ownAddresses() (found []netip.Addr) {
+	all, _ := net.InterfaceAddrs() // as above
+	for _, a := range all {
+		if prefix, err := netip.ParsePrefix(a.String()); err == nil {
+			found = append(found, prefix.Addr())
+		}
+	}
+	return found
+}

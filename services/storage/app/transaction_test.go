@@ -1,0 +1,176 @@
+package app
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+)
+
+// half puts a half message of the group "shop", and returns its transaction id.
+func (n *node) half(body string, properties ...string) string {
+	n.t.Helper()
+	return n.put([]byte(body), later(append([]string{"TRAN_MSG=true", "PGROUP=shop"}, properties...)...)).GetTransactionId()
+}
+
+// endTransaction returns the reason of the error; empty for none.
+func (n *node) endTransaction(group, id string, commit bool) string {
+	req := &storagev1.EndTransactionRequest{
+		ProducerGroup: group, TransactionId: id, Outcome: storagev1.TransactionOutcome_TRANSACTION_OUTCOME_ROLLBACK,
+	}
+	if commit {
+		req.Outcome = storagev1.TransactionOutcome_TRANSACTION_OUTCOME_COMMIT
+	}
+	_, err := storagev1.NewDeliveryServiceClient(n.conn).EndTransaction(n.t.Context(), req)
+	return reasonOrEmpty(err)
+}
+
+func (n *node) wantEnd(id string, commit bool, want string) {
+	n.t.Helper()
+	if got := n.endTransaction("shop", id, commit); got != want {
+		n.t.Errorf("commit %v: %q, want %q", commit, got, want)
+	}
+}
+
+// checks registers a producer of the group, and returns what waits for its next check.
+func (n *node) checks(group string) func() *storagev1.CheckTransactionsResponse {
+	n.t.Helper()
+	stream, err := storagev1.NewDeliveryServiceClient(n.conn).CheckTransactions(n.t.Context(),
+		&storagev1.CheckTransactionsRequest{ProducerGroup: group})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	next := func() *storagev1.CheckTransactionsResponse {
+		c, err := stream.Recv()
+		if err != nil {
+			n.t.Fatal(err)
+		}
+		return c
+	}
+	next()
+	return next
+}
+
+func TestTheFirstOutcomeOfATransactionHolds(t *testing.T) {
+	t.Parallel()
+	n := alone(t).start().awaitWritable()
+	foreign := alone(t).start().awaitWritable().half("elsewhere")
+	n.wantEnd(foreign, true, "TRANSACTION_NOT_FOUND")
+	yes, no := n.half("yes"), n.half("no")
+	if got := n.endTransaction("other", yes, true); got != "WRONG_PRODUCER_GROUP" {
+		t.Error(got)
+	}
+	n.wantBodies(laterTopic)
+	for _, between := range []func(){
+		func() {}, n.removeIndex,
+		func() { _ = os.Truncate(filepath.Join(n.cfg.StorePathRootDir, waiting.Dir, "0-0"), 10) }, func() {},
+	} {
+		for range 2 {
+			n.wantEnd(yes, true, "")
+			n.wantEnd(no, false, "")
+			n.wantEnd(yes, false, "TRANSACTION_ENDED")
+			n.wantEnd(no, true, "TRANSACTION_ENDED")
+		}
+		n.wantEnd(foreign, true, "TRANSACTION_NOT_FOUND")
+		n.wantEnd("", true, "INVALID_FIELD")
+		n.wantBodies(laterTopic, "yes")
+		n.wantBodies(rocketmq.TopicTransactionOp, "0", "1")
+		n.halt()
+		between()
+		n.start().awaitWritable()
+	}
+}
+
+func TestOfOutcomesAtTheSameTimeOneWins(t *testing.T) {
+	t.Parallel()
+	n := alone(t).start().awaitWritable()
+	var want []string
+	for range 30 {
+		id, got := n.half("x"), make([]string, 4)
+		var wg sync.WaitGroup
+		for i := range got {
+			wg.Go(func() { got[i] = n.endTransaction("shop", id, i%2 == 0) })
+		}
+		if wg.Wait(); got[0] == "" {
+			want = append(want, "x")
+		}
+		if !slices.Equal(got[:2], got[2:]) || got[0]+got[1] != "TRANSACTION_ENDED" {
+			t.Fatalf("commit, roll back, commit, roll back: %q", got)
+		}
+	}
+	n.awaitWaiting(0, 0, 0)
+	n.wantBodies(laterTopic, want...)
+}
+
+func TestOnlyChecksThatAProducerGetsCount(t *testing.T) {
+	t.Parallel()
+	n := alone(t, func(c *Config) {
+		c.TransactionTimeOut, c.TransactionCheckInterval, c.TransactionCheckMax = time.Millisecond, 10*time.Millisecond, 2
+	}).start().awaitWritable()
+	n.half("immune", "CHECK_IMMUNITY_TIME_IN_SECONDS=3600")
+	absent := n.half("no producer", "PGROUP=absent")
+	id := n.half("no answer")
+	next := n.checks("shop")
+	for want := range int32(2) {
+		if c := next(); c.GetTransactionId() != id || c.GetCheck() != want+1 || c.GetMessage().GetMessage().GetTopic() != laterTopic {
+			t.Fatalf("check %d: %v", want+1, c)
+		}
+	}
+	n.awaitWaiting(0, 0, 2)
+	n.wantBodies(rocketmq.TopicTransactionCheckMax, "no answer")
+	n.wantEnd(id, true, "TRANSACTION_ENDED")
+	if c := n.checks("absent")(); c.GetTransactionId() != absent || c.GetCheck() != 1 {
+		t.Errorf("%v", c)
+	}
+}
+
+func TestAHalfMessageThatIsPutTwiceIsOneTransaction(t *testing.T) {
+	t.Parallel()
+	n := alone(t).start().awaitWritable()
+	for i, commit := range []bool{true, false} {
+		key := fmt.Sprint("UNIQ_KEY=", i)
+		first, second := n.half("x", key), n.half("x", key)
+		n.wantEnd(first, commit, "")
+		n.wantEnd(second, commit, "")
+		n.wantEnd(first, !commit, "TRANSACTION_ENDED")
+	}
+	n.awaitWaiting(0, 0, 0)
+	n.wantBodies(laterTopic, "x")
+}
+
+func TestACommitWithoutItsSlaveIsNotConfirmed(t *testing.T) {
+	t.Parallel()
+	nodes := group(t, syncMaster, 1)
+	other, n := nodes[1].start(), nodes[0].start().awaitWritable()
+	n.awaitSlaves(1)
+	id := n.half("x")
+	other.halt()
+	n.awaitSlaves(0)
+	n.wantEnd(id, true, "NOT_CONFIRMED")
+	n.wantEnd(id, true, "NOT_CONFIRMED")
+	other.start()
+	n.awaitSlaves(1)
+	n.wantEnd(id, true, "")
+	n.wantBodies(laterTopic, "x")
+}
+
+func TestWhatWaitsDoesNotDependOnTheTopicTable(t *testing.T) {
+	t.Parallel()
+	n, table := withTable(t)
+	id := n.half("x")
+	table.Set(chunk.Topic{Name: rocketmq.TopicTransactionHalf, ReadQueues: 1, WriteQueues: 1})
+	table.Delete(rocketmq.TopicTransactionHalf)
+	table.Set(chunk.Topic{Name: laterTopic, ReadQueues: 2, WriteQueues: 2, Perm: chunk.PermRead})
+	n.awaitPut("refused", reason("NO_PERMISSION"), to(laterTopic, 1))
+	n.wantEnd(id, true, "")
+	n.awaitWaiting(0, 0, 0)
+	n.wantBodies(laterTopic, "x")
+}

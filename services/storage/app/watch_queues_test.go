@@ -1,0 +1,84 @@
+package app
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/storage/internal/message"
+)
+
+// TestWatchQueues: the stream answers at once, and then names only the queue that has grown.
+func TestWatchQueues(t *testing.T) {
+	t.Parallel()
+	n := group(t, asyncMaster, 0)[0]
+	n.start()
+	n.awaitWritable()
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	stream, err := n.message().WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if resp, err := stream.Recv(); err != nil || len(resp.GetQueues()) > 0 || resp.GetMore() {
+		t.Fatalf("of an empty store: %v, %v", resp, err)
+	}
+	for _, id := range []int32{1, 2, 1, 1} {
+		put := n.put([]byte("x"), func(r *storagev1.PutRequest) { r.Message.QueueId = &id })
+		for end := int64(0); end != put.GetQueueOffset()+1; {
+			resp, err := stream.Recv()
+			if err != nil || len(resp.GetQueues()) != 1 || resp.GetQueues()[0].GetQueueId() != id {
+				t.Fatalf("after a put to queue %d: %v, %v", id, resp, err)
+			}
+			end = resp.GetQueues()[0].GetMaxQueueOffset()
+		}
+	}
+}
+
+// TestWatchQueuesShowsRetention: a queue that gets no message is reported when it loses its first ones.
+func TestWatchQueuesShowsRetention(t *testing.T) {
+	t.Parallel()
+	n := alone(t, keeps(2)).start().awaitWritable()
+	n.put([]byte("x"), to("Quiet", 0))
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	stream, err := n.message().WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
+	for first, emptied := true, false; err == nil && !emptied; first = false {
+		var resp *storagev1.WatchQueuesResponse
+		if resp, err = stream.Recv(); first {
+			n.putLarge(20)
+		}
+		emptied = slices.ContainsFunc(resp.GetQueues(), func(q *storagev1.Queue) bool {
+			return q.GetTopic() == "Quiet" && q.GetMinQueueOffset() == 1
+		})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestGetMany(t *testing.T) {
+	t.Parallel()
+	n := group(t, asyncMaster, 0)[0]
+	n.start().awaitWritable()
+	n.put([]byte("zero"), to("T", 0))
+	last := n.put([]byte("one"), to("T", 1))
+	if err := n.app.dispatch.Dispatched().Wait(t.Context(), last.GetOffset()+1); err != nil {
+		t.Fatal(err)
+	}
+	reads := []*storagev1.GetRequest{{Topic: "T"}, {Topic: "T", QueueId: 1, Raw: true}, {QueueId: -1}, {Topic: "T"}}
+	resp, err := n.message().GetMany(t.Context(), &storagev1.GetManyRequest{Reads: reads})
+	got := resp.GetResults()
+	if err != nil || len(got) != 2 || string(got[0].GetMessages()[0].GetMessage().GetBody()) != "zero" {
+		t.Fatalf("%v, %v", resp, err)
+	}
+	var view message.View
+	if err := message.Decode(got[1].GetRecords()[0], &view); err != nil || string(view.Body) != "one" {
+		t.Errorf("the raw record has the body %q, %v", view.Body, err)
+	}
+	if _, err := n.message().GetMany(t.Context(), &storagev1.GetManyRequest{Reads: reads[2:]}); err == nil {
+		t.Error("the failure of the first read is no error")
+	}
+}
