@@ -20,10 +20,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
-
-// propertyUniqKey is the message id that the producer's side gives.
-const propertyUniqKey = "UNIQ_KEY"
 
 // ProducerOptions say how puts are made; the zero value is usable.
 type ProducerOptions struct {
@@ -231,7 +229,7 @@ func (p *Producer) newRetry(limit time.Duration) *nodes.Retry[*nodes.Node] {
 // sender where it is a half message. The caller's message is not changed.
 func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
 	traced := trace.SpanContextFromContext(ctx).IsValid()
-	keyed := p.o.Resend && m.GetProperties()[propertyUniqKey] == ""
+	keyed := p.o.Resend && m.GetProperties()[record.PropertyUniqueKey] == ""
 	signed := strings.EqualFold(m.GetProperties()[propertyHalf], "true") &&
 		m.GetProperties()[rocketmq.PropertySender] == ""
 	if !traced && !keyed && !signed {
@@ -242,7 +240,7 @@ func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
 		propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(m.Properties))
 	}
 	if keyed {
-		m.Properties[propertyUniqKey] = newUniqKey()
+		m.Properties[record.PropertyUniqueKey] = newUniqKey()
 	}
 	if signed {
 		m.Properties[rocketmq.PropertySender] = p.id

@@ -12,11 +12,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Properties of replayed messages.
 const (
-	propUniqKey = "UNIQ_KEY"
+	propUniqKey = record.PropertyUniqueKey
 	// propOrigin says where a replayed message was kept: broker/node/rollback/name@offset.
 	propOrigin = "ROLLBACK_ORIGIN"
 )

@@ -8,6 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // waiter is a delayed or half message.
@@ -46,7 +47,7 @@ func (s *Storage) accept(m *storagev1.Message) *storagev1.PutResult {
 }
 
 func (w *waiter) messageID() string {
-	if id := w.message.GetProperties()["UNIQ_KEY"]; id != "" {
+	if id := w.message.GetProperties()[record.PropertyUniqueKey]; id != "" {
 		return id
 	}
 	return "ID" + w.id

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // GetByKey implements MessageService, two messages an answer at most.
@@ -36,5 +37,5 @@ func matches(req *storagev1.GetByKeyRequest, stored *storagev1.StoredMessage) bo
 	m, key, at := stored.GetMessage(), req.GetKey(), stored.GetStoreTimestamp()
 	return m.GetTopic() == req.GetTopic() && stored.GetOffset() < cmp.Or(req.GetBeforeOffset(), math.MaxInt64) &&
 		at >= req.GetFromTimestamp() && at <= cmp.Or(req.GetToTimestamp(), math.MaxInt64) &&
-		(m.GetProperties()["UNIQ_KEY"] == key || !req.GetUnique() && slices.Contains(m.GetKeys(), key))
+		(m.GetProperties()[record.PropertyUniqueKey] == key || !req.GetUnique() && slices.Contains(m.GetKeys(), key))
 }

@@ -11,6 +11,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/fake"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Errors as the real storage gives them.
@@ -219,7 +220,7 @@ func (s *Storage) store(m *storagev1.Message) *storagev1.PutResult {
 		Offset: s.first + int64(len(s.log)), Size: int32(len(m.GetBody())), QueueId: queue, QueueOffset: int64(len(s.lists[key])), //nolint:gosec // test sizes
 		OffsetMessageId: fmt.Sprintf("7F00000100002A9F%016X", s.first+int64(len(s.log))), MessageId: fmt.Sprintf("ID%d", len(s.log)), StoreTimestamp: when,
 	}
-	if id := m.GetProperties()["UNIQ_KEY"]; id != "" {
+	if id := m.GetProperties()[record.PropertyUniqueKey]; id != "" {
 		r.MessageId = id
 	}
 	s.log = append(s.log, m.GetBody()...)

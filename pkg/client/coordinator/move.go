@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 const (
@@ -152,7 +153,7 @@ func copyOf(d Delivery, topic string) *client.Message {
 // addOrigin notes where a copy is from.
 func addOrigin(props map[string]string, d Delivery, retry bool) {
 	m := d.GetMessage()
-	id := cmp.Or(props["UNIQ_KEY"], d.GetOffsetMessageId())
+	id := cmp.Or(props[record.PropertyUniqueKey], d.GetOffsetMessageId())
 	props["ORIGIN_MESSAGE_ID"] = cmp.Or(props["ORIGIN_MESSAGE_ID"], id)
 	props[propertyRetryTopic] = m.GetTopic()
 	if !retry {

@@ -76,7 +76,7 @@ func TestRulesBite(t *testing.T) {
 	}
 	in := func(p string) string { return module + "/" + p }
 	const (
-		message = "services/storage/internal/message"
+		message = "pkg/rocketmq/record"
 		epoch   = "services/storage/internal/epoch"
 	)
 	for _, tc := range []struct {

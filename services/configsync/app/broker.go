@@ -10,7 +10,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 )
 
 // credentials reads the user that the broker knows this node by.

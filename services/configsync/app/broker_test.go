@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 )
 
 func TestCredentialsFile(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting/frame"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"

@@ -16,6 +16,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
@@ -31,7 +32,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/guard"
 	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
@@ -355,7 +355,7 @@ func (a *app) openRole() error {
 		StoreHost: c.storeHost(a.env.Logger, lookupHost, ownAddresses), SyncMaster: c.HA.MasterRole == syncMaster, SyncFlush: c.FlushDiskType == syncFlush,
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
-		Limits: message.Limits{MaxBody: int(c.MaxMessageSize)},
+		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)},
 		Keys:   a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
 	}, a.log, a.master, a.queues, a.topics, a.role)

@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/nearest"
 	"github.com/tandemlog/tandem/pkg/peercert"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
 )
 
@@ -83,7 +83,7 @@ type Config struct {
 	TLS           peercert.Section `yaml:"tls"`
 	MaxReplySize  service.Size     `yaml:"maxReplySize"`
 
-	levels message.DelayLevels `yaml:"-"` // of MessageDelayLevel; Validate reads it
+	levels record.DelayLevels `yaml:"-"` // of MessageDelayLevel; Validate reads it
 }
 
 // HA is what Tandem adds to RocketMQ's replication settings.
@@ -138,8 +138,8 @@ func defaultConfig() *Config {
 		Listen:           "127.0.0.1:10911", HAListen: "127.0.0.1:10912",
 		FlushDiskType: asyncFlush, FlushIntervalCommitLog: 500 * time.Millisecond, FlushCommitLogLeastPages: 4,
 		FlushCommitLogThoroughInterval: 10 * time.Second, SyncFlushTimeout: 5 * time.Second,
-		MaxMessageSize: message.DefaultMaxBody, DefaultTopicQueueNums: 8, AutoCreateTopicEnable: true,
-		MessageDelayLevel:       message.DefaultDelayLevels,
+		MaxMessageSize: record.DefaultMaxBody, DefaultTopicQueueNums: 8, AutoCreateTopicEnable: true,
+		MessageDelayLevel:       record.DefaultDelayLevels,
 		AppendPropCRC:           true,
 		MessageIndexEnable:      indexAuto,
 		HASendHeartbeatInterval: 5 * time.Second, HAHousekeepingInterval: 20 * time.Second,
@@ -296,7 +296,7 @@ func (c *Config) checkFiles() error {
 		return errdefs.Invalid("flushCommitLogLeastPages", "%d is not within 0 and %d", n, 1<<20)
 	}
 	var err error
-	if c.levels, err = message.ParseDelayLevels(c.MessageDelayLevel); err != nil {
+	if c.levels, err = record.ParseDelayLevels(c.MessageDelayLevel); err != nil {
 		return err
 	}
 	if f := c.MappedFileSizeCommitLog; f != 0 && f <= c.MaxMessageSize {

@@ -14,12 +14,12 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 )
 
@@ -188,7 +188,7 @@ func TestAnUndeliverableMessageHoldsUpNoOther(t *testing.T) {
 	t.Parallel()
 	n := alone(t, levels("0s 1h")).start().awaitWritable()
 	w, _ := n.app.store.Writer()
-	if _, err := w.Append(t.Context(), message.Draft{Topic: rocketmq.TopicSchedule, QueueID: 1, Body: []byte("no topic")}); err != nil {
+	if _, err := w.Append(t.Context(), record.Draft{Topic: rocketmq.TopicSchedule, QueueID: 1, Body: []byte("no topic")}); err != nil {
 		t.Fatal(err)
 	}
 	rotten := n.put([]byte("rotten"), later("DELAY=2"))
@@ -230,7 +230,7 @@ func TestARepairBringsBackAMessageThatTheIndexHasPassedOver(t *testing.T) {
 	setMagic(0)
 	n.app.waiting.Rewind(0)
 	n.awaitWaiting(1, 0, 0)
-	setMagic(byte(message.MagicV1 >> 24))
+	setMagic(byte(record.MagicV1 >> 24))
 	if _, err := (mender{n.app}).Mend(r.GetOffset(), r.GetOffset()+int64(r.GetSize())); err != nil {
 		t.Fatal(err)
 	}
@@ -251,8 +251,8 @@ func (n *node) copies() (waited, others map[string]int) {
 	records := derived.Records{Viewer: n.app.log, End: n.app.log.End}
 	for at := n.app.log.FirstOffset(); at < n.app.log.End(); {
 		var err error
-		if at, err = records.Scan(at, func(v *message.View) {
-			id, _ := v.Property(message.PropertyUniqueKey)
+		if at, err = records.Scan(at, func(v *record.View) {
+			id, _ := v.Property(record.PropertyUniqueKey)
 			if id == nil { // as the records of pop
 				id = v.Body
 			}

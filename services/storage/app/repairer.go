@@ -3,11 +3,11 @@ package app
 import (
 	"cmp"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/repair"
 )
 
@@ -44,7 +44,7 @@ func (m mender) mendWaiting(from, to int64) error {
 	records, start, found := derived.Records{Viewer: m.log, End: m.log.End}, at, false
 	for before := int64(-1); err == nil && !found && before < at && at < to; {
 		before = at
-		at, err = records.Scan(at, func(v *message.View) { found = found || v.PhysicalOffset < to && waiting.Concerns(v) })
+		at, err = records.Scan(at, func(v *record.View) { found = found || v.PhysicalOffset < to && waiting.Concerns(v) })
 	}
 	if found {
 		m.waiting.Rewind(start)

@@ -8,12 +8,12 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 )
 
@@ -58,8 +58,8 @@ func openStill(t *testing.T, fsys *memfs.FS) stillStore {
 func (s stillStore) put(topic string, count int) {
 	cursor := commitlog.NewCursor(0)
 	for range count {
-		record := message.Append(nil, &message.Draft{Topic: topic, Body: make([]byte, 1000)}, true)
-		_, err := s.log.Append(&commitlog.Batch{Records: [][]byte{record}, Cursor: cursor})
+		rec := record.Append(nil, &record.Draft{Topic: topic, Body: make([]byte, 1000)}, true)
+		_, err := s.log.Append(&commitlog.Batch{Records: [][]byte{rec}, Cursor: cursor})
 		s.must(err)
 	}
 	end, err := s.log.FlushNow(s.t.Context())

@@ -9,9 +9,9 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 const reviveTopic = rocketmq.RevivePrefix + "Some.Cluster"
@@ -25,13 +25,13 @@ func (n *node) awaitQueued(topic string, count int) {
 // With timed it goes through the timer; else RocketMQ's timer has delivered it.
 func (n *node) popRecord(tag string, offset int, until time.Time, timed bool) {
 	n.t.Helper()
-	d := message.Draft{
+	d := record.Draft{
 		Topic: reviveTopic, Properties: fmt.Appendf(nil, "TAGS\x01%s\x02TIMER_DELIVER_MS\x01%d\x02", tag, until.UnixMilli()),
 		Body: fmt.Appendf(nil, `{"c":"g","t":%q,"n":1,"so":%d,"ao":%[2]d,"it":%d}`, laterTopic, offset, until.UnixMilli()),
 	}
 	w, err := n.app.store.Writer()
 	if err == nil && timed {
-		_, err = n.cfg.waitingRules().Divert(&d, until.UnixMilli()-1, message.Limits{})
+		_, err = n.cfg.waitingRules().Divert(&d, until.UnixMilli()-1, record.Limits{})
 	}
 	if err == nil {
 		_, err = w.Append(n.t.Context(), d)
@@ -63,7 +63,7 @@ func TestPoppedMessagesOfABrokerComeAgain(t *testing.T) {
 	n.awaitQueued(retries, 6)
 	ids := map[string]bool{}
 	for _, m := range n.queued(retries) {
-		ids[m.GetMessage().GetProperties()[message.PropertyUniqueKey]] = true
+		ids[m.GetMessage().GetProperties()[record.PropertyUniqueKey]] = true
 		if m.GetReconsumeTimes() != 1 {
 			t.Errorf("not a first retry: %v", m)
 		}

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // TestSloppyPeers is about the replication port, from both sides.
@@ -93,9 +93,9 @@ func ownLog(sizes ...int) []byte {
 	var log []byte
 	for i, size := range sizes {
 		at := len(log)
-		d := message.Draft{Topic: "TopicTest", BornTimestamp: 1, BornHost: host, StoreHost: host, Body: noise(size)}
-		log = message.Append(log, &d, true)
-		message.Stamp(log[at:], int64(i), int64(at), int64(1700000000000+i))
+		d := record.Draft{Topic: "TopicTest", BornTimestamp: 1, BornHost: host, StoreHost: host, Body: noise(size)}
+		log = record.Append(log, &d, true)
+		record.Stamp(log[at:], int64(i), int64(at), int64(1700000000000+i))
 	}
 	return log
 }
@@ -106,7 +106,7 @@ func frameOf(log []byte, from, to int) testkit.Frame {
 }
 
 // large makes log files of 8 MiB for messages of the usual size.
-func large(c *Config) { c.MappedFileSizeCommitLog, c.MaxMessageSize = 8<<20, message.DefaultMaxBody }
+func large(c *Config) { c.MappedFileSizeCommitLog, c.MaxMessageSize = 8<<20, record.DefaultMaxBody }
 
 func noErrors(t *testing.T, n *node) {
 	t.Helper()

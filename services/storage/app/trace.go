@@ -8,8 +8,8 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/telemetry"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // traceAge is how long after its put a message's append on a slave belongs to the put's trace: what a slave catches up
@@ -17,7 +17,7 @@ import (
 const traceAge = time.Minute
 
 // observer looks at each record as it is dispatched; nil when no traces are collected.
-func (a *app) observer() func(int64, *message.View) {
+func (a *app) observer() func(int64, *record.View) {
 	if a.cfg.Telemetry.Exporter == telemetry.None {
 		return nil
 	}
@@ -26,15 +26,15 @@ func (a *app) observer() func(int64, *message.View) {
 
 // joinTrace adds a slave's append to the trace of the put, which came along in the message's properties. What was in
 // the log before this process is no append of its own.
-func (a *app) joinTrace(offset int64, v *message.View) {
+func (a *app) joinTrace(offset int64, v *record.View) {
 	if offset < a.recovery.End || time.Since(time.UnixMilli(v.StoreTimestamp)) > traceAge {
 		return
 	}
-	parent, ok := v.Property(message.PropertyTraceParent)
+	parent, ok := v.Property(record.PropertyTraceParent)
 	if !ok || a.role.CheckWritable() == nil {
 		return
 	}
-	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{message.PropertyTraceParent: string(parent)})
+	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{record.PropertyTraceParent: string(parent)})
 	if !trace.SpanContextFromContext(ctx).IsSampled() {
 		return
 	}

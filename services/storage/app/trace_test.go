@@ -11,10 +11,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // span is a span as the stdout exporter writes it.
@@ -161,8 +161,8 @@ func TestUncollectedTracesCostNothing(t *testing.T) {
 		t.Error("records are looked at although no traces are collected")
 	}
 	a.cfg.Telemetry.Exporter = telemetry.OTLP
-	props := message.AppendProperty(nil, message.PropertyTraceParent, "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
-	old := &message.View{Properties: props, StoreTimestamp: time.Now().Add(-2 * traceAge).UnixMilli()}
+	props := record.AppendProperty(nil, record.PropertyTraceParent, "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
+	old := &record.View{Properties: props, StoreTimestamp: time.Now().Add(-2 * traceAge).UnixMilli()}
 	if n := testing.AllocsPerRun(10, func() { a.observer()(0, old) }); n != 0 {
 		t.Errorf("%v allocations for a message of long ago", n)
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // TestWatchQueues: the stream answers at once, and then names only the queue that has grown.
@@ -74,8 +74,8 @@ func TestGetMany(t *testing.T) {
 	if err != nil || len(got) != 2 || string(got[0].GetMessages()[0].GetMessage().GetBody()) != "zero" {
 		t.Fatalf("%v, %v", resp, err)
 	}
-	var view message.View
-	if err := message.Decode(got[1].GetRecords()[0], &view); err != nil || string(view.Body) != "one" {
+	var view record.View
+	if err := record.Decode(got[1].GetRecords()[0], &view); err != nil || string(view.Body) != "one" {
 		t.Errorf("the raw record has the body %q, %v", view.Body, err)
 	}
 	if _, err := n.message().GetMany(t.Context(), &storagev1.GetManyRequest{Reads: reads[2:]}); err == nil {

@@ -9,12 +9,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // node is a storage folder that is in use.
@@ -77,7 +77,7 @@ func openNode(dir string, size int64) (*node, error) {
 	if err != nil {
 		return nil, errors.Join(err, log.Close(false))
 	}
-	levels, err := message.ParseDelayLevels("1s 5s 10s")
+	levels, err := record.ParseDelayLevels("1s 5s 10s")
 	if err != nil {
 		return nil, err
 	}

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Queue is the units of one queue, as queue.Queue has them.
@@ -52,8 +52,8 @@ type track struct {
 func newMatcher(w *walk) *matcher { return &matcher{w: w, tracks: map[string]map[int32]*track{}} }
 
 // record compares the unit of the record in v, at a log offset.
-func (m *matcher) record(ctx context.Context, offset int64, v *message.View) error {
-	if !message.Queued(v.SysFlag) || v.SysFlag&message.SysFlagInnerBatch != 0 {
+func (m *matcher) record(ctx context.Context, offset int64, v *record.View) error {
+	if !record.Queued(v.SysFlag) || v.SysFlag&record.SysFlagInnerBatch != 0 {
 		return nil
 	}
 	end := offset + int64(v.Size)
@@ -134,7 +134,7 @@ func (m *matcher) missing(f Finding, due bool) error {
 }
 
 // track returns the state of the record's queue.
-func (m *matcher) track(v *message.View) *track {
+func (m *matcher) track(v *record.View) *track {
 	t := m.tracks[string(v.Topic)][v.QueueID]
 	if t != nil {
 		return t

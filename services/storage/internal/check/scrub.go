@@ -10,9 +10,9 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // DefaultRate is how much of the log a scrub reads in a second by default, bytes.
@@ -35,13 +35,13 @@ type Scrubber struct {
 	log        Live
 	queues     *queue.Set
 	dispatched func() int64
-	levels     message.DelayLevels
+	levels     record.DelayLevels
 	metrics    *metrics
 }
 
 // NewScrubber makes a Scrubber; dispatched returns the offset below which every record has its unit, levels are those that the
 // units were made with.
-func NewScrubber(log Live, queues *queue.Set, dispatched func() int64, levels message.DelayLevels, m metric.Meter) (*Scrubber, error) {
+func NewScrubber(log Live, queues *queue.Set, dispatched func() int64, levels record.DelayLevels, m metric.Meter) (*Scrubber, error) {
 	ms, err := newMetrics(m)
 	if err != nil {
 		return nil, err

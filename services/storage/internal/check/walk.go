@@ -7,7 +7,7 @@ import (
 	"errors"
 	"sort"
 
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 const (
@@ -29,7 +29,7 @@ type Options struct {
 	Open bool
 	// Queues to be compared with the records; nil: none. Levels are those that the units were made with.
 	Queues Queues
-	Levels message.DelayLevels
+	Levels record.DelayLevels
 	// Complete: From is the log's first offset, so that every unit must have its record.
 	Complete bool
 	// Dispatched: every record that ends at or below it must have its unit.
@@ -83,7 +83,7 @@ type walk struct {
 	at          int64
 	main        window
 	probe       window
-	view        message.View
+	view        record.View
 	pending     []Finding // bad records that no sound one has followed yet
 	damaged     []Finding // in order
 	match       *matcher
@@ -103,14 +103,14 @@ func (w *walk) run(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case bad == nil && kind == message.Record:
+		case bad == nil && kind == record.Record:
 			err = w.sound(ctx, size)
-		case bad == nil && kind == message.Blank:
+		case bad == nil && kind == record.Blank:
 			w.at = fileEnd(w.log, w.at)
 			if err = w.settle(); err == nil {
 				w.res.End = w.at
 			}
-		case bad == nil && fileEnd(w.log, w.at)-w.at < message.BlankSize:
+		case bad == nil && fileEnd(w.log, w.at)-w.at < record.BlankSize:
 			w.at = fileEnd(w.log, w.at)
 		default:
 			var done bool
@@ -126,29 +126,29 @@ func (w *walk) run(ctx context.Context) error {
 }
 
 // look judges what begins at the walk's offset.
-func (w *walk) look(ctx context.Context) (size int64, kind message.Kind, bad *message.CorruptError, err error) {
+func (w *walk) look(ctx context.Context) (size int64, kind record.Kind, bad *record.CorruptError, err error) {
 	room := w.main.room(w.at)
 	b, err := w.main.peek(ctx, w.at, min(room, header))
 	if err != nil {
 		return 0, 0, nil, err
 	}
 	n := room
-	if len(b) >= message.BlankSize {
+	if len(b) >= record.BlankSize {
 		rest := fileEnd(w.log, w.at) - w.at
 		claim := int64(int32(binary.BigEndian.Uint32(b))) //nolint:gosec // bit pattern
 		switch magic := binary.BigEndian.Uint32(b[posMagic:]); {
-		case magic == message.MagicBlank && claim != rest:
-			return 0, 0, &message.CorruptError{Offset: w.at, Field: "blankSize", Want: rest, Got: claim}, nil
-		case magic == message.MagicBlank:
-			return rest, message.Blank, nil, nil
+		case magic == record.MagicBlank && claim != rest:
+			return 0, 0, &record.CorruptError{Offset: w.at, Field: "blankSize", Want: rest, Got: claim}, nil
+		case magic == record.MagicBlank:
+			return rest, record.Blank, nil, nil
 		case len(b) < header:
-		case magic != message.MagicV1 && magic != message.MagicV2:
+		case magic != record.MagicV1 && magic != record.MagicV2:
 			n = header // or there is nothing: no more bytes are needed to say so
 		case !isRecord(b, w.at):
 			at := int64(binary.BigEndian.Uint64(b[posOffset:])) //nolint:gosec // bit pattern
-			return 0, 0, &message.CorruptError{Offset: w.at, Field: "physicalOffset", Want: w.at, Got: at}, nil
+			return 0, 0, &record.CorruptError{Offset: w.at, Field: "physicalOffset", Want: w.at, Got: at}, nil
 		case claim > room || claim > maxRecord:
-			return 0, 0, &message.CorruptError{Offset: w.at, Field: "totalSize", Want: room, Got: claim}, nil
+			return 0, 0, &record.CorruptError{Offset: w.at, Field: "totalSize", Want: room, Got: claim}, nil
 		default:
 			n = max(claim, header)
 		}
@@ -156,7 +156,7 @@ func (w *walk) look(ctx context.Context) (size int64, kind message.Kind, bad *me
 	if b, err = w.main.peek(ctx, w.at, n); err != nil {
 		return 0, 0, nil, err
 	}
-	got, kind, cerr := message.CheckView(b, w.at, message.CheckOptions{CRC: true, Offset: true}, &w.view)
+	got, kind, cerr := record.CheckView(b, w.at, record.CheckOptions{CRC: true, Offset: true}, &w.view)
 	if cerr != nil && !errors.As(cerr, &bad) {
 		return 0, 0, nil, cerr
 	}
@@ -166,7 +166,7 @@ func (w *walk) look(ctx context.Context) (size int64, kind message.Kind, bad *me
 // isRecord reports whether b, a record's first header bytes, has the magic of one and offset for its place.
 func isRecord(b []byte, offset int64) bool {
 	magic := binary.BigEndian.Uint32(b[posMagic:])
-	return (magic == message.MagicV1 || magic == message.MagicV2) &&
+	return (magic == record.MagicV1 || magic == record.MagicV2) &&
 		int64(binary.BigEndian.Uint64(b[posOffset:])) == offset //nolint:gosec // bit pattern
 }
 
@@ -205,7 +205,7 @@ func (w *walk) isDamaged(offset int64) bool {
 }
 
 // skip goes after what is no sound record; done: the log ends here.
-func (w *walk) skip(ctx context.Context, bad *message.CorruptError) (done bool, err error) {
+func (w *walk) skip(ctx context.Context, bad *record.CorruptError) (done bool, err error) {
 	f := Finding{Kind: BadRecord, Offset: w.at, Detail: "no record, only zeros"}
 	from := w.at + 1
 	if bad != nil {
@@ -242,10 +242,10 @@ func (w *walk) follows(ctx context.Context, offset int64) (bool, error) {
 		return offset < w.o.To, nil
 	}
 	b, err := w.probe.peek(ctx, offset, header)
-	if err != nil || len(b) < message.BlankSize {
+	if err != nil || len(b) < record.BlankSize {
 		return false, err
 	}
-	return binary.BigEndian.Uint32(b[posMagic:]) == message.MagicBlank || len(b) == header && isRecord(b, offset), nil
+	return binary.BigEndian.Uint32(b[posMagic:]) == record.MagicBlank || len(b) == header && isRecord(b, offset), nil
 }
 
 // tail ends the walk at the first offset after which there is no sound record; last is the end of what is not zero there.
@@ -275,16 +275,16 @@ func (w *walk) claim(ctx context.Context) (int64, error) {
 	if w.at >= w.o.To {
 		return 0, nil
 	}
-	b, err := w.probe.peek(ctx, w.at, message.BlankSize)
+	b, err := w.probe.peek(ctx, w.at, record.BlankSize)
 	if err != nil {
 		return 0, err
 	}
-	if len(b) < message.BlankSize {
-		return message.BlankSize, nil
+	if len(b) < record.BlankSize {
+		return record.BlankSize, nil
 	}
 	magic := binary.BigEndian.Uint32(b[posMagic:])
 	size := int64(int32(binary.BigEndian.Uint32(b))) //nolint:gosec // bit pattern
-	if magic != message.MagicV1 && magic != message.MagicV2 || size < header || size > fileEnd(w.log, w.at)-w.at {
+	if magic != record.MagicV1 && magic != record.MagicV2 || size < header || size > fileEnd(w.log, w.at)-w.at {
 		return 0, nil
 	}
 	return size, nil
@@ -338,6 +338,6 @@ func (w *walk) soundAt(ctx context.Context, offset int64) (bool, error) {
 	if b, err = w.probe.peek(ctx, offset, size); err != nil {
 		return false, err
 	}
-	_, kind, cerr := message.Check(b, offset, message.CheckOptions{CRC: true, Offset: true})
-	return cerr == nil && kind == message.Record, nil
+	_, kind, cerr := record.Check(b, offset, record.CheckOptions{CRC: true, Offset: true})
+	return cerr == nil && kind == record.Record, nil
 }

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // memLog is a log in memory that begins at 0.
@@ -38,16 +38,16 @@ func (l *memLog) ReadAt(ctx context.Context, p []byte, offset int64) error {
 // add appends a record with a body of that size and returns where it is.
 func (l *memLog) add(topic string, queue int32, queueOffset int64, body int) (from, to int64) {
 	host := netip.MustParseAddrPort("10.0.0.1:10911")
-	rec := message.Append(nil, &message.Draft{
+	rec := record.Append(nil, &record.Draft{
 		Topic: topic, QueueID: queue, BornHost: host, StoreHost: host, Body: bytes.Repeat([]byte("b"), body),
-		Properties: message.AppendProperty(nil, message.PropertyTags, "TagA"),
+		Properties: record.AppendProperty(nil, record.PropertyTags, "TagA"),
 	}, true)
-	if rest := l.size - int64(len(l.data))%l.size; int64(len(rec))+message.BlankSize > rest {
-		l.data = message.AppendBlank(l.data, int32(rest))
+	if rest := l.size - int64(len(l.data))%l.size; int64(len(rec))+record.BlankSize > rest {
+		l.data = record.AppendBlank(l.data, int32(rest))
 		l.data = append(l.data, make([]byte, (l.size-int64(len(l.data))%l.size)%l.size)...)
 	}
 	from = int64(len(l.data))
-	message.Stamp(rec, queueOffset, from, 1_700_000_000_000)
+	record.Stamp(rec, queueOffset, from, 1_700_000_000_000)
 	l.data = append(l.data, rec...)
 	return from, int64(len(l.data))
 }
@@ -269,7 +269,7 @@ func TestUnits(t *testing.T) {
 		for i := range 250 {
 			q := qs[i%2]
 			from, to := l.add("Topic", q.id, int64(len(q.units)), 50)
-			q.units = append(q.units, queue.Unit{Offset: from, Size: int32(to - from), TagsCode: message.TagsCode([]byte("TagA"))})
+			q.units = append(q.units, queue.Unit{Offset: from, Size: int32(to - from), TagsCode: record.TagsCode([]byte("TagA"))})
 		}
 		return l, qs
 	}
@@ -370,7 +370,7 @@ func FuzzRecords(f *testing.F) {
 			}
 			last = f.End
 			end := min(f.Offset-f.Offset%l.size+l.size, int64(len(l.data)))
-			if _, k, err := message.Check(l.data[f.Offset:end], f.Offset, message.CheckOptions{CRC: true, Offset: true}); err == nil && k == message.Record {
+			if _, k, err := record.Check(l.data[f.Offset:end], f.Offset, record.CheckOptions{CRC: true, Offset: true}); err == nil && k == record.Record {
 				t.Errorf("%+v is sound", f)
 			}
 			return nil

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Cursor is the next queue offset of one queue. The log's append lock guards it.
@@ -25,7 +25,7 @@ func (c *Cursor) Skip(n int64) { c.next += n }
 
 // Batch is what one Append writes side by side into one file.
 type Batch struct {
-	// Records are complete records as message.Append makes them; Append stamps them in place.
+	// Records are complete records as record.Append makes them; Append stamps them in place.
 	Records [][]byte
 	// Cursor gives the queue offsets and moves on by one a record; nil: all are 0, as for prepared and rollback records.
 	Cursor *Cursor
@@ -67,7 +67,7 @@ func (l *Log) append(b *Batch, total int64) (Appended, error) {
 	if err := l.usable(); err != nil {
 		return Appended{}, err
 	}
-	if size := l.FileSize(); total+message.BlankSize > size {
+	if size := l.FileSize(); total+record.BlankSize > size {
 		return Appended{}, ErrTooLarge.With("bytes", total).With("file_size", size)
 	}
 	if err := l.place(total); err != nil {
@@ -86,7 +86,7 @@ func (l *Log) append(b *Batch, total int64) (Appended, error) {
 	}
 	at, queueOffset := a.Offset, a.QueueOffset
 	for _, r := range b.Records {
-		message.Stamp(r, queueOffset, at, a.StoreTimestamp)
+		record.Stamp(r, queueOffset, at, a.StoreTimestamp)
 		at += int64(len(r))
 		if b.Cursor != nil {
 			queueOffset++
@@ -138,7 +138,7 @@ func (l *Log) place(total int64) error {
 		return err
 	}
 	free := l.tail.End() - l.end
-	if total+message.BlankSize <= free {
+	if total+record.BlankSize <= free {
 		return nil
 	}
 	next, err := l.fileAt(l.tail.End())
@@ -150,7 +150,7 @@ func (l *Log) place(total int64) error {
 		return err
 	}
 	if err := l.fillUp(free); err != nil {
-		return l.failed(err, message.BlankSize)
+		return l.failed(err, record.BlankSize)
 	}
 	l.end = next.Start()
 	l.setTail(next, store)
@@ -217,12 +217,12 @@ func (l *Log) fileAt(offset int64) (*mappedfile.File, error) {
 
 // fillUp closes the tail by RocketMQ's blank record; a rest too small for one stays zero.
 func (l *Log) fillUp(free int64) error {
-	if free < message.BlankSize {
+	if free < record.BlankSize {
 		return nil
 	}
-	var blank [message.BlankSize]byte
+	var blank [record.BlankSize]byte
 	binary.BigEndian.PutUint32(blank[:], uint32(free))
-	binary.BigEndian.PutUint32(blank[4:], message.MagicBlank)
+	binary.BigEndian.PutUint32(blank[4:], record.MagicBlank)
 	return l.write([][]byte{blank[:]})
 }
 

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 func TestAppendStampsAndReads(t *testing.T) {
@@ -24,18 +24,18 @@ func TestAppendStampsAndReads(t *testing.T) {
 			l, _ := open(t, memfs.New(), o)
 			defer closeLog(t, l, true)
 			cursor := commitlog.NewCursor(41)
-			a, err := l.Append(&commitlog.Batch{Records: [][]byte{record(0, 10), record(1, 20), record(2, 0)}, Cursor: cursor})
+			a, err := l.Append(&commitlog.Batch{Records: [][]byte{numbered(0, 10), numbered(1, 20), numbered(2, 0)}, Cursor: cursor})
 			if err != nil {
 				t.Fatal(err)
 			}
 			if a.Offset != 0 || a.QueueOffset != 41 || a.StoreTimestamp != now.UnixMilli() || a.Next != l.End() {
 				t.Errorf("%+v, end %d", a, l.End())
 			}
-			b, err := l.Append(&commitlog.Batch{Records: [][]byte{record(3, 5)}, Cursor: cursor})
+			b, err := l.Append(&commitlog.Batch{Records: [][]byte{numbered(3, 5)}, Cursor: cursor})
 			if err != nil || b.QueueOffset != 44 || b.Offset != a.Next {
 				t.Errorf("%+v %v", b, err)
 			}
-			prepared, err := l.Append(&commitlog.Batch{Records: [][]byte{record(4, 5)}})
+			prepared, err := l.Append(&commitlog.Batch{Records: [][]byte{numbered(4, 5)}})
 			if err != nil || prepared.QueueOffset != 0 {
 				t.Errorf("%+v %v", prepared, err)
 			}
@@ -43,8 +43,8 @@ func TestAppendStampsAndReads(t *testing.T) {
 			wantQueueOffsets := []int64{41, 42, 43, 44, 0}
 			at := 0
 			for i := range wantQueueOffsets {
-				var v message.View
-				size, _, err := message.CheckView(log[at:], int64(at), message.CheckOptions{CRC: true, Offset: true}, &v)
+				var v record.View
+				size, _, err := record.CheckView(log[at:], int64(at), record.CheckOptions{CRC: true, Offset: true}, &v)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -333,7 +333,7 @@ func TestStoreTimesGrow(t *testing.T) {
 		{-time.Hour, -time.Hour},                     // the clock was set back
 		{-time.Hour + time.Millisecond, -time.Hour + time.Millisecond},
 	} {
-		a, err := l.Append(&commitlog.Batch{Records: [][]byte{record(i, 5)}, Now: at.Add(step.now)})
+		a, err := l.Append(&commitlog.Batch{Records: [][]byte{numbered(i, 5)}, Now: at.Add(step.now)})
 		if err != nil || a.StoreTimestamp != at.Add(step.want).UnixMilli() {
 			t.Errorf("step %d: stored at %v, want %v: %v", i, time.UnixMilli(a.StoreTimestamp).Sub(at), step.want, err)
 		}

@@ -228,7 +228,7 @@ func TestAbortFile(t *testing.T) {
 	}
 	must(t, l.Close(true))
 	must(t, l.Close(true))
-	_, err := appendOne(l, record(0, 1))
+	_, err := appendOne(l, numbered(0, 1))
 	mustIs(t, err, commitlog.ErrClosed)
 	_, release, err := l.View(0, 1)
 	release()

@@ -106,13 +106,13 @@ func TestFullFromTheStart(t *testing.T) {
 	if r.End != ends[99] || len(contents(t, l)) != int(r.End) {
 		t.Errorf("%+v", *r)
 	}
-	_, err := appendOne(l, record(0, 10))
+	_, err := appendOne(l, numbered(0, 10))
 	mustIs(t, err, vfs.ErrNoSpace)
 	if _, err := fsys.Stat(root + "/abort"); err == nil {
 		t.Error("there is an abort file")
 	}
 	fsys.SetQuota(0)
-	put(t, l, record(0, 10))
+	put(t, l, numbered(0, 10))
 	if _, err := fsys.Stat(root + "/abort"); err != nil {
 		t.Error("a log that is written to has no abort file")
 	}
@@ -159,10 +159,10 @@ func TestSparseFile(t *testing.T) {
 	if r.End != 3*fileSize {
 		t.Errorf("%+v", *r)
 	}
-	_, err = appendOne(l, record(0, 10))
+	_, err = appendOne(l, numbered(0, 10))
 	mustIs(t, err, vfs.ErrNoSpace)
 	fsys.SetQuota(0)
-	put(t, l, record(0, 10))
+	put(t, l, numbered(0, 10))
 	closeLog(t, l, true)
 }
 

@@ -22,7 +22,7 @@ func TestAsyncFlush(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		l, _ := open(t, memfs.New(), bigOptions())
 		stop := run(t, l)
-		small := put(t, l, record(0, 100)).Next
+		small := put(t, l, numbered(0, 100)).Next
 		wait := func(d time.Duration) {
 			time.Sleep(d) //nolint:forbidigo // synctest's clock
 			synctest.Wait()
@@ -35,7 +35,7 @@ func TestAsyncFlush(t *testing.T) {
 		if f := l.Flushed().Load(); f != small {
 			t.Errorf("flushed %d after 10 s, want %d", f, small)
 		}
-		big := put(t, l, record(1, 16<<10)).Next
+		big := put(t, l, numbered(1, 16<<10)).Next
 		wait(600 * time.Millisecond)
 		if f := l.Flushed().Load(); f != big {
 			t.Errorf("flushed %d after 600 ms, want %d", f, big)
@@ -54,7 +54,7 @@ func TestGroupCommit(t *testing.T) {
 		o := syncOptions()
 		o.FileSize = 1 << 20
 		l, _ := open(t, fsys, o)
-		put(t, l, record(0, 100))
+		put(t, l, numbered(0, 100))
 		flushNow(t, l)
 		syncs := 0
 		slow := make(chan struct{})
@@ -66,12 +66,12 @@ func TestGroupCommit(t *testing.T) {
 			return memfs.Proceed
 		})
 		stop := run(t, l)
-		first := put(t, l, record(1, 100)).Next
+		first := put(t, l, numbered(1, 100)).Next
 		synctest.Wait()
 		const waiters = 50
 		done := make(chan error, waiters)
 		for i := range waiters {
-			a := put(t, l, record(i, 100))
+			a := put(t, l, numbered(i, 100))
 			go func() { done <- l.Flushed().Wait(t.Context(), a.Next) }()
 		}
 		synctest.Wait()
@@ -99,7 +99,7 @@ func TestGroupCommit(t *testing.T) {
 func TestReadable(t *testing.T) {
 	for _, o := range []commitlog.Options{options(), syncOptions()} {
 		l, _ := open(t, memfs.New(), o)
-		a := put(t, l, record(0, 100))
+		a := put(t, l, numbered(0, 100))
 		if l.Readable().Load() != 0 {
 			t.Error("Append moved Readable")
 		}
@@ -111,7 +111,7 @@ func TestReadable(t *testing.T) {
 		if n := l.Readable().Load(); n != want {
 			t.Errorf("sync flush %v: readable %d, want %d", o.SyncFlush, n, want)
 		}
-		b := put(t, l, record(1, 100))
+		b := put(t, l, numbered(1, 100))
 		flushNow(t, l)
 		if n := l.Readable().Load(); n != a.Next {
 			t.Errorf("sync flush %v: readable %d after the flush, want %d", o.SyncFlush, n, a.Next)

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // TestGoldenStores opens folders that RocketMQ wrote: the ends are those of its own recovery, no byte of a clean log is
@@ -80,11 +80,11 @@ func endOf(t *testing.T, files map[string][]byte) int64 {
 		b := files[name]
 		start := end
 		for at := 0; at < len(b); {
-			size, kind, err := message.Check(b[at:], start+int64(at), message.CheckOptions{CRC: true, Offset: true})
+			size, kind, err := record.Check(b[at:], start+int64(at), record.CheckOptions{CRC: true, Offset: true})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if kind == message.End {
+			if kind == record.End {
 				return start + int64(at)
 			}
 			at += size

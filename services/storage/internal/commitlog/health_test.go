@@ -20,13 +20,13 @@ func TestHealthShowsAFullDiskUntilThereIsSpace(t *testing.T) {
 			}
 		}
 		want("before an append fails", false)
-		_, err := appendOne(l, record(0, 10))
+		_, err := appendOne(l, numbered(0, 10))
 		mustIs(t, err, vfs.ErrNoSpace)
 		<-time.After(time.Minute)
 		want("long after it", true)
 		fsys.SetQuota(0)
 		want("with space, before the next append", false)
-		put(t, l, record(0, 10))
+		put(t, l, numbered(0, 10))
 		fsys.SetQuota(fsys.Used())
 		want("after that append", false)
 		closeLog(t, l, true)
@@ -35,7 +35,7 @@ func TestHealthShowsAFullDiskUntilThereIsSpace(t *testing.T) {
 
 func TestHealthShowsAFlushThatAPutWaitsFor(t *testing.T) {
 	l, _ := open(t, memfs.New(), syncOptions())
-	put(t, l, record(0, 10))
+	put(t, l, numbered(0, 10))
 	if _, busy, done := l.Health(); !busy || done != 0 {
 		t.Errorf("before the flush: busy %t, done %d", busy, done)
 	}

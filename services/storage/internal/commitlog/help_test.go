@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 const (
@@ -51,21 +51,21 @@ func closeLog(t testing.TB, l *commitlog.Log, clean bool) {
 	}
 }
 
-// record makes an encoded record whose body has the given size; its bytes depend on i.
-func record(i, body int) []byte {
+// numbered makes an encoded record whose body has the given size; its bytes depend on i.
+func numbered(i, body int) []byte {
 	host := netip.MustParseAddrPort("10.0.0.1:10911")
-	props := message.AppendProperty(nil, "KEYS", fmt.Sprintf("key-%d", i))
-	return message.Append(nil, &message.Draft{
+	props := record.AppendProperty(nil, "KEYS", fmt.Sprintf("key-%d", i))
+	return record.Append(nil, &record.Draft{
 		Topic: "Topic", QueueID: 3, BornTimestamp: 1_700_000_000_000, BornHost: host, StoreHost: host,
 		Body: bytes.Repeat([]byte{byte('a' + i%26)}, body), Properties: props,
 	}, true)
 }
 
 // overhead is the size of a record with an empty body.
-func overhead(i int) int { return len(record(i, 0)) }
+func overhead(i int) int { return len(numbered(i, 0)) }
 
 // sized makes a record of exactly size bytes.
-func sized(i, size int) []byte { return record(i, size-overhead(i)) }
+func sized(i, size int) []byte { return numbered(i, size-overhead(i)) }
 
 func appendOne(l *commitlog.Log, rec []byte) (commitlog.Appended, error) {
 	return l.Append(&commitlog.Batch{Records: [][]byte{rec}, Cursor: commitlog.NewCursor(0)})

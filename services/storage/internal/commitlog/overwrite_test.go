@@ -56,7 +56,7 @@ func TestOverwriteReplacesBytesInPlace(t *testing.T) {
 	if p, err := overwrite.Pending(fsys, root); p != nil || err != nil {
 		t.Errorf("a note is left: %v, %v", p, err)
 	}
-	put(t, l, record(1, 10)) // the log goes on
+	put(t, l, numbered(1, 10)) // the log goes on
 	closeLog(t, l, true)
 }
 
@@ -217,7 +217,7 @@ func TestOverwriteBesideReaders(t *testing.T) {
 		if _, err := l.Overwrite(from, data, 1<<30); err != nil {
 			t.Fatal(err)
 		}
-		put(t, l, record(i, 100))
+		put(t, l, numbered(i, 100))
 	}
 	cancel()
 	wg.Wait()

@@ -27,7 +27,7 @@ func TestOwnFromIsWhereOnlyAppendWrote(t *testing.T) {
 		t.Fatal(err)
 	}
 	want("truncated", ends[3])
-	put(t, l, record(1, 10))
+	put(t, l, numbered(1, 10))
 	want("appended behind the truncation", ends[3])
 	if err := l.Truncate(ends[3]); err != nil {
 		t.Fatal(err)
@@ -36,6 +36,6 @@ func TestOwnFromIsWhereOnlyAppendWrote(t *testing.T) {
 		t.Fatal(err)
 	}
 	want("received", ends[8])
-	put(t, l, record(2, 10))
+	put(t, l, numbered(2, 10))
 	want("appended behind what was received", ends[8])
 }

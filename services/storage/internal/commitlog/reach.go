@@ -1,8 +1,8 @@
 package commitlog
 
 import (
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // reachStep is how far the reach is set beyond the end of the log, and so what a start after a crash reads in vain at
@@ -13,7 +13,7 @@ const reachStep = 32 << 20
 // blank record. It does not sync: a start after the end of the process finds the reach in the page cache, and one after
 // a crash of the machine does not rely on it. mu is held.
 func (l *Log) extend(to int64) error {
-	if to += message.BlankSize; to <= l.reach {
+	if to += record.BlankSize; to <= l.reach {
 		return nil
 	}
 	l.cp.SetReach(to + reachStep)

@@ -2,10 +2,10 @@ package commitlog
 
 import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/recovery"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // recover finds the end of the log, truncates what lies after it and fills in r.
@@ -79,7 +79,7 @@ func (l *Log) CompleteEnd() (int64, error) { return l.CompleteEndFrom(0) }
 
 // CompleteEndFrom is CompleteEnd for a caller that knows where a record near the end begins. That spares the walk through
 // the last file when the log is complete; no truncation relies on it.
-func (l *Log) CompleteEndFrom(record int64) (int64, error) {
+func (l *Log) CompleteEndFrom(known int64) (int64, error) {
 	end := l.End()
 	f := l.queue.Find(end - 1)
 	if f == nil {
@@ -91,15 +91,15 @@ func (l *Log) CompleteEndFrom(record int64) (int64, error) {
 	defer f.Release()
 	b, n := f.Bytes()[:end-f.Start()], 0
 	mappedfile.Guard([]*mappedfile.File{f}, func() {
-		from := int(record - f.Start())
-		if from > 0 && from <= len(b) && recovery.CompleteRecords(b[from:], record) == len(b)-from {
+		from := int(known - f.Start())
+		if from > 0 && from <= len(b) && recovery.CompleteRecords(b[from:], known) == len(b)-from {
 			n = len(b)
 		} else {
 			n = recovery.CompleteRecords(b, f.Start())
 		}
 	})
-	if len(b)-n < message.BlankSize && end == f.End() {
-		return end, nil // too small a rest for a blank record
+	if len(b)-n < record.BlankSize && end == f.End() {
+		return end, nil // too small a rest for a blank known
 	}
 	return f.Start() + int64(n), nil
 }

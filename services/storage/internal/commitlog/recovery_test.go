@@ -10,10 +10,10 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // stopped makes a closed log of n records and returns the end of each.
@@ -87,14 +87,14 @@ func TestFileEnds(t *testing.T) {
 				// AppendRaw, as Append keeps room for a blank record.
 				size := fileSize - free
 				rec := sized(0, int(size))
-				message.Stamp(rec, 0, 0, 1)
+				record.Stamp(rec, 0, 0, 1)
 				next := sized(1, 300)
-				message.Stamp(next, 1, fileSize, 2)
+				record.Stamp(next, 1, fileSize, 2)
 				bodies := [][]byte{rec}
 				if more {
 					fillUp := make([]byte, free)
 					if free >= 8 {
-						copy(fillUp, message.AppendBlank(nil, int32(free)))
+						copy(fillUp, record.AppendBlank(nil, int32(free)))
 					}
 					bodies = append(bodies, fillUp, next)
 				}
@@ -171,7 +171,7 @@ func TestRot(t *testing.T) {
 			if r.End != int64(len(full)) || r.TruncatedBytes != 0 || r.Lost != 0 {
 				t.Errorf("%s: %+v", tc.name, *r)
 			}
-			if round == 0 && (len(r.Rot) != 1 || r.Rot[0].Next != tc.next || !errors.Is(r.Rot[0].Err, message.ErrCorrupt)) {
+			if round == 0 && (len(r.Rot) != 1 || r.Rot[0].Next != tc.next || !errors.Is(r.Rot[0].Err, record.ErrCorrupt)) {
 				t.Errorf("%s: rot %+v, next sound record at %d", tc.name, r.Rot, tc.next)
 			}
 			got := contents(t, l)
@@ -250,7 +250,7 @@ func TestFailedSync(t *testing.T) {
 		for _, action := range []memfs.Action{memfs.FailBefore(nil), memfs.FailAfter(nil)} {
 			fsys := memfs.New()
 			l, _ := open(t, fsys, o)
-			put(t, l, record(0, 100))
+			put(t, l, numbered(0, 100))
 			flushNow(t, l)
 			durable := l.End()
 			fsys.SetHook(func(op memfs.Op) memfs.Action {
@@ -261,7 +261,7 @@ func TestFailedSync(t *testing.T) {
 				return memfs.Proceed
 			})
 			marks := []interface{ Err() error }{l.Written(), l.Flushed(), l.Readable()}
-			a := put(t, l, record(1, 100))
+			a := put(t, l, numbered(1, 100))
 			waiting := make(chan error, 1)
 			flushed := l.Flushed()
 			go func() { waiting <- flushed.Wait(t.Context(), a.Next) }()
@@ -279,7 +279,7 @@ func TestFailedSync(t *testing.T) {
 			if flushed.Load() != durable {
 				t.Errorf("flushed %d after the failure", flushed.Load())
 			}
-			_, err = appendOne(l, record(2, 10))
+			_, err = appendOne(l, numbered(2, 10))
 			mustIs(t, err, commitlog.ErrFaulted)
 			_, err = l.AppendRaw(l.End(), [][]byte{{1}})
 			mustIs(t, err, commitlog.ErrFaulted)
@@ -449,9 +449,9 @@ func TestLostTail(t *testing.T) {
 	fsys = memfs.New()
 	l, _ = open(t, fsys, options())
 	rec := sized(0, 500)
-	message.Stamp(rec, 0, 0, 1)
+	record.Stamp(rec, 0, 0, 1)
 	half := sized(1, 500)
-	message.Stamp(half, 1, 500, 2)
+	record.Stamp(half, 1, 500, 2)
 	_, err := l.AppendRaw(0, [][]byte{rec, half[:300]})
 	must(t, err)
 	if complete, err := l.CompleteEnd(); complete != 500 || err != nil {

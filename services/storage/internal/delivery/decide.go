@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Errors of Recall and End.
@@ -37,11 +37,11 @@ func (s *Service) Recall(ctx context.Context, topic, handle string) (id string, 
 	if now >= h.Due {
 		return "", ErrTooLate
 	}
-	was, err := s.decide(ctx, h, recalled, func(r waiting.Record) (message.Draft, error) {
+	was, err := s.decide(ctx, h, recalled, func(r waiting.Record) (record.Draft, error) {
 		if d, _ := r.Delivered(); d.Topic != topic {
 			return d, ErrNoMessage.WithField("topic").With("topic", topic)
 		}
-		key, _ := r.View.Property(message.PropertyUniqueKey)
+		key, _ := r.View.Property(record.PropertyUniqueKey)
 		id = string(key)
 		return r.Recalled(now), nil
 	})
@@ -67,9 +67,9 @@ func (s *Service) End(ctx context.Context, group, id string, commit bool) error 
 	if commit {
 		how = committed
 	}
-	was, err := s.decide(ctx, h, how, func(r waiting.Record) (message.Draft, error) {
+	was, err := s.decide(ctx, h, how, func(r waiting.Record) (record.Draft, error) {
 		if waiting.Group(r.View) != group {
-			return message.Draft{}, ErrWrongGroup
+			return record.Draft{}, ErrWrongGroup
 		}
 		if commit {
 			return s.release(ctx, r)
@@ -90,7 +90,7 @@ func (s *Service) End(ctx context.Context, group, id string, commit bool) error 
 }
 
 // closer checks that the caller may close a record, and makes the record that does it.
-type closer func(waiting.Record) (message.Draft, error)
+type closer func(waiting.Record) (record.Draft, error)
 
 // decide closes the message of a handle if it is open. It returns the state that it has found, once the outcome is
 // confirmed.

@@ -12,11 +12,11 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -157,7 +157,7 @@ func (s *Service) deliver(ctx context.Context, t *term, due []waiting.Item) erro
 }
 
 // release returns the message of r for a queue that is read: the topic may have been shrunk since the put.
-func (s *Service) release(ctx context.Context, r waiting.Record) (message.Draft, error) {
+func (s *Service) release(ctx context.Context, r waiting.Record) (record.Draft, error) {
 	d, err := r.Delivered()
 	if err == nil && !rocketmq.IsInternalTopic(d.Topic) { // the queue of a receipt of pop has a meaning
 		d.QueueID, err = s.o.Queue(ctx, d.Topic, d.QueueID)

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -83,7 +83,7 @@ func (s *Service) catchUp(ctx context.Context, t *term) error {
 }
 
 // close appends d, which closes r, unless another record does: errClosed. It returns the end of what it has appended.
-func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outcome, d message.Draft) (int64, error) {
+func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outcome, d record.Draft) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if read := t.table.End(); read != t.pruned {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // RocketMQ's timer; ../derived/waiting/FORMAT.md has the bytes.
@@ -157,7 +157,7 @@ func (w *unitWriter) add(e waiting.Entry, stored int64) error {
 func (w *unitWriter) unit(e waiting.Entry, magic uint32, slot int64) error {
 	be := binary.BigEndian
 	if left := w.FileSize - w.at%w.FileSize - int64(len(w.buf)); left < unitSize+blankSize {
-		w.buf = be.AppendUint32(be.AppendUint64(be.AppendUint32(w.buf, uint32(left)), 0), message.MagicBlank)
+		w.buf = be.AppendUint32(be.AppendUint64(be.AppendUint32(w.buf, uint32(left)), 0), record.MagicBlank)
 		w.buf = append(w.buf, make([]byte, left-blankSize)...)
 		if err := w.flush(true); err != nil {
 			return err

@@ -5,12 +5,12 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 var (
@@ -59,8 +59,8 @@ func TestNextQueueOffsetAfterATruncation(t *testing.T) {
 		}
 		cursor := commitlog.NewCursor(next)
 		for range n {
-			draft := message.Draft{Topic: "T", BornHost: host, StoreHost: host, Body: make([]byte, 150)}
-			a, err := l.Append(&commitlog.Batch{Records: [][]byte{message.Append(nil, &draft, true)}, Cursor: cursor})
+			draft := record.Draft{Topic: "T", BornHost: host, StoreHost: host, Body: make([]byte, 150)}
+			a, err := l.Append(&commitlog.Batch{Records: [][]byte{record.Append(nil, &draft, true)}, Cursor: cursor})
 			check(t, err)
 			offsets = append(offsets, a.Offset)
 			l.SetReadable(a.Next)

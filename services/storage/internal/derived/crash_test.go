@@ -8,11 +8,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 const queueFileSize = 5 * queue.UnitSize
@@ -48,7 +48,7 @@ func (p *program) put() {
 	m := msg{topic: fmt.Sprintf("T%d", p.rnd.IntN(2)), queue: p.rnd.Int32N(3), tags: fmt.Sprint(p.rnd.Uint32()), body: p.rnd.IntN(200)}
 	k := fmt.Sprint(m.topic, m.queue)
 	if p.rnd.IntN(10) == 0 {
-		m.sysFlag = message.TransactionPrepared
+		m.sysFlag = record.TransactionPrepared
 	} else {
 		if _, ok := p.next[k]; !ok && p.log.first > 0 {
 			p.next[k] = p.rnd.Int64N(12)
@@ -94,23 +94,23 @@ func (p *program) reset() {
 
 func offsetsIn(l *fakeLog) map[string]int64 {
 	out := map[string]int64{}
-	eachRecord(l, func(v *message.View) {
-		if message.Queued(v.SysFlag) {
+	eachRecord(l, func(v *record.View) {
+		if record.Queued(v.SysFlag) {
 			out[fmt.Sprint(string(v.Topic), v.QueueID)] = v.QueueOffset + 1
 		}
 	})
 	return out
 }
 
-func eachRecord(l *fakeLog, f func(v *message.View)) {
-	var v message.View
+func eachRecord(l *fakeLog, f func(v *record.View)) {
+	var v record.View
 	for at := l.first; at < l.end(); {
 		b, _, _ := l.View(at, int(l.size))
-		n, kind, err := message.CheckView(b, at, message.CheckOptions{}, &v)
+		n, kind, err := record.CheckView(b, at, record.CheckOptions{}, &v)
 		if err != nil || n == 0 {
 			panic(fmt.Sprint(at, kind, err))
 		}
-		if kind == message.Record {
+		if kind == record.Record {
 			f(&v)
 		}
 		at += int64(n)
@@ -122,11 +122,11 @@ func (p *program) step() {
 	case n < 60:
 		p.put()
 		k := len(p.offsets) - 1
-		var v message.View
+		var v record.View
 		b, _, _ := p.log.View(p.offsets[k], 4096)
-		check(p.t, message.Decode(b, &v))
+		check(p.t, record.Decode(b, &v))
 		key := fmt.Sprint(string(v.Topic), v.QueueID)
-		if _, ok := p.born[key]; !ok && message.Queued(v.SysFlag) {
+		if _, ok := p.born[key]; !ok && record.Queued(v.SysFlag) {
 			p.born[key] = v.QueueOffset
 		}
 	case n < 85:

@@ -13,8 +13,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 const (
@@ -72,13 +72,13 @@ type Queues interface {
 // Options are the settings of a Dispatcher.
 type Options struct {
 	// DelayLevels is the table by which the schedule topic's messages are due; it must be the one of the master.
-	DelayLevels message.DelayLevels
+	DelayLevels record.DelayLevels
 	// ForeignFiles says that the log comes from a master that does not send the size of its files: a filler that does not
 	// fill its file, or a sound record that crosses files, shows that it is another, and Run ends with ErrFileSize.
 	ForeignFiles bool
 	// Observe sees each message that gets a unit, at its log offset, by the goroutine that dispatches; it keeps nothing of
 	// the view. May be nil.
-	Observe func(offset int64, v *message.View)
+	Observe func(offset int64, v *record.View)
 	// Bad is called for each bad record that is skipped, with the offset at which the next sound one begins. May be nil.
 	Bad   func(offset, next int64)
 	Log   *slog.Logger // may be nil
@@ -103,7 +103,7 @@ type Dispatcher struct {
 	done            int64 // everything below is committed
 	gathered        int   // messages since the last commit
 	storeTime       int64 // of the last message, ms
-	view            message.View
+	view            record.View
 	bad             badSpot
 	places          int64 // damaged places and unfit messages met so far
 	reported        int64 // the last log offset about which something was reported

@@ -13,13 +13,13 @@ import (
 	"testing/synctest"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // units reads an entire queue.
@@ -57,9 +57,9 @@ func TestUnitsFollowRocketMQsRules(t *testing.T) {
 		{name: "no tag", m: msg{topic: "T"}, want: 0},
 		{name: "negative hash", m: msg{topic: "T", tags: "polygenelubricants"}, want: -2147483648},
 		{name: "outside of the basic plane", m: msg{topic: "T", tags: "😀"}, want: 1772899},
-		{name: "committed", m: msg{topic: "T", tags: "TagA", sysFlag: message.TransactionCommit}, want: 2598919},
-		{name: "prepared", m: msg{topic: "T", sysFlag: message.TransactionPrepared}, gone: true},
-		{name: "rolled back", m: msg{topic: "T", sysFlag: message.TransactionRollback}, gone: true},
+		{name: "committed", m: msg{topic: "T", tags: "TagA", sysFlag: record.TransactionCommit}, want: 2598919},
+		{name: "prepared", m: msg{topic: "T", sysFlag: record.TransactionPrepared}, gone: true},
+		{name: "rolled back", m: msg{topic: "T", sysFlag: record.TransactionRollback}, gone: true},
 		{name: "delayed", m: msg{topic: rocketmq.TopicSchedule, tags: "TagA", delay: "3", stamp: stamp}, want: 1700000010123},
 		{name: "level beyond the table", m: msg{topic: rocketmq.TopicSchedule, delay: "99", stamp: stamp}, want: stamp + 7_200_000},
 		{name: "schedule topic without level", m: msg{topic: rocketmq.TopicSchedule, tags: "TagA"}, want: 2598919},
@@ -131,7 +131,7 @@ func TestRunFollowsReadableAndTruncations(t *testing.T) {
 		at := l.put(msg{topic: "T", at: 1, tags: "new"})
 		l.show()
 		synctest.Wait()
-		if u := units(t, q, "T", 0); len(u) != 2 || u[1].Offset != at || u[1].TagsCode != message.TagsCode([]byte("new")) {
+		if u := units(t, q, "T", 0); len(u) != 2 || u[1].Offset != at || u[1].TagsCode != record.TagsCode([]byte("new")) {
 			t.Errorf("after the truncation: %v", u)
 		}
 		l.reset(8192)
@@ -217,7 +217,7 @@ func TestFileWithoutRoomForAFiller(t *testing.T) {
 	theirs.put(msg{topic: "T"})
 	n := theirs.end()
 	theirs.put(msg{topic: "T", at: 1})
-	for free, want := range map[int64]error{0: derived.ErrFileSize, message.BlankSize - 1: derived.ErrFileSize} {
+	for free, want := range map[int64]error{0: derived.ErrFileSize, record.BlankSize - 1: derived.ErrFileSize} {
 		ours := newLog(n+free, 0)
 		ours.write(theirs.data)
 		ours.show()
@@ -324,7 +324,7 @@ func TestRotInTheMiddleIsPassedOver(t *testing.T) {
 		"magic":      func(rec []byte) { rec[5] ^= 1 },
 		"offset":     func(rec []byte) { rec[35] ^= 1 },
 		"zeros":      func(rec []byte) { clear(rec) },
-		"blank":      func(rec []byte) { binary.BigEndian.PutUint32(rec[4:], message.MagicBlank) },
+		"blank":      func(rec []byte) { binary.BigEndian.PutUint32(rec[4:], record.MagicBlank) },
 		"topic":      func(rec []byte) { rec[len(rec)-3] = '/' },
 	} {
 		for i, at := range []int{0, 3, 9, 0, 3, 9} { // the first; one in the middle; the last of its file

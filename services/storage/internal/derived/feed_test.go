@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // listIndex is an index of the offsets of all records.
@@ -37,7 +37,7 @@ func (x *listIndex) Resume(context.Context, derived.Records) (int64, error) {
 	return x.from, nil
 }
 
-func (x *listIndex) Add(v *message.View) { x.added = append(x.added, v.PhysicalOffset) }
+func (x *listIndex) Add(v *record.View) { x.added = append(x.added, v.PhysicalOffset) }
 
 func (x *listIndex) Commit(int64) (err error) {
 	if x.gate != nil {
@@ -98,7 +98,7 @@ func TestEachIndexResumesAtItsOwnOffset(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		l := newLog(2<<20, 0)
 		at := putMore(l, putMore(l, nil, 10, 100), 2, 1200<<10) // larger than a window, and in two files
-		at = append(at, l.put(msg{topic: "T", sysFlag: message.TransactionRollback}))
+		at = append(at, l.put(msg{topic: "T", sysFlag: record.TransactionRollback}))
 		l.data[at[3]+4] ^= 0xff
 		at = slices.Delete(at, 3, 4)
 		last := l.put(msg{topic: "U"})

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // foreign reports whether err is a filler that does not fill its file, in a log whose file size is only assumed.
@@ -12,7 +12,7 @@ func (d *Dispatcher) foreign(err error) bool {
 	if err == nil || !d.o.ForeignFiles {
 		return false
 	}
-	var bad *message.CorruptError
+	var bad *record.CorruptError
 	return errors.As(err, &bad) && bad.Field == "blankSize"
 }
 
@@ -25,7 +25,7 @@ func (d *Dispatcher) crosses(b []byte, to int64) (need int64, err error) {
 	}
 	size, end := int64(binary.BigEndian.Uint32(b)), d.fileEnd(d.pos)
 	switch magic := binary.BigEndian.Uint32(b[4:]); {
-	case magic != message.MagicV1 && magic != message.MagicV2, d.pos+size <= end, size > maxRecord:
+	case magic != record.MagicV1 && magic != record.MagicV2, d.pos+size <= end, size > maxRecord:
 		return 0, nil
 	case len(b) >= physicalOffset+8 && !d.isPlace(b):
 		return 0, nil
@@ -50,7 +50,7 @@ func (d *Dispatcher) crosses(b []byte, to int64) (need int64, err error) {
 // mayCross is crosses for a record that is not all there yet: with a record after it in this file, or one that the next
 // file begins with, its size is rotten.
 func (d *Dispatcher) mayCross(b []byte, to, end int64) (need int64, err error) {
-	if _, ok := message.Next(b, d.pos); ok {
+	if _, ok := record.Next(b, d.pos); ok {
 		return 0, nil
 	}
 	if to >= end+physicalOffset+8 {
@@ -63,5 +63,5 @@ func (d *Dispatcher) mayCross(b []byte, to, end int64) (need int64, err error) {
 
 // tooLong reports whether a sound record of size bytes at pos leaves no room for the filler that each file of a broker ends with.
 func (d *Dispatcher) tooLong(size int) bool {
-	return d.o.ForeignFiles && d.pos+int64(size) > d.fileEnd(d.pos)-message.BlankSize
+	return d.o.ForeignFiles && d.pos+int64(size) > d.fileEnd(d.pos)-record.BlankSize
 }

@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // lacking returns the records of a store folder that a RocketMQ broker, started on it, will not have in their queues. Without an abort
@@ -46,10 +46,10 @@ func lacking(t *testing.T, fsys vfs.FS) (all []string) {
 		check(t, err)
 		start, err := strconv.ParseInt(f.Name, 10, 64)
 		check(t, err)
-		var v message.View
+		var v record.View
 		for at := 0; at < len(log); {
-			size, kind, err := message.CheckView(log[at:], start+int64(at), message.CheckOptions{CRC: true, Offset: true}, &v)
-			if err != nil || kind != message.Record {
+			size, kind, err := record.CheckView(log[at:], start+int64(at), record.CheckOptions{CRC: true, Offset: true}, &v)
+			if err != nil || kind != record.Record {
 				break
 			}
 			if aborted && at == 0 && (i == 0 || v.StoreTimestamp <= known) {
@@ -112,7 +112,7 @@ func (h *handed) put(t *testing.T, queue int32) {
 		h.cursors[queue] = commitlog.NewCursor(0)
 	}
 	host := netip.MustParseAddrPort("10.0.0.1:10911")
-	rec := message.Append(nil, &message.Draft{Topic: "T", QueueID: queue, BornHost: host, StoreHost: host, Body: make([]byte, 300)}, false)
+	rec := record.Append(nil, &record.Draft{Topic: "T", QueueID: queue, BornHost: host, StoreHost: host, Body: make([]byte, 300)}, false)
 	_, err := h.log.Append(&commitlog.Batch{Records: [][]byte{rec}, Cursor: h.cursors[queue]})
 	check(t, err)
 }

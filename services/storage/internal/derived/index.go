@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Index is something that is built from the log beside the queues. Its Feed calls it, one method at a time.
@@ -18,7 +18,7 @@ type Index interface {
 	Resume(ctx context.Context, log Records) (int64, error)
 	// Add takes the next record, of any topic and transaction state; its checksums are not verified. Add keeps nothing
 	// of v and does no I/O: a truncation of the log waits for it.
-	Add(v *message.View)
+	Add(v *record.View)
 	// Commit makes what was added visible. All records below the log offset end have been added.
 	Commit(end int64) error
 	// Flush makes what is committed durable.

@@ -15,12 +15,12 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // fakeLog is a log in memory.
@@ -123,27 +123,27 @@ var host = netip.MustParseAddrPort("10.0.0.1:10911")
 func (l *fakeLog) put(m msg) int64 {
 	var props []byte
 	if m.tags != "" {
-		props = message.AppendProperty(props, message.PropertyTags, m.tags)
+		props = record.AppendProperty(props, record.PropertyTags, m.tags)
 	}
 	if m.delay != "" {
-		props = message.AppendProperty(props, message.PropertyDelay, m.delay)
+		props = record.AppendProperty(props, record.PropertyDelay, m.delay)
 	}
-	d := message.Draft{
+	d := record.Draft{
 		Topic: m.topic, QueueID: m.queue, SysFlag: m.sysFlag, BornHost: host, StoreHost: host,
 		Body: bytes.Repeat([]byte{'b'}, max(m.body, 1)), Properties: props,
 	}
-	rec := message.Append(nil, &d, false)
-	if room := l.size - l.end()%l.size; room < int64(len(rec))+message.BlankSize {
+	rec := record.Append(nil, &d, false)
+	if room := l.size - l.end()%l.size; room < int64(len(rec))+record.BlankSize {
 		b := binary.BigEndian.AppendUint32(nil, uint32(room))
-		b = binary.BigEndian.AppendUint32(b, message.MagicBlank)
-		l.write(append(b, make([]byte, room-message.BlankSize)...))
+		b = binary.BigEndian.AppendUint32(b, record.MagicBlank)
+		l.write(append(b, make([]byte, room-record.BlankSize)...))
 	}
 	at := l.end()
 	stamp := m.stamp
 	if stamp == 0 {
 		stamp = 1_700_000_000_000 + at
 	}
-	message.Stamp(rec, m.at, at, stamp)
+	record.Stamp(rec, m.at, at, stamp)
 	l.write(rec)
 	return at
 }
@@ -170,11 +170,11 @@ func loadLog(t testing.TB, store string) *fakeLog {
 	for end < int64(len(all)) {
 		window := all[end:]
 		window = window[:min(int64(len(window)), l.size-end%l.size)]
-		n, kind, err := message.Check(window, end, message.CheckOptions{CRC: true, Offset: true, FileEnd: true})
+		n, kind, err := record.Check(window, end, record.CheckOptions{CRC: true, Offset: true, FileEnd: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if kind == message.End {
+		if kind == record.End {
 			break
 		}
 		end += int64(n)
@@ -183,9 +183,9 @@ func loadLog(t testing.TB, store string) *fakeLog {
 	return l
 }
 
-func levels(t testing.TB) message.DelayLevels {
+func levels(t testing.TB) record.DelayLevels {
 	t.Helper()
-	d, err := message.ParseDelayLevels(message.DefaultDelayLevels)
+	d, err := record.ParseDelayLevels(record.DefaultDelayLevels)
 	if err != nil {
 		t.Fatal(err)
 	}

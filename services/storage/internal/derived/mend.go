@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Mender writes single units anew.
@@ -52,11 +52,11 @@ func (d *Dispatcher) mendFile(m Mender, at, to int64) (written int, next int64, 
 	}
 	defer release()
 	for len(b) > 0 {
-		size, kind, err := message.CheckView(b, at, strict, &d.view)
+		size, kind, err := record.CheckView(b, at, strict, &d.view)
 		if err != nil {
 			return written, at, fmt.Errorf("mend queues: %w", err)
 		}
-		if kind != message.Record {
+		if kind != record.Record {
 			return written, d.fileEnd(at), nil
 		}
 		did, err := d.mendUnit(m, at)
@@ -75,7 +75,7 @@ func (d *Dispatcher) mendFile(m Mender, at, to int64) (written int, next int64, 
 // mendUnit writes the unit of the record in d.view.
 func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
 	v := &d.view
-	if !message.Queued(v.SysFlag) || v.SysFlag&message.SysFlagInnerBatch != 0 {
+	if !record.Queued(v.SysFlag) || v.SysFlag&record.SysFlagInnerBatch != 0 {
 		return false, nil
 	}
 	u := queue.Unit{Offset: at, Size: v.Size, TagsCode: v.TagsCode(d.o.DelayLevels)}
@@ -98,7 +98,7 @@ func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
 }
 
 // isUnitOf reports whether u points to another record with the queue offset of v.
-func (d *Dispatcher) isUnitOf(u queue.Unit, v *message.View) bool {
+func (d *Dispatcher) isUnitOf(u queue.Unit, v *record.View) bool {
 	if u.Offset == v.PhysicalOffset || u.Offset < d.log.FirstOffset() || u.Offset >= d.done {
 		return false
 	}
@@ -107,7 +107,7 @@ func (d *Dispatcher) isUnitOf(u queue.Unit, v *message.View) bool {
 		return false
 	}
 	defer release()
-	var o message.View
-	_, kind, err := message.CheckView(b, u.Offset, strict, &o)
-	return err == nil && kind == message.Record && string(o.Topic) == string(v.Topic) && o.QueueID == v.QueueID && o.QueueOffset == v.QueueOffset
+	var o record.View
+	_, kind, err := record.CheckView(b, u.Offset, strict, &o)
+	return err == nil && kind == record.Record && string(o.Topic) == string(v.Topic) && o.QueueID == v.QueueID && o.QueueOffset == v.QueueOffset
 }

@@ -3,7 +3,7 @@ package derived
 import (
 	"fmt"
 
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Viewer is the part of Log that Records reads.
@@ -22,11 +22,11 @@ type Records struct {
 }
 
 // At calls f with the record that begins at the log offset, if one does.
-func (r Records) At(offset int64, f func(*message.View)) error {
+func (r Records) At(offset int64, f func(*record.View)) error {
 	if offset < r.FirstOffset() || offset >= r.End() {
 		return nil
 	}
-	_, err := r.scan(offset, header, func(v *message.View) {
+	_, err := r.scan(offset, header, func(v *record.View) {
 		if v.PhysicalOffset == offset {
 			f(v)
 		}
@@ -36,11 +36,11 @@ func (r Records) At(offset int64, f func(*message.View)) error {
 
 // Scan calls f with the records in about 1 MiB of the log from the offset on, and returns where to continue. That is
 // from itself when no complete record follows.
-func (r Records) Scan(from int64, f func(*message.View)) (next int64, err error) {
+func (r Records) Scan(from int64, f func(*record.View)) (next int64, err error) {
 	return r.scan(from, window, f)
 }
 
-func (r Records) scan(from, limit int64, f func(*message.View)) (int64, error) {
+func (r Records) scan(from, limit int64, f func(*record.View)) (int64, error) {
 	fileEnd := from - from%r.FileSize() + r.FileSize()
 	to := min(r.End(), fileEnd)
 	for ; from < to; limit *= 4 { // a record, or damage, is larger than the limit
@@ -49,7 +49,7 @@ func (r Records) scan(from, limit int64, f func(*message.View)) (int64, error) {
 		if err != nil {
 			return from, fmt.Errorf("read log at %d: %w", from, err)
 		}
-		claims := int64(message.Claims(b))
+		claims := int64(record.Claims(b))
 		partial := n < claims && claims <= to-from
 		done := eachRecord(b, from, !partial, f)
 		release()
@@ -69,18 +69,18 @@ func (r Records) scan(from, limit int64, f func(*message.View)) (int64, error) {
 
 // eachRecord calls f with the records at the start of b, which is at the log offset at, and returns their length. With
 // search, where b begins with no record, it returns the distance to the next sound one.
-func eachRecord(b []byte, at int64, search bool, f func(*message.View)) (done int) {
-	var v message.View
+func eachRecord(b []byte, at int64, search bool, f func(*record.View)) (done int) {
+	var v record.View
 	for done < len(b) {
-		size, kind, err := message.CheckView(b[done:], at+int64(done), own, &v)
-		if err != nil || kind != message.Record {
+		size, kind, err := record.CheckView(b[done:], at+int64(done), own, &v)
+		if err != nil || kind != record.Record {
 			break
 		}
 		f(&v)
 		done += size
 	}
 	if done == 0 && search {
-		if skip, ok := message.Next(b, at); ok {
+		if skip, ok := record.Next(b, at); ok {
 			return skip
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 const (
@@ -15,10 +15,10 @@ const (
 	physicalOffset = 28 // where a record holds its own log offset
 )
 
-var strict = message.CheckOptions{CRC: true, Offset: true}
+var strict = record.CheckOptions{CRC: true, Offset: true}
 
 // own is for records that this process has just made: their checksums would be compared with what made them.
-var own = message.CheckOptions{Offset: true}
+var own = record.CheckOptions{Offset: true}
 
 func (d *Dispatcher) fileEnd(at int64) int64 {
 	size := d.log.FileSize()
@@ -96,14 +96,14 @@ func (d *Dispatcher) boundary(to int64) (int64, error) {
 // completeRecords returns how many bytes of b, which begins at offset at, are complete records; end: nothing was written behind them.
 func (d *Dispatcher) completeRecords(b []byte, at int64) (n int64, end bool) {
 	for len(b) > 0 {
-		size, kind, err := message.CheckView(b, at+n, message.CheckOptions{Offset: true}, &d.view)
+		size, kind, err := record.CheckView(b, at+n, record.CheckOptions{Offset: true}, &d.view)
 		if err != nil {
-			next, ok := message.Next(b, at+n)
+			next, ok := record.Next(b, at+n)
 			if !ok {
 				return n, false
 			}
 			size = next
-		} else if kind == message.End {
+		} else if kind == record.End {
 			return n, true
 		}
 		n += int64(size)
@@ -123,23 +123,23 @@ func (d *Dispatcher) walk(b []byte, to, ownFrom int64) (need int64, err error) {
 		if d.pos >= ownFrom {
 			how = own
 		}
-		size, kind, err := message.CheckView(b, d.pos, how, &d.view)
+		size, kind, err := record.CheckView(b, d.pos, how, &d.view)
 		switch {
 		case d.foreign(err):
 			return 0, ErrFileSize.With("offset", d.pos).With("rest_of_file", d.fileEnd(d.pos)-d.pos)
-		case err != nil || kind == message.End:
+		case err != nil || kind == record.End:
 			if need, crossing := d.crosses(b, to); need > 0 || crossing != nil {
 				return need, crossing
 			}
 			return d.passBad(to, err)
-		case kind == message.Record && d.tooLong(size):
+		case kind == record.Record && d.tooLong(size):
 			return 0, ErrFileSize.With("offset", d.pos).With("record", size).With("rest_of_file", d.fileEnd(d.pos)-d.pos)
-		case kind == message.Blank:
+		case kind == record.Blank:
 			if d.pos+int64(size) != d.fileEnd(d.pos) {
 				if d.o.ForeignFiles {
 					return 0, ErrFileSize.With("offset", d.pos).With("filler", size).With("rest_of_file", d.fileEnd(d.pos)-d.pos)
 				}
-				return d.passBad(to, &message.CorruptError{
+				return d.passBad(to, &record.CorruptError{
 					Offset: d.pos, Field: "blankSize", Want: d.fileEnd(d.pos) - d.pos, Got: int64(size),
 				})
 			}
@@ -166,11 +166,11 @@ func (d *Dispatcher) wants(b []byte) int64 {
 	}
 	size := int64(int32(binary.BigEndian.Uint32(b))) //nolint:gosec // bit pattern
 	switch binary.BigEndian.Uint32(b[4:]) {
-	case message.MagicV1, message.MagicV2:
+	case record.MagicV1, record.MagicV2:
 		if size > room || (len(b) >= physicalOffset+8 && !d.isPlace(b)) {
 			return 0
 		}
-	case message.MagicBlank:
+	case record.MagicBlank:
 		if size != room {
 			return 0
 		}
@@ -188,10 +188,10 @@ func (d *Dispatcher) isPlace(b []byte) bool {
 // gather hands the record in d.view to the queues.
 func (d *Dispatcher) gather() (back int64, err error) {
 	v := &d.view
-	if !message.Queued(v.SysFlag) {
+	if !record.Queued(v.SysFlag) {
 		return none, nil
 	}
-	if v.SysFlag&message.SysFlagInnerBatch != 0 {
+	if v.SysFlag&record.SysFlagInnerBatch != 0 {
 		d.queues.Skip(v.Topic, true, d.pos+int64(v.Size))
 		return none, nil
 	}
@@ -267,8 +267,8 @@ func (d *Dispatcher) recordAt(at int64) (bool, error) {
 	if len(b) < header {
 		return true, nil // too few bytes to decide
 	}
-	if magic := binary.BigEndian.Uint32(b[4:]); magic != message.MagicV1 && magic != message.MagicV2 {
-		return magic == message.MagicBlank, nil
+	if magic := binary.BigEndian.Uint32(b[4:]); magic != record.MagicV1 && magic != record.MagicV2 {
+		return magic == record.MagicBlank, nil
 	}
 	return len(b) < physicalOffset+8 || int64(binary.BigEndian.Uint64(b[physicalOffset:])) == at, nil //nolint:gosec // bit pattern
 }
@@ -332,7 +332,7 @@ func (d *Dispatcher) findSound(to int64) (int64, error) {
 		}
 		skip, ok := 0, at != d.pos && sound(b, at)
 		if !ok {
-			skip, ok = message.Next(b, at)
+			skip, ok = record.Next(b, at)
 		}
 		n := int64(len(b))
 		release()
@@ -353,6 +353,6 @@ func (d *Dispatcher) findSound(to int64) (int64, error) {
 const maxRecord = 5 << 20
 
 func sound(b []byte, at int64) bool {
-	size, kind, err := message.Check(b, at, strict)
-	return err == nil && size > 0 && kind == message.Record
+	size, kind, err := record.Check(b, at, strict)
+	return err == nil && size > 0 && kind == record.Record
 }

@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 	"time"
 
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 const (
@@ -155,19 +155,19 @@ func (j *job) fetch(ctx context.Context, at, to int64) ([]byte, error) {
 func completeRecords(b []byte, at, fileEnd int64) (int, error) {
 	n := 0
 	for n < len(b) {
-		size, kind, err := message.Check(b[n:], at+int64(n), message.CheckOptions{CRC: true, Offset: true})
-		var bad *message.CorruptError
+		size, kind, err := record.Check(b[n:], at+int64(n), record.CheckOptions{CRC: true, Offset: true})
+		var bad *record.CorruptError
 		switch {
 		case errors.As(err, &bad) && bad.Short:
 			return n, nil
 		case err != nil:
 			return n, err //nolint:wrapcheck // names offset and field
-		case kind == message.End && fileEnd-at-int64(n) < message.BlankSize:
+		case kind == record.End && fileEnd-at-int64(n) < record.BlankSize:
 			return len(b), nil
-		case kind == message.End:
-			return n, message.ErrCorrupt.With("offset", at+int64(n)).WithMsg("there is no record, only zeros")
-		case kind == message.Blank && at+int64(n+size) != fileEnd:
-			return n, &message.CorruptError{Offset: at + int64(n), Field: "blankSize", Want: fileEnd - at - int64(n), Got: int64(size)}
+		case kind == record.End:
+			return n, record.ErrCorrupt.With("offset", at+int64(n)).WithMsg("there is no record, only zeros")
+		case kind == record.Blank && at+int64(n+size) != fileEnd:
+			return n, &record.CorruptError{Offset: at + int64(n), Field: "blankSize", Want: fileEnd - at - int64(n), Got: int64(size)}
 		}
 		n += size
 	}

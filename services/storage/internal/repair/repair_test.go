@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -22,7 +23,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/repair"
 )
 
@@ -48,7 +48,7 @@ func newStore(t *testing.T) (*store, []int64) {
 	host := netip.MustParseAddrPort("10.0.0.1:10911")
 	var ends []int64
 	for i := range 200 {
-		rec := message.Append(nil, &message.Draft{
+		rec := record.Append(nil, &record.Draft{
 			Topic: "Topic", QueueID: int32(i % 2), BornHost: host, StoreHost: host, Body: bytes.Repeat([]byte{byte(i)}, 100+i*17%300),
 		}, true)
 		a, err := s.log.Append(&commitlog.Batch{Records: [][]byte{rec}, Cursor: cursors[i%2]})
@@ -161,7 +161,7 @@ func (s *source) Range(_ context.Context, _ string, from, to int64) ([]byte, err
 // repairs runs one repair of s from src.
 func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair.Range, error) {
 	s.t.Helper()
-	scrubs, err := check.NewScrubber(s.log, s.queues, func() int64 { return s.dispatch.Dispatched().Load() }, message.DelayLevels{}, nil)
+	scrubs, err := check.NewScrubber(s.log, s.queues, func() int64 { return s.dispatch.Dispatched().Load() }, record.DelayLevels{}, nil)
 	must(s.t, err)
 	registry, err := damage.NewRegistry(nil)
 	must(s.t, err)
@@ -249,7 +249,7 @@ func TestRepairRefuses(t *testing.T) {
 		must(t, other.log.Truncate(ends[30]))
 		host := netip.MustParseAddrPort("10.0.0.2:10911")
 		for range 300 {
-			rec := message.Append(nil, &message.Draft{Topic: "T", BornHost: host, StoreHost: host, Body: make([]byte, 150)}, true)
+			rec := record.Append(nil, &record.Draft{Topic: "T", BornHost: host, StoreHost: host, Body: make([]byte, 150)}, true)
 			_, err := other.log.Append(&commitlog.Batch{Records: [][]byte{rec}})
 			must(t, err)
 		}
@@ -312,10 +312,10 @@ func unsummed(b []byte) []byte { return append(b[:len(b)-1:len(b)-1], 0) }
 // other is a sound record of size bytes for offset at.
 func other(at int64, size int) []byte {
 	host := netip.MustParseAddrPort("10.0.0.9:10911")
-	d := &message.Draft{Topic: "Topic", BornHost: host, StoreHost: host}
-	d.Body = make([]byte, size-len(message.Append(nil, d, true)))
-	rec := message.Append(nil, d, true)
-	message.Stamp(rec, 0, at, 1)
+	d := &record.Draft{Topic: "Topic", BornHost: host, StoreHost: host}
+	d.Body = make([]byte, size-len(record.Append(nil, d, true)))
+	rec := record.Append(nil, d, true)
+	record.Stamp(rec, 0, at, 1)
 	return rec
 }
 

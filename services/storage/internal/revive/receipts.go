@@ -6,7 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Tags of the records in a revive queue.
@@ -86,21 +86,21 @@ func (u unacknowledged) add(at int64, tag string, text []byte) {
 }
 
 // retry returns the copy of the message v for the retry topic, without what has made v wait.
-func (p pending) retry(v *message.View) (message.Draft, error) {
-	d := message.Draft{
-		Topic: p.Topic, Flag: v.Flag, SysFlag: v.SysFlag &^ message.TransactionMask, BornTimestamp: v.BornTimestamp,
+func (p pending) retry(v *record.View) (record.Draft, error) {
+	d := record.Draft{
+		Topic: p.Topic, Flag: v.Flag, SysFlag: v.SysFlag &^ record.TransactionMask, BornTimestamp: v.BornTimestamp,
 		BornHost: v.BornHost, ReconsumeTimes: v.ReconsumeTimes, Body: v.Body,
 	}
 	if !p.suspended {
 		d.ReconsumeTimes++
 	}
 	first := !strings.HasPrefix(p.Topic, rocketmq.RetryPrefix)
-	message.EachProperty(v.Properties, func(key, value []byte) bool {
+	record.EachProperty(v.Properties, func(key, value []byte) bool {
 		switch name := string(key); {
-		case name == message.PropertyDelay, name == message.PropertyTransactionMessage, name == message.PropertyCRC32:
+		case name == record.PropertyDelay, name == record.PropertyTransactionMessage, name == record.PropertyCRC32:
 		case strings.HasPrefix(name, "TIMER_"), strings.HasPrefix(name, "REAL_"), first && name == propRetryTopic:
 		default:
-			d.Properties = message.AppendProperty(d.Properties, name, string(value))
+			d.Properties = record.AppendProperty(d.Properties, name, string(value))
 		}
 		return true
 	})
@@ -108,14 +108,14 @@ func (p pending) retry(v *message.View) (message.Draft, error) {
 		return d, nil
 	}
 	d.Topic = receipt.Retry.Topic(p.Group, p.Topic)
-	return d, message.CheckTopic(d.Topic)
+	return d, record.CheckTopic(d.Topic)
 }
 
 // ack returns the acknowledgement for a revive queue.
-func (p pending) ack(topic string, queueID int32) message.Draft {
+func (p pending) ack(topic string, queueID int32) record.Draft {
 	text, _ := json.Marshal(p.popped) // numbers and strings
-	return message.Draft{
+	return record.Draft{
 		Topic: topic, QueueID: queueID, BornTimestamp: p.visible, Body: text,
-		Properties: message.AppendProperty(nil, message.PropertyTags, tagAck),
+		Properties: record.AppendProperty(nil, record.PropertyTags, tagAck),
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // batch ends the body of a record.
@@ -28,8 +28,8 @@ func TestWhatStaysOpen(t *testing.T) {
 		"without a topic": {[]string{`ck {"n":3}`, `ck [`}, nil},
 	} {
 		open := unacknowledged{}
-		for i, record := range tc.records {
-			tag, text, _ := strings.Cut(record, " ")
+		for i, line := range tc.records {
+			tag, text, _ := strings.Cut(line, " ")
 			open.add(int64(i), tag, []byte(text))
 		}
 		var got []int64
@@ -43,8 +43,8 @@ func TestWhatStaysOpen(t *testing.T) {
 }
 
 func TestACopyIsAPlainMessage(t *testing.T) {
-	v := &message.View{
-		SysFlag: message.TransactionCommit | 1, ReconsumeTimes: 2,
+	v := &record.View{
+		SysFlag: record.TransactionCommit | 1, ReconsumeTimes: 2,
 		Properties: []byte("TRAN_MSG\x01true\x02REAL_TOPIC\x01T\x02TIMER_OUT_MS\x015\x02TAGS\x01a\x02"),
 	}
 	for from, to := range map[string]string{"T": "%RETRY%g_T", "%RETRY%g+T": "%RETRY%g+T"} {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -146,8 +146,8 @@ func (r *Reviver) start(ctx context.Context, q *queue.Queue) (int64, error) {
 	return first, err
 }
 
-func tagOf(v *message.View) string {
-	tag, _ := v.Property(message.PropertyTags)
+func tagOf(v *record.View) string {
+	tag, _ := v.Property(record.PropertyTags)
 	return string(tag)
 }
 
@@ -155,7 +155,7 @@ func inOrder(a, b pending) int {
 	return cmp.Or(cmp.Compare(a.receipt, b.receipt), cmp.Compare(a.Offset, b.Offset))
 }
 
-func (r *Reviver) read(q *queue.Queue, at int64) (*message.View, error) {
+func (r *Reviver) read(q *queue.Queue, at int64) (*record.View, error) {
 	if q == nil || at < q.Min() || at >= q.Max() {
 		return nil, errGone
 	}
@@ -167,7 +167,7 @@ func (r *Reviver) read(q *queue.Queue, at int64) (*message.View, error) {
 	return &rec.View, err
 }
 
-func (r *Reviver) appendRetry(ctx context.Context, p pending, v *message.View) error {
+func (r *Reviver) appendRetry(ctx context.Context, p pending, v *record.View) error {
 	d, err := p.retry(v)
 	if err == nil && !r.created[d.Topic] {
 		err = r.CreateTopic(ctx, d.Topic)

@@ -8,9 +8,9 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // ErrNoRange says that nothing of that name is kept.
@@ -33,7 +33,7 @@ func (r *Ranges) List() ([]commitlog.Kept, error) {
 
 // Visitor takes what is in a range, in the order of the log. Bytes and views are valid until it returns.
 type Visitor interface {
-	Record(offset int64, v *message.View) error
+	Record(offset int64, v *record.View) error
 	// Gap is a stretch [from, to) without a complete record.
 	Gap(from, to int64, reason string) error
 }
@@ -100,21 +100,21 @@ func (r *Ranges) file(name string, size int64, f func(b []byte) error) error {
 
 // records walks b, which lies at offset start of the log.
 func records(ctx context.Context, start int64, b []byte, to Visitor) error {
-	var v message.View
+	var v record.View
 	for done := 0; done < len(b); {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		at := start + int64(done)
-		size, kind, bad := message.CheckView(b[done:], at, message.CheckOptions{CRC: true, Offset: true}, &v)
+		size, kind, bad := record.CheckView(b[done:], at, record.CheckOptions{CRC: true, Offset: true}, &v)
 		switch {
-		case bad == nil && kind == message.Record:
+		case bad == nil && kind == record.Record:
 			if err := to.Record(at, &v); err != nil {
 				return err
 			}
-		case bad == nil && kind == message.Blank:
+		case bad == nil && kind == record.Blank:
 		default:
-			skip, ok := message.Next(b[done:], at)
+			skip, ok := record.Next(b[done:], at)
 			if !ok {
 				skip = len(b) - done
 			}

@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
 )
 
@@ -24,9 +24,9 @@ func logOf(offset int64, count int) (log []byte, starts []int64) {
 	host := netip.MustParseAddrPort("127.0.0.1:10911")
 	for i := range count {
 		at := len(log)
-		d := message.Draft{Topic: "T", BornTimestamp: 1, BornHost: host, StoreHost: host, Body: fmt.Appendf(nil, "message %d", i)}
-		log = message.Append(log, &d, true)
-		message.Stamp(log[at:], int64(i), offset+int64(at), 1700000000000)
+		d := record.Draft{Topic: "T", BornTimestamp: 1, BornHost: host, StoreHost: host, Body: fmt.Appendf(nil, "message %d", i)}
+		log = record.Append(log, &d, true)
+		record.Stamp(log[at:], int64(i), offset+int64(at), 1700000000000)
 		starts = append(starts, offset+int64(at))
 	}
 	return log, append(starts, offset+int64(len(log)))
@@ -34,7 +34,7 @@ func logOf(offset int64, count int) (log []byte, starts []int64) {
 
 // blankOf is the blank record that fills the rest of a file.
 func blankOf(n int64) []byte {
-	return append(message.AppendBlank(nil, int32(n)), make([]byte, n-message.BlankSize)...) //nolint:gosec // small
+	return append(record.AppendBlank(nil, int32(n)), make([]byte, n-record.BlankSize)...) //nolint:gosec // small
 }
 
 // keep writes a kept range as commitlog does: files named by their first byte.
@@ -64,7 +64,7 @@ type visits struct {
 
 var errEnough = errors.New("enough")
 
-func (v *visits) Record(offset int64, m *message.View) error {
+func (v *visits) Record(offset int64, m *record.View) error {
 	v.said = append(v.said, fmt.Sprintf("%s@%d", m.Body, offset))
 	if len(v.said) == v.stop {
 		return errEnough

@@ -6,10 +6,10 @@ import (
 	"google.golang.org/grpc"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -99,7 +99,7 @@ type gatherer struct {
 }
 
 // Record implements rollback.Visitor.
-func (g *gatherer) Record(offset int64, v *message.View) error {
+func (g *gatherer) Record(offset int64, v *record.View) error {
 	if g.bytes > 0 && g.bytes+int(v.Size) > gatherBytes {
 		if err := g.send(); err != nil {
 			return err

@@ -14,8 +14,8 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -30,7 +30,7 @@ func callerOf(ctx context.Context) caller {
 	if trace.SpanContextFromContext(ctx).IsSampled() {
 		carrier := propagation.MapCarrier{}
 		propagation.TraceContext{}.Inject(ctx, carrier)
-		c.traceParent = carrier[message.PropertyTraceParent]
+		c.traceParent = carrier[record.PropertyTraceParent]
 	}
 	return c
 }
@@ -85,12 +85,12 @@ func propertiesOf(from caller, field string, m *storagev1.Message) ([]byte, erro
 		if name == "" || hasSeparator(name) || hasSeparator(value) {
 			return nil, errdefs.Invalid(fmt.Sprintf("%s.properties[%q]", field, name), "names are not empty, and neither names nor values contain the bytes 01 and 02")
 		}
-		if name == message.PropertyCRC32 {
+		if name == record.PropertyCRC32 {
 			continue // the store's own
 		}
-		b = message.AppendProperty(b, name, value)
+		b = record.AppendProperty(b, name, value)
 	}
-	b, err := appendNamed(b, field, "tag", message.PropertyTags, m.GetTag(), props)
+	b, err := appendNamed(b, field, "tag", record.PropertyTags, m.GetTag(), props)
 	if err != nil {
 		return nil, err
 	}
@@ -99,11 +99,11 @@ func propertiesOf(from caller, field string, m *storagev1.Message) ([]byte, erro
 			return nil, errdefs.Invalid(field+".keys", "%q is empty or contains a space, which separates keys", k)
 		}
 	}
-	if b, err = appendNamed(b, field, "keys", message.PropertyKeys, strings.Join(m.GetKeys(), " "), props); err != nil {
+	if b, err = appendNamed(b, field, "keys", record.PropertyKeys, strings.Join(m.GetKeys(), " "), props); err != nil {
 		return nil, err
 	}
-	if _, set := props[message.PropertyTraceParent]; !set && from.traceParent != "" {
-		b = message.AppendProperty(b, message.PropertyTraceParent, from.traceParent)
+	if _, set := props[record.PropertyTraceParent]; !set && from.traceParent != "" {
+		b = record.AppendProperty(b, record.PropertyTraceParent, from.traceParent)
 	}
 	return b, nil
 }
@@ -121,7 +121,7 @@ func appendNamed(b []byte, of, field, name, value string, props map[string]strin
 	if hasSeparator(value) {
 		return nil, errdefs.Invalid(of+"."+field, "contains the byte 01 or 02")
 	}
-	return message.AppendProperty(b, name, value), nil
+	return record.AppendProperty(b, name, value), nil
 }
 
 func resultOf(r *store.Result) *storagev1.PutResult {
@@ -136,7 +136,7 @@ func setResult(out *storagev1.PutResult, r *store.Result) {
 	out.MessageId, out.StoreTimestamp = r.MessageID, r.StoreTimestamp
 	out.AckedSlaves, out.FlushedSlaves = int32(r.Acked), int32(r.Flushed) //nolint:gosec // a handful of slaves
 	if r.Offset >= 0 {
-		out.OffsetMessageId = message.OffsetMessageID(r.StoreHost, r.Offset)
+		out.OffsetMessageId = record.OffsetMessageID(r.StoreHost, r.Offset)
 	}
 	if e := r.Waits; e != nil && e.Queue == waiting.Halves {
 		out.TransactionId = e.Handle()
@@ -156,20 +156,20 @@ func storedOf(rs []store.Record) []*storagev1.StoredMessage {
 			Topic: validUTF8(v.Topic), QueueId: &v.QueueID, Body: v.Body, Flag: v.Flag,
 			BornTimestamp: v.BornTimestamp, SysFlag: v.SysFlag, Properties: map[string]string{},
 		}
-		message.EachProperty(v.Properties, func(name, value []byte) bool {
-			if string(name) == message.PropertyCRC32 {
+		record.EachProperty(v.Properties, func(name, value []byte) bool {
+			if string(name) == record.PropertyCRC32 {
 				return true // the record's own
 			}
 			m.Properties[validUTF8(name)] = validUTF8(value)
 			return true
 		})
-		m.Tag = m.Properties[message.PropertyTags]
-		m.Keys = strings.Fields(m.Properties[message.PropertyKeys])
+		m.Tag = m.Properties[record.PropertyTags]
+		m.Keys = strings.Fields(m.Properties[record.PropertyKeys])
 		out[i] = &storagev1.StoredMessage{
 			Message: m, Offset: rs[i].Offset, Size: v.Size, QueueOffset: v.QueueOffset, StoreTimestamp: v.StoreTimestamp,
 			BornHost: v.BornHost.String(), StoreHost: v.StoreHost.String(), ReconsumeTimes: v.ReconsumeTimes,
 			PreparedTransactionOffset: v.PreparedTransactionOffset,
-			OffsetMessageId:           message.OffsetMessageID(v.StoreHost, rs[i].Offset),
+			OffsetMessageId:           record.OffsetMessageID(v.StoreHost, rs[i].Offset),
 		}
 	}
 	return out

@@ -13,8 +13,8 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -246,7 +246,7 @@ func (s *Message) getOf(topic string, queue int32, offset int64, filter string, 
 		g.MaxBytes = int(maxBytes)
 	}
 	g.MaxBytes = min(g.MaxBytes, g.HardBytes)
-	f, err := message.ParseTagFilter(filter)
+	f, err := record.ParseTagFilter(filter)
 	if err != nil {
 		return nil, underField("tag_filter", err)
 	}

@@ -16,9 +16,9 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -104,7 +104,7 @@ func wireMessage(topic, body string) *storagev1.Message {
 func TestPutTranslates(t *testing.T) {
 	r := &recorder{}
 	m := wireMessage("T", "x")
-	m.QueueId, m.Tag, m.Keys, m.Properties = proto.Int32(3), "A", []string{"k1", "k2"}, map[string]string{"b": "2", "a": "1", message.PropertyCRC32: "0123456789"}
+	m.QueueId, m.Tag, m.Keys, m.Properties = proto.Int32(3), "A", []string{"k1", "k2"}, map[string]string{"b": "2", "a": "1", record.PropertyCRC32: "0123456789"}
 	resp, err := newService(r).Put(t.Context(), &storagev1.PutRequest{Message: m, Acks: proto.Int32(2), Timeout: durationpb.New(time.Second)})
 	if err != nil {
 		t.Fatal(err)

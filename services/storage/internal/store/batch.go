@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // MaxBatch is the largest number of messages in a batch.
@@ -88,7 +88,7 @@ func (s *Store) encodeBatch(ctx context.Context, ms []Message, sc *scratch, p *P
 		}
 		queue = sc.draft.QueueID // what the store chose for the first holds for all
 		results[i].MessageID = p.MessageID
-		sc.rec = message.Append(sc.rec, &sc.draft, s.o.AppendPropCRC)
+		sc.rec = record.Append(sc.rec, &sc.draft, s.o.AppendPropCRC)
 		ends[i] = len(sc.rec)
 	}
 	sc.batch = commitlog.Batch{Records: make([][]byte, len(ms))}

@@ -3,8 +3,8 @@ package store
 import (
 	"fmt"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // maxView bounds one look into the log, bytes; views end at a file's end anyway.
@@ -16,7 +16,7 @@ const maxView = 64 << 20
 func (s *Store) BeginEpoch(dispatched, end int64) error {
 	s.epoch.Store(nil)
 	tail := map[queueKey]int64{}
-	var v message.View
+	var v record.View
 	for at := dispatched; at < end; {
 		b, release, err := s.log.View(at, maxView)
 		if err != nil {
@@ -38,22 +38,22 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 
 // tailOffsets walks the records of b, which lies at offset at, and returns how far it got. What is damaged is stepped
 // over as dispatch does: to the next sound record, or else to the end of b.
-func tailOffsets(b []byte, at int64, v *message.View, tail map[queueKey]int64) int64 {
+func tailOffsets(b []byte, at int64, v *record.View, tail map[queueKey]int64) int64 {
 	done := 0
 	for done < len(b) {
-		size, kind, err := message.CheckView(b[done:], at+int64(done), message.CheckOptions{}, v)
+		size, kind, err := record.CheckView(b[done:], at+int64(done), record.CheckOptions{}, v)
 		if err != nil {
-			skip, ok := message.Next(b[done:], at+int64(done))
+			skip, ok := record.Next(b[done:], at+int64(done))
 			if !ok {
 				return int64(len(b))
 			}
 			done += skip
 			continue
 		}
-		if kind == message.End {
+		if kind == record.End {
 			return int64(len(b))
 		}
-		if kind == message.Record && message.Queued(v.SysFlag) {
+		if kind == record.Record && record.Queued(v.SysFlag) {
 			k := queueKey{string(v.Topic), v.QueueID}
 			tail[k] = max(tail[k], v.QueueOffset+1)
 			units, _ := v.LightUnits()

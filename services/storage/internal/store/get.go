@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // GetStatus says what a read met; the numbers are those of the proto's GetStatus.
@@ -32,7 +32,7 @@ type Get struct {
 	MaxBytes    int // of records, above 0; the first message may exceed it
 	// HardBytes is the most that the first message may have, bytes.
 	HardBytes int
-	Filter    message.TagFilter
+	Filter    record.TagFilter
 }
 
 // GetResult is what a read found. Each record is a copy that belongs to the caller.
@@ -48,7 +48,7 @@ type GetResult struct {
 type Record struct {
 	Offset int64
 	Bytes  []byte
-	View   message.View
+	View   record.View
 }
 
 // maxScan bounds the units that one Get looks at, so that a filter that matches nothing ends.
@@ -152,10 +152,10 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 				return fmtQueue(err, q, r.Next)
 			}
 			r.Next++
-			if tag, _ := rec.View.Property(message.PropertyTags); !g.Filter.Match(tag) {
+			if tag, _ := rec.View.Property(record.PropertyTags); !g.Filter.Match(tag) {
 				continue // another tag of the same hash
 			}
-			if message.IsLight(g.Topic) { // consumers go on, and commit, by the place that a message states
+			if record.IsLight(g.Topic) { // consumers go on, and commit, by the place that a message states
 				rec.View.Topic, rec.View.QueueID, rec.View.QueueOffset = []byte(g.Topic), g.QueueID, r.Next-1
 			}
 			used += size
@@ -184,12 +184,12 @@ func (s *Store) record(offset int64, size int) (Record, error) {
 	if err := s.log.Unreadable(offset, size); err != nil {
 		return r, rotten(offset, err)
 	}
-	if _, kind, err := message.Check(r.Bytes, offset, message.CheckOptions{CRC: true, Offset: true}); err != nil {
+	if _, kind, err := record.Check(r.Bytes, offset, record.CheckOptions{CRC: true, Offset: true}); err != nil {
 		return r, err
-	} else if kind != message.Record || len(r.Bytes) < size {
+	} else if kind != record.Record || len(r.Bytes) < size {
 		return r, ErrNoRecord.With("offset", offset)
 	}
-	return r, message.Decode(r.Bytes, &r.View)
+	return r, record.Decode(r.Bytes, &r.View)
 }
 
 // bounds are the first and the next queue offset of what lies completely below readable. Right after a restart a queue may
@@ -266,35 +266,35 @@ func (s *Store) GetByOffset(offset int64, size int) (Record, error) {
 		return Record{}, ErrNotReadable.With("offset", offset).With("readable", readable)
 	}
 	most := int(min(readable-offset, int64(s.maxBody()+recordRoom)))
-	b, release, err := s.log.View(offset, min(most, message.BlankSize))
+	b, release, err := s.log.View(offset, min(most, record.BlankSize))
 	if err != nil {
 		return Record{}, err
 	}
-	claims := message.Claims(b)
+	claims := record.Claims(b)
 	release()
 	if b, release, err = s.log.View(offset, min(most, max(claims, peek))); err != nil {
 		return Record{}, err
 	}
 	defer release()
-	n, kind, err := message.Check(b, offset, message.CheckOptions{CRC: true, Offset: true})
-	if err != nil || kind != message.Record {
+	n, kind, err := record.Check(b, offset, record.CheckOptions{CRC: true, Offset: true})
+	if err != nil || kind != record.Record {
 		if bad := s.log.Unreadable(offset, len(b)); bad != nil {
 			return Record{}, rotten(offset, bad)
 		}
 	}
 	switch {
 	case err != nil:
-		if message.Begins(b, offset) {
+		if record.Begins(b, offset) {
 			return Record{}, rotten(offset, err)
 		}
 		return Record{}, ErrNoRecord.With("offset", offset)
-	case kind != message.Record:
+	case kind != record.Record:
 		return Record{}, ErrNoRecord.With("offset", offset)
 	case size > 0 && size != n:
 		return Record{}, ErrNoRecord.With("offset", offset).With("size", n).WithMsg("the record there has another size")
 	}
 	r := Record{Offset: offset, Bytes: append([]byte(nil), b[:n]...)}
-	return r, message.Decode(r.Bytes, &r.View)
+	return r, record.Decode(r.Bytes, &r.View)
 }
 
 func rotten(offset int64, why error) error {
@@ -312,7 +312,7 @@ func (s *Store) maxBody() int {
 	if s.o.Limits.MaxBody > 0 {
 		return s.o.Limits.MaxBody
 	}
-	return message.DefaultMaxBody
+	return record.DefaultMaxBody
 }
 
 // QueueInfo is one line of the list of queues.

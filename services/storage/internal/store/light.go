@@ -7,42 +7,42 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // lightDraft is a message that names light queues. Its record holds its offsets in them, so it is encoded again when
 // these are known.
 type lightDraft struct {
-	message.Draft
+	record.Draft
 	record int // its number in the batch
 	queues []string
 }
 
 // draftLight notes in p the light queues that d, a record of the batch, names. Offsets in them that the producer has
 // sent are removed: every node would obey them.
-func (s *Store) draftLight(d *message.Draft, record int, p *Pending) error {
-	if !bytes.Contains(d.Properties, []byte(message.PropertyInnerMultiDispatch)) {
+func (s *Store) draftLight(d *record.Draft, index int, p *Pending) error {
+	if !bytes.Contains(d.Properties, []byte(record.PropertyInnerMultiDispatch)) {
 		return nil
 	}
-	names, ok := message.FindProperty(d.Properties, message.PropertyInnerMultiDispatch)
-	if !ok || !message.FeedsLight(d.Topic) {
+	names, ok := record.FindProperty(d.Properties, record.PropertyInnerMultiDispatch)
+	if !ok || !record.FeedsLight(d.Topic) {
 		return nil
 	}
 	var props []byte
-	message.EachProperty(d.Properties, func(name, value []byte) bool {
-		if string(name) != message.PropertyInnerMultiQueueOffset {
-			props = message.AppendProperty(props, string(name), string(value))
+	record.EachProperty(d.Properties, func(name, value []byte) bool {
+		if string(name) != record.PropertyInnerMultiQueueOffset {
+			props = record.AppendProperty(props, string(name), string(value))
 		}
 		return true
 	})
 	if d.Properties = props; !s.o.LightQueues {
 		return nil
 	}
-	const field = "properties[" + message.PropertyInnerMultiDispatch + "]"
+	const field = "properties[" + record.PropertyInnerMultiDispatch + "]"
 	queues, seen := strings.Split(string(names), ","), map[string]bool{d.Topic: true}
 	for _, name := range queues {
-		if !message.ValidLight(name) {
+		if !record.ValidLight(name) {
 			return errdefs.Invalid(field, "%.60q is no name of a light queue", name).
 				WithRemedy("list names that begin with %%LMQ%%, have no / and at most 255 bytes, separated by commas")
 		}
@@ -51,7 +51,7 @@ func (s *Store) draftLight(d *message.Draft, record int, p *Pending) error {
 		}
 		seen[name] = true
 	}
-	p.light = append(p.light, lightDraft{*d, record, queues})
+	p.light = append(p.light, lightDraft{*d, index, queues})
 	return nil
 }
 
@@ -67,12 +67,12 @@ func (s *Store) appendLight(r *epoch, b *commitlog.Batch, drafts []lightDraft) (
 			offsets[i] = strconv.FormatInt(c.Next()+taken[c], 10)
 			taken[c]++
 		}
-		d.Properties = message.AppendProperty(slices.Clip(d.Properties), message.PropertyInnerMultiQueueOffset,
+		d.Properties = record.AppendProperty(slices.Clip(d.Properties), record.PropertyInnerMultiQueueOffset,
 			strings.Join(offsets, ","))
 		if err := s.o.Limits.Validate(&d.Draft); err != nil {
 			return commitlog.Appended{}, err
 		}
-		b.Records[d.record] = message.Append(nil, &d.Draft, s.o.AppendPropCRC)
+		b.Records[d.record] = record.Append(nil, &d.Draft, s.o.AppendPropCRC)
 	}
 	a, err := s.log.Append(b)
 	if err == nil {

@@ -13,11 +13,11 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Status says where the bytes of a message are; the numbers are those of the proto's PutStatus.
@@ -44,7 +44,7 @@ type Message struct {
 	BornHost       netip.AddrPort
 	ReconsumeTimes int32
 	Body           []byte
-	Properties     []byte // encoded as message.AppendProperty does
+	Properties     []byte // encoded as record.AppendProperty does
 }
 
 // Wait says what a put waits for.
@@ -85,7 +85,7 @@ type Pending struct {
 // scratch is the memory of one Begin. Where hundreds of goroutines put, that of the pool is in the CPU's cache and their stacks
 // are not.
 type scratch struct {
-	draft   message.Draft
+	draft   record.Draft
 	rec     []byte
 	props   []byte
 	batch   commitlog.Batch
@@ -99,7 +99,7 @@ const maxScratch = 1 << 20
 
 func putScratch(s *scratch) {
 	if cap(s.rec) <= maxScratch {
-		s.draft, s.batch, s.records[0] = message.Draft{}, commitlog.Batch{}, nil
+		s.draft, s.batch, s.records[0] = record.Draft{}, commitlog.Batch{}, nil
 		scratchPool.Put(s)
 	}
 }
@@ -127,7 +127,7 @@ func (s *Store) Begin(ctx context.Context, m *Message, w Wait) (Pending, error) 
 
 // Prepare returns what creates a topic that the next put to it would create; nil: there is nothing to do.
 func (s *Store) Prepare(topic string) func(context.Context) {
-	if message.CheckTopic(topic) != nil || rocketmq.IsInternalTopic(topic) {
+	if record.CheckTopic(topic) != nil || rocketmq.IsInternalTopic(topic) {
 		return nil
 	}
 	return s.topics.Prepare(topic)
@@ -157,8 +157,8 @@ func (s *Store) beginWaiting(ctx context.Context, w Wait, sc *scratch, p *Pendin
 	}
 	err = s.appendDraft(ctx, d.Properties, w, sc, p)
 	p.QueueID = queueID
-	var v message.View
-	if waits && p.Status == PutOK && message.Decode(sc.rec, &v) == nil {
+	var v record.View
+	if waits && p.Status == PutOK && record.Decode(sc.rec, &v) == nil {
 		e, _ := s.o.Waiting.EntryOf(&v)
 		p.Waits, p.QueueOffset = &e, -1
 	}
@@ -166,7 +166,7 @@ func (s *Store) beginWaiting(ctx context.Context, w Wait, sc *scratch, p *Pendin
 }
 
 func (s *Store) appendDraft(ctx context.Context, props []byte, w Wait, sc *scratch, p *Pending) error {
-	sc.rec = message.Append(sc.rec[:0], &sc.draft, s.o.AppendPropCRC)
+	sc.rec = record.Append(sc.rec[:0], &sc.draft, s.o.AppendPropCRC)
 	sc.records[0] = sc.rec
 	sc.batch.Records = sc.records[:]
 	if err := s.plan(ctx, p, w, props); err != nil {
@@ -187,8 +187,8 @@ func (s *Store) checkWait(w Wait) error {
 }
 
 // draft checks m, a record of the batch, and makes it sc.draft, with its properties completed in sc.
-func (s *Store) draft(ctx context.Context, m *Message, record int, sc *scratch, p *Pending) error {
-	if err := message.CheckTopic(m.Topic); err != nil {
+func (s *Store) draft(ctx context.Context, m *Message, index int, sc *scratch, p *Pending) error {
+	if err := record.CheckTopic(m.Topic); err != nil {
 		return err
 	}
 	if err := refuseReserved(m); err != nil {
@@ -205,7 +205,7 @@ func (s *Store) draft(ctx context.Context, m *Message, record int, sc *scratch, 
 		p.began = s.o.Now()
 	}
 	d := &sc.draft
-	*d = message.Draft{
+	*d = record.Draft{
 		Topic: m.Topic, QueueID: m.QueueID, Flag: m.Flag, SysFlag: m.SysFlag, BornTimestamp: m.BornTimestamp,
 		BornHost: m.BornHost, StoreHost: s.o.StoreHost, Body: m.Body, Properties: m.Properties,
 		ReconsumeTimes: m.ReconsumeTimes,
@@ -222,7 +222,7 @@ func (s *Store) draft(ctx context.Context, m *Message, record int, sc *scratch, 
 	if !d.BornHost.IsValid() {
 		d.BornHost = s.o.StoreHost
 	}
-	if id, ok := message.FindProperty(m.Properties, message.PropertyUniqueKey); ok {
+	if id, ok := record.FindProperty(m.Properties, record.PropertyUniqueKey); ok {
 		p.MessageID = string(id)
 	} else {
 		d.Properties = s.addID(m.Properties, sc, p)
@@ -231,15 +231,15 @@ func (s *Store) draft(ctx context.Context, m *Message, record int, sc *scratch, 
 		return err
 	}
 	p.QueueID, p.StoreHost = d.QueueID, s.o.StoreHost
-	return s.draftLight(d, record, p)
+	return s.draftLight(d, index, p)
 }
 
 func (s *Store) addID(props []byte, sc *scratch, p *Pending) []byte {
 	var id [idSize]byte
 	p.MessageID = string(s.ids.appendID(id[:0], p.began))
 	var pair [64]byte
-	sc.props = message.AppendProperties(sc.props[:0], props)
-	sc.props = message.AppendProperties(sc.props, message.AppendProperty(pair[:0], message.PropertyUniqueKey, p.MessageID))
+	sc.props = record.AppendProperties(sc.props[:0], props)
+	sc.props = record.AppendProperties(sc.props, record.AppendProperty(pair[:0], record.PropertyUniqueKey, p.MessageID))
 	return sc.props
 }
 
@@ -247,7 +247,7 @@ func refuseReserved(m *Message) error {
 	if rocketmq.IsInternalTopic(m.Topic) {
 		return errdefs.Invalid("topic", "%s belongs to the store itself", m.Topic)
 	}
-	if message.Transaction(m.SysFlag) != message.TransactionNone {
+	if record.Transaction(m.SysFlag) != record.TransactionNone {
 		return ErrNotBuilt.WithField("sys_flag").With("sys_flag", m.SysFlag).
 			WithRemedy("clear the bits 0xC; a half message has the property TRAN_MSG=true")
 	}
@@ -272,7 +272,7 @@ func (s *Store) plan(ctx context.Context, p *Pending, w Wait, props []byte) erro
 			p.acks = s.o.Required
 		}
 	}
-	if v, ok := message.FindProperty(props, message.PropertyWait); ok && bytes.Equal(v, valueFalse) {
+	if v, ok := record.FindProperty(props, record.PropertyWait); ok && bytes.Equal(v, valueFalse) {
 		p.flushed, p.acks = nil, 0
 	}
 	timeout := s.o.SlaveTimeout
@@ -357,7 +357,7 @@ func (s *Store) appendInEpoch(p *Pending, b *commitlog.Batch, topic string) (com
 		p.acked = s.replicas.Acked(p.acks)
 	}
 	b.Cursor, b.Now = s.cursor(r, topic, p.QueueID), p.began
-	if drafts := p.light; drafts != nil || message.IsLight(topic) {
+	if drafts := p.light; drafts != nil || record.IsLight(topic) {
 		p.light = nil
 		return s.appendLight(r, b, drafts)
 	}

@@ -4,9 +4,9 @@ import (
 	"errors"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // ErrNoQueue says that there is no such queue.
@@ -81,8 +81,8 @@ func (s *Store) storeTime(u queue.Unit) (int64, bool, error) {
 		return 0, false, err
 	}
 	defer release()
-	var v message.View
-	if message.Decode(b, &v) != nil {
+	var v record.View
+	if record.Decode(b, &v) != nil {
 		return 0, false, nil
 	}
 	return v.StoreTimestamp, true, nil

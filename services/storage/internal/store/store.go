@@ -13,11 +13,11 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Log is the commitlog. Append is durable only when Flushed passes the result's Next; View's bytes belong to the log
@@ -92,7 +92,7 @@ type Options struct {
 	// RefuseWithoutReplicas refuses puts while fewer than Required slaves are in sync.
 	RefuseWithoutReplicas bool
 	AppendPropCRC         bool // records carry __CRC32# (RocketMQ 5.2+)
-	Limits                message.Limits
+	Limits                record.Limits
 	Now                   func() time.Time
 	Log                   *slog.Logger
 	Meter                 metric.Meter
@@ -115,7 +115,7 @@ var (
 	// ErrNoRecord: no record starts at the offset.
 	ErrNoRecord = errdefs.New(errdefs.InvalidArgument, "NO_RECORD", "no record starts at this offset")
 	// ErrRotten: a record starts at the offset and is damaged.
-	ErrRotten = errdefs.New(errdefs.DataLoss, message.ErrCorrupt.Reason, "the record at this offset is damaged").
+	ErrRotten = errdefs.New(errdefs.DataLoss, record.ErrCorrupt.Reason, "the record at this offset is damaged").
 			WithRemedy("read it from another node; `tandemctl repair NODE --from PEER` takes its bytes, `tandemctl scrub NODE` looks for more")
 	// ErrNotReadable: the offset lies outside of what readers may see.
 	ErrNotReadable = errdefs.New(errdefs.OutOfRange, "NOT_READABLE", "the offset is outside of the readable log")

@@ -12,13 +12,13 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -119,7 +119,7 @@ func TestPutAndGet(t *testing.T) {
 	var want []store.Result
 	for i := range 10 {
 		m := msg(fmt.Sprintf("body %d", i))
-		m.Properties = message.AppendProperty(nil, message.PropertyTags, []string{"A", "B"}[i%2])
+		m.Properties = record.AppendProperty(nil, record.PropertyTags, []string{"A", "B"}[i%2])
 		res, err := r.Put(t.Context(), m, byStore)
 		if err != nil || res.Status != store.PutOK || res.QueueOffset != int64(i) {
 			t.Fatalf("put %d: %+v, %v", i, res, err)
@@ -155,7 +155,7 @@ func TestPutAndGet(t *testing.T) {
 		}
 	}
 	g := get(0)
-	g.Filter, _ = message.ParseTagFilter("B")
+	g.Filter, _ = record.ParseTagFilter("B")
 	g.MaxMessages = 2
 	if got, err = r.Get(t.Context(), g); err != nil || len(got.Records) != 2 || got.Next != 5 || string(got.Records[1].View.Body) != "body 3" {
 		t.Errorf("filtered: %d records, next %d, %v", len(got.Records), got.Next, err)
@@ -333,7 +333,7 @@ func TestPutWaitsForSlaves(t *testing.T) {
 			t.Errorf("no slave there: %+v", res)
 		}
 		noWait := msg("x")
-		noWait.Properties = message.AppendProperty(nil, message.PropertyWait, "false")
+		noWait.Properties = record.AppendProperty(nil, record.PropertyWait, "false")
 		res, err := r.Put(t.Context(), noWait, byStore)
 		if err != nil || res.Status != store.PutOK {
 			t.Errorf("WAIT=false: %+v, %v", res, err)
@@ -476,11 +476,11 @@ func TestIllegalMessages(t *testing.T) {
 		{"no topic", func(m *store.Message) { m.Topic = "" }, errdefs.InvalidArgument, "topic"},
 		{"the store's own topic", func(m *store.Message) { m.Topic = rocketmq.TopicSchedule }, errdefs.InvalidArgument, "topic"},
 		{"no body", func(m *store.Message) { m.Body = nil }, errdefs.InvalidArgument, "body"},
-		{"body over the limit", func(m *store.Message) { m.Body = make([]byte, message.DefaultMaxBody+1) }, errdefs.InvalidArgument, "body"},
+		{"body over the limit", func(m *store.Message) { m.Body = make([]byte, record.DefaultMaxBody+1) }, errdefs.InvalidArgument, "body"},
 		{"queue that is not there", func(m *store.Message) { m.QueueID = 4 }, errdefs.InvalidArgument, "queue_id"},
-		{"prepared", func(m *store.Message) { m.SysFlag = message.TransactionPrepared }, errdefs.Unimplemented, "sys_flag"},
+		{"prepared", func(m *store.Message) { m.SysFlag = record.TransactionPrepared }, errdefs.Unimplemented, "sys_flag"},
 		{"properties over 32,767 bytes", func(m *store.Message) {
-			m.Properties = message.AppendProperty(nil, "k", strings.Repeat("v", 32767))
+			m.Properties = record.AppendProperty(nil, "k", strings.Repeat("v", 32767))
 		}, errdefs.InvalidArgument, "properties"},
 	} {
 		m := msg("x")

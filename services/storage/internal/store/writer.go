@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // ErrNotConfirmed says that a call has not taken effect for certain.
@@ -37,9 +37,9 @@ func (s *Store) Writer() (Writer, error) {
 
 // Append appends a record and returns its end. The topic table and maxMessageSize have judged the message at its put,
 // and are not asked again. An error of class InvalidArgument says that this record will never be taken.
-func (w Writer) Append(ctx context.Context, d message.Draft) (end int64, err error) {
+func (w Writer) Append(ctx context.Context, d record.Draft) (end int64, err error) {
 	s := w.s
-	if len(d.Properties) > message.MaxProperties {
+	if len(d.Properties) > record.MaxProperties {
 		return 0, errdefs.Invalid("properties", "take %d bytes, more than a record holds", len(d.Properties))
 	}
 	if s.queues.Batched(d.Topic) {
@@ -52,8 +52,8 @@ func (w Writer) Append(ctx context.Context, d message.Draft) (end int64, err err
 	if err := s.draftLight(&d, 0, &p); err != nil {
 		return 0, err
 	}
-	crc := s.o.AppendPropCRC && len(d.Properties)+message.CRCSize < message.MaxProperties
-	sc.rec = message.Append(sc.rec[:0], &d, crc)
+	crc := s.o.AppendPropCRC && len(d.Properties)+record.CRCSize < record.MaxProperties
+	sc.rec = record.Append(sc.rec[:0], &d, crc)
 	sc.records[0] = sc.rec
 	sc.batch.Records = sc.records[:]
 	err = s.append(ctx, &p, &sc.batch, d.Topic)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/services/configsync/internal/progress"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"

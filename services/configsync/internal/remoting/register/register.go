@@ -11,8 +11,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"

@@ -18,5 +18,6 @@
 //
 // RocketMQ's names: AdminBrokerProcessor#getAllTopicConfig and its siblings; both its remoting servers, with the VIP port.
 //
-// What this package does not do: it has no role of its own, pages nothing (5.3.3 and before do not), and serves no messages.
+// What this package does not do: it has no role of its own, pages nothing (5.3.3 and before do not), serves no messages,
+// and checks no credentials of its callers.
 package serve

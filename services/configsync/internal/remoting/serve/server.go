@@ -17,8 +17,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )

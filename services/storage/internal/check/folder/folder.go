@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // ErrNoStore says that a folder holds no store.
@@ -23,7 +23,7 @@ var ErrNoStore = errdefs.New(errdefs.InvalidArgument, "NO_STORE", "the folder ho
 
 // Options are the settings of Check.
 type Options struct {
-	Levels   message.DelayLevels
+	Levels   record.DelayLevels
 	Run      string // of the machine (vfs.Run) that the next start is in; empty: another one than the last
 	Now      time.Time
 	Emit     func(check.Finding) error

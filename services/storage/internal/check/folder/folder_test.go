@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 const fileSize = 8 << 10
@@ -25,14 +25,14 @@ const fileSize = 8 << 10
 func some() (log []byte) {
 	host := netip.MustParseAddrPort("10.0.0.1:10911")
 	for i := range 80 {
-		rec := message.Append(nil, &message.Draft{
+		rec := record.Append(nil, &record.Draft{
 			Topic: "Topic", QueueID: int32(i % 2), BornHost: host, StoreHost: host, Body: bytes.Repeat([]byte("b"), 100+i*13%300),
 		}, true)
-		if rest := fileSize - len(log)%fileSize; len(rec)+message.BlankSize > rest {
-			log = message.AppendBlank(log, int32(rest))
+		if rest := fileSize - len(log)%fileSize; len(rec)+record.BlankSize > rest {
+			log = record.AppendBlank(log, int32(rest))
 			log = append(log, make([]byte, (fileSize-len(log)%fileSize)%fileSize)...)
 		}
-		message.Stamp(rec, int64(i/2), int64(len(log)), 1_700_000_000_000)
+		record.Stamp(rec, int64(i/2), int64(len(log)), 1_700_000_000_000)
 		log = append(log, rec...)
 	}
 	return log

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 const delayLevels = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
@@ -19,7 +19,7 @@ const delayLevels = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
 // inspect checks a folder and returns what was found.
 func inspect(t testing.TB, fsys vfs.FS, root string) (folder.Report, []check.Finding) {
 	t.Helper()
-	levels, err := message.ParseDelayLevels(delayLevels)
+	levels, err := record.ParseDelayLevels(delayLevels)
 	if err != nil {
 		t.Fatal(err)
 	}

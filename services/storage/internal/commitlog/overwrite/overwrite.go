@@ -12,8 +12,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Note is the file of a repair under way, below the folder of a storage.
@@ -91,15 +91,15 @@ func Pending(fsys vfs.FS, root string) (*Repair, error) {
 func Sound(b []byte, at, fileEnd int64) error {
 	end := at + int64(len(b))
 	for at < end {
-		size, kind, err := message.Check(b, at, message.CheckOptions{CRC: true, Offset: true})
+		size, kind, err := record.Check(b, at, record.CheckOptions{CRC: true, Offset: true})
 		switch {
 		case err != nil:
 			return err //nolint:wrapcheck // names offset and field
-		case kind == message.Blank && at+int64(size) != fileEnd:
-			return &message.CorruptError{Offset: at, Field: "blankSize", Want: fileEnd - at, Got: int64(size)}
-		case kind == message.End && (end != fileEnd || end-at >= message.BlankSize):
-			return message.ErrCorrupt.With("offset", at).WithMsg("there is no record, only zeros")
-		case kind == message.End:
+		case kind == record.Blank && at+int64(size) != fileEnd:
+			return &record.CorruptError{Offset: at, Field: "blankSize", Want: fileEnd - at, Got: int64(size)}
+		case kind == record.End && (end != fileEnd || end-at >= record.BlankSize):
+			return record.ErrCorrupt.With("offset", at).WithMsg("there is no record, only zeros")
+		case kind == record.End:
 			return nil
 		}
 		at += int64(size)

@@ -6,14 +6,14 @@ import (
 	"math"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // BadRecord is a stretch of the log without a sound record at its start, but with one behind it.
 type BadRecord struct {
 	Offset int64 // of the bad record
 	Next   int64 // of the next sound record
-	Err    error // *message.CorruptError; nil: zeros
+	Err    error // *record.CorruptError; nil: zeros
 }
 
 // Result is what Find found.
@@ -25,17 +25,17 @@ type Result struct {
 	Clean bool
 }
 
-func checks() message.CheckOptions {
-	return message.CheckOptions{CRC: true, Offset: true, FileEnd: true}
+func checks() record.CheckOptions {
+	return record.CheckOptions{CRC: true, Offset: true, FileEnd: true}
 }
 
 // FirstStamp returns the store timestamp, ms, of the record that a file begins with; false when none does.
 func FirstStamp(f *mappedfile.File) (int64, bool) {
-	var v message.View
+	var v record.View
 	ok := false
 	mappedfile.Guard([]*mappedfile.File{f}, func() {
-		_, kind, err := message.CheckView(f.Bytes(), f.Start(), checks(), &v)
-		ok = err == nil && kind == message.Record
+		_, kind, err := record.CheckView(f.Bytes(), f.Start(), checks(), &v)
+		ok = err == nil && kind == record.Record
 	})
 	return v.StoreTimestamp, ok
 }
@@ -105,15 +105,15 @@ func walkFrom(files []*mappedfile.File, from int, trusted, sure, reach int64) Re
 
 // run continues at End. It may be called again after it was interrupted.
 func (w *walk) run(trusted int64) {
-	var v message.View
+	var v record.View
 	for w.i < len(w.files) {
 		f := w.files[w.i]
-		size, kind, err := message.CheckView(f.Bytes()[w.End-f.Start():], w.End, checks(), &v)
+		size, kind, err := record.CheckView(f.Bytes()[w.End-f.Start():], w.End, checks(), &v)
 		switch {
-		case err == nil && kind == message.Record:
+		case err == nil && kind == record.Record:
 			w.Stamp = v.StoreTimestamp
 			w.move(w.End + int64(size))
-		case err == nil && kind == message.Blank:
+		case err == nil && kind == record.Blank:
 			w.move(f.End())
 		case err == nil && w.End == trusted:
 			w.Clean = true
@@ -148,7 +148,7 @@ func (w *walk) skip(bad error) bool {
 		return false
 	}
 	f := w.files[w.i]
-	n, ok := message.Next(written(f, w.End, w.reach), w.End)
+	n, ok := record.Next(written(f, w.End, w.reach), w.End)
 	next, i := w.End+int64(n), w.i
 	for !ok && i+1 < len(w.files) && (w.End >= w.reach || w.files[i+1].Start() < w.reach) {
 		i++
@@ -157,7 +157,7 @@ func (w *walk) skip(bad error) bool {
 	if !ok {
 		return false
 	}
-	if bad != nil || f.End()-w.End >= message.BlankSize || next != f.End() {
+	if bad != nil || f.End()-w.End >= record.BlankSize || next != f.End() {
 		w.Rot = append(w.Rot, BadRecord{Offset: w.End, Next: next, Err: bad})
 	}
 	w.End, w.i = next, i
@@ -179,7 +179,7 @@ func firstSound(f *mappedfile.File) (int64, bool) {
 	if _, ok := FirstStamp(f); ok {
 		return f.Start(), true
 	}
-	n, ok := message.Next(f.Bytes(), f.Start())
+	n, ok := record.Next(f.Bytes(), f.Start())
 	return f.Start() + int64(n), ok
 }
 
@@ -250,7 +250,7 @@ func EndsInside(f *mappedfile.File, end, offset int64) bool {
 	if f == nil || offset > f.End() {
 		return false
 	}
-	if offset-end < message.BlankSize {
+	if offset-end < record.BlankSize {
 		return true
 	}
 	return offset-end < claims(f, end)
@@ -258,10 +258,10 @@ func EndsInside(f *mappedfile.File, end, offset int64) bool {
 
 // Unreadable returns how many bytes the disk cannot read at end, in f, where a record may have begun; 0: it can.
 func Unreadable(f *mappedfile.File, end int64) int64 {
-	if f == nil || f.End()-end < message.BlankSize {
+	if f == nil || f.End()-end < record.BlankSize {
 		return 0
 	}
-	n := min(max(claims(f, end), message.BlankSize), f.End()-end)
+	n := min(max(claims(f, end), record.BlankSize), f.End()-end)
 	if f.Unreadable(end-f.Start(), n) == nil {
 		return 0
 	}
@@ -270,20 +270,20 @@ func Unreadable(f *mappedfile.File, end int64) int64 {
 
 // claims returns the length that a record at offset at, with which f goes on for a blank one at least, claims to have.
 func claims(f *mappedfile.File, at int64) int64 {
-	f.Touch(at-f.Start(), message.BlankSize)
-	return int64(message.Claims(f.Bytes()[at-f.Start():]))
+	f.Touch(at-f.Start(), record.BlankSize)
+	return int64(record.Claims(f.Bytes()[at-f.Start():]))
 }
 
 // CompleteRecords returns how many bytes of b are complete records. b begins where a record does, at log offset at.
 func CompleteRecords(b []byte, at int64) int {
 	n := 0
 	for n < len(b) {
-		size, kind, err := message.Check(b[n:], at+int64(n), message.CheckOptions{Offset: true})
-		if err == nil && kind != message.End {
+		size, kind, err := record.Check(b[n:], at+int64(n), record.CheckOptions{Offset: true})
+		if err == nil && kind != record.End {
 			n += size
 			continue
 		}
-		skip, ok := message.Next(b[n:], at+int64(n))
+		skip, ok := record.Next(b[n:], at+int64(n))
 		if !ok {
 			break
 		}

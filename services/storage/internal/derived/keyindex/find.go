@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Query asks for the messages of a topic that have a key.
@@ -23,7 +23,7 @@ type Query struct {
 }
 
 // Matches reports whether a record that Find has named is one that was asked for.
-func (q *Query) Matches(v *message.View) bool {
+func (q *Query) Matches(v *record.View) bool {
 	if string(v.Topic) != q.Topic || v.StoreTimestamp < q.From || v.StoreTimestamp > q.To {
 		return false
 	}

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Lengths in a file, bytes.
@@ -94,17 +94,17 @@ type key struct {
 
 // hashOf is the absolute value of Java's hash code of "topic#word".
 func hashOf(topic, word []byte) int32 {
-	h := message.HashCode(31*message.HashCode(0, topic)+'#', word)
+	h := record.HashCode(31*record.HashCode(0, topic)+'#', word)
 	return max(h, -h, 0) // the lowest number has no absolute value
 }
 
 // keysOf returns the properties UNIQ_KEY and KEYS. Of two with one name the later counts.
-func keysOf(v *message.View) (unique, words []byte) {
-	message.EachProperty(v.Properties, func(name, value []byte) bool {
+func keysOf(v *record.View) (unique, words []byte) {
+	record.EachProperty(v.Properties, func(name, value []byte) bool {
 		switch string(name) {
-		case message.PropertyUniqueKey:
+		case record.PropertyUniqueKey:
 			unique = value
-		case message.PropertyKeys:
+		case record.PropertyKeys:
 			words = value
 		}
 		return true
@@ -113,8 +113,8 @@ func keysOf(v *message.View) (unique, words []byte) {
 }
 
 // appendKeys appends the keys of a record in the order of their entries.
-func appendKeys(keys []key, v *message.View) []key {
-	if message.Transaction(v.SysFlag) == message.TransactionRollback {
+func appendKeys(keys []key, v *record.View) []key {
+	if record.Transaction(v.SysFlag) == record.TransactionRollback {
 		return keys
 	}
 	unique, words := keysOf(v)

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 const epoch = 1_700_000_000_000
@@ -47,13 +47,13 @@ func (l *memLog) records() derived.Records {
 
 func (l *memLog) put(unique, keys string, storeTime int64) int64 {
 	host := netip.MustParseAddrPort("127.0.0.1:1")
-	d := message.Draft{Topic: "T", BornHost: host, StoreHost: host, Body: []byte("x")}
-	d.Properties = message.AppendProperty(nil, message.PropertyUniqueKey, unique)
+	d := record.Draft{Topic: "T", BornHost: host, StoreHost: host, Body: []byte("x")}
+	d.Properties = record.AppendProperty(nil, record.PropertyUniqueKey, unique)
 	if keys != "" {
-		d.Properties = message.AppendProperty(d.Properties, message.PropertyKeys, keys)
+		d.Properties = record.AppendProperty(d.Properties, record.PropertyKeys, keys)
 	}
-	at, rec := int64(len(l.data)), message.Append(nil, &d, false)
-	message.Stamp(rec, 0, at, storeTime)
+	at, rec := int64(len(l.data)), record.Append(nil, &d, false)
+	record.Stamp(rec, 0, at, storeTime)
 	l.data, l.offsets = append(l.data, rec...), append(l.offsets, at)
 	return at
 }
@@ -135,7 +135,7 @@ func query(key string) Query {
 func find(t testing.TB, x *Index, l *memLog, q Query) (found []int64) {
 	t.Helper()
 	check(t, x.Find(t.Context(), q, func(offset int64) bool {
-		check(t, l.records().At(offset, func(v *message.View) {
+		check(t, l.records().At(offset, func(v *record.View) {
 			if q.Matches(v) {
 				found = slices.Insert(found, 0, offset)
 			}

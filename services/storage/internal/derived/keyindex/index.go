@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Options are the settings of an Index.
@@ -127,7 +127,7 @@ func (x *Index) shorten(ctx context.Context, files []file, end place, loaded fil
 		if f.Next != end.entry {
 			return derived.ErrIndexDamaged.With("file", f.Name)
 		}
-		if err := x.log.At(f.EndOffset, func(v *message.View) { f.EndTime = v.StoreTimestamp }); err != nil {
+		if err := x.log.At(f.EndOffset, func(v *record.View) { f.EndTime = v.StoreTimestamp }); err != nil {
 			return err
 		}
 		if err := x.zeroRest(f); err != nil {
@@ -164,7 +164,7 @@ func (x *Index) DropBefore(offset int64) error {
 }
 
 // Add implements derived.Index.
-func (x *Index) Add(v *message.View) { x.added = appendKeys(x.added, v) }
+func (x *Index) Add(v *record.View) { x.added = appendKeys(x.added, v) }
 
 // Commit implements derived.Index.
 func (x *Index) Commit(int64) error {

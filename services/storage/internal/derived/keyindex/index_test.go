@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 func TestFormatExample(t *testing.T) {
@@ -150,7 +150,7 @@ func TestAnotherLayoutIsRebuilt(t *testing.T) {
 func TestABrokersHolesAreFilledAndItsTagsKept(t *testing.T) {
 	l, fsys := newLog().fill("a", 17), memfs.New()
 	x, _ := build(t, fsys, "/", small, newLog())
-	end, err := l.records().Scan(0, func(v *message.View) {
+	end, err := l.records().Scan(0, func(v *record.View) {
 		if v.PhysicalOffset != l.offsets[11] {
 			x.Add(v)
 			x.added = append(x.added, key{hashOf(v.Topic, []byte("T#tag")), v.PhysicalOffset, v.StoreTimestamp})

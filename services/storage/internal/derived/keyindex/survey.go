@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // verifyAtStart is how much of the newest files a start reads although the summary lists them, bytes.
@@ -132,7 +132,7 @@ func (s *survey) endsInLog(f file) (ok bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	err = s.log.At(f.EndOffset, func(v *message.View) {
+	err = s.log.At(f.EndOffset, func(v *record.View) {
 		ok = slices.Contains(appendKeys(nil, v), key{unique.hash, unique.offset, f.EndTime})
 	})
 	return ok, err
@@ -165,7 +165,7 @@ func (s *survey) compare(ctx context.Context) error {
 	var keys []key
 	for ctx.Err() == nil {
 		keys = keys[:0]
-		next, err := s.log.Scan(s.resume, func(v *message.View) { keys = appendKeys(keys, v) })
+		next, err := s.log.Scan(s.resume, func(v *record.View) { keys = appendKeys(keys, v) })
 		if err != nil || next == s.resume {
 			return err
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // TopicUndeliverable takes the messages that cannot enter their own topic.
@@ -16,13 +16,13 @@ const TopicUndeliverable = rocketmq.SystemPrefix + "UNDELIVERABLE"
 // Record is a waiting record. Its methods make the records that close it; these lack their store host.
 type Record struct {
 	Entry Entry
-	View  *message.View
+	View  *record.View
 }
 
 // CopyTo returns the message as one of that topic and queue.
-func (r Record) CopyTo(topic string, queueID int32) message.Draft {
+func (r Record) CopyTo(topic string, queueID int32) record.Draft {
 	v := r.View
-	return message.Draft{
+	return record.Draft{
 		Topic: topic, QueueID: queueID, Flag: v.Flag, SysFlag: v.SysFlag, BornTimestamp: v.BornTimestamp,
 		BornHost: v.BornHost, ReconsumeTimes: v.ReconsumeTimes, PreparedTransactionOffset: r.Entry.link(),
 		Body: v.Body, Properties: without(v.Properties, propOriginalDue),
@@ -30,12 +30,12 @@ func (r Record) CopyTo(topic string, queueID int32) message.Draft {
 }
 
 // Delivered returns the message as its consumers get it; of a half message, the commit record.
-func (r Record) Delivered() (message.Draft, error) {
+func (r Record) Delivered() (record.Draft, error) {
 	topic, _ := r.View.Property(propRealTopic)
 	queue, ok := number(r.View, propRealQueue)
 	d := r.CopyTo(string(topic), int32(queue))
 	if r.Entry.Queue == Halves {
-		d.SysFlag, d.PreparedTransactionOffset = d.SysFlag|message.TransactionCommit, r.Entry.Offset
+		d.SysFlag, d.PreparedTransactionOffset = d.SysFlag|record.TransactionCommit, r.Entry.Offset
 		d.Properties = without(d.Properties, rocketmq.PropertySender)
 	}
 	if !ok || queue < 0 || queue > math.MaxInt32 {
@@ -45,39 +45,39 @@ func (r Record) Delivered() (message.Draft, error) {
 		return d, errdefs.Invalid(field(propRealTopic), "%s belongs to the store itself", topic)
 	}
 	if strings.HasPrefix(d.Topic, rocketmq.RevivePrefix) { // ends with a cluster's name, which may have dots
-		return d, message.CheckTopic(strings.ReplaceAll(d.Topic, ".", "_"))
+		return d, record.CheckTopic(strings.ReplaceAll(d.Topic, ".", "_"))
 	}
-	return d, message.CheckTopic(d.Topic)
+	return d, record.CheckTopic(d.Topic)
 }
 
 // Moved returns a record that waits in its place, for the same time.
-func (r Record) Moved() message.Draft {
+func (r Record) Moved() record.Draft {
 	d := r.CopyTo(string(r.View.Topic), r.View.QueueID)
-	if props := withNumber(d.Properties, propOriginalDue, r.Entry.Due); len(props) <= message.MaxProperties {
+	if props := withNumber(d.Properties, propOriginalDue, r.Entry.Due); len(props) <= record.MaxProperties {
 		d.Properties = props // a record of RocketMQ may lack the room, and is then late
 	}
 	return d
 }
 
 // Recalled returns RocketMQ's deletion mark for a timed message.
-func (r Record) Recalled(now int64) message.Draft {
-	props := message.AppendProperty(nil, message.PropertyTags, "_RECALL_TAG_")
-	for _, name := range []string{message.PropertyUniqueKey, propRealTopic, propRealQueue, propSlot} {
+func (r Record) Recalled(now int64) record.Draft {
+	props := record.AppendProperty(nil, record.PropertyTags, "_RECALL_TAG_")
+	for _, name := range []string{record.PropertyUniqueKey, propRealTopic, propRealQueue, propSlot} {
 		value, _ := r.View.Property(name)
-		if props = message.AppendProperty(props, name, string(value)); name == message.PropertyUniqueKey {
-			props = message.AppendProperty(props, propRecall, string(value))
+		if props = record.AppendProperty(props, name, string(value)); name == record.PropertyUniqueKey {
+			props = record.AppendProperty(props, propRecall, string(value))
 		}
 	}
-	return message.Draft{
+	return record.Draft{
 		Topic: rocketmq.TopicTimer, BornTimestamp: now, PreparedTransactionOffset: r.Entry.link(), Body: []byte("0"),
-		Properties: withNumber(props, message.PropertyTimerDeliverMs, r.Entry.Due),
+		Properties: withNumber(props, record.PropertyTimerDeliverMs, r.Entry.Due),
 	}
 }
 
 // Op returns the op record of a half message, in the form that every RocketMQ reads. Alone it is a roll back.
-func Op(queueOffset, now int64) message.Draft {
-	return message.Draft{
+func Op(queueOffset, now int64) record.Draft {
+	return record.Draft{
 		Topic: rocketmq.TopicTransactionOp, BornTimestamp: now, Body: strconv.AppendInt(nil, queueOffset, 10),
-		Properties: message.AppendProperty(nil, message.PropertyTags, "d"),
+		Properties: record.AppendProperty(nil, record.PropertyTags, "d"),
 	}
 }

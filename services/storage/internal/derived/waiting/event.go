@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 type action uint8
@@ -28,7 +28,7 @@ type event struct {
 }
 
 // events appends what a record does.
-func (r Rules) events(dst []event, v *message.View) []event {
+func (r Rules) events(dst []event, v *record.View) []event {
 	at := v.PhysicalOffset
 	e, waits := r.EntryOf(v)
 	recall := waits && e.Queue == Timers && has(v, propRecall)
@@ -53,7 +53,7 @@ func (r Rules) events(dst []event, v *message.View) []event {
 		return dst
 	case string(v.Topic) == rocketmq.TopicTransactionOp:
 		return opEvents(dst, v)
-	case message.Transaction(v.SysFlag) == message.TransactionCommit:
+	case record.Transaction(v.SysFlag) == record.TransactionCommit:
 		dst = append(dst, event{Entry{Key: keyOf(Halves, v.Topic, v)}, at, ends, true})
 	}
 	if bytes.Contains(v.Properties, []byte(propSlot)) {
@@ -61,7 +61,7 @@ func (r Rules) events(dst []event, v *message.View) []event {
 	}
 	if bytes.Contains(v.Properties, []byte(propRealTopic)) {
 		// Timers and transactions have that property, too; each claim costs a search.
-		if has(v, message.PropertyDelay) || !has(v, propSlot) && !has(v, propGroup) {
+		if has(v, record.PropertyDelay) || !has(v, propSlot) && !has(v, propGroup) {
 			dst = claim(Levels)
 		}
 	}
@@ -69,10 +69,10 @@ func (r Rules) events(dst []event, v *message.View) []event {
 }
 
 // Concerns reports whether a record waits, or may close one.
-func Concerns(v *message.View) bool { return len(Rules{}.events(nil, v)) > 0 }
+func Concerns(v *record.View) bool { return len(Rules{}.events(nil, v)) > 0 }
 
 // opEvents reads an op record: queue offsets of half messages, from RocketMQ 5.1 on each with a comma.
-func opEvents(dst []event, v *message.View) []event {
+func opEvents(dst []event, v *record.View) []event {
 	for text := range bytes.SplitSeq(v.Body, []byte(",")) {
 		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil && n >= 0 && v.QueueID == 0 {
 			dst = append(dst, event{Entry{Ref: Ref{Halves, n}}, v.PhysicalOffset, endsAt, false})

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 func example(t testing.TB) (w *world, snapshot []byte) {
@@ -67,17 +67,17 @@ func FuzzDivert(f *testing.F) {
 		f.Add([]byte(props))
 	}
 	f.Fuzz(func(t *testing.T, props []byte) {
-		w, d := newWorld(t, 0), message.Draft{Topic: "T", QueueID: 3, Body: []byte("x"), Properties: props}
-		if (message.Limits{}).Validate(&d) != nil {
+		w, d := newWorld(t, 0), record.Draft{Topic: "T", QueueID: 3, Body: []byte("x"), Properties: props}
+		if (record.Limits{}).Validate(&d) != nil {
 			return
 		}
-		if waits, err := w.rules.Divert(&d, w.now, message.Limits{}); !waits || err != nil {
+		if waits, err := w.rules.Divert(&d, w.now, record.Limits{}); !waits || err != nil {
 			return
 		}
 		w.append(d)
 		w.verify()
-		r := Record{w.open[0], &message.View{}}
-		w.must(message.Decode(w.log, r.View))
+		r := Record{w.open[0], &record.View{}}
+		w.must(record.Decode(w.log, r.View))
 		if d, err := r.Delivered(); err != nil || d.Topic != "T" || d.QueueID != 3 || !Asks(props) || r.Entry.Due < w.now {
 			t.Errorf("%+v, %+v: %v", r.Entry, d, err)
 		}

@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // Dir is the folder of the index below that of the storage.
@@ -118,7 +118,7 @@ func (x *Index) load(offset int64) (newest *Table, err error) {
 		t, at := loadSnapshot(x.files, b)
 		fits := false
 		if t != nil && t.end <= offset {
-			if err := x.log.At(at.Offset, func(v *message.View) { fits = anchorOf(v) == at }); err != nil {
+			if err := x.log.At(at.Offset, func(v *record.View) { fits = anchorOf(v) == at }); err != nil {
 				return nil, err
 			}
 		}
@@ -134,7 +134,7 @@ func (x *Index) load(offset int64) (newest *Table, err error) {
 }
 
 // Add implements derived.Index.
-func (x *Index) Add(v *message.View) {
+func (x *Index) Add(v *record.View) {
 	x.events, x.last = x.o.Rules.events(x.events, v), anchorOf(v)
 }
 

@@ -14,10 +14,10 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
 )
 
 // world is a log that Tandem and RocketMQ write in turn, what waits in it, and an index of it.
@@ -42,7 +42,7 @@ type state struct {
 }
 
 func newWorld(t testing.TB, seed uint64) *world {
-	levels, _ := message.ParseDelayLevels("1s 9s")
+	levels, _ := record.ParseDelayLevels("1s 9s")
 	w := &world{t: t, rand: rand.New(rand.NewPCG(seed, 0)), rules: Rules{levels, 1 << 40, 6000}, now: 1_800_000_000_000}
 	w.next = map[Queue]int64{Timers: fileEntries - 5, Halves: pageEntries - 3}
 	w.start(memfs.New())
@@ -69,14 +69,14 @@ func (w *world) FirstOffset() int64 { return w.first }
 func (w *world) FileSize() int64    { return 1 << 40 }
 func (w *world) end() int64         { return int64(len(w.log)) }
 
-func (w *world) append(d message.Draft) {
-	rec, v := message.Append(nil, &d, true), message.View{}
+func (w *world) append(d record.Draft) {
+	rec, v := record.Append(nil, &d, true), record.View{}
 	q, waits := QueueOf(d.Topic, d.QueueID)
 	w.now++
-	message.Stamp(rec, w.next[q], w.end(), w.now)
+	record.Stamp(rec, w.next[q], w.end(), w.now)
 	if w.log = append(w.log, rec...); waits {
 		w.next[q]++
-		w.must(message.Decode(rec, &v))
+		w.must(record.Decode(rec, &v))
 		if e, _ := w.rules.EntryOf(&v); q != Timers || !has(&v, propRecall) {
 			w.open = append(w.open, e)
 		}
@@ -84,9 +84,9 @@ func (w *world) append(d message.Draft) {
 }
 
 func (w *world) put(properties string) {
-	d := message.Draft{Topic: "T", Body: []byte("x"), BornTimestamp: w.now}
+	d := record.Draft{Topic: "T", Body: []byte("x"), BornTimestamp: w.now}
 	d.Properties = []byte(strings.NewReplacer("=", "\x01", " ", "\x02").Replace(fmt.Sprint(properties, " UNIQ_KEY=", w.now)))
-	_, err := w.rules.Divert(&d, w.now, message.Limits{})
+	_, err := w.rules.Divert(&d, w.now, record.Limits{})
 	w.must(err)
 	w.append(d)
 }
@@ -106,9 +106,9 @@ func (w *world) write(steps int) {
 
 func (w *world) closeOne() {
 	i, foreign := w.rand.IntN(len(w.open)), w.rand.IntN(2) == 0
-	r := Record{w.open[i], &message.View{}}
+	r := Record{w.open[i], &record.View{}}
 	w.open = slices.Delete(w.open, i, i+1)
-	w.must(message.Decode(w.log[r.Entry.Offset:], r.View))
+	w.must(record.Decode(w.log[r.Entry.Offset:], r.View))
 	d, err := r.Delivered()
 	w.must(err)
 	if foreign && r.Entry.Queue == Halves { // a check has written it again

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 const (
@@ -25,15 +25,15 @@ var ErrDelayTooLong = errdefs.New(errdefs.InvalidArgument, "DELAY_TOO_LONG", "th
 
 // timeProperties are in the order in which they count.
 var timeProperties = []string{
-	message.PropertyTimerDelaySec, message.PropertyTimerDelayMs, message.PropertyTimerDeliverMs,
+	record.PropertyTimerDelaySec, record.PropertyTimerDelayMs, record.PropertyTimerDeliverMs,
 }
 
 // Asks reports whether encoded properties have one that can make a message wait. It allocates nothing.
 func Asks(props []byte) (asks bool) {
-	message.EachProperty(props, func(name, _ []byte) bool {
+	record.EachProperty(props, func(name, _ []byte) bool {
 		switch string(name) {
-		case message.PropertyDelay, message.PropertyTimerDelaySec, message.PropertyTimerDelayMs,
-			message.PropertyTimerDeliverMs, message.PropertyTransactionMessage:
+		case record.PropertyDelay, record.PropertyTimerDelaySec, record.PropertyTimerDelayMs,
+			record.PropertyTimerDeliverMs, record.PropertyTransactionMessage:
 			asks = true
 		}
 		return !asks
@@ -43,8 +43,8 @@ func Asks(props []byte) (asks bool) {
 
 // Divert turns a valid draft that Asks into its waiting record, unless it is due at the time now. It refuses what
 // could not be delivered later, by Tandem or by RocketMQ.
-func (r Rules) Divert(d *message.Draft, now int64, limits message.Limits) (waits bool, err error) {
-	level, err := bounded(d.Properties, message.PropertyDelay, int64(r.Levels.Max()))
+func (r Rules) Divert(d *record.Draft, now int64, limits record.Limits) (waits bool, err error) {
+	level, err := bounded(d.Properties, record.PropertyDelay, int64(r.Levels.Max()))
 	if err != nil {
 		return false, err
 	}
@@ -52,7 +52,7 @@ func (r Rules) Divert(d *message.Draft, now int64, limits message.Limits) (waits
 	if err != nil {
 		return false, err
 	}
-	half, _ := message.FindProperty(d.Properties, message.PropertyTransactionMessage)
+	half, _ := record.FindProperty(d.Properties, record.PropertyTransactionMessage)
 	topic, queue := d.Topic, d.QueueID
 	// A message that is passed on has these from its last wait.
 	d.Properties = without(d.Properties, propRealTopic, propRealQueue, propSlot, propRolls, propChecks, propFirstHalf)
@@ -69,38 +69,38 @@ func (r Rules) Divert(d *message.Draft, now int64, limits message.Limits) (waits
 	default:
 		err = divertTimed(d, due)
 	}
-	d.Properties = withNumber(message.AppendProperty(d.Properties, propRealTopic, topic), propRealQueue, int64(queue))
-	return true, cmp.Or(err, checkSize(d, cmp.Or(limits.MaxBody, message.DefaultMaxBody)))
+	d.Properties = withNumber(record.AppendProperty(d.Properties, propRealTopic, topic), propRealQueue, int64(queue))
+	return true, cmp.Or(err, checkSize(d, cmp.Or(limits.MaxBody, record.DefaultMaxBody)))
 }
 
-func divertHalf(d *message.Draft, delayed bool) error {
+func divertHalf(d *record.Draft, delayed bool) error {
 	if delayed {
-		return errdefs.Invalid(field(message.PropertyTransactionMessage), "a half message cannot be delayed").
+		return errdefs.Invalid(field(record.PropertyTransactionMessage), "a half message cannot be delayed").
 			WithRemedy("leave out the delay or the transaction")
 	}
-	if group, _ := message.FindProperty(d.Properties, propGroup); len(group) == 0 || len(group) > rocketmq.MaxGroup {
+	if group, _ := record.FindProperty(d.Properties, propGroup); len(group) == 0 || len(group) > rocketmq.MaxGroup {
 		return errdefs.Invalid(field(propGroup), "has %d bytes, not 1 to %d", len(group), rocketmq.MaxGroup).
 			WithRemedy("name the producer group that answers the checks of this transaction")
 	}
-	d.Topic, d.QueueID, d.Properties = rocketmq.TopicTransactionHalf, 0, without(d.Properties, message.PropertyDelay)
+	d.Topic, d.QueueID, d.Properties = rocketmq.TopicTransactionHalf, 0, without(d.Properties, record.PropertyDelay)
 	_, err := bounded(d.Properties, propImmunity, maxImmunity)
 	return err
 }
 
-func divertTimed(d *message.Draft, due int64) error {
-	if _, ok := message.FindProperty(d.Properties, propRecall); ok {
+func divertTimed(d *record.Draft, due int64) error {
+	if _, ok := record.FindProperty(d.Properties, propRecall); ok {
 		return errdefs.Invalid(field(propRecall), "belongs to the store itself").WithRemedy("call Recall")
 	}
 	d.Topic, d.QueueID, d.Properties = rocketmq.TopicTimer, 0, withNumber(d.Properties, propSlot, Slot(due))
 	return nil
 }
 
-func checkSize(d *message.Draft, maxBody int) error {
-	if over := len(d.Properties) + propertyRoom - message.MaxProperties; over > 0 {
+func checkSize(d *record.Draft, maxBody int) error {
+	if over := len(d.Properties) + propertyRoom - record.MaxProperties; over > 0 {
 		return errdefs.Invalid("properties", "are %d bytes too long for a message that waits", over)
 	}
 	// A larger record stops RocketMQ's timer for good.
-	if over := message.EncodedSize(d, true) + propertyRoom - maxBody; over > 0 && d.Topic == rocketmq.TopicTimer {
+	if over := record.EncodedSize(d, true) + propertyRoom - maxBody; over > 0 && d.Topic == rocketmq.TopicTimer {
 		return errdefs.Invalid("body", "is %d bytes too long: the entire record of a timed message counts", over).
 			WithRemedy("split or compress it, or raise maxMessageSize")
 	}
@@ -110,7 +110,7 @@ func checkSize(d *message.Draft, maxBody int) error {
 // deliverTime returns the property that sets a time, if there is one, and that time for a message stored at now.
 func deliverTime(props []byte, now int64) (name string, due int64, err error) {
 	for _, name := range timeProperties {
-		text, ok := message.FindProperty(props, name)
+		text, ok := record.FindProperty(props, name)
 		if !ok {
 			continue
 		}
@@ -119,9 +119,9 @@ func deliverTime(props []byte, now int64) (name string, due int64, err error) {
 			return name, 0, errdefs.Invalid(field(name), "%.40q is not an integer", text)
 		}
 		switch name {
-		case message.PropertyTimerDelaySec:
+		case record.PropertyTimerDelaySec:
 			n = now + n*second
-		case message.PropertyTimerDelayMs:
+		case record.PropertyTimerDelayMs:
 			n += now
 		}
 		return name, n, nil
@@ -131,7 +131,7 @@ func deliverTime(props []byte, now int64) (name string, due int64, err error) {
 
 // bounded reads a property that is absent, or a number from 0 to most.
 func bounded(props []byte, name string, most int64) (int64, error) {
-	text, ok := message.FindProperty(props, name)
+	text, ok := record.FindProperty(props, name)
 	if !ok {
 		return 0, nil
 	}
@@ -147,9 +147,9 @@ func field(property string) string { return "properties[" + property + "]" }
 // without returns a copy of the properties that lacks those names and the record's checksum.
 func without(props []byte, names ...string) []byte {
 	out := make([]byte, 0, len(props)+propertyRoom/2)
-	message.EachProperty(props, func(name, value []byte) bool {
-		if string(name) != message.PropertyCRC32 && !slices.Contains(names, string(name)) {
-			out = message.AppendProperty(out, string(name), string(value))
+	record.EachProperty(props, func(name, value []byte) bool {
+		if string(name) != record.PropertyCRC32 && !slices.Contains(names, string(name)) {
+			out = record.AppendProperty(out, string(name), string(value))
 		}
 		return true
 	})
@@ -157,5 +157,5 @@ func without(props []byte, names ...string) []byte {
 }
 
 func withNumber(props []byte, name string, n int64) []byte {
-	return message.AppendProperty(props, name, strconv.FormatInt(n, 10))
+	return record.AppendProperty(props, name, strconv.FormatInt(n, 10))
 }

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Names of properties. All but the last are RocketMQ's.
@@ -68,7 +68,7 @@ const (
 
 func (r Ref) link() int64 { return linkFlag | int64(r.Queue)<<linkOffsetBits | r.QueueOffset }
 
-func linkOf(v *message.View) (Ref, bool) {
+func linkOf(v *record.View) (Ref, bool) {
 	n := v.PreparedTransactionOffset
 	return Ref{Queue(n >> linkOffsetBits & maxQueue), n & maxQueueOffset}, n >= linkFlag
 }
@@ -84,22 +84,22 @@ type Entry struct {
 
 // Rules say when records are due, and which puts are refused.
 type Rules struct {
-	Levels     message.DelayLevels
+	Levels     record.DelayLevels
 	MaxDelay   int64 // of a timed message, ms
 	FirstCheck int64 // after the put of a half message, ms
 }
 
 // EntryOf returns the entry of a waiting record; false for any other.
-func (r Rules) EntryOf(v *message.View) (Entry, bool) {
+func (r Rules) EntryOf(v *record.View) (Entry, bool) {
 	q, ok := QueueOf(v.Topic, v.QueueID)
-	if !ok || !message.Queued(v.SysFlag) || v.QueueOffset < 0 || v.QueueOffset > maxQueueOffset {
+	if !ok || !record.Queued(v.SysFlag) || v.QueueOffset < 0 || v.QueueOffset > maxQueueOffset {
 		return Entry{}, false
 	}
 	topic, _ := v.Property(propRealTopic)
 	return Entry{Ref{q, v.QueueOffset}, v.PhysicalOffset, v.Size, r.due(q, v), keyOf(q, topic, v)}, true
 }
 
-func (r Rules) due(q Queue, v *message.View) int64 {
+func (r Rules) due(q Queue, v *record.View) int64 {
 	if _, moved := linkOf(v); moved {
 		if due, ok := number(v, propOriginalDue); ok {
 			return due
@@ -126,18 +126,18 @@ func (r Rules) due(q Queue, v *message.View) int64 {
 func Slot(due int64) int64 { return (due - 1) / second * second }
 
 // Group returns the producer group of a half message.
-func Group(v *message.View) string {
+func Group(v *record.View) string {
 	group, _ := v.Property(propGroup)
 	return string(group)
 }
 
 // Sender returns the id of the producer that has put a half message; empty if it gave none.
-func Sender(v *message.View) string {
+func Sender(v *record.View) string {
 	id, _ := v.Property(rocketmq.PropertySender)
 	return string(id)
 }
 
-func number(v *message.View, name string) (int64, bool) {
+func number(v *record.View, name string) (int64, bool) {
 	text, ok := v.Property(name)
 	if !ok {
 		return 0, false
@@ -146,14 +146,14 @@ func number(v *message.View, name string) (int64, bool) {
 	return n, err == nil
 }
 
-func has(v *message.View, name string) bool {
+func has(v *record.View, name string) bool {
 	_, ok := v.Property(name)
 	return ok
 }
 
 // keyOf hashes what a waiting record for the topic has in common with the records that RocketMQ makes of it.
-func keyOf(q Queue, topic []byte, v *message.View) uint64 {
-	id, _ := v.Property(message.PropertyUniqueKey)
+func keyOf(q Queue, topic []byte, v *record.View) uint64 {
+	id, _ := v.Property(record.PropertyUniqueKey)
 	h := hashStart.text(topic)
 	switch q {
 	case Halves:

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 const snapshotMagic = 0x54574931 // "TWI1"
@@ -21,7 +21,7 @@ type anchor struct {
 	BodyCRC                uint32
 }
 
-func anchorOf(v *message.View) anchor {
+func anchorOf(v *record.View) anchor {
 	return anchor{v.PhysicalOffset, v.StoreTimestamp, v.Size, v.BodyCRC}
 }
 

@@ -1,10 +1,10 @@
-package message_test
+package record_test
 
 import (
 	"fmt"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/storage/internal/message"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 func TestLightUnits(t *testing.T) {
@@ -17,9 +17,9 @@ func TestLightUnits(t *testing.T) {
 		{"%RETRY%g", "%LMQ%a", "3", "false"},
 		{"SCHEDULE_TOPIC_XXXX", "%LMQ%a", "3", "false"},
 	} {
-		v := message.View{Topic: []byte(c.topic)}
-		v.Properties = message.AppendProperty(nil, message.PropertyInnerMultiDispatch, c.names)
-		v.Properties = message.AppendProperty(v.Properties, message.PropertyInnerMultiQueueOffset, c.offsets)
+		v := record.View{Topic: []byte(c.topic)}
+		v.Properties = record.AppendProperty(nil, record.PropertyInnerMultiDispatch, c.names)
+		v.Properties = record.AppendProperty(v.Properties, record.PropertyInnerMultiQueueOffset, c.offsets)
 		units, others := v.LightUnits()
 		var got []byte
 		for _, u := range units {

@@ -1,4 +1,4 @@
-package message
+package record
 
 import (
 	"hash/crc32"

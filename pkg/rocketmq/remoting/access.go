@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
 // Credentials are a user of RocketMQ's ACL (4.4 and later) or authentication (5.3 and later). Without an access key nothing is signed.

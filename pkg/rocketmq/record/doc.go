@@ -1,4 +1,4 @@
-// Package message knows RocketMQ's record format and whatever can be said about one record by looking at it alone:
+// Package record knows RocketMQ's record format and whatever can be said about one record by looking at it alone:
 // encoding and decoding, soundness, limits, properties, tags, delay levels, ids.
 //
 // A message comes as a Draft. Limits.Validate judges it; Append encodes it, without a lock and as far as that goes
@@ -23,4 +23,4 @@
 //
 // What this package does not do: it reads no clock, no file and no network, decides neither offsets nor roles, does not
 // decompress bodies, and knows nothing of files beyond the blank record at their end.
-package message
+package record

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
 // Version is the RocketMQ version that frames of this service name: 4.9.7's. Name servers ignore the topics of a broker that

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting/frame"
 )
 
 // open returns a connection and the other end, which answers by f until f is nil.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/configsync/internal/remoting/frame"
 )
 
 // TestRequestsAreSigned over the values in the order of their names, and the body. The signature is HMAC-SHA1's example.

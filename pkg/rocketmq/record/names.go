@@ -1,4 +1,4 @@
-package message
+package record
 
 // Magic numbers of the three kinds of records.
 const (
