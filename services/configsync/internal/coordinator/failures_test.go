@@ -238,6 +238,24 @@ func TestAPlannedChangeIsInvisible(t *testing.T) {
 	})
 }
 
+// TestAPromotionSkipsAnEpoch: only a silent peer can have led in between.
+func TestAPromotionSkipsAnEpoch(t *testing.T) {
+	for _, silent := range [][]string{nil, {"peer"}} {
+		simulate(t, func(r *rig) {
+			r.put("T", 0, 1)
+			r.expect(push("a"), 0)
+			r.stop()
+			r.silent = silent
+			r.restart(r.c.file.latest().data, 1, 1)
+			if silent == nil {
+				r.alive("a", time.Minute)
+			} else {
+				r.expectAfter(10*time.Second, push("b"), 0)
+			}
+		})
+	}
+}
+
 func TestNoReportIsTakenAfterTheLastSnapshot(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 2)

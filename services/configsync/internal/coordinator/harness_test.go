@@ -61,6 +61,7 @@ type rig struct {
 	stop   func()
 	slow   time.Duration // how long Below takes
 	over   chan struct{}
+	silent []string // peers that do not respond
 
 	mu        sync.Mutex
 	lineage   lineage.List
@@ -110,6 +111,8 @@ func (r *rig) start() {
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: r, Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
 		StorageRole: func() storage.Role { return storage.Role{Lineage: r.lineage} },
+		Peers:       r.silent, Unpolled: func() []string { return r.silent },
+		Dial: func(string) (*grpc.ClientConn, error) { return nil, errChanging },
 	})
 	r.must(err)
 	ctx, cancel := context.WithCancel(r.t.Context())

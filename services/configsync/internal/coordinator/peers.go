@@ -139,25 +139,26 @@ func (c *Coordinator) follow(ctx context.Context) error {
 	return nil
 }
 
-// newestOfAll returns the newest snapshot of this node and the peers that respond. Snapshots are never joined.
-func (c *Coordinator) newestOfAll(ctx context.Context) *snapshot {
-	found := make([]*snapshot, len(c.o.Peers))
+// newestOfAll returns the newest snapshot of this node and the peers that respond, and whether all have.
+// Snapshots are never joined.
+func (c *Coordinator) newestOfAll(ctx context.Context) (newest *snapshot, allResponded bool) {
+	found, errs := make([]*snapshot, len(c.o.Peers)), make([]error, len(c.o.Peers))
 	var all sync.WaitGroup
 	for i, addr := range c.o.Peers {
 		silence := fetchWait // it has just responded, and may be taking its last snapshot
 		if slices.Contains(c.o.Unpolled(), addr) {
 			silence = pollSilence
 		}
-		all.Go(func() { found[i], _ = c.fetch(ctx, addr, silence) }) // an older one only repeats messages
+		all.Go(func() { found[i], errs[i] = c.fetch(ctx, addr, silence) }) // an older one only repeats messages
 	}
 	all.Wait()
-	newest := c.file.latest()
+	newest = c.file.latest()
 	for _, s := range found {
 		if s.after(newest.epoch(), newest.version) {
 			newest = s
 		}
 	}
-	return newest
+	return newest, errors.Join(errs...) == nil
 }
 
 // WasReset serves a group's waiting members from a reset, and waits for the peers to save it. It returns those that

@@ -26,7 +26,7 @@ func (s *session) restore(ctx context.Context) error {
 	if s.lineage = s.o.StorageRole().Lineage; s.lineage.Last().Epoch != s.epoch {
 		return errChanging
 	}
-	from := s.newestOfAll(ctx)
+	from, allResponded := s.newestOfAll(ctx)
 	shared := s.lineage.Shared(from.epoch(), []lineage.List{from.lineage})
 	for _, e := range s.lineage {
 		s.issuers[e.Epoch] = issuer{s.keyOf(e), s.lineage.Shared(e.Epoch, nil)}
@@ -37,8 +37,9 @@ func (s *session) restore(ctx context.Context) error {
 		return nil
 	}
 	s.keepIssuers(from, shared)
-	// A coordinator of an epoch in between may have gone on from it.
-	s.crashed = !from.last || s.epoch > from.epoch()+1
+	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
+	// only a silent peer can hide one.
+	s.crashed = !from.last || s.epoch > from.epoch()+1 && !allResponded
 	state, err := decode(from.data, time.Now().UnixMilli(), s.crashed)
 	if err != nil {
 		s.file.unreadable(err)
