@@ -23,11 +23,12 @@
 //	key       searches by key among 20,000 messages beside RocketMQ
 //	commit    commits of offsets, by call and by stream
 //	config    nine config sync nodes with 100,000 topics and 1,000,000 offsets: takes minutes, measured once
-//	proxy     RocketMQ 5's gRPC protocol beside its own proxy: see below
+//	idle      100,000 idle queues beside 8: see below
+//	applications   loads of RocketMQ's Java client, beside RocketMQ 5.5: see below
 //
 // The number behind a name is how many are under way at a time: callers that each wait for their own before the next one, or
 // on a stream one sender that goes on while there are less. Bodies have 200 bytes. All runs on this machine over loopback;
-// files are in memory (-mem), those of catch-ups and of the rows "disk" on a disk (-disk).
+// files are in memory (-mem), those of catch-ups and of the rows "disk" and "idle" on a disk (-disk).
 //
 // # Another revision
 //
@@ -36,18 +37,41 @@
 // program load is the same source for both, built with either's client packages. Rows 1 to 8 in a master's process use the
 // revision's own services/storage/internal/benchmark, rows 9 and 10 that of configsync; commits have this revision's client.
 //
-// # The proxy
+// # Applications
 //
-// Both sides have a master that waits for one slave, and asynchronous flush. Tandem is two storages, two config sync
-// nodes and a proxy. RocketMQ 5.5.0 is a name server and two brokers with heaps of 768 MiB, with the proxy inside the
-// master, its fastest layout: the goals refer to it. "Its proxy apart" is a second proxy for the same brokers in a
-// process of its own, as Tandem's is; it counts neither for memory nor for the start.
+// One JVM with the official gRPC client (Applications.java) makes these loads, on 8 queues and with bodies of 1 KiB:
 //
-// One JVM with the official client sends to all of them, and to a stub that stores nothing; so does a load generator.
-// The JVMs get three and a half minutes of load first (-warm). Memory is that of all processes after each round, without
-// mapped files. The start on empty folders is measured once, until a message is confirmed; RocketMQ's processes start
-// one after the other. The exit code is 1 when a figure of these rows meets none of its goals. They cannot be measured
-// with REF.
+//	send1, send64   2,000 sends by one caller, 15,000 by 64; p50 and p99 are those of a send
+//	backlog         a new group consumes 30,000 messages by push; the rate counts from the first to the last, 40 s at most
+//	tag             the same for a tag that 1 in 1,000 has; rate and CPU count the messages that have it
+//	fifo            an ordered group consumes 2,400 messages of 500 message groups, with 5 ms of work for each
+//	live            1,000 sends at 200 a second; p50 and p99 are the time from the send to the listener
+//
+// The servers have a master that waits for one slave, and asynchronous flush. CPU is that of all their processes.
+//
+//	services   two storages, two config sync nodes and a proxy
+//	broker     two brokers, with the client at the master's node
+//	slave      the same, with the client at the slave's node
+//	stub       stores nothing: it makes the backlog up, and hands a sent message to a waiting receive
+//	rocketmq   5.5.0: a name server and two brokers with heaps of 768 MiB, the proxy inside the master
+//
+// Two rounds come first that do not count (WARM), in which the JVMs compile. They are shown as rounds -1 and 0.
+//
+// # Idle queues
+//
+// Two groups of the servers services and broker have 8 and 100,000 queues with one message each. In each round each
+// is started, gets the load live (p50, p99, CPU) and then puts by 64 callers for 2 s (the rate). Then the master's node
+// is killed with -9 and started; it is ready when it accepts writes.
+//
+// # Tuning
+//
+// LOADS and SERVERS choose among the above. Without rocketmq no ratios are printed, and a run takes under a minute:
+//
+//	make bench ROWS=applications LOADS=live,send1 SERVERS=broker ROUNDS=1 WARM=1 PROFILE=/tmp/profiles
+//	go tool pprof -top /tmp/profiles/this-live__broker-broker0.prof
+//	make bench ROWS=applications LOADS=live SERVERS=services REF=HEAD     # the work tree beside the last commit
+//
+// PROFILE gets a CPU profile of each of Tandem's processes for each load of the first round that counts.
 //
 // # Other systems
 //

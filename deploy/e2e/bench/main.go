@@ -20,25 +20,28 @@ const bodySize = 200
 
 // settings are the flags.
 type settings struct {
-	rows       string
-	ref        string
-	rounds     int
-	time       time.Duration
-	warmUp     time.Duration
-	streamMiB  int
-	disk, mem  string
-	congestion string
-	profile    string
+	rows           string
+	loads, servers string
+	ref            string
+	rounds         int
+	time           time.Duration
+	warmUp         int
+	streamMiB      int
+	disk, mem      string
+	congestion     string
+	profile        string
 }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	var s settings
 	flag.StringVar(&s.rows, "rows", "", "rows to measure, as 3,4; empty: all")
+	flag.StringVar(&s.loads, "loads", "", "loads of the rows applications, as send1,live; empty: all")
+	flag.StringVar(&s.servers, "servers", "", "servers of the rows applications and idle, as broker,stub; empty: all")
 	flag.StringVar(&s.ref, "ref", "", "commit to measure beside this revision, instead of other systems")
 	flag.IntVar(&s.rounds, "rounds", leastRounds, "interleaved rounds; fewer than the default only to try something")
 	flag.DurationVar(&s.time, "time", 500*time.Millisecond, "length of one measurement of puts, appends or a plain stream")
-	flag.DurationVar(&s.warmUp, "warm", 210*time.Second, "load before the rows of the proxy, for the JVMs to compile")
+	flag.IntVar(&s.warmUp, "warm", 2, "rounds of applications and idle that do not count, for the JVMs to compile")
 	flag.IntVar(&s.streamMiB, "stream-mib", 960, "MiB of one catch-up stream, at most 1000")
 	flag.StringVar(&s.disk, "disk", os.TempDir(), "folder for the files of streams and of the rows on a disk")
 	flag.StringVar(&s.mem, "mem", memory(), "folder for all other files")
@@ -64,10 +67,13 @@ func memory() string {
 }
 
 func run(ctx context.Context, s settings) (err error) {
-	if s.rounds < 1 || s.streamMiB < 1 || s.streamMiB > 1000 {
-		return errors.New("-rounds must be 1 or more, -stream-mib 1 to 1000")
+	if s.rounds < 1 || s.warmUp < 0 || s.streamMiB < 1 || s.streamMiB > 1000 {
+		return errors.New("-rounds must be 1 or more, -warm 0 or more, -stream-mib 1 to 1000")
 	}
 	chosen, err := choose(rows(), s.rows, s.ref != "")
+	if err == nil {
+		chosen, err = narrow(chosen, s.loads, s.servers)
+	}
 	if err != nil {
 		return err
 	}
@@ -96,7 +102,7 @@ func run(ctx context.Context, s settings) (err error) {
 		return nil
 	}
 	fmt.Printf("%s\n%s", table(chosen, got), measured(got))
-	return missed(chosen, got, s.rows != "")
+	return nil
 }
 
 // results are what was measured: for each revision its rounds.
@@ -117,7 +123,11 @@ func (r *rig) measure(ctx context.Context, probes []probe) (*results, error) {
 		got.rounds = append(got.rounds, rounds)
 	}
 	for n, part := range parts(probes) {
-		for i := range r.rounds {
+		first := 0
+		if len(part) > 0 && (part[0].part == idleQueues || part[0].part == applications) {
+			first = -r.warmUp // round 0 overwrites what these find
+		}
+		for i := first; i < r.rounds; i++ {
 			r.profiling = i == 0 && r.profile != ""
 			for _, p := range part {
 				if got.missing[p.name] != "" {
@@ -127,8 +137,8 @@ func (r *rig) measure(ctx context.Context, probes []probe) (*results, error) {
 					got.repeat(p.name, i)
 					continue
 				}
-				fmt.Fprintf(os.Stderr, "\r\x1b[Kpart %d of 4, round %d of %d: %s ", n+1, i+1, r.rounds, p.name)
-				if err := r.probe(ctx, p, i, got); err != nil {
+				fmt.Fprintf(os.Stderr, "\r\x1b[Kpart %d of 5, round %d of %d: %s ", n+1, i+1, r.rounds, p.name)
+				if err := r.probe(ctx, p, max(i, 0), got); err != nil {
 					return nil, errors.Join(fmt.Errorf("%s: %w", p.name, err), r.endRound())
 				}
 			}
@@ -146,6 +156,10 @@ func (r *rig) probe(ctx context.Context, p probe, i int, got *results) error {
 	for k := range r.revisions {
 		k = (k + i) % len(r.revisions)
 		numbers, err := p.run(ctx, r.revisions[k], p.name)
+		if errors.As(err, new(absent)) {
+			got.missing[p.name] = err.Error()
+			return nil
+		}
 		if err != nil && p.part >= besideRedis && ctx.Err() == nil {
 			fmt.Fprintf(os.Stderr, "\nbench: %s: %v\n", p.name, err)
 			got.lack(p.part, err)
@@ -158,6 +172,9 @@ func (r *rig) probe(ctx context.Context, p probe, i int, got *results) error {
 	}
 	return nil
 }
+
+// absent is the error of a probe that needs what this machine or this revision does not have. Its rows are left out.
+type absent struct{ error }
 
 // lack notes why another system cannot be measured.
 func (got *results) lack(other part, why error) {

@@ -19,34 +19,38 @@ type probe struct {
 type part int
 
 const (
-	inside  part = iota // masters and slaves without clients, and services that run for one measurement
-	outside             // whole services with clients
-	once                // whole services for minutes: measured in the first round only
+	inside       part = iota // masters and slaves without clients, and services that run for one measurement
+	outside                  // whole services with clients
+	once                     // whole services for minutes: measured in the first round only
+	idleQueues               // whole services with many queues, and the Java client
+	applications             // servers of RocketMQ 5's protocol, and the Java client
 
 	// Other systems, beside whole services. When one fails its rows are left out.
 	besideRedis
 	besideRocketMQ
 	besideNATS
 	besideRaft
-	besideProxy // has rounds of its own, the last ones
+	besideProxy // in the rounds of applications
 )
 
 // parts splits probes by their rounds.
 func parts(all []probe) [][]probe {
-	var in, out, last, proxy []probe
+	var in, out, last, idle, apps []probe
 	for _, p := range all {
 		switch p.part {
 		case inside:
 			in = append(in, p)
 		case once:
 			last = append(last, p)
-		case besideProxy:
-			proxy = append(proxy, p)
+		case idleQueues:
+			idle = append(idle, p)
+		case applications, besideProxy:
+			apps = append(apps, p)
 		default:
 			out = append(out, p)
 		}
 	}
-	return [][]probe{in, out, last, proxy}
+	return [][]probe{in, out, last, idle, apps}
 }
 
 // Names of probes. "put" is a message to a storage of which a slave must have it, "append" an entry to a ledger of three; "by
@@ -79,16 +83,6 @@ const (
 	jsonOf100k                           = "RocketMQ's JSON of the same, in memory"
 	commitCall, commitStream1, commits16 = "commit by call, 64", "commit by stream, 512", "commit by stream, 16 in each, 512"
 	quarterScale, fullScale              = "config, a quarter of the scale", "config at scale"
-
-	java1, java64              = "Java client, 1", "Java client, 64"
-	javaRocket1, javaRocket64  = "Java to RocketMQ, 1", "Java to RocketMQ, 64"
-	javaApart1, javaApart64    = "Java to its proxy apart, 1", "Java to its proxy apart, 64"
-	goApart64                  = "generator to its proxy apart, 64"
-	javaStub1, javaStub64      = "Java to a stub, 1", "Java to a stub, 64"
-	go1, go64                  = "load generator, 1", "load generator, 64"
-	goStub64                   = "generator to a stub, 64"
-	goRocket1, goRocket64      = "generator to RocketMQ, 1", "generator to RocketMQ, 64"
-	allServices, allOfRocketMQ = "all services", "all of RocketMQ"
 )
 
 // probes are all measurements in the order of a round.
@@ -150,28 +144,7 @@ func probes() []probe {
 
 		{quarterScale, atScale(25_000, 12), once},
 		{fullScale, atScale(100_000, 60), once},
-	}, diskProbes(), proxyProbes())
-}
-
-func proxyProbes() []probe {
-	return []probe{
-		{java1, sendBy(byJava, toTandem, 1), besideProxy},
-		{javaStub1, sendBy(byJava, toStub, 1), besideProxy},
-		{javaRocket1, sendBy(byJava, toRocketMQ, 1), besideProxy},
-		{javaApart1, sendBy(byJava, toApart, 1), besideProxy},
-		{java64, sendBy(byJava, toTandem, 64), besideProxy},
-		{javaStub64, sendBy(byJava, toStub, 64), besideProxy},
-		{javaRocket64, sendBy(byJava, toRocketMQ, 64), besideProxy},
-		{javaApart64, sendBy(byJava, toApart, 64), besideProxy},
-		{go1, sendBy(byGo, toTandem, 1), besideProxy},
-		{goRocket1, sendBy(byGo, toRocketMQ, 1), besideProxy},
-		{go64, sendBy(byGo, toTandem, 64), besideProxy},
-		{goStub64, sendBy(byGo, toStub, 64), besideProxy},
-		{goRocket64, sendBy(byGo, toRocketMQ, 64), besideProxy},
-		{goApart64, sendBy(byGo, toApart, 64), besideProxy},
-		{allServices, footprint(toTandem), besideProxy},
-		{allOfRocketMQ, footprint(toRocketMQ), besideProxy},
-	}
+	}, diskProbes(), idleProbes(), applicationProbes())
 }
 
 // probesOf returns the probes that the rows need; only those of the product itself where another revision stands beside it.

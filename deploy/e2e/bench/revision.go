@@ -24,12 +24,13 @@ const (
 type revision struct {
 	*rig
 
-	name     string // in those of profiles
-	tree     string
-	programs map[string]string // those that are built, by their packages
+	name      string // in those of profiles
+	tree, bin string
+	programs  map[string]string // those that are built, by their packages
 
 	source *source                 // of catch-ups
 	tables map[int]*worker.Process // of the config sync's helper, by the number of topics
+	sites  map[string]*site        // by the name of a server, or of a probe of idle queues
 	client *worker.Process         // of whole services
 
 	// Of this round.
@@ -40,7 +41,10 @@ type revision struct {
 }
 
 func newRevision(r *rig, name, tree string) *revision {
-	return &revision{rig: r, name: name, tree: tree, programs: map[string]string{}, tables: map[int]*worker.Process{}}
+	return &revision{
+		rig: r, name: name, tree: tree, bin: r.onDisk(),
+		programs: map[string]string{}, tables: map[int]*worker.Process{}, sites: map[string]*site{},
+	}
 }
 
 // module is the top of the source tree that this program is run in.
@@ -82,14 +86,10 @@ func command(ctx context.Context, dir, name string, args ...string) (string, err
 	return string(out), err
 }
 
-// program returns the path of a program, which is built at its first use.
+// program returns the path of a program, which is built at its first use. The services are in one folder.
 func (v *revision) program(ctx context.Context, pkg string) (string, error) {
 	if v.programs[pkg] == "" {
-		bin, err := os.MkdirTemp(v.disk, "bin-")
-		if err != nil {
-			return "", err
-		}
-		bin = filepath.Join(bin, filepath.Base(pkg))
+		bin := filepath.Join(v.bin, fileName(filepath.Dir(pkg)), filepath.Base(pkg))
 		if _, err := command(ctx, v.tree, "go", "build", "-o", bin, "./"+pkg); err != nil {
 			return "", err
 		}

@@ -31,7 +31,8 @@ type rig struct {
 	redis     *redis
 	rocketmq  *rocketmq.RocketMQ
 	rocket    *rocket
-	proxies   *proxies
+	java      *rocketmq.Program    // the client of applications
+	ends      []func()             // of what runs until the end
 	peers     string               // folder of the programs of peers/, once they are built
 	others    map[string]*replicas // by their programs
 	revisions []*revision          // this one; with another one beside it that one, twice
@@ -64,7 +65,7 @@ func newRig(ctx context.Context, s settings) (_ *rig, err error) {
 		return nil, err
 	}
 	again := newRevision(r, s.ref+" again", that.tree)
-	again.programs = that.programs
+	again.bin, again.programs = that.bin, that.programs
 	r.revisions = append(r.revisions, that, again)
 	return r, nil
 }
@@ -92,7 +93,9 @@ func (r *rig) close() error {
 	}
 	r.redis.end()
 	r.rocket.end()
-	r.proxies.end()
+	for _, end := range r.ends {
+		end()
+	}
 	return errors.Join(append(errs, os.RemoveAll(r.disk), os.RemoveAll(r.mem))...)
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,8 +39,7 @@ const (
 	p999, longest          = "p99.9 us", "longest us"
 	longestToP99           = "longest / p99"
 	cpuEach, cpuGB         = "cpu us each", "cpu s/GB"
-	memoryMiB              = "anonymous MiB"
-	firstMessage           = "s to the first message"
+	untilReady             = "s until ready"
 )
 
 // round is what the probes of one round returned, by their names.
@@ -77,51 +75,7 @@ func compare(id, of, beside, name string, g goal) row {
 
 // rows are all lines. The ids group them; more than one line may share one.
 func rows() []row {
-	return slices.Concat(storageRows(), ledgerRows(), diskRows(), configRows(), proxyRows())
-}
-
-const proxyID = "proxy"
-
-func proxyRows() []row {
-	return []row{
-		compare(proxyID, java1, javaRocket1, perSecond, 1.5),
-		compare(proxyID, java1, javaApart1, perSecond, 0),
-		compare(proxyID, java1, javaStub1, perSecond, 0.8),
-		compare(proxyID, java64, javaRocket64, perSecond, 1.5),
-		compare(proxyID, java64, javaApart64, perSecond, 0),
-		compare(proxyID, java64, javaStub64, perSecond, 0.8),
-		compare(proxyID, java1, javaRocket1, p50, 0.8),
-		compare(proxyID, java1, javaApart1, p50, 0),
-		compare(proxyID, java64, javaRocket64, p50, 0.8),
-		compare(proxyID, java64, javaApart64, p50, 0),
-		compare(proxyID, go1, goRocket1, perSecond, 0),
-		compare(proxyID, go64, goRocket64, perSecond, 3),
-		compare(proxyID, go64, goApart64, perSecond, 0),
-		compare(proxyID, goStub64, goRocket64, perSecond, 0), // the most that a server on gRPC for Go can reach
-		compare(proxyID, allServices, allOfRocketMQ, memoryMiB, 0.2),
-		compare(proxyID, allServices, allOfRocketMQ, firstMessage, 0.1),
-	}
-}
-
-// missed names the figures of the proxy that meet none of their goals. One that could not be measured counts only if
-// its row was asked for.
-func missed(chosen []row, got *results, asked bool) (err error) {
-	met := map[figure]bool{}
-	for _, r := range chosen {
-		switch {
-		case r.id != proxyID || r.goal == 0:
-		case got.missing[r.of.probe] != "":
-			met[r.of] = !asked
-		case !met[r.of]:
-			met[r.of] = r.goal.met(r, spreadOf(each(got.rounds[0], r.value)).median) == "yes"
-		}
-	}
-	for f, ok := range met {
-		if !ok {
-			err = errors.Join(err, fmt.Errorf("%v meets no goal", f))
-		}
-	}
-	return err
+	return slices.Concat(storageRows(), ledgerRows(), diskRows(), configRows(), idleRows(), applicationRows())
 }
 
 func storageRows() []row {
@@ -214,9 +168,9 @@ func configRows() []row {
 // choose returns the rows of a list as 3,4; all for an empty one, but for those of minutes where another revision is measured
 // twice beside this one, and for searches, which it may lack.
 func choose(all []row, list string, revisions bool) ([]row, error) {
-	all = slices.DeleteFunc(all, func(r row) bool { return revisions && r.id == proxyID }) // its servers exist once
 	if list == "" {
-		return slices.DeleteFunc(all, func(r row) bool { return revisions && (r.id == "config" || r.id == "key") }), nil
+		long := []string{"config", "key", idleID, applicationsID}
+		return slices.DeleteFunc(all, func(r row) bool { return revisions && slices.Contains(long, r.id) }), nil
 	}
 	var chosen []row
 	for id := range strings.SplitSeq(list, ",") {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 )
 
 func TestRowsUseProbesThatExist(t *testing.T) {
@@ -134,14 +136,44 @@ func sameTable(t *testing.T, got, want string) {
 	}
 }
 
-func TestAFigureOfTheProxyHasToMeetOneOfItsGoals(t *testing.T) {
-	got := &results{rounds: [][]round{roundsOf(3)}, missing: map[string]string{"r": "it is not installed"}}
-	met, unmet := compare("proxy", "p", "q", perSecond, 1.5), compare("proxy", "p", "q", perSecond, 2)
-	absent := compare("proxy", "r", "q", perSecond, 2)
-	if err := missed([]row{unmet, met, absent, compare("1", "q", "p", perSecond, 2)}, got, false); err != nil {
-		t.Error(err)
+func TestNarrow(t *testing.T) {
+	for _, tc := range []struct{ rows, loads, servers, want string }{
+		{"applications", "live,send1", "broker", "send1, broker; live, broker"},
+		{"applications", "tag", "", "tag, services; tag, broker; tag, rocketmq"},
+		{"applications,4", "live", "slave,rocketmq", inner64 + "; live, slave; live, rocketmq"},
+		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
+		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live`},
+		{"applications", "", "rocketmq", "no row has these -loads and -servers; add a server of Tandem's, such as services"},
+	} {
+		chosen, _ := choose(rows(), tc.rows, false)
+		chosen, err := narrow(chosen, tc.loads, tc.servers)
+		var got []string
+		for _, p := range probesOf(chosen, false) {
+			got = append(got, p.name)
+		}
+		if err != nil {
+			got = []string{err.Error()}
+		}
+		if strings.Join(got, "; ") != tc.want {
+			t.Errorf("%+v: got %q", tc, got)
+		}
 	}
-	if missed([]row{unmet}, got, false) == nil || missed([]row{absent}, got, true) == nil {
-		t.Error("a goal that is not met passes")
+}
+
+// TestLoadsOnTheStub compiles Applications.java, and runs each of its commands.
+func TestLoadsOnTheStub(t *testing.T) {
+	if err := rocketmq.Installed(); err != nil {
+		t.Skip(err)
+	}
+	r, err := newRig(t.Context(), settings{disk: t.TempDir(), mem: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.close()
+	for l, want := range map[load]string{send64: perSecond, fifo: perSecond, live: p99} {
+		l.count = 100
+		if got, err := l.measure(toStub)(t.Context(), r.revisions[0], l.name); err != nil || got[want] <= 0 {
+			t.Errorf("%s: %v, %v", l.name, got, err)
+		}
 	}
 }

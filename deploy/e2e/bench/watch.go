@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -25,10 +26,17 @@ type process interface {
 // watched runs f and adds to its answer what all processes, which are named, spent meanwhile: for each GB or each thing that
 // was done. It takes their CPU profiles if these are asked for.
 func (v *revision) watched(name string, of map[string]process, f func() (worker.Answer, error)) (map[string]float64, error) {
+	return v.watchedFor(v.time, name, of, f)
+}
+
+// watchedFor is watched with profiles of this length.
+func (v *revision) watchedFor(
+	d time.Duration, name string, of map[string]process, f func() (worker.Answer, error),
+) (map[string]float64, error) {
 	var ends []func() error
 	if v.profiling {
 		for who, p := range of {
-			end, err := p.profile(filepath.Join(v.profile, fileName(v.name+"-"+name+"-"+who)+".prof"), v.time)
+			end, err := p.profile(filepath.Join(v.profile, fileName(v.name+"-"+name+"-"+who)+".prof"), d)
 			if err != nil {
 				return nil, err
 			}
@@ -99,13 +107,24 @@ func (h helper) profile(path string, _ time.Duration) (func() error, error) {
 	}, err
 }
 
-// profile asks a service of this product for whole seconds.
 func (c *child) profile(path string, d time.Duration) (func() error, error) {
-	if c.debug == "" {
+	return profileAt(c.debug, path, d)
+}
+
+// service is a process of this product.
+type service struct{ *faults.Process }
+
+func (s service) profile(path string, d time.Duration) (func() error, error) {
+	return profileAt(s.Debug, path, d)
+}
+
+// profileAt asks the debug port of a service, if there is one, for whole seconds.
+func profileAt(debug, path string, d time.Duration) (func() error, error) {
+	if debug == "" {
 		return func() error { return nil }, nil
 	}
 	done := make(chan error, 1)
-	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", c.debug, (d+time.Second-1)/time.Second)
+	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", debug, (d+time.Second-1)/time.Second)
 	go func() { done <- fetch(url, path) }()
 	return func() error { return <-done }, nil
 }

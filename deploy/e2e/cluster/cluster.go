@@ -93,10 +93,14 @@ func (c *Cluster) startNode(i int, raw string, settings []string) error {
 
 // Add starts the service with this number, which Close ends.
 func (c *Cluster) Add(service string, i int, settings ...string) (*faults.Process, error) {
-	name := fmt.Sprint(service, i)
+	port, err := c.Ports.Take(1)
+	if err != nil {
+		return nil, err
+	}
+	name, debug := fmt.Sprint(service, i), spawn.Loopback(port)
 	p := &faults.Process{
 		Name: name, Bin: filepath.Join(c.bin, service), Log: filepath.Join(c.dir, name+".log"),
-		Settings: append(settings, "telemetry.debugListen="),
+		Settings: append(settings, "telemetry.debugListen="+debug), Debug: debug,
 	}
 	c.all = append(c.all, p)
 	return p, p.Start()

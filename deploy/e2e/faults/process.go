@@ -17,6 +17,7 @@ type Process struct {
 	Bin         string
 	Config, Log string   // files; the log grows from start to start
 	Settings    []string // as key=value, over those of Config
+	Debug       string   // the address that Settings give its debug port, if any
 
 	mu      sync.Mutex
 	run     *spawn.Process // nil: it is not meant to run

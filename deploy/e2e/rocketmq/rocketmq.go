@@ -161,19 +161,11 @@ func (q *RocketMQ) Proxy(
 	if _, err := q.Broker(dir, store, firstPort, flags, more...); err != nil {
 		return nil, err
 	}
-	return q.proxy(dir, firstPort, flags, "-pm", "local", "-n", nameServer, "-bc", filepath.Join(dir, "broker.conf"))
-}
-
-// ProxyApart returns a proxy in a process of its own, with ProxyPorts ports.
-func (q *RocketMQ) ProxyApart(dir string, firstPort int, nameServer string, flags []string) (*exec.Cmd, error) {
-	return q.proxy(dir, firstPort, flags, "-pm", "cluster", "-n", nameServer)
-}
-
-func (q *RocketMQ) proxy(dir string, firstPort int, flags []string, args ...string) (*exec.Cmd, error) {
 	conf, err := settings(dir, "proxy.json",
 		`{"rocketMQClusterName": "tandem", "localServeAddr": "127.0.0.1", "remotingAccessAddr": "127.0.0.1",`,
 		fmt.Sprintf(`"grpcServerPort": %d, "remotingListenPort": %d}`, firstPort+BrokerPorts, firstPort+BrokerPorts+1))
-	return q.Java(dir, flags, append([]string{"org.apache.rocketmq.proxy.ProxyStartup", "-pc", conf}, args...)...), err
+	return q.Java(dir, flags, "org.apache.rocketmq.proxy.ProxyStartup", "-pc", conf,
+		"-pm", "local", "-n", nameServer, "-bc", filepath.Join(dir, "broker.conf")), err
 }
 
 // settings writes a file of KEY=VALUE lines into dir.

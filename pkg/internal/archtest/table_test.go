@@ -161,7 +161,7 @@ func table() map[string]string {
 		"deploy/e2e/clients":                             "",
 		"deploy/e2e/clients/run":                         "pkg gen clients cluster faults",
 		"deploy/e2e/demo":                                "pkg gen",
-		"deploy/e2e/bench":                               "pkg gen rocketmq cluster clients",
+		"deploy/e2e/bench":                               "pkg gen rocketmq cluster clients faults",
 		"deploy/e2e/tortureproxy":                        "pkg gen cluster clients faults",
 		"deploy/e2e/bench/load":                          "client client/ledger testkit/worker",
 		"deploy/e2e/bench/search":                        "client client/ledger testkit/worker",
