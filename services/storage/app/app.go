@@ -387,7 +387,9 @@ func (a *app) openServer() error {
 	if err != nil {
 		return err
 	}
-	storagev1.RegisterMessageServiceServer(a.server, rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply()))
+	messages := rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
+	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
+	storagev1.RegisterMessageServiceServer(a.server, messages)
 	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})
 	repairer, err := a.newRepairer()
 	if err != nil {

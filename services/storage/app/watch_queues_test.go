@@ -32,6 +32,9 @@ func TestWatchQueues(t *testing.T) {
 			if err != nil || len(resp.GetQueues()) != 1 || resp.GetQueues()[0].GetQueueId() != id {
 				t.Fatalf("after a put to queue %d: %v, %v", id, resp, err)
 			}
+			if resp.GetEpoch() != 1 {
+				t.Errorf("epoch %d", resp.GetEpoch())
+			}
 			end = resp.GetQueues()[0].GetMaxQueueOffset()
 		}
 	}

@@ -27,7 +27,7 @@ type SubscriptionGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, 1 to 255 characters of [a-zA-Z0-9_%|-].
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Default true. false: consumers get nothing. services/configsync/COORDINATOR.md lists the other settings that count.
+	// Default true. false: consumers get nothing. services/configsync/docs/COORDINATOR.md lists the other settings that count.
 	ConsumeEnable                  *bool `protobuf:"varint,2,opt,name=consume_enable,json=consumeEnable,proto3,oneof" json:"consume_enable,omitempty"`
 	ConsumeFromMinEnable           *bool `protobuf:"varint,3,opt,name=consume_from_min_enable,json=consumeFromMinEnable,proto3,oneof" json:"consume_from_min_enable,omitempty"`
 	ConsumeBroadcastEnable         *bool `protobuf:"varint,4,opt,name=consume_broadcast_enable,json=consumeBroadcastEnable,proto3,oneof" json:"consume_broadcast_enable,omitempty"`

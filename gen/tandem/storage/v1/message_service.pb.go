@@ -178,7 +178,7 @@ type Message struct {
 	// Body, 1 byte to maxMessageSize (4 MiB).
 	Body []byte `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
 	// Properties; names and values without the bytes 01 and 02; 32,767 bytes encoded at most. As in RocketMQ, some make
-	// the message wait (services/storage/DELIVERY.md): DELAY (a level from 1); TIMER_DELIVER_MS (milliseconds since
+	// the message wait (services/storage/docs/DELIVERY.md): DELAY (a level from 1); TIMER_DELIVER_MS (milliseconds since
 	// 1970), TIMER_DELAY_MS or TIMER_DELAY_SEC; TRAN_MSG=true with PGROUP (a half message of that producer group) and,
 	// optionally, CHECK_IMMUNITY_TIME_IN_SECONDS. PutBatch refuses them.
 	Properties map[string]string `protobuf:"bytes,4,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -1789,7 +1789,9 @@ type WatchQueuesResponse struct {
 	// In any order.
 	Queues []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
 	// The next answer continues this list.
-	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	// The last epoch of the log; none of the messages is of a later one. 0: unknown.
+	Epoch         int64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1836,6 +1838,13 @@ func (x *WatchQueuesResponse) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *WatchQueuesResponse) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
 }
 
 type SearchOffsetRequest struct {
@@ -2261,10 +2270,11 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x12ListQueuesResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x14\n" +
-	"\x12WatchQueuesRequest\"[\n" +
+	"\x12WatchQueuesRequest\"q\n" +
 	"\x13WatchQueuesResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"o\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\"o\n" +
 	"\x13SearchOffsetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12'\n" +

@@ -51,7 +51,7 @@ type Deletions interface {
 type Storage interface {
 	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
 	Below(ctx context.Context, offset int64) (ends storage.Ends, final bool, err error)
-	Watch(ctx context.Context, changed func(ends storage.Ends, more bool)) error
+	Watch(ctx context.Context, epoch int64, changed func(ends storage.Ends, more bool)) error
 	Log(ctx context.Context) (storage.Log, error)
 }
 

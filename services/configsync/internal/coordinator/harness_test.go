@@ -204,7 +204,7 @@ func (r *rig) Below(_ context.Context, offset int64) (storage.Ends, bool, error)
 	return r.ends(offset), true, nil
 }
 
-func (r *rig) Watch(ctx context.Context, changed func(storage.Ends, bool)) error {
+func (r *rig) Watch(ctx context.Context, _ int64, changed func(storage.Ends, bool)) error {
 	r.watching.Lock()
 	r.watcher = changed
 	changed(r.ends(math.MaxInt64), false)

@@ -223,7 +223,7 @@ func (s *session) watch(ctx context.Context) {
 		return
 	}
 	for pause := retries(); ; {
-		err := s.o.Storage.Watch(ctx, func(ends storage.Ends, more bool) {
+		err := s.o.Storage.Watch(ctx, s.epoch, func(ends storage.Ends, more bool) {
 			if s.arrived(ends); !more {
 				pause.Reset()
 				s.noEnds.Store(nil)

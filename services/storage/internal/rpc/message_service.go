@@ -45,6 +45,9 @@ type Reader interface {
 type Message struct {
 	storagev1.UnimplementedMessageServiceServer
 
+	// Epoch returns the last epoch of the log. It is set before WatchQueues is called.
+	Epoch func() int64
+
 	store      Store
 	dispatched func() *watermark.Mark
 	maxReply   int

@@ -13,7 +13,7 @@ func (s *Message) WatchQueues(
 ) error {
 	return s.store.WatchQueues(stream.Context(), func(changed []store.QueueInfo) error {
 		for {
-			resp := &storagev1.WatchQueuesResponse{More: len(changed) > maxPage}
+			resp := &storagev1.WatchQueuesResponse{More: len(changed) > maxPage, Epoch: s.Epoch()}
 			for _, q := range changed[:min(len(changed), maxPage)] {
 				resp.Queues = append(resp.Queues, &storagev1.Queue{
 					Topic: validUTF8([]byte(q.Topic)), QueueId: q.ID, MinQueueOffset: q.Min, MaxQueueOffset: q.Max,
