@@ -1,0 +1,232 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/diagnosis"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
+)
+
+// changeTime is how long a change of the master may take unless --timeout says otherwise.
+const changeTime = 30 * time.Second
+
+// errNotConfirmed: the answer to a question was no.
+var errNotConfirmed = errors.New("not confirmed, nothing was done; --yes answers yes")
+
+// confirm asks on stderr and reads the answer.
+func (a *app) confirm(yes bool, format string, args ...any) error {
+	if yes {
+		return nil
+	}
+	sayf(a.errOut, format+" [y/N] ", args...)
+	line, err := bufio.NewReader(a.in).ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return fmt.Errorf("read the answer: %w", err)
+	}
+	if err != nil {
+		say(a.errOut)
+	}
+	switch strings.ToLower(strings.TrimSpace(line)) {
+	case "y", "yes":
+		return nil
+	}
+	return errNotConfirmed
+}
+
+// oneNode is the check of the arguments of commands about one node.
+func oneNode(cmd *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return usagef("%s takes the address of one node: %s 10.0.0.2:10911", cmd.CommandPath(), cmd.CommandPath())
+	}
+	return nil
+}
+
+// node calls f with the admin of the node at addr, and with more time than other calls have.
+func (a *app) node(cmd *cobra.Command, addr string, f func(context.Context, *client.Client, *client.Admin) error) error {
+	c, err := a.dial(cmd.Context(), addr)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
+	admin, err := c.Admin("")
+	if err != nil {
+		return err
+	}
+	return f(cmd.Context(), c, admin)
+}
+
+// changing bounds one order.
+func (a *app) changing(cmd *cobra.Command) (context.Context, context.CancelFunc) {
+	most := max(a.timeout, changeTime)
+	if cmd.Flags().Changed("timeout") {
+		most = a.timeout
+	}
+	return context.WithTimeout(cmd.Context(), most)
+}
+
+func (a *app) promoteCommand() *cobra.Command {
+	var force, yes bool
+	cmd := &cobra.Command{
+		Use:   "promote NODE",
+		Short: "Make a node the master that accepts writes",
+		Long: "Make a node the master that accepts writes, durably: it stays master over restarts, whatever brokerRole its config\n" +
+			"names. A group with ha.failover replaces a lost master by itself: there this is for choosing the\n" +
+			"master, and for when too few nodes are left to elect one.\n\n" +
+			"While another master accepts writes this is a planned change: that master holds its puts back for the moment that\n" +
+			"NODE needs to have all of its log, then follows NODE as a slave. Nothing is lost and nothing is truncated.\n\n" +
+			"Without such a master NODE takes over when enough of the nodes in ha.peers have responded (all, or all but\n" +
+			"ha.required of the complete ones), and none of their logs ranks above its own. The old master, once it is back,\n" +
+			"follows NODE; what only it had is truncated from its log and kept (tandemctl rollback list).\n\n" +
+			"--force promotes NODE with its own log and whichever nodes respond. What only others have is truncated from their\n" +
+			"logs when they follow, and kept under their rollback/; messages that were answered PUT_OK can be among it. Use it\n" +
+			"when the missing nodes will not come back, and for the best log that is left: tandemctl status shows epoch and end.\n\n" +
+			"Exit code 1 with NOT_PROMOTED: nothing has changed. With PROMOTION_HALF_WAY: puts are refused, NODE goes on trying by\n" +
+			"itself; mend what it names, or give it up with tandemctl demote NODE.",
+		Example: "  tandemctl promote 10.0.0.2:10911\n" +
+			"  tandemctl promote 10.0.0.2:10911 --force --yes",
+		Args: oneNode,
+		RunE: func(cmd *cobra.Command, args []string) error { return a.promote(cmd, args[0], force, yes) },
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "use the node's own log and whichever nodes respond: messages can be lost")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
+	return a.node(cmd, addr, func(ctx context.Context, _ *client.Client, admin *client.Admin) error {
+		st, err := admin.Status(ctx)
+		if err != nil {
+			return err
+		}
+		question := promoteQuestion(addr, st, force)
+		if diagnosis.Writable(st) {
+			yes = true // it will say that there is nothing to do
+		} else if yes {
+			sayf(a.errOut, "%s", promoteWarning(st))
+		}
+		if err := a.confirm(yes, "%s", question); err != nil {
+			return err
+		}
+		ctx, cancel := a.changing(cmd)
+		defer cancel()
+		p, err := admin.Promote(ctx, force)
+		if err != nil {
+			return err
+		}
+		if a.json() {
+			return printProto(a.out, p)
+		}
+		how := "no master had to hand over"
+		switch {
+		case p.GetAlreadyOpen():
+			sayf(a.out, "%s is the master already, epoch %d from offset %d\n", addr, p.GetEpoch(), p.GetStartOffset())
+			return nil
+		case p.GetPlanned():
+			how = "the old master has handed over, and will follow it"
+		}
+		sayf(a.out, "%s is the master (%s), epoch %d from offset %d; %s\n", addr, client.RoleName(p.GetRole()), p.GetEpoch(), p.GetStartOffset(), how)
+		return nil
+	})
+}
+
+// promoteQuestion says what is about to happen.
+func promoteQuestion(addr string, s *client.NodeStatus, force bool) string {
+	what := fmt.Sprintf("%s (%s/%d, %s) has the log up to %d.\n", addr, s.GetBrokerName(), s.GetNodeId(), client.RoleName(s.GetRole()),
+		s.GetWatermarks().GetWrittenOffset())
+	if u := s.GetUpstream(); u.GetAddress() != "" {
+		what += fmt.Sprintf("It follows %s: %s, %s behind.\n", u.GetAddress(), human.LinkState(u.GetState()), human.Size(u.GetLagBytes()))
+	}
+	if !s.GetWhole() {
+		what += "It may lack messages that it once had, as its machine went down or its folder is new.\n"
+	}
+	what += promoteWarning(s)
+	if diagnosis.GroupReason(s) == diagnosis.ReasonNoMaster {
+		what += "The group is about to elect a master by itself (ha.failover): no promotion is needed.\n"
+	}
+	if force {
+		return what + "By force it becomes master with this log and whichever nodes respond: what only others have is truncated there,\n" +
+			"and messages that were answered PUT_OK can be lost. Force it?"
+	}
+	return what + "Make it the master?"
+}
+
+func (a *app) demoteCommand() *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "demote NODE",
+		Short: "Make a master a slave; with ha.failover another node takes over",
+		Long: "Make a master a slave, durably: puts are refused, links to slaves end, puts that still wait end as\n" +
+			"FLUSH_SLAVE_TIMEOUT. It also gives up a promotion that has stopped half-way.\n\n" +
+			"With ha.failover the master first hands over to a slave that is in sync; if none takes over, the group\n" +
+			"elects a master, which can be NODE again. Without it no node takes puts until one is promoted: to\n" +
+			"change the master without a pause promote the new one instead.",
+		Example: "  tandemctl demote 10.0.0.1:10911",
+		Args:    oneNode,
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.demote(cmd, args[0], yes) },
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
+	return a.node(cmd, addr, func(ctx context.Context, _ *client.Client, admin *client.Admin) error {
+		st, err := admin.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if st.GetRole() == storagev1.Role_ROLE_SLAVE {
+			yes = true
+		}
+		if err := a.confirm(yes, "%s", demoteQuestion(addr, st)); err != nil {
+			return err
+		}
+		ctx, cancel := a.changing(cmd)
+		defer cancel()
+		d, err := admin.Demote(ctx)
+		switch {
+		case err != nil:
+			return err
+		case a.json():
+			return printProto(a.out, d)
+		case d.GetAlreadySlave():
+			sayf(a.out, "%s is a slave already, its log ends at %d\n", addr, d.GetEndOffset())
+			return nil
+		}
+		sayf(a.out, "%s is a slave now, its log ends at %d; %s\n", addr, d.GetEndOffset(),
+			commands(successorText(st, d.GetSuccessor()), a.name()))
+		return nil
+	})
+}
+
+// demoteQuestion says what is about to happen.
+func demoteQuestion(addr string, s *client.NodeStatus) string {
+	then := "no node takes over by itself"
+	if f := s.GetFailover(); f.GetGroupReady() {
+		then = "a slave takes over"
+	} else if f != nil {
+		then = "the group may be left without a master (" + f.GetGroupReason() + ")"
+	}
+	return fmt.Sprintf("%s (%s/%d, %s) will take no more puts, and %s. Demote it?", addr, s.GetBrokerName(),
+		s.GetNodeId(), client.RoleName(s.GetRole()), then)
+}
+
+// successorText says who is master after a demotion, or how the group gets one.
+func successorText(s *client.NodeStatus, successor string) string {
+	switch {
+	case successor != "":
+		return successor + " has taken over"
+	case s.GetFailover() != nil:
+		return "no node has taken over yet: `tandemctl status -w` shows the election"
+	}
+	return "`tandemctl promote NODE` makes a node master"
+}

@@ -1,0 +1,206 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/consumer"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
+)
+
+// consumeFlags are those of consume.
+type consumeFlags struct {
+	readFlags
+	o      consumer.SharedOptions
+	reject bool
+}
+
+func (a *app) consumeCommand() *cobra.Command {
+	var f consumeFlags
+	cmd := &cobra.Command{
+		Use:   "consume --topic TOPIC --group GROUP",
+		Short: "Print and acknowledge messages as a member of a consumer group",
+		Long: "Join a consumer group until Ctrl-C. Its members share the messages: what is printed here, no other\n" +
+			"member gets. To look at messages without taking them, use `tandemctl tail`.",
+		Example: "  tandemctl consume --topic demo --group billing\n" +
+			"  tandemctl consume --topic demo --group trial --reject --attempts 2\n" +
+			"  tandemctl get --topic %DLQ%trial",
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.consume(cmd.Context(), &f) },
+	}
+	fs := cmd.Flags()
+	fs.StringVarP(&f.o.Group, "group", "g", "", "consumer group (required)")
+	f.registerOutput(cmd, "end after this many messages; 0: never", 0)
+	fs.StringVar(&f.from, "from", "first", "`place` where a new group begins: first or next")
+	fs.BoolVar(&f.o.Ordered, "ordered", false, "one message of a queue at a time, in the whole group")
+	fs.BoolVar(&f.reject, "reject", false, "fail each message, to try retries and dead letters")
+	fs.Int32Var(&f.o.MaxAttempts, "attempts", 0, "deliveries before a dead letter; 0: as the group says, -1: no limit")
+	fs.StringSliceVar(&a.configAddr, "config-addr", strings.Split(cmp.Or(a.env(configAddrVar), defaultConfigAddr), ","),
+		"gRPC `addresses` of the config sync nodes (env "+configAddrVar+")")
+	return cmd
+}
+
+func (a *app) consume(ctx context.Context, f *consumeFlags) error {
+	switch {
+	case f.o.Group == "":
+		return usagef("--group is missing; `tandemctl tail` reads without one")
+	case f.from == "next":
+		f.o.From = consumer.Last
+	case f.from != "first":
+		return usagef("--from %q is neither first nor next; `tandemctl offset reset` moves a group", f.from)
+	}
+	if err := f.check(); err != nil {
+		return err
+	}
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	t := &tailer{a: a, f: &f.readFlags, printer: a.printer(&f.readFlags)}
+	f.o.Topic, f.o.Filter, f.o.OnRetry = f.topic, f.filter, t.refused
+	f.o.Concurrency = 1 // takes no message beyond --max
+	f.o.Each = func(_ context.Context, m *consumer.Message) error {
+		err := t.print(m)
+		if out, ok := a.out.(*sink); ok && out.err != nil {
+			err = out.err
+		}
+		if err != nil {
+			end(err)
+		}
+		if f.reject || err != nil && !errors.Is(err, errEnough) {
+			return errReported
+		}
+		return nil
+	}
+	return a.withCoordinator(t.warn, func(co *coordinator.Client) error {
+		if _, err := co.Describe(ctx, f.o.Group); err != nil { // a wrong address is not waited for
+			return mark(err, consumeAdvice)
+		}
+		member, err := consumer.NewShared(co, f.o)
+		if err != nil {
+			return wrapUsage(err)
+		}
+		a.adviseUnlisted(ctx, f.o.Group)
+		err = member.Run(ctx)
+		if cause := context.Cause(ctx); !errors.Is(cause, errEnough) && !errors.Is(cause, context.Canceled) {
+			err = cmp.Or(err, cause)
+		}
+		return err
+	})
+}
+
+// adviseUnlisted says that a group is not in the table. It adds no entry: one would admit the group at proxies that
+// run without autoCreateSubscriptionGroup.
+func (a *app) adviseUnlisted(ctx context.Context, group string) {
+	err := a.withConfig(func(c *config.Client) error {
+		_, err := c.Groups().Get(ctx, group)
+		return err
+	})
+	if errdefs.ClassOf(err) == errdefs.NotFound { // the receives report other failures
+		sayf(a.errOut, "the group %s is not in the group table: it has the default settings, and keeps its offsets\n", group)
+		a.advise("`tandemctl group create " + group + "` adds it")
+	}
+}
+
+// refused reports a failed call of a member. What lasts until someone acts is said once, with its remedy.
+func (t *tailer) refused(err error, pause time.Duration) {
+	if class := errdefs.ClassOf(err); class != errdefs.NotFound && class != errdefs.PermissionDenied {
+		t.retrying(err, pause)
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if reason := errdefs.ReasonOf(err); reason != t.refusal {
+		t.refusal = reason
+		t.a.tell(err)
+		say(t.a.errOut, "waiting for that; Ctrl-C stops")
+	}
+}
+
+func (t *tailer) warn(err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.a.tell(err)
+}
+
+func consumeAdvice(e *errdefs.Error) []string {
+	if e.Class == errdefs.InvalidArgument {
+		return nil
+	}
+	return []string{"--config-addr or " + configAddrVar + " names the config sync nodes, --addr the storages"}
+}
+
+func (a *app) withCoordinator(onError func(error), f func(*coordinator.Client) error) error {
+	co, err := coordinator.Dial(coordinator.Options{
+		Storage: a.options(a.addr), Config: a.configOptions(a.configAddr...), OnError: onError,
+	})
+	if err != nil {
+		return wrapUsage(err)
+	}
+	defer func() { _ = co.Close() }() // what is not reported comes again
+	return f(co)
+}
+
+func (a *app) membersCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:     "members GROUP",
+		Short:   "Show the members that share a group's messages, and what they have not acknowledged",
+		Example: "  tandemctl group members billing",
+		Args:    oneName("group"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.withCoordinator(nil, func(co *coordinator.Client) error {
+				d, err := co.Describe(cmd.Context(), args[0])
+				if err != nil {
+					return mark(err, configAdvice)
+				}
+				if a.json() {
+					return printProto(a.out, d)
+				}
+				a.showMembers(d)
+				return nil
+			})
+		},
+	}
+}
+
+func (a *app) showMembers(d *coordinator.Description) {
+	say(a.out, human.Plural(int(d.GetMemberCount()), "member"))
+	var members, queues [][]string
+	for _, m := range d.GetMembers() {
+		var topics []string
+		for _, s := range m.GetSubscriptions() {
+			topics = append(topics, s.GetTopic()+" ("+preview([]byte(cmp.Or(s.GetFilter(), "*")), 0)+")")
+		}
+		members = append(members, []string{
+			preview([]byte(m.GetClientId()), 0), orDash(m.GetAddress()), human.Duration(m.GetSilence().AsDuration()),
+			itoa(m.GetInFlight()), orDash(strings.Join(topics, ", ")),
+		})
+	}
+	for _, q := range d.GetQueues() {
+		queues = append(queues, []string{
+			q.GetTopic(), itoa(q.GetQueueId()), itoa(q.GetFloor()), itoa(max(q.GetEnd()-q.GetNext(), 0)),
+			itoa(q.GetInFlight()), itoa(q.GetDue()), itoa(q.GetMaxAttempts()), orDash(q.GetLockedBy()),
+		})
+	}
+	if len(members) > 0 {
+		table(a.out, []string{"MEMBER", "ADDRESS", "SILENT", "HOLDS", "TOPICS"}, members)
+	}
+	if len(queues) > 0 {
+		say(a.out)
+		table(a.out, []string{"TOPIC", "QUEUE", "OFFSET", "NEW", "IN FLIGHT", "DUE AGAIN", "ATTEMPTS", "LOCKED BY"}, queues)
+	}
+	if len(members)+len(queues) == 0 {
+		say(a.errOut, "this group is unknown, idle, or has only consumers that commit their own offsets")
+		a.advise("check the name with `tandemctl group list` and `tandemctl offset lag`")
+	}
+	if d.GetMixed() {
+		say(a.errOut, "! consumers that commit their own offsets are in this group too: both kinds get the same messages")
+		a.advise("give each kind a group of its own")
+	}
+}

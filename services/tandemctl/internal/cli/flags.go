@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"errors"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// spoken is a flag's number or duration, also as people write it: 10k, 2d.
+type spoken struct{ pflag.Value }
+
+// speak makes all numbers and durations of a command, and of those below it, spoken ones.
+func speak(cmd *cobra.Command) {
+	for _, set := range []*pflag.FlagSet{cmd.PersistentFlags(), cmd.Flags()} {
+		set.VisitAll(func(f *pflag.Flag) {
+			switch f.Value.Type() {
+			case "int", "int32", "int64", "uint64", "duration":
+				if _, again := f.Value.(*spoken); !again {
+					f.Value = &spoken{f.Value}
+				}
+			}
+		})
+	}
+	for _, sub := range cmd.Commands() {
+		speak(sub)
+	}
+}
+
+// plain takes back what speak did to a command's flags: pflag's help knows only its own values.
+func plain(cmd *cobra.Command) {
+	for _, set := range []*pflag.FlagSet{cmd.LocalFlags(), cmd.InheritedFlags()} {
+		set.VisitAll(func(f *pflag.Flag) {
+			if s, ok := f.Value.(*spoken); ok {
+				f.Value = s.Value
+			}
+		})
+	}
+}
+
+// Set implements pflag.Value.
+func (s *spoken) Set(text string) error {
+	if s.Value.Set(text) == nil {
+		return nil
+	}
+	if s.Type() == "duration" {
+		d, err := parseDuration(text)
+		if err != nil {
+			return err
+		}
+		return s.Value.Set(d.String())
+	}
+	number, factor := strings.TrimSpace(text), int64(1)
+	for unit, n := range map[string]int64{"K": 1e3, "M": 1e6, "G": 1e9} {
+		if cut, ok := strings.CutSuffix(strings.ToUpper(number), unit); ok {
+			number, factor = cut, n
+			break
+		}
+	}
+	n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
+	switch {
+	case errors.Is(err, strconv.ErrRange), err == nil && (n > math.MaxInt64/factor || n < math.MinInt64/factor):
+		return errors.New("it is too large")
+	case err != nil:
+		return errors.New("write a whole number, such as 1000 or 1k")
+	case s.Value.Set(strconv.FormatInt(n*factor, 10)) != nil:
+		return errors.New("it is outside of what this flag takes")
+	}
+	return nil
+}
+
+// parseDuration reads what time.ParseDuration does, and days.
+func parseDuration(text string) (time.Duration, error) {
+	text = strings.ReplaceAll(text, " ", "")
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, nil
+	}
+	if days, rest, ok := strings.Cut(text, "d"); ok {
+		n, err := strconv.ParseUint(days, 10, 16)
+		more := time.Duration(0)
+		if err == nil && rest != "" {
+			more, err = time.ParseDuration(rest)
+		}
+		if err == nil {
+			return time.Duration(n)*24*time.Hour + more, nil //nolint:gosec // 16 bits
+		}
+	}
+	return 0, errors.New("write a time with its unit, such as 500ms, 3s, 5m, 2h or 1d")
+}

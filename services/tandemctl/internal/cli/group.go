@@ -1,0 +1,119 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+)
+
+func (a *app) groupCommand() *cobra.Command {
+	cmd := a.configParent(&cobra.Command{
+		Use:   "group",
+		Short: "List, show, create, change and delete consumer groups",
+		Long: "List, show, create, change and delete the settings of consumer groups. `tandemctl consume` and Tandem's\n" +
+			"Go consumers need no entry and add none; `tandemctl offset lag` shows every group that has offsets.",
+		Example: "  tandemctl group list\n" +
+			"  tandemctl group create billing\n" +
+			"  tandemctl group update billing --consume-enable=false",
+	})
+	k := entryCommands[*config.Group]{
+		a: a, what: "group", about: groupObeys, of: groupsOf, flags: func() entryFlags[*config.Group] { return &groupFlags{} },
+		header:   []string{"GROUP", "CONSUMES", "BROADCAST", "ORDERLY", "RETRY QUEUES", "RETRIES", "TIMEOUT", "BROKER", "ATTRIBUTES"},
+		row:      groupRow,
+		changed:  func(cmd *cobra.Command, _ *config.Client, _ *config.Group) { a.adviseKept(cmd, groupKept) },
+		question: func(g *config.Group) string { return "Delete the group " + g.GetName() + "?" },
+	}
+	cmd.AddCommand(
+		k.list("  tandemctl group list --prefix bill"), k.get(), a.membersCommand(),
+		k.create("  tandemctl group create billing --consume-enable=false"),
+		k.update("  tandemctl group update billing --consume-enable=false"),
+		k.remove("Remove a group; its offsets stay, and it has no lag until it is used again"),
+	)
+	return cmd
+}
+
+func groupsOf(c *config.Client) entryTable[*config.Group] { return c.Groups() }
+
+func groupRow(g *config.Group) []string {
+	return []string{
+		g.GetName(), yesNo(g.GetConsumeEnable()), yesNo(g.GetConsumeBroadcastEnable()), yesNo(g.GetConsumeMessageOrderly()),
+		itoa(g.GetRetryQueues()), itoa(g.GetRetryMaxTimes()), itoa(g.GetConsumeTimeoutMinutes()) + "m", itoa(g.GetBrokerId()),
+		attributeText(g.GetAttributes()),
+	}
+}
+
+// groupFlags are the fields of a group.
+type groupFlags struct {
+	consume, fromMin, broadcast, notify, orderly bool
+	retryQueues, retries, timeout, sysFlag       int32
+	broker, slowBroker                           int64
+	retryPolicy                                  string
+	attributes                                   []string
+}
+
+func (f *groupFlags) register(cmd *cobra.Command) {
+	fs := cmd.Flags()
+	fs.BoolVar(&f.consume, "consume-enable", true, "the group may consume")
+	fs.BoolVar(&f.fromMin, "from-min", true, "it may begin at the first message")
+	fs.BoolVar(&f.broadcast, "broadcast", true, "it may broadcast")
+	fs.BoolVar(&f.notify, "notify", true, "its members learn who else is there")
+	fs.BoolVar(&f.orderly, "orderly", false, "it consumes in order")
+	fs.Int32Var(&f.retryQueues, "retry-queues", 1, "queues of the retry topic, 0 to 65535")
+	fs.Int32Var(&f.retries, "retry-max-times", 16, "tries after the first one, -1: no end")
+	fs.Int32Var(&f.timeout, "consume-timeout", 15, "`minutes` that a message may take")
+	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ 5's `bits`")
+	fs.Int64Var(&f.broker, "broker-id", 0, "`id` of the broker that serves the group")
+	fs.Int64Var(&f.slowBroker, "slow-broker-id", 1, "`id` of the broker that serves it where it is slow")
+	fs.StringVar(&f.retryPolicy, "retry-policy", "", "RocketMQ 5's retry policy, a `JSON` object")
+	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
+}
+
+const groupObeys = "Tandem's consumers get nothing while --consume-enable is false. Those that share messages,\n" +
+	"as the proxy's do, also obey --orderly, --retry-max-times, --consume-timeout and the attribute consume.from\n" +
+	"(earliest or latest); the proxy's also --retry-policy. All other settings are only kept for RocketMQ."
+
+// groupKept are the flags of settings that nothing in Tandem obeys.
+const groupKept = "from-min broadcast notify retry-queues sys-flag broker-id slow-broker-id"
+
+// adviseKept says which of the flags, one word each, were given.
+func (a *app) adviseKept(cmd *cobra.Command, flags string) {
+	var kept []string
+	for flag := range strings.FieldsSeq(flags) {
+		if cmd.Flags().Changed(flag) {
+			kept = append(kept, "--"+flag)
+		}
+	}
+	if len(kept) > 0 {
+		a.advise("kept for RocketMQ, nothing in Tandem obeys it: " + strings.Join(kept, ", "))
+	}
+}
+
+func (f *groupFlags) entry(cmd *cobra.Command, name string) (g *config.Group, fields []string, err error) {
+	g = &config.Group{Name: name}
+	for _, field := range []struct {
+		flag, name string
+		set        func()
+	}{
+		{"consume-enable", "consume_enable", func() { g.ConsumeEnable = &f.consume }},
+		{"from-min", "consume_from_min_enable", func() { g.ConsumeFromMinEnable = &f.fromMin }},
+		{"broadcast", "consume_broadcast_enable", func() { g.ConsumeBroadcastEnable = &f.broadcast }},
+		{"notify", "notify_consumer_ids_changed_enable", func() { g.NotifyConsumerIdsChangedEnable = &f.notify }},
+		{"orderly", "consume_message_orderly", func() { g.ConsumeMessageOrderly = f.orderly }},
+		{"retry-queues", "retry_queues", func() { g.RetryQueues = &f.retryQueues }},
+		{"retry-max-times", "retry_max_times", func() { g.RetryMaxTimes = &f.retries }},
+		{"consume-timeout", "consume_timeout_minutes", func() { g.ConsumeTimeoutMinutes = &f.timeout }},
+		{"sys-flag", "group_sys_flag", func() { g.GroupSysFlag = f.sysFlag }},
+		{"broker-id", "broker_id", func() { g.BrokerId = f.broker }},
+		{"slow-broker-id", "which_broker_when_consume_slowly", func() { g.WhichBrokerWhenConsumeSlowly = &f.slowBroker }},
+		{"retry-policy", "retry_policy_json", func() { g.RetryPolicyJson = f.retryPolicy }},
+		{"attribute", "attributes", func() { g.Attributes, err = pairs("attribute", f.attributes) }},
+	} {
+		if cmd.Flags().Changed(field.flag) {
+			field.set()
+			fields = append(fields, field.name)
+		}
+	}
+	return g, fields, err
+}

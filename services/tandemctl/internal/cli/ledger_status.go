@@ -1,0 +1,156 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/diagnosis"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
+)
+
+func (a *app) ledgerStatusCommand() *cobra.Command {
+	return statusCommand(&cobra.Command{
+		Short: "Show the group as each node of --addr sees it: roles, terms, and what the leader does about each follower",
+		Long: "Show the group as each node of --addr sees it. Lines with ! say what is wrong now, those with -> what to do.\n\n" +
+			"Exit code 0: all nodes answer, have a leader and a vote, and the leader reaches every member. 1: anything else, such as a group\n" +
+			"without a leader, or one that was never bootstrapped. 2: wrong command line. With -w it is 0 after Ctrl-C.",
+		Example: "  tandemctl ledger status --addr 127.0.0.1:20911,127.0.0.1:20921,127.0.0.1:20931\n" +
+			"  tandemctl ledger status -w",
+	}, func(ctx context.Context, every time.Duration) error {
+		return a.withLedger(func(c *ledger.Client) error {
+			members := nodes[*ledger.NodeStatus]{app: a, ask: asking(c), draw: page.member, wrong: contradicts}
+			if every > 0 {
+				return members.run(ctx, every)
+			}
+			views, err := members.once(ctx)
+			if err == nil && slices.ContainsFunc(views, func(m diagnosis.Member) bool {
+				return m.Status.GetReason() != "" || len(linkFaults(m.Status, time.Now())) > 0
+			}) {
+				return errReported
+			}
+			return err
+		})
+	})
+}
+
+// contradicts is the error of a node that has committed other entries than another member.
+func contradicts(s *ledger.NodeStatus) error {
+	if len(s.GetContradicts()) == 0 {
+		return nil
+	}
+	return errdefs.New(errdefs.DataLoss, "COMMITTED_CONFLICT", s.GetReason()).WithRemedy("%s", s.GetRemedy())
+}
+
+func (p page) member(m diagnosis.Member) {
+	if !answered(p, m) {
+		return
+	}
+	s := m.Status
+	sayf(p.w, "%s  %s  %s  (group %s, %s)\n", m.Addr, s.GetId(), standing(s), s.GetGroup(), p.build(s.GetVersion(), s.GetStartedAt()))
+	if s.GetReason() != "" {
+		p.reason(s.GetReason(), s.GetRemedy())
+	}
+	flush := strings.ToLower(strings.TrimPrefix(s.GetFlushMode().String(), "FLUSH_MODE_"))
+	p.rows([]string{"FIRST", "LAST", "COMMITTED", "SYNCED", "FLUSH", "LOG", "DISK FREE"}, []string{
+		itoa(s.GetFirstIndex()), itoa(s.GetLastIndex()), itoa(s.GetCommittedIndex()), itoa(s.GetSyncedIndex()), flush,
+		human.Size(s.GetLogSize()), human.Size(s.GetDiskFree()),
+	})
+	if s.GetRole() == ledgerv1.Role_ROLE_LEADER && len(s.GetFollowers()) > 0 {
+		p.followers(s)
+	}
+	p.links(s)
+}
+
+// standing is a node's role, term and what belongs to it.
+func standing(s *ledger.NodeStatus) string {
+	text := fmt.Sprintf("%s, term %d", ledger.RoleName(s.GetRole()), s.GetTerm())
+	switch l := s.GetLeader(); {
+	case s.GetRole() == ledgerv1.Role_ROLE_LEADER:
+		if s.GetLease() {
+			text += ", lease"
+		}
+	case l != "":
+		text += ", leader " + l
+	default:
+		text += ", no leader"
+	}
+	if s.GetTransferee() != "" {
+		text += ", handing over to " + s.GetTransferee()
+	}
+	if !s.GetVoter() {
+		text += ", no vote"
+	}
+	return text
+}
+
+// followers is what a leader does about each other member.
+func (p page) followers(s *ledger.NodeStatus) {
+	var rows [][]string
+	for _, f := range s.GetFollowers() {
+		state := strings.ToLower(ledger.PushStateName(f.GetState()))
+		if f.GetLearner() {
+			state += ", no vote"
+		}
+		link := "down"
+		if f.GetConnected() {
+			link = "up"
+		}
+		rows = append(rows, []string{
+			f.GetId(), f.GetAddress(), link, state, itoa(f.GetMatchIndex()), itoa(f.GetLag()), itoa(f.GetCommittedIndex()),
+			itoa(f.GetInflightEntries()), human.Duration(f.GetSilent().AsDuration()),
+		})
+	}
+	p.rows([]string{"FOLLOWER", "ADDRESS", "LINK", "STATE", "MATCH", "LAG", "COMMITTED", "IN FLIGHT", "SILENT"}, rows...)
+}
+
+// recently is how long an error of a link is worth showing while the link is up: what a member refuses, it refuses again and again.
+const recently = time.Minute
+
+// linkFaults tells what is wrong between a node and the other members. A follower of a leader has no business with the others: what
+// it knows of them is from an election long past.
+func linkFaults(s *ledger.NodeStatus, now time.Time) []string {
+	if s.GetRole() == ledgerv1.Role_ROLE_FOLLOWER && s.GetLeader() != "" {
+		return nil
+	}
+	var faults []string
+	for _, f := range s.GetFollowers() {
+		if f.GetRefused() != ledgerv1.Reason_REASON_UNSPECIFIED {
+			faults = append(faults, fmt.Sprintf("%s refused: %s", f.GetId(), strings.TrimPrefix(f.GetRefused().String(), "REASON_")))
+		}
+		at := f.GetLastErrorTime().AsTime()
+		if f.GetLastError() != "" && (!f.GetConnected() || now.Sub(at) < recently) {
+			what, _, _ := strings.Cut(f.GetLastError(), " (address=") // which stands above
+			faults = append(faults, fmt.Sprintf("%s, %s: %s", f.GetId(), human.Ago(now, at), what))
+		}
+	}
+	return faults
+}
+
+// links tells what is wrong with the other members and, where something is, what this node has refused.
+func (p page) links(s *ledger.NodeStatus) {
+	faults := linkFaults(s, p.now)
+	for _, f := range faults {
+		p.reason(f, "")
+	}
+	if len(faults) == 0 && s.GetReason() == "" {
+		return
+	}
+	names := make([]string, 0, len(s.GetRefused()))
+	for name, n := range s.GetRefused() {
+		if n > 0 {
+			names = append(names, fmt.Sprintf("%s %d", name, n))
+		}
+	}
+	if len(names) > 0 {
+		slices.Sort(names)
+		say(p.w, wrap("  refused since the start: ", strings.Join(names, ", "), p.width))
+	}
+}

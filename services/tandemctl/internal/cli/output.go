@@ -1,0 +1,163 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
+)
+
+// sink remembers the first failure to write, so that not every line has to be asked.
+type sink struct {
+	w   io.Writer
+	err error
+}
+
+func (s *sink) Write(p []byte) (int, error) {
+	n, err := s.w.Write(p)
+	if err != nil && s.err == nil {
+		s.err = err
+	}
+	return n, err
+}
+
+// sayf writes text; a failure is reported at the end by the sink below.
+func sayf(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
+
+// say writes a line as fmt.Fprintln does.
+func say(w io.Writer, args ...any) { _, _ = fmt.Fprintln(w, args...) }
+
+// table writes rows under a header in aligned columns.
+func table(w io.Writer, header []string, rows [][]string) {
+	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, r := range append([][]string{header}, rows...) {
+		say(tw, strings.TrimRight(strings.Join(r, "\t"), "\t"))
+	}
+	_ = tw.Flush() // there is no way to report it
+}
+
+// listing is a list of results: a line of JSON for each as it comes, or a table at the end.
+type listing struct {
+	w      io.Writer
+	json   bool
+	header []string
+	rows   [][]string
+}
+
+// listing begins one on w. Only stdout gets JSON.
+func (a *app) listing(w io.Writer, header ...string) *listing {
+	return &listing{w: w, json: a.json() && w == a.out, header: header}
+}
+
+// add lists v, whose row in the table is cells.
+func (l *listing) add(v any, cells ...string) error {
+	if !l.json {
+		l.rows = append(l.rows, cells)
+		return nil
+	}
+	if m, ok := v.(proto.Message); ok {
+		return printProto(l.w, m)
+	}
+	return printJSON(l.w, v)
+}
+
+// end writes the table. It reports whether a table was due and has no row.
+func (l *listing) end() (empty bool) {
+	if len(l.rows) > 0 {
+		table(l.w, l.header, l.rows)
+	}
+	return !l.json && len(l.rows) == 0
+}
+
+// stream writes rows one by one, under a header that comes with the first, in columns of fixed width.
+type stream struct {
+	w      io.Writer
+	header []string
+	widths []int
+	begun  bool
+}
+
+func (s *stream) row(cells ...string) {
+	if !s.begun {
+		s.begun = true
+		s.line(s.header)
+	}
+	s.line(cells)
+}
+
+func (s *stream) line(cells []string) {
+	var b strings.Builder
+	for i, c := range cells {
+		sayf(&b, "%-*s  ", s.widths[i], c)
+	}
+	say(s.w, strings.TrimRight(b.String(), " "))
+}
+
+// printProto writes a message as one line of JSON; 64-bit numbers are strings.
+func printProto(w io.Writer, m proto.Message) error {
+	b, err := protoJSON(m)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(w, "%s\n", b)
+	return err
+}
+
+// protoJSON is protojson without the spaces that it strews in at random.
+func protoJSON(m proto.Message) ([]byte, error) {
+	b, err := protojson.MarshalOptions{EmitDefaultValues: true}.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	err = json.Compact(&out, b)
+	return out.Bytes(), err
+}
+
+// printJSON writes v as one line of JSON.
+func printJSON(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
+	enc.SetEscapeHTML(false)
+	return enc.Encode(v)
+}
+
+func itoa[N int | int32 | int64](n N) string { return strconv.FormatInt(int64(n), 10) }
+
+// stamp writes milliseconds since 1970 as UTC.
+func stamp(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05.000") }
+
+// preview makes body printable on one line of at most limit characters; 0 is no limit.
+func preview(body []byte, limit int) string {
+	if limit > 0 && len(body) > 4*limit {
+		body = body[:4*limit]
+	}
+	s := string(body)
+	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		s = strconv.Quote(s)
+	}
+	if r := []rune(s); limit > 0 && len(r) > limit {
+		return string(r[:limit-1]) + "…"
+	}
+	return s
+}
+
+// are writes "no slave is", "1 slave is", "2 slaves are".
+func are(n int, one string) string {
+	switch n {
+	case 0:
+		return "no " + one + " is"
+	case 1:
+		return human.Plural(n, one) + " is"
+	}
+	return human.Plural(n, one) + " are"
+}

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandemlog/tandem/pkg/client"
+)
+
+func (a *app) queuesCommand() *cobra.Command {
+	var topic string
+	var wide bool
+	cmd := &cobra.Command{
+		Use:     "queues",
+		Short:   "List queues with their first and next queue offset",
+		Example: "  tandemctl queues\n  tandemctl queues --topic demo -o json",
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !cmd.Flags().Changed("wide") {
+				wide = !isTerminal(a.out)
+			}
+			return a.queues(cmd.Context(), topic, wide)
+		},
+	}
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "only this topic")
+	cmd.Flags().BoolVar(&wide, "wide", false, "do not shorten topics; without a terminal they never are")
+	return cmd
+}
+
+// topicWidth is the width of the topics' column.
+const topicWidth = 40
+
+func (a *app) queues(ctx context.Context, topic string, wide bool) error {
+	return a.with(ctx, func(c *client.Client) error {
+		qs, err := c.Reader().Queues(ctx, topic)
+		if err != nil {
+			return err
+		}
+		l := a.listing(a.out, "TOPIC", "QUEUE", "FIRST", "NEXT", "MESSAGES")
+		for _, q := range qs {
+			name := q.GetTopic()
+			if !wide {
+				name = middle(name, topicWidth)
+			}
+			first, next := q.GetMinQueueOffset(), q.GetMaxQueueOffset()
+			if err := l.add(q, name, itoa(q.GetQueueId()), itoa(first), itoa(next), itoa(next-first)); err != nil {
+				return err
+			}
+		}
+		if l.end() {
+			say(a.errOut, a.hint("no queues yet; `tandemctl put --topic demo hello` makes one"))
+		}
+		return nil
+	})
+}

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"context"
+	"net"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/clienttest"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
+)
+
+func TestStatusAndTailReportRetention(t *testing.T) {
+	s := clienttest.Start(t, clienttest.Options{})
+	s.OnStatus(func(st *storagev1.StatusResponse) {
+		st.Retention = &storagev1.RetentionStatus{
+			Policy: "fileReservedTime 72h", HeldBytes: 1, Reason: "MESSAGES_WAIT", ForcedBytes: 1, Overridden: "PEER_LACKS",
+		}
+		st.StartedAnew = &storagev1.StartedAnew{FromOffset: 10, ToOffset: 4096, Time: timestamppb.Now()}
+	})
+	r := ctl(t, s.Addr(), "", "status")
+	for _, want := range []string{"fileReservedTime 72h", "stays: MESSAGES_WAIT", "in spite of PEER_LACKS", "lacks all before 4096"} {
+		if r.code != 0 || !strings.Contains(r.out, want) {
+			t.Errorf("no %q in %+v", want, r)
+		}
+	}
+	for _, body := range []string{"removed", "kept"} {
+		ctl(t, s.Addr(), "", "put", "--topic", "t", "--queue", "0", body)
+	}
+	s.OnGetStream(func(req *storagev1.GetStreamRequest) error {
+		if req.GetQueueOffset() > 0 {
+			return nil
+		}
+		return errdefs.New(errdefs.OutOfRange, "QUEUE_OFFSET_OUTSIDE", "outside").With("min", 1)
+	})
+	r = ctl(t, s.Addr(), "", "tail", "--topic", "t", "--from", "0", "--max", "1")
+	if r.code != 0 || !strings.Contains(r.out, "kept") || !strings.Contains(r.err, "removed 1 message from offset 0") {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestStatusHasOneNoteForANewStart(t *testing.T) {
+	s := clienttest.Start(t, clienttest.Options{})
+	s.OnStatus(func(st *storagev1.StatusResponse) {
+		st.Upstream = &storagev1.UpstreamStatus{Address: s.Addr(), DroppedBytes: 3 << 20}
+		st.StartedAnew = &storagev1.StartedAnew{FromOffset: 10, ToOffset: 4096, Time: timestamppb.Now()}
+	})
+	out := ctl(t, s.Addr(), "", "status").out
+	before, note, _ := strings.Cut(out, "started anew")
+	if strings.Contains(before, "not kept") || !strings.Contains(note, human.Size(3<<20)) {
+		t.Error(out)
+	}
+}
+
+// shrinkingLog loses its first stretch when it is asked for it.
+type shrinkingLog struct{ *fakeLog }
+
+func (l shrinkingLog) Checksum(ctx context.Context, from, to, stretch int64) (*client.Checksums, error) {
+	if from > 0 {
+		return l.fakeLog.Checksum(ctx, from, to, stretch)
+	}
+	l.first, l.log = stretch, l.log[stretch:]
+	return nil, errdefs.New(errdefs.OutOfRange, "OFFSET_OUTSIDE", "outside")
+}
+
+func TestVerifyGoesOnWhenRetentionOvertakesIt(t *testing.T) {
+	log := randomLog(4 * minStretch)
+	v := verifier{
+		a: &fakeLog{log: log}, b: shrinkingLog{&fakeLog{log: log}},
+		f: &verifyFlags{from: -1, until: "end", stretch: minStretch}, progress: &progress{},
+	}
+	if r, err := v.run(t.Context()); err != nil || !r.Equal || r.From != minStretch || len(r.Notes) != 1 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+// withoutFirst has removed the first message of each queue.
+type withoutFirst struct{ *clienttest.Storage }
+
+func (s withoutFirst) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	if req.GetQueueOffset() > 0 {
+		return s.Storage.Get(ctx, req)
+	}
+	return &storagev1.GetResponse{Status: storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL, NextQueueOffset: 1}, nil
+}
+
+func TestGetGoesOnAfterRemovedMessages(t *testing.T) {
+	s := clienttest.Start(t, clienttest.Options{})
+	ctl(t, s.Addr(), "", "put", "--topic", "t", "--queue", "0", "--count", "2", "hello")
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer()
+	storagev1.RegisterMessageServiceServer(server, withoutFirst{s})
+	go func() { _ = server.Serve(ln) }()
+	defer server.Stop()
+	r := ctl(t, ln.Addr().String(), "", "get", "--topic", "t", "--from", "0")
+	if r.code != 0 || strings.Count(r.out, "hello") != 1 || !strings.Contains(r.err, "going on at 1") {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestRemovedUnread(t *testing.T) {
+	if got := removedUnread(&config.Lag{Offset: 12, MinOffset: 10, Removed: 4}); got != 4 {
+		t.Errorf("%d of 4 that the node has counted", got)
+	}
+	for offset, want := range map[int64]int64{-1: 0, 0: 10, 7: 3, 12: 0} {
+		if got := removedUnread(&config.Lag{Offset: offset, MinOffset: 10}); got != want {
+			t.Errorf("at offset %d: %d, want %d", offset, got, want)
+		}
+	}
+}

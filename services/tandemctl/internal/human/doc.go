@@ -1,0 +1,2 @@
+// Package human writes sizes, times, counts and states as people read them.
+package human

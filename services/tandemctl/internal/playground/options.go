@@ -1,0 +1,66 @@
+package playground
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// Options are the flags of `tandemctl playground`; errors name them as flags.
+type Options struct {
+	Dir      string // empty: a new temporary folder
+	From     string // a store whose copy the master begins with
+	FileSize int64  // of a log file where none exists yet, bytes
+
+	Ledger                            bool // a ledger's group instead of storages
+	Slaves, Acks                      int
+	Async                             bool
+	NoFailover, NoConfigSync, NoProxy bool
+
+	StorageBin, ConfigSyncBin, ProxyBin, LedgerBin string // empty: searched for
+
+	ReadyTimeout time.Duration
+	Client       client.Options    // for calls to the nodes; Addresses is not used
+	Report       func(line string) // receives the progress of the start
+}
+
+// SlavesIn returns how many slaves the playground in dir has; without one, otherwise.
+func SlavesIn(dir string, otherwise int) int {
+	names, err := os.ReadDir(dir)
+	if err != nil || !slices.ContainsFunc(names, func(d os.DirEntry) bool { return d.Name() == "master" }) {
+		return otherwise
+	}
+	return len(slices.DeleteFunc(names, func(d os.DirEntry) bool { return !strings.HasPrefix(d.Name(), "slave-") }))
+}
+
+// Failover reports whether the storages run with ha.failover.
+func (o *Options) Failover() bool {
+	return !o.NoFailover && !o.Ledger && !o.Async && o.Slaves >= 2*max(o.Acks, 1)
+}
+
+func (o *Options) check() error {
+	switch {
+	case o.Slaves < 0 || o.Slaves > 8:
+		return invalidf("--slaves %d is not within 0 and 8", o.Slaves)
+	case o.Slaves > 0 && (o.Acks < 1 || o.Acks > o.Slaves):
+		return invalidf("--acks %d is not within 1 and the %d slaves", o.Acks, o.Slaves)
+	case o.FileSize < 4096:
+		return invalidf("--file-size %d is below 4096", o.FileSize)
+	case o.Ledger && o.FileSize%ledgerFileUnit != 0:
+		return invalidf("--file-size %d is not a multiple of %d", o.FileSize, ledgerFileUnit)
+	case o.Ledger && o.NoFailover:
+		return invalidf("--no-failover is about storages: a ledger always elects its leader")
+	case o.Ledger && (o.From != "" || o.Async):
+		return invalidf("--from and --async are about storages: they do not go with --ledger")
+	}
+	return checkStore(o.From)
+}
+
+// invalidf is an error in the options.
+func invalidf(format string, args ...any) error {
+	return errdefs.Invalid("", format, args...)
+}

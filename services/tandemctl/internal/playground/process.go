@@ -1,0 +1,101 @@
+package playground
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/goccy/go-yaml"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/spawn"
+)
+
+// Process is one child process.
+type Process struct {
+	*spawn.Process // nil until it is started
+
+	Name, Bin                     string
+	ID                            int    // of its node
+	Dir                           string // of the data
+	Config, LogFile               string
+	Listen, HAListen, DebugListen string
+
+	node, service string             // name its folder, and its files there
+	config        func(*Process) any // the content of Config, once all processes have addresses
+}
+
+// Addresses returns the gRPC addresses of processes.
+func Addresses(of []*Process) (all []string) {
+	for _, n := range of {
+		all = append(all, n.Listen)
+	}
+	return all
+}
+
+// place makes the folder of a process below dir. It takes the addresses of the last run, so that clients keep working.
+func (n *Process) place(dir string) error {
+	root := filepath.Join(dir, n.node)
+	n.Dir = filepath.Join(root, "data")
+	n.Config, n.LogFile = filepath.Join(root, n.service+".yaml"), filepath.Join(root, n.service+".log")
+	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
+		return fmt.Errorf("make a folder for %s: %w", n.Name, err)
+	}
+	b, err := os.ReadFile(n.Config)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	var last storageFile // all services have these keys for their addresses
+	if err == nil {
+		err = yaml.Unmarshal(b, &last)
+	}
+	if err != nil {
+		return fmt.Errorf("read where %s listened: %w", n.Name, err)
+	}
+	n.Listen, n.HAListen, n.DebugListen = last.Listen, last.HAListen, last.Telemetry.DebugListen
+	return nil
+}
+
+func (n *Process) writeConfig() error {
+	b, err := yaml.Marshal(n.config(n))
+	if err == nil {
+		err = os.WriteFile(n.Config, b, 0o644)
+	}
+	if err != nil {
+		return fmt.Errorf("write the configuration of %s: %w", n.Name, err)
+	}
+	return nil
+}
+
+// start starts the process, which is sent to exits when it has ended.
+func (n *Process) start(exits chan<- *Process) (err error) {
+	cmd := exec.Command(n.Bin, "-config", n.Config) //nolint:noctx // Stop ends it
+	cmd.Env = childEnv(os.Environ())
+	// In a process group of its own it does not get Ctrl-C, so the playground can stop the nodes in order.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	if n.Process, err = spawn.Start(n.Name, n.LogFile, cmd); err != nil {
+		return errdefs.Newf(errdefs.Internal, "START_FAILED", "cannot start %s", n.Bin).Wrap(err).
+			WithRemedy("name another binary with --storage-bin, --configsync-bin, --proxy-bin or --ledger-bin")
+	}
+	go func() {
+		n.Wait()
+		exits <- n
+	}()
+	return nil
+}
+
+// childEnv leaves out what would override the nodes' configurations.
+func childEnv(env []string) []string {
+	var out []string
+	for _, kv := range env {
+		of := func(service string) bool { return strings.HasPrefix(kv, "TANDEM_"+service+"_") }
+		if !of("STORAGE") && !of("LEDGER") && !of("CONFIGSYNC") && !of("PROXY") {
+			out = append(out, kv)
+		}
+	}
+	return out
+}
