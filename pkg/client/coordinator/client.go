@@ -121,6 +121,7 @@ func Dial(o Options) (*Client, error) {
 // connection has not broken count as arrived.
 func (c *Client) Close() error {
 	c.confirmArrivals(true)
+	c.sendWaiting()
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()

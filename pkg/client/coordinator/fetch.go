@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
 )
@@ -40,6 +40,7 @@ type fetch struct {
 	out, dead, retry []Delivery
 	delivery         uint64 // of the first of out
 	back             []*report
+	ahead            map[*run]*client.GetResponse // the first read of a run, where it is made already
 }
 
 // all reads the runs, gives back what it has not read, and starts the copies. Messages may come with an error.
@@ -49,6 +50,7 @@ func (f *fetch) all(ctx context.Context) (err error) {
 	for _, r := range runs {
 		f.spare -= int(r.GetCount())
 	}
+	f.readAhead(ctx, runs)
 	for stopped := false; len(runs) > 0; {
 		r := runs[0]
 		if runs = runs[1:]; stopped || f.bytes >= maxBatchBytes {
@@ -75,6 +77,32 @@ func (f *fetch) all(ctx context.Context) (err error) {
 	f.c.moveLater(ctx, f.dead, false)
 	f.c.moveLater(ctx, f.retry, true)
 	return err
+}
+
+// readAhead makes the first reads of several runs in one call. What that does not yield is read run by run, which also
+// shows what a failure is about.
+func (f *fetch) readAhead(ctx context.Context, runs []*run) {
+	if len(runs) < 2 {
+		return
+	}
+	req := &storagev1.GetManyRequest{}
+	for _, r := range runs {
+		req.Reads = append(req.Reads, f.request(r, r.GetQueueOffset(), r.GetCount()))
+	}
+	f.ahead = make(map[*run]*client.GetResponse, len(runs))
+	_ = f.c.atStorage(ctx, f.lease.GetEpoch(), func(m *master) error {
+		if m.readsSingly.Load() {
+			return nil
+		}
+		resp, err := m.Msg.GetMany(ctx, req)
+		m.readsSingly.Store(errdefs.ClassOf(err) == errdefs.Unimplemented)
+		for i, result := range resp.GetResults() {
+			if i < len(runs) && result.GetNextQueueOffset() > runs[i].GetQueueOffset() {
+				f.ahead[runs[i]] = result
+			}
+		}
+		return err
+	})
 }
 
 func singles(r *run) []*run {
@@ -178,13 +206,20 @@ func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage
 	return found, end, nil
 }
 
-func (f *fetch) get(ctx context.Context, r *run, from int64, count int32) (resp *client.GetResponse, err error) {
-	req := &client.GetRequest{
+func (f *fetch) request(r *run, from int64, count int32) *client.GetRequest {
+	return &client.GetRequest{
 		Topic: receipt.Source(r.GetSource()).Topic(f.req.Group, f.req.Topic), QueueId: r.GetQueueId(),
 		QueueOffset: from, MaxMessages: count, MaxBytes: maxGetBytes, TagFilter: f.req.Tags,
 	}
-	err = f.c.atStorage(ctx, f.lease.GetEpoch(), func(n *nodes.Node) (err error) {
-		if resp, err = n.Msg.Get(ctx, req); err == nil && resp.GetNextQueueOffset() <= from {
+}
+
+func (f *fetch) get(ctx context.Context, r *run, from int64, count int32) (resp *client.GetResponse, err error) {
+	if resp = f.ahead[r]; resp != nil && from == r.GetQueueOffset() {
+		return resp, nil
+	}
+	req := f.request(r, from, count)
+	err = f.c.atStorage(ctx, f.lease.GetEpoch(), func(m *master) (err error) {
+		if resp, err = m.Msg.Get(ctx, req); err == nil && resp.GetNextQueueOffset() <= from {
 			return errBehind.With("topic", req.GetTopic()).With("queue_id", r.GetQueueId()).With("queue_offset", from)
 		}
 		return err

@@ -44,7 +44,7 @@ func (c *Client) DeadLetter(ctx context.Context, group, topic, handle string) er
 		return err
 	}
 	d := Delivery{Handle: handle, Attempt: r.Attempt}
-	err = c.persist(ctx, to.GetEpoch(), func(n *nodes.Node) error {
+	err = c.persist(ctx, to.GetEpoch(), func(n *master) error {
 		resp, err := n.Msg.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: r.Position})
 		d.StoredMessage = resp.GetMessage()
 		return err
@@ -103,7 +103,7 @@ func (c *Client) moveAll(ctx context.Context, all []Delivery, retry bool) (err e
 func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) error {
 	req := &storagev1.PutRequest{Message: copyOf(d, to.GetTopic()), Acks: new(to.GetAcks())}
 	addOrigin(req.GetMessage().GetProperties(), d, retry)
-	err := c.persist(ctx, to.GetEpoch(), func(n *nodes.Node) error {
+	err := c.persist(ctx, to.GetEpoch(), func(n *master) error {
 		resp, err := n.Msg.Put(ctx, req)
 		if errdefs.ClassOf(nodes.Explain(err, n.Addr)) == errdefs.InvalidArgument ||
 			resp.GetResult().GetStatus() == client.StatusMessageIllegal {
@@ -122,7 +122,7 @@ func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) e
 }
 
 // persist is atStorage that goes on over outages, and until the storage knows a topic that was just created.
-func (c *Client) persist(ctx context.Context, epoch int64, f func(*nodes.Node) error) error {
+func (c *Client) persist(ctx context.Context, epoch int64, f func(*master) error) error {
 	for pause := (backoff.Backoff{Min: 10 * time.Millisecond, Max: nodes.LongestPause}); ; {
 		err := c.atStorage(ctx, epoch, f)
 		if !outage(err) && errdefs.ReasonOf(err) != ErrTopicNotFound.Reason || !pause.Wait(ctx) {

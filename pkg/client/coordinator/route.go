@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -193,24 +194,26 @@ func call[Q, R any](
 type master struct {
 	*nodes.Node
 	epoch int64
+	// readsSingly is set for a storage that does not have GetMany.
+	readsSingly atomic.Bool
 }
 
 // atStorage calls f with a storage that has the log of an epoch, or a later one. An earlier master may have other
 // messages at the same queue offsets.
-func (c *Client) atStorage(ctx context.Context, epoch int64, f func(*nodes.Node) error) (err error) {
+func (c *Client) atStorage(ctx context.Context, epoch int64, f func(*master) error) (err error) {
 	m := c.master.Load()
 	for m == nil || m.epoch < epoch {
 		m, err = together(ctx, &c.search, func(ctx context.Context) (*master, error) {
 			c.storages.Reconnect()
 			n, err := c.storages.MasterOf(ctx, epoch)
-			return &master{n, epoch}, err
+			return &master{Node: n, epoch: epoch}, err
 		})
 		if err != nil {
 			return err
 		}
 		c.master.Store(m)
 	}
-	if err = f(m.Node); err == nil {
+	if err = f(m); err == nil {
 		return nil
 	}
 	if err = nodes.Explain(err, m.Addr); outage(err) {

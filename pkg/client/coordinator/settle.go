@@ -24,6 +24,8 @@ const (
 	maxRounds  = 64   // calls that wait; beyond them reports fail with ErrFull
 	// postFor is how long reports that no caller waits for are tried.
 	postFor = 2 * time.Minute
+	// rideWait is how long reports of sent messages wait for a call that is made anyway. Most consumers acknowledge sooner.
+	rideWait = 20 * time.Millisecond
 
 	sent         = configsyncv1.Outcome_OUTCOME_SENT
 	returned     = configsyncv1.Outcome_OUTCOME_RETURNED
@@ -38,6 +40,7 @@ type reports struct {
 	mu      sync.Mutex
 	rounds  []*round
 	sending bool
+	ride    *time.Timer // sends the rounds at last; nil: none waits for a ride
 }
 
 // round is one call of Settle.
@@ -98,7 +101,7 @@ func (c *Client) settle(ctx context.Context, all ...*report) []error {
 	if trace.SpanContextFromContext(ctx).IsSampled() {
 		r = &round{reports: all}
 		err = c.send(ctx, r)
-	} else if r, at, err = c.enqueue(all); err == nil {
+	} else if r, at, err = c.enqueue(all, false); err == nil {
 		select {
 		case <-r.done:
 			err = r.err
@@ -120,17 +123,22 @@ func (c *Client) settle(ctx context.Context, all ...*report) []error {
 // post sends reports and does not wait. Where they are lost, their leases run out.
 func (c *Client) post(all []*report) {
 	if len(all) > 0 {
-		_, _, err := c.enqueue(all)
+		_, _, err := c.enqueue(all, !slices.ContainsFunc(all, func(r *report) bool { return r.GetOutcome() != sent }))
 		c.failed(err)
 	}
 }
 
-// enqueue adds reports to a round, and returns the index of the first.
-func (c *Client) enqueue(all []*report) (r *round, at int, err error) {
+// enqueue adds reports to a round, and returns the index of the first. Those that may wait do not start a call yet.
+func (c *Client) enqueue(all []*report, mayWait bool) (r *round, at int, err error) {
 	q := &c.reports
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.sending = q.sending || c.spawn(c.sendRounds); !q.sending {
+	switch {
+	case mayWait && len(q.rounds) <= 1 && c.life.Err() == nil:
+		if q.ride == nil {
+			q.ride = time.AfterFunc(rideWait, c.sendWaiting)
+		}
+	case !c.startSending():
 		return nil, 0, nodes.ErrClosed
 	}
 	if n := len(q.rounds); n == 0 || len(q.rounds[n-1].reports)+len(all) > maxReports {
@@ -142,6 +150,24 @@ func (c *Client) enqueue(all []*report) (r *round, at int, err error) {
 	r = q.rounds[len(q.rounds)-1]
 	r.reports = append(r.reports, all...)
 	return r, len(r.reports) - len(all), nil
+}
+
+// startSending reports whether the rounds will be sent. The caller holds their lock.
+func (c *Client) startSending() bool {
+	q := &c.reports
+	if q.ride != nil {
+		q.ride.Stop()
+		q.ride = nil
+	}
+	q.sending = q.sending || c.spawn(c.sendRounds)
+	return q.sending
+}
+
+// sendWaiting sends the reports that have found no ride.
+func (c *Client) sendWaiting() {
+	c.reports.mu.Lock()
+	defer c.reports.mu.Unlock()
+	c.startSending()
 }
 
 func (c *Client) sendRounds() {

@@ -87,6 +87,8 @@ func progress(resp any) bool {
 		return true
 	case *storagev1.GetResponse:
 		return len(r.GetMessages()) > 0
+	case *storagev1.GetManyResponse:
+		return len(r.GetResults()) > 0 && progress(r.GetResults()[0])
 	case *storagev1.GetStreamResponse:
 		return len(r.GetMessages()) > 0
 	default:
