@@ -14,6 +14,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 const (
@@ -31,8 +32,12 @@ type (
 	putOutcome = share.Outcome[*Message, *Result]
 )
 
-// lane returns the way of puts that wait for the same to a node.
+// lane returns what batches the puts to a node that wait for the same; nil for a node of this process, where a call
+// costs less than a stream.
 func (c *Client) lane(n *nodes.Node, w nodes.Waits) *putLane {
+	if grpcx.IsDirect(n.Addr) {
+		return nil
+	}
 	return n.Puts.Get(w, func() share.Options[*Message, *Result] {
 		return share.Options[*Message, *Result]{
 			Open:     func(ctx context.Context) (share.Stream[*Message, *Result], error) { return openShared(ctx, n, w) },

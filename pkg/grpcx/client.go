@@ -24,6 +24,8 @@ const (
 	minBackoff     = 100 * time.Millisecond
 	maxBackoff     = 5 * time.Second
 	connectTimeout = 5 * time.Second
+
+	passthrough = "passthrough:///" // in front of host:port, a target that gRPC does not resolve
 )
 
 // ClientOptions are the settings of a Dialer. The zero value works: plain text, defaults, no telemetry.
@@ -72,6 +74,7 @@ func NewDialer(o ClientOptions) (*Dialer, error) {
 }
 
 func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc.DialOption {
+	caller := &directCaller{maxMessage: o.MaxMessage}
 	opts := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
 		grpc.WithDefaultCallOptions(
@@ -93,11 +96,12 @@ func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc
 		grpc.WithMaxHeaderListSize(maxHeaders),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithNoProxy(), // as the raw connections between nodes
-		grpc.WithChainUnaryInterceptor(clientUnary(o)),
-		grpc.WithChainStreamInterceptor(clientStream(o)),
+		grpc.WithChainUnaryInterceptor(clientUnary(o), caller.unary),
+		grpc.WithChainStreamInterceptor(clientStream(o), caller.stream),
 	}
 	if !o.Providers.off() {
-		opts = append(opts, grpc.WithStatsHandler(o.Providers.clientHandler()))
+		caller.stats = o.Providers.clientHandler()
+		opts = append(opts, grpc.WithStatsHandler(caller.stats))
 	}
 	if o.TLS.ServerName != "" {
 		opts = append(opts, grpc.WithAuthority(o.TLS.ServerName))
@@ -116,7 +120,7 @@ func (d *Dialer) Dial(addr string) (*grpc.ClientConn, error) {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			return nil, errdefs.Invalid("address", "%q is not host:port", addr).WithRemedy("write for example 127.0.0.1:10911")
 		}
-		target = "passthrough:///" + addr
+		target = passthrough + addr
 	}
 	conn, err := grpc.NewClient(target, d.opts...)
 	if err != nil {
@@ -182,7 +186,7 @@ func clientError(err error, cc *grpc.ClientConn, o ClientOptions) error {
 		if r := connectionRemedy(e.Msg, o.TLS); r != "" {
 			e = e.WithRemedy("%s", r)
 		}
-		addr := strings.TrimPrefix(cc.Target(), "passthrough:///")
+		addr := strings.TrimPrefix(cc.Target(), passthrough)
 		return e.WithMsg("%s", strings.Replace(e.Msg, noAnswer, fmt.Sprintf("%s from %s within %v", noAnswer, addr, o.ConnectTimeout), 1)).With("address", addr)
 	}
 	return err

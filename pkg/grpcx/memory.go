@@ -3,7 +3,6 @@ package grpcx
 import (
 	"context"
 	"math"
-	"runtime/debug"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -41,8 +40,7 @@ type memory struct {
 }
 
 // newMemory returns nil where there is no limit.
-func newMemory(maxMessage int, stall time.Duration) *memory {
-	limit := debug.SetMemoryLimit(-1)
+func newMemory(limit int64, maxMessage int, stall time.Duration) *memory {
 	if limit == math.MaxInt64 {
 		return nil
 	}
@@ -54,8 +52,8 @@ func newMemory(maxMessage int, stall time.Duration) *memory {
 }
 
 // windowSize returns the flow control window of a stream, bytes.
-func windowSize() int32 {
-	return int32(max(leastWindow, min(streamWindow, debug.SetMemoryLimit(-1)/windowShare)))
+func windowSize(limit int64) int32 {
+	return int32(max(leastWindow, min(streamWindow, limit/windowShare)))
 }
 
 // bound returns d with methods that wait for memory.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -80,6 +81,11 @@ type ServerOptions struct {
 	WatchLateAnswers bool
 	// OwnCallTelemetry leaves the spans and metrics of calls to the handlers.
 	OwnCallTelemetry bool
+	// Direct is the address by which Dialers of this process name the server. Their calls with one request then go to
+	// the handlers without a connection, through the same interceptors; empty: none do.
+	Direct string
+	// MemoryLimit is the server's part of the process's memory limit, bytes; 0: all of it.
+	MemoryLimit int64
 	// Tuning overrides this package's settings of gRPC, which suit a few busy connections.
 	Tuning []grpc.ServerOption
 }
@@ -90,6 +96,7 @@ func (o ServerOptions) orDefault() ServerOptions {
 	o.MaxMessage = cmp.Or(o.MaxMessage, DefaultMaxMessage)
 	o.SlowCall = cmp.Or(o.SlowCall, defaultSlow)
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, defaultDrain)
+	o.MemoryLimit = cmp.Or(o.MemoryLimit, debug.SetMemoryLimit(-1))
 	return o
 }
 
@@ -102,6 +109,7 @@ type Server struct {
 	meters *instruments
 	calls  *calls
 	memory *memory // nil: no limit
+	direct *direct
 
 	draining context.Context //nolint:containedctx // its end is a state of the server: streams shall end
 	drain    context.CancelCauseFunc
@@ -128,10 +136,10 @@ func NewServer(o ServerOptions) (*Server, error) {
 	}
 	s := &Server{
 		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(),
-		cut: make(chan struct{}), memory: newMemory(o.MaxMessage, cmp.Or(o.StallTime, stallTime)),
+		cut: make(chan struct{}), memory: newMemory(o.MemoryLimit, o.MaxMessage, cmp.Or(o.StallTime, stallTime)),
 	}
 	s.draining, s.drain = context.WithCancelCause(context.Background())
-	s.stop = sync.OnceValue(s.shutdown)
+	s.stop, s.direct = sync.OnceValue(s.shutdown), newDirect(s)
 	opts := []grpc.ServerOption{
 		grpc.Creds(creds),
 		grpc.ChainUnaryInterceptor(s.unaryInterceptors()...),
@@ -141,7 +149,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 		grpc.MaxSendMsgSize(o.MaxMessage),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
-		grpc.InitialWindowSize(windowSize()),
+		grpc.InitialWindowSize(windowSize(o.MemoryLimit)),
 		grpc.InitialConnWindowSize(connWindow),
 		grpc.ReadBufferSize(buffer),
 		grpc.WriteBufferSize(buffer),
@@ -150,7 +158,8 @@ func NewServer(o ServerOptions) (*Server, error) {
 		grpc.MaxHeaderListSize(maxHeaders),
 	}
 	if !o.Providers.off() && !o.OwnCallTelemetry {
-		opts = append(opts, grpc.StatsHandler(o.Providers.serverHandler()))
+		s.direct.stats = o.Providers.serverHandler()
+		opts = append(opts, grpc.StatsHandler(s.direct.stats))
 	}
 	s.grpc = grpc.NewServer(append(opts, o.Tuning...)...)
 	healthpb.RegisterHealthServer(s.grpc, s.health)
@@ -165,10 +174,11 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, impl any) {
 		d = s.memory.bound(d, &s.opts)
 	}
 	s.grpc.RegisterService(d, impl)
+	s.direct.register(d, impl)
 }
 
-// aliveService is the name under which the health service says that the server answers calls, ready or not: CheckLocal asks for it,
-// since who restarts what is not ready makes it worse.
+// aliveService is the name under which the health service says that the server answers calls, ready or not. CheckLocal
+// asks for it, as liveness must not depend on readiness.
 const aliveService = "grpc.health.v1.Health"
 
 // reportHealth sets what the health service says of the server, and of each service, to what Ready says, unless that was last.
@@ -215,6 +225,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		defer cancel()
 		health.Go(func() { s.followReady(hctx, reported) })
 	}
+	s.direct.open(s.opts.Direct)
 	served := make(chan error, 1)
 	go func() { served <- s.grpc.Serve(ln) }()
 	select {
@@ -232,9 +243,10 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 func (s *Server) shutdown() error {
 	start := time.Now()
 	s.health.Shutdown()
+	s.direct.close(s.opts.Direct)
 	s.drain(ErrDraining)
 	graceful := make(chan struct{})
-	go func() { defer close(graceful); s.grpc.GracefulStop() }()
+	go func() { defer close(graceful); s.grpc.GracefulStop(); <-s.direct.idle }()
 
 	idle := s.calls.drained()
 	hard := time.After(s.opts.DrainTimeout)
@@ -252,14 +264,18 @@ func (s *Server) shutdown() error {
 		s.opts.Log.Warn("calls ended at shutdown", slog.Int("calls", n), slog.Any("methods", methods))
 	}
 	s.grpc.Stop()
-	select {
-	case <-idle:
-		s.opts.Log.Debug("grpc server stopped", slog.Duration("took", time.Since(start)))
-		return nil
-	case <-time.After(s.opts.DrainTimeout / 2):
-		n, methods := s.calls.open()
-		return ErrHandlersRunning.With("calls", n).With("methods", methods)
+	s.direct.cut()
+	late := time.After(s.opts.DrainTimeout / 2)
+	for _, ended := range []<-chan struct{}{s.direct.idle, idle} {
+		select {
+		case <-ended:
+		case <-late:
+			n, methods := s.calls.open()
+			return ErrHandlersRunning.With("calls", n).With("methods", methods)
+		}
 	}
+	s.opts.Log.Debug("grpc server stopped", slog.Duration("took", time.Since(start)))
+	return nil
 }
 
 // logLevel is the level at which the end of a call with this code is logged.

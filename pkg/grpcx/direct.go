@@ -1,0 +1,246 @@
+package grpcx
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+)
+
+// directServers are the running servers of this process that take direct calls, by ServerOptions.Direct.
+var directServers sync.Map //nolint:gochecknoglobals // which addresses are its own is a fact of the whole process
+
+// IsDirect reports whether calls to addr go to a server of this process, without a connection.
+func IsDirect(addr string) bool {
+	_, is := directServers.Load(addr)
+	return is
+}
+
+// errStopped ends the direct calls that outlast a server's drain, as a closed connection would.
+var errStopped = status.Error(codes.Unavailable, "the server has stopped")
+
+// direct is the side of a server that callers in its own process use. Messages are encoded as for a connection, so
+// both sides own what they hold, and the same messages are refused.
+type direct struct {
+	unary      grpc.UnaryServerInterceptor
+	stream     grpc.StreamServerInterceptor
+	stats      stats.Handler // may be nil
+	maxMessage int
+	methods    map[string]directMethod // by full name; complete before Serve
+	work       chan func()             // to goroutines whose stacks have grown
+
+	mu      sync.Mutex
+	peer    *peer.Peer // nil unless the server takes calls
+	running map[*directCall]struct{}
+	idle    chan struct{} // closed when the server takes no calls, and no handler runs
+}
+
+// directMethod has one of the two handlers.
+type directMethod struct {
+	impl   any
+	unary  grpc.MethodHandler
+	stream grpc.StreamHandler
+}
+
+func newDirect(s *Server) *direct {
+	return &direct{
+		unary: chainUnary(s.unaryInterceptors()), stream: chainStream(s.streamInterceptors()),
+		maxMessage: s.opts.MaxMessage, methods: map[string]directMethod{}, work: make(chan func()),
+		running: map[*directCall]struct{}{}, idle: make(chan struct{}),
+	}
+}
+
+// register notes the methods of a service that take one request. The others need a connection.
+func (d *direct) register(desc *grpc.ServiceDesc, impl any) {
+	for _, m := range desc.Methods {
+		d.methods["/"+desc.ServiceName+"/"+m.MethodName] = directMethod{impl: impl, unary: m.Handler}
+	}
+	for _, m := range desc.Streams {
+		if !m.ClientStreams {
+			d.methods["/"+desc.ServiceName+"/"+m.StreamName] = directMethod{impl: impl, stream: m.Handler}
+		}
+	}
+}
+
+// open takes calls to addr until close.
+func (d *direct) open(addr string) {
+	d.peer = &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	if addr != "" {
+		directServers.Store(addr, d)
+	}
+}
+
+// close leaves further calls to the connections, which refuse them.
+func (d *direct) close(addr string) {
+	directServers.CompareAndDelete(addr, d)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.peer = nil; len(d.running) == 0 {
+		close(d.idle)
+	}
+}
+
+// cut ends the calls that still run.
+func (d *direct) cut() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for c := range d.running {
+		c.cancel(errStopped)
+	}
+}
+
+// beginDirect returns a call of a server of this process, or nil where the call needs the connection.
+func beginDirect(ctx context.Context, cc *grpc.ClientConn, method string, from *directCaller) *directCall {
+	found, _ := directServers.Load(strings.TrimPrefix(cc.Target(), passthrough))
+	d, ok := found.(*direct)
+	if !ok || ctx.Err() != nil || cc.GetState() == connectivity.Shutdown {
+		return nil
+	}
+	m, ok := d.methods[method]
+	if !ok {
+		return nil
+	}
+	c := &directCall{server: d, caller: from, directMethod: m, method: method, replies: make(chan []byte, 1)}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if c.peer = d.peer; c.peer == nil {
+		return nil
+	}
+	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	d.running[c] = struct{}{}
+	return c
+}
+
+func (d *direct) ended(c *directCall) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if delete(d.running, c); d.peer == nil && len(d.running) == 0 {
+		close(d.idle)
+	}
+}
+
+// spawn runs f beside the caller, which must be able to give up a handler that hangs in a disk.
+func (d *direct) spawn(f func()) {
+	select {
+	case d.work <- f:
+		return
+	default:
+	}
+	go func() {
+		for unused := time.NewTimer(time.Second); ; unused.Reset(time.Second) {
+			f()
+			select {
+			case f = <-d.work:
+			case <-unused.C:
+				return
+			case <-d.idle:
+				return
+			}
+		}
+	}()
+}
+
+// directCaller is the side of a Dialer.
+type directCaller struct {
+	stats      stats.Handler // may be nil
+	maxMessage int
+}
+
+func (from *directCaller) unary(
+	ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	opts ...grpc.CallOption,
+) error {
+	c := beginDirect(ctx, cc, method, from)
+	if c == nil {
+		return invoke(ctx, method, req, reply, cc, opts...)
+	}
+	if err := c.start(req, opts); err != nil {
+		return err
+	}
+	return c.finish(c.receive(reply))
+}
+
+func (from *directCaller) stream(
+	ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer,
+	opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	if c := beginDirect(ctx, cc, method, from); c != nil {
+		return &directClientStream{directCall: c, opts: opts}, nil
+	}
+	return open(ctx, desc, cc, method, opts...)
+}
+
+// observe begins the span and the measurement of one side of a call, and returns what ends them.
+func observe(ctx context.Context, h stats.Handler, method string, client bool) (context.Context, func(error)) {
+	if h == nil {
+		return ctx, func(error) {}
+	}
+	began := time.Now()
+	ctx = h.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: method})
+	return ctx, func(err error) {
+		h.HandleRPC(ctx, &stats.End{Client: client, BeginTime: began, EndTime: time.Now(), Error: err})
+	}
+}
+
+// arrived turns a caller's context into a handler's.
+func arrived(ctx context.Context, from *peer.Peer, method string) context.Context {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	ctx = metadata.NewOutgoingContext(metadata.NewIncomingContext(ctx, md), nil)
+	return grpc.NewContextWithServerTransportStream(peer.NewContext(ctx, from), noHeaders(method))
+}
+
+// noHeaders names the method to a handler. Tandem's services send no headers or trailers.
+type noHeaders string
+
+func (m noHeaders) Method() string             { return string(m) }
+func (noHeaders) SetHeader(metadata.MD) error  { return nil }
+func (noHeaders) SendHeader(metadata.MD) error { return nil }
+func (noHeaders) SetTrailer(metadata.MD) error { return nil }
+
+func encode(m any, limit int) ([]byte, error) {
+	b, err := proto.Marshal(m.(proto.Message)) //nolint:errcheck // of generated code
+	switch {
+	case err != nil:
+		return nil, status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
+	case len(b) > limit:
+		return nil, status.Errorf(codes.ResourceExhausted, "trying to send message larger than max (%d vs. %d)", len(b), limit)
+	}
+	return b, nil
+}
+
+func decode(b []byte, m any) error {
+	if err := proto.Unmarshal(b, m.(proto.Message)); err != nil { //nolint:errcheck // of generated code
+		return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
+	}
+	return nil
+}
+
+func chainUnary(all []grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
+	if len(all) == 1 {
+		return all[0]
+	}
+	rest := chainUnary(all[1:])
+	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+		return all[0](ctx, req, info, func(ctx context.Context, req any) (any, error) { return rest(ctx, req, info, next) })
+	}
+}
+
+func chainStream(all []grpc.StreamServerInterceptor) grpc.StreamServerInterceptor {
+	if len(all) == 1 {
+		return all[0]
+	}
+	rest := chainStream(all[1:])
+	return func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+		return all[0](srv, ss, info, func(srv any, ss grpc.ServerStream) error { return rest(srv, ss, info, next) })
+	}
+}

@@ -1,0 +1,162 @@
+package grpcx
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+)
+
+// directCall is one request with its replies, within the process.
+type directCall struct {
+	directMethod
+	server *direct
+	caller *directCaller
+	method string
+	peer   *peer.Peer
+
+	ctx      context.Context //nolint:containedctx // of the call; it ends when the caller has its result
+	cancel   context.CancelCauseFunc
+	observed func(error) // ends the caller's span, once
+
+	replies chan []byte
+	mu      sync.Mutex // guards sending to replies, and the following
+	closed  bool
+	result  error // of the handler; io.EOF for nil. The caller reads it when replies is closed.
+}
+
+func (c *directCall) limit() int { return min(c.server.maxMessage, c.caller.maxMessage) }
+
+// start hands the request to its handler. After an error nothing has left, and the call has ended.
+func (c *directCall) start(req any, opts []grpc.CallOption) error {
+	ctx, observed := observe(c.ctx, c.caller.stats, c.method, true)
+	c.observed = observed
+	request, err := encode(req, c.limit())
+	if err != nil {
+		c.server.ended(c)
+		return c.finish(err)
+	}
+	for _, o := range opts {
+		if p, ok := o.(grpc.PeerCallOption); ok {
+			*p.PeerAddr = *c.peer // tells the caller of a put that it may have been carried out
+		}
+	}
+	c.server.spawn(func() {
+		defer c.server.ended(c)
+		ctx, observed := observe(arrived(ctx, c.peer, c.method), c.server.stats, c.method, false)
+		err := c.handle(ctx, request)
+		observed(err)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.closed, c.result = true, cmp.Or(err, io.EOF)
+		close(c.replies)
+	})
+	return nil
+}
+
+func (c *directCall) handle(ctx context.Context, request []byte) error {
+	if c.stream != nil {
+		info := &grpc.StreamServerInfo{FullMethod: c.method, IsServerStream: true}
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel() // frees a handler that was cut while it sends
+		return c.server.stream(c.impl, &directServerStream{call: c, ctx: ctx, request: request}, info, c.stream)
+	}
+	reply, err := c.unary(c.impl, ctx, func(m any) error { return decode(request, m) }, c.server.unary)
+	if err != nil {
+		return err
+	}
+	return c.send(ctx, reply)
+}
+
+func (c *directCall) send(ctx context.Context, reply any) error {
+	b, err := encode(reply, c.limit())
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return errStopped
+	}
+	select {
+	case c.replies <- b:
+		return nil
+	case <-ctx.Done():
+		return status.FromContextError(ctx.Err()).Err()
+	}
+}
+
+func (c *directCall) receive(reply any) error {
+	select {
+	case b, ok := <-c.replies:
+		if ok {
+			return decode(b, reply)
+		}
+		if c.ctx.Err() == nil { // else the handler's error is only an echo
+			return c.result
+		}
+	case <-c.ctx.Done():
+	}
+	if errors.Is(context.Cause(c.ctx), errStopped) {
+		return errStopped
+	}
+	return status.FromContextError(c.ctx.Err()).Err()
+}
+
+// finish ends the call on the caller's side, and returns err.
+func (c *directCall) finish(err error) error {
+	if c.cancel(nil); errors.Is(err, io.EOF) {
+		c.observed(nil)
+	} else {
+		c.observed(err)
+	}
+	return err
+}
+
+// directClientStream is the caller's end of a stream of replies.
+type directClientStream struct {
+	*directCall
+	opts      []grpc.CallOption
+	abandoned func() bool // stops the wait for a caller that ends the context and reads no more
+	err       error
+}
+
+func (s *directClientStream) SendMsg(req any) error {
+	if s.err = s.start(req, s.opts); s.err == nil {
+		s.abandoned = context.AfterFunc(s.ctx, func() { s.observed(status.FromContextError(s.ctx.Err()).Err()) })
+	}
+	return s.err
+}
+
+func (s *directClientStream) RecvMsg(reply any) error {
+	if s.err == nil {
+		if s.err = s.receive(reply); s.err != nil && s.abandoned() {
+			return s.finish(s.err)
+		}
+	}
+	return s.err
+}
+
+func (s *directClientStream) Context() context.Context   { return s.ctx }
+func (*directClientStream) CloseSend() error             { return nil }
+func (*directClientStream) Header() (metadata.MD, error) { return metadata.MD{}, nil }
+func (*directClientStream) Trailer() metadata.MD         { return nil }
+
+// directServerStream is the handler's end.
+type directServerStream struct {
+	noHeaders
+	call    *directCall
+	ctx     context.Context //nolint:containedctx // a stream has one
+	request []byte
+}
+
+func (s *directServerStream) Context() context.Context { return s.ctx }
+func (s *directServerStream) RecvMsg(req any) error    { return decode(s.request, req) }
+func (s *directServerStream) SendMsg(reply any) error  { return s.call.send(s.ctx, reply) }
+func (*directServerStream) SetTrailer(metadata.MD)     {}

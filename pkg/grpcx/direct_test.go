@@ -1,0 +1,171 @@
+package grpcx_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"google.golang.org/grpc"
+	pb "google.golang.org/grpc/interop/grpc_testing"
+	"google.golang.org/grpc/peer"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+// StreamingOutputCall sends the request's payload once for each parameter, then waits if the payload says so.
+func (s *service) StreamingOutputCall(
+	r *pb.StreamingOutputCallRequest, ss grpc.ServerStreamingServer[pb.StreamingOutputCallResponse],
+) error {
+	for range r.GetResponseParameters() {
+		if err := ss.Send(&pb.StreamingOutputCallResponse{Payload: r.GetPayload()}); err != nil {
+			return err
+		}
+	}
+	if string(r.GetPayload().GetBody()) == "wait" {
+		<-ss.Context().Done()
+	}
+	return ss.Context().Err()
+}
+
+// bothWays runs a test over a connection and directly, where no connection can be made, and compares what it returns.
+func bothWays(
+	t *testing.T, o grpcx.ServerOptions, impl *service, want string, test func(*fixture, pb.TestServiceClient) string,
+) {
+	t.Helper()
+	for _, o.Direct = range []string{"", "direct.test:1"} {
+		synctest.Test(t, func(t *testing.T) {
+			f := start(t, o, impl, nil)
+			synctest.Wait()
+			conn, err := grpcx.Dial("direct.test:1", grpcx.ClientOptions{
+				Providers: o.Providers,
+				Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+					if o.Direct != "" {
+						return nil, errors.New("connection refused")
+					}
+					return f.buf.DialContext(ctx)
+				},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			if got := test(f, pb.NewTestServiceClient(conn)); got != want {
+				t.Errorf("direct %q: %s, want %s", o.Direct, got, want)
+			}
+		})
+	}
+}
+
+// outcome makes a call with a deadline of a second, and says how it ended and whether the request counts as sent.
+func outcome(c pb.TestServiceClient, req *pb.SimpleRequest) string {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	var to peer.Peer
+	began := time.Now()
+	resp, err := c.UnaryCall(ctx, req, grpc.Peer(&to))
+	return fmt.Sprintf("%q %s %v sent=%v",
+		resp.GetPayload().GetBody(), errdefs.ReasonOf(err), time.Since(began), to.Addr != nil)
+}
+
+func TestDirectCallsEndAsOverAConnection(t *testing.T) {
+	for want, handler := range map[string]func(*pb.SimpleRequest) (*pb.SimpleResponse, error){
+		`"changed"  0s sent=true`: func(r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			copy(r.GetPayload().GetBody(), "changed")
+			return &pb.SimpleResponse{Payload: r.GetPayload()}, nil
+		},
+		`"" NOT_HERE 0s sent=true`: func(*pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			return nil, errdefs.New(errdefs.NotFound, "NOT_HERE", "not here")
+		},
+		`"" PANIC 0s sent=true`: func(*pb.SimpleRequest) (*pb.SimpleResponse, error) { panic("bug") },
+		`"" MESSAGE_TOO_LARGE 0s sent=true`: func(*pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			return &pb.SimpleResponse{Payload: &pb.Payload{Body: make([]byte, 2000)}}, nil
+		},
+		`"" RPC_DEADLINE_EXCEEDED 1s sent=true`: func(*pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			<-time.After(3 * time.Second) // a disk that hangs knows no context
+			return &pb.SimpleResponse{}, nil
+		},
+	} {
+		impl := &service{unary: func(_ context.Context, r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			return handler(r)
+		}}
+		bothWays(t, grpcx.ServerOptions{MaxMessage: 1000}, impl, want, func(_ *fixture, c pb.TestServiceClient) string {
+			req := &pb.SimpleRequest{Payload: &pb.Payload{Body: []byte("request")}}
+			got := outcome(c, req)
+			if body := string(req.GetPayload().GetBody()); body != "request" {
+				t.Errorf("the handler has changed the caller's request to %q", body)
+			}
+			return got
+		})
+	}
+}
+
+func TestDirectStreams(t *testing.T) {
+	for body, want := range map[string]string{"end": "3 <nil>", "wait": "3 SERVER_STOPPING"} {
+		bothWays(t, grpcx.ServerOptions{}, &service{}, want, func(f *fixture, c pb.TestServiceClient) string {
+			stream, err := c.StreamingOutputCall(context.Background(), &pb.StreamingOutputCallRequest{
+				Payload: &pb.Payload{Body: []byte(body)}, ResponseParameters: make([]*pb.ResponseParameters, 3),
+			})
+			defer time.AfterFunc(time.Second, f.stop).Stop()
+			n := -1
+			for ; err == nil; n++ {
+				_, err = stream.Recv()
+			}
+			if errors.Is(err, io.EOF) {
+				return fmt.Sprint(n, nil)
+			}
+			return fmt.Sprint(n, " ", errdefs.ReasonOf(err))
+		})
+	}
+}
+
+// A stop lets a call finish, ends one that outlasts it as unanswered, and takes no further one.
+func TestDirectCallsAtAStop(t *testing.T) {
+	for work, want := range map[time.Duration]string{
+		50 * time.Millisecond: `"" ` + ` 50ms sent=true, <nil>, "" UNREACHABLE 0s sent=false`,
+		time.Hour:             `"" UNREACHABLE 110ms sent=true, <nil>, "" UNREACHABLE 0s sent=false`,
+	} {
+		impl := &service{unary: func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			select {
+			case <-time.After(work):
+			case <-ctx.Done():
+			}
+			return &pb.SimpleResponse{}, ctx.Err()
+		}}
+		o := grpcx.ServerOptions{DrainTimeout: 100 * time.Millisecond}
+		bothWays(t, o, impl, want, func(f *fixture, c pb.TestServiceClient) string {
+			time.AfterFunc(10*time.Millisecond, f.stop)
+			first := outcome(c, &pb.SimpleRequest{})
+			err := f.end()
+			synctest.Wait()
+			return fmt.Sprintf("%s, %v, %s", first, err, outcome(c, &pb.SimpleRequest{}))
+		})
+	}
+}
+
+func TestDirectCallsAreTraced(t *testing.T) {
+	spans := tracetest.NewInMemoryExporter()
+	o := grpcx.ServerOptions{Providers: grpcx.Providers{
+		TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans)),
+	}}
+	bothWays(t, o, &service{}, "client > server grpc.testing.TestService/UnaryCall",
+		func(_ *fixture, c pb.TestServiceClient) string {
+			defer spans.Reset()
+			outcome(c, &pb.SimpleRequest{})
+			synctest.Wait()
+			all := spans.GetSpans()
+			slices.SortFunc(all, func(a, b tracetest.SpanStub) int { return int(b.SpanKind - a.SpanKind) })
+			if len(all) != 2 || all[1].Parent.SpanID() != all[0].SpanContext.SpanID() {
+				return fmt.Sprint(len(all), " spans that are not parent and child")
+			}
+			return fmt.Sprint(all[0].SpanKind, " > ", all[1].SpanKind, " ", all[1].Name)
+		})
+}
