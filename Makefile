@@ -7,7 +7,7 @@ MAKEFLAGS   += --no-print-directory
 
 BIN      := bin
 TOOLS    := .bin
-SERVICES := storage configsync ledger proxy tandemctl
+SERVICES := storage configsync ledger proxy broker tandemctl
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS  := -s -w -X main.version=$(VERSION)
 

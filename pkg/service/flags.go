@@ -29,6 +29,12 @@ func parseFlags[C any](spec *Spec[C], s *settings, p *process) (*flagValues, int
 		v.sets = append(v.sets, set)
 		return nil
 	})
+	for _, key := range spec.Flags {
+		fs.Func(key, s.docs[key], func(value string) error {
+			v.sets = append(v.sets, key+"="+value)
+			return nil
+		})
+	}
 	fs.BoolVar(&v.checkConfig, "check-config", false, "check the configuration and exit")
 	fs.BoolVar(&v.printConfig, "print-config", false, "print the configuration with all defaults and exit")
 	fs.BoolVar(&v.version, "version", false, "print the version and exit")

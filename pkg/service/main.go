@@ -71,6 +71,10 @@ type Spec[C any] struct {
 	Docs map[string]string
 	// Foreign are keys of RocketMQ that this service does not have, and what takes their place.
 	Foreign map[string]string
+	// Flags are keys that are flags too.
+	Flags []string
+	// Derive gives the keys that follow from others their values, before Validate; may be nil.
+	Derive func(*C, Deriver) error
 	// Validate checks what types cannot. Errors by errdefs.Invalid name the key; the shell adds where its value came from.
 	Validate func(*C) error
 	// Health asks the running service named by the configuration, for -health; nil: there is no -health.
@@ -96,6 +100,7 @@ type Env struct {
 
 	flush   time.Duration // part of Budget that is telemetry's
 	closers []closer
+	parent  *Env // of a Part
 }
 
 // ActorBudget is the part of Budget that actors have to end; closes and telemetry have the rest.
@@ -104,6 +109,10 @@ func (e *Env) ActorBudget() time.Duration { return e.Budget - e.flush - min(clos
 // Defer has f called when all actors have stopped, or when Build fails; the last one deferred is called first. cause is
 // nil after a clean stop. When actors would not stop, f is not called: what it closes may be in use.
 func (e *Env) Defer(name string, f func(cause error) error) {
+	if e.parent != nil {
+		e.parent.Defer(e.Name+" "+name, f)
+		return
+	}
 	e.closers = append(e.closers, closer{name: name, f: f})
 }
 
@@ -182,6 +191,11 @@ func loadConfig[C any](spec *Spec[C], cfg *C, s *settings, flags *flagValues, p 
 	flags.config = file
 	if err := s.load(file, prefix, p.environ, flags.sets); err != nil {
 		return err
+	}
+	if spec.Derive != nil {
+		if err := cmp.Or(spec.Derive(cfg, Deriver{s}), errors.Join(s.errs...)); err != nil {
+			return s.withSources(err)
+		}
 	}
 	var errs []error
 	if c := commonOf(cfg); c != nil {

@@ -19,7 +19,8 @@ import (
 // docsOf adds the keys of Common to docs.
 func docsOf(docs map[string]string) map[string]string {
 	all := maps.Clone(docs)
-	all["shutdownTimeout"] = "bounds a stop; 0: 9s, below the ten seconds after which container engines kill"
+	all["shutdownTimeout"] = cmp.Or(docs["shutdownTimeout"],
+		"bounds a stop; 0: 9s, below the ten seconds after which container engines kill")
 	for key, doc := range telemetry.Docs {
 		all["telemetry."+key] = doc
 	}

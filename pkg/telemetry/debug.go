@@ -85,14 +85,9 @@ func (t *Telemetry) debugHandler() http.Handler {
 }
 
 func (t *Telemetry) serveReady(w http.ResponseWriter, r *http.Request) {
-	ready := t.ready.Load()
-	if ready == nil {
-		answer(w, http.StatusServiceUnavailable, "starting")
-		return
-	}
 	ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
 	defer cancel()
-	if err := (*ready)(ctx); err != nil {
+	if err := t.Ready(ctx); err != nil {
 		answer(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}

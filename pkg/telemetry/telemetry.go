@@ -48,6 +48,7 @@ type Telemetry struct {
 	to       *collector // nil without exporter
 	gate     *spanGate  // as above
 	tracers  *sdktrace.TracerProvider
+	tracing  func(service string) *sdktrace.TracerProvider // nil without exporter
 	meters   *sdkmetric.MeterProvider
 	registry *prometheus.Registry
 	debug    net.Listener // nil without debug listener
@@ -82,7 +83,7 @@ func Open(ctx context.Context, service, version string, c Config) (*Telemetry, e
 		attributes = append(attributes, attribute.String("tandem."+name, value))
 	}
 	res := resource.NewSchemaless(attributes...)
-	if err := t.openTraces(ctx, &c, res); err != nil {
+	if err := t.openTraces(ctx, &c, service, res); err != nil {
 		return nil, err
 	}
 	if err := t.openMetrics(ctx, &c, res); err != nil {
@@ -111,7 +112,7 @@ func instance(name string) string {
 	return host + "-" + strconv.Itoa(os.Getpid())
 }
 
-func (t *Telemetry) openTraces(ctx context.Context, c *Config, res *resource.Resource) error {
+func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, res *resource.Resource) error {
 	var export sdktrace.SpanExporter
 	var err error
 	delay := batchDelay
@@ -142,13 +143,25 @@ func (t *Telemetry) openTraces(ctx context.Context, c *Config, res *resource.Res
 		return fmt.Errorf("make span exporter: %w", err)
 	}
 	t.gate = newSpanGate(export, delay, t.to)
-	t.tracers = sdktrace.NewTracerProvider(
-		sdktrace.WithResource(res),
-		sdktrace.WithSampler(sampler(c.SampleRatio, t.log)),
-		sdktrace.WithSpanProcessor(t.gate),
-	)
+	sample := sampler(c.SampleRatio, t.log)
+	t.tracing = func(service string) *sdktrace.TracerProvider {
+		named := resource.NewSchemaless(append(res.Attributes(), attribute.String("service.name", service))...)
+		return sdktrace.NewTracerProvider(
+			sdktrace.WithResource(named), sdktrace.WithSampler(sample), sdktrace.WithSpanProcessor(t.gate))
+	}
+	t.tracers = t.tracing(service)
 	t.TracerProvider = t.tracers
 	return nil
+}
+
+// Part returns the telemetry of one of several services in the process. Its spans have that service's name, its
+// readiness is its own, and all else goes where t's does. Only t is run and shut down.
+func (t *Telemetry) Part(service string, log *slog.Logger) *Telemetry {
+	part := &Telemetry{Logger: log, TracerProvider: t.TracerProvider, MeterProvider: t.MeterProvider}
+	if t.tracing != nil {
+		part.TracerProvider = t.tracing(service)
+	}
+	return part
 }
 
 func (t *Telemetry) collector(where func(signal string) string, remedy string) *collector {
@@ -198,6 +211,16 @@ func (t *Telemetry) countDrops() error {
 
 // SetReady says how /readyz is answered: nil is ready. Before it is set the process is not ready.
 func (t *Telemetry) SetReady(ready func(context.Context) error) { t.ready.Store(&ready) }
+
+// Ready returns what the function of SetReady says.
+func (t *Telemetry) Ready(ctx context.Context) error {
+	if ready := t.ready.Load(); ready != nil {
+		return (*ready)(ctx)
+	}
+	return errStarting
+}
+
+var errStarting = errors.New("starting")
 
 // ReadySet reports whether SetReady was called.
 func (t *Telemetry) ReadySet() bool { return t.ready.Load() != nil }

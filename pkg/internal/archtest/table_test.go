@@ -154,6 +154,8 @@ func table() map[string]string {
 		"services/ledger/internal/rpc":                   "own watermark grpcx gen",
 		"services/proxy/internal/filter":                 "",
 		"services/proxy":                                 "own grpcx service",
+		"services/broker":                                "own grpcx service",
+		"services/broker/app":                            "service durable vfs",
 		"services/proxy/app":                             "own pkg gen",
 		"services/proxy/internal/grpcv2":                 "route filter client client/config client/coordinator backoff grpcx rocketmq sleep gen",
 		"services/proxy/internal/route":                  "client/roster client client/config client/coordinator backoff grpcx rocketmq sleep",

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"runtime/debug"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -97,11 +96,11 @@ func newServer(
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
-		WatchLateAnswers: true,
-		LargeRequests:    []string{v2.MessagingService_SendMessage_FullMethodName},
-		StallTime:        100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
-		SlowCall:         -1,                     // during a failover every call is slow
-		DrainTimeout:     (env.ActorBudget() - c.DrainDelay) * 3 / 4,
+		WatchLateAnswers: true, MemoryLimit: env.MemoryLimit(),
+		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},
+		StallTime:     100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
+		SlowCall:      -1,                     // during a failover every call is slow
+		DrainTimeout:  (env.ActorBudget() - c.DrainDelay) * 3 / 4,
 		// Clients are many, mostly idle, and pause for their garbage collectors and event loops.
 		Tuning: []grpc.ServerOption{
 			grpc.ReadBufferSize(16 << 10),
@@ -118,7 +117,7 @@ func newMessaging(c *Config, env *service.Env, cluster *route.Cluster) *grpcv2.S
 	o := grpcv2.Options{
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxBody: int(c.MaxMessageSize), MaxDelay: c.MaxDelayTime,
 		MinInvisible: c.MinInvisibleTime, PushPolling: c.LongPollingTimeout, MaxReceives: c.MaxReceives,
-		MaxHeld: min(512<<20, debug.SetMemoryLimit(-1)/4),
+		MaxHeld: min(512<<20, env.MemoryLimit()/4),
 		Log:     env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"),
 	}
 	if e := c.Telemetry.Exporter; e != "" && e != telemetry.None {

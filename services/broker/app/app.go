@@ -1,0 +1,113 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	configsync "github.com/tandemlog/tandem/services/configsync/app"
+	proxy "github.com/tandemlog/tandem/services/proxy/app"
+	storage "github.com/tandemlog/tandem/services/storage/app"
+)
+
+// Spec describes the service.
+func Spec(version string) service.Spec[Config] {
+	return service.Spec[Config]{
+		Name: "broker", Version: version,
+		Summary:   "runs a node of a broker group in one process: storage, config sync and proxy",
+		NewConfig: defaultConfig, Docs: docs(), Flags: []string{"node"},
+		Derive:   func(c *Config, d service.Deriver) error { return c.derive(d, thisMachine()) },
+		Validate: (*Config).Validate,
+		Health: func(ctx context.Context, c *Config) error {
+			return errors.Join(storage.Spec("").Health(ctx, &c.Storage), configsync.Spec("").Health(ctx, &c.ConfigSync),
+				proxy.Spec("").Health(ctx, &c.Proxy))
+		},
+		Build: build,
+		Commands: slices.Concat(
+			commandsOf(storage.Spec(version), "", func(c *Config) *storage.Config { return &c.Storage }),
+			commandsOf(configsync.Spec(version), "-tables", func(c *Config) *configsync.Config { return &c.ConfigSync })),
+	}
+}
+
+func commandsOf[P any](spec service.Spec[P], suffix string, part func(*Config) *P) (all []service.Command[Config]) {
+	for _, c := range spec.Commands {
+		all = append(all, service.Command[Config]{
+			Name: c.Name + suffix, Args: c.Args, Summary: c.Summary,
+			Run: func(ctx context.Context, cfg *Config, args []string, out io.Writer) error {
+				return c.Run(ctx, part(cfg), args, out)
+			},
+		})
+	}
+	return all
+}
+
+// part is one of the three services, built.
+type part struct {
+	env    *service.Env
+	actors []service.Actor
+}
+
+func buildPart[P any](ctx context.Context, all *Config, env *service.Env, spec service.Spec[P], c *P) (part, error) {
+	env = env.Part(spec.Name, all.partBudget())
+	actors, err := spec.Build(ctx, c, env)
+	if err != nil {
+		return part{}, fmt.Errorf("%s: %w", spec.Name, inSection(spec.Name, err))
+	}
+	for i := range actors {
+		actors[i].Name = spec.Name + " " + actors[i].Name
+	}
+	return part{env, actors}, nil
+}
+
+// build opens the storage first, which refuses a wrong folder before anything in it is changed.
+func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, error) {
+	id := nodeID{vfs.OS(), c.Storage.StorePathRootDir, c.Storage.BrokerID}
+	if err := id.check(); err != nil {
+		return nil, err
+	}
+	messages, err := buildPart(ctx, c, env, storage.Spec(""), &c.Storage)
+	if err != nil {
+		return nil, err
+	}
+	tables, err := buildPart(ctx, c, env, configsync.Spec(""), &c.ConfigSync)
+	if err != nil {
+		return nil, err
+	}
+	front, err := buildPart(ctx, c, env, proxy.Spec(""), &c.Proxy)
+	if err != nil {
+		return nil, err
+	}
+	if err := id.save(); err != nil {
+		return nil, err
+	}
+	env.SetReady(readyOnce(messages, tables, front))
+	env.Logger.Info("RocketMQ's clients connect to this endpoint", slog.String("endpoint", c.endpoint),
+		slog.String("tandemctl_address", c.Storage.Advertise), slog.String("folder", c.Storage.StorePathRootDir))
+	// They stop in reverse: the storage takes the proxy's last puts, and hands over while config sync still serves.
+	return slices.Concat(tables.actors, messages.actors, front.actors), nil
+}
+
+// readyOnce fails until all parts were ready together. A later outage does not count: the loss of the master would take
+// all nodes out of their balancer, and with them the proxies that wait for the next master.
+func readyOnce(parts ...part) func(context.Context) error {
+	var was atomic.Bool
+	return func(ctx context.Context) (err error) {
+		if was.Load() {
+			return nil
+		}
+		for _, p := range parts {
+			if failure := p.env.Ready(ctx); failure != nil {
+				err = cmp.Or(err, fmt.Errorf("%s: %w", p.env.Name, failure))
+			}
+		}
+		was.CompareAndSwap(false, err == nil)
+		return err
+	}
+}

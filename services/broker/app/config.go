@@ -1,0 +1,89 @@
+package app
+
+import (
+	"cmp"
+	"maps"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/service"
+	configsync "github.com/tandemlog/tandem/services/configsync/app"
+	proxy "github.com/tandemlog/tandem/services/proxy/app"
+	storage "github.com/tandemlog/tandem/services/storage/app"
+)
+
+// Config is the configuration of a broker: a few keys, and a section for each service with all of its own. The empty
+// file runs: one node, loopback, ./data.
+type Config struct {
+	service.Common
+
+	BrokerClusterName string        `yaml:"brokerClusterName"`
+	BrokerName        string        `yaml:"brokerName"`
+	Nodes             []string      `yaml:"nodes"`
+	Node              string        `yaml:"node"`
+	StorePathRootDir  string        `yaml:"storePathRootDir"`
+	FileReservedTime  storage.Hours `yaml:"fileReservedTime"`
+
+	Storage    storage.Config    `yaml:"storage"`
+	ConfigSync configsync.Config `yaml:"configsync"`
+	Proxy      proxy.Config      `yaml:"proxy"`
+
+	endpoint string // of the proxy, as clients name it
+}
+
+// parts is the number of services, which stop one after the other.
+const parts = 3
+
+func defaultConfig() *Config {
+	s := storage.Spec("").NewConfig()
+	c := &Config{
+		Common: s.Common, BrokerClusterName: s.BrokerClusterName, BrokerName: s.BrokerName,
+		StorePathRootDir: s.StorePathRootDir,
+		Storage:          *s, ConfigSync: *configsync.Spec("").NewConfig(), Proxy: *proxy.Spec("").NewConfig(),
+	}
+	c.ShutdownTimeout = parts * service.DefaultShutdownTimeout
+	return c
+}
+
+func docs() map[string]string {
+	all := map[string]string{
+		"brokerClusterName": "the cluster of broker groups",
+		"brokerName":        "the broker group: the same on all of its nodes",
+		"nodes": "all nodes of the group as host or host:port (10911), in the same order everywhere; the first is the first " +
+			"master, and from three on they fail over by themselves; empty: one node",
+		"node":             "which of nodes this is: its `entry`, or its place from 0; empty: the one with this machine's name or address",
+		"storePathRootDir": "the folder of the log and the tables",
+		"fileReservedTime": "how long messages are kept, such as 72h or 3d; 0: for ever",
+		"shutdownTimeout":  "bounds a stop; each of the three services gets a third of it",
+	}
+	for section, keys := range map[string]map[string]string{
+		"storage": storage.Spec("").Docs, "configsync": configsync.Spec("").Docs, "proxy": proxy.Spec("").Docs,
+	} {
+		for key, doc := range keys {
+			all[section+"."+key] = doc
+		}
+	}
+	return all
+}
+
+func (c *Config) partBudget() time.Duration {
+	return cmp.Or(c.ShutdownTimeout, service.DefaultShutdownTimeout) / parts
+}
+
+// Validate has each service check its section. The error names the key.
+func (c *Config) Validate() error {
+	common := service.Common{Telemetry: c.Telemetry, ShutdownTimeout: c.partBudget()}
+	c.Storage.Common, c.ConfigSync.Common, c.Proxy.Common = common, common, common
+	err := cmp.Or(inSection("storage", c.Storage.Validate()), inSection("configsync", c.ConfigSync.Validate()),
+		inSection("proxy", c.Proxy.Validate()))
+	c.Telemetry.Group = maps.Clone(c.Storage.Telemetry.Group)
+	return err
+}
+
+// inSection makes the key that an error of a service names one of the broker's.
+func inSection(section string, err error) error {
+	if e, ok := err.(*errdefs.Error); ok && e.Field != "" { //nolint:errorlint // what wraps one has its text already
+		return e.WithField(section + "." + e.Field)
+	}
+	return err
+}
