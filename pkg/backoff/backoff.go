@@ -4,8 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
-
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // Backoff is the pauses between the tries of one caller.
@@ -21,7 +19,19 @@ func (b *Backoff) Next() time.Duration {
 }
 
 // Wait waits for the next pause; false when ctx ended first.
-func (b *Backoff) Wait(ctx context.Context) bool { return sleep.For(ctx, b.Next()) }
+func (b *Backoff) Wait(ctx context.Context) bool { return Sleep(ctx, b.Next()) }
 
 // Reset makes the next pause the first one again.
 func (b *Backoff) Reset() { b.last = 0 }
+
+// Sleep waits for d and reports whether ctx lasted. To wait for an event, use package watermark.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

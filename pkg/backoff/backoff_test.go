@@ -38,3 +38,17 @@ func TestWait(t *testing.T) {
 		}
 	})
 }
+
+func TestSleep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		if !backoff.Sleep(t.Context(), time.Hour) || time.Since(start) != time.Hour {
+			t.Errorf("woke after %v", time.Since(start))
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if backoff.Sleep(ctx, time.Hour) || time.Since(start) != time.Hour+time.Minute {
+			t.Errorf("its context ended after a minute, it woke after %v", time.Since(start)-time.Hour)
+		}
+	})
+}

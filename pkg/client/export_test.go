@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // Accompany is as though another caller were putting all the time, at each address where a stream can be opened now:
@@ -25,7 +25,7 @@ func AccompanyFor(t *testing.T, c *Client, limit time.Duration, reachable ...str
 		}
 		l := c.lane(n, p.waitsFor(n, limit))
 		l.Enter()
-		for began := time.Now(); !l.Enter(); sleep.For(t.Context(), time.Millisecond) {
+		for began := time.Now(); !l.Enter(); backoff.Sleep(t.Context(), time.Millisecond) {
 			if l.Leave(); time.Since(began) > 10*time.Second {
 				t.Fatal("no stream was opened")
 			}

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // electing starts a node with ha.failover that has been without a master for so long.
@@ -123,7 +123,7 @@ func readersLeave(t *testing.T, cut, master *clienttest.Storage) {
 	var polling sync.WaitGroup
 	defer polling.Wait()
 	polling.Go(func() {
-		for r := c.Reader(); sleep.For(ctx, 20*time.Millisecond); {
+		for r := c.Reader(); backoff.Sleep(ctx, 20*time.Millisecond); {
 			if resp, _ := r.Get(ctx, &client.GetRequest{Topic: "t"}); len(resp.GetMessages()) > 0 {
 				return
 			}

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // Reader reads messages from the first address that answers, master or slave, and stays with it. Get and Tail read
@@ -208,7 +208,7 @@ func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage)
 		if o.OnRetry != nil {
 			o.OnRetry(err, pause)
 		}
-		if !sleep.For(ctx, pause) {
+		if !backoff.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

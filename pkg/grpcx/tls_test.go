@@ -13,9 +13,9 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric"
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // call makes one connection and one call.
@@ -257,7 +257,7 @@ func TestUnexpectedPeersOnAPlainPort(t *testing.T) {
 		t.Error(err)
 	}
 	// The server speaks first, so the client may give up before the server has read anything.
-	for began := time.Now(); ; sleep.For(t.Context(), time.Millisecond) {
+	for began := time.Now(); ; backoff.Sleep(t.Context(), time.Millisecond) {
 		counts, _ := sums(t, reader)
 		if counts["grpcx.handshake.failures"] > 0 && strings.Contains(log.String(), "the caller speaks TLS") {
 			return

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -131,7 +131,7 @@ func TestNoOrphans(t *testing.T) {
 		t.Error(err)
 	}
 	for running := true; running; {
-		if running, err = spawn.Running(log); err != nil || !sleep.For(t.Context(), time.Millisecond) {
+		if running, err = spawn.Running(log); err != nil || !backoff.Sleep(t.Context(), time.Millisecond) {
 			t.Fatalf("process %d outlives its parent: %v", pid, err)
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -132,7 +132,7 @@ func (c *Cluster) Await(ctx context.Context, what string, ok func() bool) error 
 		if died != nil || ok() {
 			return died
 		}
-		if !sleep.For(ctx, 20*time.Millisecond) {
+		if !backoff.Sleep(ctx, 20*time.Millisecond) {
 			return context.Cause(ctx)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/waiting"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 func (r *run) playDelayed(ctx context.Context) error {
@@ -52,13 +52,13 @@ func (r *run) playDelayed(ctx context.Context) error {
 // putDelayed puts until all are confirmed. Towards the end the delays get shorter, so that it all takes the duration.
 func (s *story) putDelayed(ctx context.Context, p *client.Producer) {
 	began := time.Now()
-	for s.book.Live() < s.total && sleep.For(ctx, 10*time.Millisecond) {
+	for s.book.Live() < s.total && backoff.Sleep(ctx, 10*time.Millisecond) {
 		// The book has the outcome of each message.
 		_ = p.Stream(ctx, func(sender *client.Sender) error {
 			for n := s.book.Live(); n < s.total; n = s.book.Live() {
 				at := s.duration / time.Duration(s.total) * time.Duration(n)
 				if ahead := at - time.Since(began); ahead > 5*time.Millisecond {
-					sleep.For(ctx, ahead)
+					backoff.Sleep(ctx, ahead)
 				}
 				delay := 100*time.Millisecond + rand.N(min(70*time.Second, s.duration-at))
 				m, done := s.book.Delayed([]waiting.Kind{waiting.Level, waiting.Timer}[n%2], min(delay, time.Minute))

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/waiting"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // story is a load with changes of the master at even steps, while the topic is read and checks are answered.
@@ -78,7 +78,7 @@ func (s *story) follow(ctx context.Context, queue int32) error {
 
 // watch prints progress, and ends a story in which nothing is read any more.
 func (s *story) watch(ctx context.Context) error {
-	for last, moved := int64(0), time.Now(); sleep.For(ctx, 15*time.Second); {
+	for last, moved := int64(0), time.Now(); backoff.Sleep(ctx, 15*time.Second); {
 		if now := s.read.Load(); now > last {
 			last, moved = now, time.Now()
 		} else if time.Since(moved) > cluster.Patience*3/2 {
@@ -91,7 +91,7 @@ func (s *story) watch(ctx context.Context) error {
 
 func (s *story) change(ctx context.Context, c change, after int) error {
 	for s.book.Live() < after {
-		if !sleep.For(ctx, 5*time.Millisecond) {
+		if !backoff.Sleep(ctx, 5*time.Millisecond) {
 			return context.Cause(ctx)
 		}
 	}

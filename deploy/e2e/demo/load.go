@@ -12,9 +12,8 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // topic is where the demo's own messages go.
@@ -98,7 +97,7 @@ func startLoad(ctx context.Context, c *client.Producer, l *book) *load {
 				}
 				l.note(n, r, err)
 				if err != nil {
-					sleep.For(ctx, 20*time.Millisecond) // else it hammers a node that is down
+					backoff.Sleep(ctx, 20*time.Millisecond) // else it hammers a node that is down
 				}
 			}
 		})

@@ -10,7 +10,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // sendsPerTopic reach each queue of the larger topic twice.
@@ -128,7 +128,7 @@ func (a *application) receiveAll(ctx context.Context, open map[string]bool) erro
 		for _, body := range got {
 			delete(open, body)
 		}
-		if err != nil && !sleep.For(ctx, 100*time.Millisecond) {
+		if err != nil && !backoff.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("not received: %v; last error: %w", slices.Sorted(maps.Keys(open)), err)
 		}
 	}

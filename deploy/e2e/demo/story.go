@@ -10,9 +10,8 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // story is the demo's state from act to act.
@@ -137,7 +136,7 @@ func (s *story) killMaster(ctx context.Context) error {
 }
 
 func (s *story) during(ctx context.Context, what string) error {
-	if !sleep.For(ctx, phase) {
+	if !backoff.Sleep(ctx, phase) {
 		return ctx.Err()
 	}
 	say("%-20s %s", what+":", s.sent.takeStatuses())

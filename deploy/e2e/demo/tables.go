@@ -11,7 +11,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // tableFiles are RocketMQ's.
@@ -70,7 +70,7 @@ func (s *story) changeMaster(ctx context.Context) error {
 func (s *story) failOver(ctx context.Context) error {
 	ld := startLoad(ctx, s.writer, s.sent)
 	defer ld.stop()
-	if !sleep.For(ctx, phase) {
+	if !backoff.Sleep(ctx, phase) {
 		return ctx.Err()
 	}
 	if err := s.cluster.kill(s.leads, configOf(s.leads)); err != nil {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -97,7 +97,7 @@ func await(ctx context.Context, what string, ok func() (bool, error)) error {
 		if done {
 			return nil
 		}
-		if !sleep.For(ctx, 50*time.Millisecond) {
+		if !backoff.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("await %s: %w", what, context.Cause(ctx))
 		}
 	}

@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 const (
@@ -49,7 +49,7 @@ func produce(ctx context.Context, c *cluster, rate float64, put *flow, done func
 	g, ctx := errgroup.WithContext(ctx)
 	for range producers {
 		g.Go(func() error {
-			for !done() && sleep.For(ctx, time.Until(began.Add(time.Duration(turn.Add(1))*step))) {
+			for !done() && backoff.Sleep(ctx, time.Until(began.Add(time.Duration(turn.Add(1))*step))) {
 				r, err := p.Put(ctx, &client.Message{Topic: topic, Body: body})
 				if err != nil {
 					return fmt.Errorf("put: %w", err)

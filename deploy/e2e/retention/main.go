@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
@@ -106,7 +106,7 @@ func (r *run) measure(ctx context.Context) error {
 }
 
 func (r *run) watchDisks(ctx context.Context) error {
-	for sleep.For(ctx, 50*time.Millisecond) {
+	for backoff.Sleep(ctx, 50*time.Millisecond) {
 		for _, disk := range r.disks {
 			used, err := vfs.OS().UsedSpace(disk)
 			if err != nil {

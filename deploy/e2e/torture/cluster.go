@@ -13,9 +13,9 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -271,7 +271,7 @@ func (c *cluster) inSync(ctx context.Context) (int64, int, error) {
 			_ = c.promote(ctx, next)
 			next, promote = (next+1)%c.copies, time.Now().Add(3*time.Second)
 		}
-		if !sleep.For(ctx, 20*time.Millisecond) {
+		if !backoff.Sleep(ctx, 20*time.Millisecond) {
 			return 0, 0, fmt.Errorf("not in sync %v after everything was healed: %s", healTime, why)
 		}
 	}

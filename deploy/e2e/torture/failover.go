@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // release1 is the commit of the first release.
@@ -176,7 +176,7 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
 }
 
 func (f *failover) showProgress(ctx context.Context) {
-	for sleep.For(ctx, 30*time.Second) {
+	for backoff.Sleep(ctx, 30*time.Second) {
 		f.mu.Lock()
 		var parts []string
 		for _, title := range slices.Sorted(maps.Keys(f.running)) {

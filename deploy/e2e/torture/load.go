@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // fate is what the client said of a message.
@@ -132,11 +132,11 @@ func (ld *load) unary(ctx context.Context, p *client.Producer, l *ledger, progre
 		r, err := p.Put(ctx, m)
 		l.note(n, r, err)
 		if l.refused(n) {
-			sleep.For(ctx, 10*time.Millisecond)
+			backoff.Sleep(ctx, 10*time.Millisecond)
 		} else {
 			progress.mark()
 		}
-		sleep.For(ctx, ld.pace)
+		backoff.Sleep(ctx, ld.pace)
 	}
 }
 
@@ -163,12 +163,12 @@ func (ld *load) stream(ctx context.Context, p *client.Producer, l *ledger, progr
 					return err
 				}
 				if sent%8 == 0 {
-					sleep.For(ctx, max(ld.pace, 5*time.Millisecond))
+					backoff.Sleep(ctx, max(ld.pace, 5*time.Millisecond))
 				}
 			}
 			return nil
 		})
-		sleep.For(ctx, 10*time.Millisecond)
+		backoff.Sleep(ctx, 10*time.Millisecond)
 	}
 }
 

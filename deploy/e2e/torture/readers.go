@@ -10,8 +10,8 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // record is a message as a node shows it.
@@ -120,7 +120,7 @@ func poll(
 				r.take(queue, m)
 			}
 			if err != nil || len(resp.GetMessages()) <= few {
-				sleep.For(ctx, pause)
+				backoff.Sleep(ctx, pause)
 			}
 		}
 	}
@@ -140,7 +140,7 @@ func tail(ctx context.Context, c *cluster, r *reader, queue int32) {
 			}
 			return nil
 		})
-		sleep.For(ctx, 20*time.Millisecond)
+		backoff.Sleep(ctx, 20*time.Millisecond)
 	}
 }
 
@@ -157,7 +157,7 @@ func (rd *reading) end(ctx context.Context, ends []int64) error {
 	for _, r := range rd.all {
 		for q := range int32(queues) {
 			for r.next(q) < ends[q] {
-				if !sleep.For(ctx, 2*time.Millisecond) {
+				if !backoff.Sleep(ctx, 2*time.Millisecond) {
 					return errors.New(r.name + " stays at " + strconv.FormatInt(r.next(q), 10) + " of " + strconv.FormatInt(ends[q], 10) +
 						" in queue " + strconv.Itoa(int(q)) + ", after all nodes are in sync")
 				}

@@ -11,10 +11,10 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 const (
@@ -77,7 +77,7 @@ func (t *trial) play(scene func(*trial)) {
 				if i%5 == 0 || id == t.role(0) || !t.serves() { // refusals cost CPU too
 					t.probe(l, id)
 				}
-				sleep.For(t.ctx, probeEvery)
+				backoff.Sleep(t.ctx, probeEvery)
 			}
 		})
 	}
@@ -139,11 +139,11 @@ func (t *trial) must(err error) {
 	}
 }
 
-func (t *trial) wait(d time.Duration) { sleep.For(t.ctx, d) }
+func (t *trial) wait(d time.Duration) { backoff.Sleep(t.ctx, d) }
 
 // await ends the trial unless something comes true within healTime.
 func (t *trial) await(what string, done func() bool) {
-	for began := time.Now(); !done() && sleep.For(t.ctx, probeEvery); {
+	for began := time.Now(); !done() && backoff.Sleep(t.ctx, probeEvery); {
 		for _, n := range t.nodes {
 			t.must(errors.Join(n.Death(), n.sync.Death()))
 		}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/waiting"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 const (
@@ -70,7 +70,7 @@ func (ld *load) wait(ctx context.Context, c *cluster, p *client.Producer) {
 		if k := waiting.Kind(i % kinds); k != waiting.Level || longest > time.Second {
 			c.waiters.Put(ctx, p, k, 20*time.Millisecond+rand.N(longest))
 		}
-		sleep.For(ctx, max(ld.pace/2, 3*time.Millisecond))
+		backoff.Sleep(ctx, max(ld.pace/2, 3*time.Millisecond))
 	}
 }
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -158,7 +158,7 @@ func (c *cluster) bootstrap(ctx context.Context) error {
 		if err := c.deaths(); err != nil {
 			return err
 		}
-		if !sleep.For(ctx, 50*time.Millisecond) {
+		if !backoff.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("bootstrap: %w", last)
 		}
 	}
@@ -215,7 +215,7 @@ func (c *cluster) awaitLeader(ctx context.Context, after int64) (id int, term in
 		if id, term, ok = c.leader(ctx); ok && term > after {
 			return id, term, true
 		}
-		if !sleep.For(ctx, 10*time.Millisecond) {
+		if !backoff.Sleep(ctx, 10*time.Millisecond) {
 			return 0, 0, false
 		}
 	}
@@ -286,7 +286,7 @@ func (c *cluster) settled(ctx context.Context, ok func([]*ledgerv1.StatusRespons
 				return 0, err
 			}
 		}
-		if !sleep.For(ctx, 20*time.Millisecond) {
+		if !backoff.Sleep(ctx, 20*time.Millisecond) {
 			return 0, fmt.Errorf("not at rest %v after everything was healed: %s", restTime, why)
 		}
 	}

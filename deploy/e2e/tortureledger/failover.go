@@ -9,8 +9,7 @@ import (
 	"time"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
-
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // writers append to whichever node takes it, each as fast as it is answered, and note what is acknowledged.
@@ -72,7 +71,7 @@ func (w *writers) write(ctx context.Context, at int) {
 		}
 		led = false
 		at = (at + 1) % copies
-		sleep.For(ctx, 5*time.Millisecond)
+		backoff.Sleep(ctx, 5*time.Millisecond)
 	}
 }
 
@@ -226,7 +225,7 @@ const after = 10 * time.Second
 // watched returns the longest gap of a while in which nothing is done to the group.
 func (t *torture) watched(ctx context.Context, w *writers) time.Duration {
 	w.reset()
-	sleep.For(ctx, after)
+	backoff.Sleep(ctx, after)
 	return w.reset().gap
 }
 
@@ -241,7 +240,7 @@ func (t *torture) cutOne(ctx context.Context, c *cluster, w *writers, k kind, aw
 	cut := (leader + 1) % copies
 	usual, began := t.watched(ctx, w), time.Now()
 	links := fault{kind: k}.disturb(c, cut)
-	sleep.For(ctx, away)
+	backoff.Sleep(ctx, away)
 	for _, p := range links {
 		p.Heal()
 	}
@@ -250,7 +249,7 @@ func (t *torture) cutOne(ctx context.Context, c *cluster, w *writers, k kind, aw
 		return false, err
 	}
 	back := time.Since(healed)
-	sleep.For(ctx, after)
+	backoff.Sleep(ctx, after)
 	s := w.reset()
 	now, term, ok := c.leader(ctx)
 	good := ok && now == leader && term == before && s.failed == 0

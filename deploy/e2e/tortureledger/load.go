@@ -11,9 +11,9 @@ import (
 	"time"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 const (
@@ -115,7 +115,7 @@ func (w *worker) calls(ctx context.Context, a *ledger.Appender) {
 		} else {
 			w.append(ctx, a)
 		}
-		sleep.For(ctx, w.l.pace)
+		backoff.Sleep(ctx, w.l.pace)
 	}
 }
 
@@ -201,14 +201,14 @@ func (w *worker) streams(ctx context.Context) {
 					w.l.h.add(o)
 					return err
 				}
-				sleep.For(ctx, w.l.pace)
+				backoff.Sleep(ctx, w.l.pace)
 			}
 			return nil
 		})
 		if !more {
 			return
 		}
-		sleep.For(ctx, 10*time.Millisecond)
+		backoff.Sleep(ctx, 10*time.Millisecond)
 	}
 }
 

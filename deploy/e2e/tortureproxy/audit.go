@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // closeWithin bounds the wait for the last messages. One that crashes its listener needs four rounds of 30 s.
@@ -71,7 +71,7 @@ func (r *run) closeAccounts(ctx context.Context) error {
 			r.Say("  the account closes after %.0f s; lag and removed: %s", time.Since(began).Seconds(), strings.Join(figures, "; "))
 			return nil
 		}
-		if time.Since(began) > closeWithin || !sleep.For(ctx, time.Second) {
+		if time.Since(began) > closeWithin || !backoff.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 		if time.Since(said) > 15*time.Second {

@@ -11,9 +11,9 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 const (
@@ -47,12 +47,12 @@ func (r *run) playFaults(ctx context.Context) error {
 		if err := act.do(); err != nil {
 			return err
 		}
-		sleep.For(ctx, time.Second)
+		backoff.Sleep(ctx, time.Second)
 		if err := errors.Join(fault.do(), r.awaitClients(ctx)); err != nil {
 			return err
 		}
 		spans = append(spans, cluster.Span{From: began, To: time.Now()})
-		sleep.For(ctx, r.calm)
+		backoff.Sleep(ctx, r.calm)
 		if played += time.Since(began); played-audited >= auditEvery || played >= r.duration {
 			if audited, err = played, r.audit(ctx); err != nil {
 				return err
@@ -78,7 +78,7 @@ func (r *run) faultPlan(ctx context.Context, master int) []step {
 			for _, p := range all {
 				how(p)
 			}
-			sleep.For(ctx, outage)
+			backoff.Sleep(ctx, outage)
 			for _, p := range all {
 				p.Freeze(false)
 				err = errors.Join(err, p.Start())
@@ -95,7 +95,7 @@ func (r *run) faultPlan(ctx context.Context, master int) []step {
 					defer l.Cut()
 				}
 			}
-			sleep.For(ctx, d)
+			backoff.Sleep(ctx, d)
 			return nil
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // group is a consumer group of one topic.
@@ -123,7 +123,7 @@ func (l *load) draw(topic string) string {
 
 // run has each client send so many messages a second to each topic.
 func (l *load) run(ctx context.Context, rate int, topics ...string) {
-	for sleep.For(ctx, time.Second/time.Duration(rate)) {
+	for backoff.Sleep(ctx, time.Second/time.Duration(rate)) {
 		for _, p := range l.clients {
 			for _, topic := range topics {
 				l.order(p, topic, "")
@@ -147,7 +147,7 @@ func (p *parker) run(ctx context.Context) {
 			Group: parking.name, Topic: parking.topic, Invisible: 10 * time.Second, Wait: 5 * time.Second,
 		})
 		if err != nil {
-			sleep.For(ctx, 200*time.Millisecond)
+			backoff.Sleep(ctx, 200*time.Millisecond)
 			continue
 		}
 		b.Done(len(b.Messages))

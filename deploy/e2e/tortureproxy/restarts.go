@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // release2 is the commit that the scene upgrade starts from.
@@ -105,7 +105,7 @@ func (r *run) playUpgrade(ctx context.Context) error {
 		if err := errors.Join(s.do(), r.awaitClients(ctx)); err != nil {
 			return err
 		}
-		sleep.For(ctx, r.calm/3)
+		backoff.Sleep(ctx, r.calm/3)
 	}
 	unreadable, err := logged("cannot be read", r.Syncs...)
 	r.None("upgrade: snapshots that a node could not read", unreadable)

@@ -15,10 +15,10 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -172,7 +172,7 @@ func (r *run) startProgram(ctx context.Context, name string, words []string) (*p
 // supervise starts the member of the group fragile again whenever it has ended.
 func (r *run) supervise(ctx context.Context, words []string) {
 	const crashed = 3 // see steady.py
-	for sleep.For(ctx, time.Second) {
+	for backoff.Sleep(ctx, time.Second) {
 		if p, err := r.startProgram(ctx, fragile.name, words); err != nil {
 			r.Say("%v", err)
 		} else if p.Wait().ExitCode() == crashed {

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // none is the offset of a queue of which the group has none.
@@ -117,7 +117,7 @@ func (c *Consumer) discoverLoop(ctx context.Context, start func(*queue)) error {
 				return nil
 			}
 		}
-		if !sleep.For(ctx, pause) {
+		if !backoff.Sleep(ctx, pause) {
 			return nil
 		}
 	}
@@ -303,7 +303,7 @@ func (c *Consumer) fetch(ctx context.Context, id int32, next int64, buf *buffer)
 		}
 		pause := nodes.Backoff(try)
 		c.retry(err, pause)
-		if !sleep.For(ctx, pause) {
+		if !backoff.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // Coordinator shares messages among the members of a group: a *coordinator.Client.
@@ -144,7 +144,7 @@ func (s *Shared) heartbeats(ctx context.Context) {
 		Group: s.o.Group, ClientId: s.request.ClientID,
 		Subscriptions: []*coordinator.Subscription{{Topic: s.o.Topic, Filter: s.o.Filter, Start: s.request.Start}},
 	}
-	for pause := firstHeartbeat; sleep.For(ctx, pause); pause = heartbeatEvery {
+	for pause := firstHeartbeat; backoff.Sleep(ctx, pause); pause = heartbeatEvery {
 		if err := s.co.Heartbeat(ctx, member); err != nil {
 			s.retry(ctx, err, heartbeatEvery)
 		}
@@ -253,7 +253,7 @@ func (s *Shared) report(ctx context.Context, call func(context.Context) error) {
 func (s *Shared) pause(ctx context.Context, err error, try int) bool {
 	pause := nodes.Backoff(try)
 	s.retry(ctx, err, pause)
-	return sleep.For(ctx, pause)
+	return backoff.Sleep(ctx, pause)
 }
 
 func (s *Shared) retry(ctx context.Context, err error, pause time.Duration) {

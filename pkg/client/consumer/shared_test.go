@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
@@ -111,7 +111,7 @@ func TestShared(t *testing.T) {
 				s, err := consumer.NewShared(tc.co, consumer.SharedOptions{
 					Group: "g", Topic: "t", Concurrency: 2,
 					Each: func(ctx context.Context, m *consumer.Message) error {
-						sleep.For(ctx, time.Duration(m.GetReconsumeTimes()+1)*max(tc.takes, time.Millisecond))
+						backoff.Sleep(ctx, time.Duration(m.GetReconsumeTimes()+1)*max(tc.takes, time.Millisecond))
 						return errors.Join(ctx.Err(), tc.result)
 					},
 				})

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // MaxInvisible is the longest invisible time.
@@ -195,7 +195,7 @@ func (c *Client) postAgain(r *round) {
 	passing := outage(r.err) || errdefs.ClassOf(r.err) == errdefs.DeadlineExceeded
 	switch {
 	case len(posted) == 0:
-	case !passing || time.Since(r.since) > postFor || !sleep.For(c.life, answerTime):
+	case !passing || time.Since(r.since) > postFor || !backoff.Sleep(c.life, answerTime):
 		c.failed(r.err)
 	default:
 		q := &c.reports

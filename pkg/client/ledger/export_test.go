@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // Age lets a sender believe that no answer came for long.
@@ -27,7 +27,7 @@ func Accompany(t *testing.T, c *Client, reachable ...string) {
 		}
 		l := c.lane(n, 0)
 		l.Enter()
-		for began := time.Now(); !l.Enter(); sleep.For(t.Context(), time.Millisecond) {
+		for began := time.Now(); !l.Enter(); backoff.Sleep(t.Context(), time.Millisecond) {
 			if l.Leave(); time.Since(began) > 10*time.Second {
 				t.Fatal("no stream was opened")
 			}

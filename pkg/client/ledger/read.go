@@ -7,12 +7,12 @@ import (
 	"time"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
 	"github.com/tandemlog/tandem/pkg/client/internal/group"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // Get reads one entry.
@@ -74,7 +74,7 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) 
 				return err
 			}
 			c.nodes.Reconnect()
-			if !sleep.For(ctx, pause) {
+			if !backoff.Sleep(ctx, pause) {
 				return err
 			}
 		} else if ctx.Err() != nil {
@@ -171,7 +171,7 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 		if o.OnRetry != nil {
 			o.OnRetry(err, pause)
 		}
-		if !sleep.For(ctx, pause) {
+		if !backoff.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

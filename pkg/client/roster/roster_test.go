@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/roster"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 var errDead = errors.New("dead")
@@ -26,7 +26,7 @@ func admitted(t *testing.T, o roster.Options, nodes string) (marks string) {
 		report := roster.Report{Group: roster.Group{Cluster: "c", BrokerName: rest[:1]}}
 		fmt.Sscanf(rest[1:], "%d/%d", &report.Alive, &report.Size)
 		asks = append(asks, func(ctx context.Context) error {
-			if strings.Contains(word, "!") || strings.Contains(word, "~") && !sleep.For(ctx, 900*time.Millisecond) {
+			if strings.Contains(word, "!") || strings.Contains(word, "~") && !backoff.Sleep(ctx, 900*time.Millisecond) {
 				return errDead
 			}
 			r.Note(addr, report)

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/nearest"
-	"github.com/tandemlog/tandem/pkg/peercert"
 	"github.com/tandemlog/tandem/pkg/service"
 )
 
@@ -37,7 +37,7 @@ type Config struct {
 	FlushConsumerOffsetInterval time.Duration `yaml:"flushConsumerOffsetInterval"`
 	MaxTopicQueueNums           int           `yaml:"maxTopicQueueNums"`
 
-	TLS peercert.Section `yaml:"tls"`
+	TLS grpcx.TLSSection `yaml:"tls"`
 }
 
 // Storage is the node's storage.

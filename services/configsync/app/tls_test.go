@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/peercert"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 )
@@ -33,8 +33,8 @@ func TestCertificateOfAnotherCA(t *testing.T) {
 		change func(*Config)
 		want   error // nil: any
 	}{
-		"another CA":   {func(c *Config) { c.TLS.CAFile = others + ".crt" }, peercert.ErrUntrusted},
-		"another host": {func(c *Config) { c.Advertise, c.Peers[0] = "10.1.2.3:10921", "10.1.2.3:10921" }, peercert.ErrName},
+		"another CA":   {func(c *Config) { c.TLS.CAFile = others + ".crt" }, grpcx.ErrCertNotOfCA},
+		"another host": {func(c *Config) { c.Advertise, c.Peers[0] = "10.1.2.3:10921", "10.1.2.3:10921" }, grpcx.ErrCertNotOfHost},
 		"another key":  {func(c *Config) { c.TLS.KeyFile = others + ".key" }, nil},
 	} {
 		err := config(tc.change).Validate()

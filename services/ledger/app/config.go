@@ -11,7 +11,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/nearest"
-	"github.com/tandemlog/tandem/pkg/peercert"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
@@ -50,7 +49,7 @@ type Config struct {
 	MaxPendingRequestsNum int           `yaml:"maxPendingRequestsNum"`
 	IdempotenceWindow     int           `yaml:"idempotenceWindow"`
 
-	TLS          peercert.Section `yaml:"tls"`
+	TLS          grpcx.TLSSection `yaml:"tls"`
 	MaxReplySize service.Size     `yaml:"maxReplySize"`
 
 	members map[raft.NodeID]string // Peers, taken apart by Validate

@@ -15,7 +15,7 @@ import (
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/peercert"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -175,7 +175,7 @@ func TestMutualTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := newGroup(t, 3, func(c *Config) {
-		c.TLS = peercert.Section{CertFile: name + ".crt", KeyFile: name + ".key", CAFile: name + ".crt", RequireClientCert: true}
+		c.TLS = grpcx.TLSSection{CertFile: name + ".crt", KeyFile: name + ".key", CAFile: name + ".crt", RequireClientCert: true}
 	})
 	pool := x509.NewCertPool()
 	pem, err := os.ReadFile(name + ".crt")
@@ -211,7 +211,7 @@ func TestCertificateOfAnotherCA(t *testing.T) {
 	config := func(change func(*Config)) *Config {
 		c := defaultConfig()
 		c.Peers = []string{"n0-127.0.0.1:20911", "n1-127.0.0.1:20921", "n2-127.0.0.1:20931"}
-		c.TLS = peercert.Section{CertFile: ours + ".crt", KeyFile: ours + ".key", CAFile: ours + ".crt"}
+		c.TLS = grpcx.TLSSection{CertFile: ours + ".crt", KeyFile: ours + ".key", CAFile: ours + ".crt"}
 		change(c)
 		return c
 	}
@@ -225,8 +225,8 @@ func TestCertificateOfAnotherCA(t *testing.T) {
 		change func(*Config)
 		want   error // nil: any
 	}{
-		"another CA":   {func(c *Config) { c.TLS.CAFile = others + ".crt" }, peercert.ErrUntrusted},
-		"another host": {func(c *Config) { c.Peers[0] = "n0-localhost:20911" }, peercert.ErrName},
+		"another CA":   {func(c *Config) { c.TLS.CAFile = others + ".crt" }, grpcx.ErrCertNotOfCA},
+		"another host": {func(c *Config) { c.Peers[0] = "n0-localhost:20911" }, grpcx.ErrCertNotOfHost},
 		"another key":  {func(c *Config) { c.TLS.KeyFile = others + ".key" }, nil},
 	} {
 		err := config(tc.change).Validate()

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -64,7 +64,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		{Name: "drain", Run: func(ctx context.Context) error {
 			<-ctx.Done()
 			stopping.Store(true)
-			sleep.For(context.WithoutCancel(ctx), c.DrainDelay)
+			backoff.Sleep(context.WithoutCancel(ctx), c.DrainDelay)
 			closing.Store(true)
 			return nil
 		}},

@@ -11,7 +11,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/identity"
-	"github.com/tandemlog/tandem/pkg/peercert"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -38,7 +37,7 @@ type Config struct {
 	DrainDelay         time.Duration `yaml:"drainDelay"`
 
 	AllowPlainText bool             `yaml:"allowPlainText"`
-	TLS            peercert.Section `yaml:"tls"`
+	TLS            grpcx.TLSSection `yaml:"tls"`
 	BrokerTLS      BrokerTLS        `yaml:"brokerTls"`
 
 	brokers []route.Addresses // Storages and ConfigSyncs, grouped by Validate

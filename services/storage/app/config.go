@@ -11,7 +11,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/nearest"
-	"github.com/tandemlog/tandem/pkg/peercert"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
@@ -80,7 +79,7 @@ type Config struct {
 	// and with the peers that respond. For a single promotion there is `tandemctl promote NODE --force`.
 	AllowDataLoss bool             `yaml:"allowDataLoss"`
 	ConfigSync    ConfigSync       `yaml:"configsync"`
-	TLS           peercert.Section `yaml:"tls"`
+	TLS           grpcx.TLSSection `yaml:"tls"`
 	MaxReplySize  service.Size     `yaml:"maxReplySize"`
 
 	levels record.DelayLevels `yaml:"-"` // of MessageDelayLevel; Validate reads it

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -48,7 +48,7 @@ func (a *app) slaveReads() store.SlaveReads {
 
 // pollSlaves keeps slaveLogs current until ctx ends.
 func (a *app) pollSlaves(ctx context.Context) error {
-	for sleep.For(ctx, slavePoll) {
+	for backoff.Sleep(ctx, slavePoll) {
 		state, slaves := a.role.State(), a.master.Slaves()
 		logs := make([]store.SlaveLog, len(slaves))
 		var asked sync.WaitGroup

@@ -15,8 +15,8 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // Layouts of a site.
@@ -124,9 +124,9 @@ func (s *site) balanceConnections(ctx context.Context) {
 
 // restartProxies stops the proxy that has the clients and starts it again, until ctx ends.
 func (s *site) restartProxies(ctx context.Context) (stops int, err error) {
-	for ; err == nil && sleep.For(ctx, 2*time.Second); stops++ {
+	for ; err == nil && backoff.Sleep(ctx, 2*time.Second); stops++ {
 		i := int(s.turn.Add(1)-1) % len(s.proxies)
-		sleep.For(ctx, 500*time.Millisecond)
+		backoff.Sleep(ctx, 500*time.Millisecond)
 		if err = cmp.Or(s.proxies[i].Terminate(cluster.Patience), s.proxies[i].Start()); err == nil {
 			ctx := context.WithoutCancel(ctx)
 			err = s.groups[0].Await(ctx, "a proxy",

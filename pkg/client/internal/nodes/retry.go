@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 const (
@@ -85,7 +85,7 @@ func (r *Retry[N]) Next(ctx context.Context, from N, last error) (N, error) {
 			r.onRetry(last, pause)
 		}
 		r.all.Reconnect()
-		if !sleep.For(ctx, pause) {
+		if !backoff.Sleep(ctx, pause) {
 			return none, last
 		}
 		r.hops = 0

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 func TestRetryLastsUntilTheDeadline(t *testing.T) {
@@ -22,7 +22,7 @@ func TestRetryLastsUntilTheDeadline(t *testing.T) {
 			r := NewRetry[*Node](nil, tc.limit, nil)
 			for ; ; r.tries++ {
 				pause, ok := r.pause(nil)
-				if !ok || !sleep.For(t.Context(), pause) {
+				if !ok || !backoff.Sleep(t.Context(), pause) {
 					break
 				}
 			}

@@ -12,10 +12,10 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // ErrClosed is what calls of a closed client end with; pkg/client has it under its own name too.
@@ -238,7 +238,7 @@ func (s *Set[N, S]) poll(ctx context.Context, addrs []string, takes func(S) (int
 			if replies[i] = s.status(ctx, addr); replied.Add(1) == int64(len(addrs)) {
 				cancel()
 			}
-			for s.elects(replies[i]) && sleep.For(ctx, pollEvery) {
+			for s.elects(replies[i]) && backoff.Sleep(ctx, pollEvery) {
 				if _, ok := takes(replies[i].Status); ok && s.kind.Roster.Refusal(addr) == nil {
 					cancel()
 				} else if r := s.status(ctx, addr); r.Err == nil {

@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 // ErrNoMaster says that none of the nodes that answered is a writable master; pkg/client has it under its own name too.
@@ -181,7 +181,7 @@ func (s Storages) WaitReady(ctx context.Context) error {
 			last = Join(errs...)
 		}
 		s.Reconnect()
-		if !sleep.For(ctx, Backoff(try)) {
+		if !backoff.Sleep(ctx, Backoff(try)) {
 			return last
 		}
 	}

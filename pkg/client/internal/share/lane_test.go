@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 type (
@@ -197,15 +197,15 @@ func TestAnOnlyCallerUsesTheStreamWhileItCallsOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, w := open(t)
 		l.Leave()
-		sleep.For(t.Context(), 100*time.Millisecond)
+		backoff.Sleep(t.Context(), 100*time.Millisecond)
 		for i := range 100 {
 			if got := l.Enter(); got != (i >= 64) {
 				t.Errorf("call %d uses the stream: %v", i+1, got)
 			}
 			l.Leave()
-			sleep.For(t.Context(), time.Millisecond)
+			backoff.Sleep(t.Context(), time.Millisecond)
 		}
-		sleep.For(t.Context(), 100*time.Millisecond)
+		backoff.Sleep(t.Context(), 100*time.Millisecond)
 		if l.Enter() {
 			t.Error("uses the stream after a pause")
 		}
@@ -217,7 +217,7 @@ func TestAnOnlyCallerUsesTheStreamWhileItCallsOften(t *testing.T) {
 // then.
 func TestStreamsAreClosed(t *testing.T) {
 	for name, stop := range map[string]func(*testing.T, *wire){
-		"idle":    func(t *testing.T, _ *wire) { sleep.For(t.Context(), 3*time.Second) },
+		"idle":    func(t *testing.T, _ *wire) { backoff.Sleep(t.Context(), 3*time.Second) },
 		"closing": func(_ *testing.T, w *wire) { w.reply <- answers{Closing: true} },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -284,7 +284,7 @@ func TestAServerThatTakesNone(t *testing.T) {
 						t.Error("waited, or shares")
 					}
 					l.Leave()
-					sleep.For(t.Context(), time.Second)
+					backoff.Sleep(t.Context(), time.Second)
 				}
 				if tries != 1 {
 					t.Errorf("asked %d times in a minute", tries)

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
 
@@ -199,7 +199,7 @@ func (c *Coordinator) awaitPeers(
 	var all sync.WaitGroup
 	for i, addr := range c.o.Peers {
 		all.Go(func() {
-			for conn, err := c.o.Dial(addr); err == nil && sleep.For(ctx, askAgain); {
+			for conn, err := c.o.Dial(addr); err == nil && backoff.Sleep(ctx, askAgain); {
 				var resp *configsyncv1.QueryResponse
 				resp, err = configsyncv1.NewOffsetServiceClient(conn).Query(ctx, req, o...)
 				if got := resp.GetOffsets(); len(got) > 0 && got[0].GetResetEpoch() >= at.Epoch {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -126,7 +126,7 @@ func (s *session) truncate(ctx context.Context, all []saved, offset int64) error
 		if ends = below; final || !slices.ContainsFunc(all, exceeds) || !time.Now().Before(deadline) {
 			break
 		}
-		if !sleep.For(ctx, askAgain) {
+		if !backoff.Sleep(ctx, askAgain) {
 			return ctx.Err()
 		}
 	}

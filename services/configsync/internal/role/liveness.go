@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 )
 
@@ -36,7 +36,7 @@ type peerState struct {
 
 // probe probes a peer until ctx ends.
 func (m *Manager) probe(ctx context.Context, peer string, interval time.Duration) {
-	for again := true; again; again = sleep.For(ctx, interval) {
+	for again := true; again; again = backoff.Sleep(ctx, interval) {
 		p := m.peers.Probe(ctx, peer)
 		if ctx.Err() != nil {
 			return
@@ -76,7 +76,7 @@ func (m *Manager) dead(peer string) bool {
 
 // awaitDead returns when a peer is dead, after deadWait at the earliest, or when ctx ends.
 func (m *Manager) awaitDead(ctx context.Context, peer string) {
-	for pause := deadWait; sleep.For(ctx, pause); pause = takeOverProbeInterval {
+	for pause := deadWait; backoff.Sleep(ctx, pause); pause = takeOverProbeInterval {
 		if m.dead(peer) {
 			return
 		}

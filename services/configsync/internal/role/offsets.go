@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -99,7 +99,7 @@ func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table
 			return none, nil // RocketMQ's tables beside an empty log: the storage says nothing about them
 		case final || !time.Now().Before(deadline) || !(table.Source{Table: t, Limit: ends.Max}).Exceeds():
 			return ends.Max, nil
-		case !sleep.For(ctx, readableInterval):
+		case !backoff.Sleep(ctx, readableInterval):
 			return nil, ctx.Err()
 		}
 	}

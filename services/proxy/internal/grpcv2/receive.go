@@ -8,10 +8,10 @@ import (
 	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -45,7 +45,7 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 			return errNoMessage // the next receive goes to another proxy
 		case outage(err): // the consumer can do nothing but ask again, which it does at once
 			s.log(ctx, "ReceiveMessage", statusOf(err))
-			sleep.For(ctx, outagePause)
+			backoff.Sleep(ctx, outagePause)
 			return refuse(v2.Code_MESSAGE_NOT_FOUND, "no message, as a broker group does not answer: %v", err)
 		}
 		return err
@@ -76,7 +76,7 @@ func lingering(stream context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(stream), deadline)
 	stop := context.AfterFunc(stream, func() {
 		if draining(stream) {
-			sleep.For(ctx, lingerFor)
+			backoff.Sleep(ctx, lingerFor)
 		}
 		cancel()
 	})

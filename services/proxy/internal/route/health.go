@@ -13,7 +13,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 const (
@@ -63,7 +62,7 @@ func (b *Broker) poll(ctx context.Context, find func(context.Context) (string, e
 			continue
 		}
 		pause.Reset()
-		sleep.For(ctx, probeEvery)
+		backoff.Sleep(ctx, probeEvery)
 	}
 }
 
@@ -93,7 +92,7 @@ func (b *Broker) pollTopicTable(ctx context.Context, addr string, log *slog.Logg
 	admin, err := b.storage.Admin(addr)
 	// One that has just started gets its table in a moment.
 	const startTime = 10 * time.Second
-	for lacked := false; err == nil && ctx.Err() == nil; sleep.For(ctx, probeEvery) {
+	for lacked := false; err == nil && ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
 		st, err := admin.Status(probe)
 		if cancel(); err != nil {
@@ -117,7 +116,7 @@ func (b *Broker) pollTopicTable(ctx context.Context, addr string, log *slog.Logg
 
 // reportRefusals logs each listed node that is not used, as it belongs to another broker group or may.
 func (b *Broker) reportRefusals(ctx context.Context, log *slog.Logger) {
-	for logged := map[string]string{}; b.roster.Survey(ctx) == nil && ctx.Err() == nil; sleep.For(ctx, probeEvery) {
+	for logged := map[string]string{}; b.roster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
 		for _, addr := range slices.Concat(b.nodes.Storages, b.nodes.ConfigSyncs) {
 			err := b.roster.Refusal(addr)
 			if reason := errdefs.ReasonOf(err); reason != logged[addr] {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
@@ -34,7 +34,7 @@ func TestCache(t *testing.T) {
 			spawn: func(f func(context.Context)) { go f(t.Context()) },
 			fetch: func(ctx context.Context, _ string) (*int64, error) {
 				switch v := table.Load(); {
-				case !sleep.For(ctx, trip+time.Duration(latency.Load())):
+				case !backoff.Sleep(ctx, trip+time.Duration(latency.Load())):
 					return nil, ctx.Err()
 				case v == 0:
 					return nil, ErrNoTopic
@@ -61,7 +61,7 @@ func TestCache(t *testing.T) {
 			{"it is back", time.Hour, 0, 5, 4, recent, 0},
 			{"and has answered", 2 * trip, 0, 5, 5, recent, 0},
 		} {
-			sleep.For(t.Context(), step.after)
+			backoff.Sleep(t.Context(), step.after)
 			table.Store(step.table)
 			latency.Store(int64(step.slower))
 			start := time.Now()
@@ -100,7 +100,7 @@ func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 		expect("b")
 		a.found.up.Store(true)
 		expect("a")
-		sleep.For(t.Context(), avoidFor)
+		backoff.Sleep(t.Context(), avoidFor)
 		expect("ab")
 	})
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/sleep"
 )
 
 var errNotWritable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic has no writable queue")
@@ -162,7 +161,7 @@ func (b *Broker) put(
 			results = make([]*client.Result, 1)
 			results[0], err = p.Put(ctx, batch.Messages[0])
 		}
-		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !sleep.For(ctx, newTopicPause) {
+		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !backoff.Sleep(ctx, newTopicPause) {
 			break
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -200,7 +199,7 @@ func (l *Link) Queue(ctx context.Context, topic string, queueID int32) (int32, e
 			return l.o.Table.ReadableQueue(topic, queueID), nil
 		case waited:
 			return 0, nil
-		case !sleep.For(ctx, probeSoon):
+		case !backoff.Sleep(ctx, probeSoon):
 			return 0, context.Cause(ctx)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
@@ -84,7 +84,7 @@ func (r *rig) State() (s topics.State) {
 
 func (*rig) ReadableQueue(_ string, queueID int32) int32 { return queueID % 4 }
 
-func (r *rig) wait(d time.Duration) { sleep.For(r.t.Context(), d) }
+func (r *rig) wait(d time.Duration) { backoff.Sleep(r.t.Context(), d) }
 
 func asSlave(r *rig) {
 	r.role, r.status.Open, r.status.Reason = configlink.Role{Follows: true}, false, "SLAVE"

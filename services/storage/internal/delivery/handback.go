@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 )
@@ -36,7 +36,7 @@ func (h *Handback) Run(ctx context.Context) error {
 	const reportAfter = 30 // a config sync node that restarts is no news
 	s := h.Service
 	h.history = s.log.Readable()
-	for failures := 0; sleep.For(ctx, time.Second); {
+	for failures := 0; backoff.Sleep(ctx, time.Second); {
 		if err := h.save(ctx); err == nil {
 			failures = 0
 		} else if failures++; failures == reportAfter {

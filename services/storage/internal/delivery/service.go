@@ -10,10 +10,10 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
@@ -98,14 +98,14 @@ func (s *Service) loop(ctx context.Context, task waiting.Task, gather time.Durat
 		err := s.drain(ctx, task, now, round)
 		if err == nil {
 			reported = ""
-			sleep.For(ctx, gather-time.Since(time.UnixMilli(now)).Abs())
+			backoff.Sleep(ctx, gather-time.Since(time.UnixMilli(now)).Abs())
 			continue
 		}
 		if _, slave := s.store.Writer(); slave == nil && ctx.Err() == nil && reported != errdefs.ReasonOf(err) {
 			reported = errdefs.ReasonOf(err)
 			s.o.Log.WarnContext(ctx, "messages that are due have to wait; it is tried again", "error", err)
 		}
-		sleep.For(ctx, retryPause)
+		backoff.Sleep(ctx, retryPause)
 	}
 }
 

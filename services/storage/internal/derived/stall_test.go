@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -76,11 +76,11 @@ func TestWhatWaitsIsReadWhileItsIndexIsSynced(t *testing.T) {
 		hang := testkit.HangSyncs(t, h.fsys)
 		for range 4 {
 			hang.Meanwhile("a reader of the index", h.put)
-			sleep.For(t.Context(), time.Minute) // of the bubble: a flush is due
+			backoff.Sleep(t.Context(), time.Minute) // of the bubble: a flush is due
 		}
 		hang.Await()
 		hang.End()
-		sleep.For(t.Context(), time.Minute)
+		backoff.Sleep(t.Context(), time.Minute)
 		h.saved()
 	})
 }
@@ -97,10 +97,10 @@ func TestAFlushOfWhatWaitsIsRepeatedAfterAFullDisk(t *testing.T) {
 		})
 		for range 2 {
 			check(t, h.put())
-			sleep.For(t.Context(), time.Minute)
+			backoff.Sleep(t.Context(), time.Minute)
 		}
 		h.fsys.SetHook(nil)
-		sleep.For(t.Context(), time.Minute)
+		backoff.Sleep(t.Context(), time.Minute)
 		h.saved()
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -203,7 +203,7 @@ func (m *Manager) takeLog(ctx context.Context, addr string, source epoch.PeerSta
 	defer wg.Wait()
 	defer cancel(nil)
 	wg.Go(func() {
-		for end := m.log.End(); sleep.For(ctx, m.o.FailoverTimeout); end = m.log.End() {
+		for end := m.log.End(); backoff.Sleep(ctx, m.o.FailoverTimeout); end = m.log.End() {
 			if m.log.End() == end {
 				cancel(ErrSilent.With("upstream", addr).With("after", m.o.FailoverTimeout))
 			}

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
@@ -404,7 +404,7 @@ func (n *node) Pull(ctx context.Context, a replication.StreamArgs) error {
 		return err
 	}
 	if u.links.filtered.Load() {
-		sleep.For(ctx, 5*time.Second)
+		backoff.Sleep(ctx, 5*time.Second)
 		return errUnreachable
 	}
 	k := u.links.take(*a.Token)
@@ -425,7 +425,7 @@ func (n *node) Pull(ctx context.Context, a replication.StreamArgs) error {
 			return err
 		}
 		for n.silent(a.Addr) { // TCP sends again
-			if !sleep.For(ctx, 200*time.Millisecond) {
+			if !backoff.Sleep(ctx, 200*time.Millisecond) {
 				return context.Cause(ctx)
 			}
 		}
@@ -455,7 +455,7 @@ func (n *node) Promise(ctx context.Context, addr string, p epoch.PromiseRequest)
 		return epoch.PeerState{}, errUnreachable
 	}
 	h, err := u.m.OnPromise(ctx, n.promiseTo(addr, p))
-	if p.Epoch.Number > 0 && n.promiseTakes > 0 && !sleep.For(ctx, n.promiseTakes) {
+	if p.Epoch.Number > 0 && n.promiseTakes > 0 && !backoff.Sleep(ctx, n.promiseTakes) {
 		return epoch.PeerState{}, ctx.Err()
 	}
 	return n.stateFrom(addr, h), err

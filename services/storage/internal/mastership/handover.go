@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -25,7 +25,7 @@ func (m *Manager) Retire(ctx context.Context) {
 
 // runRelief hands over whenever this node is a master whose config sync node stays away, until ctx ends.
 func (m *Manager) runRelief(ctx context.Context) {
-	for sleep.For(ctx, min(m.elector.Interval(), time.Second)) {
+	for backoff.Sleep(ctx, min(m.elector.Interval(), time.Second)) {
 		var successors []int
 		m.consult(func(e *epoch.Elector, s epoch.Self) { successors = e.DecideRelief(s) })
 		if len(successors) == 0 {

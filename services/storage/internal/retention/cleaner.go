@@ -9,7 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/watermark"
 )
 
@@ -112,7 +112,7 @@ func (c *Cleaner) State() State {
 
 // Run does a Round at every interval until ctx ends.
 func (c *Cleaner) Run(ctx context.Context) error {
-	for sleep.For(ctx, c.o.Interval) {
+	for backoff.Sleep(ctx, c.o.Interval) {
 		c.Round(ctx)
 	}
 	return nil

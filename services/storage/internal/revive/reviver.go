@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -53,7 +53,7 @@ type Reviver struct {
 
 // Run makes a pass every second until ctx ends; less often where the queues are so many that listing them takes time.
 func (r *Reviver) Run(ctx context.Context) error {
-	for pause, failures := time.Second, 0; sleep.For(ctx, pause); {
+	for pause, failures := time.Second, 0; backoff.Sleep(ctx, pause); {
 		w, err := r.Store.Writer()
 		if err != nil {
 			continue

@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/sleep"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
 )
 
@@ -156,7 +156,7 @@ func (v *verifier) awaitEnds(ctx context.Context, r *verdict, until int64) error
 			return nil
 		}
 		v.progress.say("waiting for the shorter log, %s missing", human.Size(until-min(r.A.Written, r.B.Written)))
-		if !sleep.For(ctx, 50*time.Millisecond) {
+		if !backoff.Sleep(ctx, 50*time.Millisecond) {
 			return ctx.Err()
 		}
 		if err := v.ends(ctx, r); err != nil {

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/tandemlog/tandem/pkg/sleep"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -110,7 +110,7 @@ func (s *Service) topicLags(ctx context.Context) ([]topicLag, error) {
 // Run looks at all groups after retention has removed messages, so that their losses are logged without a call or a
 // scrape. It returns nil when ctx ends.
 func (s *Service) Run(ctx context.Context) error {
-	for seen := int64(0); sleep.For(ctx, lookEvery); {
+	for seen := int64(0); backoff.Sleep(ctx, lookEvery); {
 		if _, _, err := s.role.LeadingEpoch(); err != nil || s.queues == nil {
 			continue
 		}

@@ -1,4 +1,4 @@
-package peercert_test
+package grpcx
 
 import (
 	"crypto/ecdsa"
@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/peercert"
 )
 
 // issuer signs certificates.
@@ -67,7 +66,7 @@ func file(t *testing.T, certs ...*issuer) string {
 	return name
 }
 
-func TestCheck(t *testing.T) {
+func TestCheckCertificate(t *testing.T) {
 	leaf := func(usages ...x509.ExtKeyUsage) *x509.Certificate {
 		return &x509.Certificate{DNSNames: []string{"node0"}, IPAddresses: []net.IP{net.IPv4(10, 0, 0, 1)}, ExtKeyUsage: usages}
 	}
@@ -85,54 +84,54 @@ func TestCheck(t *testing.T) {
 		"by name":            {file(t, own), trust, "node0:10911", nil},
 		"by IP address":      {file(t, own), trust, "10.0.0.1:10911", nil},
 		"no host":            {file(t, own), trust, ":10911", nil},
-		"another host":       {file(t, own), trust, "node1:10911", peercert.ErrName},
-		"another IP address": {file(t, own), trust, "127.0.0.1:10911", peercert.ErrName},
-		"host, no CA":        {file(t, own), "", "node1:10911", peercert.ErrName},
+		"another host":       {file(t, own), trust, "node1:10911", ErrCertNotOfHost},
+		"another IP address": {file(t, own), trust, "127.0.0.1:10911", ErrCertNotOfHost},
+		"host, no CA":        {file(t, own), "", "node1:10911", ErrCertNotOfHost},
 		"no CA":              {file(t, own), "", "node0:10911", nil},
-		"another CA":         {file(t, own), file(t, theirs), "node0:10911", peercert.ErrUntrusted},
+		"another CA":         {file(t, own), file(t, theirs), "node0:10911", ErrCertNotOfCA},
 		"two CAs":            {file(t, own), file(t, theirs, ours), "node0:10911", nil},
 		"whole chain":        {file(t, below, between), trust, "node0:10911", nil},
-		"chain with a gap":   {file(t, below), trust, "node0:10911", peercert.ErrUntrusted},
+		"chain with a gap":   {file(t, below), trust, "node0:10911", ErrCertNotOfCA},
 		"for both ends":      {file(t, issue(t, leaf(x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth), ours)), trust, "node0:1", nil},
-		"for servers only":   {file(t, issue(t, leaf(x509.ExtKeyUsageServerAuth), ours)), trust, "node0:1", peercert.ErrUntrusted},
-		"for clients only":   {file(t, issue(t, leaf(x509.ExtKeyUsageClientAuth), ours)), trust, "node0:1", peercert.ErrUntrusted},
+		"for servers only":   {file(t, issue(t, leaf(x509.ExtKeyUsageServerAuth), ours)), trust, "node0:1", ErrCertNotOfCA},
+		"for clients only":   {file(t, issue(t, leaf(x509.ExtKeyUsageClientAuth), ours)), trust, "node0:1", ErrCertNotOfCA},
 		"expired":            {file(t, issue(t, expired, ours)), trust, "node0:1", nil},
 		"plain text":         {"", "", "node0:1", nil},
 	} {
-		if err := peercert.Check(c.cert, c.ca, c.address); !errors.Is(err, c.want) {
+		if err := checkCertificate(c.cert, c.ca, c.address); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
-	err := peercert.Check(file(t, own), trust, "node1:10911")
+	err := checkCertificate(file(t, own), trust, "node1:10911")
 	if e := errdefs.As(err); e == nil || e.Field != "tls.certFile" || e.Remedy == "" || !strings.Contains(err.Error(), "node0 10.0.0.1") {
 		t.Errorf("field, remedy or the names are missing: %v", err)
 	}
 	for name, file := range map[string]string{"missing": filepath.Join(t.TempDir(), "none"), "empty": file(t)} {
-		if e := errdefs.As(peercert.Check(file, "", "node0:1")); e == nil || e.Class != errdefs.InvalidArgument || e.Field != "tls.certFile" {
+		if e := errdefs.As(checkCertificate(file, "", "node0:1")); e == nil || e.Class != errdefs.InvalidArgument || e.Field != "tls.certFile" {
 			t.Errorf("%s file: %v", name, e)
 		}
 	}
 }
 
-func TestSection(t *testing.T) {
+func TestTLSSection(t *testing.T) {
 	ours, theirs := issue(t, ca("ours"), nil), issue(t, ca("theirs"), nil)
 	own := issue(t, &x509.Certificate{DNSNames: []string{"node0"}}, ours)
-	good := peercert.Section{CertFile: file(t, own), KeyFile: keyFile(t, own), CAFile: file(t, ours)}
+	good := TLSSection{CertFile: file(t, own), KeyFile: keyFile(t, own), CAFile: file(t, ours)}
 	for name, c := range map[string]struct {
-		change  func(*peercert.Section)
+		change  func(*TLSSection)
 		address string
 		field   string // "": it is valid
 	}{
-		"plain text":               {func(s *peercert.Section) { *s = peercert.Section{} }, "node0:1", ""},
-		"all three":                {func(*peercert.Section) {}, "node0:1", ""},
-		"alone, clients' other CA": {func(s *peercert.Section) { s.CAFile = file(t, theirs) }, "", ""},
-		"another CA":               {func(s *peercert.Section) { s.CAFile = file(t, theirs) }, "node0:1", "tls.certFile"},
-		"another host":             {func(*peercert.Section) {}, "node1:1", "tls.certFile"},
-		"another's key":            {func(s *peercert.Section) { s.KeyFile = keyFile(t, ours) }, "", "tls.certFile"},
-		"no key":                   {func(s *peercert.Section) { s.KeyFile = "" }, "", "tls"},
-		"no CA to ask for":         {func(s *peercert.Section) { s.CAFile, s.RequireClientCert = "", true }, "", "tls.caFile"},
-		"a key that is not there":  {func(s *peercert.Section) { s.KeyFile += "x" }, "", "tls.keyFile"},
-		"a CA that is not there":   {func(s *peercert.Section) { s.CAFile += "x" }, "", "tls.caFile"},
+		"plain text":               {func(s *TLSSection) { *s = TLSSection{} }, "node0:1", ""},
+		"all three":                {func(*TLSSection) {}, "node0:1", ""},
+		"alone, clients' other CA": {func(s *TLSSection) { s.CAFile = file(t, theirs) }, "", ""},
+		"another CA":               {func(s *TLSSection) { s.CAFile = file(t, theirs) }, "node0:1", "tls.certFile"},
+		"another host":             {func(*TLSSection) {}, "node1:1", "tls.certFile"},
+		"another's key":            {func(s *TLSSection) { s.KeyFile = keyFile(t, ours) }, "", "tls.certFile"},
+		"no key":                   {func(s *TLSSection) { s.KeyFile = "" }, "", "tls"},
+		"no CA to ask for":         {func(s *TLSSection) { s.CAFile, s.RequireClientCert = "", true }, "", "tls.caFile"},
+		"a key that is not there":  {func(s *TLSSection) { s.KeyFile += "x" }, "", "tls.keyFile"},
+		"a CA that is not there":   {func(s *TLSSection) { s.CAFile += "x" }, "", "tls.caFile"},
 	} {
 		s := good
 		c.change(&s)
