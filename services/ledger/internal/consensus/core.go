@@ -26,7 +26,6 @@ type Core struct {
 	out      output
 	alarms   []Alarm
 	counters Counters
-	faults   faults
 	busy     bool // between Ready and Advance
 }
 
@@ -44,13 +43,6 @@ type output struct {
 	soft       SoftState
 	hardCopy   raft.HardState
 	softCopy   SoftState
-}
-
-// faults break one rule each. Only this package's tests can set them, to prove that the simulation notices.
-type faults struct {
-	voteNotDurable, forgetVote, voteShortLog, lateGrant, oldTermCommit, truncateAny, commitUnverified, repeatTruncates   bool
-	leaseForever, leaseInTransfer, voteAfterStart, ackBeforeSync, wipedVotes, learnerCounts, hintUnverified, noOpSkipped bool
-	termFalls, readUnconfirmed, deafToLease, silenceUnreported                                                           bool
 }
 
 // New makes the core of a node that found s on its disk, at the moment now. It begins as a follower that grants no vote for
@@ -246,7 +238,6 @@ func (c *Core) Ready() Ready {
 		o.soft, o.softCopy = s, s
 		r.Soft = &o.softCopy
 	}
-	c.breakDurability(&r)
 	c.busy = true
 	return r
 }
@@ -306,7 +297,7 @@ func (c *Core) send(to raft.NodeID, m raft.Message) {
 
 // promise puts a message out that may leave only when all that came before it is on disk.
 func (c *Core) promise(to raft.NodeID, m raft.Message) {
-	m.From, m.To, m.Learner = c.cfg.ID, to, !c.hard.Voter && !c.faults.learnerCounts && !c.faults.wipedVotes
+	m.From, m.To, m.Learner = c.cfg.ID, to, !c.hard.Voter
 	if m.Term == 0 {
 		m.Term = c.hard.Term
 	}
@@ -328,15 +319,4 @@ func (c *Core) answer(q *raft.Message, a raft.Message) {
 	default:
 	}
 	c.promise(q.From, a)
-}
-
-// breakDurability is where the tests' faults of saving and sending live.
-func (c *Core) breakDurability(r *Ready) {
-	if c.faults.voteNotDurable && r.HardState != nil {
-		r.HardState.Vote = ""
-	}
-	if c.faults.ackBeforeSync {
-		r.Messages = append(r.Messages, r.Promises...)
-		r.Promises = nil
-	}
 }

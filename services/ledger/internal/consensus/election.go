@@ -30,14 +30,7 @@ func (c *Core) resetElection() {
 
 // leaderAlive reports whether a leader's lease may rely on this node: then it grants no vote.
 func (c *Core) leaderAlive() bool {
-	if c.faults.deafToLease {
-		return false
-	}
-	since := c.leaderSeen
-	if c.faults.voteAfterStart && c.leader == "" {
-		return false
-	}
-	return c.role == Leader || c.now < since+c.cfg.ElectionMin
+	return c.role == Leader || c.now < c.leaderSeen+c.cfg.ElectionMin
 }
 
 // preCampaign asks whether an election could be won, with no term raised.
@@ -79,7 +72,7 @@ func (c *Core) onPreVote(m *raft.Message) raft.Reason {
 	switch {
 	case m.Term <= c.hard.Term:
 		r = raft.OldTerm
-	case !c.mayVote():
+	case !c.hard.Voter:
 		r = raft.NotVoter
 	case c.leaderAlive():
 		r = raft.LeaderAlive
@@ -117,7 +110,7 @@ func (c *Core) onVote(m *raft.Message) raft.Reason {
 	switch {
 	case m.Term < c.hard.Term:
 		r = raft.OldTerm
-	case !c.mayVote():
+	case !c.hard.Voter:
 		r = raft.NotVoter
 	case !m.Force && c.leaderAlive():
 		r = raft.LeaderAlive // the term is not taken over either: the leader stays
@@ -135,7 +128,7 @@ func (c *Core) onVote(m *raft.Message) raft.Reason {
 // grant gives this term's vote to m.From if it is free and the candidate's log is as new as ours.
 func (c *Core) grant(m *raft.Message) raft.Reason {
 	switch {
-	case c.hard.Vote != "" && c.hard.Vote != m.From, c.hard.Vote == "" && c.leader != "" && !c.faults.forgetVote:
+	case c.hard.Vote != "" && c.hard.Vote != m.From, c.hard.Vote == "" && c.leader != "":
 		return raft.AlreadyVoted
 	case !c.upToDate(m):
 		return raft.ShortLog
@@ -160,12 +153,10 @@ func (c *Core) onVoteAnswer(m *raft.Message) raft.Reason {
 	return raft.OK
 }
 
-func (c *Core) mayVote() bool { return c.hard.Voter || c.faults.wipedVotes }
-
 // upToDate compares the logs' ends: the term of the last entry first, never the node's current term.
 func (c *Core) upToDate(m *raft.Message) bool {
 	end := c.log.End()
-	return m.LogTerm > end.Term || m.LogTerm == end.Term && m.Index >= end.Index || c.faults.voteShortLog
+	return m.LogTerm > end.Term || m.LogTerm == end.Term && m.Index >= end.Index
 }
 
 // tickLeader sends heartbeats, checks that a quorum still answers and ends or begins transfers.

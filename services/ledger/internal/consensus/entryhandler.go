@@ -55,9 +55,6 @@ func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 		c.resetTo(at)
 	case at.Index > end.Index:
 		return c.nack(m, at, raft.Gap)
-	case c.faults.truncateAny && !m.Reset:
-		c.truncateAfter(at.Index)
-		c.committed, c.matched = min(c.committed, at.Index), min(c.matched, at.Index)
 	case m.Nonce != c.incarnation || at.Index < c.matched:
 		return c.nack(m, end, raft.TruncateStale)
 	case at.Index < end.Index && end.Term == c.hard.Term:
@@ -101,10 +98,6 @@ func (c *Core) onAppend(m *raft.Message) raft.Reason {
 		c.counters.Overlaps++
 	case known > 0:
 		c.counters.Repeated++
-		if c.faults.repeatTruncates {
-			c.truncateAfter(last)
-			c.matched, c.committed = min(c.matched, last), min(c.committed, last)
-		}
 	}
 	if m.Commit > last {
 		c.counters.Refused[raft.CommitBeyondEnd]++ // the entries are good, so only the excess is refused
@@ -116,10 +109,6 @@ func (c *Core) onAppend(m *raft.Message) raft.Reason {
 // onCommit moves the commit index, as far as the leader's entry that comes with it proves.
 func (c *Core) onCommit(m *raft.Message) raft.Reason {
 	at := raft.Mark{Index: m.Index, Term: m.LogTerm}
-	if c.faults.commitUnverified {
-		c.accept(m, c.matched, m.Commit)
-		return raft.OK
-	}
 	if r := c.verify(at); r != raft.OK {
 		return c.nack(m, at, r)
 	}

@@ -28,9 +28,6 @@ func (c *Core) soft() SoftState {
 // meetTerm applies the rule of terms: a higher one is taken over, a lower one is answered with ours. A leader's message makes its
 // sender the leader.
 func (c *Core) meetTerm(m *raft.Message) raft.Reason {
-	if c.faults.lateGrant && m.Type == raft.VoteAnswer && m.Refused == raft.OK {
-		return raft.OK
-	}
 	switch {
 	case m.Term < c.hard.Term:
 		if m.Type.Answer() != 0 {
@@ -50,9 +47,6 @@ func (c *Core) meetTerm(m *raft.Message) raft.Reason {
 		return raft.OtherLeader
 	case c.role != Follower || c.leader == "":
 		c.becomeFollower(m.Term, m.From)
-	}
-	if c.faults.forgetVote {
-		c.hard.Vote = ""
 	}
 	c.leaderSeen = c.now
 	c.resetElection()
@@ -81,9 +75,7 @@ func (c *Core) becomeLeader() {
 		d.Begin(c.now, c.log.End())
 	}
 	c.termStart = c.log.Last + 1
-	if !c.faults.noOpSkipped {
-		c.push(raft.Entry{Index: c.termStart, Term: c.hard.Term, Kind: raft.NoOp, Size: c.cfg.NoOpBytes})
-	}
+	c.push(raft.Entry{Index: c.termStart, Term: c.hard.Term, Kind: raft.NoOp, Size: c.cfg.NoOpBytes})
 	c.tickLeader()
 }
 
@@ -108,9 +100,6 @@ func (c *Core) truncateAfter(last raft.Index) {
 	c.out.truncation.Removed += c.out.stable - last
 	c.out.stable = last
 	c.out.truncation.Last, c.out.truncation.Term = last, c.log.End().Term
-	if c.faults.termFalls {
-		c.hard.Term, c.hard.Vote, c.out.hardDirty = max(0, c.log.End().Term), "", true
-	}
 }
 
 // resetTo empties the log: it goes on behind base, which the group has committed and purged.
@@ -122,10 +111,4 @@ func (c *Core) resetTo(base raft.Mark) {
 }
 
 // commitTo moves the commit index, never back and never beyond what is known to be the leader's.
-func (c *Core) commitTo(i raft.Index) {
-	limit := c.matched
-	if c.faults.commitUnverified {
-		limit = c.log.Last
-	}
-	c.committed = max(c.committed, min(i, limit))
-}
+func (c *Core) commitTo(i raft.Index) { c.committed = max(c.committed, min(i, c.matched)) }

@@ -1,72 +1,183 @@
 package consensus_test
 
 import (
+	"cmp"
+	"encoding/json"
 	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
-	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
-	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/simtest"
 )
 
-var mutationSeeds = flag.Uint64("sim.mutationseeds", 2000, "seeds within which a planted fault must be found")
+// mutations break one rule each, as DLedger or another implementation of Raft has done. An edit is a file, a text in
+// it, and its replacement, in which $0 is that text and $ON is true when this mutation is tested.
+var mutations = []struct {
+	name  string
+	seed  uint64 // where the search begins: the one that found it last
+	edits [][3]string
+}{
+	{"vote not durable", 93, [][3]string{{"core.go", "o.hardCopy = c.hard", `$0; if $ON { o.hardCopy.Vote = "" }`}}},
+	{"vote forgotten when a leader is learned", 645, [][3]string{
+		{"memberstate.go", "c.leaderSeen = c.now", `$0; if $ON { c.hard.Vote = "" }`},
+		{"election.go", `c.hard.Vote == "" && c.leader != ""`, "$0 && !$ON"},
+	}},
+	{"vote for a shorter log", 3, [][3]string{{"election.go", "m.Index >= end.Index", "$0 || $ON"}}},
+	{"late grant counted", 125, [][3]string{{
+		"memberstate.go", "meetTerm(m *raft.Message) raft.Reason {",
+		"$0 if $ON && m.Type == raft.VoteAnswer && m.Refused == raft.OK { return raft.OK }",
+	}}},
+	{"old-term entries committed by counting", 31, [][3]string{{"quorumackchecker.go", "i < c.termStart", "$0 && !$ON"}}},
+	{"no no-op", 11, [][3]string{
+		{"memberstate.go", "c.termStart = c.log.Last + 1", "$0; if $ON { c.tickLeader(); return }"},
+	}},
+	{"truncate whatever is ordered", 40, [][3]string{{
+		"entryhandler.go", "case m.Nonce != c.incarnation || at.Index < c.matched:",
+		"case $ON && !m.Reset: c.truncateAfter(at.Index)\n" +
+			"c.committed, c.matched = min(c.committed, at.Index), min(c.matched, at.Index)\n$0",
+	}}},
+	{"commit index beyond what matches", 3, [][3]string{
+		{"memberstate.go", "commitTo(i raft.Index) {", "$0 if $ON { c.committed = max(c.committed, min(i, c.log.Last)) };"},
+		{
+			"entryhandler.go", "onCommit(m *raft.Message) raft.Reason {",
+			"$0 if $ON { c.accept(m, c.matched, m.Commit); return raft.OK }",
+		},
+		{"push/entrydispatcher.go", "d.ask(v)", "$0; if $ON { d.pushCommit(v) }"},
+		{"push/entrydispatcher.go", "want := min(v.Committed, d.Match)", "$0; if $ON { want = v.Committed }"},
+	}},
+	{"repeated append truncates", 0, [][3]string{{
+		"entryhandler.go", "c.counters.Repeated++",
+		"$0; if $ON { c.truncateAfter(last); c.matched, c.committed = min(c.matched, last), min(c.committed, last) }",
+	}}},
+	{"lease kept after the quorum is lost", 5, [][3]string{{"readindex.go", "return !c.leaseForfeit", "if $ON { return true }; $0"}}},
+	{"lease kept in a transfer", 0, [][3]string{{"transfer.go", "c.leaseForfeit = true, true", "$0 && !$ON"}}},
+	{"lease longer than another's silence", 1045, [][3]string{
+		{"push/entrydispatcher.go", "d.Lease = max(", "if $ON { short = 0 }; $0"},
+	}},
+	{"vote at once after a start", 10, [][3]string{
+		{"election.go", "leaderAlive() bool {", `$0 if $ON && c.leader == "" { return false };`},
+	}},
+	{"vote under another's lease", 2, [][3]string{{"election.go", "leaderAlive() bool {", "$0 if $ON { return false };"}}},
+	{"ack before the sync", 0, [][3]string{
+		{"core.go", "c.busy = true", "$0; if $ON { r.Messages, r.Promises = append(r.Messages, r.Promises...), nil }"},
+	}},
+	{"wiped node votes", 4, [][3]string{
+		{"core.go", "to, !c.hard.Voter", "$0 && !$ON"}, {"election.go", "case !c.hard.Voter", "$0 && !$ON"},
+	}},
+	{"wiped node is counted", 70, [][3]string{{"core.go", "to, !c.hard.Voter", "$0 && !$ON"}}},
+	{"hint taken for a match", 0, [][3]string{
+		{"push/entrydispatcher.go", "case v.Log.Has(hint)", "$0 || $ON && hint.Index <= v.Log.Last"},
+	}},
+	{"term falls with a truncation", 0, [][3]string{{
+		"memberstate.go", "c.out.stable = last",
+		`$0; if $ON { c.hard.Term, c.hard.Vote, c.out.hardDirty = max(0, c.log.End().Term), "", true }`,
+	}}},
+	{"read without a quorum", 1, [][3]string{
+		{"readindex.go", "|| c.committed < c.termStart", "$0 && !$ON"}, {"readindex.go", "if c.leaseHolds()", "$0 || $ON"},
+	}},
+}
 
-// TestMutations plants one fault at a time in all nodes and wants the simulation to notice: it is no use otherwise.
+// mutationVar names the mutation that is on in a binary of buildMutant.
+const mutationVar = "TANDEM_TEST_MUTATION"
+
+var mutationSeeds = flag.Uint64("sim.mutationseeds", 2000, "seeds within which a mutation must be found")
+
+// TestMutations breaks one rule at a time in all nodes and wants the simulation to notice. Each subtest runs this test
+// in a build with mutated sources, where it does the search.
 func TestMutations(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out thousands of seeds; make test plays them")
+		t.Skip("-short leaves out the build of mutated sources; make test runs it")
 	}
-	for _, f := range consensus.Faults() {
-		t.Run(strings.ReplaceAll(f.Name, " ", "_"), func(t *testing.T) {
-			if found := hunt(f); found != nil {
-				t.Logf("found by seed %d: %s", found.Options().Seed, found.Reason)
-				return
+	for i, m := range mutations {
+		if os.Getenv(mutationVar) == m.name {
+			found := search(t, m.seed)
+			if i >= 2 && i < 6 { // four are enough
+				minimise(t, found)
 			}
-			t.Errorf("not found in %d seeds", *mutationSeeds)
+			return
+		}
+	}
+	mutant := buildMutant(t)
+	for _, m := range mutations {
+		t.Run(m.name, func(t *testing.T) {
+			cmd := exec.Command(mutant, "-test.run=^TestMutations$", "-test.v", fmt.Sprint("-sim.mutationseeds=", *mutationSeeds))
+			cmd.Env = append(os.Environ(), mutationVar+"="+m.name)
+			out, err := cmd.CombinedOutput()
+			if t.Logf("%s", out); err != nil {
+				t.Error(err)
+			}
 		})
 	}
 }
 
-// hunt plays seeds with f planted until one fails.
-func hunt(f consensus.Fault) *simtest.Failure {
-	plant := func(cfg consensus.Config, s consensus.Start, log push.Log, now raft.Ticks) (*consensus.Core, error) {
-		c, err := consensus.New(cfg, s, log, now)
-		if err == nil {
-			f.Plant(c)
+// buildMutant builds this test with the edits of all mutations, laid over the sources by the go command.
+func buildMutant(t *testing.T) string {
+	t.Helper()
+	sources := map[string]string{"raft/mutation.go": "package raft\nimport \"os\"\nvar Mutation = os.Getenv(`" + mutationVar + "`)"}
+	for _, m := range mutations {
+		for _, e := range m.edits {
+			file, text := e[0], e[1]
+			b, err := os.ReadFile(file)
+			if err != nil || !strings.Contains(string(b), text) {
+				t.Fatalf("%s: %s no longer has %q, adapt the edit: %v", m.name, file, text, err)
+			}
+			with := strings.NewReplacer("$0", text, "$ON", "(raft.Mutation == `"+m.name+"`)").Replace(e[2])
+			sources[file] = strings.ReplaceAll(cmp.Or(sources[file], string(b)), text, with)
 		}
-		return c, err
 	}
-	for seed := range *mutationSeeds {
-		if found, _ := simtest.Run(simtest.Options{Seed: seed, Nodes: 3 + 2*int(seed%2), New: plant}); found != nil {
+	dir, replace := t.TempDir(), map[string]string{}
+	write := func(name, text string) string {
+		name = filepath.Join(dir, strings.ReplaceAll(name, "/", "-"))
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return name
+	}
+	for file, text := range sources {
+		replace[file] = write(file, text)
+	}
+	overlay, _ := json.Marshal(map[string]any{"Replace": replace})
+	mutant := filepath.Join(dir, "mutant")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", string(overlay)), "-o", mutant)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return mutant
+}
+
+// search plays seeds, beginning with first, until one fails.
+func search(t *testing.T, first uint64) *simtest.Failure {
+	t.Helper()
+	for i := range *mutationSeeds {
+		seed := (first + i) % *mutationSeeds
+		if found, _ := simtest.Run(simtest.Options{Seed: seed, Nodes: 3 + 2*int(seed%2)}); found != nil {
+			t.Logf("found by seed %d: %.100s", seed, found.Reason)
 			return found
 		}
 	}
+	t.Fatalf("not found in %d seeds", *mutationSeeds)
 	return nil
 }
 
-// TestFailureIsMinimisedAndReplayed holds what a failing seed is worth.
-func TestFailureIsMinimisedAndReplayed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short leaves out thousands of seeds; make test plays them")
+// minimise checks that a failure is made smaller, replays, and is reported with its trace.
+func minimise(t *testing.T, found *simtest.Failure) {
+	t.Helper()
+	small := simtest.Minimise(found, 60)
+	again, _ := simtest.Run(small.Options())
+	if again == nil || again.Reason != small.Reason || again.Step != small.Step {
+		t.Errorf("%q at step %d, then %+v", small.Reason, small.Step, again)
 	}
-	for _, f := range consensus.Faults()[2:6] {
-		found := hunt(f)
-		if found == nil {
-			t.Fatalf("%s: not found", f.Name)
+	text := small.String()
+	for _, want := range []string{small.Replay(), "trace, last", small.Reason} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the report lacks %q: %.200s", want, text)
 		}
-		small := simtest.Minimise(found, 60)
-		again, _ := simtest.Run(small.Options())
-		if again == nil || again.Reason != small.Reason || again.Step != small.Step {
-			t.Errorf("%s: %q at step %d, then %+v", f.Name, small.Reason, small.Step, again)
-		}
-		text := small.String()
-		if !strings.Contains(text, small.Replay()) || !strings.Contains(text, "trace, last") || !strings.Contains(text, small.Reason) {
-			t.Errorf("%s: the report lacks something: %.200s", f.Name, text)
-		}
-		if small.Options().Keep == nil {
-			t.Errorf("%s: nothing could be left out", f.Name)
-		}
+	}
+	if small.Options().Keep == nil {
+		t.Error("nothing could be left out")
 	}
 }

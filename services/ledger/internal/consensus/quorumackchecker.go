@@ -30,7 +30,7 @@ func (c *Core) quorumOf(self int64, of func(*member) int64) int64 {
 // an older one on a quorum may still be replaced. The no-op of becomeLeader sees to it that there is an own one.
 func (c *Core) advanceCommit() {
 	i := raft.Index(c.quorumOf(int64(c.out.stable), (*member).ackedAt))
-	if i < c.termStart && !c.faults.oldTermCommit {
+	if i < c.termStart {
 		return
 	}
 	c.committed = max(c.committed, i)

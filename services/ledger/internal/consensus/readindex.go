@@ -74,10 +74,10 @@ func (c *Core) onReadIndexAnswer(m *raft.Message) raft.Reason {
 // before the leader has committed in its own term: only then does its commit index cover what its predecessors
 // acknowledged.
 func (c *Core) serveReads() {
-	if len(c.waiting) == 0 || c.committed < c.termStart && !c.faults.readUnconfirmed {
+	if len(c.waiting) == 0 || c.committed < c.termStart {
 		return
 	}
-	if c.leaseHolds() || c.faults.readUnconfirmed {
+	if c.leaseHolds() {
 		for _, r := range c.waiting {
 			r.index = c.committed
 			c.finish(r, raft.OK)
@@ -115,9 +115,6 @@ func (c *Core) joinRound() {
 // leaseHolds says that no other leader can exist yet: a quorum answered a heartbeat sent less than ElectionMin ago, by this
 // node's clock and with a margin, and elects no other leader until then. After TakeLeadership this does not hold.
 func (c *Core) leaseHolds() bool {
-	if c.faults.leaseForever {
-		return true
-	}
 	since := raft.Ticks(c.quorumOf(int64(c.now), (*member).leaseAt))
 	return !c.leaseForfeit && c.now < since+c.cfg.ElectionMin-c.cfg.LeaseMargin
 }

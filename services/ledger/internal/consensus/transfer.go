@@ -34,7 +34,7 @@ func (c *Core) askTransferee(d *member) {
 	if c.transferee != d.ID || c.transferAsked || d.State != push.Appending || d.Match < c.log.Last {
 		return
 	}
-	c.transferAsked, c.leaseForfeit = true, !c.faults.leaseInTransfer
+	c.transferAsked, c.leaseForfeit = true, true
 	c.send(d.ID, raft.Message{Type: raft.TakeLeadership})
 }
 

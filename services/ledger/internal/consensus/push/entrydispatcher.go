@@ -14,9 +14,6 @@ func (d *Dispatcher) Due(v *View) {
 	switch d.State {
 	case Comparing, Truncating:
 		d.ask(v)
-		if v.CommitUnverified {
-			d.pushCommit(v)
-		}
 	default:
 		d.pushEntries(v)
 		d.pushCommit(v)
@@ -84,9 +81,6 @@ func (v *View) extent(first raft.Index, maxEntries int, maxBytes int64) (count i
 // pushCommit sends the commit index to a follower that gets no Append.
 func (d *Dispatcher) pushCommit(v *View) {
 	want := min(v.Committed, d.Match)
-	if v.CommitUnverified {
-		want = v.Committed
-	}
 	if d.Commit >= want || d.commitSent >= want && v.Now-d.commitAt < v.Limits.Retry {
 		return
 	}
@@ -122,9 +116,6 @@ func (d *Dispatcher) HeartbeatAnswered(v *View, m *raft.Message) {
 	if !d.Learner {
 		d.Round = max(d.Round, m.Round)
 		short := v.Silence - max(0, m.Silence) // who is silent for less grants less
-		if v.SilenceUnreported {
-			short = 0
-		}
 		d.Lease = max(d.Lease, m.Sent-max(0, short))
 	}
 	if m.Sent <= d.answeredAt {
@@ -167,7 +158,7 @@ func (d *Dispatcher) locate(v *View, m *raft.Message) raft.Reason {
 	hint := raft.Mark{Index: m.Index, Term: m.LogTerm}
 	d.nonce = m.Nonce
 	switch {
-	case v.Log.Has(hint) || v.HintUnverified && hint.Index <= v.Log.Last:
+	case v.Log.Has(hint):
 		d.common(hint, m.End)
 	case hint.Index <= m.Commit && hint.Index >= v.Log.Base.Index: // a committed entry that this leader does not have
 		d.Conflicts = true

@@ -33,9 +33,6 @@ type View struct {
 	Pending   []raft.Entry // entries behind it, which are being saved
 	Out       []raft.Message
 	Retries   uint64 // pushes that were not answered in time
-
-	// Faults that the tests of package consensus plant; nothing else can reach them there.
-	HintUnverified, CommitUnverified, SilenceUnreported bool
 }
 
 func (v *View) send(to raft.NodeID, m raft.Message) {

@@ -136,7 +136,7 @@ func (n *node) start() {
 	}
 	n.disk = n.saved
 	n.incarnation++
-	core, err := n.w.opts.New(n.config(), n.disk.start(), &n.disk, n.ticks())
+	core, err := consensus.New(n.config(), n.disk.start(), &n.disk, n.ticks())
 	if err != nil {
 		n.w.fail("%s cannot start: %v", n.id, err)
 		return

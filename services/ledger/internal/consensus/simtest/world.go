@@ -7,8 +7,6 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
-	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
-	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
 // Options name a run.
@@ -17,8 +15,6 @@ type Options struct {
 	Nodes int   // 3 or 5
 	Keep  []int // numbers of the plan's actions to do; nil: all
 	Trace bool
-	// New makes a node's core: consensus.New unless a test plants a fault.
-	New func(consensus.Config, consensus.Start, push.Log, raft.Ticks) (*consensus.Core, error)
 }
 
 // Stats says what a run exercised.
@@ -99,9 +95,6 @@ type world struct {
 
 // Run plays one seed. The result is nil when nothing was found.
 func Run(o Options) (*Failure, Stats) {
-	if o.New == nil {
-		o.New = consensus.New
-	}
 	w := &world{opts: o, rng: rand.New(rand.NewPCG(o.Seed, uint64(o.Nodes)))}
 	plan := newPlan(w.rng, o.Nodes)
 	w.prefer = w.rng.IntN(4) == 0
