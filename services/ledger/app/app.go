@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
@@ -34,7 +36,7 @@ type app struct {
 	log       *entrylog.Log
 	recovery  *entrylog.Recovery
 	refused   *refusal.Tally
-	member    *member
+	node      *node.Node
 	transport *peer.Transport
 	appender  *idempotency.Appender
 	server    *grpcx.Server
@@ -51,14 +53,14 @@ func (a *app) build() ([]service.Actor, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, open := range []func() error{a.openLog, a.openMember, a.openAppends, a.openServer, a.openMetrics} {
+	for _, open := range []func() error{a.openLog, a.openNode, a.openAppends, a.openServer, a.openMetrics} {
 		if err := open(); err != nil {
 			return nil, err
 		}
 	}
 	a.env.SetReady(a.ready)
 	return []service.Actor{
-		{Name: "node", Run: a.member.Run},
+		{Name: "node", Run: a.node.Run},
 		{Name: "peers", Run: a.transport.Run},
 		{Name: "appends", Run: a.appender.Run},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, ln) }},
@@ -143,7 +145,7 @@ const (
 	reconnectMax = time.Second
 )
 
-func (a *app) openMember() error {
+func (a *app) openNode() error {
 	c := a.cfg
 	var err error
 	if a.refused, err = refusal.New(a.env.MeterProvider.Meter(scope + "refusal")); err != nil {
@@ -156,31 +158,31 @@ func (a *app) openMember() error {
 	if err != nil {
 		return err
 	}
-	a.member = newMember(a.log)
 	data, _ := a.log.FileSizes() // what does not fit is refused to the leader, which reports it
 	a.transport, err = peer.New(peer.Options{
 		Group: c.Group, Self: raft.NodeID(c.SelfID), Members: c.members, Dial: a.dialer.Dial, CallTimeout: c.MinElectionTimeout,
 		MaxEntry: int(min(entry.MaxSize, data-entry.BlankSize)),
 		Refused:  a.refused, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "peer"),
-	}, a.log, a.member)
+	}, a.log, a)
 	if err != nil {
 		return err
 	}
 	a.env.Defer("peers", func(error) error { return a.transport.Close() })
-	a.member.make = func(s consensus.Start) (*node.Node, error) {
-		return node.New(node.Options{
-			Core: c.consensus(), Now: bootClock, Async: c.Flush == flushAsync, FlushInterval: c.FlushFileInterval, Log: a.env.Logger,
-		}, s, a.log, a.transport)
-	}
-	return a.member.start(a.recovery.Start)
+	a.node, err = node.New(node.Options{
+		Core: c.consensus(), Now: bootClock, Async: c.Flush == flushAsync, FlushInterval: c.FlushFileInterval, Log: a.env.Logger,
+	}, a.recovery.Start, a.log, a.transport)
+	return err
 }
+
+// Deliver implements peer.Inbox: the transport is made before the node.
+func (a *app) Deliver(m raft.Message) bool { return a.node.Deliver(m) }
 
 func (a *app) openAppends() error {
 	var err error
 	a.appender, err = idempotency.Open(idempotency.Options{
 		FS: a.fs, Root: a.cfg.StorePath, Window: a.cfg.IdempotenceWindow, MaxUncommitted: a.cfg.MaxPendingRequestsNum,
 		Log: a.env.Logger,
-	}, a.recovery.Start, a.member, a.log)
+	}, a.recovery.Start, a.node, a.log)
 	return err
 }
 
@@ -201,7 +203,7 @@ func (a *app) openServer() error {
 		return err
 	}
 	t := rpc.Telemetry{Refused: a.refused, Meter: a.env.MeterProvider.Meter(scope + "rpc")}
-	ledger, err := rpc.NewLedger(a.appender, a.member, a.log, c.members, rpc.Limits{
+	ledger, err := rpc.NewLedger(a.appender, a.node, a.log, c.members, rpc.Limits{
 		MaxBody: int(c.MaxBodySize), MaxBatchEntries: c.MaxBatchEntries, MaxBatchBytes: int64(c.MaxBatchSize), MaxReply: int(c.MaxReplySize),
 		AppendTimeout: c.AppendTimeout,
 	}, t)
@@ -215,4 +217,13 @@ func (a *app) openServer() error {
 	ledgerv1.RegisterPushServiceServer(a.server, members)
 	ledgerv1.RegisterElectionServiceServer(a.server, members)
 	return nil
+}
+
+// bootClock is a clock that goes on while the machine sleeps, milliseconds.
+func bootClock() raft.Ticks {
+	var ts unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+		return raft.Ticks(time.Since(started).Milliseconds()) // a kernel without it
+	}
+	return raft.Ticks(ts.Nano() / int64(time.Millisecond))
 }

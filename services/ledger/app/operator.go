@@ -33,8 +33,7 @@ var (
 
 // Transfer implements rpc.Operator.
 func (a *app) Transfer(ctx context.Context, to raft.NodeID) (raft.NodeID, raft.Term, error) {
-	n := a.member.node()
-	s := n.Soft()
+	s := a.node.Soft()
 	if to == raft.NodeID(a.cfg.SelfID) && s.Role == consensus.Leader {
 		if s.Transferee != "" {
 			return "", 0, node.ErrTransferring
@@ -42,7 +41,7 @@ func (a *app) Transfer(ctx context.Context, to raft.NodeID) (raft.NodeID, raft.T
 		return to, 0, nil // as was wanted; no term ends
 	}
 	if to == "" && s.Role == consensus.Leader {
-		status, err := n.Status(ctx)
+		status, err := a.node.Status(ctx)
 		if err != nil {
 			return "", 0, err
 		}
@@ -50,7 +49,7 @@ func (a *app) Transfer(ctx context.Context, to raft.NodeID) (raft.NodeID, raft.T
 			return "", 0, errNoTarget
 		}
 	}
-	return to, s.Term, n.Transfer(ctx, to)
+	return to, s.Term, a.node.Transfer(ctx, to)
 }
 
 // best is the follower that has most of the log, of those that are there; empty when none could take over.
@@ -69,7 +68,7 @@ func (a *app) best(peers []consensus.PeerStatus) raft.NodeID {
 // handOver gives leadership away before the node stops, so that clients need not wait for an election.
 func (a *app) handOver(ctx context.Context) error {
 	<-ctx.Done()
-	if a.member.Soft().Role != consensus.Leader || len(a.cfg.members) == 1 {
+	if a.node.Soft().Role != consensus.Leader || len(a.cfg.members) == 1 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*a.cfg.LeadershipTransferWaitTimeout)
@@ -91,7 +90,7 @@ func (a *app) handOver(ctx context.Context) error {
 func (a *app) Bootstrap(ctx context.Context, all bool) ([]raft.NodeID, error) {
 	self := raft.NodeID(a.cfg.SelfID)
 	if !all {
-		return []raft.NodeID{self}, a.member.Bootstrap(ctx)
+		return []raft.NodeID{self}, a.bootstrapSelf(ctx)
 	}
 	if err := a.allEmpty(ctx); err != nil {
 		return nil, err
@@ -105,7 +104,7 @@ func (a *app) Bootstrap(ctx context.Context, all bool) ([]raft.NodeID, error) {
 		return err
 	})
 	if err == nil || len(made) > 0 {
-		if own := a.member.Bootstrap(ctx); own == nil {
+		if own := a.bootstrapSelf(ctx); own == nil {
 			made = append(made, self)
 		} else if !isNotEmpty(own) {
 			err = errors.Join(err, own)
@@ -117,12 +116,23 @@ func (a *app) Bootstrap(ctx context.Context, all bool) ([]raft.NodeID, error) {
 	return made, err
 }
 
+// bootstrapSelf makes this node, if it is empty, a voter of a new group.
+func (a *app) bootstrapSelf(ctx context.Context) error {
+	if term := a.node.Soft().Term; term != 0 || a.log.Last() != raft.NoIndex {
+		return entrylog.ErrNotEmpty.With("last", a.log.Last()).With("term", term)
+	}
+	return a.node.Bootstrap(ctx)
+}
+
 // isNotEmpty: the first members of a new group were faster. This one catches up, as one does that was added empty.
-func isNotEmpty(err error) bool { return errdefs.ReasonOf(err) == entrylog.ErrNotEmpty.Reason }
+func isNotEmpty(err error) bool {
+	reason := errdefs.ReasonOf(err)
+	return reason == entrylog.ErrNotEmpty.Reason || reason == node.ErrBootstrapRace.Reason
+}
 
 // allEmpty asks all members whether they are who they should be and hold anything.
 func (a *app) allEmpty(ctx context.Context) error {
-	if s := a.member.Soft(); s.Term != 0 || a.log.Last() != raft.NoIndex {
+	if s := a.node.Soft(); s.Term != 0 || a.log.Last() != raft.NoIndex {
 		return errGroupExists.With("member", a.cfg.SelfID).With("term", s.Term).With("last", a.log.Last())
 	}
 	_, err := a.everyOther(ctx, func(ctx context.Context, id raft.NodeID, client ledgerv1.LedgerAdminServiceClient) error {

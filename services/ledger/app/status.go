@@ -25,7 +25,7 @@ var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node does 
 
 // ready says whether the node does its work: it has its vote and a leader, or leads.
 func (a *app) ready(ctx context.Context) error {
-	s, err := a.member.node().Status(ctx)
+	s, err := a.node.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ var (
 
 // Status implements rpc.Operator.
 func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
-	s, err := a.member.node().Status(ctx)
+	s, err := a.node.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (a *app) followers(out *ledgerv1.StatusResponse, peers []consensus.PeerStat
 
 // openMetrics makes the gauges of this node's state, and that of the free space on its disk.
 func (a *app) openMetrics() error {
-	set, soft := instrument.New(a.env.MeterProvider.Meter(scope+"node")), a.member.Soft
+	set, soft := instrument.New(a.env.MeterProvider.Meter(scope+"node")), a.node.Soft
 	set.Gauge("ledger.role", "{role}", "0 follower, 1 pre-candidate, 2 candidate, 3 leader",
 		func() int64 { return int64(soft().Role) })
 	set.Gauge("ledger.term", "{term}", "Current term", func() int64 { return int64(soft().Term) })
@@ -118,13 +118,10 @@ func (a *app) openMetrics() error {
 		func() int64 { return instrument.OneIf(soft().Voter) })
 	set.Gauge("ledger.leader.known", "{leader}", "1 while this node knows a leader, else 0",
 		func() int64 { return instrument.OneIf(soft().Leader != "") })
-	set.Gauge("ledger.index.committed", "{entry}", "Index of the last committed entry", func() int64 {
-		mark, _ := a.member.Committed()
-		return mark.Load()
-	})
+	set.Gauge("ledger.index.committed", "{entry}", "Index of the last committed entry", a.node.Committed().Load)
 	set.Gauge("ledger.index.last", "{entry}", "Index of the last entry", func() int64 { return int64(a.log.Last()) })
 	set.Gauge("ledger.disk_full.transfers", "{transfer}", "Leaderships that were handed over because the disk was full",
-		func() int64 { return int64(a.member.node().HandedOver()) }) //nolint:gosec // a counter
+		func() int64 { return int64(a.node.HandedOver()) }) //nolint:gosec // a counter
 	free := func() (int64, error) { return a.fs.FreeSpace(a.cfg.StorePath) }
 	return errors.Join(set.Err(), telemetry.DiskFree(a.env.MeterProvider, free))
 }

@@ -205,6 +205,14 @@ func (c *Core) Propose(now raft.Ticks, batch []raft.Entry) (raft.Mark, raft.Reas
 	return first, raft.OK
 }
 
+// Bootstrap makes a node without a term and without entries a voter of a new group. The caller has saved
+// raft.Bootstrap(). As after a start, the node grants no vote for ElectionMin.
+func (c *Core) Bootstrap(now raft.Ticks) {
+	c.clock(now)
+	c.hard, c.leaderSeen = raft.Bootstrap(), c.now
+	c.resetElection()
+}
+
 // Purge announces that the entry log will remove all entries up to i, which must be committed. The term of entry i must be saved
 // with the purge: it is the Base of the next Start.
 func (c *Core) Purge(now raft.Ticks, i raft.Index) (base raft.Mark, why raft.Reason) {

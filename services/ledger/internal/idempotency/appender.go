@@ -16,13 +16,12 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
 
-// Group is the node, or the one that took its place: see node.Node for the first three.
+// Group is what an Appender needs of node.Node.
 type Group interface {
 	ProposeIn(ctx context.Context, term raft.Term, entries []raft.Entry) (node.Proposal, error)
 	Read(ctx context.Context) (raft.Index, error)
 	Soft() consensus.SoftState
-	// Committed is the commit index; replaced is closed when another node, with a mark of its own, has taken over.
-	Committed() (mark *watermark.Mark, replaced <-chan struct{})
+	Committed() *watermark.Mark
 }
 
 // Log is where committed entries are read: see entrylog.Log.
@@ -215,7 +214,7 @@ func (a *Appender) settle(ctx context.Context) {
 	room := min(a.o.MaxUncommitted, mostUncommitted*batchEntries) - batchEntries
 	for ctx.Err() == nil {
 		s := a.group.Soft()
-		mark, _ := a.group.Committed()
+		mark := a.group.Committed()
 		enough := int64(a.proposed.Index) - int64(max(0, room))
 		if s.Role != consensus.Leader || s.Term != a.proposed.Term || mark.Load() >= enough {
 			return
@@ -233,7 +232,7 @@ func (a *Appender) propose(ctx context.Context, term raft.Term, entries []raft.E
 		if !errors.Is(err, node.ErrPendingFull) || time.Now().After(deadline) {
 			return got, err
 		}
-		mark, _ := a.group.Committed()
+		mark := a.group.Committed()
 		_ = mark.WaitUntil(ctx, mark.Load()+1, time.Now().Add(pendingStep)) // the node says what came of it
 	}
 }
@@ -261,7 +260,7 @@ func (b *proposal) add(p *Pending) {
 func (a *Appender) lookup(p *Pending, b *proposal) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	mark, _ := a.group.Committed()
+	mark := a.group.Committed()
 	if p.after > raft.Index(mark.Load()) {
 		return errdefs.Invalid("after_index", "%d is not committed; the commit index is %d", p.after, mark.Load())
 	}

@@ -57,28 +57,19 @@ func (a *Appender) holds(start consensus.Start, m raft.Mark) bool {
 
 // follow keeps the window up to what is committed.
 func (a *Appender) follow(ctx context.Context) {
-	for {
-		mark, replaced := a.group.Committed()
-		err := mark.Wait(ctx, a.applied.Load()+1)
+	for mark := a.group.Committed(); mark.Wait(ctx, a.applied.Load()+1) == nil; {
+		err := a.apply(ctx, raft.Index(mark.Load()))
 		if err == nil {
-			err = a.apply(ctx, raft.Index(mark.Load()))
-			if err == nil {
-				continue
-			}
-			if ctx.Err() == nil {
-				a.o.Log.Error("keys cannot be read from the log, appends with a key are refused", slog.Any("error", err))
-				a.mu.Lock()
-				a.broken = err
-				a.mu.Unlock()
-				a.applied.Close(err)
-			}
-			return
+			continue
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-replaced:
+		if ctx.Err() == nil {
+			a.o.Log.Error("keys cannot be read from the log, appends with a key are refused", slog.Any("error", err))
+			a.mu.Lock()
+			a.broken = err
+			a.mu.Unlock()
+			a.applied.Close(err)
 		}
+		return
 	}
 }
 

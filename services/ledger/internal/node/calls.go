@@ -17,6 +17,7 @@ const (
 	callTransfer
 	callPurge
 	callStatus
+	callBootstrap
 )
 
 // call is what a client wants; the loop answers it by one send to done.
@@ -143,6 +144,9 @@ func (n *Node) Purge(ctx context.Context, i raft.Index) error {
 	c.index = i
 	return n.finish(ctx, c)
 }
+
+// Bootstrap makes an empty node a voter of a new group, durably. An empty node that is a voter already stays as it is.
+func (n *Node) Bootstrap(ctx context.Context) error { return n.finish(ctx, n.newCall(callBootstrap)) }
 
 func (n *Node) finish(ctx context.Context, c *call) error {
 	if err := n.do(ctx, c); err != nil {

@@ -1,7 +1,7 @@
 // Package node runs one member of a ledger's group. It connects a consensus.Core with peers, clients and the log, and drives it
 // in the order that package consensus asks for.
 //
-//	Deliver (peers) ─▶ inbox: control │ pushes │ calls ◀─ Propose, Read, Transfer, Purge, Status (clients)
+//	Deliver (peers) ─▶ inbox: control │ pushes │ calls ◀─ Propose, Read, Transfer, Purge, Bootstrap, Status
 //	                     │ all of it, then the clock
 //	                     ▼
 //	          Step … calls … Tick ─▶ Ready ─▶ SaveHard, Truncate, Append ─▶ Send ─▶ Sync ─▶ Send promises ─▶ publish ─▶ Advance

@@ -30,6 +30,9 @@ var (
 	// ErrContradiction: entries that are committed here are others on the leader: nothing that must be true for the group is answered.
 	ErrContradiction = errdefs.New(errdefs.Unavailable, "COMMITTED_CONFLICT", "the node's committed entries contradict the leader's").
 				WithRemedy("see `tandemctl ledger status`")
+	// ErrBootstrapRace: a term or entries reached the node before the bootstrap did. Nothing was done.
+	ErrBootstrapRace = errdefs.New(errdefs.Aborted, "BOOTSTRAP_RACE", "the node joined a group during the bootstrap").
+				WithRemedy("none is needed: it catches up with that group")
 	// ErrReadLost: the answer to a read did not come in time.
 	ErrReadLost = errdefs.New(errdefs.Unavailable, "READ_LOST", "no leader confirmed the read in time").WithRetry(retrySoon)
 	// ErrStopped: the node has ended; its cause, if there is one, is what ended it.

@@ -17,6 +17,8 @@ import (
 // means a full disk and that nothing was done; any other ends the node.
 type Promises interface {
 	SaveHard(h raft.HardState) error
+	// Bootstrap saves raft.Bootstrap(). Its error of class FailedPrecondition means that the log is not empty.
+	Bootstrap() error
 	Truncate(c consensus.Truncation) error
 	Purge(base raft.Mark) error
 }

@@ -18,7 +18,7 @@ func (n *Node) serve(ctx context.Context, now raft.Ticks, calls []*call) error {
 		switch c.kind {
 		case callRead:
 			reads = append(reads, c)
-		case callPurge:
+		case callPurge, callBootstrap: // they write to the disk, which may end the node
 			continue
 		default:
 			n.serveOne(now, c)
@@ -32,7 +32,12 @@ func (n *Node) serve(ctx context.Context, now raft.Ticks, calls []*call) error {
 		if c == nil {
 			continue
 		}
-		err := n.purge(ctx, now, c.index)
+		var err error
+		if c.kind == callPurge {
+			err = n.purge(ctx, now, c.index)
+		} else {
+			err = n.bootstrap(now)
+		}
 		if errors.Is(err, errFatal) {
 			return err
 		}
@@ -106,6 +111,24 @@ func (n *Node) purge(ctx context.Context, now raft.Ticks, i raft.Index) error {
 		return nil
 	}
 	return fmt.Errorf("%w: purge up to %d: %w", errFatal, i, err)
+}
+
+// bootstrap saves the hard state of a new group's voter, and then tells the core.
+func (n *Node) bootstrap(now raft.Ticks) error {
+	switch s := n.core.Status(); {
+	case s.Term != 0 || s.Last != raft.NoIndex:
+		return ErrBootstrapRace
+	case s.Voter:
+		return nil
+	}
+	err := n.log.Bootstrap()
+	switch class := errdefs.ClassOf(err); {
+	case err == nil:
+		n.core.Bootstrap(now)
+	case class != errdefs.ResourceExhausted && class != errdefs.FailedPrecondition:
+		return fmt.Errorf("%w: bootstrap: %w", errFatal, err)
+	}
+	return err
 }
 
 // refuse answers a call that was not served.

@@ -3,6 +3,7 @@ package node_test
 import (
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
@@ -37,5 +38,21 @@ func TestProposeInATerm(t *testing.T) {
 		if got := c.put("end"); got != last+2 {
 			t.Errorf("%d entries behind the refused ones, want 2", got-last)
 		}
+	})
+}
+
+// TestBootstrap: an empty node becomes a voter durably, and one that has a term is refused.
+func TestBootstrap(t *testing.T) {
+	bubble(t, 1, nil, func(t *testing.T, c *cluster) {
+		c.leader().crash()
+		m := c.start("n0", memfs.New(), false)
+		for range 2 {
+			if err := m.node.Bootstrap(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m = c.start("n0", m.crash(), false)
+		c.put("x")
+		wantErr(t, m.node.Bootstrap(t.Context()), node.ErrBootstrapRace)
 	})
 }

@@ -27,7 +27,7 @@ type Appender interface {
 // Reader confirms reads: see node.Node. Committed's mark ends with the node.
 type Reader interface {
 	Read(ctx context.Context) (raft.Index, error)
-	Committed() (mark *watermark.Mark, replaced <-chan struct{})
+	Committed() *watermark.Mark
 }
 
 // Log is where entries are read: see entrylog.Log.
@@ -116,10 +116,7 @@ func indexesOf(dst []int64, from []raft.Index) []int64 {
 	return dst
 }
 
-func (s *Ledger) committed() int64 {
-	mark, _ := s.reads.Committed()
-	return mark.Load()
-}
+func (s *Ledger) committed() int64 { return s.reads.Committed().Load() }
 
 // append queues a request and waits for it, a little less long than the caller does.
 func (s *Ledger) append(ctx context.Context, r idempotency.Request) (idempotency.Result, error) {

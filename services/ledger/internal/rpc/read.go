@@ -88,7 +88,7 @@ func (s *Ledger) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreamingServ
 			}
 			r.out = nil
 		}
-		mark, _ := s.reads.Committed()
+		mark := s.reads.Committed()
 		if err := mark.Wait(ctx, int64(r.next)); err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
