@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -116,12 +117,13 @@ func newServer(
 func newMessaging(c *Config, env *service.Env, cluster *route.Cluster) *grpcv2.Server {
 	o := grpcv2.Options{
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxBody: int(c.MaxMessageSize), MaxDelay: c.MaxDelayTime,
-		MinInvisible: c.MinInvisibleTime, PushPolling: c.LongPollingTimeout, MaxReceives: c.MaxReceives,
-		MaxHeld: min(512<<20, env.MemoryLimit()/4),
-		Log:     env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"),
+		MinInvisible: c.MinInvisibleTime, PushPolling: c.LongPollingTimeout, Log: env.Logger,
 	}
 	if e := c.Telemetry.Exporter; e != "" && e != telemetry.None {
 		o.Tracer = env.TracerProvider.Tracer(scope + "grpcv2")
 	}
-	return grpcv2.New(o, cluster)
+	return grpcv2.New(o, core.New(core.Options{
+		CheckTypes: c.EnableTopicMessageTypeCheck, MaxReceives: c.MaxReceives, MaxHeld: min(512<<20, env.MemoryLimit()/4),
+		Log: env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"), // the released name of the scope
+	}, cluster))
 }

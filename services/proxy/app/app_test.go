@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -160,6 +161,24 @@ func TestBrokerGroupThatIsDown(t *testing.T) {
 	}
 	for _, want := range []string{"broker-a", "broker-b"} {
 		r.must(r.broker.Await(r.ctx(), "a message in "+want, func() bool { return from(r) == want }))
+	}
+
+	// A receive that names one group gets a message of either while it waits, and leaves none hidden.
+	for range 4 {
+		got := make(chan []*v2.Message, 1)
+		r.awaitMetric("proxy_receives", 0)
+		go func() {
+			all, _ := r.receive(&request{
+				MessageQueue:       &v2.MessageQueue{Topic: r.name, Broker: &v2.Broker{Name: "broker-b"}},
+				LongPollingTimeout: durationpb.New(20 * time.Second),
+			})
+			got <- all.messages
+		}()
+		r.awaitMetric("proxy_receives", 1)
+		r.send(r.message("x", nil))
+		if all := <-got; len(all) != 1 || all[0].GetSystemProperties().GetDeliveryAttempt() != 1 {
+			t.Fatalf("the wait ended with %v", all)
+		}
 	}
 
 	second.Storages[0].Kill()

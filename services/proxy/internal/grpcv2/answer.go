@@ -11,6 +11,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -38,20 +39,16 @@ func (a answer) end() error {
 }
 
 // batch sends as much of a batch as the client's link carries in time, and gives the rest back.
-func (a answer) batch(ctx context.Context, from *route.Broker, b *coordinator.Batch) error {
+func (a answer) batch(ctx context.Context, b core.Batch) error {
 	defer b.Done(0) // clients drop all of a stream that fails
-	var size int64
-	for _, d := range b.Messages {
-		size += int64(d.GetSize())
-	}
-	a.s.held.Add(size)
-	defer a.s.held.Add(-size)
+	size, release := a.s.core.Hold(b)
+	defer release()
 	to := a.recipient(ctx)
 	if b.Repeated && size > 4*smallAnswer {
 		to.tooSlow(size, len(b.Messages))
 	}
 	stop := b.Prolong()
-	n, bytes, err := a.paced(ctx, to, from, b.Messages)
+	n, bytes, err := a.paced(ctx, to, b.From, b.Messages)
 	if stop(); err != nil {
 		return err
 	}
@@ -61,7 +58,7 @@ func (a answer) batch(ctx context.Context, from *route.Broker, b *coordinator.Ba
 		}
 	})
 	b.Forwarded(n, to.missed)
-	a.s.delivered.Add(int64(n))
+	a.s.core.Delivered.Add(int64(n))
 	return nil
 }
 
@@ -78,7 +75,7 @@ func (a answer) paced(
 		case turn <- struct{}{}:
 			defer func() { <-turn }()
 		case <-time.After(share):
-			return 0, 0, a.empty(statusOf(errNoMessage))
+			return 0, 0, a.empty(statusOf(core.ErrNoMessage))
 		}
 	}
 	for err = a.begin(statusOK); err == nil && n < len(all); {
@@ -101,7 +98,7 @@ func (a answer) paced(
 
 func (a answer) message(from *route.Broker, d coordinator.Delivery) error {
 	m := outgoing(echo(a.req.GetMessageQueue().GetTopic()), d.StoredMessage)
-	sys, sub := m.GetSystemProperties(), subscription{a.req.GetGroup().GetName(), m.GetTopic().GetName()}
+	sys, sub := m.GetSystemProperties(), core.Subscription{Group: a.req.GetGroup().GetName(), Topic: m.GetTopic().GetName()}
 	span := a.s.startStep(a.stream.Context(), m.GetUserProperties()[propTraceParent], "deliver", sub, sys.GetMessageId())
 	annotate(span, m.GetTopic(), sys.GetMessageGroup())
 	sys.ReceiptHandle = new(receipt{from, d.Handle, traceParentOf(span)}.String())
@@ -140,8 +137,7 @@ func (r *recipient) tooSlow(bytes int64, messages int) {
 	if messages == 1 && r.polling > 0 {
 		r.s.askToWait(r.client, 2*r.polling)
 	}
-	period := time.Now().UnixNano() / int64(logEvery)
-	if r.s.slowLogged.Swap(period) != period {
+	if r.s.core.MayLog(core.Outcome{Method: "ReceiveMessage", Code: "late"}) {
 		r.s.o.Log.Warn("an answer did not reach a consumer before its deadline; it gets smaller batches",
 			slog.String("client", r.client), slog.String("group", r.group), slog.String("peer", r.peer),
 			slog.Int64("bytes", bytes), slog.Int("messages", messages))

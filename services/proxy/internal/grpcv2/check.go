@@ -10,13 +10,12 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
-	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // RocketMQ's limits.
 const (
-	maxGroupName     = 120
 	maxMessageGroup  = 63
 	maxProperties    = 128
 	maxPropertyBytes = 16 << 10
@@ -28,40 +27,9 @@ const (
 // separators, names, and what a delay, a transaction or a dead letter adds.
 const maxRecordText = 30 << 10
 
-func checkName(code v2.Code, what, name string, longest int) error {
-	if name == "" || len(name) > longest {
-		return refuse(code, "the name of the %s has %d bytes; use 1 to %d", what, len(name), longest)
-	}
-	if at, char := rocketmq.Illegal(name); at >= 0 {
-		return refuse(code, "the %s %q has illegal characters (%q); use letters, digits and %% | _ -", what, name, char)
-	}
-	return nil
-}
-
-func checkTopic(name string) error {
-	if err := checkName(v2.Code_ILLEGAL_TOPIC, "topic", name, rocketmq.MaxTopic); err != nil {
-		return err
-	}
-	if rocketmq.IsInternalTopic(name) || name == rocketmq.TopicAutoCreate || name == "BenchmarkTest" ||
-		name == "RMQ_SYS_TRACE_TOPIC" {
-		return refuse(v2.Code_ILLEGAL_TOPIC, "%s is a system topic; use another name", name)
-	}
-	return nil
-}
-
-func checkGroup(name string) error {
-	if strings.HasPrefix(name, "CID_RMQ_SYS_") {
-		return refuse(v2.Code_ILLEGAL_CONSUMER_GROUP, "%.120q is a system group; use another name", name)
-	}
-	return checkName(v2.Code_ILLEGAL_CONSUMER_GROUP, "consumer group", name, maxGroupName)
-}
-
-// subscription is a consumer group and a topic that it reads.
-type subscription struct{ group, topic string }
-
-func subscriptionOf(group, topic *v2.Resource) (subscription, error) {
-	sub := subscription{group.GetName(), topic.GetName()}
-	return sub, cmp.Or(checkTopic(sub.topic), checkGroup(sub.group))
+func subscriptionOf(group, topic *v2.Resource) (core.Subscription, error) {
+	sub := core.Subscription{Group: group.GetName(), Topic: topic.GetName()}
+	return sub, sub.Check()
 }
 
 func checkInvisible(d *durationpb.Duration, least time.Duration) error {
@@ -199,11 +167,5 @@ var allTypes = []v2.MessageType{
 
 // accepted returns the types that a topic takes; none if its own is not served.
 func (s *Server) accepted(t route.Topic) []v2.MessageType {
-	if !s.o.CheckTypes || t.Type == route.Mixed {
-		return allTypes
-	}
-	if i := slices.Index(allTypes, v2.MessageType(v2.MessageType_value[t.Type])); i >= 0 {
-		return allTypes[i : i+1]
-	}
-	return nil
+	return slices.DeleteFunc(slices.Clone(allTypes), func(k v2.MessageType) bool { return !s.core.Accepts(t, k.String()) })
 }

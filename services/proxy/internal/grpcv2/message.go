@@ -20,14 +20,15 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Properties of a record, as RocketMQ's proxy writes them.
 const (
-	propID           = "UNIQ_KEY"
+	propID           = record.PropertyUniqueKey
 	propGroup        = "__SHARDINGKEY"
-	propDeliverAt    = "TIMER_DELIVER_MS"
-	propHalf         = "TRAN_MSG"
+	propDeliverAt    = record.PropertyTimerDeliverMs
+	propHalf         = record.PropertyTransactionMessage
 	propProducers    = "PGROUP"
 	propRecovery     = "CHECK_IMMUNITY_TIME_IN_SECONDS"
 	propBornHost     = "__BORNHOST"
@@ -35,7 +36,7 @@ const (
 	propTraceContext = "TRACE_CONTEXT"
 	propDeadTopic    = "DLQ_ORIGIN_TOPIC"
 	propDeadID       = "DLQ_ORIGIN_MESSAGE_ID"
-	propTraceParent  = "traceparent" // a user property, where OpenTelemetry's instrumentations look for it
+	propTraceParent  = record.PropertyTraceParent // a user property, where OpenTelemetry's instrumentations look for it
 )
 
 // Bits of a record's system flag.

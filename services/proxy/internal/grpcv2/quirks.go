@@ -10,7 +10,6 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
 // languageOf returns the language of a client, by its settings (may be nil) or else by its header.
@@ -25,13 +24,14 @@ func languageOf(ctx context.Context, settings *v2.Settings) v2.Language {
 	return cmp.Or(settings.GetUserAgent().GetLanguage(), v2.Language(v2.Language_value[name]))
 }
 
-// pushBatch returns how many messages a push consumer of a group (nil: the defaults) may get at once. When a FIFO
-// message fails, the Go client goes on with the rest of its batch, and the C++ client retries it without end.
-func pushBatch(language v2.Language, group *config.Group) int32 {
-	if group.GetConsumeMessageOrderly() && (language == v2.Language_GOLANG || language == v2.Language_CPP) {
+// orderedBatch returns how many messages a push consumer of an ordered group may get at once; 0: any. When a FIFO
+// message fails, the Go client goes on with the rest of its batch, and the C++ client retries it without end. The C++
+// client also ignores the batch size of its settings.
+func orderedBatch(language v2.Language) int32 {
+	if language == v2.Language_GOLANG || language == v2.Language_CPP {
 		return 1
 	}
-	return maxBatch
+	return 0
 }
 
 // pushPolling returns the polling time of a push consumer. Python's takes only its first settings, so it cannot be asked

@@ -17,9 +17,9 @@ import (
 func TestTimesOfAReceive(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const second = time.Second
-		s, patient := &Server{}, &session{}
-		patient.requestTimeout.Store(int64(10 * second))
-		s.consumers.Store("patient", patient)
+		s, known := &Server{}, &session{}
+		known.requestTimeout.Store(int64(10 * second))
+		s.consumers.Store("patient", known)
 		for _, c := range []struct {
 			id, language            string
 			polling                 *durationpb.Duration
@@ -33,13 +33,14 @@ func TestTimesOfAReceive(t *testing.T) {
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
 			name := &v2.Resource{Name: "n"}
-			r, err := s.requestOf(
-				metadata.NewIncomingContext(ctx, metadata.Pairs("x-mq-client-id", c.id, "x-mq-language", c.language)),
-				&v2.ReceiveMessageRequest{
-					Group: name, MessageQueue: &v2.MessageQueue{Topic: name}, AutoRenew: true, LongPollingTimeout: c.polling,
-				})
-			if cancel(); err != nil || r.Wait != c.wait || r.Invisible != c.renewed {
-				t.Errorf("%v: waits %v, renewed for %v, %v", c, r.Wait, r.Invisible, err)
+			ctx = metadata.NewIncomingContext(ctx, metadata.Pairs("x-mq-client-id", c.id, "x-mq-language", c.language))
+			req := &v2.ReceiveMessageRequest{
+				Group: name, MessageQueue: &v2.MessageQueue{Topic: name}, AutoRenew: true, LongPollingTimeout: c.polling,
+			}
+			r, err := s.termsOf(ctx, req)
+			wait := s.pollingTime(ctx, req)
+			if cancel(); err != nil || wait != c.wait || r.Invisible != c.renewed {
+				t.Errorf("%v: waits %v, renewed for %v, %v", c, wait, r.Invisible, err)
 			}
 		}
 	})

@@ -3,11 +3,11 @@ package grpcv2
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -19,10 +19,10 @@ const maxListed = 256
 func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2.QueryRouteResponse, error) {
 	resp := &v2.QueryRouteResponse{}
 	resp.Status = s.call(ctx, "QueryRoute", func(ctx context.Context) error {
-		if err := cmp.Or(checkTopic(req.GetTopic().GetName()), checkEndpoints(req.GetEndpoints())); err != nil {
+		if err := cmp.Or(core.CheckTopic(req.GetTopic().GetName()), checkEndpoints(req.GetEndpoints())); err != nil {
 			return err
 		}
-		t, err := s.cluster.Route(ctx, req.GetTopic().GetName())
+		t, err := s.core.Route(ctx, req.GetTopic().GetName())
 		for id := range int32(maxListed) { // the broker groups alternate, as a simple consumer takes the queues in turn
 			for _, share := range t.Shares {
 				if id < max(share.Readable, share.Writable, 1) {
@@ -45,11 +45,11 @@ func (s *Server) QueryAssignment(
 		if err = cmp.Or(err, checkEndpoints(req.GetEndpoints())); err != nil {
 			return err
 		}
-		t, err := s.readable(ctx, sub.topic)
+		t, err := s.core.Readable(ctx, sub.Topic)
 		if err != nil {
 			return err
 		}
-		group, err := s.cluster.Group(ctx, sub.group)
+		group, err := s.core.Group(ctx, sub.Group)
 		if err != nil {
 			return err
 		}
@@ -65,16 +65,6 @@ func (s *Server) QueryAssignment(
 		return nil
 	})
 	return resp, nil
-}
-
-// readable returns a topic with only the shares that may be read, at least one.
-func (s *Server) readable(ctx context.Context, name string) (route.Topic, error) {
-	t, err := s.cluster.Topic(ctx, name)
-	t.Shares = slices.DeleteFunc(t.Shares, func(s route.Share) bool { return s.Readable == 0 })
-	if err == nil && len(t.Shares) == 0 {
-		err = refuse(v2.Code_FORBIDDEN, "the topic may not be read; permit it: `tandemctl topic update %s --perm rw`", name)
-	}
-	return t, err
 }
 
 func checkEndpoints(e *v2.Endpoints) error {

@@ -9,6 +9,7 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -43,7 +44,7 @@ func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendRe
 	parts, err := s.split(messages)
 	var t route.Topic
 	for i := 0; i < len(parts) && err == nil; i++ {
-		t, err = s.topicFor(ctx, messages[0].GetTopic().GetName(), parts[i].kind)
+		t, err = s.core.TopicFor(ctx, messages[0].GetTopic().GetName(), parts[i].kind.String())
 	}
 	if err != nil {
 		return nil, err
@@ -74,12 +75,12 @@ func (s *Server) store(
 	from, sender := peerAddress(ctx), ""
 	if batch.Half {
 		sender = clientID(ctx)
-		s.producers.beganTransaction(sender, t.Name)
+		s.core.Producers.BeganTransaction(sender, t.Name)
 	}
 	for _, i := range p.places {
 		batch.Messages = append(batch.Messages, incoming(messages[i], from, sender))
 	}
-	b, results, err := s.cluster.Send(ctx, t, batch)
+	b, results, err := s.core.Send(ctx, t, batch)
 	if err != nil {
 		return err
 	}
@@ -88,9 +89,9 @@ func (s *Server) store(
 		entries[i] = &v2.SendResultEntry{
 			Status: statusOf(err), MessageId: messages[i].GetSystemProperties().GetMessageId(),
 			Offset:        max(0, r.GetQueueOffset()),
-			TransactionId: qualify(b, r.GetTransactionId()), RecallHandle: qualify(b, r.GetRecallHandle()),
+			TransactionId: core.Qualify(b, r.GetTransactionId()), RecallHandle: core.Qualify(b, r.GetRecallHandle()),
 		}
-		s.sent.Add(instrument.OneIf(err == nil))
+		s.core.Sent.Add(instrument.OneIf(err == nil))
 	}
 	return nil
 }
@@ -107,7 +108,7 @@ func (s *Server) split(messages []*v2.Message) (parts []part, err error) {
 		return nil, refuse(v2.Code_MESSAGE_CORRUPTED, "the request has %d messages; send 1 to %d", n, maxEntries)
 	}
 	topic, size := messages[0].GetTopic().GetName(), 0
-	if err := checkTopic(topic); err != nil {
+	if err := core.CheckTopic(topic); err != nil {
 		return nil, err
 	}
 	for i, m := range messages {
@@ -132,25 +133,12 @@ func (s *Server) split(messages []*v2.Message) (parts []part, err error) {
 	return parts, nil
 }
 
-// topicFor returns a topic that takes messages of a type. It refuses only by the current table, not by the cache.
-func (s *Server) topicFor(ctx context.Context, name string, kind v2.MessageType) (route.Topic, error) {
-	t, err := s.cluster.Destination(ctx, name)
-	if err != nil || slices.Contains(s.accepted(t), kind) {
-		return t, err
-	}
-	if t, err = s.cluster.Route(ctx, name); err != nil || slices.Contains(s.accepted(t), kind) {
-		return t, err
-	}
-	return t, refuse(v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "the topic takes %s messages, not %v; use another "+
-		"topic, or `tandemctl topic update %s --attribute message.type=%[2]v` (MIXED takes all types)", t.Type, kind, name)
-}
-
 // RecallMessage removes a delayed message that still waits.
 func (s *Server) RecallMessage(ctx context.Context, req *v2.RecallMessageRequest) (*v2.RecallMessageResponse, error) {
 	resp, topic := &v2.RecallMessageResponse{}, req.GetTopic().GetName()
 	resp.Status = s.call(ctx, "RecallMessage", func(ctx context.Context) error {
-		b, handle, err := s.resolve(req.GetRecallHandle(), "recall handle", v2.Code_BAD_REQUEST)
-		if err = cmp.Or(checkTopic(topic), err); err == nil {
+		b, handle, err := s.core.Resolve(req.GetRecallHandle(), "recall handle")
+		if err = cmp.Or(core.CheckTopic(topic), err); err == nil {
 			resp.MessageId, err = b.Producer.Recall(ctx, topic, handle)
 		}
 		return err

@@ -15,12 +15,11 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
-
-// maxTopics bounds the topics in the settings of one client.
-const maxTopics = 1024
 
 // fill completes the settings of a client with the server's values.
 func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) error {
@@ -28,8 +27,8 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 	defer cancel()
 	settings.Metric = &v2.Metric{}
 	switch pub, sub := settings.GetPublishing(), settings.GetSubscription(); {
-	case len(pub.GetTopics())+len(sub.GetSubscriptions()) > maxTopics:
-		return errdefs.Invalid("settings", "name more than %d topics", maxTopics).WithRemedy("use several clients")
+	case len(pub.GetTopics())+len(sub.GetSubscriptions()) > core.MaxTopics:
+		return errdefs.Invalid("settings", "name more than %d topics", core.MaxTopics).WithRemedy("use several clients")
 	case pub != nil:
 		pub.MaxBodySize, pub.ValidateMessageType = int32(s.o.MaxBody), s.o.CheckTypes
 		settings.BackoffPolicy = exponential(3, 10*time.Millisecond, time.Second, 2)
@@ -37,7 +36,7 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 		return nil
 	case sub != nil:
 		p.requestTimeout.Store(int64(cmp.Or(max(settings.GetRequestTimeout().AsDuration(), 0), defaultRequestTimeout)))
-		s.consumers.Store(p.id, p)
+		s.consumers.Store(p.ID, p)
 		return s.fillConsumer(ctx, settings)
 	}
 	return errdefs.Invalid("settings", "have neither publishing nor subscription").WithRemedy("set one of them")
@@ -48,41 +47,44 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 func (s *Server) registerProducer(ctx context.Context, p *session, topics []*v2.Resource) {
 	var checked []string
 	for _, topic := range topics {
-		if checkTopic(topic.GetName()) != nil { // its sends say so; the other topics work
+		if core.CheckTopic(topic.GetName()) != nil { // its sends say so; the other topics work
 			continue
 		}
-		if t, _ := s.cluster.Topic(ctx, topic.GetName()); t.Type == v2.MessageType_TRANSACTION.String() {
+		if t, _ := s.core.Topic(ctx, topic.GetName()); t.Type == v2.MessageType_TRANSACTION.String() {
 			checked = append(checked, topic.GetName())
 		}
 	}
-	s.producers.add(p, checked)
+	s.core.Producers.Add(&p.Producer, checked)
 }
 
 func (s *Server) fillConsumer(ctx context.Context, settings *v2.Settings) error {
 	sub := settings.GetSubscription()
 	name := sub.GetGroup().GetName()
-	if err := checkGroup(name); err != nil {
+	if err := core.CheckGroup(name); err != nil {
 		return errdefs.Invalid("settings.subscription.group", "%v", err)
 	}
 	// Defaults for a group that may exist could break its order. One that does not exist is refused at its receives.
-	group, err := s.cluster.Group(ctx, name)
+	group, err := s.core.Group(ctx, name)
 	pause := backoff.Backoff{Min: 100 * time.Millisecond, Max: time.Second}
 	for err != nil && !errors.Is(err, route.ErrNoGroup) {
 		if !pause.Wait(ctx) {
 			return err
 		}
-		group, err = s.cluster.Group(ctx, name)
+		group, err = s.core.Group(ctx, name)
 	}
 	if err == nil {
-		s.join(ctx, name, sub.GetSubscriptions())
+		m := &coordinator.Member{Group: name, ClientId: clientID(ctx), Address: peerAddress(ctx)}
 		for _, e := range sub.GetSubscriptions() {
-			if topic := e.GetTopic().GetName(); checkTopic(topic) == nil {
-				s.warnOfLostOrder(ctx, subscription{name, topic}, group)
-			}
+			m.Subscriptions = append(m.Subscriptions,
+				&coordinator.Subscription{Topic: e.GetTopic().GetName(), Filter: filterOf(e.GetExpression()).String()})
 		}
+		s.logFailure(ctx, "Telemetry", s.core.Join(ctx, m, group))
 	}
 	language := languageOf(ctx, settings)
-	sub.Fifo, sub.ReceiveBatchSize = new(group.GetConsumeMessageOrderly()), new(pushBatch(language, group))
+	sub.Fifo, sub.ReceiveBatchSize = new(group.GetConsumeMessageOrderly()), new(int32(maxBatch))
+	if most := orderedBatch(language); sub.GetFifo() && most > 0 {
+		sub.ReceiveBatchSize = &most
+	}
 	if settings.GetClientType() != v2.ClientType_SIMPLE_CONSUMER || sub.LongPollingTimeout == nil {
 		sub.LongPollingTimeout = durationpb.New(pushPolling(language, s.o.PushPolling))
 	}

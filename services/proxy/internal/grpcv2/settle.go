@@ -9,6 +9,7 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -20,13 +21,15 @@ type receipt struct {
 }
 
 func (r receipt) String() string {
-	return strings.TrimSuffix(qualify(r.broker, r.handle+"/"+r.traceParent), "/")
+	return strings.TrimSuffix(core.Qualify(r.broker, r.handle+"/"+r.traceParent), "/")
 }
 
 func (s *Server) parseReceipt(text string) (r receipt, err error) {
-	r.broker, text, err = s.resolve(text, "receipt handle", v2.Code_INVALID_RECEIPT_HANDLE)
+	if r.broker, text, err = s.core.Resolve(text, "receipt handle"); err != nil {
+		return r, refuse(v2.Code_INVALID_RECEIPT_HANDLE, "%v", err)
+	}
 	r.handle, r.traceParent, _ = strings.Cut(text, "/")
-	return r, err
+	return r, nil
 }
 
 // AckMessage finishes messages. One that is finished already is OK.
@@ -44,7 +47,7 @@ func (s *Server) AckMessage(ctx context.Context, req *v2.AckMessageRequest) (*v2
 }
 
 func (s *Server) acknowledge(
-	ctx context.Context, sub subscription, req *v2.AckMessageRequest,
+	ctx context.Context, sub core.Subscription, req *v2.AckMessageRequest,
 ) []*v2.AckMessageResultEntry {
 	entries := req.GetEntries()
 	results, spans := make([]*v2.AckMessageResultEntry, len(entries)), make([]trace.Span, len(entries))
@@ -61,11 +64,11 @@ func (s *Server) acknowledge(
 		}
 	}
 	for b := range handles {
-		for n, err := range b.Coordinator.Ack(ctx, sub.group, sub.topic, handles[b]...) {
+		for n, err := range b.Coordinator.Ack(ctx, sub.Group, sub.Topic, handles[b]...) {
 			i := places[b][n]
 			results[i].Status = statusOf(err)
 			endSpan(spans[i], results[i].GetStatus())
-			s.acknowledged.Add(instrument.OneIf(err == nil))
+			s.core.Acknowledged.Add(instrument.OneIf(err == nil))
 		}
 	}
 	return results
@@ -80,7 +83,7 @@ type settleRequest interface {
 
 // settle answers a call about one received message.
 func (s *Server) settle(
-	ctx context.Context, method, step string, req settleRequest, f func(context.Context, subscription, receipt) error,
+	ctx context.Context, method, step string, req settleRequest, f func(context.Context, core.Subscription, receipt) error,
 ) *v2.Status {
 	return s.call(ctx, method, func(ctx context.Context) error {
 		sub, err := subscriptionOf(req.GetGroup(), req.GetTopic())
@@ -104,12 +107,12 @@ func (s *Server) settle(
 func (s *Server) ChangeInvisibleDuration(
 	ctx context.Context, req *v2.ChangeInvisibleDurationRequest,
 ) (*v2.ChangeInvisibleDurationResponse, error) {
-	change := func(ctx context.Context, sub subscription, r receipt) error {
+	change := func(ctx context.Context, sub core.Subscription, r receipt) error {
 		d := req.GetInvisibleDuration()
 		if err := checkInvisible(d, 0); err != nil {
 			return err
 		}
-		return r.broker.Coordinator.ChangeInvisible(ctx, sub.group, sub.topic, r.handle, d.AsDuration())
+		return r.broker.Coordinator.ChangeInvisible(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
 	}
 	status := s.settle(ctx, "ChangeInvisibleDuration", "postpone", req, change)
 	return &v2.ChangeInvisibleDurationResponse{Status: status, ReceiptHandle: req.GetReceiptHandle()}, nil
@@ -120,8 +123,8 @@ func (s *Server) ForwardMessageToDeadLetterQueue(
 	ctx context.Context, req *v2.ForwardMessageToDeadLetterQueueRequest,
 ) (*v2.ForwardMessageToDeadLetterQueueResponse, error) {
 	const method = "ForwardMessageToDeadLetterQueue"
-	status := s.settle(ctx, method, "dead-letter", req, func(ctx context.Context, sub subscription, r receipt) error {
-		return r.broker.Coordinator.DeadLetter(ctx, sub.group, sub.topic, r.handle)
+	status := s.settle(ctx, method, "dead-letter", req, func(ctx context.Context, sub core.Subscription, r receipt) error {
+		return r.broker.Coordinator.DeadLetter(ctx, sub.Group, sub.Topic, r.handle)
 	})
 	return &v2.ForwardMessageToDeadLetterQueueResponse{Status: status}, nil
 }

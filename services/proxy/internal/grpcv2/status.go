@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -46,6 +47,16 @@ func codeOf(err error) v2.Code {
 		return r.code
 	}
 	switch errdefs.ReasonOf(err) {
+	case core.ErrTopicName.Reason:
+		return v2.Code_ILLEGAL_TOPIC
+	case core.ErrGroupName.Reason:
+		return v2.Code_ILLEGAL_CONSUMER_GROUP
+	case core.ErrFilter.Reason:
+		return v2.Code_ILLEGAL_FILTER_EXPRESSION
+	case core.ErrType.Reason:
+		return v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE
+	case core.ErrNoMessage.Reason:
+		return v2.Code_MESSAGE_NOT_FOUND
 	case route.ErrNoTopic.Reason:
 		return v2.Code_TOPIC_NOT_FOUND
 	case route.ErrNoGroup.Reason:
@@ -99,11 +110,11 @@ func putError(r *client.Result) error {
 		code = v2.Code_BAD_REQUEST
 	default:
 	}
-	fate := "was refused by the last broker group that was tried"
+	result := "was refused by the last broker group that was tried"
 	if client.Stored(r.GetStatus()) {
-		fate = "is in the master's log, and another attempt makes a second copy"
+		result = "is in the master's log, and another attempt makes a second copy"
 	}
-	return refuse(code, "%s: the message %s: %s", client.StatusName(r.GetStatus()), fate,
+	return refuse(code, "%s: the message %s: %s", client.StatusName(r.GetStatus()), result,
 		cmp.Or(r.GetReason(), "see `tandemctl status`"))
 }
 

@@ -10,6 +10,7 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -24,15 +25,15 @@ const (
 
 // session is an open Telemetry stream.
 type session struct {
-	id, namespace  string
+	core.Producer
+	namespace      string
 	language       v2.Language
 	requestTimeout atomic.Int64 // of a consumer
 	checks         chan *v2.RecoverOrphanedTransactionCommand
 	stalled        atomic.Bool // it has not taken the last check
-	topics         []string    // on which it is asked about the transactions of others; sorted, guarded by producers.mu
 
-	patience chan time.Duration // see askToWait
-	polling  time.Duration      // the last of these
+	pollLonger chan time.Duration // see askToWait
+	polling    time.Duration      // the last of these
 }
 
 // longestPolling bounds what askToWait asks for. With it a message of 4 MiB gets through a link of 256 kbit/s.
@@ -44,7 +45,7 @@ func (s *Server) askToWait(clientID string, polling time.Duration) {
 	v, _ := s.consumers.Load(clientID)
 	if p, ok := v.(*session); ok {
 		select {
-		case p.patience <- min(polling, longestPolling):
+		case p.pollLonger <- min(polling, longestPolling):
 		default:
 		}
 	}
@@ -61,14 +62,15 @@ func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 		return err
 	}
 	p := &session{
-		id: clientID(ctx), namespace: strings.ToValidUTF8(header(ctx, "x-mq-namespace"), ""),
-		language: languageOf(ctx, nil), checks: make(chan *v2.RecoverOrphanedTransactionCommand),
-		patience: make(chan time.Duration, 1),
+		namespace: strings.ToValidUTF8(header(ctx, "x-mq-namespace"), ""),
+		language:  languageOf(ctx, nil), checks: make(chan *v2.RecoverOrphanedTransactionCommand),
+		pollLonger: make(chan time.Duration, 1),
 	}
-	s.sessions.Add(1)
-	defer s.sessions.Add(-1)
-	defer s.producers.remove(p)
-	defer s.consumers.CompareAndDelete(p.id, p)
+	p.ID, p.Ask = clientID(ctx), p.ask
+	s.core.Clients.Add(1)
+	defer s.core.Clients.Add(-1)
+	defer s.core.Producers.Remove(&p.Producer)
+	defer s.consumers.CompareAndDelete(p.ID, p)
 	if err := s.converse(context.WithoutCancel(ctx), stream, p); ctx.Err() == nil {
 		return err
 	}
@@ -107,7 +109,7 @@ func (s *Server) converse(ctx context.Context, stream v2.MessagingService_Teleme
 			}
 		case <-repeat:
 			pause *= 2
-		case p.polling = <-p.patience:
+		case p.polling = <-p.pollLonger:
 			if answer.GetSubscription() == nil {
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -37,7 +38,7 @@ func (s *Server) startCall(ctx context.Context, method string) (context.Context,
 }
 
 // startStep starts a span in the trace of a message, linked to the call; nil unless that trace is recorded.
-func (s *Server) startStep(ctx context.Context, traceParent, step string, sub subscription, id string) trace.Span {
+func (s *Server) startStep(ctx context.Context, traceParent, step string, sub core.Subscription, id string) trace.Span {
 	if s.o.Tracer == nil {
 		return nil
 	}
@@ -49,12 +50,12 @@ func (s *Server) startStep(ctx context.Context, traceParent, step string, sub su
 	if step == "deliver" {
 		kind = "receive"
 	}
-	_, span := s.o.Tracer.Start(parent, step+" "+sub.topic, trace.WithSpanKind(trace.SpanKindConsumer),
+	_, span := s.o.Tracer.Start(parent, step+" "+sub.Topic, trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithAttributes(
 			attribute.String("messaging.system", "rocketmq"), attribute.String("messaging.operation.name", step),
 			attribute.String("messaging.operation.type", kind),
-			attribute.String("messaging.destination.name", sub.topic), attribute.String("messaging.message.id", id),
-			attribute.String("messaging.consumer.group.name", sub.group),
+			attribute.String("messaging.destination.name", sub.Topic), attribute.String("messaging.message.id", id),
+			attribute.String("messaging.consumer.group.name", sub.Group),
 			attribute.String("messaging.client.id", clientID(ctx))))
 	if link := trace.LinkFromContext(ctx); link.SpanContext.IsSampled() {
 		span.AddLink(link)

@@ -1,12 +1,14 @@
 package grpcv2
 
 import (
-	"cmp"
 	"context"
+	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // EndTransaction commits a transaction or rolls it back. The producer group of a half message is its topic.
@@ -15,14 +17,15 @@ func (s *Server) EndTransaction(
 ) (*v2.EndTransactionResponse, error) {
 	status := s.call(withParent(ctx, req.GetTraceContext()), "EndTransaction", func(ctx context.Context) error {
 		topic := req.GetTopic().GetName()
-		b, id, err := s.resolve(req.GetTransactionId(), "transaction id", v2.Code_INVALID_TRANSACTION_ID)
-		if err = cmp.Or(checkTopic(topic), err); err != nil {
+		if err := core.CheckTopic(topic); err != nil {
 			return err
 		}
-		switch req.GetResolution() {
-		case v2.TransactionResolution_COMMIT:
+		b, id, err := s.core.Resolve(req.GetTransactionId(), "transaction id")
+		switch {
+		case err != nil:
+		case req.GetResolution() == v2.TransactionResolution_COMMIT:
 			err = b.Producer.EndTransaction(ctx, topic, id, client.Commit)
-		case v2.TransactionResolution_ROLLBACK:
+		case req.GetResolution() == v2.TransactionResolution_ROLLBACK:
 			err = b.Producer.EndTransaction(ctx, topic, id, client.RollBack)
 		default: // the Go client's answer to a check whose outcome it does not know
 		}
@@ -32,4 +35,35 @@ func (s *Server) EndTransaction(
 		return err
 	})
 	return &v2.EndTransactionResponse{Status: status}, nil
+}
+
+// RelayChecks passes the checks of all broker groups on to the producers, until ctx ends.
+func (s *Server) RelayChecks(ctx context.Context) error {
+	s.core.Producers.Run(ctx, func(err error) { s.logFailure(ctx, "CheckTransactions", err) })
+	return nil
+}
+
+// handoverTime is how long a Telemetry stream that takes no check holds up those of the other producers.
+const handoverTime = 100 * time.Millisecond
+
+// ask gives a check to the stream. One that has not taken the last check is hardly waited for.
+func (p *session) ask(from *route.Broker, check *client.Check) bool {
+	half, wait := check.GetMessage(), handoverTime
+	if tooEarly(p.language, half) {
+		return false
+	}
+	if p.stalled.Load() {
+		wait = time.Millisecond
+	}
+	select {
+	case p.checks <- &v2.RecoverOrphanedTransactionCommand{
+		Message:       outgoing(&v2.Resource{ResourceNamespace: p.namespace, Name: half.GetMessage().GetTopic()}, half),
+		TransactionId: core.Qualify(from, check.GetTransactionId()),
+	}:
+		p.stalled.Store(false)
+		return true
+	case <-time.After(wait):
+		p.stalled.Store(true)
+		return false
+	}
 }

@@ -57,7 +57,7 @@ type Broker struct {
 	storage   *client.Client
 	tables    *config.Client
 	resending *client.Producer // waits for a master, and sends again if the outcome is unknown
-	hasty     *client.Producer // fails at once without a master
+	failFast  *client.Producer // fails at once without a master
 	topics    cache[config.Topic]
 	groups    cache[config.Group]
 
@@ -153,7 +153,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
 		Producer:  storage.Producer(client.ProducerOptions{}),
 		resending: storage.Producer(client.ProducerOptions{Resend: true}),
-		hasty:     storage.Producer(client.ProducerOptions{RetryFor: -1}),
+		failFast:  storage.Producer(client.ProducerOptions{RetryFor: -1}),
 		topics:    cache[config.Topic]{fetch: tables.Topics().Get, spawn: c.spawn},
 		groups:    cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}, nil

@@ -45,12 +45,12 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 	}
 	if batch.Key != "" {
 		b, queue := nth(t.Shares, keyQueue(batch.Key, queues(t.Shares)))
-		return b.put(ctx, b.patient(batch), queue, batch)
+		return b.put(ctx, b.waiting(batch), queue, batch)
 	}
 	turn := c.turns[xxhash.Sum64String(t.Name)%uint64(len(c.turns))].Add(1)
 	if len(t.Shares) == 1 {
 		b, queue := nth(t.Shares, int32(turn%uint32(queues(t.Shares))))
-		return b.put(ctx, b.patient(batch), queue, batch)
+		return b.put(ctx, b.waiting(batch), queue, batch)
 	}
 	return c.spread(ctx, t, turn, batch)
 }
@@ -116,7 +116,7 @@ func (b *Broker) try(
 		part, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
-	_, results, err = b.put(part, b.hasty, queue, batch)
+	_, results, err = b.put(part, b.failFast, queue, batch)
 	stored := errors.Is(err, client.ErrOutcomeUnknown)
 	switch {
 	case ctx.Err() != nil || errdefs.ClassOf(err) == errdefs.InvalidArgument,
@@ -135,7 +135,7 @@ func (b *Broker) try(
 	return results, !stored || !batch.Timed && !batch.Half, err
 }
 
-func (b *Broker) patient(batch Batch) *client.Producer {
+func (b *Broker) waiting(batch Batch) *client.Producer {
 	if batch.Timed {
 		return b.Producer
 	}

@@ -1,0 +1,92 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// Errors that a protocol may have codes for.
+var (
+	ErrTopicName     = errdefs.New(errdefs.InvalidArgument, "ILLEGAL_TOPIC", "the topic's name is not allowed")
+	ErrGroupName     = errdefs.New(errdefs.InvalidArgument, "ILLEGAL_GROUP", "the group's name is not allowed")
+	ErrFilter        = errdefs.New(errdefs.InvalidArgument, "ILLEGAL_FILTER", "the filter cannot be used")
+	ErrType          = errdefs.New(errdefs.InvalidArgument, "WRONG_MESSAGE_TYPE", "the topic takes another type")
+	ErrForeignHandle = errdefs.New(errdefs.InvalidArgument, "FOREIGN_HANDLE", "the handle is of no broker group")
+	ErrNoMessage     = errdefs.New(errdefs.NotFound, "NO_MESSAGE", "no new message")
+
+	errNotReadable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic may not be read")
+	errBusy        = errdefs.New(errdefs.ResourceExhausted, "PROXY_FULL", "the proxy is at a limit")
+)
+
+// maxGroupName is RocketMQ's limit, bytes.
+const maxGroupName = 120
+
+func checkName(kind *errdefs.Error, what, name string, longest int) error {
+	if name == "" || len(name) > longest {
+		return kind.WithMsg("the name of the %s has %d bytes; use 1 to %d", what, len(name), longest)
+	}
+	if at, char := rocketmq.Illegal(name); at >= 0 {
+		return kind.WithMsg("the %s %q has illegal characters (%q); use letters, digits and %% | _ -", what, name, char)
+	}
+	return nil
+}
+
+// CheckTopic refuses a name that clients may not use.
+func CheckTopic(name string) error {
+	if err := checkName(ErrTopicName, "topic", name, rocketmq.MaxTopic); err != nil {
+		return err
+	}
+	if rocketmq.IsInternalTopic(name) || name == rocketmq.TopicAutoCreate || name == "BenchmarkTest" ||
+		name == "RMQ_SYS_TRACE_TOPIC" {
+		return ErrTopicName.WithMsg("%s is a system topic; use another name", name)
+	}
+	return nil
+}
+
+// CheckGroup is CheckTopic for a consumer group.
+func CheckGroup(name string) error {
+	if strings.HasPrefix(name, "CID_RMQ_SYS_") {
+		return ErrGroupName.WithMsg("%.120q is a system group; use another name", name)
+	}
+	return checkName(ErrGroupName, "consumer group", name, maxGroupName)
+}
+
+// Subscription is a consumer group and a topic that it reads.
+type Subscription struct{ Group, Topic string }
+
+// Check checks both names.
+func (s Subscription) Check() error { return cmp.Or(CheckTopic(s.Topic), CheckGroup(s.Group)) }
+
+// Accepts reports whether a topic takes messages of a type, such as NORMAL.
+func (c *Core) Accepts(t route.Topic, kind string) bool {
+	return !c.o.CheckTypes || t.Type == route.Mixed || t.Type == kind
+}
+
+// TopicFor returns a topic that takes messages of a type. It refuses only by the current table, not by the cache.
+func (c *Core) TopicFor(ctx context.Context, name, kind string) (route.Topic, error) {
+	t, err := c.Destination(ctx, name)
+	if err == nil && !c.Accepts(t, kind) {
+		t, err = c.Route(ctx, name)
+	}
+	if err != nil || c.Accepts(t, kind) {
+		return t, err
+	}
+	return t, ErrType.WithMsg("the topic takes %s messages, not %s; use another topic, or "+
+		"`tandemctl topic update %s --attribute message.type=%[2]s` (MIXED takes all types)", t.Type, kind, name)
+}
+
+// Readable returns a topic with only the shares that may be read, at least one.
+func (c *Core) Readable(ctx context.Context, name string) (route.Topic, error) {
+	t, err := c.Topic(ctx, name)
+	t.Shares = slices.DeleteFunc(t.Shares, func(s route.Share) bool { return s.Readable == 0 })
+	if err == nil && len(t.Shares) == 0 {
+		err = errNotReadable.WithRemedy("permit it: `tandemctl topic update %s --perm rw`", name)
+	}
+	return t, err
+}

@@ -1,0 +1,72 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// memberTimeout bounds the wait for a coordinator's note of a member. A failure is not the client's concern: its next
+// heartbeat or receive makes up for it, and a member that has not left expires.
+const memberTimeout = time.Second
+
+// Everywhere calls f for all broker groups at once, and returns the failures, which are only worth a log line.
+func (c *Core) Everywhere(ctx context.Context, f func(context.Context, *route.Broker) error) error {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	errs := make([]error, len(c.Brokers()))
+	var all sync.WaitGroup
+	for i, b := range c.Brokers() {
+		all.Go(func() {
+			if err := f(ctx, b); err != nil && !errors.Is(err, context.Canceled) {
+				errs[i] = fmt.Errorf("%s: %w", b.Name, err)
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+// Join reports a member with its subscriptions, which fixes where a new group starts: it gets what is sent from now on.
+// The group's settings are nil for the defaults. The error is that of Everywhere.
+func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Group) error {
+	at := map[*route.Broker][]*coordinator.Subscription{}
+	for _, sub := range m.GetSubscriptions() {
+		if CheckTopic(sub.GetTopic()) == nil {
+			t, _ := c.Readable(ctx, sub.GetTopic()) // the receives report a failure
+			for _, share := range t.Shares {
+				at[share.Broker] = append(at[share.Broker], sub)
+			}
+			c.warnOfLostOrder(ctx, Subscription{m.GetGroup(), t.Name}, t, group)
+		}
+	}
+	return c.Everywhere(ctx, func(ctx context.Context, b *route.Broker) error {
+		if at[b] == nil {
+			return nil
+		}
+		if _, err := c.GroupAt(ctx, b, m.GetGroup()); err != nil {
+			return err
+		}
+		return b.Coordinator.Heartbeat(ctx, &coordinator.Member{
+			Group: m.GetGroup(), ClientId: m.GetClientId(), Address: m.GetAddress(), Subscriptions: at[b],
+		})
+	})
+}
+
+// warnOfLostOrder logs once that a group without order reads a FIFO topic.
+func (c *Core) warnOfLostOrder(ctx context.Context, sub Subscription, t route.Topic, group *config.Group) {
+	if group.GetConsumeMessageOrderly() || t.Type != "FIFO" {
+		return
+	}
+	if _, warned := c.unordered.LoadOrStore(sub, true); !warned {
+		c.o.Log.WarnContext(ctx, "a group without order consumes a FIFO topic, so its members get message groups out of order",
+			"group", sub.Group, "topic", sub.Topic,
+			"remedy", fmt.Sprintf("run `tandemctl group update %s --orderly`, and restart its consumers", sub.Group))
+	}
+}

@@ -1,0 +1,142 @@
+package core
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+const (
+	// pollTimeout bounds a receive without a wait at one of several broker groups.
+	pollTimeout = time.Second
+	// answerTime is what a wait at several leaves of its deadline.
+	answerTime = 300 * time.Millisecond
+)
+
+// Terms are what a consumer receives by. Most are those of a coordinator.Request.
+type Terms struct {
+	Subscription
+	Filter              Filter
+	ClientID, AttemptID string
+	MaxMessages         int32
+	MaxOrdered          int32 // takes the place of MaxMessages in an ordered group; 0: it does not
+	Invisible           time.Duration
+	// Renew marks a push consumer, which has a receive open at each broker group. Others have one for all groups.
+	Renew bool
+}
+
+// Batch is at least one message, and the broker group that they came from.
+type Batch struct {
+	*coordinator.Batch
+	From *route.Broker
+}
+
+// Admit refuses a receive when the proxy is at a limit. The caller calls done in any case, when it has answered.
+func (c *Core) Admit() (done func(), err error) {
+	switch {
+	case c.receives.Add(1) > int64(c.o.MaxReceives):
+		err = errBusy.WithMsg("%d receives wait at this proxy; add proxies, or raise maxReceives", c.o.MaxReceives)
+	case c.held.Load() >= c.o.MaxHeld:
+		err = errBusy.WithMsg("slow consumers hold the memory of this proxy; add proxies")
+	}
+	return func() { c.receives.Add(-1) }, err
+}
+
+// Hold counts the bytes of a batch against MaxHeld until release is called.
+func (c *Core) Hold(b Batch) (size int64, release func()) {
+	for _, d := range b.Messages {
+		size += int64(d.GetSize())
+	}
+	c.held.Add(size)
+	return size, func() { c.held.Add(-size) }
+}
+
+// receive is one call of Receive.
+type receive struct {
+	c       *Core
+	terms   Terms
+	request coordinator.Request
+	topic   route.Topic
+}
+
+// Receive waits for messages, and begins with the named broker group. When the wait is over it returns ErrNoMessage.
+func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time.Duration) (_ Batch, err error) {
+	r := &receive{c: c, terms: terms, request: coordinator.Request{
+		Group: terms.Group, Topic: terms.Topic, ClientID: terms.ClientID, AttemptID: terms.AttemptID,
+		MaxMessages: terms.MaxMessages, Invisible: terms.Invisible, Renew: terms.Renew,
+	}}
+	if err = terms.Filter.applyTo(&r.request); err == nil {
+		r.topic, err = c.Readable(ctx, terms.Topic)
+	}
+	if err != nil {
+		return Batch{}, err
+	}
+	end := time.Now().Add(wait)
+	brokers := r.sources(named)
+	if len(brokers) == 1 {
+		return r.at(ctx, brokers[0], wait)
+	}
+	for _, b := range brokers {
+		if c.waits.has(r, b) {
+			continue // it would have ended if there were messages
+		}
+		poll, cancel := context.WithTimeout(ctx, pollTimeout)
+		batch, err := r.at(poll, b, 0)
+		if cancel(); err == nil {
+			return batch, nil
+		}
+	}
+	brokers = r.sources(named) // without those that have just failed
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline)-answerTime < time.Until(end) {
+		end = deadline.Add(-answerTime)
+	}
+	if time.Until(end) <= 0 {
+		return r.at(ctx, brokers[0], 0) // says why there is nothing
+	}
+	return c.waits.atAll(ctx, r, brokers, end)
+}
+
+// sources returns the broker groups to receive from, at least one.
+func (r *receive) sources(named string) (brokers []*route.Broker) {
+	shares := r.topic.Shares
+	first := max(0, slices.IndexFunc(shares, func(s route.Share) bool { return s.Name == named }))
+	for i := range shares {
+		if b := shares[(first+i)%len(shares)].Broker; !r.terms.Renew && b.Receivable() {
+			brokers = append(brokers, b)
+		}
+	}
+	if brokers == nil {
+		brokers = append(brokers, shares[first].Broker)
+	}
+	return brokers
+}
+
+// Outage reports whether a broker group did not answer.
+func Outage(err error) bool {
+	class := errdefs.ClassOf(err)
+	return class == errdefs.Unavailable || class == errdefs.DeadlineExceeded
+}
+
+func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (Batch, error) {
+	group, err := r.c.GroupAt(ctx, b, r.terms.Group)
+	if err != nil {
+		return Batch{}, err
+	}
+	r.c.warnOfLostOrder(ctx, r.terms.Subscription, r.topic, group)
+	request := r.request
+	if request.Wait = wait; group.GetConsumeMessageOrderly() && r.terms.MaxOrdered > 0 {
+		request.MaxMessages = r.terms.MaxOrdered
+	}
+	batch, err := b.Coordinator.Receive(ctx, request)
+	switch {
+	case err == nil && len(batch.Messages) == 0:
+		return Batch{}, ErrNoMessage
+	case Outage(err):
+		b.ReceiveFailed()
+	}
+	return Batch{batch, b}, err
+}

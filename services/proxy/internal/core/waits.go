@@ -1,0 +1,130 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// waits lets one receive wait at several broker groups. The waits that have not won go on for the consumer's next
+// receive: cancelling one could leave messages that were leased at that moment hidden for 10 s. What a wait gets
+// between two receives is given back.
+type waits struct {
+	mu   sync.Mutex
+	left map[waitKey][]*wait // those that no receive listens to
+}
+
+type waitKey struct {
+	Subscription
+	client string
+	broker *route.Broker
+}
+
+type wait struct {
+	key   waitKey
+	terms Terms
+	// Guarded by waits.mu.
+	cancel context.CancelFunc // nil: it has ended
+	to     chan<- waitResult  // nil: no receive listens
+}
+
+type waitResult struct {
+	wait  *wait
+	batch Batch
+	err   error
+}
+
+func (r *receive) keyAt(b *route.Broker) waitKey {
+	return waitKey{r.terms.Subscription, r.terms.ClientID, b}
+}
+
+// has reports whether an earlier receive with the same terms has left a wait at b.
+func (ws *waits) has(r *receive, b *route.Broker) bool {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	return slices.ContainsFunc(ws.left[r.keyAt(b)], func(w *wait) bool { return w.terms == r.terms })
+}
+
+// atAll returns the first batch of any of the brokers. A failure counts only when all have failed.
+func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker, end time.Time) (Batch, error) {
+	results, open := make(chan waitResult, len(brokers)), map[*route.Broker]*wait{}
+	defer ws.leave(open, results)
+	for _, b := range brokers {
+		open[b] = ws.listen(ctx, r, b, end, results)
+	}
+	over := time.NewTimer(time.Until(end))
+	defer over.Stop()
+	for {
+		select {
+		case got := <-results:
+			b := got.wait.key.broker
+			if delete(open, b); errors.Is(got.err, ErrNoMessage) && time.Until(end) > 0 { // it was an earlier receive's
+				open[b] = ws.listen(ctx, r, b, end, results)
+			} else if got.err == nil || len(open) == 0 {
+				return got.batch, got.err
+			}
+		case <-over.C:
+			return Batch{}, ErrNoMessage
+		case <-ctx.Done():
+			return Batch{}, ctx.Err()
+		}
+	}
+}
+
+// listen takes over a wait that was left at b, or begins one.
+func (ws *waits) listen(ctx context.Context, r *receive, b *route.Broker, end time.Time, to chan<- waitResult) *wait {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	key := r.keyAt(b)
+	if left := ws.left[key]; len(left) > 0 {
+		w := left[0]
+		if ws.drop(w); w.terms == r.terms {
+			w.to = to
+			return w
+		}
+		w.cancel() // else a consumer that changes its terms would pile them up
+	}
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), end.Add(pollTimeout))
+	w := &wait{key: key, terms: r.terms, cancel: cancel, to: to}
+	go func() {
+		defer cancel()
+		batch, err := r.at(ctx, b, time.Until(end))
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		if ws.drop(w); w.to != nil {
+			w.to <- waitResult{w, batch, err}
+		} else if err == nil {
+			batch.Done(0)
+		}
+		w.cancel = nil
+	}()
+	return w
+}
+
+// leave ends the listening of a receive, and gives back what has come too late for it.
+func (ws *waits) leave(open map[*route.Broker]*wait, results chan waitResult) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, w := range open {
+		if w.to = nil; w.cancel != nil {
+			ws.left[w.key] = append(ws.left[w.key], w)
+		}
+	}
+	close(results)
+	for late := range results {
+		if late.err == nil {
+			late.batch.Done(0)
+		}
+	}
+}
+
+func (ws *waits) drop(w *wait) {
+	left := slices.DeleteFunc(ws.left[w.key], func(other *wait) bool { return other == w })
+	if ws.left[w.key] = left; len(left) == 0 {
+		delete(ws.left, w.key)
+	}
+}
