@@ -230,3 +230,19 @@ func successorText(s *client.NodeStatus, successor string) string {
 	}
 	return "`tandemctl promote NODE` makes a node master"
 }
+
+// promoteWarning is about a slave whose config sync node could not lead; "" where it could, or there is none.
+func promoteWarning(s *client.NodeStatus) string {
+	c := diagnosis.ConfigSyncOf(s)
+	switch c.GetReason() {
+	case "CONFIG_SYNC_DOWN", "CONFIG_SYNC_UNFIT", "TOPIC_TABLE_STALE":
+	default:
+		return ""
+	}
+	text := fmt.Sprintf("Its config sync node %s does not work (%s). While this node is master without it,\n"+
+		"consumer groups get no messages", c.GetAddress(), c.GetReason())
+	if s.GetFailover() != nil && s.GetConfigSync() != nil {
+		text += ", and after ha.configSyncTimeout it hands over again"
+	}
+	return text + ".\n"
+}

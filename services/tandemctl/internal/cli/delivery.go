@@ -169,16 +169,8 @@ func (a *app) decided(field, id, outcome string) error {
 
 // delivery shows what waits in the log, if anything does.
 func (p page) delivery(d *storagev1.DeliveryStatus) {
-	const usualDelay = 2 * time.Second
 	if d.GetLevelMessages()+d.GetTimedMessages()+d.GetOpenTransactions() > 0 {
 		sayf(p.w, "  waiting: %s, %d with a delay level, %s\n", human.Plural(int(d.GetTimedMessages()), "timed message"),
 			d.GetLevelMessages(), human.Plural(int(d.GetOpenTransactions()), "open transaction"))
-	}
-	if behind := time.Duration(d.GetBehindMs()) * time.Millisecond; d.GetDelivering() && behind > usualDelay {
-		p.reason("delayed messages are delivered "+human.Duration(behind)+" late",
-			"wait if many were due at once; else look at the slaves and the disk, as deliveries are puts")
-	}
-	if n := d.GetUndeliverable(); n > 0 {
-		p.reason(human.Plural(int(n), "undeliverable message")+" set aside since the start", "the storage's log says why")
 	}
 }

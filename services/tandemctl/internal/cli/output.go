@@ -161,3 +161,35 @@ func are(n int, one string) string {
 	}
 	return human.Plural(n, one) + " are"
 }
+
+// progress draws one line on a terminal.
+type progress struct {
+	w          io.Writer
+	on         bool
+	began      time.Time
+	first, end int64
+}
+
+func (p *progress) start(first, end int64) { p.began, p.first, p.end = time.Now(), first, end }
+
+// at shows how far the work is.
+func (p *progress) at(offset int64) {
+	const width = 30
+	done, all := offset-p.first, max(p.end-p.first, 1)
+	full := int(done * width / all)
+	rate := float64(done) / max(time.Since(p.began).Seconds(), 1e-3)
+	p.say("[%s%s] %3d%%  %s of %s, %s/s", strings.Repeat("#", full), strings.Repeat(".", width-full), done*100/all,
+		human.Size(done), human.Size(all), human.Size(int64(rate)))
+}
+
+func (p *progress) say(format string, args ...any) {
+	if p.on {
+		sayf(p.w, "\r\x1b[K%s", fmt.Sprintf(format, args...))
+	}
+}
+
+func (p *progress) clear() {
+	if p.on {
+		sayf(p.w, "\r\x1b[K")
+	}
+}

@@ -104,7 +104,7 @@ func TestPlaygroundNotReadyInTime(t *testing.T) {
 // store writes a small store folder as RocketMQ leaves it.
 func store(t *testing.T, dir string) (log []byte) {
 	t.Helper()
-	log = append(bytes.Repeat([]byte{0}, 3<<20), randomLog(100)...)
+	log = append(bytes.Repeat([]byte{0}, 3<<20), "a record"...)
 	log[5] = 1
 	log = append(log, make([]byte, 2<<20)...)
 	for name, b := range map[string][]byte{

@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"fmt"
-
-	"github.com/tandemlog/tandem/pkg/client"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
 )
@@ -38,32 +36,13 @@ func (a *app) unread(sums []groupLag) {
 	}
 }
 
-// retention shows what the node removes, what it has to keep, and what its upstream removed too early for it.
-func (p page) retention(s *client.NodeStatus) {
-	r := s.GetRetention()
+// retention shows what the node removes.
+func (p page) retention(r *storagev1.RetentionStatus) {
 	if r != nil {
 		oldest := ""
 		if at := r.GetOldestStoredAt(); at != nil {
 			oldest = "; oldest message " + human.Ago(p.now, at.AsTime())
 		}
 		sayf(p.w, "  retention: %s%s; %s removed\n", r.GetPolicy(), oldest, human.Size(r.GetRemovedBytes()))
-	}
-	if r.GetReason() != "" {
-		p.reason(fmt.Sprintf("%s of the log is due and stays: %s", human.Size(r.GetHeldBytes()), r.GetReason()), r.GetRemedy())
-	}
-	if n := r.GetForcedBytes(); n > 0 {
-		text := human.Size(n) + " removed early, as the disk was short of space"
-		if r.GetOverridden() != "" {
-			text += ", in spite of " + r.GetOverridden()
-		}
-		p.reason(text, "enlarge the disk, or lower fileReservedTime or maxLogSize")
-	}
-	if g := s.GetStartedAnew(); g != nil {
-		text := fmt.Sprintf("started anew %s, too far behind: it lacks all before %d, and never got the %s from %d on",
-			human.Ago(p.now, g.GetTime().AsTime()), g.GetToOffset(), human.Size(g.GetToOffset()-g.GetFromOffset()), g.GetFromOffset())
-		if n := s.GetUpstream().GetDroppedBytes(); n > 0 {
-			text += "; " + human.Size(n) + " removed from this log and not kept"
-		}
-		p.reason(text, "none is needed: it copies what its upstream still has")
 	}
 }

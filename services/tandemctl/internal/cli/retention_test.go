@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -56,28 +55,6 @@ func TestStatusHasOneNoteForANewStart(t *testing.T) {
 	before, note, _ := strings.Cut(out, "started anew")
 	if strings.Contains(before, "not kept") || !strings.Contains(note, human.Size(3<<20)) {
 		t.Error(out)
-	}
-}
-
-// shrinkingLog loses its first stretch when it is asked for it.
-type shrinkingLog struct{ *fakeLog }
-
-func (l shrinkingLog) Checksum(ctx context.Context, from, to, stretch int64) (*client.Checksums, error) {
-	if from > 0 {
-		return l.fakeLog.Checksum(ctx, from, to, stretch)
-	}
-	l.first, l.log = stretch, l.log[stretch:]
-	return nil, errdefs.New(errdefs.OutOfRange, "OFFSET_OUTSIDE", "outside")
-}
-
-func TestVerifyGoesOnWhenRetentionOvertakesIt(t *testing.T) {
-	log := randomLog(4 * minStretch)
-	v := verifier{
-		a: &fakeLog{log: log}, b: shrinkingLog{&fakeLog{log: log}},
-		f: &verifyFlags{from: -1, until: "end", stretch: minStretch}, progress: &progress{},
-	}
-	if r, err := v.run(t.Context()); err != nil || !r.Equal || r.From != minStretch || len(r.Notes) != 1 {
-		t.Errorf("%+v, %v", r, err)
 	}
 }
 

@@ -3,9 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -37,8 +35,7 @@ func (a *app) statusCommand() *cobra.Command {
 				return a.watch(ctx, c, every)
 			}
 			views, err := a.storages(c).once(ctx)
-			wrong := slices.ContainsFunc(views, func(v diagnosis.Storage) bool { return hindered(v.Status) })
-			if err == nil && (wrong || unprotected(views) || slices.ContainsFunc(views, diagnosis.LacksConfigSync)) {
+			if err == nil && !diagnosis.Healthy(views) {
 				return errReported
 			}
 			return err
@@ -48,20 +45,7 @@ func (a *app) statusCommand() *cobra.Command {
 
 // storages are the nodes of --addr.
 func (a *app) storages(c *client.Client) nodes[*client.NodeStatus] {
-	return nodes[*client.NodeStatus]{app: a, ask: asking(c), draw: page.storage, summary: page.failover}
-}
-
-// reasonSlave is why a slave that follows takes no puts, which is no news.
-const reasonSlave = "SLAVE"
-
-// reasonRole says that the saved role is not the configured one: so it is after each change of the master, and nothing is wrong.
-const reasonRole = "ROLE_NOT_AS_CONFIGURED"
-
-// hindered reports whether something keeps a node from serving, or a link of it from replicating.
-func hindered(s *client.NodeStatus) bool {
-	r := s.GetReason()
-	return s.GetRole() != storagev1.Role_ROLE_SLAVE && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole || s.GetUpstream().GetReason() != "" ||
-		slices.ContainsFunc(s.GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() != "" })
+	return nodes[*client.NodeStatus]{app: a, ask: asking(c), draw: page.storage, summary: page.groups}
 }
 
 // watch shows the nodes again and again, as each of them tells what is new.
@@ -144,98 +128,42 @@ func (p page) storage(v diagnosis.Storage) {
 	}
 	sayf(p.w, "%s  %s/%d  %s%s  (cluster %s, %s)\n", v.Addr, s.GetBrokerName(), s.GetNodeId(),
 		client.RoleName(s.GetRole()), state, s.GetCluster(), p.build(s.GetVersion(), s.GetStartedAt()))
-	u := s.GetUpstream()
-	linked := u.GetAddress() != ""
-	switch r := s.GetReason(); {
-	case (r == reasonSlave || r == reasonRole) && !linked && u.GetReason() != "": // it has found no master yet
-		p.reason(u.GetReason(), u.GetRemedy())
-	case r == "", r == reasonSlave, r == reasonRole, linked && r == u.GetReason(): // that a slave takes no puts is no news
-	default:
-		p.reason(r, s.GetRemedy())
-	}
+	found := diagnosis.Examine(v, p.now)
+	p.findings(found.Role)
 	p.log(s)
-	if linked {
+	if u := s.GetUpstream(); u.GetAddress() != "" {
 		p.upstream(u, s.GetStartedAnew() != nil)
 	}
+	p.findings(found.Upstream)
 	if s.GetRole() != storagev1.Role_ROLE_SLAVE || len(s.GetSlaves()) > 0 {
 		p.slaves(s)
 	}
-	p.required(s)
-	p.retention(s)
+	p.findings(found.Slaves)
+	p.retention(s.GetRetention())
+	p.findings(found.Retention)
 	p.delivery(s.GetDelivery())
-	p.obstacle(s.GetFailover())
-	p.configSync(s)
-	if peers := s.GetUnreachedPeers(); len(peers) > 0 {
-		p.reason("no answer from "+strings.Join(peers, ", ")+" since this master started",
-			"start them, or let this node reach them: one of them may have become master meanwhile")
-	}
-	p.losses(v.Addr, s)
+	p.findings(found.Other)
 }
 
-// damage tells what the node serves around.
-func (p page) damage(addr string, d *storagev1.KnownDamage) {
-	if d == nil {
-		return
-	}
-	var what, where []string
-	for _, n := range []struct {
-		n   int64
-		one string
-	}{{d.GetRecords(), "damaged record"}, {d.GetUnits(), "wrong queue unit"}} {
-		if n.n > 0 {
-			what = append(what, human.Plural(int(n.n), n.one))
-		}
-	}
-	for i, place := range d.GetPlaces() {
-		text := fmt.Sprintf("%d to %d", place.GetFromOffset(), place.GetToOffset())
-		if u := place.GetUnit(); u != "" {
-			text = u
-		}
-		if more := d.GetRecords() + d.GetUnits() - int64(len(d.GetPlaces())); more > 0 && i == len(d.GetPlaces())/2 {
-			where = append(where, fmt.Sprintf("%d more", more))
-		}
-		where = append(where, text+" ("+place.GetFoundBy()+")")
-	}
-	p.reason(strings.Join(what, ", ")+": "+strings.Join(where, ", "), fmt.Sprintf("`%[1]s repair %[2]s --from PEER` takes the bytes of another node; "+
-		"`%[1]s scrub %[2]s` looks for more", p.ctl, addr))
-}
-
-// indexes names the indexes that fail, or lag more than they do under load.
-func (p page) indexes(all []*storagev1.IndexStatus) {
-	const usualLag = 64 << 20
-	for _, x := range all {
-		lacks := fmt.Sprintf("the index of %s lacks %s of the log", x.GetName(), human.Size(x.GetLagBytes()))
-		switch {
-		case x.GetError() != "":
-			p.reason(lacks+" and cannot be written: "+x.GetError(), "remove the cause; the node keeps trying")
-		case x.GetLagBytes() > usualLag:
-			p.reason(lacks, "wait: it is being built")
-		}
+func (p page) findings(all []diagnosis.Finding) {
+	for _, f := range all {
+		p.reason(f.Reason, f.Remedy)
 	}
 }
 
-// losses tells what the log lacks, or may lack.
-func (p page) losses(addr string, s *client.NodeStatus) {
-	p.damage(addr, s.GetDamage())
-	p.indexes(s.GetIndexes())
-	if n := s.GetWaitingMessages(); n > 0 {
-		p.reason("a broker left "+human.Plural(int(n), "message")+" waiting, which this storage does not deliver",
-			"update the storage, or give the folder back to RocketMQ")
-	}
-	if s.GetDiskFree() < s.GetFileSize() {
-		p.reason(fmt.Sprintf("the disk has no room for another log file (%s): puts answer DISK_FULL once the last one is full", human.Size(s.GetFileSize())),
-			"free some space on it, or enlarge it; an empty log can take a lower mappedFileSizeCommitLog")
-	}
-	if !s.GetWhole() && s.GetWatermarks().GetWrittenOffset() > 0 {
-		p.reason("the log may lack what it once had: the machine went down, files were damaged, or it is new",
-			"a slave gets them from its master; until then do not make this node the master by force")
-	}
-	for i, r := range s.GetRollbacks() {
-		remedy := ""
-		if i == len(s.GetRollbacks())-1 {
-			remedy = fmt.Sprintf("`%[1]s rollback list --addr %[2]s` lists what is kept; `%[1]s rollback --help` says more", p.ctl, addr)
+// groups says of each group whether it would survive the loss of its master now, and if not, why.
+func (p page) groups(all []diagnosis.Storage) {
+	groups := diagnosis.Groups(all)
+	for _, g := range groups {
+		label := "failover"
+		if len(groups) > 1 {
+			label = fmt.Sprintf("failover of %s (cluster %s)", g.BrokerName, g.Cluster)
 		}
-		p.reason(fmt.Sprintf("truncated from this log and kept: %d to %d, by epoch %d, %s under rollback/", r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), human.Size(r.GetSize())), remedy)
+		sayf(p.w, "\n%s: %s\n", label, g.Failover)
+		p.findings(g.Findings)
+		if g.ConfigSync != "" {
+			say(p.w, "config sync:", g.ConfigSync)
+		}
 	}
 }
 
@@ -251,7 +179,7 @@ func (p page) log(s *client.NodeStatus) {
 	}
 	p.rows(header, []string{
 		itoa(m.GetFirstOffset()), itoa(m.GetWrittenOffset()), itoa(m.GetFlushedOffset()), itoa(m.GetReadableOffset()),
-		itoa(m.GetDispatchedOffset()), acked, epochText(s), human.Size(s.GetDiskFree()), failoverText(s),
+		itoa(m.GetDispatchedOffset()), acked, epochText(s), human.Size(s.GetDiskFree()), diagnosis.Failover(s),
 	})
 }
 
@@ -276,9 +204,6 @@ func (p page) upstream(u *storagev1.UpstreamStatus, startedAnew bool) {
 	sayf(p.w, "  follows %s: %s, %s%s, %s so far\n", u.GetAddress(), human.LinkState(u.GetState()), behind, last, human.Plural(int(u.GetConnects()), "connection"))
 	if n := u.GetDroppedBytes(); n > 0 && !startedAnew { // the note on a new start has the number
 		sayf(p.w, "  ! %s removed from this log and not kept, as the upstream's log begins later or loss was allowed\n", human.Size(n))
-	}
-	if u.GetReason() != "" {
-		p.reason(u.GetReason(), u.GetRemedy())
 	}
 }
 
@@ -307,30 +232,7 @@ func (p page) slaves(s *client.NodeStatus) {
 		})
 	}
 	p.rows([]string{"SLAVE", "ADDRESS", "STATE", "IN SYNC", "ACKED", "LAG", "LAG TIME", "LAST REPORT"}, rows...)
-	if s.GetRole() != storagev1.Role_ROLE_SLAVE { // who feeds slaves counts none of them for puts
+	if s.GetRole() != storagev1.Role_ROLE_SLAVE { // the slaves of a slave do not count for puts
 		sayf(p.w, "  in sync %d, required %d\n", s.GetInSyncSlaves(), s.GetRequiredAcks())
-	}
-	for _, l := range s.GetSlaves() {
-		if l.GetReason() != "" {
-			p.reason(fmt.Sprintf("slave %d: %s", l.GetNodeId(), l.GetReason()), l.GetRemedy())
-		}
-	}
-}
-
-// required tells whether the nodes of a sync master's group have different values of ha.required, or had until a moment ago.
-func (p page) required(s *client.NodeStatus) {
-	if s.GetRole() != storagev1.Role_ROLE_SYNC_MASTER || !s.GetOpen() {
-		return
-	}
-	own, force := s.GetRequiredAcks(), s.GetRequiredInForce()
-	if other := s.GetOtherRequired(); len(other) > 0 {
-		nodes := make([]string, 0, len(other))
-		for _, id := range slices.Sorted(maps.Keys(other)) {
-			nodes = append(nodes, fmt.Sprintf("%d on node %d", other[id], id))
-		}
-		p.reason(fmt.Sprintf("ha.required is %d here and %s", own, strings.Join(nodes, ", ")), "give all nodes the same, and restart them one by one")
-	} else if force.GetLeast() > 0 && (force.GetLeast() != own || force.GetMost() != own) {
-		p.reason(fmt.Sprintf("ha.required is %d now, and not all nodes go by it yet", own),
-			"wait until all nodes of ha.peers are in sync; until then another master may need more nodes than later")
 	}
 }

@@ -52,7 +52,7 @@ func TestFailoverColumn(t *testing.T) {
 		"PRIORITY_0":            electing("NO_MASTER", inSilence, withObstacle("PRIORITY_0")),
 		"NO_QUORUM":             electing("NO_QUORUM", asMaster),
 	} {
-		if got := failoverText(s); got != want {
+		if got := diagnosis.Failover(s); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
@@ -83,7 +83,7 @@ func TestFailoverOfTheGroup(t *testing.T) {
 	} {
 		for _, all := range [][]diagnosis.Storage{{{Status: tc.a}, {Status: tc.b}}, {{Status: tc.b}, {Status: tc.a}}} {
 			var b bytes.Buffer
-			page{w: &b, width: 100}.failover(all)
+			page{w: &b, width: 100}.groups(all)
 			if !strings.Contains(b.String(), tc.want) {
 				t.Errorf("%s: %q, want %q", name, b.String(), tc.want)
 			}

@@ -2,22 +2,20 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandemlog/tandem/services/tandemctl/internal/diagnosis"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
 )
 
 // verifyFlags are those of verify.
 type verifyFlags struct {
-	until    string
-	from     int64
-	wait     time.Duration
-	stretch  int64
+	diagnosis.CompareOptions
+
 	progress bool
 }
 
@@ -44,23 +42,23 @@ func (a *app) verifyCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return a.verify(cmd.Context(), &f, args[0], args[1]) },
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&f.until, "until", "end", "compare up to: end, min or an `offset`")
-	fs.Int64Var(&f.from, "from", -1, "first `offset`; -1: the first that both logs have")
-	fs.DurationVar(&f.wait, "wait", 5*time.Second, "`time` that the shorter log gets to grow to the end")
-	fs.Int64Var(&f.stretch, "stretch", 1<<20, "`bytes` under one checksum, 4096 to 67108864")
+	fs.StringVar(&f.Until, "until", "end", "compare up to: end, min or an `offset`")
+	fs.Int64Var(&f.From, "from", -1, "first `offset`; -1: the first that both logs have")
+	fs.DurationVar(&f.Wait, "wait", 5*time.Second, "`time` that the shorter log gets to grow to the end")
+	fs.Int64Var(&f.Stretch, "stretch", 1<<20, "`bytes` under one checksum, 4096 to 67108864")
 	fs.BoolVar(&f.progress, "progress", false, "show progress even without a terminal")
 	return cmd
 }
 
 func (f *verifyFlags) check() error {
-	if f.stretch < minStretch || f.stretch > 64<<20 {
-		return usagef("--stretch %d is not within 4096 and 67108864", f.stretch)
+	if f.Stretch < diagnosis.MinStretch || f.Stretch > 64<<20 {
+		return usagef("--stretch %d is not within 4096 and 67108864", f.Stretch)
 	}
-	if f.until == "end" || f.until == "min" {
+	if f.Until == "end" || f.Until == "min" {
 		return nil
 	}
-	if n, err := strconv.ParseInt(f.until, 10, 64); err != nil || n < 0 {
-		return usagef("--until %q is none of end, min, an offset", f.until)
+	if n, err := strconv.ParseInt(f.Until, 10, 64); err != nil || n < 0 {
+		return usagef("--until %q is none of end, min, an offset", f.Until)
 	}
 	return nil
 }
@@ -83,8 +81,9 @@ func (a *app) verify(ctx context.Context, f *verifyFlags, addrA, addrB string) e
 		return err
 	}
 	p := &progress{w: a.errOut, on: f.progress || isTerminal(a.errOut)}
-	v := &verifier{a: la, b: lb, f: f, progress: p}
-	r, err := v.run(ctx)
+	f.Waiting = func(missing int64) { p.say("waiting for the shorter log, %s missing", human.Size(missing)) }
+	f.Started, f.Reached = p.start, p.at
+	r, err := diagnosis.Compare(ctx, la, lb, f.CompareOptions)
 	p.clear()
 	if err != nil {
 		return err
@@ -98,35 +97,7 @@ func (a *app) verify(ctx context.Context, f *verifyFlags, addrA, addrB string) e
 	return nil
 }
 
-// verdict is the result, and the JSON line, of a comparison.
-type verdict struct {
-	Equal bool     `json:"equal"`
-	From  int64    `json:"from,string"`
-	To    int64    `json:"to,string"` // compared up to here
-	A     logEnds  `json:"a"`
-	B     logEnds  `json:"b"`
-	Diff  *diff    `json:"difference,omitempty"`
-	Notes []string `json:"notes,omitempty"`
-	took  time.Duration
-}
-
-// logEnds is where a log stands.
-type logEnds struct {
-	Address  string `json:"address"`
-	First    int64  `json:"first,string"`
-	Written  int64  `json:"written,string"`
-	Readable int64  `json:"readable,string"`
-}
-
-// diff is the first place at which two logs differ.
-type diff struct {
-	Offset int64  `json:"offset,string"`
-	Why    string `json:"why"`         // BYTES, or SHORTER when one log ends there
-	A      string `json:"a,omitempty"` // up to 16 bytes from Offset, hex
-	B      string `json:"b,omitempty"`
-}
-
-func (a *app) printVerdict(r *verdict) error {
+func (a *app) printVerdict(r *diagnosis.Comparison) error {
 	if a.json() {
 		return printJSON(a.out, r)
 	}
@@ -141,8 +112,8 @@ func (a *app) printVerdict(r *verdict) error {
 	size := human.Size(r.To - r.From)
 	switch {
 	case r.Equal:
-		sayf(a.out, "SAME: %s from %d to %d are equal byte for byte (%s)\n", size, r.From, r.To, human.Duration(r.took))
-	case r.Diff.Why == whyShorter:
+		sayf(a.out, "SAME: %s from %d to %d are equal byte for byte (%s)\n", size, r.From, r.To, human.Duration(r.Took))
+	case r.Diff.Why == diagnosis.WhyShorter:
 		sayf(a.out, "DIFFERENT: equal from %d to %d, where one log ends and the other goes on\n", r.From, r.Diff.Offset)
 		a.advise("if replication is under way, wait or raise --wait; --until min compares only what both have; `tandemctl status` shows why a slave lags")
 	default:
@@ -153,19 +124,3 @@ func (a *app) printVerdict(r *verdict) error {
 	}
 	return nil
 }
-
-// hexAt renders the bytes of b from i that are shown, apart.
-func hexAt(b []byte, i int) string { return fmt.Sprintf("% x", b[i:min(len(b), i+shownBytes)]) }
-
-// firstDifference returns the first index at which a and b differ; the shorter one's length when it is the other's prefix.
-func firstDifference(a, b []byte) int {
-	n := min(len(a), len(b))
-	for i := range n {
-		if a[i] != b[i] {
-			return i
-		}
-	}
-	return n
-}
-
-var errNoProgress = errors.New("a node answered a checksum of nothing; is its version that of this tandemctl?")

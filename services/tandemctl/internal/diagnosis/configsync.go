@@ -2,6 +2,8 @@ package diagnosis
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -25,4 +27,36 @@ func ConfigSyncOf(s *client.NodeStatus) *storagev1.ConfigSyncStatus {
 // LacksConfigSync reports whether something is wrong with the config sync node of a storage, or of one of its peers.
 func LacksConfigSync(v Storage) bool {
 	return ConfigSyncOf(v.Status).GetReason() != "" || len(v.Status.GetFailover().GetPeersWithoutConfigSync()) > 0
+}
+
+// groupConfigSync sums up the config sync nodes of the group of best; "" if all of them work.
+func groupConfigSync(best *client.NodeStatus, all []Storage) string {
+	var beside []string
+	shown, stopped := 0, false
+	for _, v := range all {
+		s := v.Status
+		if v.Err != nil || s.GetCluster() != best.GetCluster() || s.GetBrokerName() != best.GetBrokerName() {
+			continue
+		}
+		shown++
+		switch ConfigSyncOf(s).GetReason() {
+		case "", "CONFIG_SYNC_NOT_FOLLOWING": // that is mostly the fault of the one that should lead
+		case "TOPIC_TABLE_NOT_USED", "TOPIC_TABLE_STALE":
+			beside = append(beside, v.Addr)
+		default:
+			beside, stopped = append(beside, v.Addr), stopped || Writable(s)
+		}
+	}
+	if shown < int(best.GetGroupSize()) || len(beside) == 0 {
+		beside = append(beside, best.GetFailover().GetPeersWithoutConfigSync()...)
+	}
+	if len(beside) == 0 {
+		return ""
+	}
+	slices.Sort(beside)
+	text := "not in order beside " + strings.Join(slices.Compact(beside), ", ")
+	if stopped {
+		text += "; no config sync node leads, so consumer groups get no messages"
+	}
+	return text
 }

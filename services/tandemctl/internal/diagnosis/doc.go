@@ -1,3 +1,3 @@
-// Package diagnosis asks nodes for their status and says what is wrong with them and with their groups. It has no
-// flags and prints nothing.
+// Package diagnosis asks nodes for their status and says what is wrong with storages and their groups. It also
+// compares the logs of two storages. It has no flags and prints nothing.
 package diagnosis

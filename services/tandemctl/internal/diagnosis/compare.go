@@ -1,12 +1,12 @@
-package cli
+package diagnosis
 
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,46 +15,58 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
 )
 
 // Stretches of the comparison, bytes.
 const (
-	minStretch = 4 << 10  // the storage's smallest
+	MinStretch = 4 << 10  // the storage's smallest
 	shownBytes = 16       // of each log where they differ
 	perCall    = 64 << 20 // summed by one call, so that progress is seen and no call takes long
 )
 
 // Why two logs differ.
 const (
-	whyBytes   = "BYTES"
-	whyShorter = "SHORTER"
+	WhyBytes   = "BYTES"
+	WhyShorter = "SHORTER"
 )
 
-// node is what a comparison needs of one node. The methods may be called concurrently.
-type node interface {
+// Log is what a comparison needs of one node. The methods may be called concurrently.
+type Log interface {
 	Address() string
 	Status(ctx context.Context) (*client.NodeStatus, error)
 	Checksum(ctx context.Context, from, to, stretch int64) (*client.Checksums, error)
 	Range(ctx context.Context, from, to int64, w io.Writer) (int64, error)
 }
 
-// verifier compares the logs of two nodes.
-type verifier struct {
-	a, b     node
-	f        *verifyFlags
-	progress *progress
+// CompareOptions say what Compare compares.
+type CompareOptions struct {
+	From    int64         // -1: the first offset that both logs have
+	Until   string        // "end" of the longer log, "min" for that of the shorter, or an offset
+	Wait    time.Duration // for the shorter log to grow to Until
+	Stretch int64         // bytes under one checksum
+
+	Waiting func(missing int64)  // called while a log is too short
+	Started func(from, to int64) // called with the range to compare
+	Reached func(offset int64)   // called as the comparison advances
 }
 
-func (v *verifier) run(ctx context.Context) (*verdict, error) {
+type comparer struct {
+	CompareOptions
+
+	a, b Log
+}
+
+// Compare proves that two logs are the same bytes, or finds the first that differs.
+func Compare(ctx context.Context, a, b Log, o CompareOptions) (*Comparison, error) {
+	v := &comparer{CompareOptions: o, a: a, b: b}
 	began := time.Now()
-	r := &verdict{}
+	r := &Comparison{}
 	until, err := v.agree(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	common := min(until, r.A.Written, r.B.Written)
-	v.progress.start(r.From, common)
+	v.Started(r.From, common)
 	r.To = common
 	at, differs, err := v.walk(ctx, r.From, common)
 	for err != nil && v.overtaken(ctx, r, at, common) {
@@ -67,17 +79,17 @@ func (v *verifier) run(ctx context.Context) (*verdict, error) {
 	case differs != nil:
 		r.To, r.Diff = at, differs
 	case common < until:
-		r.Diff = &diff{Offset: common, Why: whyShorter}
+		r.Diff = &Difference{Offset: common, Why: WhyShorter}
 	default:
 		r.Equal = true
 	}
-	r.took = time.Since(began)
+	r.Took = time.Since(began)
 	return r, nil
 }
 
 // overtaken reports whether retention has removed the bytes at offset at, but not all before to, and moves r on.
-func (v *verifier) overtaken(ctx context.Context, r *verdict, at, to int64) bool {
-	var now verdict
+func (v *comparer) overtaken(ctx context.Context, r *Comparison, at, to int64) bool {
+	var now Comparison
 	if v.ends(ctx, &now) != nil {
 		return false
 	}
@@ -91,7 +103,7 @@ func (v *verifier) overtaken(ctx context.Context, r *verdict, at, to int64) bool
 }
 
 // agree finds out where to begin and up to where to compare, and gives the shorter log time to get there.
-func (v *verifier) agree(ctx context.Context, r *verdict) (until int64, err error) {
+func (v *comparer) agree(ctx context.Context, r *Comparison) (until int64, err error) {
 	if err := v.ends(ctx, r); err != nil {
 		return 0, err
 	}
@@ -99,20 +111,20 @@ func (v *verifier) agree(ctx context.Context, r *verdict) (until int64, err erro
 	if r.A.First != r.B.First {
 		r.Notes = append(r.Notes, fmt.Sprintf("the logs begin at different offsets (retention): compared from %d", r.From))
 	}
-	if v.f.from >= 0 {
-		if v.f.from < r.From {
-			return 0, errdefs.Newf(errdefs.OutOfRange, "OFFSET_OUTSIDE", "--from %d lies before what both logs have", v.f.from).
+	if v.From >= 0 {
+		if v.From < r.From {
+			return 0, errdefs.Newf(errdefs.OutOfRange, "OFFSET_OUTSIDE", "--from %d lies before what both logs have", v.From).
 				WithRemedy("the first offset that both have is %d", r.From)
 		}
-		r.From = v.f.from
+		r.From = v.From
 	}
-	switch v.f.until {
+	switch v.Until {
 	case "min":
 		until = min(r.A.Written, r.B.Written)
 	case "end":
 		until = max(r.A.Written, r.B.Written)
 	default:
-		if until, err = strconv.ParseInt(v.f.until, 10, 64); err != nil {
+		if until, err = strconv.ParseInt(v.Until, 10, 64); err != nil {
 			return 0, err
 		}
 	}
@@ -123,17 +135,17 @@ func (v *verifier) agree(ctx context.Context, r *verdict) (until int64, err erro
 	return until, v.awaitEnds(ctx, r, until)
 }
 
-func (v *verifier) ends(ctx context.Context, r *verdict) error {
+func (v *comparer) ends(ctx context.Context, r *Comparison) error {
 	g, ctx := errgroup.WithContext(ctx)
 	var who [2]*client.NodeStatus
 	for i, one := range []struct {
-		n  node
-		to *logEnds
+		n  Log
+		to *LogEnds
 	}{{v.a, &r.A}, {v.b, &r.B}} {
 		g.Go(func() error {
 			st, err := one.n.Status(ctx)
 			m := st.GetWatermarks()
-			who[i], *one.to = st, logEnds{one.n.Address(), m.GetFirstOffset(), m.GetWrittenOffset(), m.GetReadableOffset()}
+			who[i], *one.to = st, LogEnds{one.n.Address(), m.GetFirstOffset(), m.GetWrittenOffset(), m.GetReadableOffset()}
 			return err
 		})
 	}
@@ -148,14 +160,14 @@ func (v *verifier) ends(ctx context.Context, r *verdict) error {
 	return nil
 }
 
-// awaitEnds gives both logs the wait to reach until.
-func (v *verifier) awaitEnds(ctx context.Context, r *verdict, until int64) error {
-	deadline := time.Now().Add(v.f.wait)
+// awaitEnds gives both logs Wait to reach until.
+func (v *comparer) awaitEnds(ctx context.Context, r *Comparison, until int64) error {
+	deadline := time.Now().Add(v.Wait)
 	for r.A.Written < until || r.B.Written < until {
 		if time.Now().After(deadline) {
 			return nil
 		}
-		v.progress.say("waiting for the shorter log, %s missing", human.Size(until-min(r.A.Written, r.B.Written)))
+		v.Waiting(until - min(r.A.Written, r.B.Written))
 		if !backoff.Sleep(ctx, 50*time.Millisecond) {
 			return ctx.Err()
 		}
@@ -167,24 +179,24 @@ func (v *verifier) awaitEnds(ctx context.Context, r *verdict, until int64) error
 }
 
 // walk compares [from, to) and returns how far both are equal and, if that is not to, the difference there.
-func (v *verifier) walk(ctx context.Context, from, to int64) (int64, *diff, error) {
+func (v *comparer) walk(ctx context.Context, from, to int64) (int64, *Difference, error) {
 	for from < to {
-		end := min(from+max(perCall/v.f.stretch, 1)*v.f.stretch, to)
-		bad, upTo, err := v.compare(ctx, from, end, v.f.stretch)
+		end := min(from+max(perCall/v.Stretch, 1)*v.Stretch, to)
+		bad, upTo, err := v.compare(ctx, from, end, v.Stretch)
 		if err != nil {
 			return from, nil, err
 		}
 		if bad >= 0 {
-			return v.narrow(ctx, bad, min(bad+v.f.stretch, end), to)
+			return v.narrow(ctx, bad, min(bad+v.Stretch, end), to)
 		}
 		from = upTo
-		v.progress.at(from)
+		v.Reached(from)
 	}
 	return from, nil, nil
 }
 
 // compare returns the start of the first stretch that differs, or -1, and up to where both have been summed.
-func (v *verifier) compare(ctx context.Context, from, to, stretch int64) (bad, upTo int64, err error) {
+func (v *comparer) compare(ctx context.Context, from, to, stretch int64) (bad, upTo int64, err error) {
 	var a, b *client.Checksums
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() (err error) { a, err = v.a.Checksum(gctx, from, to, stretch); return err })
@@ -214,9 +226,9 @@ func (v *verifier) compare(ctx context.Context, from, to, stretch int64) (bad, u
 
 // narrow finds the first byte that differs in [from, to), which has different checksums: halves it down to the smallest
 // stretch and then reads the bytes, and a few more to show, up to limit.
-func (v *verifier) narrow(ctx context.Context, from, to, limit int64) (int64, *diff, error) {
-	for to-from > minStretch {
-		half := max((to-from)/2/minStretch, 1) * minStretch
+func (v *comparer) narrow(ctx context.Context, from, to, limit int64) (int64, *Difference, error) {
+	for to-from > MinStretch {
+		half := max((to-from)/2/MinStretch, 1) * MinStretch
 		bad, _, err := v.compare(ctx, from, from+half, half)
 		if err != nil {
 			return from, nil, err
@@ -240,37 +252,49 @@ func (v *verifier) narrow(ctx context.Context, from, to, limit int64) (int64, *d
 		return from, nil, errdefs.Newf(errdefs.Aborted, "CHANGED", "the bytes from %d to %d differed a moment ago and are equal now", from, to).
 			WithRemedy("a log was truncated or repaired meanwhile: run it again")
 	}
-	return from + int64(i), &diff{Offset: from + int64(i), Why: whyBytes, A: hexAt(a.Bytes(), i), B: hexAt(b.Bytes(), i)}, nil
+	return from + int64(i), &Difference{Offset: from + int64(i), Why: WhyBytes, A: hexAt(a.Bytes(), i), B: hexAt(b.Bytes(), i)}, nil
 }
 
-// progress draws one line on a terminal.
-type progress struct {
-	w          io.Writer
-	on         bool
-	began      time.Time
-	first, end int64
+// Comparison is the result, and the JSON line, of a comparison.
+type Comparison struct {
+	Equal bool          `json:"equal"`
+	From  int64         `json:"from,string"`
+	To    int64         `json:"to,string"` // compared up to here
+	A     LogEnds       `json:"a"`
+	B     LogEnds       `json:"b"`
+	Diff  *Difference   `json:"difference,omitempty"`
+	Notes []string      `json:"notes,omitempty"`
+	Took  time.Duration `json:"-"`
 }
 
-func (p *progress) start(first, end int64) { p.began, p.first, p.end = time.Now(), first, end }
-
-// at shows how far the comparison is.
-func (p *progress) at(offset int64) {
-	const width = 30
-	done, all := offset-p.first, max(p.end-p.first, 1)
-	full := int(done * width / all)
-	rate := float64(done) / max(time.Since(p.began).Seconds(), 1e-3)
-	p.say("[%s%s] %3d%%  %s of %s, %s/s", strings.Repeat("#", full), strings.Repeat(".", width-full), done*100/all,
-		human.Size(done), human.Size(all), human.Size(int64(rate)))
+// LogEnds says where a log begins and ends.
+type LogEnds struct {
+	Address  string `json:"address"`
+	First    int64  `json:"first,string"`
+	Written  int64  `json:"written,string"`
+	Readable int64  `json:"readable,string"`
 }
 
-func (p *progress) say(format string, args ...any) {
-	if p.on {
-		sayf(p.w, "\r\x1b[K%s", fmt.Sprintf(format, args...))
+// Difference is the first place at which two logs differ.
+type Difference struct {
+	Offset int64  `json:"offset,string"`
+	Why    string `json:"why"`         // BYTES, or SHORTER when one log ends there
+	A      string `json:"a,omitempty"` // up to 16 bytes from Offset, hex
+	B      string `json:"b,omitempty"`
+}
+
+// hexAt returns shownBytes of b from i on, in hex.
+func hexAt(b []byte, i int) string { return fmt.Sprintf("% x", b[i:min(len(b), i+shownBytes)]) }
+
+// firstDifference returns the first index at which a and b differ; the shorter one's length when it is the other's prefix.
+func firstDifference(a, b []byte) int {
+	n := min(len(a), len(b))
+	for i := range n {
+		if a[i] != b[i] {
+			return i
+		}
 	}
+	return n
 }
 
-func (p *progress) clear() {
-	if p.on {
-		sayf(p.w, "\r\x1b[K")
-	}
-}
+var errNoProgress = errors.New("a node answered a checksum of nothing; is its version that of this tandemctl?")

@@ -1,0 +1,210 @@
+package diagnosis
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
+)
+
+// Finding is something that is wrong, and what to do about it. Commands in a remedy stand in back quotes.
+type Finding struct{ Reason, Remedy string }
+
+type findings []Finding
+
+func (f *findings) add(reason, remedy string) { *f = append(*f, Finding{reason, remedy}) }
+
+// Report is what is wrong with a storage, by subject.
+type Report struct{ Role, Upstream, Slaves, Retention, Other findings }
+
+// Examine says what is wrong with a storage that has answered.
+func Examine(v Storage, now time.Time) (r Report) {
+	s := v.Status
+	r.Role.role(s)
+	if u := s.GetUpstream(); u.GetAddress() != "" && u.GetReason() != "" {
+		r.Upstream.add(u.GetReason(), u.GetRemedy())
+	}
+	for _, l := range s.GetSlaves() {
+		if l.GetReason() != "" {
+			r.Slaves.add(fmt.Sprintf("slave %d: %s", l.GetNodeId(), l.GetReason()), l.GetRemedy())
+		}
+	}
+	r.Slaves.required(s)
+	r.Retention.retention(s, now)
+	r.Other.delivery(s.GetDelivery())
+	r.Other.peers(s)
+	r.Other.losses(v.Addr, s)
+	return r
+}
+
+// Healthy reports whether all nodes serve and replicate, their config sync nodes work, and their groups
+// would survive the loss of the master where failover is on. Damage, a full disk and truncations do not count.
+func Healthy(all []Storage) bool {
+	return !slices.ContainsFunc(all, func(v Storage) bool { return hindered(v.Status) || LacksConfigSync(v) }) &&
+		!slices.ContainsFunc(bestInformed(all), func(s *client.NodeStatus) bool { return GroupReason(s) != "" })
+}
+
+// role adds what keeps a node from its role, unless its link to the master has the same reason.
+func (f *findings) role(s *client.NodeStatus) {
+	u := s.GetUpstream()
+	linked := u.GetAddress() != ""
+	switch r := s.GetReason(); {
+	case (r == reasonSlave || r == reasonRole) && !linked && u.GetReason() != "": // it has found no master yet
+		f.add(u.GetReason(), u.GetRemedy())
+	case r == "", r == reasonSlave, r == reasonRole, linked && r == u.GetReason():
+	default:
+		f.add(r, s.GetRemedy())
+	}
+}
+
+// peers adds why a slave could not take over, and which nodes beside this one fail.
+func (f *findings) peers(s *client.NodeStatus) {
+	failover := s.GetFailover() // the group's own reason, and what the configuration asks for, are left out
+	if o := failover.GetObstacle(); o != "" && o != failover.GetGroupReason() && o != "PRIORITY_0" {
+		f.add("cannot take over: "+o, failover.GetObstacleRemedy())
+	}
+	if c := ConfigSyncOf(s); c.GetReason() != "" {
+		f.add(fmt.Sprintf("its config sync node %s: %s", c.GetAddress(), c.GetReason()), c.GetRemedy())
+	}
+	if peers := s.GetUnreachedPeers(); len(peers) > 0 {
+		f.add("no answer from "+strings.Join(peers, ", ")+" since this master started",
+			"start them, or let this node reach them: one of them may have become master meanwhile")
+	}
+}
+
+// retention adds what the node has to keep, and what it or its upstream removed too early.
+func (f *findings) retention(s *client.NodeStatus, now time.Time) {
+	r := s.GetRetention()
+	if r.GetReason() != "" {
+		f.add(fmt.Sprintf("%s of the log is due and stays: %s", human.Size(r.GetHeldBytes()), r.GetReason()), r.GetRemedy())
+	}
+	if n := r.GetForcedBytes(); n > 0 {
+		text := human.Size(n) + " removed early, as the disk was short of space"
+		if r.GetOverridden() != "" {
+			text += ", in spite of " + r.GetOverridden()
+		}
+		f.add(text, "enlarge the disk, or lower fileReservedTime or maxLogSize")
+	}
+	if g := s.GetStartedAnew(); g != nil {
+		text := fmt.Sprintf("started anew %s, too far behind: it lacks all before %d, and never got the %s from %d on",
+			human.Ago(now, g.GetTime().AsTime()), g.GetToOffset(), human.Size(g.GetToOffset()-g.GetFromOffset()), g.GetFromOffset())
+		if n := s.GetUpstream().GetDroppedBytes(); n > 0 {
+			text += "; " + human.Size(n) + " removed from this log and not kept"
+		}
+		f.add(text, "none is needed: it copies what its upstream still has")
+	}
+}
+
+func (f *findings) delivery(d *storagev1.DeliveryStatus) {
+	const usualDelay = 2 * time.Second
+	if behind := time.Duration(d.GetBehindMs()) * time.Millisecond; d.GetDelivering() && behind > usualDelay {
+		f.add("delayed messages are delivered "+human.Duration(behind)+" late",
+			"wait if many were due at once; else look at the slaves and the disk, as deliveries are puts")
+	}
+	if n := d.GetUndeliverable(); n > 0 {
+		f.add(human.Plural(int(n), "undeliverable message")+" set aside since the start", "the storage's log says why")
+	}
+}
+
+// reasonSlave is why a slave that follows takes no puts; nothing is wrong.
+const reasonSlave = "SLAVE"
+
+// reasonRole says that the saved role is not the configured one: so it is after each change of the master, and nothing is wrong.
+const reasonRole = "ROLE_NOT_AS_CONFIGURED"
+
+// hindered reports whether something keeps a node from serving, or a link of it from replicating.
+func hindered(s *client.NodeStatus) bool {
+	r := s.GetReason()
+	return s.GetRole() != storagev1.Role_ROLE_SLAVE && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole || s.GetUpstream().GetReason() != "" ||
+		slices.ContainsFunc(s.GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() != "" })
+}
+
+// damage adds the damaged records and units that the node knows of.
+func (f *findings) damage(addr string, d *storagev1.KnownDamage) {
+	if d == nil {
+		return
+	}
+	var what, where []string
+	for _, n := range []struct {
+		n   int64
+		one string
+	}{{d.GetRecords(), "damaged record"}, {d.GetUnits(), "wrong queue unit"}} {
+		if n.n > 0 {
+			what = append(what, human.Plural(int(n.n), n.one))
+		}
+	}
+	for i, place := range d.GetPlaces() {
+		text := fmt.Sprintf("%d to %d", place.GetFromOffset(), place.GetToOffset())
+		if u := place.GetUnit(); u != "" {
+			text = u
+		}
+		if more := d.GetRecords() + d.GetUnits() - int64(len(d.GetPlaces())); more > 0 && i == len(d.GetPlaces())/2 {
+			where = append(where, fmt.Sprintf("%d more", more))
+		}
+		where = append(where, text+" ("+place.GetFoundBy()+")")
+	}
+	f.add(strings.Join(what, ", ")+": "+strings.Join(where, ", "), fmt.Sprintf("`tandemctl repair %[1]s --from PEER` takes the bytes of another node; "+
+		"`tandemctl scrub %[1]s` looks for more", addr))
+}
+
+// indexes names the indexes that fail, or lag more than they do under load.
+func (f *findings) indexes(all []*storagev1.IndexStatus) {
+	const usualLag = 64 << 20
+	for _, x := range all {
+		lacks := fmt.Sprintf("the index of %s lacks %s of the log", x.GetName(), human.Size(x.GetLagBytes()))
+		switch {
+		case x.GetError() != "":
+			f.add(lacks+" and cannot be written: "+x.GetError(), "remove the cause; the node keeps trying")
+		case x.GetLagBytes() > usualLag:
+			f.add(lacks, "wait: it is being built")
+		}
+	}
+}
+
+// losses adds what the log lacks, or may lack.
+func (f *findings) losses(addr string, s *client.NodeStatus) {
+	f.damage(addr, s.GetDamage())
+	f.indexes(s.GetIndexes())
+	if n := s.GetWaitingMessages(); n > 0 {
+		f.add("a broker left "+human.Plural(int(n), "message")+" waiting, which this storage does not deliver",
+			"update the storage, or give the folder back to RocketMQ")
+	}
+	if s.GetDiskFree() < s.GetFileSize() {
+		f.add(fmt.Sprintf("the disk has no room for another log file (%s): puts answer DISK_FULL once the last one is full", human.Size(s.GetFileSize())),
+			"free some space on it, or enlarge it; an empty log can take a lower mappedFileSizeCommitLog")
+	}
+	if !s.GetWhole() && s.GetWatermarks().GetWrittenOffset() > 0 {
+		f.add("the log may lack what it once had: the machine went down, files were damaged, or it is new",
+			"a slave gets them from its master; until then do not make this node the master by force")
+	}
+	for i, r := range s.GetRollbacks() {
+		remedy := ""
+		if i == len(s.GetRollbacks())-1 {
+			remedy = fmt.Sprintf("`tandemctl rollback list --addr %s` lists what is kept; `tandemctl rollback --help` says more", addr)
+		}
+		f.add(fmt.Sprintf("truncated from this log and kept: %d to %d, by epoch %d, %s under rollback/", r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), human.Size(r.GetSize())), remedy)
+	}
+}
+
+// required adds that the nodes of a sync master's group have different values of ha.required, or had until a moment ago.
+func (f *findings) required(s *client.NodeStatus) {
+	if s.GetRole() != storagev1.Role_ROLE_SYNC_MASTER || !s.GetOpen() {
+		return
+	}
+	own, force := s.GetRequiredAcks(), s.GetRequiredInForce()
+	if other := s.GetOtherRequired(); len(other) > 0 {
+		nodes := make([]string, 0, len(other))
+		for _, id := range slices.Sorted(maps.Keys(other)) {
+			nodes = append(nodes, fmt.Sprintf("%d on node %d", other[id], id))
+		}
+		f.add(fmt.Sprintf("ha.required is %d here and %s", own, strings.Join(nodes, ", ")), "give all nodes the same, and restart them one by one")
+	} else if force.GetLeast() > 0 && (force.GetLeast() != own || force.GetMost() != own) {
+		f.add(fmt.Sprintf("ha.required is %d now, and not all nodes go by it yet", own),
+			"wait until all nodes of ha.peers are in sync; until then another master may need more nodes than later")
+	}
+}
