@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
@@ -216,7 +217,7 @@ func (r *rig) startJava(ctx context.Context) error {
 	if err := errors.Join(err, os.WriteFile(source, applicationsJava, 0o600)); err != nil {
 		return err
 	}
-	_, err = command(ctx, "", "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", java.Classpath(), source)
+	_, err = cluster.Output(ctx, "", "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", java.Classpath(), source)
 	if err != nil {
 		return err
 	}

@@ -7,17 +7,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// child is a whole service, the product's or another one's, that clients are measured against.
-type child struct {
-	*spawn.Process
-	debug string // address of its /debug/pprof; empty: it has none
-}
+// child is a process of another system.
+type child struct{ *spawn.Process }
 
 // start runs cmd, with a log of its own.
 func (r *rig) start(name string, cmd *exec.Cmd) (*child, error) {
@@ -26,28 +23,21 @@ func (r *rig) start(name string, cmd *exec.Cmd) (*child, error) {
 	return &child{Process: p}, err
 }
 
-// service starts a service of this product, on a new folder, with these lines of configuration.
-func (v *revision) service(ctx context.Context, service, name, dir string, lines ...string) (*child, error) {
-	bin, err := v.program(ctx, "services/"+service)
-	if err != nil {
-		return nil, err
+// launcher returns a launcher of these services of the revision, on a new folder.
+func (v *revision) launcher(ctx context.Context, dir string, services ...string) (*cluster.Launcher, error) {
+	var bin string
+	for _, name := range services {
+		path, err := v.program(ctx, "services/"+name)
+		if err != nil {
+			return nil, err
+		}
+		bin = filepath.Dir(path)
 	}
-	port, err := v.ports.Take(1)
-	if err != nil {
-		return nil, err
-	}
-	debug := spawn.Loopback(port)
-	text := strings.Join(append(lines, fmt.Sprintf("telemetry: {debugListen: %q}", debug)), "\n")
-	if err := os.WriteFile(dir+".yaml", []byte(text), 0o600); err != nil {
-		return nil, err
-	}
-	c, err := v.start(name, exec.Command(bin, "-config", dir+".yaml")) //nolint:noctx // the rig ends it
-	if err != nil {
-		return nil, err
-	}
-	c.debug = debug
-	return c, nil
+	return cluster.NewLauncher(bin, dir), nil
 }
+
+// discard kills what a launcher runs, and frees the memory of its files before the end of the run.
+func discard(l *cluster.Launcher) error { return errors.Join(l.Close(), os.RemoveAll(l.Dir)) }
 
 // end kills the child: what it wrote is not needed any more.
 func (c *child) end() {
@@ -75,13 +65,4 @@ func (c *child) printed(ctx context.Context, text string) error {
 	ctx, cancel := patient(ctx)
 	defer cancel()
 	return c.Printed(ctx, text)
-}
-
-// removeAll frees the memory of folders before the end of the run.
-func removeAll(folders []string) error {
-	var errs []error
-	for _, dir := range folders {
-		errs = append(errs, os.RemoveAll(dir))
-	}
-	return errors.Join(errs...)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,15 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 const (
@@ -28,9 +26,8 @@ const (
 
 // scale is a group of nine nodes with large tables.
 type scale struct {
-	v       *revision
+	*cluster.Launcher
 	topics  int
-	dir     string
 	nodes   []*configNode // the master first
 	counter *counter      // what the first slave and the master say to each other
 }
@@ -38,7 +35,11 @@ type scale struct {
 // atScale measures a master with so many topics and eight slaves, and so many changes, one a second.
 func atScale(topics, changes int) measurement {
 	return func(ctx context.Context, v *revision, _ string) (_ map[string]float64, err error) {
-		s := &scale{v: v, topics: topics, dir: v.folder()}
+		l, err := v.launcher(ctx, v.folder(), cluster.ConfigSync)
+		if err != nil {
+			return nil, err
+		}
+		s := &scale{Launcher: l, topics: topics}
 		defer func() { err = errors.Join(err, s.end()) }()
 		out := map[string]float64{}
 		if err := s.open(ctx, out); err != nil {
@@ -58,46 +59,27 @@ func atScale(topics, changes int) measurement {
 }
 
 // open starts the master on RocketMQ's files, and all slaves at once on nothing.
-func (s *scale) open(ctx context.Context, out map[string]float64) error {
-	port, err := s.v.ports.Take(configSlaves + 1)
-	if err != nil {
-		return err
-	}
-	master := spawn.Loopback(port)
+func (s *scale) open(ctx context.Context, out map[string]float64) (err error) {
+	master := s.Addr()
 	if s.counter, err = newCounter(ctx, master); err != nil {
 		return err
 	}
-	for i := range configSlaves + 1 {
-		role, peer := "ASYNC_MASTER", master
-		if i > 0 {
-			role = "SLAVE"
-		}
-		if i == 1 {
-			peer = s.counter.ln.Addr().String()
-		}
-		dir := filepath.Join(s.dir, fmt.Sprint(i))
-		if err := os.MkdirAll(filepath.Join(dir, "config"), 0o755); err != nil {
-			return err
-		}
-		if i == 0 {
-			if err := s.write(filepath.Join(dir, "config")); err != nil {
-				return err
-			}
-		}
-		lines := []string{"brokerRole: " + role, fmt.Sprintf("brokerId: %d", i), fmt.Sprintf("peers: [%q, %q]", spawn.Loopback(port+i), peer)}
-		if i == 0 {
-			lines = lines[:2] // no node has anything that it must ask for
-		}
-		n, err := s.v.configNode(ctx, fmt.Sprint("configsync-", i), dir, spawn.Loopback(port+i), lines...)
-		if err != nil {
-			return err
-		}
+	tables := filepath.Join(s.Dir, "master", "config")
+	if err := errors.Join(os.MkdirAll(tables, 0o755), s.write(tables)); err != nil {
+		return err
+	}
+	n, err := startConfigNode(s.Launcher, "master", master, "brokerRole=ASYNC_MASTER")
+	if s.nodes = append(s.nodes, n); err == nil {
+		err = n.status(ctx, "opening", (*configsyncv1.StatusResponse).GetOpen)
+	}
+	for id, peer := 1, s.counter.ln.Addr().String(); id <= configSlaves && err == nil; id, peer = id+1, master {
+		addr := s.Addr()
+		n, err = startConfigNode(s.Launcher, fmt.Sprint("slave", id), addr,
+			"brokerRole=SLAVE", fmt.Sprint("brokerId=", id), "peers="+addr+","+peer)
 		s.nodes = append(s.nodes, n)
-		if i == 0 {
-			if err := n.status(ctx, "opening", func(st *configsyncv1.StatusResponse) bool { return st.GetOpen() }); err != nil {
-				return err
-			}
-		}
+	}
+	if err != nil {
+		return err
 	}
 	began := time.Now()
 	err = s.synced(ctx)
@@ -331,11 +313,11 @@ func (s *scale) idle(ctx context.Context, out map[string]float64) error {
 // memory is what the system counts as the processes' own; of slaves the largest.
 func (s *scale) memory(out map[string]float64) error {
 	for i, n := range s.nodes {
-		now, err := n.memory("VmRSS")
+		now, err := cluster.Memory(n.PID(), "VmRSS")
 		if err != nil {
 			return err
 		}
-		most, err := n.memory("VmHWM")
+		most, err := cluster.Memory(n.PID(), "VmHWM")
 		if err != nil {
 			return err
 		}
@@ -349,30 +331,13 @@ func (s *scale) memory(out map[string]float64) error {
 	return nil
 }
 
-// memory reads a line of /proc/PID/status, in MiB.
-func (c *child) memory(line string) (float64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.PID()))
-	if err != nil {
-		return 0, err
-	}
-	_, rest, ok := bytes.Cut(b, []byte(line+":"))
-	fields := bytes.Fields(rest)
-	if !ok || len(fields) == 0 {
-		return 0, fmt.Errorf("/proc/%d/status has no %s", c.PID(), line)
-	}
-	kib, err := strconv.ParseFloat(string(fields[0]), 64)
-	return kib / 1024, err
-}
-
 // entries are those of all tables.
 func (s *scale) entries() int { return s.topics + s.topics/topicsAGroup + s.topics*queuesATopic }
 
 func (s *scale) end() error {
-	for _, n := range s.nodes {
-		n.end()
-	}
+	err := discard(s.Launcher)
 	if s.counter != nil {
 		s.counter.end()
 	}
-	return os.RemoveAll(s.dir)
+	return err
 }

@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 
 	"google.golang.org/grpc"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -46,37 +47,32 @@ func (v *revision) topics(ctx context.Context, count int) (*worker.Process, erro
 
 // configNode is a config sync service as users run it, and a connection to it.
 type configNode struct {
-	*child
-	conn *grpc.ClientConn
+	service
+	launcher *cluster.Launcher
+	conn     *grpc.ClientConn
 }
 
-// configNode starts a node on a folder with these lines of configuration besides those that all have.
-func (v *revision) configNode(ctx context.Context, name, dir, addr string, more ...string) (*configNode, error) {
-	conn, err := grpcx.Dial(addr, grpcx.ClientOptions{})
-	if err != nil {
-		return nil, err
-	}
-	c, err := v.service(ctx, "configsync", name, dir, append(more, "storePathRootDir: "+dir, "listen: "+addr)...)
-	if err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return &configNode{c, conn}, nil
+// startConfigNode starts a node without a storage, on the folder of its name, with these settings.
+func startConfigNode(l *cluster.Launcher, name, addr string, more ...string) (*configNode, error) {
+	more = append(more, "storePathRootDir="+filepath.Join(l.Dir, name), "listen="+addr)
+	p := l.Process(cluster.ConfigSync, name, more...)
+	conn, err := l.Dial(addr)
+	return &configNode{service{p}, l, conn}, errors.Join(err, p.Start())
 }
 
 // status waits until a node's Status is as wanted.
 func (n *configNode) status(ctx context.Context, what string, ok func(*configsyncv1.StatusResponse) bool) error {
-	admin := configsyncv1.NewConfigAdminServiceClient(n.conn)
-	return n.await(ctx, what, func() (bool, error) {
-		st, err := admin.Status(ctx, &configsyncv1.StatusRequest{})
-		return err == nil && ok(st), nil // it starts
+	return n.launcher.Await(ctx, what, func() bool {
+		st, err := configsyncv1.NewConfigAdminServiceClient(n.conn).Status(ctx, &configsyncv1.StatusRequest{})
+		return err == nil && ok(st)
 	})
 }
 
-func (n *configNode) end() {
-	if n != nil {
-		_ = n.conn.Close() // nothing is under way
-		n.child.end()
+func (n *configNode) end() error {
+	if n == nil {
+		return nil
 	}
+	return discard(n.launcher)
 }
 
 // alone returns this round's node that leads without slaves.
@@ -84,14 +80,14 @@ func (v *revision) alone(ctx context.Context) (*configNode, error) {
 	if v.config != nil {
 		return v.config, nil
 	}
-	addrs, err := v.addresses(1)
+	l, err := v.launcher(ctx, v.folder(), cluster.ConfigSync)
+	if err == nil {
+		v.config, err = startConfigNode(l, "configsync", l.Addr())
+	}
 	if err != nil {
 		return nil, err
 	}
-	if v.config, err = v.configNode(ctx, "configsync", v.folder(), addrs[0]); err != nil {
-		return nil, err
-	}
-	return v.config, v.config.status(ctx, "opening", func(st *configsyncv1.StatusResponse) bool { return st.GetOpen() })
+	return v.config, v.config.status(ctx, "opening", (*configsyncv1.StatusResponse).GetOpen)
 }
 
 // progress is the next commit of a consumer: each goes on in queues of its own.
@@ -109,7 +105,7 @@ func commitEach(callers int) measurement {
 			return nil, err
 		}
 		client := configsyncv1.NewOffsetServiceClient(n.conn)
-		return v.watched(name, map[string]process{"client": self{}, "server": n.child}, func() (worker.Answer, error) {
+		return v.watched(name, map[string]process{"client": self{}, "server": n.service}, func() (worker.Answer, error) {
 			return worker.Loop(callers, v.time, func(i int) func() error {
 				var done int64
 				return func() error {
@@ -142,7 +138,7 @@ func commitBy(under, offsets int) measurement {
 			s.receive()
 		}()
 		var sequence uint64
-		got, err := v.watched(name, map[string]process{"client": self{}, "server": n.child}, func() (worker.Answer, error) {
+		got, err := v.watched(name, map[string]process{"client": self{}, "server": n.service}, func() (worker.Answer, error) {
 			return worker.Window(under, v.time, func(done func(error)) error {
 				sequence++
 				req := &configsyncv1.CommitStreamRequest{Sequence: sequence}

@@ -25,9 +25,9 @@ func diskCalls() calls { return calls{plain: "yes", under: 16, body: 16 << 10, t
 func putOnDisk(fileSize int) measurement {
 	return func(ctx context.Context, v *revision, name string) (_ map[string]float64, err error) {
 		syscall.Sync() // what the measurement before has left is not written during this one
-		p := &pair{folder: v.onDisk, fileSize: fileSize}
+		p, err := v.newPair(ctx, v.onDisk(), fileSize)
 		defer func() { err = errors.Join(err, p.end()) }()
-		if err := p.open(ctx, v); err != nil {
+		if err != nil {
 			return nil, err
 		}
 		return withPause(p.measure(ctx, v, name, 1, diskCalls()))
@@ -37,9 +37,9 @@ func putOnDisk(fileSize int) measurement {
 // appendOnDisk measures appends to a new ledger whose files are on a disk.
 func appendOnDisk(ctx context.Context, v *revision, name string) (_ map[string]float64, err error) {
 	syscall.Sync()
-	l := new(ledger)
+	l, err := v.newLedger(ctx, v.onDisk())
 	defer func() { err = errors.Join(err, l.end()) }()
-	if err := l.open(ctx, v, v.onDisk); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return withPause(l.measure(ctx, v, name, diskCalls()))

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
@@ -55,13 +56,13 @@ func besideIdle(queues int, server string) measurement {
 			if err := s.startTandem(ctx, v, server, v.onDisk()); err != nil {
 				return nil, err
 			}
-			if err := errors.Join(s.addIdle(ctx, queues), s.stop()); err != nil {
+			if err := errors.Join(s.addIdle(ctx, queues), s.group.Stop()); err != nil {
 				return nil, err
 			}
 			v.sites[name] = s
 		}
 		syscall.Sync() // what the measurement before has left is not written during this one
-		defer func() { err = errors.Join(err, s.stop()) }()
+		defer func() { err = errors.Join(err, s.group.Stop()) }()
 		if _, err := s.resume(ctx); err != nil {
 			return nil, err
 		}
@@ -85,8 +86,7 @@ func (s *site) measureIdle(ctx context.Context, v *revision, name string) (map[s
 	if err != nil {
 		return nil, err
 	}
-	s.group.Storages[0].Kill()
-	s.group.Syncs[0].Kill()
+	faults.Kill(s.group.Nodes[0].Processes()...)
 	took, err := s.resume(ctx)
 	got[perSecond], got[untilReady] = puts[perSecond], took.Seconds()
 	return got, err
@@ -121,10 +121,8 @@ func (s *site) addIdle(ctx context.Context, queues int) (failed error) {
 // resume starts what does not run and waits for the group. It returns the time until the master accepted writes.
 func (s *site) resume(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
-	for _, p := range s.all {
-		if err := p.Start(); err != nil {
-			return 0, err
-		}
+	if err := s.group.Heal(); err != nil {
+		return 0, err
 	}
 	if _, err := s.group.Master(ctx, "a master", (*client.NodeStatus).GetOpen); err != nil {
 		return 0, err
@@ -132,11 +130,4 @@ func (s *site) resume(ctx context.Context) (time.Duration, error) {
 	took := time.Since(began)
 	_, err := s.group.Ready(ctx)
 	return took, err
-}
-
-func (s *site) stop() (err error) {
-	for _, p := range s.all {
-		err = errors.Join(err, p.Terminate(patience))
-	}
-	return err
 }

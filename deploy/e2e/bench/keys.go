@@ -15,9 +15,9 @@ const keyed = 20_000
 // without.
 func searchBy(callers int) measurement {
 	return func(ctx context.Context, v *revision, name string) (_ map[string]float64, err error) {
-		p := new(pair)
+		p, err := v.newPair(ctx, v.folder(), putFile)
 		defer func() { err = errors.Join(err, p.end()) }()
-		if err := p.open(ctx, v); err != nil {
+		if err != nil {
 			return nil, err
 		}
 		client, err := v.worker(ctx, "deploy/e2e/bench/search")
@@ -25,12 +25,12 @@ func searchBy(callers int) measurement {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, client.End()) }()
-		if _, err := client.Do("keys addr=%s count=%d", p.addr, keyed); err != nil {
+		if _, err := client.Do("keys addr=%s count=%d", p.Addrs[0], keyed); err != nil {
 			return nil, err
 		}
 		all := map[string]process{"client": helper{client}, "master": p.master}
 		return v.watched(name, all, func() (worker.Answer, error) {
-			return client.Do("search addr=%s count=%d under=%d time=%s", p.addr, keyed, callers, v.time)
+			return client.Do("search addr=%s count=%d under=%d time=%s", p.Addrs[0], keyed, callers, v.time)
 		})
 	}
 }

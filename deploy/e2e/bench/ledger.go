@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	client "github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
@@ -15,63 +15,36 @@ const copies = 3
 
 // ledger is a group of nodes as users run them.
 type ledger struct {
-	nodes   []*child
-	addrs   []string
-	folders []string
+	*cluster.Launcher
+	nodes cluster.Ledger
 }
 
 // group returns this round's ledger.
-func (v *revision) group(ctx context.Context) (*ledger, error) {
+func (v *revision) group(ctx context.Context) (_ *ledger, err error) {
 	if v.ledger == nil {
-		v.ledger = new(ledger)
-		if err := v.ledger.open(ctx, v, v.folder); err != nil {
-			return nil, err
-		}
+		v.ledger, err = v.newLedger(ctx, v.folder())
 	}
-	return v.ledger, nil
+	return v.ledger, err
 }
 
-// open starts a new group. folder makes the name of a node's.
-func (l *ledger) open(ctx context.Context, v *revision, folder func() string) error {
-	addrs, err := v.addresses(copies)
+// newLedger starts a group below a new folder. It has to be ended after an error too.
+func (v *revision) newLedger(ctx context.Context, dir string) (*ledger, error) {
+	launcher, err := v.launcher(ctx, dir, "ledger")
 	if err != nil {
-		return err
+		return nil, err
 	}
-	l.addrs = addrs
-	var ids, peers []string
-	for i, addr := range l.addrs {
-		ids = append(ids, fmt.Sprint("n", i))
-		peers = append(peers, ids[i]+"-"+addr)
-	}
-	for i, addr := range l.addrs {
-		dir := folder()
-		l.folders = append(l.folders, dir)
-		c, err := v.service(ctx, "ledger", "ledger", dir, "storePath: "+dir, "listen: "+addr, "selfId: "+ids[i],
-			"peers: ["+strings.Join(peers, ", ")+"]", "mappedFileSizeForEntryData: 256MiB", "mappedFileSizeForEntryIndex: 32MiB")
-		if err != nil {
-			return err
-		}
-		l.nodes = append(l.nodes, c)
-	}
-	c, err := client.Dial(client.Options{Addresses: l.addrs})
+	l := &ledger{launcher, launcher.Ledger(dir, "mappedFileSizeForEntryData=256MiB", "mappedFileSizeForEntryIndex=32MiB")}
+	c, err := client.Dial(client.Options{Addresses: l.nodes.Addrs()})
 	if err != nil {
-		return err
+		return l, err
 	}
 	defer c.Close() //nolint:errcheck // nothing is under way
-	admin, err := c.Admin(l.addrs[0])
-	if err != nil {
-		return err
+	if err := l.Bootstrap(ctx, l.nodes); err != nil {
+		return l, err
 	}
-	err = l.nodes[0].await(ctx, "the group's beginning", func() (bool, error) {
-		_, err := admin.Bootstrap(ctx, ids)
-		return err == nil, nil // it starts
-	})
-	if err != nil {
-		return err
-	}
-	return l.nodes[0].await(ctx, "a leader", func() (bool, error) {
+	return l, l.Await(ctx, "a leader", func() bool {
 		_, err := c.Appender(client.AppenderOptions{}).Append(ctx, []byte("first"))
-		return err == nil, nil // no node is elected yet
+		return err == nil
 	})
 }
 
@@ -80,10 +53,7 @@ func (l *ledger) end() error {
 	if l == nil {
 		return nil
 	}
-	for _, c := range l.nodes {
-		c.end()
-	}
-	return removeAll(l.folders)
+	return discard(l.Launcher)
 }
 
 // appendBy measures appends of 200 bytes by a client, so many under way at a time: over one stream or, plain, by as many
@@ -104,11 +74,11 @@ func (l *ledger) measure(ctx context.Context, v *revision, name string, c calls)
 		return nil, err
 	}
 	all := map[string]process{"client": helper{load}}
-	for i, n := range l.nodes {
-		all[fmt.Sprint("n", i)] = n
+	for _, n := range l.nodes {
+		all[n.Name] = service{n.Process}
 	}
 	return v.watched(name, all, func() (worker.Answer, error) {
-		return load.Do("append addrs=%s %v", strings.Join(l.addrs, ","), c)
+		return load.Do("append addrs=%s %v", strings.Join(l.nodes.Addrs(), ","), c)
 	})
 }
 

@@ -6,69 +6,48 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 // pair is a sync master and its slave as users run them.
 type pair struct {
-	master, slave *child
-	addr          string
-	folders       []string
-	folder        func() string // makes the name of a node's
-	fileSize      int           // of the log, bytes
+	*cluster.Cluster
+	master, slave service
 }
 
 // storages returns this round's pair.
-func (v *revision) storages(ctx context.Context) (*pair, error) {
+func (v *revision) storages(ctx context.Context) (_ *pair, err error) {
 	if v.pair == nil {
-		v.pair = &pair{folder: v.folder, fileSize: putFile}
-		if err := v.pair.open(ctx, v); err != nil {
-			return nil, err
-		}
-		if err := v.pair.fill(ctx); err != nil {
-			return nil, err
+		if v.pair, err = v.newPair(ctx, v.folder(), putFile); err == nil {
+			err = v.pair.fill(ctx)
 		}
 	}
-	return v.pair, nil
+	return v.pair, err
 }
 
-// open starts both on new folders.
-func (p *pair) open(ctx context.Context, v *revision) (err error) {
-	if p.master, p.addr, err = p.start(ctx, v, "master", "brokerRole: SYNC_MASTER"); err != nil {
-		return err
-	}
-	if p.slave, _, err = p.start(ctx, v, "slave", "brokerId: 1", "brokerRole: SLAVE", fmt.Sprintf("master: {address: %q}", p.addr)); err != nil {
-		return err
-	}
-	c, err := client.Dial(ctx, client.Options{Addresses: []string{p.addr}})
+// newPair starts both below a new folder, with log files of so many bytes. The pair has to be ended after an error too.
+func (v *revision) newPair(ctx context.Context, dir string, fileSize int) (*pair, error) {
+	l, err := v.launcher(ctx, dir, cluster.Storage)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer c.Close() //nolint:errcheck // nothing is under way
-	admin, err := c.Admin(p.addr)
-	if err != nil {
-		return err
+	c := l.Group(2, fmt.Sprint("mappedFileSizeCommitLog=", fileSize), "ha.congestionControl="+v.congestion, "ha.peers=")
+	c.Nodes[1].Set(cluster.Storage, "master.address="+c.Addrs[0])
+	if err = errors.Join(c.Heal(), c.Connect(ctx, 0)); err == nil {
+		_, err = c.Master(ctx, "the slave in sync", func(s *client.NodeStatus) bool { return s.GetInSyncSlaves() == 1 })
 	}
-	return p.master.await(ctx, "the slave in sync", func() (bool, error) {
-		st, err := admin.Status(ctx)
-		return err == nil && st.GetOpen() && st.GetInSyncSlaves() == 1, nil // it starts
-	})
+	return &pair{c, service{c.Nodes[0].Storage()}, service{c.Nodes[1].Storage()}}, err
 }
 
 // fill puts until the first file is full: the one that follows was made ahead, as all later ones are.
 func (p *pair) fill(ctx context.Context) error {
-	c, err := client.Dial(ctx, client.Options{Addresses: []string{p.addr}})
-	if err != nil {
-		return err
-	}
-	defer c.Close() //nolint:errcheck // nothing is under way
 	const body = 32 << 10
 	var failed error
-	err = c.Producer(client.ProducerOptions{}).Stream(ctx, func(s *client.Sender) error {
+	err := p.Client.Producer(client.ProducerOptions{}).Stream(ctx, func(s *client.Sender) error {
 		m := &client.Message{Topic: "benchmark", Body: make([]byte, body)}
-		for range p.fileSize / body {
+		for range putFile / body {
 			if _, err := s.Send(ctx, m, func(o client.Outcome) { failed = errors.Join(failed, o.Err) }); err != nil {
 				return err
 			}
@@ -78,29 +57,12 @@ func (p *pair) fill(ctx context.Context) error {
 	return errors.Join(failed, err)
 }
 
-// start starts one node with these lines of configuration besides those that all have.
-func (p *pair) start(ctx context.Context, v *revision, name string, more ...string) (*child, string, error) {
-	port, err := v.ports.Take(2)
-	if err != nil {
-		return nil, "", err
-	}
-	dir, addr := p.folder(), spawn.Loopback(port)
-	p.folders = append(p.folders, dir)
-	c, err := v.service(ctx, "storage", name, dir, append(more,
-		"storePathRootDir: "+dir, "listen: "+addr, "haListen: "+spawn.Loopback(port+1),
-		fmt.Sprintf("mappedFileSizeCommitLog: \"%d\"", p.fileSize),
-		fmt.Sprintf("ha: {congestionControl: %q}", v.congestion))...)
-	return c, addr, err
-}
-
 // end kills both.
 func (p *pair) end() error {
 	if p == nil {
 		return nil
 	}
-	p.slave.end()
-	p.master.end()
-	return removeAll(p.folders)
+	return discard(p.Launcher)
 }
 
 // putBy measures puts of 200 bytes by a client, so many under way at a time: over one stream or, plain, by as many callers.
@@ -134,6 +96,6 @@ func (p *pair) measure(ctx context.Context, v *revision, name string, acks int, 
 	}
 	all := map[string]process{"client": helper{client}, "master": p.master, "slave": p.slave}
 	return v.watched(name, all, func() (worker.Answer, error) {
-		return client.Do("put addr=%s acks=%d %v", p.addr, acks, c)
+		return client.Do("put addr=%s acks=%d %v", p.Addrs[0], acks, c)
 	})
 }

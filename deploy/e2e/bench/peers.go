@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -38,7 +39,8 @@ func (r *rig) buildPeers(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	_, err = command(ctx, source, "go", "build", "-mod=mod", "-modfile="+filepath.Join(dir, "go.mod"), "-o", dir+"/", "./...")
+	_, err = cluster.Output(ctx, source, "go", "build", "-mod=mod",
+		"-modfile="+filepath.Join(dir, "go.mod"), "-o", dir+"/", "./...")
 	return dir, err
 }
 

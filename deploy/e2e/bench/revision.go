@@ -3,12 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -34,7 +32,7 @@ type revision struct {
 	client *worker.Process         // of whole services
 
 	// Of this round.
-	puts   *cluster
+	puts   *inner
 	pair   *pair
 	ledger *ledger
 	config *configNode
@@ -47,23 +45,11 @@ func newRevision(r *rig, name, tree string) *revision {
 	}
 }
 
-// module is the top of the source tree that this program is run in.
-func module(ctx context.Context) (string, error) {
-	out, err := command(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}")
-	return strings.TrimSpace(out), err
-}
-
 // export writes the tree of a commit into a folder of its own, with this revision's client program: with the client packages
 // that are there, it puts the same load on the services of that revision.
 func (r *rig) export(ctx context.Context, tree, ref string) (*revision, error) {
-	dir, archive := filepath.Join(r.disk, "revision"), filepath.Join(r.disk, "revision.tar")
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		return nil, err
-	}
-	if _, err := command(ctx, tree, "git", "archive", "-o", archive, ref); err != nil {
-		return nil, err
-	}
-	if _, err := command(ctx, dir, "tar", "xf", archive); err != nil {
+	dir := r.onDisk()
+	if _, err := cluster.BuildCommit(ctx, dir, ref); err != nil {
 		return nil, err
 	}
 	for _, p := range []string{loadProgram, workerPackage} {
@@ -75,22 +61,11 @@ func (r *rig) export(ctx context.Context, tree, ref string) (*revision, error) {
 	return newRevision(r, ref, dir), nil
 }
 
-func command(ctx context.Context, dir, name string, args ...string) (string, error) {
-	var words strings.Builder
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Dir, cmd.Stderr = dir, &words
-	out, err := cmd.Output()
-	if err != nil {
-		err = fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, strings.TrimSpace(words.String()))
-	}
-	return string(out), err
-}
-
 // program returns the path of a program, which is built at its first use. The services are in one folder.
 func (v *revision) program(ctx context.Context, pkg string) (string, error) {
 	if v.programs[pkg] == "" {
 		bin := filepath.Join(v.bin, fileName(filepath.Dir(pkg)), filepath.Base(pkg))
-		if _, err := command(ctx, v.tree, "go", "build", "-o", bin, "./"+pkg); err != nil {
+		if _, err := cluster.Output(ctx, v.tree, "go", "build", "-o", bin, "./"+pkg); err != nil {
 			return "", err
 		}
 		v.programs[pkg] = bin
@@ -116,8 +91,7 @@ func (v *revision) load(ctx context.Context) (_ *worker.Process, err error) {
 
 // endRound ends what has a round's length; what the next round begins with is as new.
 func (v *revision) endRound() error {
-	err := errors.Join(v.puts.end(), v.pair.end(), v.ledger.end())
-	v.config.end()
+	err := errors.Join(v.puts.end(), v.pair.end(), v.ledger.end(), v.config.end())
 	v.puts, v.pair, v.ledger, v.config = nil, nil, nil, nil
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
@@ -51,7 +52,7 @@ func newRig(ctx context.Context, s settings) (_ *rig, err error) {
 	if r.mem, err = os.MkdirTemp(s.mem, "tandem-bench-"); err != nil {
 		return nil, err
 	}
-	tree, err := module(ctx)
+	tree, err := cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}")
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	services "github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -29,12 +28,9 @@ const (
 type site struct {
 	endpoint, atSlave string
 	processes         map[string]process
-	filled            map[string]bool // the topics that have their backlog
-	runs              int             // of loads, so far
-
-	// Tandem only.
-	group *services.Cluster
-	all   []*faults.Process
+	filled            map[string]bool  // the topics that have their backlog
+	runs              int              // of loads, so far
+	group             *cluster.Cluster // Tandem only
 }
 
 func newSite() *site { return &site{processes: map[string]process{}, filled: map[string]bool{}} }
@@ -105,18 +101,16 @@ func (s *site) startTandem(ctx context.Context, v *revision, server, dir string)
 	if server == toBroker {
 		return absent{errors.New("there is no services/broker")}
 	}
-	var bin string
-	for _, name := range []string{"storage", "configsync", "proxy"} {
-		if bin, err = v.program(ctx, "services/"+name); err != nil {
-			return err
-		}
+	l, err := v.launcher(ctx, dir, cluster.Storage, cluster.ConfigSync, cluster.Proxy)
+	if err != nil {
+		return err
 	}
-	s.group, err = services.Start(ctx, filepath.Dir(bin), dir, 2, fmt.Sprint("mappedFileSizeCommitLog=", putFile),
+	v.ends = append(v.ends, func() { _ = l.Close() }) // nothing is sent any more
+	s.group, err = l.Start(ctx, 2, fmt.Sprint("mappedFileSizeCommitLog=", putFile),
 		"shutdownTimeout=100s") // a stop syncs the file of each new queue
 	if err != nil {
 		return err
 	}
-	v.ends = append(v.ends, s.group.Close)
 	topics, groups := v.rig.tables()
 	for _, t := range topics {
 		if _, err := s.group.Config.Topics().Create(ctx, t, nil); err != nil {
@@ -128,15 +122,12 @@ func (s *site) startTandem(ctx context.Context, v *revision, server, dir string)
 			return err
 		}
 	}
-	proxy, endpoint, err := s.group.AddProxy(ctx, 0)
-	if err != nil {
-		return err
-	}
-	s.endpoint, s.all = endpoint, append(append(s.group.Storages, s.group.Syncs...), proxy)
-	for _, p := range s.all {
+	err = s.group.AddProxy(ctx, s.group.Nodes[0])
+	s.endpoint, s.atSlave = s.group.Nodes[0].ProxyAddr, s.group.Nodes[1].ProxyAddr
+	for _, p := range append(s.group.Nodes[0].Processes(), s.group.Nodes[1].Processes()...) {
 		s.processes[p.Name] = service{p}
 	}
-	return nil
+	return err
 }
 
 // startRocketMQ starts a name server, the master with the proxy in its process, and a slave, which finds the master at

@@ -107,24 +107,17 @@ func (h helper) profile(path string, _ time.Duration) (func() error, error) {
 	}, err
 }
 
-func (c *child) profile(path string, d time.Duration) (func() error, error) {
-	return profileAt(c.debug, path, d)
+func (*child) profile(string, time.Duration) (func() error, error) {
+	return func() error { return nil }, nil
 }
 
 // service is a process of this product.
 type service struct{ *faults.Process }
 
+// profile asks the debug port for whole seconds.
 func (s service) profile(path string, d time.Duration) (func() error, error) {
-	return profileAt(s.Debug, path, d)
-}
-
-// profileAt asks the debug port of a service, if there is one, for whole seconds.
-func profileAt(debug, path string, d time.Duration) (func() error, error) {
-	if debug == "" {
-		return func() error { return nil }, nil
-	}
 	done := make(chan error, 1)
-	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", debug, (d+time.Second-1)/time.Second)
+	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", s.Debug, (d+time.Second-1)/time.Second)
 	go func() { done <- fetch(url, path) }()
 	return func() error { return <-done }, nil
 }

@@ -4,138 +4,108 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// Patience bounds each wait. Only what hangs should reach it.
-const Patience = 2 * time.Minute
-
-// Cluster is a broker group and its clients. One goroutine directs it.
+// Cluster is a broker group and its clients.
 type Cluster struct {
-	Storages, Syncs  []*faults.Process
+	*Launcher
+	Nodes            []*Node
 	Addrs, SyncAddrs []string
-	Client           *client.Client
+	Client           *client.Client // from Connect on
 	Config           *config.Client
-	Ports            *spawn.Ports
-
-	bin, dir string
-	all      []*faults.Process
 }
 
-// Start starts so many nodes below dir, with these settings of the storages as key=value, and waits until they are
-// ready. Node 0 is the master; it waits for one slave if there is any.
-func Start(ctx context.Context, bin, dir string, nodes int, settings ...string) (*Cluster, error) {
-	c := &Cluster{bin: bin, dir: dir, Ports: spawn.NewPorts()}
-	if err := c.start(ctx, nodes, settings); err != nil {
-		c.Close()
-		return nil, err
+// Group returns so many nodes whose storages know each other and have these settings. Node 0 is the master, a
+// synchronous one if it has slaves. They are not started.
+func (l *Launcher) Group(nodes int, settings ...string) *Cluster {
+	c := &Cluster{Launcher: l}
+	for id := range nodes {
+		n := l.Node(id, filepath.Join(l.Dir, fmt.Sprint("n", id)))
+		c.Nodes, c.Addrs, c.SyncAddrs = append(c.Nodes, n), append(c.Addrs, n.Addr), append(c.SyncAddrs, n.SyncAddr)
 	}
-	return c, nil
-}
-
-func (c *Cluster) start(ctx context.Context, nodes int, settings []string) error {
-	port, err := c.Ports.Take(3 * nodes)
-	if err != nil {
-		return err
-	}
-	for i := range nodes {
-		c.Addrs, c.SyncAddrs = append(c.Addrs, spawn.Loopback(port+i)), append(c.SyncAddrs, spawn.Loopback(port+nodes+i))
-	}
-	for i := range nodes {
-		if err := c.startNode(i, spawn.Loopback(port+2*nodes+i), settings); err != nil {
-			return err
+	for _, n := range c.Nodes {
+		role := "ASYNC_MASTER"
+		if nodes > 1 {
+			n.SetPeers(c.Addrs)
+			if role = "SLAVE"; n.ID == 0 {
+				role = "SYNC_MASTER"
+			}
 		}
+		n.Set(Storage, append([]string{"brokerRole=" + role}, settings...)...)
+		n.Set(ConfigSync, "peers="+strings.Join(c.SyncAddrs, ","))
+		n.Set(Proxy, "storages="+strings.Join(c.Addrs, ","), "configsyncs="+strings.Join(c.SyncAddrs, ","))
 	}
-	if c.Client, err = client.Dial(ctx, client.Options{Addresses: c.Addrs}); err != nil {
+	return c
+}
+
+// AddSyncs gives each node its config sync node, with these settings.
+func (c *Cluster) AddSyncs(settings ...string) {
+	for _, n := range c.Nodes {
+		n.Set(Storage, "configsync.address="+n.SyncAddr)
+		n.Add(ConfigSync, settings...)
+	}
+}
+
+// Connect makes the clients. The timeout is that of a call to a storage; 0: the default.
+func (c *Cluster) Connect(ctx context.Context, timeout time.Duration) (err error) {
+	if c.Client, err = client.Dial(ctx, client.Options{Addresses: c.Addrs, Timeout: timeout}); err != nil {
 		return err
 	}
-	if c.Config, err = config.Dial(config.Options{Addresses: c.SyncAddrs}); err != nil {
-		return err
+	c.closers = append(c.closers, c.Client.Close)
+	if c.Config, err = config.Dial(config.Options{Addresses: c.SyncAddrs}); err == nil {
+		c.closers = append(c.closers, c.Config.Close)
 	}
-	_, err = c.Ready(ctx)
 	return err
 }
 
-func (c *Cluster) startNode(i int, raw string, settings []string) error {
-	store := filepath.Join(c.dir, fmt.Sprint("node", i))
-	if err := os.MkdirAll(store, 0o755); err != nil {
+// Start starts the usual group, with these settings of the storages, and waits until it is ready. Each node has a
+// config sync node. The master waits for one slave if there is any, and three or more nodes have ha.failover.
+func (l *Launcher) Start(ctx context.Context, nodes int, settings ...string) (*Cluster, error) {
+	if nodes > 1 {
+		settings = append([]string{
+			"ha.masterRole=SYNC_MASTER", "ha.required=1", "ha.refuseWithoutReplicas=true",
+			fmt.Sprint("ha.failover=", nodes > 2),
+		}, settings...)
+	}
+	c := l.Group(nodes, settings...)
+	c.AddSyncs()
+	err := errors.Join(c.Heal(), c.Connect(ctx, 0))
+	if err == nil {
+		_, err = c.Ready(ctx)
+	}
+	return c, err
+}
+
+// AddProxy starts the proxy of a node, and returns when it listens. A broker is restarted if there are settings.
+func (c *Cluster) AddProxy(ctx context.Context, n *Node, settings ...string) error {
+	p := n.Add(Proxy, settings...)
+	var stopped error
+	if len(settings) > 0 {
+		stopped = p.Terminate(Patience)
+	}
+	if err := errors.Join(stopped, p.Start()); err != nil {
 		return err
 	}
-	id, root, role := fmt.Sprint("brokerId=", i), "storePathRootDir="+store, "SLAVE"
-	own := []string{id, root, "listen=" + c.Addrs[i], "haListen=" + raw, "configsync.address=" + c.SyncAddrs[i]}
-	if len(c.Addrs) == 1 {
-		role = "ASYNC_MASTER"
-	} else if i == 0 {
-		role = "SYNC_MASTER"
-	}
-	if own = append(own, "brokerRole="+role); len(c.Addrs) > 1 {
-		own = append(own, "ha.peers="+strings.Join(c.Addrs, ","), "ha.masterRole=SYNC_MASTER", "ha.required=1",
-			"ha.refuseWithoutReplicas=true", fmt.Sprint("ha.failover=", len(c.Addrs) > 2))
-	}
-	storage, err := c.Add("storage", i, append(own, settings...)...)
-	if err != nil {
-		return err
-	}
-	sync, err := c.Add("configsync", i, id, root,
-		"listen="+c.SyncAddrs[i], "peers="+strings.Join(c.SyncAddrs, ","), "storage.address="+c.Addrs[i])
-	c.Storages, c.Syncs = append(c.Storages, storage), append(c.Syncs, sync)
+	return c.Await(ctx, p.Name, func() bool {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", n.ProxyAddr)
+		return err == nil && conn.Close() == nil
+	})
+}
+
+// AddTopic creates a topic of four queues for a type of messages, such as NORMAL or FIFO.
+func (c *Cluster) AddTopic(ctx context.Context, name, messageType string) error {
+	_, err := c.Config.Topics().Create(ctx, &config.Topic{
+		Name: name, ReadQueues: 4, WriteQueues: 4, Attributes: map[string]string{"message.type": messageType},
+	}, nil)
 	return err
-}
-
-// Add starts the service with this number, which Close ends.
-func (c *Cluster) Add(service string, i int, settings ...string) (*faults.Process, error) {
-	port, err := c.Ports.Take(1)
-	if err != nil {
-		return nil, err
-	}
-	name, debug := fmt.Sprint(service, i), spawn.Loopback(port)
-	p := &faults.Process{
-		Name: name, Bin: filepath.Join(c.bin, service), Log: filepath.Join(c.dir, name+".log"),
-		Settings: append(settings, "telemetry.debugListen="+debug), Debug: debug,
-	}
-	c.all = append(c.all, p)
-	return p, p.Start()
-}
-
-// Close kills all processes.
-func (c *Cluster) Close() {
-	if c.Client != nil {
-		_ = c.Client.Close() // nothing is sent any more
-	}
-	if c.Config != nil {
-		_ = c.Config.Close()
-	}
-	for _, p := range c.all {
-		p.Kill()
-	}
-	c.Ports.Release()
-}
-
-// Await asks until ok says yes. A process that has ended by itself ends the wait.
-func (c *Cluster) Await(ctx context.Context, what string, ok func() bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, Patience, fmt.Errorf("waited %v for %s", Patience, what))
-	defer cancel()
-	for {
-		var died error
-		for _, p := range c.all {
-			died = errors.Join(died, p.Death())
-		}
-		if died != nil || ok() {
-			return died
-		}
-		if !backoff.Sleep(ctx, 20*time.Millisecond) {
-			return context.Cause(ctx)
-		}
-	}
 }
 
 // Status returns the status of a storage; nil if it does not answer. It dials anew, so that no pause between two
@@ -185,11 +155,11 @@ func (c *Cluster) Ready(ctx context.Context) (int, error) {
 
 // KillMaster kills the storage of the master, and starts it again when another one accepts writes.
 func (c *Cluster) KillMaster(ctx context.Context, master int) error {
-	c.Storages[master].Kill()
+	c.Nodes[master].Storage().Kill()
 	if _, err := c.Master(ctx, "the next master", (*client.NodeStatus).GetOpen); err != nil {
 		return err
 	}
-	return c.Storages[master].Start()
+	return c.Nodes[master].Storage().Start()
 }
 
 // ChangeMaster promotes the node after the master, as an operator does.
@@ -204,13 +174,13 @@ func (c *Cluster) ChangeMaster(ctx context.Context, master int) error {
 	return err
 }
 
-// Memory returns the anonymous resident memory of a process in MiB: without mapped files, which the system can drop.
-func Memory(pid int) (float64, error) {
+// Memory returns a line of a process's status in MiB. RssAnon is without mapped files, which the system can drop.
+func Memory(pid int, line string) (float64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err
 	}
-	_, rest, _ := strings.Cut(string(status), "RssAnon:")
+	_, rest, _ := strings.Cut(string(status), line+":")
 	var kib float64
 	_, err = fmt.Sscan(rest, &kib)
 	return kib / 1024, err

@@ -1,6 +1,10 @@
-// Package cluster runs one broker group as processes on loopback, for harnesses that need no faults of the network.
+// Package cluster launches Tandem's programs as processes on loopback, for all harnesses.
 //
-//	Start    storages, each with its config sync node; three or more have ha.failover
-//	Add      one more service, such as a proxy
-//	Main     the frame of a harness: a temporary folder, a table of what was found, the exit code
+//	Launcher   owns the ports, processes, links, disks and connections of one scene, until Close
+//	Node       a node of a broker group: separate services, or one broker on the same folder and ports
+//	Cluster    the nodes of a broker group, and its clients; Start gives the usual one
+//	Ledger     the three members of a ledger
+//	Run, Main  the frame of a harness: a temporary folder and the exit code; Main adds a table of what was found
+//
+// Settings are key=value, as for -set; of two with the same key the later one holds.
 package cluster

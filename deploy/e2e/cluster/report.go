@@ -14,34 +14,43 @@ import (
 
 // Report is the table of what a harness has found. Only Say may be called concurrently.
 type Report struct {
-	began  time.Time
 	lines  []string
 	missed int
 }
 
-// Main calls run with a temporary folder and prints the table. After an error or a missed goal it keeps the folder and
-// exits with 1.
-func Main(name string, run func(ctx context.Context, dir string, r *Report) error) {
+// Run calls run with a temporary folder and a context that a signal ends. After an error it keeps the folder and exits
+// with 1.
+func Run(name string, keep bool, run func(ctx context.Context, dir string) error) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	r := &Report{began: time.Now()}
 	dir, err := os.MkdirTemp("", "tandem-"+name+"-")
 	if err == nil {
-		err = run(ctx, dir, r)
+		err = run(ctx, dir)
 	}
-	stop()
-	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintf(w, "\nwhat\tfound\tgoal\theld\n%s\n", strings.Join(r.lines, "\n")) // Flush reports it
-	if err = errors.Join(err, w.Flush()); r.missed > 0 {
-		err = errors.Join(err, fmt.Errorf("goals missed: %d", r.missed))
-	}
-	if err == nil {
+	if stop(); err == nil && !keep {
 		err = os.RemoveAll(dir)
 	}
 	if err != nil {
-		fmt.Printf("%s FAILED: %v\nlogs and data are in %s\n", strings.ToUpper(name), err, dir)
+		fmt.Printf("\n%s FAILED: %v\nlogs and data are in %s\n", strings.ToUpper(name), err, dir)
 		os.Exit(1)
 	}
-	fmt.Printf("%s OK (%.0f s)\n", strings.ToUpper(name), time.Since(r.began).Seconds())
+	if keep {
+		fmt.Println("data kept in", dir)
+	}
+}
+
+// Main is Run with a table, which it prints. A missed goal is an error.
+func Main(name string, run func(ctx context.Context, dir string, r *Report) error) {
+	began, r := time.Now(), &Report{}
+	Run(name, false, func(ctx context.Context, dir string) error {
+		err := run(ctx, dir, r)
+		w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+		_, _ = fmt.Fprintf(w, "\nwhat\tfound\tgoal\theld\n%s\n", strings.Join(r.lines, "\n")) // Flush reports it
+		if err = errors.Join(err, w.Flush()); r.missed > 0 {
+			err = errors.Join(err, fmt.Errorf("goals missed: %d", r.missed))
+		}
+		return err
+	})
+	fmt.Printf("%s OK (%.0f s)\n", strings.ToUpper(name), time.Since(began).Seconds())
 }
 
 // Say prints a line of progress, with the time of day that the logs of the services have too.

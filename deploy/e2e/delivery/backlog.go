@@ -20,7 +20,7 @@ const (
 )
 
 func (r *run) playWaiting(ctx context.Context) error {
-	node, each := r.Storages[0], r.waiting/steps
+	node, each := r.Nodes[0].Storage(), r.waiting/steps
 	var memory []float64
 	for i := 1; i <= steps; i++ {
 		if err := r.fill(ctx, each); err != nil {
@@ -77,12 +77,12 @@ func (r *run) holds(ctx context.Context, n int) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return cluster.Memory(r.Storages[0].PID())
+	return cluster.Memory(r.Nodes[0].Storage().PID(), "RssAnon")
 }
 
 func (r *run) restart(ctx context.Context, after string, n int) error {
 	began := time.Now()
-	if err := r.Storages[0].Start(); err != nil {
+	if err := r.Nodes[0].Storage().Start(); err != nil {
 		return err
 	}
 	mib, err := r.holds(ctx, n)

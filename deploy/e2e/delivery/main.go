@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"path/filepath"
@@ -51,13 +52,12 @@ func (r *run) all(ctx context.Context, dir string, report *cluster.Report) (err 
 			return fmt.Errorf("there is no scene %q; there are %s", name, allScenes)
 		}
 		r.Say("scene %s", name)
-		r.Cluster, err = cluster.Start(ctx, r.bin, filepath.Join(dir, name), s.nodes,
+		r.Cluster, err = cluster.NewLauncher(r.bin, filepath.Join(dir, name)).Start(ctx, s.nodes,
 			"transactionTimeOut=1s", "transactionCheckInterval=1s", "transactionCheckMax=100")
 		if err == nil {
 			err = s.play(ctx)
-			r.Close()
 		}
-		if err != nil {
+		if err = errors.Join(err, r.Close()); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}

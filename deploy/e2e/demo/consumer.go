@@ -10,7 +10,7 @@ import (
 
 // consumer is a consumer group of one: it reads the demo's topic from a storage and commits to the config sync node beside it.
 type consumer struct {
-	cluster *cluster
+	cluster *site
 	at      offsets
 	read    map[int]int // how often it got each message, by number
 }
@@ -22,7 +22,7 @@ func (o offsets) String() string { return fmt.Sprint(map[int32]int64(o)) }
 
 const readers = "DemoReaders"
 
-func newConsumer(c *cluster) *consumer {
+func newConsumer(c *site) *consumer {
 	return &consumer{cluster: c, at: offsets{}, read: map[int]int{}}
 }
 

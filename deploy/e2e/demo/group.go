@@ -18,7 +18,7 @@ import (
 
 // group is the ledger's part of the story: three nodes, one of them the leader.
 type group struct {
-	cluster   *cluster
+	cluster   *site
 	client    *ledger.Client
 	load      *appends
 	leader    string // a unit
@@ -290,7 +290,7 @@ func (g *group) showTruncation(ctx context.Context, old string, before []entry) 
 
 // received is what a node's metrics say about messages of a type from other members.
 func (g *group) received(ctx context.Context, node, kind string) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+g.cluster.units[node].debug+"/metrics", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+g.cluster.units[node].Debug+"/metrics", nil)
 	if err != nil {
 		return "", err
 	}

@@ -2,14 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
-	"os"
-	"os/signal"
 	"path/filepath"
-	"syscall"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -19,47 +18,28 @@ func main() {
 	compose := flag.String("compose", "", "run the nodes as containers of this compose file")
 	keep := flag.Bool("keep", false, "keep the data folder")
 	flag.Parse()
-
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	dir, err := os.MkdirTemp("", "tandem-demo-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "demo:", err)
-		os.Exit(1)
-	}
-	err = run(ctx, *bin, *store, *compose, dir)
-	if *keep {
-		fmt.Println("   data kept in", dir)
-	} else if rerr := os.RemoveAll(dir); rerr != nil && err == nil {
-		err = rerr
-	}
-	if err != nil {
-		fmt.Printf("\nDEMO FAILED: %v\n", err)
-		os.Exit(1)
-	}
+	cluster.Run("demo", *keep, func(ctx context.Context, dir string) error {
+		l := cluster.NewLauncher(*bin, dir)
+		return errors.Join(run(ctx, l, *store, *compose), l.Close())
+	})
 }
 
 // run tells the story; every step either holds or ends it.
-func run(ctx context.Context, bin, archive, compose, dir string) error {
+func run(ctx context.Context, l *cluster.Launcher, archive, compose string) error {
 	began := time.Now()
-	golden := filepath.Join(dir, "golden")
+	golden := filepath.Join(l.Dir, "golden")
 	step("A store that a real RocketMQ wrote")
 	if err := unpack(archive, golden); err != nil {
 		return fmt.Errorf("unpack %s: %w", archive, err)
 	}
-	c, err := newCluster(bin, compose, dir)
+	c, err := newSite(ctx, l, compose)
 	if err != nil {
 		return err
 	}
-	defer c.stopEverything()
-	storages, err := c.dialStorages(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = storages.Close() }() // nothing is sent any more
+	defer c.stopAll()
 	s := &story{
 		cluster: c, golden: golden, sent: newBook(), leads: "master", reader: newConsumer(c),
-		writer: storages.Producer(client.ProducerOptions{}),
+		writer: c.group.Client.Producer(client.ProducerOptions{}),
 	}
 	g := &group{cluster: c}
 	for _, act := range []func(context.Context) error{

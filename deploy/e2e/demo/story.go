@@ -10,13 +10,14 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
 // story is the demo's state from act to act.
 type story struct {
-	cluster *cluster
+	cluster *site
 	golden  string // the unpacked archive: what RocketMQ wrote, never changed
 	taken   int64  // end of RocketMQ's part of the log
 	end     int64  // end of the log at the end

@@ -12,17 +12,20 @@ import (
 // Disk is a small file system of its own, for the node that is to find it full.
 type Disk struct{ dir string }
 
-// diskSize has room for what a node writes between two checks.
-const diskSize = 64 << 20
+// SmallDisk is a size with room for what a tortured node writes between two checks.
+const SmallDisk = 64 << 20
 
-// MountDisk mounts a tmpfs on dir. Where that is not allowed there is none, and no error.
-func MountDisk(dir string) (*Disk, error) {
-	err := syscall.Mount("tandem", dir, "tmpfs", 0, fmt.Sprintf("size=%d", diskSize))
+// ErrNoDisk says that this process may not mount.
+var ErrNoDisk = errors.New("no tmpfs may be mounted here; run as root, or under `unshare -Urm`")
+
+// MountDisk mounts a tmpfs of so many bytes on dir.
+func MountDisk(dir string, size int64) (*Disk, error) {
+	err := syscall.Mount("tandem", dir, "tmpfs", 0, fmt.Sprint("size=", size))
 	switch {
 	case err == nil:
 		return &Disk{dir}, nil
 	case errors.Is(err, syscall.EPERM), errors.Is(err, syscall.EACCES), errors.Is(err, syscall.ENODEV):
-		return nil, nil //nolint:nilnil // no disk is an answer
+		return nil, ErrNoDisk
 	}
 	return nil, fmt.Errorf("mount a tmpfs on %s: %w", dir, err)
 }

@@ -175,7 +175,7 @@ func script(t *testing.T, text string) *Process {
 	if err := os.WriteFile(bin, []byte("#!/bin/sh\n"+text), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	p := &Process{Name: "n0", Bin: bin, Config: filepath.Join(dir, "config"), Log: filepath.Join(dir, "log")}
+	p := &Process{Name: "n0", Bin: bin, Settings: []string{"a=b"}, Log: filepath.Join(dir, "log")}
 	t.Cleanup(p.Kill)
 	return p
 }
@@ -189,13 +189,13 @@ func await(t *testing.T, p *Process, want string) {
 }
 
 func TestProcess(t *testing.T) {
-	p := script(t, "trap 'exit 0' TERM\necho started $2\nwhile :; do sleep 0.01; done\n")
+	p := script(t, "trap 'exit 0' TERM\necho started $4\nwhile :; do sleep 0.01; done\n")
 	for range 2 { // the second one is there already
 		if err := p.Start(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	await(t, p, "started "+p.Config)
+	await(t, p, "started a=b")
 	if err := p.Terminate(patience); err != nil {
 		t.Error(err)
 	}

@@ -2,8 +2,11 @@ package faults
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
@@ -13,16 +16,24 @@ import (
 
 // Process is a service that is started again and again with one configuration.
 type Process struct {
-	Name        string
-	Bin         string
-	Config, Log string   // files; the log grows from start to start
-	Settings    []string // as key=value, over those of Config
-	Debug       string   // the address that Settings give its debug port, if any
+	Name, Bin string
+	Log       string   // a file, which grows from start to start
+	Debug     string   // address of its debug port; empty: none
+	Settings  []string // as key=value
 
 	mu      sync.Mutex
 	run     *spawn.Process // nil: it is not meant to run
 	mayFail bool
 	died    error
+}
+
+// Command returns the program with its settings, and then these arguments.
+func (p *Process) Command(args ...string) *exec.Cmd {
+	words := []string{"-set", "telemetry.debugListen=" + p.Debug}
+	for _, s := range p.Settings {
+		words = append(words, "-set", s)
+	}
+	return exec.Command(p.Bin, append(words, args...)...) //nolint:noctx // who starts it ends it
 }
 
 // Start starts the process if it is not meant to run already.
@@ -32,11 +43,10 @@ func (p *Process) Start() error {
 	if p.run != nil {
 		return nil
 	}
-	args := []string{"-config", p.Config}
-	for _, s := range p.Settings {
-		args = append(args, "-set", s)
+	if err := os.MkdirAll(filepath.Dir(p.Log), 0o755); err != nil {
+		return err
 	}
-	run, err := spawn.Start(p.Name, p.Log, exec.Command(p.Bin, args...)) //nolint:gosec,noctx // that is its purpose
+	run, err := spawn.Start(p.Name, p.Log, p.Command())
 	if err != nil {
 		return err
 	}
@@ -55,7 +65,7 @@ func (p *Process) watch(run *spawn.Process) {
 	}
 	p.run = nil
 	if !p.mayFail {
-		p.died = fmt.Errorf("%s ended by itself (%v); its log is %s", p.Name, state, p.Log)
+		p.died = fmt.Errorf("%s ended by itself (%v); its log is %s%s", p.Name, state, p.Log, run.LastLines())
 	}
 }
 
@@ -83,7 +93,10 @@ func (p *Process) Terminate(within time.Duration) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
-	return run.Stop(ctx)
+	if err := run.Stop(ctx); err != nil {
+		return err
+	}
+	return run.Finish(context.WithoutCancel(ctx))
 }
 
 // Freeze is SIGSTOP or, with false, SIGCONT.
@@ -121,4 +134,34 @@ func (p *Process) Death() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.died
+}
+
+// together does something to all processes at the same time.
+func together(all []*Process, do func(*Process) error) error {
+	var done sync.WaitGroup
+	errs := make([]error, len(all))
+	for i, p := range all {
+		done.Go(func() { errs[i] = do(p) })
+	}
+	done.Wait()
+	return errors.Join(errs...)
+}
+
+// Kill kills processes at the same time.
+func Kill(all ...*Process) {
+	_ = together(all, func(p *Process) error { p.Kill(); return nil }) // never fails
+}
+
+// Terminate terminates processes at the same time.
+func Terminate(within time.Duration, all ...*Process) error {
+	return together(all, func(p *Process) error { return p.Terminate(within) })
+}
+
+// Resume lets processes run, one after the other: a frozen one goes on, and one that has ended is started.
+func Resume(all ...*Process) (err error) {
+	for _, p := range all {
+		p.Freeze(false)
+		err = errors.Join(err, p.Start())
+	}
+	return err
 }

@@ -53,19 +53,21 @@ func (a *adopted) lead(ctx context.Context) (err error) {
 
 // pair starts a storage and a config sync service as master on a folder, which register at a name server.
 func (s *stage) pair(ctx context.Context, store, nameServer string) (*node, *configNode, error) {
-	n, err := s.writable(ctx, store, "brokerRole: ASYNC_MASTER", "brokerClusterName: tandem", "ha: {legacySlaves: true}")
+	n, err := s.writable(ctx, store, "brokerRole=ASYNC_MASTER", "brokerClusterName=tandem", "ha.legacySlaves=true")
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err := s.configsync(n, func(remoting string) []string {
-		return []string{
-			"brokerClusterName: tandem",
-			fmt.Sprintf("remoting: {listen: %q, haServerAddr: %q, nameServers: [%q]}", remoting, n.haAddr, nameServer),
-		}
-	})
+	port, err := s.ports.Take(3) // RocketMQ also dials two below the port that it is given
 	if err != nil {
 		return nil, nil, err
 	}
+	remoting := spawn.Loopback(port + 2)
+	c, err := s.configsync(n, "brokerClusterName=tandem",
+		"remoting.listen="+remoting, "remoting.haServerAddr="+n.at.HAAddr, "remoting.nameServers="+nameServer)
+	if err != nil {
+		return nil, nil, err
+	}
+	c.remoting = remoting
 	return n, c, c.leads(ctx)
 }
 
@@ -109,7 +111,7 @@ func (a *adopted) adopt(ctx context.Context) (err error) {
 	if strings.HasPrefix(a.q.Version, "4.") {
 		but = newFields
 	}
-	all, err := sameTables(ctx, "the slave's tables being Tandem's", a.tandem.store, a.slave.store, but)
+	all, err := sameTables(ctx, "the slave's tables being Tandem's", a.tandem.at.Dir, a.slave.store, but)
 	if err != nil {
 		return err
 	}
@@ -122,7 +124,7 @@ func (a *adopted) end(ctx context.Context) error {
 	if err := steps(ctx, a.slave.Stop, a.config.Stop, a.tandem.Stop, a.names.Stop); err != nil {
 		return err
 	}
-	all, err := sameStores(a.tandem.store, a.slave.store)
+	all, err := sameStores(a.tandem.at.Dir, a.slave.store)
 	if err != nil {
 		return err
 	}

@@ -42,12 +42,12 @@ func behind(ctx context.Context, s *stage, version string) (string, error) {
 
 // stoppedUnderLoad returns the folder of a Tandem slave that was stopped while its master took as many puts as it could.
 func (s *stage) stoppedUnderLoad(ctx context.Context) (string, error) {
-	master, err := s.writable(ctx, filepath.Join(s.dir, "master"), fileSizes, "brokerRole: SYNC_MASTER")
+	master, err := s.writable(ctx, filepath.Join(s.dir, "master"), withFileSizes("brokerRole=SYNC_MASTER")...)
 	if err != nil {
 		return "", err
 	}
-	slave, err := s.tandem(ctx, filepath.Join(s.dir, "slave"), fileSizes, "brokerRole: SLAVE", "brokerId: 1",
-		fmt.Sprintf("master: {address: %q}", master.addr))
+	slave, err := s.tandem(ctx, filepath.Join(s.dir, "slave"),
+		withFileSizes("brokerRole=SLAVE", "brokerId=1", "master.address="+master.at.Addr)...)
 	if err != nil {
 		return "", err
 	}
@@ -56,11 +56,11 @@ func (s *stage) stoppedUnderLoad(ctx context.Context) (string, error) {
 		return "", err
 	}
 	load, err := s.start("bench", exec.Command(filepath.Join(s.bin, "tandemctl"), //nolint:noctx // the stage ends it
-		"bench", "stream", "--addr", master.addr, "-c", "512", "--for", limit.String()))
+		"bench", "stream", "--addr", master.at.Addr, "-c", "512", "--for", limit.String()))
 	if err != nil {
 		return "", err
 	}
-	log := newWalker(slave.store)
+	log := newWalker(slave.at.Dir)
 	err = log.reach(ctx, "the slave having some of the load", behindSize)
 	if err == nil {
 		err = slave.Stop(ctx)
@@ -70,7 +70,7 @@ func (s *stage) stoppedUnderLoad(ctx context.Context) (string, error) {
 	}
 	end, err := log.end()
 	s.say("a Tandem slave was stopped under load; its log ends at %d", end)
-	return slave.store, err
+	return slave.at.Dir, err
 }
 
 // leftBehind lets Tandem start and stop, as a slave without a master, on a folder whose queues lack messages of the log.
@@ -79,12 +79,8 @@ func (s *stage) leftBehind(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	unused, err := s.ports.Take(1)
-	if err != nil {
-		return "", err
-	}
-	n, err := s.tandem(ctx, store, "brokerClusterName: TestCluster", "brokerRole: SLAVE", "brokerId: 1",
-		fmt.Sprintf("master: {address: \"127.0.0.1:%d\"}", unused))
+	n, err := s.tandem(ctx, store, "brokerClusterName=TestCluster", "brokerRole=SLAVE", "brokerId=1",
+		"master.address="+s.launcher.Addr())
 	if err != nil {
 		return "", err
 	}

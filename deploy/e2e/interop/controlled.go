@@ -97,8 +97,7 @@ func (m *mode) refusedSlave(ctx context.Context) error {
 	if err := os.CopyFS(filepath.Join(store, "commitlog"), masterLog); err != nil {
 		return err
 	}
-	n, err := m.tandem(ctx, store, "brokerRole: SLAVE", "brokerId: 2",
-		fmt.Sprintf("master: {address: %q, legacy: true}", m.master.haAddr))
+	n, err := m.tandem(ctx, store, legacyMaster(m.master.haAddr)...)
 	if err != nil {
 		return err
 	}
@@ -137,11 +136,11 @@ func (m *mode) refusedMaster(ctx context.Context) error {
 	if err := beginAt(store, handshakeReport); err != nil {
 		return err
 	}
-	n, err := m.writable(ctx, store, "brokerRole: SYNC_MASTER", "ha: {legacySlaves: true}")
+	n, err := m.writable(ctx, store, "brokerRole=SYNC_MASTER", "ha.legacySlaves=true")
 	if err != nil {
 		return err
 	}
-	link, err := faults.NewLink(int(netip.MustParseAddrPort(m.master.haAddr).Port()), n.haAddr)
+	link, err := faults.NewLink(int(netip.MustParseAddrPort(m.master.haAddr).Port()), n.at.HAAddr)
 	if err != nil {
 		return err
 	}

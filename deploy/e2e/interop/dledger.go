@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
@@ -125,55 +126,30 @@ func entryLine(e *ledger.Entry) string {
 type group struct {
 	s       *stage
 	folder  string
-	configs []string
-	addrs   []string
+	members cluster.Ledger
 	nodes   []*spawn.Process
 	client  *ledger.Client
 }
 
-// group writes the configurations; nothing is started.
-func (s *stage) group(folder string) (*group, error) {
-	g := &group{s: s, folder: folder}
-	var peers []string
-	for i := range members {
-		port, err := s.ports.Take(1)
-		if err != nil {
-			return nil, err
-		}
-		g.addrs = append(g.addrs, spawn.Loopback(port))
-		peers = append(peers, fmt.Sprintf("n%d-%s", i, g.addrs[i]))
-	}
-	for i := range members {
-		name := filepath.Join(s.dir, fmt.Sprintf("%s-n%d.yaml", filepath.Base(folder), i))
-		text := fmt.Sprintf("group: interop\nselfId: n%d\npeers: [%s]\nstorePath: %s\nlisten: %s\n"+
-			"mappedFileSizeForEntryData: %d\nmappedFileSizeForEntryIndex: %d\ntelemetry: {debugListen: \"127.0.0.1:0\"}\n",
-			i, strings.Join(peers, ", "), g.dir(i), g.addrs[i], ledgerData, ledgerIndex)
-		if err := write(name, []byte(text)); err != nil {
-			return nil, err
-		}
-		g.configs = append(g.configs, name)
-	}
-	g.nodes = make([]*spawn.Process, members)
-	return g, nil
+// group starts nothing.
+func (s *stage) group(folder string) *group {
+	return &group{s: s, folder: folder, nodes: make([]*spawn.Process, members), members: s.launcher.Ledger(folder,
+		"group=interop", fmt.Sprint("mappedFileSizeForEntryData=", ledgerData),
+		fmt.Sprint("mappedFileSizeForEntryIndex=", ledgerIndex))}
 }
 
-// dir is a node's folder.
-func (g *group) dir(i int) string { return filepath.Join(g.folder, fmt.Sprintf("dledger-n%d", i)) }
-
 // tool runs the ledger binary with a subcommand on each node's configuration.
-func (g *group) tool(ctx context.Context, args ...string) error {
-	for _, config := range g.configs {
-		all := append([]string{"-config", config}, args...)
-		if out, err := exec.CommandContext(ctx, filepath.Join(g.s.bin, "ledger"), all...).CombinedOutput(); err != nil {
-			return fmt.Errorf("ledger %s: %w: %s", strings.Join(all, " "), err, bytes.TrimSpace(out))
+func (g *group) tool(args ...string) error {
+	for _, m := range g.members {
+		if out, err := m.Command(args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("ledger %s of %s: %w: %s", strings.Join(args, " "), m.Dir, err, bytes.TrimSpace(out))
 		}
 	}
 	return nil
 }
 
 func (g *group) startNode(i int) (err error) {
-	name := fmt.Sprintf("%s-n%d", filepath.Base(g.folder), i)
-	g.nodes[i], err = g.s.start(name, exec.Command(filepath.Join(g.s.bin, "ledger"), "-config", g.configs[i])) //nolint:noctx // the stage ends it
+	g.nodes[i], err = g.s.start(filepath.Base(g.folder)+"-"+g.members[i].Name, g.members[i].Command())
 	return err
 }
 
@@ -184,7 +160,7 @@ func (g *group) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if g.client, err = ledger.Dial(ledger.Options{Addresses: g.addrs, Timeout: patience}); err != nil {
+	if g.client, err = ledger.Dial(ledger.Options{Addresses: g.members.Addrs(), Timeout: patience}); err != nil {
 		return err
 	}
 	return g.even(ctx)
@@ -195,7 +171,7 @@ func (g *group) even(ctx context.Context) error {
 	var last string
 	err := await(ctx, "Tandem's three logs being even", func() (bool, error) {
 		var first *ledger.NodeStatus
-		for i, addr := range g.addrs {
+		for i, addr := range g.members.Addrs() {
 			if g.nodes[i].Ended() {
 				return false, fmt.Errorf("n%d ended by itself: %v", i, g.nodes[i].Wait())
 			}
@@ -233,13 +209,13 @@ func (g *group) stop(ctx context.Context) error {
 	if err := g.client.Close(); err != nil {
 		return err
 	}
-	return g.tool(ctx, "check")
+	return g.tool("check")
 }
 
 // entries returns what all nodes show, which must be the same.
 func (g *group) entries(ctx context.Context) ([]string, error) {
 	var all []string
-	for i, addr := range g.addrs {
+	for i, addr := range g.members.Addrs() {
 		c, err := ledger.Dial(ledger.Options{Addresses: []string{addr}})
 		if err != nil {
 			return nil, err
@@ -303,7 +279,7 @@ func (g *group) crashLeader(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	i := slices.Index(g.addrs, addr)
+	i := slices.Index(g.members.Addrs(), addr)
 	if i < 0 {
 		return fmt.Errorf("%s leads, which is no member", addr)
 	}

@@ -73,8 +73,7 @@ func (f *follow) join(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	f.tandem, err = f.stage.tandem(ctx, filepath.Join(f.dir, "tandem"),
-		fileSizes, "brokerRole: SLAVE", "brokerId: 2", "master: {address: \""+f.master.haAddr+"\", legacy: true}")
+	f.tandem, err = f.stage.tandem(ctx, filepath.Join(f.dir, "tandem"), withFileSizes(legacyMaster(f.master.haAddr)...)...)
 	if err != nil {
 		return err
 	}
@@ -135,7 +134,7 @@ func (f *follow) crash(ctx context.Context) error {
 		if err := f.tandem.Kill(); err != nil {
 			return err
 		}
-		had := newWalker(f.tandem.store)
+		had := newWalker(f.tandem.at.Dir)
 		at, err := had.end()
 		if err != nil {
 			return err
@@ -214,12 +213,12 @@ func (f *follow) end(ctx context.Context) error {
 }
 
 func (f *follow) compare() (string, error) {
-	all, err := sameStores(f.master.store, f.tandem.store)
+	all, err := sameStores(f.master.store, f.tandem.at.Dir)
 	if err != nil {
 		return "", err
 	}
 	f.say("Tandem's files are the master's: %v", all)
-	part, err := partOf(f.slave.store, f.tandem.store)
+	part, err := partOf(f.slave.store, f.tandem.at.Dir)
 	if err != nil {
 		return "", err
 	}

@@ -24,12 +24,12 @@ const (
 
 // gone freezes and ends the only slave of a Tandem sync master.
 func gone(ctx context.Context, s *stage, version string) (string, error) {
-	n, err := s.writable(ctx, filepath.Join(s.dir, "tandem"), fileSizes, "brokerRole: SYNC_MASTER",
-		"haHousekeepingInterval: "+housekeeping.String(), "ha: {legacySlaves: true}")
+	n, err := s.writable(ctx, filepath.Join(s.dir, "tandem"),
+		withFileSizes("brokerRole=SYNC_MASTER", "haHousekeepingInterval="+housekeeping.String(), "ha.legacySlaves=true")...)
 	if err != nil {
 		return "", err
 	}
-	slave, err := s.javaSlave(ctx, s.q, n.haAddr)
+	slave, err := s.javaSlave(ctx, s.q, n.at.HAAddr)
 	if err != nil {
 		return "", err
 	}
@@ -57,7 +57,7 @@ func gone(ctx context.Context, s *stage, version string) (string, error) {
 	if err := steps(ctx, slave.Stop, n.Stop); err != nil {
 		return "", err
 	}
-	all, err := sameStores(n.store, slave.store)
+	all, err := sameStores(n.at.Dir, slave.store)
 	if err != nil {
 		return "", err
 	}

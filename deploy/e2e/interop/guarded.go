@@ -23,8 +23,8 @@ func guarded(ctx context.Context, s *stage, version string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	n, err := s.tandem(ctx, filepath.Join(s.dir, "tandem"), fileSizes, "brokerRole: SLAVE", "brokerId: 2", "brokerClusterName: tandem",
-		fmt.Sprintf("master: {address: %q, legacy: true}", master.haAddr))
+	n, err := s.tandem(ctx, filepath.Join(s.dir, "tandem"),
+		withFileSizes(legacyMaster(master.haAddr, "brokerClusterName=tandem")...)...)
 	if err != nil {
 		return "", err
 	}
@@ -33,26 +33,23 @@ func guarded(ctx context.Context, s *stage, version string) (string, error) {
 		return "", err
 	}
 	for _, try := range []struct{ access, remedy string }{
-		{"", "master.tls"}, {", tls: true", "master.credentialsFile"}, {fmt.Sprintf(", tls: true, credentialsFile: %q", user), ""},
-	} {
-		c, err := s.configsync(n, func(string) []string {
-			return []string{
-				"brokerClusterName: tandem", "brokerId: 2", "brokerRole: SLAVE", "syncInterval: 2s",
-				fmt.Sprintf("master: {address: %q, legacy: true%s}", master.addr, try.access),
-			}
-		})
+		{"master.tls=false", "master.tls"},
+		{"master.tls=true", "master.credentialsFile"},
+		{"master.credentialsFile=" + user, ""},
+	} { // a setting stays for the tries after it
+		c, err := s.configsync(n, legacyMaster(master.addr, "brokerClusterName=tandem", "syncInterval=2s", try.access)...)
 		if err != nil {
 			return "", err
 		}
 		if try.remedy == "" {
-			all, err := sameTables(ctx, "Tandem's tables being the master's", store, n.store, nil)
+			all, err := sameTables(ctx, "Tandem's tables being the master's", store, n.at.Dir, nil)
 			return fmt.Sprintf("a RocketMQ %s master that demands TLS and a user is followed: %s; without them the remedies are named",
 				version, all.count()), err
 		}
 		if err := c.Printed(ctx, try.remedy); err != nil {
 			return "", err
 		}
-		s.say("with {legacy: true%s} Tandem names %s", try.access, try.remedy)
+		s.say("with %s Tandem names %s", try.access, try.remedy)
 		if err := c.Stop(ctx); err != nil {
 			return "", err
 		}

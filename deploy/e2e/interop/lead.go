@@ -88,7 +88,7 @@ func (l *leading) write(ctx context.Context) error {
 
 // takeOver opens Tandem on that folder as a sync master, with a RocketMQ slave.
 func (l *leading) takeOver(ctx context.Context) (err error) {
-	if l.tandem, err = l.stage.tandem(ctx, l.store, "brokerRole: SYNC_MASTER", "ha: {legacySlaves: true}"); err != nil {
+	if l.tandem, err = l.stage.tandem(ctx, l.store, "brokerRole=SYNC_MASTER", "ha.legacySlaves=true"); err != nil {
 		return err
 	}
 	err = l.tandem.await(ctx, "opening", func(st *client.NodeStatus) bool {
@@ -97,7 +97,7 @@ func (l *leading) takeOver(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if l.slave, err = l.javaSlave(ctx, l.q, l.tandem.haAddr); err != nil {
+	if l.slave, err = l.javaSlave(ctx, l.q, l.tandem.at.HAAddr); err != nil {
 		return err
 	}
 	if err := l.inSync(ctx, l.tandem); err != nil {

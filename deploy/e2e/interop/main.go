@@ -6,13 +6,13 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 )
 
 func main() {
@@ -22,33 +22,20 @@ func main() {
 	jobs := flag.Int("jobs", 2, "scenarios side by side")
 	keep := flag.Bool("keep", false, "keep the data folder")
 	flag.Parse()
-
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	chosen, err := choose(*only, *all)
-	if err == nil {
-		err = run(ctx, *bin, chosen, *jobs, *keep)
-	}
-	stop()
-	if err != nil {
-		fmt.Printf("\nINTEROP FAILED: %v\n", err)
-		os.Exit(1)
-	}
+	cluster.Run("interop", *keep, func(ctx context.Context, dir string) error {
+		chosen, err := choose(*only, *all)
+		if err != nil {
+			return err
+		}
+		return run(ctx, *bin, dir, chosen, *jobs)
+	})
 }
 
 // limit bounds one scenario with one version. Only what hangs should reach it.
 const limit = 20 * time.Minute
 
-func run(ctx context.Context, bin string, chosen []turn, jobs int, keep bool) error {
+func run(ctx context.Context, bin, dir string, chosen []turn, jobs int) error {
 	began := time.Now()
-	dir, err := os.MkdirTemp("", "tandem-interop-")
-	if err != nil {
-		return err
-	}
-	if keep {
-		defer fmt.Println("   data kept in", dir)
-	} else {
-		defer os.RemoveAll(dir) //nolint:errcheck // a temporary folder
-	}
 	t, err := newHarness(bin, dir)
 	if err != nil {
 		return err
@@ -94,6 +81,7 @@ func perform(ctx context.Context, t *harness, s turn) (string, error) {
 	if err := os.MkdirAll(st.dir, 0o755); err != nil {
 		return "", err
 	}
+	st.launcher = cluster.NewLauncher(t.bin, st.dir)
 	st.say("%s: %s", s.version, s.title)
 	defer st.clear()
 	if s.version != dledgerVersion {

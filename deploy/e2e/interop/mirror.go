@@ -13,24 +13,19 @@ func mirror(ctx context.Context, s *stage, version string) (string, error) {
 		return "", err
 	}
 	var err error
-	f.tandem, err = s.tandem(ctx, filepath.Join(s.dir, "tandem"), fileSizes, "brokerRole: SLAVE", "brokerId: 2", "brokerClusterName: tandem",
-		"master: {address: \""+f.master.haAddr+"\", legacy: true}")
+	f.tandem, err = s.tandem(ctx, filepath.Join(s.dir, "tandem"),
+		withFileSizes(legacyMaster(f.master.haAddr, "brokerClusterName=tandem")...)...)
 	if err != nil {
 		return "", err
 	}
-	config, err := s.configsync(f.tandem, func(string) []string {
-		return []string{
-			"brokerClusterName: tandem", "brokerId: 2", "brokerRole: SLAVE", "syncInterval: 2s",
-			"master: {address: \"" + f.master.addr + "\", legacy: true}",
-		}
-	})
+	config, err := s.configsync(f.tandem, legacyMaster(f.master.addr, "brokerClusterName=tandem", "syncInterval=2s")...)
 	if err != nil {
 		return "", err
 	}
 	if err := steps(ctx, f.consume, f.caughtUp); err != nil {
 		return "", err
 	}
-	all, err := sameTables(ctx, "Tandem's tables being the master's", f.master.store, f.tandem.store, nil)
+	all, err := sameTables(ctx, "Tandem's tables being the master's", f.master.store, f.tandem.at.Dir, nil)
 	if err != nil {
 		return "", err
 	}
@@ -38,7 +33,7 @@ func mirror(ctx context.Context, s *stage, version string) (string, error) {
 	if err := steps(ctx, config.Stop, f.tandem.Stop); err != nil {
 		return "", err
 	}
-	left, err := readTables(f.tandem.store)
+	left, err := readTables(f.tandem.at.Dir)
 	if err != nil {
 		return "", err
 	}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/spawn"
@@ -43,6 +44,7 @@ func newHarness(bin, dir string) (*harness, error) {
 type stage struct {
 	*harness
 	name, dir string
+	launcher  *cluster.Launcher  // of the settings and addresses of Tandem's processes
 	q         *rocketmq.RocketMQ // the version that the scenario is played with; nil for DLedger
 	processes []*spawn.Process
 }

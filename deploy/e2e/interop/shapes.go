@@ -101,7 +101,7 @@ func (j *judge) shows(ctx context.Context, b *broker, sh shape) error {
 
 // had lets Tandem's storage have a folder for a while.
 func (j *judge) had(ctx context.Context, store string, sh shape) error {
-	n, err := j.writable(ctx, store, "brokerRole: ASYNC_MASTER", "enableLmq: true")
+	n, err := j.writable(ctx, store, "brokerRole=ASYNC_MASTER", "enableLmq=true")
 	if err != nil {
 		return err
 	}

@@ -67,10 +67,10 @@ func (p *started) origin(ctx context.Context) error {
 
 // open starts Tandem's storage and config sync service on the folder.
 func (p *started) open(ctx context.Context) (err error) {
-	if p.tandem, err = p.writable(ctx, p.store, "brokerRole: ASYNC_MASTER", "brokerClusterName: tandem"); err != nil {
+	if p.tandem, err = p.writable(ctx, p.store, "brokerRole=ASYNC_MASTER", "brokerClusterName=tandem"); err != nil {
 		return err
 	}
-	if p.config, err = p.configsync(p.tandem, func(string) []string { return []string{"brokerClusterName: tandem"} }); err != nil {
+	if p.config, err = p.configsync(p.tandem, "brokerClusterName=tandem"); err != nil {
 		return err
 	}
 	return p.config.leads(ctx)
@@ -124,7 +124,7 @@ func (p *started) take(ctx context.Context) error {
 		}
 		files = append(files, &configclient.File{Kind: im.kind, Name: im.file, Data: []byte(doc)})
 	}
-	admin, err := p.config.Admin(p.config.addr)
+	admin, err := p.config.Admin(p.tandem.at.SyncAddr)
 	if err != nil {
 		return err
 	}

@@ -10,13 +10,13 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	configclient "github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -140,35 +140,18 @@ func sameTables(ctx context.Context, what, one, two string, but []string) (table
 // configNode is a Tandem config sync service.
 type configNode struct {
 	*spawn.Process
-	addr, remoting string
+	remoting string // where RocketMQ reaches it, if anywhere
 	*configclient.Client
 }
 
-// configsync starts a config sync service beside a storage, on its folder, with these lines of configuration.
-func (s *stage) configsync(n *node, lines func(remoting string) []string) (*configNode, error) {
-	port, err := s.ports.Take(configPorts)
-	if err != nil {
+// configsync starts a config sync service beside a storage, on its folder, with these settings.
+func (s *stage) configsync(n *node, settings ...string) (_ *configNode, err error) {
+	c := &configNode{}
+	o := configclient.Options{Addresses: []string{n.at.SyncAddr}, Timeout: patience}
+	if c.Client, err = configclient.Dial(o); err != nil {
 		return nil, err
 	}
-	return s.configsyncAt(n, port, lines)
-}
-
-// configPorts are its own, the debug port, RocketMQ's and the one two below it.
-const configPorts = 5
-
-func (s *stage) configsyncAt(n *node, port int, lines func(remoting string) []string) (_ *configNode, err error) {
-	addr := spawn.Loopback(port)
-	c := &configNode{addr: addr, remoting: spawn.Loopback(port + 4)}
-	text := fmt.Sprintf("storePathRootDir: %s\nlisten: %s\nstorage: {address: \"%s\"}\ntelemetry: {debugListen: \"127.0.0.1:%d\"}\n%s\n",
-		n.store, addr, n.addr, port+1, strings.Join(lines(c.remoting), "\n"))
-	config := filepath.Join(s.dir, "configsync.yaml")
-	if err := write(config, []byte(text)); err != nil {
-		return nil, err
-	}
-	if c.Client, err = configclient.Dial(configclient.Options{Addresses: []string{addr}, Timeout: patience}); err != nil {
-		return nil, err
-	}
-	c.Process, err = s.start("configsync", exec.Command(filepath.Join(s.bin, "configsync"), "-config", config)) //nolint:noctx // the stage ends it
+	c.Process, err = s.start("configsync", n.at.Add(cluster.ConfigSync, settings...).Command())
 	return c, err
 }
 

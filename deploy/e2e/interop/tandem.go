@@ -6,57 +6,56 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
+	"slices"
 	"syscall"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 // fileSizes are those of smallFiles: a RocketMQ master does not tell its slaves, and an empty folder does not show them.
-const fileSizes = "mappedFileSizeCommitLog: 256KiB\nmappedFileSizeConsumeQueue: \"2000\"\nmaxMessageSize: 64KiB"
+var fileSizes = []string{"mappedFileSizeCommitLog=256KiB", "mappedFileSizeConsumeQueue=2000", "maxMessageSize=64KiB"}
 
-// node is a Tandem storage.
+// withFileSizes returns fileSizes and these settings.
+func withFileSizes(settings ...string) []string { return slices.Concat(fileSizes, settings) }
+
+// legacyMaster is the settings by which a service follows RocketMQ at an address.
+func legacyMaster(addr string, more ...string) []string {
+	return append([]string{"brokerRole=SLAVE", "brokerId=2", "master.legacy=true", "master.address=" + addr}, more...)
+}
+
+// node is a Tandem storage. The stage runs its process, as it does RocketMQ's.
 type node struct {
 	*spawn.Process
-	s            *stage
-	store        string
-	addr, haAddr string
-	config       string
 	*client.Client
+	s     *stage
+	at    *cluster.Node
 	admin *client.Admin
 }
 
-// tandem starts a storage on store with these lines of configuration besides its folder and addresses.
-func (s *stage) tandem(ctx context.Context, store string, lines ...string) (*node, error) {
-	port, err := s.ports.Take(3)
-	if err != nil {
+// tandem starts a storage on store with these settings besides its folder and addresses.
+func (s *stage) tandem(ctx context.Context, store string, settings ...string) (*node, error) {
+	return s.startNode(ctx, s.launcher.Node(0, store), settings...)
+}
+
+func (s *stage) startNode(ctx context.Context, at *cluster.Node, settings ...string) (_ *node, err error) {
+	n := &node{s: s, at: at}
+	n.at.Set(cluster.Storage, settings...)
+	if n.Client, err = client.Dial(ctx, client.Options{Addresses: []string{n.at.Addr}}); err != nil {
 		return nil, err
 	}
-	n := &node{
-		s: s, store: store, addr: spawn.Loopback(port), haAddr: spawn.Loopback(port + 1),
-		config: store + ".yaml",
-	}
-	text := fmt.Sprintf("storePathRootDir: %s\nlisten: %s\nhaListen: %s\ntelemetry: {debugListen: \"127.0.0.1:%d\"}\n%s\n",
-		store, n.addr, n.haAddr, port+2, strings.Join(lines, "\n"))
-	if err := write(n.config, []byte(text)); err != nil {
-		return nil, err
-	}
-	if n.Client, err = client.Dial(ctx, client.Options{Addresses: []string{n.addr}}); err != nil {
-		return nil, err
-	}
-	if n.admin, err = n.Admin(n.addr); err != nil {
+	if n.admin, err = n.Admin(n.at.Addr); err != nil {
 		return nil, err
 	}
 	return n, n.start()
 }
 
 // writable starts a storage as tandem does, and waits until it accepts writes.
-func (s *stage) writable(ctx context.Context, store string, lines ...string) (*node, error) {
-	n, err := s.tandem(ctx, store, lines...)
+func (s *stage) writable(ctx context.Context, store string, settings ...string) (*node, error) {
+	n, err := s.tandem(ctx, store, settings...)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +63,7 @@ func (s *stage) writable(ctx context.Context, store string, lines ...string) (*n
 }
 
 func (n *node) start() (err error) {
-	n.Process, err = n.s.start(filepath.Base(n.store), exec.Command(filepath.Join(n.s.bin, "storage"), "-config", n.config)) //nolint:noctx // the stage ends it
+	n.Process, err = n.s.start(filepath.Base(n.at.Dir), n.at.Storage().Command())
 	return err
 }
 

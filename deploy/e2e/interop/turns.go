@@ -33,10 +33,7 @@ func turns(ctx context.Context, s *stage, _ string) (string, error) {
 		return "", err
 	}
 	s.say("DLedger %s wrote %d entries, its leader away for a third of them", dledgerVersion, len(written))
-	g, err := s.group(folder)
-	if err != nil {
-		return "", err
-	}
+	g := s.group(folder)
 	both, err := onJavas(ctx, d, g, written)
 	if err != nil {
 		return "", err
@@ -51,11 +48,8 @@ func turns(ctx context.Context, s *stage, _ string) (string, error) {
 
 // ofTandem has Tandem write a group's folders from nothing, and DLedger read them.
 func ofTandem(ctx context.Context, d *dledger) (int, error) {
-	g, err := d.group(filepath.Join(d.dir, "fresh"))
-	if err != nil {
-		return 0, err
-	}
-	if err := g.tool(ctx, "bootstrap"); err != nil {
+	g := d.group(filepath.Join(d.dir, "fresh"))
+	if err := g.tool("bootstrap"); err != nil {
 		return 0, err
 	}
 	all, err := session(ctx, g, nil, tandemEntries)
@@ -118,7 +112,7 @@ func backToJava(ctx context.Context, d *dledger, g *group, both []string) (int, 
 	if err := errors.Join(begins(both, raw[:own]), sameEntries(more, raw[own:])); err != nil {
 		return 0, fmt.Errorf("DLedger, after its own turn: %w", err)
 	}
-	if err := g.tool(ctx, "check"); err != nil {
+	if err := g.tool("check"); err != nil {
 		return 0, err
 	}
 	all, err := session(ctx, g, append(both[:len(both):len(both)], raw[len(both):]...), 1)

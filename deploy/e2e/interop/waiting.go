@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 // The names are those of peer/Waiting.java.
@@ -190,17 +189,17 @@ func (h *handed) tandemReads(ctx context.Context, topic string, into copies) err
 	return err
 }
 
-func (h *handed) tandemDelivers(ctx context.Context) error {
-	port, err := h.ports.Take(configPorts)
+func (h *handed) tandemDelivers(ctx context.Context) (err error) {
+	n := h.launcher.Node(0, h.store)
+	h.tandem, err = h.startNode(ctx, n, "brokerRole=ASYNC_MASTER", "messageDelayLevel="+waitingLevels,
+		"transactionTimeOut=1s", "transactionCheckInterval=1s", "configsync.address="+n.SyncAddr)
 	if err != nil {
 		return err
 	}
-	h.tandem, err = h.writable(ctx, h.store, "brokerRole: ASYNC_MASTER", "messageDelayLevel: "+waitingLevels,
-		"transactionTimeOut: 1s", "transactionCheckInterval: 1s", "configsync:\n  address: "+spawn.Loopback(port))
-	if err != nil {
+	if err := h.tandem.await(ctx, "accepting writes", (*client.NodeStatus).GetOpen); err != nil {
 		return err
 	}
-	if h.config, err = h.configsyncAt(h.tandem, port, func(string) []string { return nil }); err != nil {
+	if h.config, err = h.configsync(h.tandem); err != nil {
 		return err
 	}
 	var answering sync.WaitGroup

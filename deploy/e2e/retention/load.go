@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
 )
 
@@ -42,8 +42,8 @@ func (f *flow) add() {
 }
 
 // produce puts rate MB a second until done says so. Any other answer than PUT_OK is an error.
-func produce(ctx context.Context, c *cluster, rate float64, put *flow, done func() bool) error {
-	p, body := c.client.Producer(client.ProducerOptions{}), make([]byte, bodySize)
+func produce(ctx context.Context, c *cluster.Cluster, rate float64, put *flow, done func() bool) error {
+	p, body := c.Client.Producer(client.ProducerOptions{}), make([]byte, bodySize)
 	began, step := time.Now(), time.Duration(bodySize/(rate*1e6)*float64(time.Second))
 	var turn atomic.Int64
 	g, ctx := errgroup.WithContext(ctx)
@@ -66,14 +66,9 @@ func produce(ctx context.Context, c *cluster, rate float64, put *flow, done func
 }
 
 // consume reads as a group until ctx ends. A message out of order is an error.
-func consume(ctx context.Context, c *cluster, read *flow) error {
-	configs, err := config.Dial(config.Options{Addresses: []string{c.configAddr()}})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = configs.Close() }() // the offsets are committed
+func consume(ctx context.Context, c *cluster.Cluster, read *flow) error {
 	var next [queues]int64
-	group, err := consumer.New(c.client.Reader(), configs.Offsets(), consumer.Options{
+	group, err := consumer.New(c.Client.Reader(), c.Config.Offsets(), consumer.Options{
 		Group: "readers", Topic: topic,
 		Each: func(_ context.Context, m *consumer.Message) error {
 			want := &next[m.GetMessage().GetQueueId()]

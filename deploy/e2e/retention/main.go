@@ -6,19 +6,19 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
+	"os/exec"
+	"path/filepath"
 	"runtime/debug"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -27,8 +27,9 @@ const longestPause = 5 * time.Second
 
 // run is the settings and the measurements of one run.
 type run struct {
-	cluster
+	*cluster.Cluster
 
+	size          int64 // maxLogSize
 	duration      time.Duration
 	rate, reached float64 // MB a second
 	put, read     flow
@@ -39,50 +40,37 @@ func main() {
 	grpcx.PoolBuffers()
 	debug.SetGCPercent(1000) // the heap is small, and the nodes need the CPUs
 	r := &run{}
-	flag.StringVar(&r.bin, "bin", "bin", "folder of the binaries (make build)")
+	bin := flag.String("bin", "bin", "folder of the binaries (make build)")
 	flag.DurationVar(&r.duration, "duration", 10*time.Minute, "time at the full rate")
 	flag.Float64Var(&r.rate, "rate", 200, "MB a second")
 	mib := flag.Int64("size", 4096, "maxLogSize, MiB")
 	flag.Parse()
 	r.size = *mib << 20
-	if err := r.all(); err != nil {
-		fmt.Fprintln(os.Stderr, "FAILED:", err)
-		os.Exit(1)
-	}
+	cluster.Run("retention", false, func(ctx context.Context, dir string) error {
+		l := cluster.NewLauncher(*bin, dir)
+		return errors.Join(r.all(ctx, l), l.Close())
+	})
 	fmt.Println("OK")
 }
 
-func (r *run) all() (err error) {
+func (r *run) all(ctx context.Context, l *cluster.Launcher) error {
 	if r.rate*1e6*r.duration.Seconds() < 1.25*float64(r.size) {
 		return errors.New("-duration at -rate has to fill more than a disk, which is a quarter larger than -size")
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	ports := spawn.NewPorts()
-	defer ports.Release()
-	if r.port, err = ports.Take(2*nodes + 1); err != nil {
+	if err := r.start(ctx, l); err != nil {
 		return err
 	}
-	if r.dir, err = os.MkdirTemp("", "tandem-retention-"); err != nil {
-		return err
-	}
-	if err = r.start(ctx); err == nil {
-		err = r.measure(ctx)
-	}
-	if err = errors.Join(err, r.close()); err != nil {
-		return fmt.Errorf("%w; the logs are in %s", err, r.dir)
-	}
-	return os.RemoveAll(r.dir)
+	return r.measure(ctx)
 }
 
 func (r *run) measure(ctx context.Context) error {
-	if err := produce(ctx, &r.cluster, r.rate, &r.put, func() bool { return r.put.count.Load() > queues }); err != nil {
+	if err := produce(ctx, r.Cluster, r.rate, &r.put, func() bool { return r.put.count.Load() > queues }); err != nil {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	beside, cancel := context.WithCancel(ctx)
 	defer cancel()
-	g.Go(func() error { return consume(beside, &r.cluster, &r.read) })
+	g.Go(func() error { return consume(beside, r.Cluster, &r.read) })
 	g.Go(func() error { return r.watchDisks(beside) })
 	g.Go(func() error {
 		defer cancel()
@@ -107,8 +95,8 @@ func (r *run) measure(ctx context.Context) error {
 
 func (r *run) watchDisks(ctx context.Context) error {
 	for backoff.Sleep(ctx, 50*time.Millisecond) {
-		for _, disk := range r.disks {
-			used, err := vfs.OS().UsedSpace(disk)
+		for _, n := range r.Nodes {
+			used, err := vfs.OS().UsedSpace(n.Dir)
 			if err != nil {
 				return err
 			}
@@ -122,12 +110,12 @@ func (r *run) story(ctx context.Context) error {
 	err := r.await(ctx, late, "a first message", func(s *client.NodeStatus) bool {
 		return s.GetWatermarks().GetDispatchedOffset() > 0 // an empty slave has nothing to give up
 	})
-	if err = errors.Join(err, r.procs[late].Stop(ctx)); err != nil {
+	if err = errors.Join(err, r.Nodes[late].Storage().Terminate(r.Patience)); err != nil {
 		return err
 	}
 	fmt.Printf("slave %d is stopped; %.0f MB/s for %v\n", late, r.rate, r.duration)
 	began, before := time.Now(), r.put.count.Load()
-	if err := produce(ctx, &r.cluster, r.rate, &r.put, func() bool { return time.Since(began) > r.duration }); err != nil {
+	if err := produce(ctx, r.Cluster, r.rate, &r.put, func() bool { return time.Since(began) > r.duration }); err != nil {
 		return err
 	}
 	mb := float64(r.put.count.Load()-before) * bodySize / 1e6
@@ -142,7 +130,7 @@ func (r *run) story(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	verify := r.command(ctx, "tandemctl", "verify", r.addr(0), r.addr(late))
+	verify := exec.CommandContext(ctx, filepath.Join(r.Bin, "tandemctl"), "verify", r.Addrs[0], r.Addrs[late])
 	verify.Stdout, verify.Stderr = os.Stdout, os.Stderr
 	return verify.Run()
 }
@@ -150,13 +138,13 @@ func (r *run) story(ctx context.Context) error {
 // comeBack starts the stopped slave, and keeps up a quarter of the load until it has caught up.
 func (r *run) comeBack(ctx context.Context) error {
 	began := time.Now()
-	if err := r.startNode(ctx, late); err != nil {
+	if err := r.Nodes[late].Storage().Start(); err != nil {
 		return err
 	}
 	var back atomic.Bool
 	var last *client.NodeStatus
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return produce(ctx, &r.cluster, r.rate/4, &r.put, back.Load) })
+	g.Go(func() error { return produce(ctx, r.Cluster, r.rate/4, &r.put, back.Load) })
 	g.Go(func() error {
 		defer back.Store(true)
 		return r.await(ctx, late, "in sync", func(s *client.NodeStatus) bool {

@@ -44,7 +44,7 @@ func (i image) ends() []int64 {
 }
 
 // readAll reads a node's queues from their first message. What retention has removed is as it was last checked.
-func (c *cluster) readAll(ctx context.Context, id int) (image, error) {
+func (c *group) readAll(ctx context.Context, id int) (image, error) {
 	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
 	defer cancel()
 	img := make(image, queues)
@@ -54,7 +54,7 @@ func (c *cluster) readAll(ctx context.Context, id int) (image, error) {
 			at := int64(len(img[q]))
 			r, err := m.Get(ctx, &storagev1.GetRequest{Topic: topic, QueueId: q, QueueOffset: at, MaxMessages: 1024, MaxBytes: 1 << 20})
 			if err != nil {
-				return nil, fmt.Errorf("%s, queue %d: %w", c.nodes[id].Name, q, err)
+				return nil, fmt.Errorf("%s, queue %d: %w", c.Nodes[id].Name, q, err)
 			}
 			if first := r.GetMinQueueOffset(); len(r.GetMessages()) == 0 {
 				if first > at && c.checked != nil && first <= int64(len(c.checked[q])) {
@@ -62,7 +62,7 @@ func (c *cluster) readAll(ctx context.Context, id int) (image, error) {
 					continue
 				}
 				if r.GetMaxQueueOffset() > at {
-					return nil, fmt.Errorf("%s, queue %d: nothing at %d, but it ends at %d: %v", c.nodes[id].Name, q, at, r.GetMaxQueueOffset(), r.GetStatus())
+					return nil, fmt.Errorf("%s, queue %d: nothing at %d, but it ends at %d: %v", c.Nodes[id].Name, q, at, r.GetMaxQueueOffset(), r.GetStatus())
 				}
 				break
 			}
@@ -72,7 +72,7 @@ func (c *cluster) readAll(ctx context.Context, id int) (image, error) {
 					err = fmt.Errorf("queue offset %d stands at %d", sm.GetQueueOffset(), at+int64(i))
 				}
 				if err != nil {
-					return nil, fmt.Errorf("%s, queue %d: %w", c.nodes[id].Name, q, err)
+					return nil, fmt.Errorf("%s, queue %d: %w", c.Nodes[id].Name, q, err)
 				}
 				img[q] = append(img[q], record{n, sm.GetOffset()})
 			}
@@ -138,15 +138,15 @@ func (h *history) checkReader(r *reader, img image, puts []put, refuse bool) {
 }
 
 // checkBytes compares checksums and files of all nodes.
-func (h *history) checkBytes(ctx context.Context, c *cluster, end int64) error {
+func (h *history) checkBytes(ctx context.Context, c *group, end int64) error {
 	var sums []uint32
 	from := c.retained(end)
-	for id := range c.nodes { // a log that was longer before a truncation begins later
+	for id := range c.Nodes { // a log that was longer before a truncation begins later
 		if st, err := c.admin(id).Status(ctx, &storagev1.StatusRequest{}); err == nil && c.logSize > 0 {
 			from = max(from, st.GetWatermarks().GetFirstOffset())
 		}
 	}
-	for id, n := range c.nodes {
+	for id, n := range c.Nodes {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		req := &storagev1.ChecksumRequest{FromOffset: from, ToOffset: end, StretchSize: 64 << 10}
 		r, err := c.admin(id).Checksum(ctx, req)
@@ -164,12 +164,12 @@ func (h *history) checkBytes(ctx context.Context, c *cluster, end int64) error {
 		}
 	}
 	var log, units map[string][]byte
-	for id, n := range c.nodes {
-		l, err := logFiles(n.dir, from, end)
+	for id, n := range c.Nodes {
+		l, err := logFiles(n.Dir, from, end)
 		if err != nil {
 			return err
 		}
-		u, err := queueUnits(n.dir, from)
+		u, err := queueUnits(n.Dir, from)
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -17,7 +18,7 @@ var handedOver = bounds{changes: 1, pause: unnoticed, planned: true}
 
 // syncStatus returns the status of a node's config sync node; nil if it does not answer.
 func (t *trial) syncStatus(id int) *configsyncv1.StatusResponse {
-	c, err := config.Dial(config.Options{Addresses: []string{t.nodes[id].syncAddr}})
+	c, err := config.Dial(config.Options{Addresses: []string{t.Nodes[id].SyncAddr}})
 	if t.must(err); err != nil {
 		return nil
 	}
@@ -53,15 +54,14 @@ func (t *trial) loseSyncs(h harm, ids ...int) (heal func()) {
 	t.log.Printf("%s of config sync: %v", h, ids)
 	for _, id := range ids {
 		if h == frozen {
-			t.nodes[id].sync.Freeze(true)
+			t.Nodes[id].Sync().Freeze(true)
 		} else {
-			t.nodes[id].sync.Kill()
+			t.Nodes[id].Sync().Kill()
 		}
 	}
 	return func() {
 		for _, id := range ids {
-			t.nodes[id].sync.Freeze(false)
-			t.must(t.nodes[id].sync.Start())
+			t.must(faults.Resume(t.Nodes[id].Sync()))
 		}
 	}
 }

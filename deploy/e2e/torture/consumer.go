@@ -18,7 +18,7 @@ const (
 
 // consume reads a queue with pkg/client/consumer. Messages may come again, but none may be skipped, Run may not end by
 // itself, and in the end the position must be committed.
-func (c *cluster) consume(ctx context.Context, r *reader, queue int32) {
+func (c *group) consume(ctx context.Context, r *reader, queue int32) {
 	if err := c.runConsumers(ctx, r, queue); err != nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -26,8 +26,8 @@ func (c *cluster) consume(ctx context.Context, r *reader, queue int32) {
 	}
 }
 
-func (c *cluster) runConsumers(ctx context.Context, r *reader, queue int32) error {
-	configs, err := config.Dial(config.Options{Addresses: c.syncAddrs()})
+func (c *group) runConsumers(ctx context.Context, r *reader, queue int32) error {
+	configs, err := config.Dial(config.Options{Addresses: c.SyncAddrs})
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (c *cluster) runConsumers(ctx context.Context, r *reader, queue int32) erro
 		},
 	}
 	for {
-		one, err := consumer.New(c.client.Reader(), configs.Offsets(), o)
+		one, err := consumer.New(c.Client.Reader(), configs.Offsets(), o)
 		if err != nil {
 			return err
 		}

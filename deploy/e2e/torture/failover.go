@@ -9,13 +9,13 @@ import (
 	"log"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -31,8 +31,8 @@ type failover struct {
 	parallel     int
 	short, noisy bool
 
-	began      time.Time
-	oldStorage string
+	began  time.Time
+	oldBin string
 	// Guarded by mu, by the titles of scenes.
 	running  map[string]*trial
 	outcomes map[string]*outcome
@@ -75,7 +75,8 @@ func (f *failover) run(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if slices.ContainsFunc(scenes, func(s scene) bool { return s.old }) {
-		if f.oldStorage, err = buildRelease1(ctx, f.dir); err != nil {
+		fmt.Println("building the storage of release 1,", release1)
+		if f.oldBin, err = cluster.BuildCommit(ctx, filepath.Join(f.dir, release1), release1, "storage"); err != nil {
 			return false, err
 		}
 	}
@@ -97,24 +98,6 @@ func (f *failover) run(ctx context.Context) (bool, error) {
 	return f.table(scenes, slices.Concat(three, five)), nil
 }
 
-// buildRelease1 builds the storage of release 1 from the repository that this program is run in.
-func buildRelease1(ctx context.Context, dir string) (string, error) {
-	fmt.Println("building the storage of release 1,", release1)
-	archive, tree := filepath.Join(dir, "release1.tar"), filepath.Join(dir, "release1")
-	for _, words := range [][]string{
-		{"git", "archive", "--prefix=release1/", "-o", archive, release1},
-		{"tar", "xf", archive, "-C", dir},
-		{"go", "build", "-C", tree, "-trimpath", "-o", "storage", "./services/storage"},
-	} {
-		cmd := exec.CommandContext(ctx, words[0], words[1:]...) //nolint:gosec // listed above
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, out)
-		}
-	}
-	return filepath.Join(tree, "storage"), nil
-}
-
 // start plays scenes in their order, so many at a time.
 func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scene, parallel int) {
 	next := make(chan scene, len(scenes))
@@ -129,7 +112,7 @@ func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scen
 				switch err := f.stage(ctx, s, o); {
 				case ctx.Err() != nil:
 					return
-				case errors.Is(err, errNoDisk):
+				case errors.Is(err, faults.ErrNoDisk):
 					o.skipped = err.Error()
 				case err != nil:
 					o.violation("%v", err)
@@ -147,20 +130,21 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
 		s.syncTimeout = shortSyncTimeout
 	}
 	if s.old {
-		s.release1 = f.oldStorage
+		s.release1 = f.oldBin
 	}
-	dir := filepath.Join(f.dir, s.title())
-	c, err := newCluster(ctx, f.bin, dir, f.ports, s.settings)
+	l := cluster.NewLauncher(f.bin, filepath.Join(f.dir, s.title()))
+	defer l.Close() //nolint:errcheck // the removal of the folder reports a disk that is still mounted
+	c, err := newGroup(ctx, l, s.settings)
 	if err != nil {
 		return err
 	}
-	defer c.close()
-	file, err := os.Create(filepath.Join(dir, "faults.log"))
+	defer c.waiters.end()
+	file, err := os.Create(filepath.Join(l.Dir, "faults.log"))
 	if err != nil {
 		return err
 	}
 	t := &trial{
-		cluster: c, outcome: o, short: f.short, noisy: f.noisy, log: log.New(file, s.title()+" ", log.Lmicroseconds),
+		group: c, outcome: o, short: f.short, noisy: f.noisy, log: log.New(file, s.title()+" ", log.Lmicroseconds),
 		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0},
 	}
 	if f.verbose {

@@ -50,10 +50,7 @@ func (t *trial) inflict(h harm, ids ...int) (heal func()) {
 			t.must(t.disk.Free())
 		}
 		for _, id := range ids {
-			for _, p := range t.machine(id) {
-				p.Freeze(false)
-				t.must(p.Start())
-			}
+			t.must(faults.Resume(t.Nodes[id].Processes()...))
 			t.setHit(id, false)
 		}
 	}
@@ -82,17 +79,15 @@ func (t *trial) setHit(id int, hit bool) {
 func (t *trial) hurt(h harm, id int) {
 	switch h {
 	case crashed:
-		t.nodes[id].Kill()
+		t.Nodes[id].Storage().Kill()
 	case dead:
-		for _, p := range t.machine(id) {
-			p.Kill()
-		}
+		faults.Kill(t.Nodes[id].Processes()...)
 	case frozen:
-		for _, p := range t.machine(id) {
+		for _, p := range t.Nodes[id].Processes() {
 			p.Freeze(true)
 		}
 	case stopped:
-		t.must(t.nodes[id].Terminate(healTime))
+		t.must(t.Nodes[id].Storage().Terminate(healTime))
 	case diskFull:
 		t.must(t.disk.Fill())
 	default:

@@ -94,7 +94,7 @@ type load struct {
 	full    func() bool   // with more messages, retention would remove some before they are checked
 }
 
-func startLoad(ctx context.Context, c *cluster, l *ledger, until time.Time) *load {
+func startLoad(ctx context.Context, c *group, l *ledger, until time.Time) *load {
 	ld, most := &load{stop: make(chan struct{}), until: until}, l.kept.Load()+(c.logSize-4*logFile)/messageSize
 	ld.full = func() bool { return c.logSize > 0 && l.kept.Load() > most }
 	o := client.ProducerOptions{RetryFor: 200 * time.Millisecond, MaxInFlight: 128, MaxBatch: 16}
@@ -102,7 +102,7 @@ func startLoad(ctx context.Context, c *cluster, l *ledger, until time.Time) *loa
 	if c.failover {
 		o, unary, streams, ld.pace = client.ProducerOptions{MaxInFlight: 128}, 2, 1, 150*time.Millisecond
 	}
-	p := c.client.Producer(o)
+	p := c.Client.Producer(o)
 	for i := range unary + streams {
 		write, progress := ld.unary, &timeline{}
 		if i >= unary {

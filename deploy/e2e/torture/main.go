@@ -9,12 +9,10 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
-
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 func main() {
-	t := &torture{ports: spawn.NewPorts(), faults: map[string]int{}, statuses: map[string]int{}, waited: map[string]int{}}
+	t := &torture{faults: map[string]int{}, statuses: map[string]int{}, waited: map[string]int{}}
 	flag.StringVar(&t.bin, "bin", "bin", "folder of the binaries (make build)")
 	rounds := flag.Int("rounds", 20, "rounds of faults, 1 to 3 s each, and checks")
 	first := flag.Int("first", 1, "first round; the life of its cluster begins there")

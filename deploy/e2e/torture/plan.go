@@ -89,7 +89,7 @@ func (p plan) String() string {
 }
 
 // carryOut does it all and returns when the last fault has ended.
-func (p plan) carryOut(ctx context.Context, c *cluster, count func(string)) {
+func (p plan) carryOut(ctx context.Context, c *group, count func(string)) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for _, f := range p.faults {
@@ -102,10 +102,10 @@ func (p plan) carryOut(ctx context.Context, c *cluster, count func(string)) {
 	backoff.Sleep(ctx, p.lasts)
 }
 
-func (f fault) carryOut(ctx context.Context, c *cluster, count func(string)) {
+func (f fault) carryOut(ctx context.Context, c *group, count func(string)) {
 	master, _ := c.master(ctx)
-	id := (master + f.role) % len(c.nodes)
-	n := c.nodes[id]
+	id := (master + f.role) % len(c.Nodes)
+	n := c.Nodes[id].Storage()
 	count(string(f.kind))
 	switch f.kind {
 	case kill:
@@ -140,8 +140,8 @@ func (f fault) carryOut(ctx context.Context, c *cluster, count func(string)) {
 }
 
 // overthrow promotes a slave while the master has what no slave has, and cannot be asked.
-func (f fault) overthrow(ctx context.Context, c *cluster, master, id int, count func(string)) {
-	old := c.nodes[master]
+func (f fault) overthrow(ctx context.Context, c *group, master, id int, count func(string)) {
+	old := c.Nodes[master].Storage()
 	c.raw[master].Hold(faults.Up, faults.Down)
 	alone := time.Duration(20+f.amount) * time.Millisecond // puts pile up
 	if f.amount%2 == 1 {
@@ -169,7 +169,7 @@ func (f fault) overthrow(ctx context.Context, c *cluster, master, id int, count 
 }
 
 // disturb does to the network what the fault says and returns the proxies to heal.
-func (f fault) disturb(c *cluster, id int) []*faults.Link {
+func (f fault) disturb(c *group, id int) []*faults.Link {
 	ps := []*faults.Link{c.raw[id]}
 	if f.kind == cutLinks || f.kind == stallAll || f.kind == slowAll {
 		for pair, p := range c.links {

@@ -80,21 +80,21 @@ type reading struct {
 
 // startReaders starts a reader per node, one that asks whichever node answers, and one that has a stream open.
 // With config sync a consumer comes last.
-func startReaders(ctx context.Context, c *cluster, from []int64) *reading {
+func startReaders(ctx context.Context, c *group, from []int64) *reading {
 	ctx, cancel := context.WithCancel(ctx)
 	rd := &reading{cancel: cancel}
 	pause, few := 5*time.Millisecond, 0
 	if c.failover {
 		pause, few = time.Second, 200
 	}
-	for id := range c.nodes {
+	for id := range c.Nodes {
 		m := c.message(id)
-		rd.all = append(rd.all, newReader("reader of "+c.nodes[id].Name, from, poll(pause, few, func(ctx context.Context, req *client.GetRequest) (*client.GetResponse, error) {
+		rd.all = append(rd.all, newReader("reader of "+c.Nodes[id].Name, from, poll(pause, few, func(ctx context.Context, req *client.GetRequest) (*client.GetResponse, error) {
 			return m.Get(ctx, req)
 		})))
 	}
 	rd.all = append(rd.all,
-		newReader("roaming reader", from, poll(pause, few, c.client.Reader().Get)),
+		newReader("roaming reader", from, poll(pause, few, c.Client.Reader().Get)),
 		newReader("streaming reader", from, func(ctx context.Context, r *reader, queue int32) { tail(ctx, c, r, queue) }))
 	if c.configSync {
 		rd.all = append(rd.all, newReader("consumer", from, c.consume))
@@ -128,8 +128,8 @@ func poll(
 
 var errUnexpected = errors.New("not the next message")
 
-func tail(ctx context.Context, c *cluster, r *reader, queue int32) {
-	rd := c.client.Reader()
+func tail(ctx context.Context, c *group, r *reader, queue int32) {
+	rd := c.Client.Reader()
 	for ctx.Err() == nil {
 		// A stream that no node takes up is begun anew here.
 		_ = rd.Tail(ctx, client.TailOptions{Topic: topic, QueueID: queue, From: r.next(queue)}, func(m *client.StoredMessage) error {

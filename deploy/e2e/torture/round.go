@@ -11,14 +11,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/spawn"
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 )
 
 // torture is a whole run.
 type torture struct {
 	bin, dir string
 	seed     uint64
-	ports    *spawn.Ports
 	verbose  bool
 
 	mu       sync.Mutex
@@ -52,11 +51,13 @@ func (t *torture) life(ctx context.Context, first, last int) error {
 		s.flush = "SYNC_FLUSH"
 	}
 	dir := filepath.Join(t.dir, fmt.Sprintf("from-round-%d", first))
-	c, err := newCluster(ctx, t.bin, dir, t.ports, s)
+	launcher := cluster.NewLauncher(t.bin, dir)
+	defer launcher.Close() //nolint:errcheck // nothing is sent any more
+	c, err := newGroup(ctx, launcher, s)
 	if err != nil {
 		return err
 	}
-	defer c.close()
+	defer c.waiters.end()
 	if err := c.prepare(ctx, 2*time.Second); err != nil {
 		return fmt.Errorf("a fresh cluster: %w", err)
 	}
@@ -78,8 +79,7 @@ func (t *torture) life(ctx context.Context, first, last int) error {
 		}
 		ends, latest = next, h
 	}
-	c.close()
-	return os.RemoveAll(dir)
+	return errors.Join(c.Close(), os.RemoveAll(dir))
 }
 
 // add takes the counts of a cluster whose life is over.
@@ -101,7 +101,7 @@ func (t *torture) addWaited(h *history) {
 }
 
 // round runs one plan and checks the history. It returns the ends of the queues.
-func (t *torture) round(ctx context.Context, c *cluster, l *ledger, p plan, from []int64) (*history, []int64, error) {
+func (t *torture) round(ctx context.Context, c *group, l *ledger, p plan, from []int64) (*history, []int64, error) {
 	h := &history{}
 	if t.verbose {
 		fmt.Println("   plan of", p)
@@ -110,7 +110,7 @@ func (t *torture) round(ctx context.Context, c *cluster, l *ledger, p plan, from
 	defer rd.stop()
 	ld := startLoad(ctx, c, l, time.Now().Add(p.lasts))
 	p.carryOut(ctx, c, t.count)
-	err := c.heal()
+	err := c.Heal()
 	ld.end()
 	if err != nil {
 		return h, nil, err
@@ -122,14 +122,14 @@ func (t *torture) round(ctx context.Context, c *cluster, l *ledger, p plan, from
 
 // check waits until a healed cluster without writers is in sync, ends the readers and checks the history. It returns
 // the ends of the queues.
-func (h *history) check(ctx context.Context, c *cluster, l *ledger, rd *reading) ([]int64, error) {
+func (h *history) check(ctx context.Context, c *group, l *ledger, rd *reading) ([]int64, error) {
 	end, _, err := c.inSync(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var ends []int64
 	var img image
-	for id, n := range c.nodes {
+	for id, n := range c.Nodes {
 		got, err := c.readAll(ctx, id)
 		if err != nil {
 			return nil, err
@@ -157,7 +157,7 @@ func (h *history) check(ctx context.Context, c *cluster, l *ledger, rd *reading)
 	return ends, nil
 }
 
-func (t *torture) report(round int, c *cluster, h *history, from, ends []int64, began time.Time) {
+func (t *torture) report(round int, c *group, h *history, from, ends []int64, began time.Time) {
 	t.rounds++
 	t.vanished += h.vanished
 	put := int64(0)

@@ -142,7 +142,7 @@ func oneWay(t *trial) {
 
 func rollingRestart(t *trial) {
 	for range pick(t, 3, 1) {
-		for id := range t.nodes {
+		for id := range t.Nodes {
 			t.restart(id)
 		}
 	}
@@ -157,7 +157,7 @@ func (t *trial) restart(id int) {
 	}
 	t.step(b, func() {
 		defer t.inflict(stopped, id)()
-		t.must(t.nodes[id].configure(t.settings))
+		t.configure(t.Nodes[id])
 		if master {
 			t.awaitSuccessor(id)
 		}
@@ -171,7 +171,7 @@ func changeRequired(t *trial) {
 		t.awaitGroup()
 		for i, id := range t.everyone() {
 			t.measure(bounds{changes: 1, pause: replaced}, func() {
-				t.must(t.nodes[id].configure(t.settings))
+				t.configure(t.Nodes[id])
 				t.suffer(dead, 0, id)
 				t.wait(time.Second)
 			})

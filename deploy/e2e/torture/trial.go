@@ -2,13 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -29,7 +30,7 @@ const (
 // trial is a cluster under load on which one goroutine plays a scene. After abort all waits return at once, so scenes
 // handle no errors.
 type trial struct {
-	*cluster
+	*group
 	*outcome
 	ctx          context.Context //nolint:containedctx // the trial is one call
 	abort        context.CancelCauseFunc
@@ -67,11 +68,11 @@ func (t *trial) play(scene func(*trial)) {
 		return
 	}
 	l := newLedger()
-	rd := startReaders(t.ctx, t.cluster, make([]int64, queues))
+	rd := startReaders(t.ctx, t.group, make([]int64, queues))
 	defer rd.stop()
-	ld := startLoad(t.ctx, t.cluster, l, time.Time{})
+	ld := startLoad(t.ctx, t.group, l, time.Time{})
 	t.writers, t.reader = ld.writers, &rd.all[len(rd.all)-1].progress
-	for id := range t.nodes {
+	for id := range t.Nodes {
 		ld.wg.Go(func() {
 			for i := 0; !ld.ended(t.ctx); i++ {
 				if i%5 == 0 || id == t.role(0) || !t.serves() { // refusals cost CPU too
@@ -87,7 +88,7 @@ func (t *trial) play(scene func(*trial)) {
 	t.confirmed = l.statuses[client.StatusName(client.StatusOK)]
 	err := context.Cause(t.ctx)
 	if err == nil {
-		_, err = t.check(t.ctx, t.cluster, l, rd)
+		_, err = t.check(t.ctx, t.group, l, rd)
 	}
 	if err != nil {
 		t.violation("%v", err)
@@ -144,11 +145,9 @@ func (t *trial) wait(d time.Duration) { backoff.Sleep(t.ctx, d) }
 // await ends the trial unless something comes true within healTime.
 func (t *trial) await(what string, done func() bool) {
 	for began := time.Now(); !done() && backoff.Sleep(t.ctx, probeEvery); {
-		for _, n := range t.nodes {
-			t.must(errors.Join(n.Death(), n.sync.Death()))
-		}
+		t.must(t.Deaths())
 		if time.Since(began) > healTime {
-			for id := range t.nodes {
+			for id := range t.Nodes {
 				st, err := t.status(t.ctx, id)
 				t.log.Printf("n%d: %v, error %v", id, st, err)
 			}
@@ -172,9 +171,11 @@ func (t *trial) awaitSuccessor(old int) {
 
 // awaitGroup waits until all nodes follow the master and, unless one is of release 1, the group says that it is ready.
 func (t *trial) awaitGroup() {
-	mixed := slices.ContainsFunc(t.nodes, func(n *node) bool { return n.Bin != n.program })
+	mixed := slices.ContainsFunc(t.Nodes, func(n *cluster.Node) bool {
+		return filepath.Dir(n.Storage().Bin) != filepath.Clean(t.Bin)
+	})
 	t.await("all slaves and group_ready", func() bool {
-		for id := range t.nodes {
+		for id := range t.Nodes {
 			st, _ := t.status(t.ctx, id) // without an answer it is not ready
 			if id != t.role(0) {
 				if st.GetUpstream().GetState() != storagev1.LinkState_LINK_STATE_IN_SYNC {
@@ -190,7 +191,7 @@ func (t *trial) awaitGroup() {
 
 // promised returns the highest epoch that a node has promised, of those that respond.
 func (t *trial) promised() (epoch int64) {
-	for id := range t.nodes {
+	for id := range t.Nodes {
 		if !t.hit[id] {
 			st, _ := t.status(t.ctx, id)
 			epoch = max(epoch, st.GetPromisedEpoch())

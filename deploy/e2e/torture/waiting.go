@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/waiting"
@@ -24,18 +25,27 @@ const (
 // waiters is the load of a cluster with retention: delayed, recalled and transactional messages.
 type waiters struct {
 	waiting.Book
-	next [waiting.Queues]int64 // to be read
-	stop func()                // ends the answers to checks; nil before they begin
+	next      [waiting.Queues]int64 // to be read
+	answering sync.WaitGroup
+	stop      func() // ends the answers to checks; nil before they begin
+}
+
+// end ends the answers to checks.
+func (w *waiters) end() {
+	if w.stop != nil {
+		w.stop()
+		w.answering.Wait()
+	}
 }
 
 // prepare waits for a fresh cluster. With retention it puts messages that wait for up to d, and then more than
 // maxLogSize: retention has to carry them forward, and removes a file for each one that the load fills.
-func (c *cluster) prepare(ctx context.Context, d time.Duration) error {
+func (c *group) prepare(ctx context.Context, d time.Duration) error {
 	_, master, err := c.inSync(ctx)
 	if err != nil || c.logSize == 0 {
 		return err
 	}
-	p := c.client.Producer(client.ProducerOptions{RetryFor: healTime})
+	p := c.Client.Producer(client.ProducerOptions{RetryFor: healTime})
 	defer c.answerChecks(ctx)
 	ctx, cancel := context.WithTimeout(ctx, healTime)
 	defer cancel()
@@ -55,13 +65,13 @@ func (c *cluster) prepare(ctx context.Context, d time.Duration) error {
 }
 
 // answerChecks lasts until the cluster is closed. Were it to end earlier, transactions would stay open.
-func (c *cluster) answerChecks(ctx context.Context) {
+func (c *group) answerChecks(ctx context.Context) {
 	ctx, c.waiters.stop = context.WithCancel(ctx)
-	c.served.Go(func() { _ = c.waiters.AnswerChecks(ctx, c.client.Producer(client.ProducerOptions{})) })
+	c.waiters.answering.Go(func() { _ = c.waiters.AnswerChecks(ctx, c.Client.Producer(client.ProducerOptions{})) })
 }
 
 // wait puts messages of all kinds in turn. They are due within a second or two, and by the end of a round.
-func (ld *load) wait(ctx context.Context, c *cluster, p *client.Producer) {
+func (ld *load) wait(ctx context.Context, c *group, p *client.Producer) {
 	for i := 0; !ld.ended(ctx); i++ {
 		longest := 2 * time.Second
 		if !ld.until.IsZero() {
@@ -74,13 +84,13 @@ func (ld *load) wait(ctx context.Context, c *cluster, p *client.Producer) {
 	}
 }
 
-func (c *cluster) readDelivered(ctx context.Context, id int) error {
+func (c *group) readDelivered(ctx context.Context, id int) error {
 	for q := range int32(waiting.Queues) {
 		for next := &c.waiters.next[q]; ; {
 			req := &client.GetRequest{Topic: waiting.Topic, QueueId: q, QueueOffset: *next, MaxMessages: 1024}
 			r, err := c.message(id).Get(ctx, req)
 			if err != nil {
-				return fmt.Errorf("%s: %w", c.nodes[id].Name, err)
+				return fmt.Errorf("%s: %w", c.Nodes[id].Name, err)
 			}
 			if len(r.GetMessages()) == 0 {
 				break
@@ -95,7 +105,7 @@ func (c *cluster) readDelivered(ctx context.Context, id int) error {
 }
 
 // pending says what a node with retention has yet to do before the history is checked.
-func (c *cluster) pending(st *client.NodeStatus) string {
+func (c *group) pending(st *client.NodeStatus) string {
 	w := st.GetWatermarks()
 	switch {
 	case c.waiters.stop == nil:
@@ -109,7 +119,7 @@ func (c *cluster) pending(st *client.NodeStatus) string {
 }
 
 // retained returns the offset of a file from which on retention leaves a log with this end alone.
-func (c *cluster) retained(end int64) int64 {
+func (c *group) retained(end int64) int64 {
 	if c.logSize == 0 {
 		return 0
 	}
@@ -117,7 +127,7 @@ func (c *cluster) retained(end int64) int64 {
 }
 
 // checkWaiters reads one node: the others have the same bytes.
-func (h *history) checkWaiters(ctx context.Context, c *cluster) error {
+func (h *history) checkWaiters(ctx context.Context, c *group) error {
 	if c.logSize == 0 {
 		return nil
 	}

@@ -8,13 +8,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // writers append to whichever node takes it, each as fast as it is answered, and note what is acknowledged.
 type writers struct {
-	c      *cluster
+	c      *group
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
@@ -36,7 +38,7 @@ const (
 	enough = 10 * time.Second
 )
 
-func startWriters(ctx context.Context, c *cluster) *writers {
+func startWriters(ctx context.Context, c *group) *writers {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &writers{c: c, cancel: cancel, last: time.Now(), changed: make(chan struct{})}
 	for i := range writerCount {
@@ -129,7 +131,7 @@ func (w *writers) newTerm(ctx context.Context, after int64) (time.Time, error) {
 }
 
 // following waits until all nodes follow closely; appends go on.
-func (c *cluster) following(ctx context.Context) error {
+func (c *group) following(ctx context.Context) error {
 	_, err := c.settled(ctx, func([]*ledgerv1.StatusResponse) (int64, string) { return 0, "" })
 	return err
 }
@@ -139,11 +141,12 @@ const goalP50, goalP99 = 2, 4
 
 // killLeaders kills the leader again and again under load.
 func (t *torture) killLeaders(ctx context.Context, kills int) (bool, error) {
-	c, err := newCluster(ctx, t.bin, filepath.Join(t.dir, "kills"), t.ports, shipped, false)
+	l := cluster.NewLauncher(t.bin, filepath.Join(t.dir, "kills"))
+	defer l.Close() //nolint:errcheck // the process ends
+	c, err := newGroup(ctx, l, shipped, false)
 	if err != nil {
 		return false, err
 	}
-	defer c.close() //nolint:errcheck // the process ends
 	w := startWriters(ctx, c)
 	defer w.end()
 	var took []time.Duration
@@ -172,7 +175,7 @@ func (t *torture) killLeaders(ctx context.Context, kills int) (bool, error) {
 }
 
 // killOne kills the leader and returns how long it took until the next one acknowledged an append. Then the node comes back.
-func (c *cluster) killOne(ctx context.Context, w *writers) (time.Duration, error) {
+func (c *group) killOne(ctx context.Context, w *writers) (time.Duration, error) {
 	wait, cancel := context.WithTimeout(ctx, restTime)
 	defer cancel()
 	leader, term, ok := c.awaitLeader(wait, 0)
@@ -196,11 +199,12 @@ func (c *cluster) killOne(ctx context.Context, w *writers) (time.Duration, error
 
 // cutFollowers cuts a follower off under load, three ways one after the other.
 func (t *torture) cutFollowers(ctx context.Context, away time.Duration) (bool, error) {
-	c, err := newCluster(ctx, t.bin, filepath.Join(t.dir, "isolate"), t.ports, shipped, false)
+	l := cluster.NewLauncher(t.bin, filepath.Join(t.dir, "isolate"))
+	defer l.Close() //nolint:errcheck // the process ends
+	c, err := newGroup(ctx, l, shipped, false)
 	if err != nil {
 		return false, err
 	}
-	defer c.close() //nolint:errcheck // the process ends
 	w := startWriters(ctx, c)
 	defer w.end()
 	all := true
@@ -229,7 +233,7 @@ func (t *torture) watched(ctx context.Context, w *writers) time.Duration {
 	return w.reset().gap
 }
 
-func (t *torture) cutOne(ctx context.Context, c *cluster, w *writers, k kind, away time.Duration) (bool, error) {
+func (t *torture) cutOne(ctx context.Context, c *group, w *writers, k kind, away time.Duration) (bool, error) {
 	if err := c.following(ctx); err != nil {
 		return false, err
 	}

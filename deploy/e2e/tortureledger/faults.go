@@ -11,7 +11,7 @@ import (
 )
 
 // carryOut does all of a plan and returns when the last fault has ended.
-func (p plan) carryOut(ctx context.Context, c *cluster, count func(string)) {
+func (p plan) carryOut(ctx context.Context, c *group, count func(string)) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for _, f := range p.faults {
@@ -24,7 +24,7 @@ func (p plan) carryOut(ctx context.Context, c *cluster, count func(string)) {
 	backoff.Sleep(ctx, p.lasts)
 }
 
-func (f fault) carryOut(ctx context.Context, c *cluster, count func(string)) {
+func (f fault) carryOut(ctx context.Context, c *group, count func(string)) {
 	leader, term, _ := c.leader(ctx)
 	id := (leader + f.role) % copies
 	if f.kind == fullDisk && c.disk == nil {
@@ -67,7 +67,7 @@ func (f fault) carryOut(ctx context.Context, c *cluster, count func(string)) {
 	}
 }
 
-func (f fault) kills(ctx context.Context, c *cluster, id int) {
+func (f fault) kills(ctx context.Context, c *group, id int) {
 	n := map[kind]int{kill: 1, killTwo: 2, killAll: 3}[f.kind]
 	for i := range n {
 		c.nodes[(id+i)%copies].Kill()
@@ -79,7 +79,7 @@ func (f fault) kills(ctx context.Context, c *cluster, id int) {
 }
 
 // disturb does to the links of a node what the fault says, and returns those to heal.
-func (f fault) disturb(c *cluster, id int) []*faults.Link {
+func (f fault) disturb(c *group, id int) []*faults.Link {
 	var all []*faults.Link
 	for pair, p := range c.links {
 		away := pair[0] == id // it dialled

@@ -29,7 +29,7 @@ const (
 
 // load is the clients of one window.
 type load struct {
-	c     *cluster
+	c     *group
 	h     *history
 	count func(string)  // takes the reasons of appends that were not acknowledged
 	began time.Time     // of the run: operations are recorded in times since then
@@ -39,10 +39,10 @@ type load struct {
 }
 
 // startLoad starts eight clients that spread the window's operations over its time. window is part of what they append.
-func startLoad(ctx context.Context, c *cluster, h *history, count func(string), began time.Time, window int, lasts time.Duration) (*load, error) {
+func startLoad(ctx context.Context, c *group, h *history, count func(string), began time.Time, window int, lasts time.Duration) (*load, error) {
 	l := &load{c: c, h: h, count: count, began: began, pace: lasts * (streamers + callers) / maxOps, stop: make(chan struct{})}
 	for i := range streamers + callers {
-		addrs := c.addrs()
+		addrs := c.nodes.Addrs()
 		for range i % copies { // each begins with another node
 			addrs = append(addrs[1:], addrs[0])
 		}
@@ -213,7 +213,7 @@ func (w *worker) streams(ctx context.Context) {
 }
 
 // readLog reads what a node shows as committed, from an index to another one.
-func (c *cluster) readLog(ctx context.Context, id int, from, to int64) ([]entry, error) {
+func (c *group) readLog(ctx context.Context, id int, from, to int64) ([]entry, error) {
 	ctx, cancel := context.WithTimeout(ctx, restTime)
 	defer cancel()
 	var all []entry

@@ -11,14 +11,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/spawn"
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 )
 
 // torture is a whole run.
 type torture struct {
 	bin, dir string
 	seed     uint64
-	ports    *spawn.Ports
 	verbose  bool
 	began    time.Time
 
@@ -52,16 +51,12 @@ func (t *torture) countError(reason string) {
 // life runs windows with one cluster, from first to the last of its life, until the time is up or something is wrong.
 func (t *torture) life(ctx context.Context, first int, until time.Time) (next int, err error) {
 	dir := filepath.Join(t.dir, fmt.Sprintf("from-window-%d", first))
-	c, err := newCluster(ctx, t.bin, dir, t.ports, hasty, true)
+	l := cluster.NewLauncher(t.bin, dir)
+	defer func() { err = errors.Join(err, l.Close()) }()
+	c, err := newGroup(ctx, l, hasty, true)
 	if err != nil {
 		return 0, fmt.Errorf("a fresh cluster: %w", err)
 	}
-	closed := false
-	defer func() {
-		if !closed {
-			err = errors.Join(err, c.close())
-		}
-	}()
 	b, window := newBook(), first
 	var carried []op
 	for ; window < first+windowsOfLife && (window == first || time.Now().Before(until)); window++ {
@@ -85,12 +80,11 @@ func (t *torture) life(ctx context.Context, first int, until time.Time) (next in
 		return 0, nil
 	}
 	t.open += len(carried)
-	closed = true
-	return window, errors.Join(c.close(), os.RemoveAll(dir))
+	return window, errors.Join(c.Close(), os.RemoveAll(dir))
 }
 
 // window runs one plan and checks the history.
-func (t *torture) window(ctx context.Context, c *cluster, b *book, window int, carried []op) (*verdict, error) {
+func (t *torture) window(ctx context.Context, c *group, b *book, window int, carried []op) (*verdict, error) {
 	p := newPlan(t.seed, window)
 	if t.verbose {
 		fmt.Println("   plan of", p)
@@ -125,7 +119,7 @@ func (t *torture) window(ctx context.Context, c *cluster, b *book, window int, c
 }
 
 // readAll adds to the book what all nodes have from an index on, which must be the same.
-func (c *cluster) readAll(ctx context.Context, b *book, from, last int64) error {
+func (c *group) readAll(ctx context.Context, b *book, from, last int64) error {
 	for id, n := range c.nodes {
 		log, err := c.readLog(ctx, id, from, last)
 		if err != nil {
@@ -144,7 +138,7 @@ func (c *cluster) readAll(ctx context.Context, b *book, from, last int64) error 
 }
 
 // endOfLife holds all logs against what was read before, stops the nodes and has their folders checked.
-func (t *torture) endOfLife(ctx context.Context, c *cluster, b *book) error {
+func (t *torture) endOfLife(ctx context.Context, c *group, b *book) error {
 	for id, n := range c.nodes {
 		log, err := c.readLog(ctx, id, 0, b.next()-1)
 		if err != nil {

@@ -74,16 +74,12 @@ func (r *run) playFaults(ctx context.Context) error {
 // faultPlan has the kinds of faults mixed, so that a short run has one of each.
 func (r *run) faultPlan(ctx context.Context, master int) []step {
 	end := func(how func(*faults.Process), all ...*faults.Process) func() error {
-		return func() (err error) {
+		return func() error {
 			for _, p := range all {
 				how(p)
 			}
 			backoff.Sleep(ctx, outage)
-			for _, p := range all {
-				p.Freeze(false)
-				err = errors.Join(err, p.Start())
-			}
-			return err
+			return faults.Resume(all...)
 		}
 	}
 	links := func(how func(*faults.Link), d time.Duration, cut bool) func() error {
@@ -101,41 +97,31 @@ func (r *run) faultPlan(ctx context.Context, master int) []step {
 	}
 	stop := func(all ...*faults.Process) func() error { return func() error { return restart(all...) } }
 	kill, freeze := (*faults.Process).Kill, func(p *faults.Process) { p.Freeze(true) }
-	storage, sync, slave := r.Storages[master], r.Syncs[master], (master+1)%len(r.Storages)
+	storage, sync, slave := r.Nodes[master].Storage(), r.Nodes[master].Sync(), r.Nodes[(master+1)%len(r.Nodes)]
 	return []step{
 		{"answers are lost, and the links are cut", links(func(l *faults.Link) { l.Hold(faults.Down) }, time.Second, true)},
 		{"kill -9 of the master and its config sync node", end(kill, storage, sync)},
-		{"restart of proxy 0", stop(r.proxies[0])},
+		{"restart of proxy 0", stop(r.proxy(0))},
 		{"planned change of the master", func() error { return r.ChangeMaster(ctx, master) }},
 		{"slow links", links(func(l *faults.Link) { l.Slow(150 * time.Millisecond) }, 2*outage, false)},
-		{"kill -9 of proxy 1", end(kill, r.proxies[1])},
+		{"kill -9 of proxy 1", end(kill, r.proxy(1))},
 		{"kill -9 of the leading config sync node", end(kill, sync)},
 		{"restart of the master", stop(storage)},
 		{"SIGSTOP of the master and its config sync node", end(freeze, storage, sync)},
 		{"restart of the leading config sync node", stop(sync)},
-		{"kill -9 of proxy 0", end(kill, r.proxies[0])},
+		{"kill -9 of proxy 0", end(kill, r.proxy(0))},
 		{"kill -9 of the master", end(kill, storage)},
-		{"SIGSTOP of proxy 1", end(freeze, r.proxies[1])},
-		{"restart of a slave and its config sync node", stop(r.Storages[slave], r.Syncs[slave])},
+		{"SIGSTOP of proxy 1", end(freeze, r.proxy(1))},
+		{"restart of a slave and its config sync node", stop(slave.Storage(), slave.Sync())},
 		{"SIGSTOP of the master", end(freeze, storage)},
-		{"restart of proxy 1", stop(r.proxies[1])},
+		{"restart of proxy 1", stop(r.proxy(1))},
 		{"SIGSTOP of the leading config sync node", end(freeze, sync)},
 	}
 }
 
 // restart ends processes at the same time, as an operator does, and starts them again.
-func restart(all ...*faults.Process) (err error) {
-	ended := make(chan error)
-	for _, p := range all {
-		go func() { ended <- p.Terminate(cluster.Patience) }()
-	}
-	for range all {
-		err = errors.Join(err, <-ended)
-	}
-	for _, p := range all {
-		err = errors.Join(err, p.Start())
-	}
-	return err
+func restart(all ...*faults.Process) error {
+	return errors.Join(faults.Terminate(cluster.Patience, all...), faults.Resume(all...))
 }
 
 func (r *run) operations(ctx context.Context) []step {

@@ -31,8 +31,7 @@ type run struct {
 
 	scene, dir string
 	groups     []group
-	proxies    [2]*faults.Process
-	links      [2]*faults.Link // to the proxies
+	links      [2]*faults.Link // to the proxies, which are those of nodes 0 and 1
 	load       *load
 	parker     *parker // may be nil
 	crashes    atomic.Int64
@@ -84,7 +83,8 @@ func (r *run) play(ctx context.Context) (err error) {
 		rate, topics = 1, []string{fifo.topic}
 	case "upgrade":
 		r.Say("building release 2, %s", release2)
-		if bin, err = cluster.BuildCommit(ctx, r.dir, release2, "storage", "configsync", "proxy"); err != nil {
+		bin, err = cluster.BuildCommit(ctx, filepath.Join(r.dir, release2), release2, "storage", "configsync", "proxy")
+		if err != nil {
 			return err
 		}
 		scene, r.load.work = r.playUpgrade, 20*time.Millisecond
@@ -103,6 +103,8 @@ func (r *run) play(ctx context.Context) (err error) {
 	}
 	return scene(ctx)
 }
+
+func (r *run) proxy(i int) *faults.Process { return r.Nodes[i].Process(cluster.Proxy) }
 
 // await is Await for something in the history.
 func (r *run) await(ctx context.Context, what string, ok func() bool) (failed error) {

@@ -27,14 +27,14 @@ func (r *run) playRolling(ctx context.Context) error {
 	for _, together := range []bool{true, false} {
 		r.load.pause(!together)
 		var all [][]*faults.Process
-		for i := range r.Storages {
-			if node := []*faults.Process{r.Storages[i], r.Syncs[i]}; together {
+		for _, n := range r.Nodes {
+			if node := []*faults.Process{n.Storage(), n.Sync()}; together {
 				all = append(all, node)
 			} else {
 				all = append(all, node[1:], node[:1])
 			}
 		}
-		for _, some := range append(all, r.proxies[:1], r.proxies[1:]) {
+		for _, some := range append(all, []*faults.Process{r.proxy(0)}, []*faults.Process{r.proxy(1)}) {
 			master, err := r.Ready(ctx)
 			r.Say("restart of %s and %d more (node %d leads)", some[0].Name, len(some)-1, master)
 			if err = errors.Join(err, restart(some...), r.awaitConsumption(ctx)); err != nil {
@@ -48,7 +48,7 @@ func (r *run) playRolling(ctx context.Context) error {
 	r.judgeOverlaps()
 	repeats, _ := r.repeats(fifo, func(message, story) bool { return true })
 	r.None("rolling: repeats", repeats)
-	refused, err := logged("INVALID_RECEIPT_HANDLE", r.proxies[:]...)
+	refused, err := logged("INVALID_RECEIPT_HANDLE", r.proxy(0), r.proxy(1))
 	r.None("rolling: refused acknowledgements", refused)
 	return err
 }
@@ -90,16 +90,17 @@ func (r *run) playUpgrade(ctx context.Context) error {
 			return restart(all...)
 		}}
 	}
+	upgradeNode := func(i int) step { return upgrade(r.Nodes[i].Storage(), r.Nodes[i].Sync()) }
 	promote := func(node int, release string) step {
 		return step{fmt.Sprintf("node %d (%s) becomes master", node, release), func() error {
-			return r.ChangeMaster(ctx, (node+len(r.Storages)-1)%len(r.Storages))
+			return r.ChangeMaster(ctx, (node+len(r.Nodes)-1)%len(r.Nodes))
 		}}
 	}
 	copied := step{"node 2 (release 2) copies the snapshots", func() error { return r.awaitSnapshot(ctx, 2) }}
 	for _, s := range []step{
-		upgrade(r.Storages[1], r.Syncs[1]), promote(1, "new"), copied, promote(2, "release 2"), upgrade(r.proxies[0]),
-		promote(1, "new"), copied, promote(0, "release 2"), upgrade(r.Storages[2], r.Syncs[2]),
-		upgrade(r.Storages[0], r.Syncs[0]), upgrade(r.proxies[1]),
+		upgradeNode(1), promote(1, "new"), copied, promote(2, "release 2"), upgrade(r.proxy(0)),
+		promote(1, "new"), copied, promote(0, "release 2"), upgradeNode(2),
+		upgradeNode(0), upgrade(r.proxy(1)),
 	} {
 		r.Say("%s", s.name)
 		if err := errors.Join(s.do(), r.awaitClients(ctx)); err != nil {
@@ -107,7 +108,7 @@ func (r *run) playUpgrade(ctx context.Context) error {
 		}
 		backoff.Sleep(ctx, r.calm/3)
 	}
-	unreadable, err := logged("cannot be read", r.Syncs...)
+	unreadable, err := logged("cannot be read", r.Nodes[0].Sync(), r.Nodes[1].Sync(), r.Nodes[2].Sync())
 	r.None("upgrade: snapshots that a node could not read", unreadable)
 	return errors.Join(err, r.audit(ctx))
 }
@@ -117,7 +118,7 @@ func (r *run) awaitSnapshot(ctx context.Context, node int) error {
 	var last []byte
 	changes := -1
 	return r.await(ctx, "snapshots at a node of release 2", func() bool {
-		data, _ := os.ReadFile(filepath.Join(r.dir, fmt.Sprint("node", node), "config/tandem/inflight")) // or none yet
+		data, _ := os.ReadFile(filepath.Join(r.Nodes[node].Dir, "config/tandem/inflight")) // or none yet
 		if bytes.Contains(data, []byte(simple.name)) && !bytes.Equal(data, last) {
 			last, changes = data, changes+1
 		}

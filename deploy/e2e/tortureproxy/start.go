@@ -14,7 +14,6 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -44,19 +43,15 @@ func (r *run) start(ctx context.Context, bin string) error {
 		kind: r.load.kind, copies: map[message][]stored{}, dead: map[inGroup]bool{}, begins: map[place]int64{},
 		ends: map[place]int64{}, readable: map[string]int32{push.topic: 4, fifo.topic: 4, tx.topic: 4},
 	}
-	r.Cluster, err = cluster.Start(ctx, bin, r.dir, 3, fmt.Sprint("mappedFileSizeCommitLog=", fileSize), "maxMessageSize=256KiB",
+	r.Cluster, err = cluster.NewLauncher(bin, r.dir).Start(ctx, 3,
+		fmt.Sprint("mappedFileSizeCommitLog=", fileSize), "maxMessageSize=256KiB",
 		fmt.Sprintf("maxLogSize=%dMiB", logSize), "transactionTimeOut=2s", "transactionCheckInterval=4s")
 	if err == nil {
 		err = r.createTables(ctx)
 	}
-	for i := 0; i < len(r.proxies) && err == nil; i++ {
-		var addr string
-		if r.proxies[i], addr, err = r.AddProxy(ctx, i); err == nil {
-			r.links[i], err = faults.NewLink(0, addr)
-		}
-		if err == nil {
-			r.background.Go(r.links[i].Run)
-			context.AfterFunc(ctx, r.links[i].Close)
+	for i := 0; i < len(r.links) && err == nil; i++ {
+		if err = r.AddProxy(ctx, r.Nodes[i]); err == nil {
+			r.links[i], err = r.Link(r.Nodes[i].ProxyAddr)
 		}
 	}
 	if err == nil && slices.Contains(r.groups, parking) {
@@ -83,7 +78,7 @@ func (t *tail) Read(b []byte) (int, error) {
 func (r *run) stop(cancel func()) {
 	cancel()
 	if r.background.Wait(); r.Cluster != nil {
-		r.Close()
+		_ = r.Close() // nothing is sent any more
 	}
 }
 

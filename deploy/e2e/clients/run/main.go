@@ -130,7 +130,7 @@ func (r *run) play(ctx context.Context, layout, dir string) error {
 		}
 	}
 	for _, g := range s.groups {
-		err = errors.Join(err, g.Await(ctx, "processes that have ended", func() bool { return true }))
+		err = errors.Join(err, g.Deaths())
 	}
 	return err
 }

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
@@ -31,8 +30,7 @@ const (
 type site struct {
 	endpoint string
 	groups   []*cluster.Cluster
-	proxies  []*faults.Process
-	addrs    []string // of the proxies
+	proxies  []*cluster.Node
 	balancer net.Listener
 	turn     atomic.Uint32
 }
@@ -47,25 +45,23 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 	}
 	var storages, syncs []string
 	for _, name := range names {
-		g, err := cluster.Start(ctx, bin, filepath.Join(dir, name), 2,
+		g, err := cluster.NewLauncher(bin, filepath.Join(dir, name)).Start(ctx, 2,
 			"autoCreateTopicEnable=false", "mappedFileSizeCommitLog=64MiB",
 			// tx-commit keeps its transaction open for 5 s, and tx-rollback watches for a check for 15 s.
 			"transactionTimeOut=10s", "transactionCheckInterval=10s")
-		if err != nil {
+		if s.groups = append(s.groups, g); err != nil {
 			return err
 		}
-		s.groups = append(s.groups, g)
 		for i := range g.Addrs {
 			storages, syncs = append(storages, name+"/"+g.Addrs[i]), append(syncs, name+"/"+g.SyncAddrs[i])
 		}
 	}
-	for i := range proxies {
-		p, addr, err := s.groups[0].AddProxy(ctx, i,
-			"storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
-		if err != nil {
+	s.proxies = s.groups[0].Nodes[:proxies]
+	for _, n := range s.proxies {
+		err := s.groups[0].AddProxy(ctx, n, "storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
+		if s.endpoint = n.ProxyAddr; err != nil {
 			return err
 		}
-		s.proxies, s.addrs, s.endpoint = append(s.proxies, p), append(s.addrs, addr), addr
 	}
 	if layout == one {
 		return nil
@@ -86,9 +82,11 @@ func (s *site) close() {
 		_ = s.balancer.Close() // the clients have ended
 	}
 	for _, g := range s.groups {
-		g.Close()
+		_ = g.Close() // nothing is sent any more
 	}
 }
+
+func (s *site) proxy(turn uint32) *cluster.Node { return s.proxies[int(turn)%len(s.proxies)] }
 
 // balanceCalls sends each call to the next proxy, so that none can rely on what a client has said before.
 func (s *site) balanceCalls() {
@@ -98,7 +96,7 @@ func (s *site) balanceCalls() {
 	server := &http.Server{Protocols: &h2c, ErrorLog: silent, Handler: &httputil.ReverseProxy{
 		Transport: &http.Transport{Protocols: &h2c}, ErrorLog: silent,
 		Rewrite: func(r *httputil.ProxyRequest) {
-			r.Out.URL.Scheme, r.Out.URL.Host = "http", s.addrs[int(s.turn.Add(1))%len(s.addrs)]
+			r.Out.URL.Scheme, r.Out.URL.Host = "http", s.proxy(s.turn.Add(1)).ProxyAddr
 		},
 	}}
 	_ = server.Serve(s.balancer) // until close
@@ -112,7 +110,7 @@ func (s *site) balanceConnections(ctx context.Context) {
 		_ = to.Close()
 	}
 	for in, err := s.balancer.Accept(); err == nil; in, err = s.balancer.Accept() {
-		out, err := new(net.Dialer).DialContext(ctx, "tcp", s.addrs[int(s.turn.Load())%len(s.addrs)])
+		out, err := new(net.Dialer).DialContext(ctx, "tcp", s.proxy(s.turn.Load()).ProxyAddr)
 		if err != nil {
 			_ = in.Close()
 			continue
@@ -125,12 +123,13 @@ func (s *site) balanceConnections(ctx context.Context) {
 // restartProxies stops the proxy that has the clients and starts it again, until ctx ends.
 func (s *site) restartProxies(ctx context.Context) (stops int, err error) {
 	for ; err == nil && backoff.Sleep(ctx, 2*time.Second); stops++ {
-		i := int(s.turn.Add(1)-1) % len(s.proxies)
+		n := s.proxy(s.turn.Add(1) - 1)
+		p := n.Process(cluster.Proxy)
 		backoff.Sleep(ctx, 500*time.Millisecond)
-		if err = cmp.Or(s.proxies[i].Terminate(cluster.Patience), s.proxies[i].Start()); err == nil {
+		if err = cmp.Or(p.Terminate(cluster.Patience), p.Start()); err == nil {
 			ctx := context.WithoutCancel(ctx)
 			err = s.groups[0].Await(ctx, "a proxy",
-				func() bool { return grpcx.CheckLocal(ctx, s.addrs[i], grpcx.TLS{}) == nil })
+				func() bool { return grpcx.CheckLocal(ctx, n.ProxyAddr, grpcx.TLS{}) == nil })
 		}
 	}
 	return stops, err

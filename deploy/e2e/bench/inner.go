@@ -8,8 +8,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-// cluster is a master that takes puts and slaves that may be connected to it.
-type cluster struct {
+// inner is a master that takes puts and slaves that may be connected to it.
+type inner struct {
 	v      *revision
 	master *worker.Process
 	at     address
@@ -25,10 +25,10 @@ type slave struct {
 // address is where slaves reach a master.
 type address struct{ stream, control string }
 
-// cluster returns this round's master with n slaves connected that have everything.
-func (v *revision) cluster(ctx context.Context, n int) (*cluster, error) {
+// inner returns this round's master with n slaves connected that have everything.
+func (v *revision) inner(ctx context.Context, n int) (*inner, error) {
 	if v.puts == nil {
-		v.puts = &cluster{v: v}
+		v.puts = &inner{v: v}
 		if err := v.puts.start(ctx); err != nil {
 			return nil, err
 		}
@@ -49,7 +49,7 @@ func (v *revision) open(ctx context.Context, dir string, file int, more string) 
 }
 
 // start opens the master and puts until its first file is full: the one that follows was made ahead, as all later ones are.
-func (c *cluster) start(ctx context.Context) (err error) {
+func (c *inner) start(ctx context.Context) (err error) {
 	if c.master, err = c.v.open(ctx, c.v.folder(), putFile, ""); err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (c *cluster) start(ctx context.Context) (err error) {
 const room = 160 << 20
 
 // roll begins another file where the last one has no room, and returns the end of the log.
-func (c *cluster) roll() (int, error) {
+func (c *inner) roll() (int, error) {
 	for bytes := 1; ; {
 		a, err := c.master.Do("fill body=%d bytes=%d", bodySize, bytes)
 		if err != nil {
@@ -77,7 +77,7 @@ func (c *cluster) roll() (int, error) {
 	}
 }
 
-func (c *cluster) connect(ctx context.Context, n int) error {
+func (c *inner) connect(ctx context.Context, n int) error {
 	end, err := c.roll()
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ func join(master *worker.Process, at address, slave *worker.Process, node, start
 	return err
 }
 
-func (c *cluster) end() error {
+func (c *inner) end() error {
 	if c == nil {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (c *cluster) end() error {
 // put measures puts of 200 bytes by callers in the master's process, with slaves connected of which acks are waited for.
 func put(slaves, callers, acks int) measurement {
 	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		c, err := v.cluster(ctx, slaves)
+		c, err := v.inner(ctx, slaves)
 		if err != nil {
 			return nil, err
 		}

@@ -1,0 +1,138 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+)
+
+// nodes runs units by their names.
+type nodes interface {
+	start(names ...string) error
+	stop(names ...string) error // SIGTERM, and waits
+	kill(names ...string) error // -9
+	stopAll()
+}
+
+// site is the units and the connections to them.
+type site struct {
+	nodes
+	names   []string // storages
+	configs []string // the config sync nodes beside them
+	ledgers []string
+	group   *cluster.Cluster
+	units   map[string]*unit
+	conns   map[string]*grpc.ClientConn
+}
+
+func newSite(ctx context.Context, l *cluster.Launcher, compose string) (*site, error) {
+	c := &site{
+		names: []string{"master", "slave1", "slave2"}, ledgers: []string{"ledger0", "ledger1", "ledger2"},
+		units: map[string]*unit{}, conns: map[string]*grpc.ClientConn{},
+		group: l.Group(3, "brokerClusterName=demo", "ha.required=1", "ha.failover=true"),
+	}
+	c.group.AddSyncs("brokerClusterName=demo")
+	for i, n := range c.group.Nodes {
+		c.configs = append(c.configs, configOf(c.names[i]))
+		c.units[c.names[i]], c.units[c.configs[i]] = &unit{n.Storage(), n.Dir, n.Addr}, &unit{n.Sync(), n.Dir, n.SyncAddr}
+	}
+	for i, m := range l.Ledger(l.Dir, "group=demo", "mappedFileSizeForEntryData=4MiB", "mappedFileSizeForEntryIndex=1MiB") {
+		c.units[c.ledgers[i]] = &unit{m.Process, m.Dir, m.Addr}
+	}
+	first := c.group.Nodes[0]
+	c.units["proxy"] = &unit{first.Add(cluster.Proxy, "autoCreateTopicEnable=true"), l.Dir, first.ProxyAddr}
+	if c.nodes = (&processes{l, c.units}); compose != "" {
+		c.nodes = &containers{file: compose, units: c.units}
+	}
+	for name, u := range c.units {
+		conn, err := l.Dial(u.addr)
+		if err := errors.Join(err, os.MkdirAll(u.folder, 0o755)); err != nil {
+			return nil, err
+		}
+		c.conns[name] = conn
+	}
+	return c, c.group.Connect(ctx, 0)
+}
+
+// configOf is the config sync node beside a storage.
+func configOf(storage string) string { return "config-" + storage }
+
+func (c *site) folder(name string) string { return c.units[name].folder }
+
+func (c *site) addr(name string) string { return c.units[name].addr }
+
+func (c *site) admin(name string) storagev1.StorageAdminServiceClient {
+	return storagev1.NewStorageAdminServiceClient(c.conns[name])
+}
+
+func (c *site) message(name string) storagev1.MessageServiceClient {
+	return storagev1.NewMessageServiceClient(c.conns[name])
+}
+
+func (c *site) offsets(name string) configsyncv1.OffsetServiceClient {
+	return configsyncv1.NewOffsetServiceClient(c.conns[name])
+}
+
+// patience is how long whatever is awaited may take on a busy machine.
+const patience = 30 * time.Second
+
+// await asks for a status until ok says yes; ok also gets every answer to show progress.
+func await[T fmt.Stringer](ctx context.Context, what string, ask func(context.Context) (T, error), ok func(T) bool) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	var last T
+	var failed error
+	for {
+		st, err := ask(ctx)
+		if err == nil {
+			if last = st; ok(st) {
+				return st, nil
+			}
+		} else {
+			failed = err
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return last, fmt.Errorf("%s did not happen within %v; last status: %v; last error: %w", what, patience, last, errors.Join(failed, ctx.Err()))
+		}
+	}
+}
+
+// await waits for a storage's status.
+func (c *site) await(ctx context.Context, name, what string, ok func(*storagev1.StatusResponse) bool) error {
+	_, err := await(ctx, name+": "+what, func(ctx context.Context) (*storagev1.StatusResponse, error) {
+		return c.admin(name).Status(ctx, &storagev1.StatusRequest{})
+	}, ok)
+	return err
+}
+
+// awaitConfig waits for a config sync node's status.
+func (c *site) awaitConfig(ctx context.Context, name, what string, ok func(*configsyncv1.StatusResponse) bool) error {
+	_, err := await(ctx, name+": "+what, func(ctx context.Context) (*configsyncv1.StatusResponse, error) {
+		return configsyncv1.NewConfigAdminServiceClient(c.conns[name]).Status(ctx, &configsyncv1.StatusRequest{})
+	}, ok)
+	return err
+}
+
+func (c *site) ledgerAdmin(name string) ledgerv1.LedgerAdminServiceClient {
+	return ledgerv1.NewLedgerAdminServiceClient(c.conns[name])
+}
+
+// awaitLedger waits for a ledger's status.
+func (c *site) awaitLedger(ctx context.Context, name, what string, ok func(*ledgerv1.StatusResponse) bool) (*ledgerv1.StatusResponse, error) {
+	return await(ctx, name+": "+what, func(ctx context.Context) (*ledgerv1.StatusResponse, error) {
+		return c.ledgerAdmin(name).Status(ctx, &ledgerv1.StatusRequest{})
+	}, ok)
+}

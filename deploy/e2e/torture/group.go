@@ -1,0 +1,239 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+)
+
+const (
+	queues = 4
+	topic  = "Torture"
+)
+
+// settings are what differs between groups.
+type settings struct {
+	refuse           bool
+	flush            string
+	copies, required int
+	logSize          int64 // maxLogSize; 0: no retention, and no messages that wait
+
+	failover    bool // no operator promotes, all times are the defaults, and the load is paced
+	configSync  bool
+	syncTimeout time.Duration // ha.configSyncTimeout, with failover
+	smallDisk   bool          // n0 has a disk that can be filled
+	release1    string        // the folder of release 1's storage, to be run in place of this tree's
+}
+
+// slaveGone is the silence after which a master gives a slave up.
+const slaveGone = 700 * time.Millisecond
+
+// group is the nodes, the links between them and the connections of the clients.
+type group struct {
+	*cluster.Cluster
+	settings
+	links   cluster.Mesh   // gRPC
+	raw     []*faults.Link // raw port of a node
+	streams cluster.Mesh   // with failover: to the raw ports, so that one slave can be cut off
+	disk    *faults.Disk   // of n0; nil: it has none of its own
+	conns   []*grpc.ClientConn
+
+	waiters waiters
+	checked image // at the last check; retention removes only such messages
+}
+
+// newGroup starts a group, which ends with its launcher.
+func newGroup(ctx context.Context, l *cluster.Launcher, s settings) (_ *group, err error) {
+	c := &group{settings: s, Cluster: l.Group(s.copies, "brokerClusterName=torture", "flushDiskType="+s.flush,
+		"mappedFileSizeCommitLog=1MiB", "mappedFileSizeConsumeQueue=6000", "maxMessageSize=64KiB",
+		fmt.Sprint("defaultTopicQueueNums=", queues), "ha.masterRole=SYNC_MASTER",
+		fmt.Sprint("ha.refuseWithoutReplicas=", s.refuse))}
+	if s.configSync {
+		c.AddSyncs("brokerClusterName=torture")
+	}
+	if err := c.wire(); err != nil {
+		return nil, err
+	}
+	if s.smallDisk {
+		if c.disk, err = l.Mount(c.Nodes[0].Dir, faults.SmallDisk); err != nil {
+			return nil, err
+		}
+	}
+	callTimeout := 2 * time.Second
+	if s.failover {
+		callTimeout = 0
+	}
+	return c, errors.Join(c.Connect(ctx, callTimeout), c.Heal())
+}
+
+// wire makes what leads to and from the nodes.
+func (c *group) wire() (err error) {
+	if c.links, err = c.Mesh(c.Addrs); err != nil {
+		return err
+	}
+	var rawPorts []string
+	for _, n := range c.Nodes {
+		raw, errLink := c.Link(n.HAAddr)
+		conn, errDial := c.Dial(n.Addr)
+		if err := errors.Join(errLink, errDial); err != nil {
+			return err
+		}
+		c.raw, c.conns, rawPorts = append(c.raw, raw), append(c.conns, conn), append(rawPorts, n.HAAddr)
+		n.SetPeers(c.links.From(n.ID, c.Addrs))
+		n.Set(cluster.Storage, "haAdvertise="+raw.Addr())
+		c.configure(n)
+	}
+	if !c.failover {
+		return nil
+	}
+	if c.streams, err = c.Mesh(rawPorts); err != nil {
+		return err
+	}
+	for pair, link := range c.links {
+		link.Translate(c.raw[pair[1]].Addr(), c.streams[pair].Addr())
+	}
+	return nil
+}
+
+// configure gives a node the current settings for its next start. Without failover times are short, so that a round
+// sees links being given up.
+func (c *group) configure(n *cluster.Node) {
+	storage := n.Storage()
+	storage.Bin = filepath.Join(cmp.Or(c.release1, c.Bin), filepath.Base(storage.Bin))
+	set := func(settings ...string) { n.Set(cluster.Storage, settings...) }
+	set(fmt.Sprint("ha.required=", c.required))
+	if !c.failover {
+		set("haSendHeartbeatInterval=100ms", fmt.Sprint("haHousekeepingInterval=", slaveGone), "slaveTimeout=500ms")
+	} else if c.release1 == "" {
+		set("ha.failover=true", fmt.Sprint("ha.configSyncTimeout=", c.syncTimeout))
+	}
+	if c.logSize > 0 {
+		set(fmt.Sprint("maxLogSize=", c.logSize), "cleanResourceInterval=100ms",
+			"transactionTimeOut=100ms", "transactionCheckInterval=100ms", "transactionCheckMax=10000")
+	}
+}
+
+func (c *group) message(id int) storagev1.MessageServiceClient {
+	return storagev1.NewMessageServiceClient(c.conns[id])
+}
+
+func (c *group) admin(id int) storagev1.StorageAdminServiceClient {
+	return storagev1.NewStorageAdminServiceClient(c.conns[id])
+}
+
+func (c *group) status(ctx context.Context, id int) (*storagev1.StatusResponse, error) {
+	limit := 300 * time.Millisecond
+	if c.failover { // groups side by side share the machine
+		limit = timeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return c.admin(id).Status(ctx, &storagev1.StatusRequest{}, grpc.WaitForReady(true))
+}
+
+// master returns the writable master; without one, false.
+func (c *group) master(ctx context.Context) (int, bool) {
+	var all sync.WaitGroup
+	epochs := make([]int64, len(c.Nodes))
+	for id := range c.Nodes {
+		all.Go(func() {
+			st, err := c.status(ctx, id)
+			if e := st.GetEpochs(); err == nil && st.GetOpen() && len(e) > 0 {
+				epochs[id] = e[len(e)-1].GetEpoch()
+			}
+		})
+	}
+	all.Wait()
+	best := 0
+	for id, e := range epochs {
+		if e > epochs[best] {
+			best = id
+		}
+	}
+	return best, epochs[best] > 0
+}
+
+// healTime is how long the nodes may take to be in sync once nothing is in their way.
+const healTime = 60 * time.Second
+
+// inSync waits until all nodes have and serve the same. It returns the end of the log and the master.
+func (c *group) inSync(ctx context.Context) (int64, int, error) {
+	ctx, cancel := context.WithTimeout(ctx, healTime)
+	defer cancel()
+	promote := time.Now().Add(3 * time.Second)
+	for next := 0; ; {
+		end, master, why := c.unsettled(ctx)
+		if err := c.Deaths(); err != nil {
+			return 0, 0, err
+		}
+		if why == "" {
+			return end, master, nil
+		}
+		if _, ok := c.master(ctx); !ok && !c.failover && time.Now().After(promote) {
+			// A demotion may have left the cluster without a master.
+			_ = c.promote(ctx, next)
+			next, promote = (next+1)%c.copies, time.Now().Add(3*time.Second)
+		}
+		if !backoff.Sleep(ctx, 20*time.Millisecond) {
+			return 0, 0, fmt.Errorf("not in sync %v after everything was healed: %s", healTime, why)
+		}
+	}
+}
+
+// unsettled says what keeps the nodes from being in sync, or the end that they share.
+func (c *group) unsettled(ctx context.Context) (end int64, master int, why string) {
+	writable := 0
+	for id, n := range c.Nodes {
+		st, err := c.status(ctx, id)
+		if err != nil {
+			return 0, 0, fmt.Sprintf("%s: %v", n.Name, err)
+		}
+		w := st.GetWatermarks()
+		if id == 0 {
+			end = w.GetWrittenOffset()
+		}
+		if w.GetWrittenOffset() != end || w.GetDispatchedOffset() != end || w.GetReadableOffset() != end {
+			return 0, 0, fmt.Sprintf("%s: the end is %d on n0; %v", n.Name, end, st)
+		}
+		if what := c.pending(st); what != "" {
+			return 0, 0, fmt.Sprintf("%s: %s: %v", n.Name, what, st)
+		}
+		if st.GetOpen() {
+			writable, master = writable+1, id
+			if int(st.GetInSyncSlaves()) != c.copies-1 {
+				return 0, 0, fmt.Sprintf("%s: master with %d slaves in sync: %v", n.Name, st.GetInSyncSlaves(), st)
+			}
+		} else if s := st.GetUpstream().GetState(); s != storagev1.LinkState_LINK_STATE_IN_SYNC {
+			why = fmt.Sprintf("%s: its link is %v: %v", n.Name, s, st)
+		}
+	}
+	if writable != 1 {
+		return 0, 0, fmt.Sprintf("%d writable masters; %s", writable, why)
+	}
+	return end, master, why
+}
+
+func (c *group) promote(ctx context.Context, id int) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	_, err := c.admin(id).Promote(ctx, &storagev1.PromoteRequest{})
+	return err
+}
+
+func (c *group) demote(ctx context.Context, id int) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	_, err := c.admin(id).Demote(ctx, &storagev1.DemoteRequest{})
+	return err
+}

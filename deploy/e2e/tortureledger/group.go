@@ -1,0 +1,208 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+)
+
+const copies = 3
+
+// timing of elections.
+type timing struct{ least, most, heartbeat time.Duration }
+
+var (
+	// shipped is what a ledger has by default.
+	shipped = timing{time.Second, 2 * time.Second, 200 * time.Millisecond}
+	// hasty sees elections within a window's faults.
+	hasty = timing{400 * time.Millisecond, 800 * time.Millisecond, 80 * time.Millisecond}
+)
+
+// group is three nodes, the links between them and connections to each.
+type group struct {
+	*cluster.Launcher
+	timing
+	nodes cluster.Ledger
+	links cluster.Mesh
+	conns []*grpc.ClientConn
+	disk  *faults.Disk // of n0; nil: its disk is that of all
+}
+
+// newGroup starts three nodes, with files so small that windows fill several, and waits until they have a leader. With
+// small, n0 has a disk of its own that can be filled, if one may be mounted. The group ends with its launcher.
+func newGroup(ctx context.Context, l *cluster.Launcher, t timing, small bool) (_ *group, err error) {
+	c := &group{Launcher: l, timing: t, nodes: l.Ledger(l.Dir, "group=torture",
+		"mappedFileSizeForEntryData=256KiB", "mappedFileSizeForEntryIndex=32KiB", fmt.Sprint("minElectionTimeout=", t.least),
+		fmt.Sprint("maxElectionTimeout=", t.most), fmt.Sprint("heartBeatTimeInterval=", t.heartbeat))}
+	if small {
+		if c.disk, err = l.Mount(c.nodes[0].Dir, faults.SmallDisk); err != nil && !errors.Is(err, faults.ErrNoDisk) {
+			return nil, err
+		}
+	}
+	if c.links, err = l.Mesh(c.nodes.Addrs()); err != nil {
+		return nil, err
+	}
+	c.nodes.Route(c.links)
+	for _, n := range c.nodes {
+		conn, err := l.Dial(n.Addr)
+		if err != nil {
+			return nil, err
+		}
+		c.conns = append(c.conns, conn)
+	}
+	if err = l.Bootstrap(ctx, c.nodes); err == nil {
+		_, err = c.atRest(ctx)
+	}
+	return c, err
+}
+
+// restTime is how long the nodes may take to come to rest once nothing is in their way.
+const restTime = 2 * time.Minute
+
+func (c *group) ledger(id int) ledgerv1.LedgerServiceClient {
+	return ledgerv1.NewLedgerServiceClient(c.conns[id])
+}
+
+func (c *group) admin(id int) ledgerv1.LedgerAdminServiceClient {
+	return ledgerv1.NewLedgerAdminServiceClient(c.conns[id])
+}
+
+// statuses asks all nodes at once; nil for those that do not answer in time.
+func (c *group) statuses(ctx context.Context) []*ledgerv1.StatusResponse {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	all := make([]*ledgerv1.StatusResponse, copies)
+	var wg sync.WaitGroup
+	for id := range c.nodes {
+		wg.Go(func() {
+			if st, err := c.admin(id).Status(ctx, &ledgerv1.StatusRequest{}); err == nil {
+				all[id] = st
+			}
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+// leader returns the leader of the newest term, false without one.
+func (c *group) leader(ctx context.Context) (id int, term int64, ok bool) {
+	for i, st := range c.statuses(ctx) {
+		if st.GetRole() == ledgerv1.Role_ROLE_LEADER && st.GetTerm() > term {
+			id, term, ok = i, st.GetTerm(), true
+		}
+	}
+	return id, term, ok
+}
+
+// awaitLeader waits until a leader of a later term is there.
+func (c *group) awaitLeader(ctx context.Context, after int64) (id int, term int64, ok bool) {
+	for {
+		if id, term, ok = c.leader(ctx); ok && term > after {
+			return id, term, true
+		}
+		if !backoff.Sleep(ctx, 10*time.Millisecond) {
+			return 0, 0, false
+		}
+	}
+}
+
+// heal undoes all faults.
+func (c *group) heal() error {
+	if c.disk != nil {
+		if err := c.disk.Free(); err != nil {
+			return err
+		}
+	}
+	return c.Heal()
+}
+
+// atRest waits until all nodes have the same log and know all of it to be committed, and returns the last index. No client may append
+// meanwhile.
+func (c *group) atRest(ctx context.Context) (int64, error) {
+	return c.settled(ctx, func(all []*ledgerv1.StatusResponse) (int64, string) {
+		for id, st := range all {
+			if st.GetLastIndex() != all[0].GetLastIndex() || st.GetCommittedIndex() != st.GetLastIndex() {
+				return 0, fmt.Sprintf("%s: %v", c.nodes[id].Name, st)
+			}
+		}
+		return all[0].GetLastIndex(), ""
+	})
+}
+
+// settled waits until one node leads, all others follow it closely as voters, and ok says nothing against it.
+func (c *group) settled(ctx context.Context, ok func([]*ledgerv1.StatusResponse) (int64, string)) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, restTime)
+	defer cancel()
+	for {
+		all := c.statuses(ctx)
+		why := c.unsettled(all)
+		if why == "" {
+			var last int64
+			if last, why = ok(all); why == "" {
+				for _, n := range c.nodes {
+					n.Excuse(false)
+				}
+				return last, c.Deaths()
+			}
+		}
+		if err := c.Deaths(); err != nil {
+			return 0, err
+		}
+		if err := c.Heal(); err != nil { // one that ended on a full disk is started again
+			return 0, err
+		}
+		if !backoff.Sleep(ctx, 20*time.Millisecond) {
+			return 0, fmt.Errorf("not at rest %v after everything was healed: %s", restTime, why)
+		}
+	}
+}
+
+// closely is a lag that a follower has while it follows.
+const closely = 1000
+
+// unsettled says what keeps the nodes from being a group, or nothing.
+func (c *group) unsettled(all []*ledgerv1.StatusResponse) string {
+	leaders := 0
+	for id, st := range all {
+		switch {
+		case st == nil:
+			return c.nodes[id].Name + " does not answer"
+		case !st.GetVoter() || st.GetLeader() == "" || st.GetTerm() != all[0].GetTerm():
+			return fmt.Sprintf("%s: %v", c.nodes[id].Name, st)
+		case st.GetRole() != ledgerv1.Role_ROLE_LEADER:
+			continue
+		}
+		leaders++
+		for _, f := range st.GetFollowers() {
+			if f.GetState() != ledgerv1.PushState_PUSH_STATE_APPEND || f.GetLag() > closely || f.GetLearner() {
+				return fmt.Sprintf("%s: %v", c.nodes[id].Name, st)
+			}
+		}
+	}
+	if leaders != 1 {
+		return fmt.Sprintf("%d nodes lead", leaders)
+	}
+	return ""
+}
+
+// inspect ends all nodes in order and has each folder checked.
+func (c *group) inspect(ctx context.Context) error {
+	failed := c.Stop()
+	for _, n := range c.nodes {
+		if out, err := exec.CommandContext(ctx, n.Bin, "check", n.Dir).CombinedOutput(); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: ledger check: %w: %s", n.Name, err, strings.TrimSpace(string(out))))
+		}
+	}
+	return failed
+}
