@@ -13,23 +13,17 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
 // history is what a checker found.
 type history struct {
-	bad      []string
+	bad      rounds.Violations
 	vanished int // seen by a reader without PUT_OK, and gone: allowed without refuseWithoutReplicas
 	maybes   int // no PUT_OK, and there
 	reads    int
 	waited   map[string]int // messages that waited in the cluster's life so far, by kind
-}
-
-// most violations that one round reports; the rest is counted.
-const mostBad = 20
-
-func (h *history) violation(format string, args ...any) {
-	h.bad = append(h.bad, fmt.Sprintf(format, args...))
 }
 
 // image is all queues of a node, by queue and queue offset.
@@ -87,19 +81,19 @@ func (h *history) checkPuts(name string, img image, puts []put, first bool) {
 	for q, rs := range img {
 		for at, r := range rs {
 			if r.number >= len(puts) {
-				h.violation("%s: message %d, which no client sent, at offset %d", name, r.number, r.offset)
+				h.bad.Add("%s: message %d, which no client sent, at offset %d", name, r.number, r.offset)
 				continue
 			}
 			p := puts[r.number]
 			if there[r.number] {
-				h.violation("%s: message %d (%s) stands twice; once at offset %d, queue %d, queue offset %d", name, r.number, p.what, r.offset, q, at)
+				h.bad.Add("%s: message %d (%s) stands twice; once at offset %d, queue %d, queue offset %d", name, r.number, p.what, r.offset, q, at)
 			}
 			there[r.number] = true
 			switch {
 			case p.fate == absent:
-				h.violation("%s: message %d (%s) stands at offset %d, queue %d, queue offset %d", name, r.number, p.what, r.offset, q, at)
+				h.bad.Add("%s: message %d (%s) stands at offset %d, queue %d, queue offset %d", name, r.number, p.what, r.offset, q, at)
 			case p.fate == stored && (p.offset != r.offset || int(p.queue) != q || p.queueOffs != int64(at)):
-				h.violation("%s: message %d was acknowledged at offset %d, queue %d, queue offset %d and stands at %d, %d, %d",
+				h.bad.Add("%s: message %d was acknowledged at offset %d, queue %d, queue offset %d and stands at %d, %d, %d",
 					name, r.number, p.offset, p.queue, p.queueOffs, r.offset, q, at)
 			case p.fate == maybe && first:
 				h.maybes++
@@ -108,7 +102,7 @@ func (h *history) checkPuts(name string, img image, puts []put, first bool) {
 	}
 	for n, p := range puts {
 		if p.fate == stored && !there[n] {
-			h.violation("%s: message %d was acknowledged at offset %d, queue %d, queue offset %d and is not there", name, n, p.offset, p.queue, p.queueOffs)
+			h.bad.Add("%s: message %d was acknowledged at offset %d, queue %d, queue offset %d and is not there", name, n, p.offset, p.queue, p.queueOffs)
 		}
 	}
 }
@@ -116,13 +110,13 @@ func (h *history) checkPuts(name string, img image, puts []put, first bool) {
 // checkReader holds what one reader saw against what is there.
 func (h *history) checkReader(r *reader, img image, puts []put, refuse bool) {
 	for _, b := range r.bad {
-		h.violation("%s: %s", r.name, b)
+		h.bad.Add("%s: %s", r.name, b)
 	}
 	times := map[int]int{}
 	for q, seen := range r.seen {
 		for i, rec := range seen {
 			if times[rec.number]++; times[rec.number] == 2 {
-				h.violation("%s saw message %d twice", r.name, rec.number)
+				h.bad.Add("%s saw message %d twice", r.name, rec.number)
 			}
 			at := r.from[q] + int64(i)
 			if at < int64(len(img[q])) && img[q][at] == rec {
@@ -132,7 +126,7 @@ func (h *history) checkReader(r *reader, img image, puts []put, refuse bool) {
 				h.vanished++
 				continue
 			}
-			h.violation("%s saw message %d at queue %d, queue offset %d, offset %d, and it vanished", r.name, rec.number, q, at, rec.offset)
+			h.bad.Add("%s saw message %d at queue %d, queue offset %d, offset %d, and it vanished", r.name, rec.number, q, at, rec.offset)
 		}
 	}
 }
@@ -160,7 +154,7 @@ func (h *history) checkBytes(ctx context.Context, c *group, end int64) error {
 		if id == 0 {
 			sums = r.GetChecksums()
 		} else if !slices.Equal(sums, r.GetChecksums()) {
-			h.violation("%s: the checksums of the log up to %d differ from those of n0", n.Name, end)
+			h.bad.Add("%s: the checksums of the log up to %d differ from those of n0", n.Name, end)
 		}
 	}
 	var log, units map[string][]byte
@@ -186,12 +180,12 @@ func (h *history) checkBytes(ctx context.Context, c *group, end int64) error {
 func (h *history) same(name, what string, want, got map[string][]byte) {
 	for k, b := range want {
 		if !bytes.Equal(b, got[k]) {
-			h.violation("%s: %s %s has other bytes than on n0 (%d, %d)", name, what, k, len(got[k]), len(b))
+			h.bad.Add("%s: %s %s has other bytes than on n0 (%d, %d)", name, what, k, len(got[k]), len(b))
 		}
 	}
 	for k := range got {
 		if _, ok := want[k]; !ok {
-			h.violation("%s: %s %s is not on n0", name, what, k)
+			h.bad.Add("%s: %s %s is not on n0", name, what, k)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
@@ -166,15 +167,16 @@ func TestFiles(t *testing.T) {
 }
 
 func TestPlansAreReplayable(t *testing.T) {
-	kinds := map[kind]bool{}
+	newPlan := func(seed uint64, round int) rounds.Plan { return new(torture).Plan(rounds.NewDice(seed, round)) }
+	kinds := map[rounds.Kind]bool{}
 	for round := range 200 {
 		p := newPlan(7, round)
 		if p.String() != newPlan(7, round).String() {
 			t.Fatalf("round %d has two plans", round)
 		}
-		for _, f := range p.faults {
-			kinds[f.kind] = true
-			if f.at >= p.lasts || f.lasts <= 0 {
+		for _, f := range p.Faults {
+			kinds[f.Kind] = true
+			if f.At >= p.Lasts || f.Lasts <= 0 {
 				t.Errorf("round %d: %v", round, f)
 			}
 		}

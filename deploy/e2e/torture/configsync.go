@@ -70,7 +70,7 @@ func (t *trial) loseSyncs(h harm, ids ...int) (heal func()) {
 func (t *trial) expectMaster(old, want int) {
 	t.awaitSuccessor(old)
 	if got := t.role(0); got != want && t.ctx.Err() == nil && !t.noisy {
-		t.violation("n%d has become master, and only n%d has a config sync node", got, want)
+		t.bad.Add("n%d has become master, and only n%d has a config sync node", got, want)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
@@ -25,7 +26,7 @@ const release1 = "495fd2d"
 
 // failover is a run without an operator.
 type failover struct {
-	*torture
+	*rounds.Run
 	duration     time.Duration // of random faults
 	scenes       string
 	parallel     int
@@ -33,7 +34,9 @@ type failover struct {
 
 	began  time.Time
 	oldBin string
-	// Guarded by mu, by the titles of scenes.
+	waited rounds.Tally
+
+	mu       sync.Mutex // of these, which are by the titles of scenes
 	running  map[string]*trial
 	outcomes map[string]*outcome
 }
@@ -65,24 +68,20 @@ func choose(list string, short bool) (chosen []scene, err error) {
 	return chosen, nil
 }
 
-// run says whether everything held; an error is one of the harness.
-func (f *failover) run(ctx context.Context) (bool, error) {
+func (f *failover) run(ctx context.Context) error {
 	scenes, err := choose(f.scenes, f.short)
 	if err != nil {
-		return false, err
-	}
-	if f.dir, err = os.MkdirTemp("", "tandem-failover-"); err != nil {
-		return false, err
+		return err
 	}
 	if slices.ContainsFunc(scenes, func(s scene) bool { return s.old }) {
 		fmt.Println("building the storage of release 1,", release1)
-		if f.oldBin, err = cluster.BuildCommit(ctx, filepath.Join(f.dir, release1), release1, "storage"); err != nil {
-			return false, err
+		if f.oldBin, err = cluster.BuildCommit(ctx, filepath.Join(f.Dir, release1), release1, "storage"); err != nil {
+			return err
 		}
 	}
 	f.began, f.running, f.outcomes = time.Now(), map[string]*trial{}, map[string]*outcome{}
-	three, five := randomScenes(f.seed, 3, f.duration), randomScenes(f.seed, 5, f.duration)
-	fmt.Printf("%d scenes, and random faults for %v (replay their plan: -seed %d)\n", len(scenes), f.duration, f.seed)
+	three, five := randomScenes(f.Seed, 3, f.duration), randomScenes(f.Seed, 5, f.duration)
+	fmt.Printf("%d scenes, and random faults for %v (replay their plan: -seed %d)\n", len(scenes), f.duration, f.Seed)
 	var all, shown sync.WaitGroup
 	f.start(ctx, &all, three, 1)
 	f.start(ctx, &all, five, 1)
@@ -93,9 +92,9 @@ func (f *failover) run(ctx context.Context) (bool, error) {
 	stop()
 	shown.Wait()
 	if ctx.Err() != nil {
-		return false, ctx.Err()
+		return ctx.Err()
 	}
-	return f.table(scenes, slices.Concat(three, five)), nil
+	return f.table(scenes, slices.Concat(three, five))
 }
 
 // start plays scenes in their order, so many at a time.
@@ -115,7 +114,7 @@ func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scen
 				case errors.Is(err, faults.ErrNoDisk):
 					o.skipped = err.Error()
 				case err != nil:
-					o.violation("%v", err)
+					o.bad.Add("%v", err)
 				}
 				f.finish(s, o)
 			}
@@ -132,13 +131,12 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
 	if s.old {
 		s.release1 = f.oldBin
 	}
-	l := cluster.NewLauncher(f.bin, filepath.Join(f.dir, s.title()))
+	l := f.Launcher(s.title())
 	defer l.Close() //nolint:errcheck // the removal of the folder reports a disk that is still mounted
 	c, err := newGroup(ctx, l, s.settings)
 	if err != nil {
 		return err
 	}
-	defer c.waiters.end()
 	file, err := os.Create(filepath.Join(l.Dir, "faults.log"))
 	if err != nil {
 		return err
@@ -147,7 +145,7 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
 		group: c, outcome: o, short: f.short, noisy: f.noisy, log: log.New(file, s.title()+" ", log.Lmicroseconds),
 		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0},
 	}
-	if f.verbose {
+	if f.Verbose {
 		t.log.SetOutput(io.MultiWriter(file, os.Stdout))
 	}
 	t.ctx, t.abort = context.WithCancelCause(ctx)
@@ -176,26 +174,20 @@ func (f *failover) finish(s scene, o *outcome) {
 	defer f.mu.Unlock()
 	delete(f.running, s.title())
 	f.outcomes[s.title()] = o
-	f.addWaited(&o.history)
+	f.waited.Add(o.waited)
 	fmt.Printf("%4.0f s  %-16s %s\n", time.Since(f.began).Seconds(), s.title(), o.verdict())
-	for _, b := range o.bad[:min(len(o.bad), mostBad)] {
-		fmt.Println("   VIOLATION:", b)
-	}
+	o.bad.Print()
 }
 
 func (o *outcome) verdict() string {
-	switch {
-	case len(o.bad) > 0:
-		return fmt.Sprintf("%d VIOLATIONS", len(o.bad))
-	case o.skipped != "":
+	if o.skipped != "" {
 		return "NOT RUN: " + o.skipped
-	default:
-		return "ok"
 	}
+	return o.bad.Verdict()
 }
 
-// table prints the outcomes and says whether everything held.
-func (f *failover) table(scenes, random []scene) bool {
+// table prints the outcomes and fails unless everything held.
+func (f *failover) table(scenes, random []scene) error {
 	fmt.Println("\n                                 no master, s   longest pause, s")
 	fmt.Println("scene/nodes      steps changes     p50     max  producer  reader   PUT_OK    reads")
 	bad, elections, longest := 0, 0, time.Duration(0)
@@ -210,20 +202,19 @@ func (f *failover) table(scenes, random []scene) bool {
 	}
 	if len(random) > 0 {
 		fmt.Printf("random faults, seed %d: %d elections of another master, at most %.2f s without one\n",
-			f.seed, elections, longest.Seconds())
-		fmt.Println("messages that waited:", list(f.waited))
+			f.Seed, elections, longest.Seconds())
+		fmt.Println("messages that waited:", &f.waited)
 		// Chance decides too much in a run of one life.
 		if least := int(f.duration / electionEvery); elections < least && f.duration > lifeOfCluster {
 			fmt.Println("   VIOLATION: fewer elections than", least)
 			bad++
 		}
 	}
-	verdict := "OK"
 	if bad > 0 {
-		verdict = "FAILED"
+		return fmt.Errorf("%d violations", bad)
 	}
-	fmt.Printf("FAILOVER %s: %d violations (%.0f s)\n", verdict, bad, time.Since(f.began).Seconds())
-	return bad == 0
+	fmt.Printf("FAILOVER OK (%.0f s)\n", time.Since(f.began).Seconds())
+	return nil
 }
 
 func quantile(all []time.Duration, q float64) time.Duration {

@@ -216,7 +216,7 @@ func mixedVersions(t *trial) {
 			epoch := t.promised()
 			defer t.inflict(dead, t.role(0))()
 			if t.wait(3 * timeout); t.promised() > epoch {
-				t.violation("a group of mixed versions has begun an election")
+				t.bad.Add("a group of mixed versions has begun an election")
 			}
 		})
 	}

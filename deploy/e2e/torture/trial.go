@@ -64,7 +64,7 @@ type outcome struct {
 // play runs a scene under load and checks the history.
 func (t *trial) play(scene func(*trial)) {
 	if err := t.prepare(t.ctx, 20*time.Second); err != nil {
-		t.violation("a fresh cluster: %v", err)
+		t.bad.Add("a fresh cluster: %v", err)
 		return
 	}
 	l := newLedger()
@@ -91,7 +91,7 @@ func (t *trial) play(scene func(*trial)) {
 		_, err = t.check(t.ctx, t.group, l, rd)
 	}
 	if err != nil {
-		t.violation("%v", err)
+		t.bad.Add("%v", err)
 	}
 }
 
@@ -216,7 +216,7 @@ func (t *trial) step(b bounds, do func()) {
 		do()
 		t.awaitGroup()
 		if now := t.promised(); b.sameEpoch && now > epoch && !t.noisy {
-			t.violation("step %d: epoch %d became %d", len(t.pauses)+1, epoch, now)
+			t.bad.Add("step %d: epoch %d became %d", len(t.pauses)+1, epoch, now)
 		}
 	})
 }
@@ -247,7 +247,7 @@ func (t *trial) judge(b bounds, changes int) {
 		b.changes++
 	}
 	if changes > b.changes {
-		t.violation("%s: the master changed %d times, at most %d are allowed", step, changes, b.changes)
+		t.bad.Add("%s: the master changed %d times, at most %d are allowed", step, changes, b.changes)
 	}
 	t.within(step+": the time without a master", group, b.pause)
 	t.within(step+": the pause of a reader", readers, b.pause+readerLag)
@@ -262,7 +262,7 @@ func (t *trial) within(what string, took, bound time.Duration) {
 		bound += noise
 	}
 	if took > bound {
-		t.violation("%s is %v, at most %v are allowed", what, took.Round(time.Millisecond), bound)
+		t.bad.Add("%s is %v, at most %v are allowed", what, took.Round(time.Millisecond), bound)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/waiting"
@@ -25,17 +24,8 @@ const (
 // waiters is the load of a cluster with retention: delayed, recalled and transactional messages.
 type waiters struct {
 	waiting.Book
-	next      [waiting.Queues]int64 // to be read
-	answering sync.WaitGroup
-	stop      func() // ends the answers to checks; nil before they begin
-}
-
-// end ends the answers to checks.
-func (w *waiters) end() {
-	if w.stop != nil {
-		w.stop()
-		w.answering.Wait()
-	}
+	next     [waiting.Queues]int64 // to be read
+	prepared bool                  // the log is filled, and checks are answered
 }
 
 // prepare waits for a fresh cluster. With retention it puts messages that wait for up to d, and then more than
@@ -64,10 +54,10 @@ func (c *group) prepare(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// answerChecks lasts until the cluster is closed. Were it to end earlier, transactions would stay open.
+// answerChecks lasts as long as the cluster. Were it to end earlier, transactions would stay open.
 func (c *group) answerChecks(ctx context.Context) {
-	ctx, c.waiters.stop = context.WithCancel(ctx)
-	c.waiters.answering.Go(func() { _ = c.waiters.AnswerChecks(ctx, c.Client.Producer(client.ProducerOptions{})) })
+	c.waiters.prepared = true
+	go c.waiters.AnswerChecks(ctx, c.Client.Producer(client.ProducerOptions{})) //nolint:errcheck // it ends with ctx
 }
 
 // wait puts messages of all kinds in turn. They are due within a second or two, and by the end of a round.
@@ -108,7 +98,7 @@ func (c *group) readDelivered(ctx context.Context, id int) error {
 func (c *group) pending(st *client.NodeStatus) string {
 	w := st.GetWatermarks()
 	switch {
-	case c.waiters.stop == nil:
+	case !c.waiters.prepared:
 		return ""
 	case st.GetOpen() && !waiting.Drained(st):
 		return "messages wait"
@@ -141,7 +131,7 @@ func (h *history) checkWaiters(ctx context.Context, c *group) error {
 	h.waited = v.Confirmed
 	for _, e := range v.Delivered {
 		if e.Copies > 1 {
-			h.violation("delivered more than once: %v", e)
+			h.bad.Add("delivered more than once: %v", e)
 		}
 	}
 	return nil

@@ -6,16 +6,16 @@
 //	             ▲     pair and way        ▲
 //	             └──────────▶ n2 ◀─────────┘
 //
-// A window is a few seconds of faults and at most 5,000 operations; then everything is healed, the nodes come to rest, and the
+// A round is a few seconds of faults and at most 5,000 operations; then everything is healed, the nodes come to rest, and the
 // history is checked:
 //
 //   - what was acknowledged stands where it was said to, what was refused stands nowhere, and nothing stands twice
 //   - appends and reads (each sees everything acknowledged before it, on leader and followers) are linearizable: porcupine
-//     finds an order of theirs that fits their times. An append of unknown fate may come at any time, in a later window too
-//   - the committed logs of all nodes are the same, and no entry of an earlier window has changed
+//     finds an order of theirs that fits their times. An append of unknown fate may come at any time, in a later round too
+//   - the committed logs of all nodes are the same, and no entry of an earlier round has changed
 //   - no node ended by itself, and all come to rest within two minutes
 //
-// A cluster lives for a few windows; at the end of its life every folder must pass `ledger check`, and a fresh cluster follows. The
+// A cluster lives for a few rounds; at the end of its life every folder must pass `ledger check`, and a fresh cluster follows. The
 // seed is printed; -seed and -first repeat the plan of faults, not the same interleaving. The disk that is filled is a tmpfs; where
 // none may be mounted the summary says so.
 //

@@ -2,13 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -139,39 +139,43 @@ func (c *group) following(ctx context.Context) error {
 // Goals of a leader's death, in upper bounds of the election timeout.
 const goalP50, goalP99 = 2, 4
 
-// killLeaders kills the leader again and again under load.
-func (t *torture) killLeaders(ctx context.Context, kills int) (bool, error) {
-	l := cluster.NewLauncher(t.bin, filepath.Join(t.dir, "kills"))
-	defer l.Close() //nolint:errcheck // the process ends
+// underLoad calls do with a fresh group that has the default times, and writers.
+func (t *torture) underLoad(ctx context.Context, do func(*group, *writers) error) error {
+	l := t.Launcher("group")
 	c, err := newGroup(ctx, l, shipped, false)
-	if err != nil {
-		return false, err
+	if err == nil {
+		w := startWriters(ctx, c)
+		err = do(c, w)
+		w.end()
 	}
-	w := startWriters(ctx, c)
-	defer w.end()
+	return errors.Join(err, l.Close())
+}
+
+// killLeaders kills the leader again and again.
+func (t *torture) killLeaders(ctx context.Context, c *group, w *writers, kills int) error {
 	var took []time.Duration
 	for i := range kills {
 		d, err := c.killOne(ctx, w)
 		if err != nil {
-			return false, fmt.Errorf("kill %d: %w", i+1, err)
+			return fmt.Errorf("kill %d: %w", i+1, err)
 		}
 		took = append(took, d)
-		if t.verbose || (i+1)%10 == 0 {
+		if t.Verbose || (i+1)%10 == 0 {
 			fmt.Printf("kill %3d: %.2f s\n", i+1, d.Seconds())
 		}
 	}
 	slices.Sort(took)
 	p50, p99 := took[(len(took)-1)/2], took[(len(took)-1)*99/100]
 	ratio := func(d time.Duration) float64 { return float64(d) / float64(c.most) }
-	ok := ratio(p50) <= goalP50 && ratio(p99) <= goalP99
-	verdict := "OK"
-	if !ok {
-		verdict = "MISSED"
-	}
-	fmt.Printf("KILLS %s: %d leaders killed with -9; first append acknowledged by the next one after p50 %.2f s = %.2f x, p99 %.2f s = %.2f x, longest %.2f s = %.2f x "+
-		"the upper bound of the election timeout, %v (goals: p50 %d x, p99 %d x)\n", verdict, kills, p50.Seconds(), ratio(p50), p99.Seconds(), ratio(p99),
+	found := fmt.Sprintf("%d leaders killed with -9; first append acknowledged by the next one after "+
+		"p50 %.2f s = %.2f x, p99 %.2f s = %.2f x, longest %.2f s = %.2f x the upper bound of the election timeout, %v "+
+		"(goals: p50 %d x, p99 %d x)", kills, p50.Seconds(), ratio(p50), p99.Seconds(), ratio(p99),
 		took[len(took)-1].Seconds(), ratio(took[len(took)-1]), c.most, goalP50, goalP99)
-	return ok, nil
+	if ratio(p50) > goalP50 || ratio(p99) > goalP99 {
+		return errors.New(found)
+	}
+	fmt.Println("KILLS OK:", found)
+	return nil
 }
 
 // killOne kills the leader and returns how long it took until the next one acknowledged an append. Then the node comes back.
@@ -198,29 +202,20 @@ func (c *group) killOne(ctx context.Context, w *writers) (time.Duration, error) 
 }
 
 // cutFollowers cuts a follower off under load, three ways one after the other.
-func (t *torture) cutFollowers(ctx context.Context, away time.Duration) (bool, error) {
-	l := cluster.NewLauncher(t.bin, filepath.Join(t.dir, "isolate"))
-	defer l.Close() //nolint:errcheck // the process ends
-	c, err := newGroup(ctx, l, shipped, false)
-	if err != nil {
-		return false, err
-	}
-	w := startWriters(ctx, c)
-	defer w.end()
-	all := true
-	for _, k := range []kind{isolate, deafen, mute} {
+func (t *torture) cutFollowers(ctx context.Context, c *group, w *writers, away time.Duration) (failed error) {
+	for _, k := range []rounds.Kind{isolate, deafen, mute} {
 		ok, err := t.cutOne(ctx, c, w, k, away)
 		if err != nil {
-			return false, err
+			return err
 		}
-		all = all && ok
+		if !ok {
+			failed = errors.New("a follower that was cut off has disturbed the group")
+		}
 	}
-	verdict := "OK"
-	if !all {
-		verdict = "FAILED"
+	if failed == nil {
+		fmt.Printf("ISOLATE OK: a follower that was cut off for %v, three ways, came back\n", away)
 	}
-	fmt.Printf("ISOLATE %s: a follower that was cut off for %v, three ways, came back (%.0f s)\n", verdict, away, time.Since(t.began).Seconds())
-	return all, nil
+	return failed
 }
 
 // after is how long the group is watched before the follower is cut off, and when it is back.
@@ -233,7 +228,7 @@ func (t *torture) watched(ctx context.Context, w *writers) time.Duration {
 	return w.reset().gap
 }
 
-func (t *torture) cutOne(ctx context.Context, c *group, w *writers, k kind, away time.Duration) (bool, error) {
+func (t *torture) cutOne(ctx context.Context, c *group, w *writers, k rounds.Kind, away time.Duration) (bool, error) {
 	if err := c.following(ctx); err != nil {
 		return false, err
 	}
@@ -243,7 +238,7 @@ func (t *torture) cutOne(ctx context.Context, c *group, w *writers, k kind, away
 	}
 	cut := (leader + 1) % copies
 	usual, began := t.watched(ctx, w), time.Now()
-	links := fault{kind: k}.disturb(c, cut)
+	links := c.disturb(rounds.Fault{Kind: k}, cut)
 	backoff.Sleep(ctx, away)
 	for _, p := range links {
 		p.Heal()

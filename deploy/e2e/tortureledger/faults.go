@@ -2,49 +2,36 @@ package main
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
-// carryOut does all of a plan and returns when the last fault has ended.
-func (p plan) carryOut(ctx context.Context, c *group, count func(string)) {
-	var all sync.WaitGroup
-	defer all.Wait()
-	for _, f := range p.faults {
-		all.Go(func() {
-			if backoff.Sleep(ctx, f.at) {
-				f.carryOut(ctx, c, count)
-			}
-		})
-	}
-	backoff.Sleep(ctx, p.lasts)
-}
-
-func (f fault) carryOut(ctx context.Context, c *group, count func(string)) {
+func (t *torture) inflict(ctx context.Context, f rounds.Fault) {
+	c, count := t.group, t.Faults.Count
 	leader, term, _ := c.leader(ctx)
-	id := (leader + f.role) % copies
-	if f.kind == fullDisk && c.disk == nil {
-		count(string(f.kind) + " (not done: no tmpfs may be mounted)")
+	id := (leader + f.Role) % copies
+	if f.Kind == fullDisk && c.disk == nil {
+		count(string(f.Kind) + " (not done: no tmpfs may be mounted)")
 		return
 	}
-	count(string(f.kind))
-	switch f.kind {
+	count(string(f.Kind))
+	switch f.Kind {
 	case kill, killTwo, killAll:
-		f.kills(ctx, c, id)
+		c.kill(ctx, f, id)
 	case freeze:
 		c.nodes[id].Freeze(true)
-		backoff.Sleep(ctx, f.lasts)
+		backoff.Sleep(ctx, f.Lasts)
 		c.nodes[id].Freeze(false)
 	case usurp:
 		c.nodes[leader].Freeze(true)
 		wait, cancel := context.WithTimeout(ctx, 4*c.most)
 		_, _, _ = c.awaitLeader(wait, term) // or no node can be elected while other faults last
 		cancel()
-		backoff.Sleep(ctx, f.lasts/4)
+		backoff.Sleep(ctx, f.Lasts/4)
 		c.nodes[leader].Freeze(false)
 	case transfer:
 		call, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -56,30 +43,30 @@ func (f fault) carryOut(ctx context.Context, c *group, count func(string)) {
 	case fullDisk:
 		c.nodes[0].Excuse(true)
 		_ = c.disk.Fill() // heal reports what is wrong with the disk
-		backoff.Sleep(ctx, f.lasts)
+		backoff.Sleep(ctx, f.Lasts)
 		_ = c.disk.Free()
 	case cutOff, isolate, deafen, mute, slow:
-		links := f.disturb(c, id)
-		backoff.Sleep(ctx, f.lasts)
+		links := c.disturb(f, id)
+		backoff.Sleep(ctx, f.Lasts)
 		for _, p := range links {
 			p.Heal()
 		}
 	}
 }
 
-func (f fault) kills(ctx context.Context, c *group, id int) {
-	n := map[kind]int{kill: 1, killTwo: 2, killAll: 3}[f.kind]
+func (c *group) kill(ctx context.Context, f rounds.Fault, id int) {
+	n := map[rounds.Kind]int{kill: 1, killTwo: 2, killAll: 3}[f.Kind]
 	for i := range n {
 		c.nodes[(id+i)%copies].Kill()
 	}
-	backoff.Sleep(ctx, f.lasts)
+	backoff.Sleep(ctx, f.Lasts)
 	for i := range n {
 		_ = c.nodes[(id+i)%copies].Start() // heal starts it again and reports why not
 	}
 }
 
 // disturb does to the links of a node what the fault says, and returns those to heal.
-func (f fault) disturb(c *group, id int) []*faults.Link {
+func (c *group) disturb(f rounds.Fault, id int) []*faults.Link {
 	var all []*faults.Link
 	for pair, p := range c.links {
 		away := pair[0] == id // it dialled
@@ -91,7 +78,7 @@ func (f fault) disturb(c *group, id int) []*faults.Link {
 		if away {
 			to, back = faults.Down, faults.Up
 		}
-		switch f.kind {
+		switch f.Kind {
 		case cutOff:
 			p.Cut()
 		case isolate:
@@ -101,8 +88,7 @@ func (f fault) disturb(c *group, id int) []*faults.Link {
 		case mute:
 			p.Hold(back)
 		case slow:
-			p.Slow(time.Duration(f.amount) * time.Millisecond)
-		case kill, killTwo, killAll, freeze, usurp, transfer, fullDisk: // no faults of links
+			p.Slow(time.Duration(f.Amount) * time.Millisecond)
 		}
 	}
 	return all

@@ -25,7 +25,7 @@ type timing struct{ least, most, heartbeat time.Duration }
 var (
 	// shipped is what a ledger has by default.
 	shipped = timing{time.Second, 2 * time.Second, 200 * time.Millisecond}
-	// hasty sees elections within a window's faults.
+	// hasty sees elections within a round's faults.
 	hasty = timing{400 * time.Millisecond, 800 * time.Millisecond, 80 * time.Millisecond}
 )
 
@@ -39,7 +39,7 @@ type group struct {
 	disk  *faults.Disk // of n0; nil: its disk is that of all
 }
 
-// newGroup starts three nodes, with files so small that windows fill several, and waits until they have a leader. With
+// newGroup starts three nodes, with files so small that rounds fill several, and waits until they have a leader. With
 // small, n0 has a disk of its own that can be filled, if one may be mounted. The group ends with its launcher.
 func newGroup(ctx context.Context, l *cluster.Launcher, t timing, small bool) (_ *group, err error) {
 	c := &group{Launcher: l, timing: t, nodes: l.Ledger(l.Dir, "group=torture",

@@ -1,12 +1,13 @@
 package main
 
 import (
-	"fmt"
 	"math"
 	"sync"
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 )
 
 // fate is what a client got.
@@ -28,14 +29,14 @@ type op struct {
 	shown     []entry // read: some of the entries up to there
 }
 
-// history is what the clients did in a window. Appends whose fate stays open are handed on to the next.
+// history is what the clients did in a round. Appends whose fate stays open are handed on to the next.
 type history struct {
 	mu   sync.Mutex
 	ops  []op
 	left int // calls that may still begin
 }
 
-// maxOps bounds a window: what porcupine searches at once.
+// maxOps bounds a round: what porcupine searches at once.
 const maxOps = 5000
 
 func newHistory(carried []op) *history { return &history{ops: carried, left: maxOps - len(carried)} }
@@ -54,22 +55,18 @@ func (h *history) add(o op) {
 	h.ops = append(h.ops, o)
 }
 
-// verdict is what a window's check found.
+// verdict is what a round's check found.
 type verdict struct {
-	bad            []string
+	bad            rounds.Violations
 	checked        int  // operations in the linearization
 	appends, reads int  // done
 	lateOrLost     []op // appends of unknown fate that are not in the log yet
 }
 
-func (v *verdict) violation(format string, args ...any) {
-	v.bad = append(v.bad, fmt.Sprintf(format, args...))
-}
-
 // searchTime bounds the search for a linearization.
 const searchTime = 2 * time.Minute
 
-// check holds a window against the log, which began it with `from` entries and ended at b.
+// check holds a round against the log, which began it with `from` entries and ended at b.
 func (h *history) check(b *book, from int64) *verdict {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -89,9 +86,9 @@ func (h *history) check(b *book, from int64) *verdict {
 	start, _ := b.count(from - 1)
 	switch porcupine.CheckOperationsTimeout(logModel(start), all, searchTime) {
 	case porcupine.Illegal:
-		v.violation("the history of %d operations is not linearizable", len(all))
+		v.bad.Add("the history of %d operations is not linearizable", len(all))
 	case porcupine.Unknown:
-		v.violation("no linearization of %d operations was found within %v", len(all), searchTime)
+		v.bad.Add("no linearization of %d operations was found within %v", len(all), searchTime)
 	case porcupine.Ok:
 	}
 	return v
@@ -102,13 +99,13 @@ func (v *verdict) append(all []porcupine.Operation, o op, b *book) []porcupine.O
 	at, stands := b.at[o.id]
 	switch {
 	case o.fate == done && !stands:
-		v.violation("append %s was acknowledged at %d, and is lost", o.id, o.index)
+		v.bad.Add("append %s was acknowledged at %d, and is lost", o.id, o.index)
 		return all
 	case o.fate == done && at != o.index:
-		v.violation("append %s was acknowledged at %d, and stands at %d", o.id, o.index, at)
+		v.bad.Add("append %s was acknowledged at %d, and stands at %d", o.id, o.index, at)
 		return all
 	case o.fate == refused && stands:
-		v.violation("append %s was refused, and stands at %d", o.id, at)
+		v.bad.Add("append %s was refused, and stands at %d", o.id, at)
 		return all
 	case o.fate == refused:
 		return all
@@ -133,12 +130,12 @@ func (v *verdict) read(all []porcupine.Operation, o op, b *book) []porcupine.Ope
 	}
 	n, ok := b.count(o.index)
 	if !ok {
-		v.violation("a read of client %d showed the log up to %d, it ends at %d", o.client, o.index, b.next()-1)
+		v.bad.Add("a read of client %d showed the log up to %d, it ends at %d", o.client, o.index, b.next()-1)
 		return all
 	}
 	for _, e := range o.shown {
 		if e.index > o.index || e.index < 0 || b.entries[e.index] != e {
-			v.violation("a read of client %d showed %+v, which is not what stands there", o.client, e)
+			v.bad.Add("a read of client %d showed %+v, which is not what stands there", o.client, e)
 			return all
 		}
 	}

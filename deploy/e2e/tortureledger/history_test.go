@@ -69,12 +69,12 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// TestHistoryOfAFullWindow is as much as a window may hold, with eight clients at the same time.
-func TestHistoryOfAFullWindow(t *testing.T) {
+// TestHistoryOfAFullRound is as much as a round may hold, with eight clients at the same time.
+func TestHistoryOfAFullRound(t *testing.T) {
 	b, h := newBook(), newHistory(nil)
 	for i := range maxOps {
 		if !h.begin() {
-			t.Fatalf("the window ends at %d", i)
+			t.Fatalf("the round ends at %d", i)
 		}
 		o := appended(fmt.Sprint(i), 10*i, 10*i+80, done, int64(i))
 		if i%7 == 0 {
@@ -87,7 +87,7 @@ func TestHistoryOfAFullWindow(t *testing.T) {
 		h.add(o)
 	}
 	if h.begin() {
-		t.Error("the window does not end")
+		t.Error("the round does not end")
 	}
 	if v := h.check(b, 0); len(v.bad) > 0 || v.checked != maxOps {
 		t.Errorf("%d checked: %v", v.checked, v.bad)

@@ -27,7 +27,7 @@ const (
 	readBack, readMost = 4, 64
 )
 
-// load is the clients of one window.
+// load is the clients of one round.
 type load struct {
 	c     *group
 	h     *history
@@ -38,8 +38,8 @@ type load struct {
 	wg    sync.WaitGroup
 }
 
-// startLoad starts eight clients that spread the window's operations over its time. window is part of what they append.
-func startLoad(ctx context.Context, c *group, h *history, count func(string), began time.Time, window int, lasts time.Duration) (*load, error) {
+// startLoad starts eight clients that spread the round's operations over its time. round is part of what they append.
+func startLoad(ctx context.Context, c *group, h *history, count func(string), began time.Time, round int, lasts time.Duration) (*load, error) {
 	l := &load{c: c, h: h, count: count, began: began, pace: lasts * (streamers + callers) / maxOps, stop: make(chan struct{})}
 	for i := range streamers + callers {
 		addrs := c.nodes.Addrs()
@@ -51,7 +51,7 @@ func startLoad(ctx context.Context, c *group, h *history, count func(string), be
 			l.end()
 			return nil, err
 		}
-		w := &worker{l: l, c: cl, number: i, window: window}
+		w := &worker{l: l, c: cl, number: i, round: round}
 		l.wg.Go(func() {
 			if i < streamers {
 				w.streams(ctx)
@@ -83,25 +83,25 @@ func (l *load) now() time.Duration { return time.Since(l.began) }
 
 // worker is one client.
 type worker struct {
-	l              *load
-	c              *ledger.Client
-	number, window int
-	appends        int
-	seen           int64 // last index that it saw
+	l             *load
+	c             *ledger.Client
+	number, round int
+	appends       int
+	seen          int64 // last index that it saw
 }
 
 // next names a new append and makes its body, which has a length of its own.
 func (w *worker) next() (id string, body []byte) {
 	w.appends++
-	id = fmt.Sprintf("w%d.c%d.%d", w.window, w.number, w.appends)
+	id = fmt.Sprintf("w%d.c%d.%d", w.round, w.number, w.appends)
 	return id, fmt.Appendf(nil, "%s %s", id, strings.Repeat(string(rune('a'+w.appends%26)), w.appends*7919%300))
 }
 
 // idOf takes the name out of a body that is complete.
 func idOf(body []byte) (string, error) {
 	id, rest, ok := strings.Cut(string(body), " ")
-	var window, number, n int
-	if _, err := fmt.Sscanf(id, "w%d.c%d.%d", &window, &number, &n); err != nil || !ok || rest != strings.Repeat(string(rune('a'+n%26)), n*7919%300) {
+	var round, number, n int
+	if _, err := fmt.Sscanf(id, "w%d.c%d.%d", &round, &number, &n); err != nil || !ok || rest != strings.Repeat(string(rune('a'+n%26)), n*7919%300) {
 		return "", fmt.Errorf("the body %q is not what was appended", body)
 	}
 	return id, nil

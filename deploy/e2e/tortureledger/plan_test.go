@@ -3,19 +3,22 @@ package main
 import (
 	"reflect"
 	"testing"
+
+	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 )
 
 func TestPlanIsReplayable(t *testing.T) {
-	kinds := map[kind]int{}
-	for window := range 200 {
-		p := newPlan(7, window)
-		if !reflect.DeepEqual(p, newPlan(7, window)) {
-			t.Fatalf("window %d has two plans", window)
+	newPlan := func(seed uint64, round int) rounds.Plan { return new(torture).Plan(rounds.NewDice(seed, round)) }
+	kinds := map[rounds.Kind]int{}
+	for round := range 200 {
+		p := newPlan(7, round)
+		if !reflect.DeepEqual(p, newPlan(7, round)) {
+			t.Fatalf("round %d has two plans", round)
 		}
-		for _, f := range p.faults {
-			kinds[f.kind]++
-			if f.at < 0 || f.at >= p.lasts || f.lasts <= 0 || f.role < 0 || f.role >= copies {
-				t.Errorf("window %d: %v", window, f)
+		for _, f := range p.Faults {
+			kinds[f.Kind]++
+			if f.At < 0 || f.At >= p.Lasts || f.Lasts <= 0 || f.Role < 0 || f.Role >= copies {
+				t.Errorf("round %d: %v", round, f)
 			}
 		}
 	}

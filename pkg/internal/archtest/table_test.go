@@ -174,11 +174,12 @@ func table() map[string]string {
 		"deploy/e2e/interop":                             "pkg gen cluster faults rocketmq",
 		"deploy/e2e/retention":                           "pkg gen cluster",
 		"deploy/e2e/rocketmq":                            "",
-		"deploy/e2e/torture":                             "pkg gen cluster faults waiting",
+		"deploy/e2e/torture":                             "pkg gen rounds cluster faults waiting",
 		"deploy/e2e/cluster":                             "pkg gen faults",
+		"deploy/e2e/rounds":                              "backoff cluster",
 		"deploy/e2e/waiting":                             "client",
 		"deploy/e2e/delivery":                            "pkg cluster waiting",
-		"deploy/e2e/tortureledger":                       "pkg gen cluster faults",
+		"deploy/e2e/tortureledger":                       "pkg gen rounds cluster faults",
 		"deploy/e2e/faults":                              "spawn",
 	}
 }
