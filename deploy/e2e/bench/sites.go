@@ -98,17 +98,20 @@ func (s *site) startStub(ctx context.Context, r *rig) error {
 }
 
 func (s *site) startTandem(ctx context.Context, v *revision, server, dir string) (err error) {
+	form, programs := cluster.Services, []string{cluster.Storage, cluster.ConfigSync, cluster.Proxy}
 	if server == toBroker {
-		return absent{errors.New("there is no services/broker")}
+		if _, err := os.Stat(filepath.Join(v.tree, "services/broker")); err != nil {
+			return absent{fmt.Errorf("%s has no broker", v.name)}
+		}
+		form, programs = cluster.Broker, []string{"broker"}
 	}
-	l, err := v.launcher(ctx, dir, cluster.Storage, cluster.ConfigSync, cluster.Proxy)
+	l, err := v.launcher(ctx, dir, programs...)
 	if err != nil {
 		return err
 	}
-	v.ends = append(v.ends, func() { _ = l.Close() }) // nothing is sent any more
-	s.group, err = l.Start(ctx, 2, fmt.Sprint("mappedFileSizeCommitLog=", putFile),
-		"shutdownTimeout=100s") // a stop syncs the file of each new queue
-	if err != nil {
+	l.Form, l.Common = form, []string{"shutdownTimeout=5m"} // a stop syncs the file of each new queue
+	v.ends = append(v.ends, func() { _ = l.Close() })       // nothing is sent any more
+	if s.group, err = l.Start(ctx, 2, fmt.Sprint("mappedFileSizeCommitLog=", putFile)); err != nil {
 		return err
 	}
 	topics, groups := v.rig.tables()

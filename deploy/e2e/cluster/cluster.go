@@ -68,6 +68,7 @@ func (c *Cluster) Connect(ctx context.Context, timeout time.Duration) (err error
 
 // Start starts the usual group, with these settings of the storages, and waits until it is ready. Each node has a
 // config sync node. The master waits for one slave if there is any, and three or more nodes have ha.failover.
+// It returns the group after an error too, to be closed.
 func (l *Launcher) Start(ctx context.Context, nodes int, settings ...string) (*Cluster, error) {
 	if nodes > 1 {
 		settings = append([]string{

@@ -25,6 +25,7 @@ const Patience = 2 * time.Minute
 type Launcher struct {
 	Bin, Dir string        // of the binaries; of logs and data
 	Form     Form          // of the nodes that are made from now on
+	Common   []string      // settings of all processes of nodes, such as shutdownTimeout
 	Patience time.Duration // of Await
 
 	ports     *spawn.Ports

@@ -145,5 +145,5 @@ func (n *Node) configureProcess(program string, settings []string) {
 		n.processes[program] = n.launcher.Process(program, fmt.Sprint(program, n.ID))
 		n.processes[program].Bin = filepath.Join(n.bin, program)
 	}
-	n.processes[program].Settings = settings
+	n.processes[program].Settings = slices.Concat(n.launcher.Common, settings)
 }
