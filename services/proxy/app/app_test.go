@@ -136,7 +136,7 @@ func TestBrokerGroupThatIsDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(second.Close)
+	t.Cleanup(func() { _ = second.Close() })
 	both := func(c *Config) {
 		c.Storages = append([]string{"broker-b/" + second.Addrs[0]}, c.Storages...)
 		c.ConfigSyncs = append([]string{"broker-b/" + second.SyncAddrs[0]}, c.ConfigSyncs...)
@@ -181,8 +181,8 @@ func TestBrokerGroupThatIsDown(t *testing.T) {
 		}
 	}
 
-	second.Storages[0].Kill()
-	second.Syncs[0].Kill()
+	second.Nodes[0].Storage().Kill()
+	second.Nodes[0].Sync().Kill()
 	fresh := r.twin(both) // has never seen the tables of broker-b
 	for _, r := range []*rig{r, fresh} {
 		for range 4 {

@@ -37,9 +37,9 @@ func TestNodesOfAnotherGroupAreNotUsed(t *testing.T) {
 	r.awaitMetric("proxy_configsync_up", 1)
 	r.awaitMetric("proxy_storages_without_topic_table", 0)
 
-	own.Syncs[0].Kill()
+	own.Nodes[0].Sync().Kill()
 	r.awaitMetric("proxy_configsync_up", 0)
-	own.Storages[0].Kill()
+	own.Nodes[0].Storage().Kill()
 	r.awaitMetric("proxy_broker_up", 0)
 	ctx, cancel := context.WithTimeout(r.ctx(), time.Second)
 	defer cancel()

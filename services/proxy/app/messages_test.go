@@ -258,7 +258,7 @@ func TestOneTraceFromSendToAcknowledgement(t *testing.T) {
 		} {
 			span := fmt.Sprintf(`"Name":%q,"SpanContext":{"TraceID":%q`, name, parent[3:35])
 			r.must(r.broker.Await(r.ctx(), span, func() bool {
-				slave, _ := os.ReadFile(r.broker.Storages[1].Log)
+				slave, _ := os.ReadFile(r.broker.Nodes[1].Storage().Log)
 				return strings.Contains(spans.String()+string(slave), span)
 			}))
 		}

@@ -52,15 +52,15 @@ func startReleased(t *testing.T, from release.Release) *cluster.Cluster {
 		t.Fatalf("%v: %s", err, out)
 	}
 	dir := from.Folders(t, "storage")
-	for name, node := range map[string]string{"slave": "node0", "master": "node1"} {
+	for name, node := range map[string]string{"slave": "n0", "master": "n1"} {
 		if err := os.Rename(filepath.Join(dir, name), filepath.Join(dir, node)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	broker, err := cluster.Start(t.Context(), scratch, dir, 2, "maxMessageSize=2KiB")
+	broker, err := cluster.NewLauncher(scratch, dir).Start(t.Context(), 2, "maxMessageSize=2KiB")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(broker.Close)
+	t.Cleanup(func() { _ = broker.Close() })
 	return broker
 }

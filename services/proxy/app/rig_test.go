@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(scratch)
 	if m.Run(); started != nil {
-		started.Close()
+		_ = started.Close()
 	}
 }
 
@@ -60,7 +60,7 @@ func startBroker(dir string, nodes int) (*cluster.Cluster, error) {
 	if out, err := binaries(); err != nil {
 		return nil, fmt.Errorf("%w: %s", err, out)
 	}
-	return cluster.Start(context.Background(), scratch, dir, nodes, "autoCreateTopicEnable=false",
+	return cluster.NewLauncher(scratch, dir).Start(context.Background(), nodes, "autoCreateTopicEnable=false",
 		"mappedFileSizeCommitLog=16MiB", "telemetry.exporter=stdout", "telemetry.sampleRatio=0")
 }
 
