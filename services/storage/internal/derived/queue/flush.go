@@ -29,6 +29,8 @@ type rowSync struct {
 	from, to int64
 }
 
+func (r rowSync) sync() error { return r.q.row.Sync(r.files, r.from, r.to) } //nolint:wrapcheck // names the queue
+
 // Run flushes at every interval until ctx ends; then it returns nil. The error of a flush that failed ends it, unless the
 // disk is only full.
 func (s *Set) Run(ctx context.Context) error {
@@ -149,17 +151,28 @@ func (s *Set) takeDirty() toSync {
 
 // syncAll makes files and names durable. What was removed in the meantime needs it no more.
 func (s *Set) syncAll(w toSync) error {
-	for _, r := range w.rows {
-		if err := r.q.row.Sync(r.files, r.from, r.to); err != nil {
-			return err //nolint:wrapcheck // names the queue
+	later := make([]bool, len(w.rows)) // there were no descriptors for several files at once
+	err := queuefile.Each(len(w.rows), func(i int) error {
+		err := w.rows[i].sync()
+		if later[i] = errors.Is(err, vfs.ErrNoDescriptor); later[i] {
+			return nil
+		}
+		return err
+	})
+	for i, r := range w.rows {
+		if later[i] && err == nil {
+			err = r.sync()
 		}
 	}
-	for _, dir := range w.dirs {
-		if err := s.fsys.SyncDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return ErrSync.With("folder", filepath.Base(dir)).Wrap(err)
-		}
+	if err != nil {
+		return err //nolint:wrapcheck // names the queue
 	}
-	return nil
+	return queuefile.Each(len(w.dirs), func(i int) error { //nolint:wrapcheck // names the folder
+		if err := s.fsys.SyncDir(w.dirs[i]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return ErrSync.With("folder", filepath.Base(w.dirs[i])).Wrap(err)
+		}
+		return nil
+	})
 }
 
 // Close flushes and closes all files. Run must have returned. Queues answer with errors afterwards.

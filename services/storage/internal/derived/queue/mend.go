@@ -45,6 +45,7 @@ func (s *Set) Mend(topic []byte, queueID int32, queueOffset int64, u Unit, keep 
 		q.lastEnd, q.doneEnd = u.End(), u.End()
 	}
 	q.mu.Lock()
+	q.front = None
 	q.min = min(q.min, queueOffset) // what lies between is blank, or was there
 	q.mu.Unlock()
 	s.announce(q)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -102,34 +103,57 @@ func (s *Set) restore(u *summary.Summary) error {
 		s.o.Log.Info("the summary does not cover light queues, they are built from the entire log")
 		s.dispatched, s.saved, s.resume, s.owed = 0, None, 0, 0
 	}
-	short := 0
-	for _, e := range u.Queues {
-		if rebuild && IsLight(e.Topic) {
-			continue
-		}
-		q := s.topics[e.Topic][e.ID]
+	listed := slices.DeleteFunc(slices.Clone(u.Queues), func(e summary.Extent) bool { return rebuild && IsLight(e.Topic) })
+	for _, e := range listed {
 		if err := legal([]byte(e.Topic)); err != nil {
 			return err
 		}
-		if q == nil {
-			q = s.add(e.Topic, e.ID)
+		if s.topics[e.Topic][e.ID] == nil {
+			s.add(e.Topic, e.ID)
 		}
-		complete, err := q.restore(e)
+	}
+	return s.check(listed)
+}
+
+// check compares the queues with their extents, and lets the log be read from where the first unit is missing.
+func (s *Set) check(listed []summary.Extent) error {
+	complete := make([]bool, len(listed))
+	err := queuefile.Each(len(listed), func(i int) (err error) {
+		e := listed[i]
+		q := s.topics[e.Topic][e.ID]
+		if complete[i], err = q.restore(e); complete[i] && err == nil {
+			err = q.noteEnds()
+		}
 		if err != nil {
 			return fmt.Errorf("check queue %s/%d: %w", e.Topic, e.ID, err)
 		}
-		if !complete {
-			short++
+		return nil
+	})
+	if err != nil {
+		return err //nolint:wrapcheck // names the queue
+	}
+	for i, e := range listed {
+		if q := s.topics[e.Topic][e.ID]; !complete[i] {
 			s.o.Log.Warn("queue is shorter than it was, it is built from the log",
 				slog.String("topic", e.Topic), slog.Int("queue", int(e.ID)), slog.Int64("want", e.Max),
 				slog.Int64("have", q.max), slog.Int64("read_from", q.lastEnd))
 			s.resume = min(s.resume, q.lastEnd)
+			s.dispatched = s.resume
 		}
 	}
-	if short > 0 {
-		s.dispatched = s.resume
-	}
 	return nil
+}
+
+// noteEnds reads what Resume and Settle need while the file of a restored queue is open, so that they need not open it.
+func (q *Queue) noteEnds() (err error) {
+	if q.tidy, err = q.row.EndsAt(q.max * UnitSize); err != nil || q.min == q.max {
+		return err //nolint:wrapcheck // says what it did
+	}
+	u, err := q.unit(q.min)
+	if err == nil && !u.Blank() {
+		q.front = u.Offset
+	}
+	return err
 }
 
 // usesLight reports whether there is any sign of light queues. Without one an update does not read the log again, and
@@ -151,6 +175,9 @@ func (q *Queue) restore(e summary.Extent) (bool, error) {
 			return false, err
 		}
 		q.set0(e.Min, e.Max)
+		if err := q.row.Prefetch((e.Max-1)*UnitSize, e.Max*UnitSize); err != nil {
+			return false, err
+		}
 		end, err := q.endBefore(min(e.Max, q.row.Files.Hi/UnitSize))
 		q.lastEnd, q.doneEnd = end, end
 		return true, err
@@ -169,6 +196,9 @@ func (q *Queue) restore(e summary.Extent) (bool, error) {
 	from := at - 1
 	if !q.set.o.Clean || at < e.Max {
 		from = max(e.Min, q.row.Start((at-1)*UnitSize)/UnitSize)
+	}
+	if err := q.row.Prefetch(from*UnitSize, at*UnitSize); err != nil {
+		return false, err
 	}
 	at, err := q.intact(from, at)
 	if err != nil {

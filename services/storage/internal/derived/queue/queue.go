@@ -18,6 +18,7 @@ type Queue struct {
 	next     int64  // queue offset of the next gathered unit
 	lastEnd  int64  // log offset after the last gathered message, 0: none known
 	doneEnd  int64  // the same for the last visible one
+	front    int64  // log offset of the message at min; None: not known
 	written  int64  // queue offset after the last unit on disk, visible or not
 	searched int64  // a gap at this queue offset was looked for in the log already; -1: none
 	unsynced int64  // lowest queue offset written since the last Flush, where dirty
@@ -25,6 +26,7 @@ type Queue struct {
 	gathered bool   // is in set.gathered
 	dirty    bool   // is in set.dirty
 	old      bool   // had files at Open, with unknown bytes behind the end
+	tidy     bool   // Open found only zeros behind the end, and nothing was written since
 	foreign  bool   // another program made it, and the log has no message of it: min and max are its next queue offset
 	row      queuefile.Row
 

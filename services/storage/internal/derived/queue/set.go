@@ -290,7 +290,8 @@ func legal(topic []byte) error {
 func (s *Set) add(topic string, id int32) *Queue {
 	dir := filepath.Join(s.dir, topic, strconv.Itoa(int(id)))
 	q := &Queue{
-		set: s, topic: topic, id: id, searched: None, grown: watermark.New(0), row: queuefile.NewRow(s.pool, dir, s.fileSize),
+		set: s, topic: topic, id: id, searched: None, front: None, grown: watermark.New(0),
+		row: queuefile.NewRow(s.pool, dir, s.fileSize),
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

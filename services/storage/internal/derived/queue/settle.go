@@ -75,6 +75,8 @@ func (q *Queue) settle(complete bool) error {
 		return q.judge()
 	case IsLight(q.topic) && (q.foreign || q.set.o.Taken && q.set.o.Clean):
 		return q.join()
+	case q.tidy:
+		return nil
 	}
 	return q.shorten(q.next)
 }
@@ -99,7 +101,7 @@ func (s *Set) correctMin(first int64, found map[*Queue]minSearch) error {
 		}
 		q.mu.Lock()
 		raised := q.min != m.min
-		q.min = m.min
+		q.min, q.front = m.min, m.front
 		if q.mu.Unlock(); raised {
 			s.announce(q)
 		}
@@ -110,26 +112,31 @@ func (s *Set) correctMin(first int64, found map[*Queue]minSearch) error {
 
 // minSearch is the state of a queue that the search for its Min needs, so that the search itself needs no lock.
 type minSearch struct {
-	min, max, doneEnd int64
-	truncations       int
+	min, max, front, doneEnd int64
+	truncations              int
 }
 
 // minSearch needs s.writing.
 func (q *Queue) minSearch() minSearch {
 	if !q.known {
-		return minSearch{min: q.min, max: q.min, truncations: q.truncations}
+		return minSearch{min: q.min, max: q.min, front: None, truncations: q.truncations}
 	}
-	return minSearch{q.min, q.max, q.doneEnd, q.truncations}
+	return minSearch{q.min, q.max, q.front, q.doneEnd, q.truncations}
 }
 
 // run raises m.min to the first message at or after the log offset first.
 func (m *minSearch) run(q *Queue, first int64) error {
 	if m.min == m.max || m.doneEnd <= first {
-		m.min = m.max
+		m.min, m.front = m.max, None
+		return nil
+	}
+	if m.front >= first {
 		return nil
 	}
 	u, err := q.unit(m.min)
+	m.front = u.Offset
 	if err == nil && (u.Blank() || u.Offset < first) {
+		m.front = None
 		m.min, err = q.search(m.min, m.max, first)
 	}
 	if err != nil {

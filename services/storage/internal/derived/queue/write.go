@@ -64,6 +64,7 @@ func (q *Queue) write(at int64, b []byte) error {
 
 // touch notes that units from at on are not durable.
 func (q *Queue) touch(at int64) {
+	q.tidy = false
 	if !q.dirty {
 		q.dirty, q.unsynced = true, at
 		q.set.dirty = append(q.set.dirty, q)
@@ -115,6 +116,7 @@ func (q *Queue) show(lo, hi int64, known bool) {
 	old := q.grown
 	q.known, q.min, q.max = known, lo, hi
 	q.truncations++
+	q.front = None
 	q.grown = watermark.New(hi)
 	q.mu.Unlock()
 	old.Close(watermark.ErrTruncated)

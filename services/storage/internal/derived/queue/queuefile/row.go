@@ -187,6 +187,37 @@ func (r *Row) Zeros() (bool, error) {
 	return true, nil
 }
 
+// EndsAt reports whether pos lies in the last file of the row, and only zeros follow.
+func (r *Row) EndsAt(pos int64) (bool, error) {
+	start := r.Start(pos)
+	if !r.Holds(pos) || start+r.size != r.Files.Hi || pos == start {
+		return false, nil
+	}
+	h, err := r.pool.acquire(fileKey{r, start})
+	if err != nil {
+		return false, err
+	}
+	at, err := dataFrom(h.f, pos-start, r.size)
+	return at >= r.size, errors.Join(err, r.pool.release(h))
+}
+
+// Prefetch says that the bytes [from, to) of one file are read next. Without it, the first read of a short queue has the
+// kernel read ahead, and fill pages of memory with the zeros that follow.
+func (r *Row) Prefetch(from, to int64) error {
+	if !r.Holds(from) {
+		return nil
+	}
+	start := r.Start(from)
+	h, err := r.pool.acquire(fileKey{r, start})
+	if err != nil {
+		return err
+	}
+	if fd, ok := h.f.Fd(); ok {
+		willRead(fd, from-start, to-from)
+	}
+	return r.pool.release(h)
+}
+
 // Disown makes the files one of the found runs again.
 func (r *Row) Disown() { r.Found, r.Files = r.all(), Run{} }
 

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -32,33 +34,34 @@ func Scan(fsys vfs.FS, dir string, legal func(topic string) bool) (found []Folde
 	if err != nil {
 		return nil, 0, err
 	}
-	for _, t := range topics {
-		if !t.Dir || !legal(t.Name) {
-			foreign++
-			continue
-		}
-		ids, err := list(fsys, filepath.Join(dir, t.Name))
-		if err != nil {
-			return nil, 0, err
-		}
-		for _, i := range ids {
-			id, err := strconv.ParseInt(i.Name, 10, 32)
-			if !i.Dir || err != nil || id < 0 || strconv.FormatInt(id, 10) != i.Name {
-				foreign++
+	var others atomic.Int64
+	others.Add(int64(len(topics)))
+	topics = slices.DeleteFunc(topics, func(t vfs.Info) bool { return !t.Dir || !legal(t.Name) })
+	others.Add(-int64(len(topics)))
+	ofTopic := make([][]Folder, len(topics))
+	err = Each(len(topics), func(i int) error {
+		ids, err := list(fsys, filepath.Join(dir, topics[i].Name))
+		for _, e := range ids {
+			id, err := strconv.ParseInt(e.Name, 10, 32)
+			if !e.Dir || err != nil || id < 0 || strconv.FormatInt(id, 10) != e.Name {
+				others.Add(1)
 				continue
 			}
-			d := Folder{Topic: t.Name, ID: int32(id)}
-			n, err := d.scan(fsys, filepath.Join(dir, t.Name, i.Name))
-			if err != nil {
-				return nil, 0, err
-			}
-			foreign += n
-			if len(d.Files) > 0 {
-				found = append(found, d)
-			}
+			ofTopic[i] = append(ofTopic[i], Folder{Topic: topics[i].Name, ID: int32(id)})
 		}
+		return err
+	})
+	if err != nil {
+		return nil, 0, err
 	}
-	return found, foreign, nil
+	found = slices.Concat(ofTopic...)
+	err = Each(len(found), func(i int) error {
+		d := &found[i]
+		n, err := d.scan(fsys, filepath.Join(dir, d.Topic, strconv.Itoa(int(d.ID))))
+		others.Add(int64(n))
+		return err
+	})
+	return slices.DeleteFunc(found, func(d Folder) bool { return len(d.Files) == 0 }), int(others.Load()), err
 }
 
 func (d *Folder) scan(fsys vfs.FS, dir string) (foreign int, err error) {
