@@ -9,6 +9,7 @@
 // (TANDEM_STORAGE_HA_LISTEN_PORT for ha.listenPort), then -set key=value. An unknown key or variable is an error that
 // names its place and the nearest known key; all errors are reported at once. Keys are the yaml tags, else the field names with
 // a small first letter. Durations are written 500ms, sizes 32KiB (type Size), lists [a, b] or, outside YAML, a,b.
+// With Spec.Properties the file may be one of Java's properties instead, whose other keys Spec.Derive translates.
 //
 //	flags -> config -> validate -> telemetry -> Build -> actors start in order
 //	     first return or signal -> actors stop in reverse, each waited for -> deferred closes in reverse -> telemetry flushes

@@ -25,6 +25,10 @@ func parseFlags[C any](spec *Spec[C], s *settings, p *process) (*flagValues, int
 	fs := flag.NewFlagSet(spec.Name, flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.StringVar(&v.config, "config", "", "read the configuration from this YAML `file`")
+	if spec.Properties {
+		fs.Lookup("config").Usage += ", or from RocketMQ's broker.conf"
+		fs.StringVar(&v.config, "c", "", "the same as -config `file`")
+	}
 	fs.Func("set", "set one `key=value` of the configuration; may be repeated", func(set string) error {
 		v.sets = append(v.sets, set)
 		return nil

@@ -10,6 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/nearest"
 )
@@ -37,6 +40,10 @@ type settings struct {
 	errs    []error
 	docs    map[string]string // what keys mean
 	foreign map[string]string // keys of others, and what takes their place
+	notes   []note
+
+	takesProperties, isProperties bool       // of the service; of its file
+	properties                    []Property // that are no keys of the service
 }
 
 func newSettings(cfg any) (*settings, error) {
@@ -92,8 +99,27 @@ func (s *settings) loadFile(file string) {
 	case len(text) > maxConfig:
 		s.errs = append(s.errs, ErrConfigFile.With(sourceKey, file).WithMsg("the file is larger than %s", Size(maxConfig)))
 	default:
+		s.loadText(file, text)
+	}
+}
+
+// ipv6First matches a list that is no YAML although it begins with a bracket, such as [::1]:10911,[::2]:10911.
+var ipv6First = regexp.MustCompile(`^\[[^][,]*]:`)
+
+// lineEnds makes the line ends of all systems one.
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+func (s *settings) loadText(file string, raw []byte) {
+	// Editors and shells on Windows write a byte order mark, and UTF-16.
+	raw, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
+	switch text := lineEnds.Replace(string(raw)); {
+	case err != nil || strings.Contains(text, "\x00"):
+		s.fail(ErrConfigFile.WithMsg("the file is no text in UTF-8").WithRemedy("save it as UTF-8"), "", file)
+	case s.takesProperties && isProperties(file, text):
+		s.loadProperties(file, text)
+	default:
 		y := yamlReader{s: s, place: func(line int) string { return fmt.Sprintf("%s:%d", file, line) }}
-		y.document(text)
+		y.document([]byte(text))
 	}
 }
 
@@ -194,7 +220,7 @@ func (s *settings) setText(f *field, text, source string) {
 		return
 	}
 	trimmed := strings.TrimSpace(text)
-	if strings.HasPrefix(trimmed, "[") {
+	if strings.HasPrefix(trimmed, "[") && !ipv6First.MatchString(trimmed) {
 		y := yamlReader{s: s, place: func(int) string { return source }}
 		y.value(f, text)
 		return

@@ -71,6 +71,8 @@ type Spec[C any] struct {
 	Docs map[string]string
 	// Foreign are keys of RocketMQ that this service does not have, and what takes their place.
 	Foreign map[string]string
+	// Properties lets the file be one of Java's properties, and -c name it. Derive gets the keys that C does not have.
+	Properties bool
 	// Flags are keys that are flags too.
 	Flags []string
 	// Derive gives the keys that follow from others their values, before Validate; may be nil.
@@ -100,11 +102,17 @@ type Env struct {
 
 	flush   time.Duration // part of Budget that is telemetry's
 	closers []closer
-	parent  *Env // of a Part
+	parent  *Env   // of a Part
+	notes   []note // about the configuration
 }
 
 // ActorBudget is the part of Budget that actors have to end; closes and telemetry have the rest.
-func (e *Env) ActorBudget() time.Duration { return e.Budget - e.flush - min(closeTime, e.Budget/4) }
+func (e *Env) ActorBudget() time.Duration {
+	if e.parent != nil { // which keeps that rest
+		return e.Budget
+	}
+	return e.Budget - e.flush - min(closeTime, e.Budget/4)
+}
 
 // Defer has f called when all actors have stopped, or when Build fails; the last one deferred is called first. cause is
 // nil after a clean stop. When actors would not stop, f is not called: what it closes may be in use.
@@ -135,17 +143,9 @@ func run[C any](spec Spec[C], p *process) int {
 	if spec.Version == "" {
 		spec.Version = buildVersion()
 	}
-	cfg := new(C)
-	if spec.NewConfig != nil {
-		cfg = spec.NewConfig()
-	}
-	s, err := newSettings(cfg)
+	cfg, s, err := spec.defaults()
 	if err != nil {
 		return p.fail(spec.Name, ExitConfig, err)
-	}
-	s.foreign = spec.Foreign
-	if spec.Docs != nil {
-		s.docs = docsOf(spec.Docs)
 	}
 	flags, code := parseFlags(&spec, s, p)
 	if flags == nil {
@@ -165,6 +165,9 @@ func run[C any](spec Spec[C], p *process) int {
 		}
 		return ExitOK
 	case flags.checkConfig:
+		for _, n := range s.notes {
+			fmt.Fprintf(p.stdout, "%s: %s\n", spec.Name, n.text) //nolint:errcheck // there is no other place to report it
+		}
 		fmt.Fprintf(p.stdout, "%s: the configuration is valid\n", spec.Name) //nolint:errcheck // there is no other place to report it
 		return ExitOK
 	case flags.health:
@@ -175,7 +178,38 @@ func run[C any](spec Spec[C], p *process) int {
 		}
 		return ExitOK
 	}
-	return runService(&spec, cfg, flags, p)
+	return runService(&spec, cfg, s.notes, flags, p)
+}
+
+// defaults returns a configuration that nothing has been read into, and its keys.
+func (spec *Spec[C]) defaults() (*C, *settings, error) {
+	cfg := new(C)
+	if spec.NewConfig != nil {
+		cfg = spec.NewConfig()
+	}
+	s, err := newSettings(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
+	s.foreign, s.takesProperties = spec.Foreign, spec.Properties
+	if spec.Docs != nil {
+		s.docs = docsOf(spec.Docs)
+	}
+	return cfg, s, nil
+}
+
+// Load reads and checks a configuration as Main does, from a file (may be empty) and values of -set. It also returns
+// what Derive has noted.
+func Load[C any](spec Spec[C], file string, sets ...string) (cfg *C, notes []string, err error) {
+	cfg, s, err := spec.defaults()
+	if err != nil {
+		return nil, nil, err
+	}
+	err = loadConfig(&spec, cfg, s, &flagValues{config: file, sets: sets}, &process{})
+	for _, n := range s.notes {
+		notes = append(notes, n.text)
+	}
+	return cfg, notes, err
 }
 
 // loadConfig reads and checks the configuration.
@@ -193,7 +227,8 @@ func loadConfig[C any](spec *Spec[C], cfg *C, s *settings, flags *flagValues, p 
 		return err
 	}
 	if spec.Derive != nil {
-		if err := cmp.Or(spec.Derive(cfg, Deriver{s}), errors.Join(s.errs...)); err != nil {
+		err := spec.Derive(cfg, Deriver{s})
+		if err := cmp.Or(errors.Join(s.errs...), err); err != nil { // a value that was not taken may have caused err
 			return s.withSources(err)
 		}
 	}

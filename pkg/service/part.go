@@ -1,20 +1,19 @@
 package service
 
 import (
-	"fmt"
 	"log/slog"
 	"math"
 	"runtime/debug"
-	"strings"
 	"time"
 )
 
-// Part returns the Env of one of several services that this one runs in its process. A part gets a budget of its own
-// for its stop, and its closes run with those of e.
-func (e *Env) Part(name string, budget time.Duration) *Env {
+// Part returns the Env of one of n services that this one runs in its process. They stop one after the other, so each
+// gets an equal share of the time for that. Its closes run with those of e.
+func (e *Env) Part(name string, n int) *Env {
+	share := e.ActorBudget() / time.Duration(n)
 	return &Env{
 		Telemetry: e.Telemetry.Part("tandem-"+name, e.Logger.With(slog.String("service", name))),
-		Name:      name, Version: e.Version, Config: e.Config, Budget: budget, parent: e,
+		Name:      name, Version: e.Version, Config: e.Config, Budget: share, parent: e,
 	}
 }
 
@@ -34,31 +33,4 @@ func (e *Env) MemoryLimit() int64 {
 		return limit
 	}
 	return limit / 2
-}
-
-// Deriver sets the keys of a configuration that follow from others.
-type Deriver struct{ s *settings }
-
-// IsSet reports whether a key has got a value, from the user or from Default.
-func (d Deriver) IsSet(key string) bool { return d.s.sources[key] != "" }
-
-// Default gives key a value that follows from another key, unless it has one.
-func (d Deriver) Default(key string, value any, from string) {
-	text := fmt.Sprint(value)
-	if list, ok := value.([]string); ok {
-		text = strings.Join(list, ",")
-	}
-	if !d.IsSet(key) {
-		d.s.setText(d.s.byKey[key], text, "from "+from)
-	}
-}
-
-// Inherit gives each of keys the value of the key from, if that has one.
-func (d Deriver) Inherit(from string, keys ...string) {
-	for _, key := range keys {
-		if d.IsSet(from) && !d.IsSet(key) {
-			d.s.byKey[key].v.Set(d.s.byKey[from].v)
-			d.s.sources[key] = d.s.sources[from]
-		}
-	}
 }

@@ -58,7 +58,14 @@ func Keys(service string, cfg any) (lines []string, err error) {
 
 // print writes the configuration as YAML that load reads back, with the source of each value that is not a default, and what each
 // key means.
-func (s *settings) print(w io.Writer) error { return s.printFields(w, s.root, "") }
+func (s *settings) print(w io.Writer) error {
+	for _, n := range s.notes {
+		if _, err := fmt.Fprintf(w, "# %s\n", n.text); err != nil {
+			return err
+		}
+	}
+	return s.printFields(w, s.root, "")
+}
 
 func (s *settings) printFields(w io.Writer, fields []*field, indent string) error {
 	for _, f := range fields {

@@ -66,7 +66,7 @@ func withSignals(p *process, name string) (context.Context, func()) {
 }
 
 // runService runs the service or one of its commands until it ends.
-func runService[C any](spec *Spec[C], cfg *C, flags *flagValues, p *process) int {
+func runService[C any](spec *Spec[C], cfg *C, notes []note, flags *flagValues, p *process) int {
 	common := Defaults("")
 	if c := commonOf(cfg); c != nil {
 		common = *c
@@ -100,7 +100,7 @@ func runService[C any](spec *Spec[C], cfg *C, flags *flagValues, p *process) int
 	}
 	env := &Env{
 		Telemetry: t, Name: spec.Name, Version: spec.Version, Config: flags.config, Budget: common.ShutdownTimeout,
-		flush: common.Telemetry.ShutdownTimeout,
+		flush: common.Telemetry.ShutdownTimeout, notes: notes,
 	}
 	limitMemory(t.Logger.With(slog.String("component", "service")))
 	build := func(ctx context.Context) ([]Actor, error) { return spec.Build(ctx, cfg, env) }
@@ -123,6 +123,9 @@ func Serve(ctx context.Context, env *Env, build func(context.Context) ([]Actor, 
 	log := env.Logger.With(slog.String("component", "service"))
 	log.Info("starting", slog.String("service", env.Name), slog.String("version", env.Version), slog.Int("pid", os.Getpid()),
 		slog.String("config", cmp.Or(env.Config, "none")))
+	for _, n := range env.notes {
+		log.Log(ctx, n.level, n.text) //nolint:sloglint // the same sentence as in -check-config
+	}
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -31,8 +30,6 @@ func (y *yamlReader) bad(n ast.Node, key, format string, args ...any) {
 
 // parse returns the root of the one document in text, nil when it is empty or broken (reported).
 func (y *yamlReader) parse(text []byte) ast.Node {
-	text = bytes.TrimPrefix(text, []byte("\uFEFF"))             // editors on Windows begin a file with it
-	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) // the parser counts some of these as two lines
 	file, err := parser.ParseBytes(text, 0)
 	if err != nil {
 		at, msg := 1, err.Error()
@@ -65,7 +62,12 @@ func (y *yamlReader) document(text []byte) {
 		return
 	}
 	if text, ok := scalarText(root); ok && strings.Contains(text, "=") {
-		y.s.fail(ErrConfigFile.WithMsg("these look like RocketMQ's properties (key=value)").WithRemedy("write YAML: key: value"), "", y.place(line(root)))
+		remedy := "write YAML: key: value"
+		if y.s.takesProperties {
+			remedy += ", or let the file's name end with .conf"
+		}
+		e := ErrConfigFile.WithMsg("these look like RocketMQ's properties (key=value)").WithRemedy("%s", remedy)
+		y.s.fail(e, "", y.place(line(root)))
 		return
 	}
 	y.fields(root, y.s.root, "")

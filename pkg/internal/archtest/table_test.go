@@ -153,7 +153,7 @@ func table() map[string]string {
 		"services/proxy/internal/filter":                 "",
 		"services/proxy":                                 "own grpcx service",
 		"services/broker":                                "own grpcx service",
-		"services/broker/app":                            "service durable vfs",
+		"services/broker/app":                            "service backoff durable nearest vfs",
 		"services/proxy/app":                             "own pkg gen",
 		"services/proxy/internal/core":                   "route filter client client/config client/coordinator backoff rocketmq",
 		"services/proxy/internal/grpcv2":                 "core route rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen",

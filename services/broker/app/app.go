@@ -9,7 +9,9 @@ import (
 	"log/slog"
 	"slices"
 	"sync/atomic"
+	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	configsync "github.com/tandemlog/tandem/services/configsync/app"
@@ -22,7 +24,7 @@ func Spec(version string) service.Spec[Config] {
 	return service.Spec[Config]{
 		Name: "broker", Version: version,
 		Summary:   "runs a node of a broker group in one process: storage, config sync and proxy",
-		NewConfig: defaultConfig, Docs: docs(), Flags: []string{"node"},
+		NewConfig: defaultConfig, Docs: docs(), Foreign: foreign(), Properties: true, Flags: []string{"node"},
 		Derive:   func(c *Config, d service.Deriver) error { return c.derive(d, thisMachine()) },
 		Validate: (*Config).Validate,
 		Health: func(ctx context.Context, c *Config) error {
@@ -54,8 +56,8 @@ type part struct {
 	actors []service.Actor
 }
 
-func buildPart[P any](ctx context.Context, all *Config, env *service.Env, spec service.Spec[P], c *P) (part, error) {
-	env = env.Part(spec.Name, all.partBudget())
+func buildPart[P any](ctx context.Context, env *service.Env, spec service.Spec[P], c *P) (part, error) {
+	env = env.Part(spec.Name, parts)
 	actors, err := spec.Build(ctx, c, env)
 	if err != nil {
 		return part{}, fmt.Errorf("%s: %w", spec.Name, inSection(spec.Name, err))
@@ -72,15 +74,15 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err := id.check(); err != nil {
 		return nil, err
 	}
-	messages, err := buildPart(ctx, c, env, storage.Spec(""), &c.Storage)
+	messages, err := buildPart(ctx, env, storage.Spec(""), &c.Storage)
 	if err != nil {
 		return nil, err
 	}
-	tables, err := buildPart(ctx, c, env, configsync.Spec(""), &c.ConfigSync)
+	tables, err := buildPart(ctx, env, configsync.Spec(""), &c.ConfigSync)
 	if err != nil {
 		return nil, err
 	}
-	front, err := buildPart(ctx, c, env, proxy.Spec(""), &c.Proxy)
+	front, err := buildPart(ctx, env, proxy.Spec(""), &c.Proxy)
 	if err != nil {
 		return nil, err
 	}
@@ -88,10 +90,25 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil, err
 	}
 	env.SetReady(readyOnce(messages, tables, front))
-	env.Logger.Info("RocketMQ's clients connect to this endpoint", slog.String("endpoint", c.endpoint),
-		slog.String("tandemctl_address", c.Storage.Advertise), slog.String("folder", c.Storage.StorePathRootDir))
+	announcer := service.Actor{Name: "announce", Run: func(ctx context.Context) error {
+		announce(ctx, c, env)
+		<-ctx.Done()
+		return nil
+	}}
 	// They stop in reverse: the storage takes the proxy's last puts, and hands over while config sync still serves.
-	return slices.Concat(tables.actors, messages.actors, front.actors), nil
+	return slices.Concat(tables.actors, messages.actors, front.actors, []service.Actor{announcer}), nil
+}
+
+// announce says where clients connect as soon as they can, which makes it the last line of a start.
+func announce(ctx context.Context, c *Config, env *service.Env) {
+	for pause := (backoff.Backoff{Min: 10 * time.Millisecond, Max: 250 * time.Millisecond}); ctx.Err() == nil; {
+		if env.Ready(ctx) == nil {
+			env.Logger.Info("ready: RocketMQ's clients connect to this endpoint", slog.String("endpoint", c.endpoint),
+				slog.String("tandemctl_address", c.Storage.Advertise), slog.String("folder", c.Storage.StorePathRootDir))
+			return
+		}
+		pause.Wait(ctx)
+	}
 }
 
 // readyOnce fails until all parts were ready together. A later outage does not count: the loss of the master would take

@@ -3,7 +3,6 @@ package app
 import (
 	"cmp"
 	"maps"
-	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
@@ -34,6 +33,8 @@ type Config struct {
 // parts is the number of services, which stop one after the other.
 const parts = 3
 
+const defaultShutdown = parts * service.DefaultShutdownTimeout
+
 func defaultConfig() *Config {
 	s := storage.Spec("").NewConfig()
 	c := &Config{
@@ -41,7 +42,7 @@ func defaultConfig() *Config {
 		StorePathRootDir: s.StorePathRootDir,
 		Storage:          *s, ConfigSync: *configsync.Spec("").NewConfig(), Proxy: *proxy.Spec("").NewConfig(),
 	}
-	c.ShutdownTimeout = parts * service.DefaultShutdownTimeout
+	c.ShutdownTimeout = defaultShutdown
 	return c
 }
 
@@ -66,13 +67,10 @@ func docs() map[string]string {
 	return all
 }
 
-func (c *Config) partBudget() time.Duration {
-	return cmp.Or(c.ShutdownTimeout, service.DefaultShutdownTimeout) / parts
-}
-
 // Validate has each service check its section. The error names the key.
 func (c *Config) Validate() error {
-	common := service.Common{Telemetry: c.Telemetry, ShutdownTimeout: c.partBudget()}
+	c.ShutdownTimeout = cmp.Or(c.ShutdownTimeout, defaultShutdown)
+	common := service.Common{Telemetry: c.Telemetry, ShutdownTimeout: c.ShutdownTimeout / parts}
 	c.Storage.Common, c.ConfigSync.Common, c.Proxy.Common = common, common, common
 	err := cmp.Or(inSection("storage", c.Storage.Validate()), inSection("configsync", c.ConfigSync.Validate()),
 		inSection("proxy", c.Proxy.Validate()))

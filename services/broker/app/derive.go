@@ -2,6 +2,8 @@ package app
 
 import (
 	"cmp"
+	"log/slog"
+	"net"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/service"
@@ -17,47 +19,86 @@ const (
 	failoverMinimum = 3 // nodes
 )
 
+// Roles as RocketMQ writes them.
+const asyncMaster, syncMaster, slave = "ASYNC_MASTER", "SYNC_MASTER", "SLAVE"
+
 // derive sets the keys of the three services that the user has left out.
 func (c *Config) derive(d service.Deriver, m machine) error {
-	for _, key := range []string{"brokerClusterName", "brokerName", "storePathRootDir"} {
-		d.Inherit(key, "storage."+key)
-		d.Inherit("storage."+key, "configsync."+key)
+	lines, isConf := d.Properties()
+	conf := newBrokerConf(c, d, lines)
+	if isConf {
+		if err := conf.translate(m); err != nil {
+			return err
+		}
 	}
-	d.Inherit("fileReservedTime", "storage.fileReservedTime")
-	d.Inherit("storage.maxMessageSize", "proxy.maxMessageSize")
-	for _, key := range []string{"certFile", "keyFile", "caFile"} {
-		d.Inherit("storage.tls."+key, "configsync.tls."+key, "proxy.brokerTls."+key)
-	}
-	d.Inherit("storage.tls.requireClientCert", "configsync.tls.requireClientCert")
 	nodes, self, err := c.group(d, m)
 	if err != nil {
 		return err
 	}
-	c.deriveAddresses(d, nodes[self])
+	if isConf {
+		if err := conf.translatePlace(nodes[self], self); err != nil {
+			return err
+		}
+		conf.report()
+	}
+	c.deriveShared(d)
+	c.deriveAddresses(d, c.listening(d, nodes[self]))
 	c.deriveRoles(d, nodes, self)
 	c.deriveRoutes(d, nodes)
 	return nil
 }
 
+// deriveShared hands on the values that several services need.
+func (c *Config) deriveShared(d service.Deriver) {
+	for _, key := range []string{"brokerClusterName", "brokerName", "storePathRootDir"} {
+		d.Inherit(key, "storage."+key)
+		d.Inherit("storage."+key, "configsync."+key)
+	}
+	d.Inherit("fileReservedTime", "storage.fileReservedTime")
+	for _, key := range []string{"maxMessageSize", "defaultTopicQueueNums"} {
+		d.Inherit("storage."+key, "proxy."+key)
+	}
+	if len(c.Nodes) == 0 { // so that a first program runs without an administrator
+		d.Default("proxy.autoCreateTopicEnable", c.Storage.AutoCreateTopicEnable, "storage.autoCreateTopicEnable")
+	}
+	for _, key := range []string{"certFile", "keyFile", "caFile"} {
+		d.Inherit("storage.tls."+key, "configsync.tls."+key, "proxy.brokerTls."+key)
+	}
+	d.Inherit("storage.tls.requireClientCert", "configsync.tls.requireClientCert")
+}
+
 // group returns the nodes, and the place of this one. A single node is where its storage is.
 func (c *Config) group(d service.Deriver, m machine) (nodes []node, self int, err error) {
-	if len(c.Nodes) == 0 {
-		only, err := parseNode("storage.listen", c.Storage.Listen)
-		if d.IsSet("storage.advertise") {
-			only, err = parseNode("storage.advertise", c.Storage.Advertise)
-		}
-		if only.everywhere() {
-			only.host, only.listenOn = "127.0.0.1", only.host
-		}
-		nodes = []node{only}
-		if err != nil || c.Node == "" {
-			return nodes, 0, err
-		}
-	} else if nodes, err = parseNodes(c.Nodes, derivedPorts(d)); err != nil {
-		return nil, 0, err
+	if len(c.Nodes) > 0 {
+		nodes, err = parseNodes(c.Nodes, derivedPorts(d))
+	} else {
+		nodes, err = c.single(d)
+	}
+	if err != nil || len(c.Nodes) == 0 && c.Node == "" {
+		return nodes, 0, err
 	}
 	self, err = findSelf(nodes, c.Node, m)
 	return nodes, self, err
+}
+
+func (c *Config) single(d service.Deriver) ([]node, error) {
+	key, addr := "storage.listen", c.Storage.Listen
+	if d.IsSet("storage.advertise") {
+		key, addr = "storage.advertise", c.Storage.Advertise
+	}
+	only, err := parseNode(key, addr)
+	if only.everywhere() {
+		only.host, only.listenOn = "127.0.0.1", only.host
+	}
+	return []node{only}, err
+}
+
+// listening returns self with all listeners on the interface that the user has chosen for the storage's.
+func (c *Config) listening(d service.Deriver, self node) node {
+	if host, _, err := net.SplitHostPort(c.Storage.Listen); err == nil && d.IsSet("storage.listen") {
+		self.listenOn = host
+	}
+	return self
 }
 
 func derivedPorts(d service.Deriver) []int {
@@ -72,17 +113,25 @@ func (c *Config) deriveAddresses(d service.Deriver, self node) {
 	d.Default("storage.haListen", self.listen(toReplication), "nodes")
 	d.Default("configsync.listen", self.listen(toConfigSync), "nodes")
 	d.Default("proxy.listen", self.listen(toProxy), "nodes")
-	d.Default("telemetry.debugListen", node{host: "127.0.0.1", port: self.port}.address(toDebug), "nodes")
+	debug := node{host: "127.0.0.1", port: self.port}
+	if isLoopback(self.listenOn) { // nodes at 127.0.0.1, 127.0.0.2, ... have the same ports
+		debug.host = self.listenOn
+	}
+	d.Default("telemetry.debugListen", debug.address(toDebug), "nodes")
 	d.Default("storage.advertise", self.address(0), "nodes")
 	d.Default("storage.haAdvertise", self.reaching(c.Storage.HAListen), "nodes")
 	d.Default("configsync.advertise", self.reaching(c.ConfigSync.Listen), "nodes")
 	d.Inherit("storage.advertise", "configsync.storage.address")
 	d.Inherit("configsync.advertise", "storage.configsync.address")
+	if remoting := c.ConfigSync.Remoting.Listen; remoting != "" {
+		d.Default("configsync.remoting.brokerAddr", self.reaching(remoting), "nodes")
+		d.Inherit("storage.haAdvertise", "configsync.remoting.haServerAddr")
+	}
 	c.endpoint = self.reaching(c.Proxy.Listen)
 }
 
 func (c *Config) deriveRoles(d service.Deriver, nodes []node, self int) {
-	const asyncMaster, syncMaster, slave = "ASYNC_MASTER", "SYNC_MASTER", "SLAVE"
+	idFromPlace := !d.IsSet("storage.brokerId")
 	d.Default("storage.brokerId", self, "nodes")
 	d.Inherit("storage.brokerId", "configsync.brokerId")
 	if len(nodes) == 1 {
@@ -90,19 +139,39 @@ func (c *Config) deriveRoles(d service.Deriver, nodes []node, self int) {
 	}
 	d.Default("storage.ha.peers", addresses(nodes, "", 0), "nodes")
 	d.Default("configsync.peers", addresses(nodes, "", toConfigSync), "nodes")
-	if !strings.EqualFold(c.Storage.BrokerRole, slave) {
+	if role := strings.ToUpper(c.Storage.BrokerRole); role == syncMaster || role == asyncMaster {
 		d.Inherit("storage.brokerRole", "storage.ha.masterRole")
+		if self > 0 && idFromPlace { // all nodes have this file, and only the first may begin as master
+			d.Set("storage.brokerRole", slave, "from nodes")
+		}
 	}
 	if len(nodes) >= failoverMinimum {
 		d.Default("storage.ha.masterRole", syncMaster, "nodes")
-		waits := strings.EqualFold(c.Storage.HA.MasterRole, syncMaster)
-		d.Default("storage.ha.failover", waits && c.Storage.Master.Address == "", "nodes")
+		c.deriveFailover(d, len(nodes))
 	}
 	d.Default("storage.ha.masterRole", asyncMaster, "nodes")
 	if self > 0 || c.Storage.Master.Address != "" {
 		d.Default("storage.brokerRole", slave, "nodes")
 	}
 	d.Inherit("storage.ha.masterRole", "storage.brokerRole")
+}
+
+// deriveFailover turns failover on unless another key rules it out.
+func (c *Config) deriveFailover(d service.Deriver, nodes int) {
+	var obstacle string
+	switch s := &c.Storage; {
+	case d.IsSet("storage.ha.failover"):
+		return
+	case s.Master.Address != "":
+		obstacle = "storage.master.address names the master"
+	case !strings.EqualFold(s.HA.MasterRole, syncMaster):
+		obstacle = "the master is no " + syncMaster
+	case 2*s.HA.Required >= nodes:
+		obstacle = "storage.ha.required is not below half of the nodes"
+	}
+	if d.Default("storage.ha.failover", obstacle == "", "nodes"); obstacle != "" {
+		d.Note(slog.LevelInfo, "the group does not fail over by itself, as %s", obstacle)
+	}
 }
 
 // deriveRoutes points the proxy at this group, or at the config sync nodes of the storages that the user has listed.

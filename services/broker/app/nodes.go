@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/user"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,14 +59,19 @@ func parseNode(key, entry string) (node, error) {
 				WithRemedy("the node's other ports follow from this one")
 		}
 	}
-	ip, err := netip.ParseAddr(n.host)
-	switch {
-	case err != nil && strings.ContainsAny(n.host, ":/;,=@ \t"):
-		return n, errdefs.Invalid(key, "%q is neither host nor host:port", entry).WithRemedy("write a list: [mq-0, mq-1, mq-2]")
-	case ip.IsLoopback(), strings.EqualFold(n.host, "localhost"):
+	switch _, err := netip.ParseAddr(n.host); {
+	case err != nil && strings.ContainsAny(n.host, ":/;,=@#'\" \t"):
+		return n, errdefs.Invalid(key, "%q is neither host nor host:port", entry).
+			WithRemedy("write a list: [mq-0, mq-1, mq-2] in YAML, else mq-0,mq-1,mq-2")
+	case isLoopback(n.host):
 		n.listenOn = n.host
 	}
 	return n, nil
+}
+
+func isLoopback(host string) bool {
+	ip, _ := netip.ParseAddr(host)
+	return ip.IsLoopback() || strings.EqualFold(host, "localhost")
 }
 
 func (n node) everywhere() bool {
@@ -91,11 +97,16 @@ func (n node) reaching(listen string) string {
 type machine struct {
 	name      string
 	addresses []netip.Addr
+	home      string // the user's folder
 }
 
 // thisMachine leaves out what the system does not tell; a node that then finds no entry asks for -node.
 func thisMachine() (m machine) {
 	m.name, _ = os.Hostname()
+	m.home = os.Getenv("HOME")
+	if u, err := user.Current(); err == nil && m.home == "" { // as under systemd
+		m.home = u.HomeDir
+	}
 	all, _ := net.InterfaceAddrs()
 	for _, a := range all {
 		if prefix, err := netip.ParsePrefix(a.String()); err == nil {
@@ -113,8 +124,14 @@ func (m machine) is(host string) bool {
 	return sameName(host, "localhost") || sameName(host, m.name)
 }
 
-// sameName reports whether two host names differ only in case, or in how much of the domain they have.
+// sameName reports whether two hosts are one address, or names that differ only in case or in how much of the domain
+// they have.
 func sameName(a, b string) bool {
+	one, _ := netip.ParseAddr(a)
+	other, _ := netip.ParseAddr(b)
+	if one.IsValid() || other.IsValid() {
+		return one.Unmap() == other.Unmap()
+	}
 	a, b = strings.ToLower(strings.TrimSuffix(a, "."))+".", strings.ToLower(strings.TrimSuffix(b, "."))+"."
 	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 }
@@ -130,7 +147,11 @@ func findSelf(nodes []node, chosen string, m machine) (int, error) {
 		return place, nil
 	} else if chosen != "" {
 		what = strconv.Quote(chosen)
-		matches = func(n node) bool { return strings.EqualFold(n.address(0), chosen) || sameName(n.host, chosen) }
+		host, port, err := net.SplitHostPort(chosen)
+		if err != nil {
+			host = strings.Trim(chosen, "[]")
+		}
+		matches = func(n node) bool { return sameName(n.host, host) && (err != nil || port == strconv.Itoa(n.port)) }
 	}
 	var found []node
 	for _, n := range nodes {

@@ -1,0 +1,140 @@
+package app
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"math"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/nearest"
+)
+
+const listGroup = "list the group with its master first, as nodes=MASTER,SLAVE"
+
+// role returns the file's brokerRole, "" without one.
+func (b *brokerConf) role() string {
+	role := b.byKey["brokerRole"].Value
+	if role != "" && !nearest.Fold(&role, asyncMaster, syncMaster, slave) {
+		b.fail("brokerRole", errdefs.Invalid("", "%q is none of %s, %s, %s", role, asyncMaster, syncMaster, slave))
+	}
+	return role
+}
+
+// translateSingle takes the address and the role of a node whose file lists no group.
+func (b *brokerConf) translateSingle() {
+	port := cmp.Or(int(b.number("listenPort", 0, math.MaxUint16)), storagePort)
+	listen := node{host: b.byKey["bindAddress"].Value, port: port}
+	if !b.d.IsSet("storage.listen") {
+		b.used["bindAddress"] = true
+		if b.set("storage.listen", listen.address(0), "listenPort"); !b.has("bindAddress") {
+			b.leftOut = append(b.leftOut, "the node listens on all interfaces")
+		}
+		b.set("storage.listen", listen.address(0), "bindAddress")
+		b.d.Default("storage.listen", listen.address(0), "RocketMQ's defaults")
+	}
+	_, ownPort, _ := net.SplitHostPort(b.c.Storage.Listen) // derive reports a wrong one
+	b.set("storage.advertise", net.JoinHostPort(b.byKey["brokerIP1"].Value, ownPort), "brokerIP1")
+
+	role := b.role()
+	b.set("storage.brokerRole", role, "brokerRole")
+	switch {
+	case strings.EqualFold(b.c.Storage.BrokerRole, slave):
+		b.set("storage.brokerId", b.number("brokerId", 1, math.MaxInt64), "brokerId")
+		b.translateMaster()
+	case b.is("brokerId", "0"): // that of every master, whatever the file says
+		b.used["brokerId"] = true
+	}
+	if strings.EqualFold(b.c.Storage.BrokerRole, syncMaster) && !b.d.IsSet("storage.ha.peers") {
+		b.d.Note(slog.LevelWarn, "sends fail until a slave follows this %s: %s, or write brokerRole=%s",
+			syncMaster, listGroup, asyncMaster)
+	}
+}
+
+// translateMaster has a slave follow the RocketMQ broker of haMasterAddress.
+func (b *brokerConf) translateMaster() {
+	const key = "haMasterAddress"
+	if b.d.IsSet("storage.master.address") || b.d.IsSet("storage.ha.peers") || !b.has("brokerRole") {
+		return
+	}
+	if !b.has(key) {
+		b.fail("brokerRole", errNotHonoured.WithMsg("this slave has no master: Tandem asks no name server for one").
+			WithRemedy("%s; to follow a RocketMQ broker, set %s=HOST:10912", listGroup, key))
+		return
+	}
+	host, text, _ := net.SplitHostPort(b.byKey[key].Value)
+	port, err := strconv.ParseUint(text, 10, 16)
+	if err != nil || port < 2 {
+		b.fail(key, errdefs.Invalid("", "%q is not host:port", b.byKey[key].Value))
+		return
+	}
+	master := node{host: host, port: int(port) - toReplication}
+	b.set("storage.master.address", master.address(toReplication), key)
+	b.set("configsync.master.address", master.address(0), key)
+	b.set("storage.master.legacy", true, key)
+	b.set("configsync.master.legacy", true, key)
+	b.assume("storage.mappedFileSizeCommitLog", 1<<30, "mappedFileSizeCommitLog is 1GiB")
+	b.d.Note(slog.LevelInfo, "this slave takes the log from the RocketMQ broker at %s and the tables from %s",
+		b.c.Storage.Master.Address, b.c.ConfigSync.Master.Address)
+}
+
+// translateMember takes the keys that must agree with the node's place in nodes.
+func (b *brokerConf) translateMember(self node, place int) {
+	b.used["listenPort"] = true
+	if port := b.number("listenPort", 0, math.MaxUint16); port != 0 && int(port) != self.port {
+		b.fail("listenPort", errdefs.Invalid("", "is %d, and nodes has this node at %s", port, self.address(0)).
+			WithRemedy("write HOST:PORT in nodes, or remove the key"))
+	}
+	b.set("storage.listen", node{host: b.byKey["bindAddress"].Value, port: self.port}.address(0), "bindAddress")
+
+	// Were the order of nodes not that of the files, a slave's log would become the master's.
+	const order = "list the master first in nodes; remove brokerId from a file that all nodes share"
+	id, role := b.number("brokerId", 0, math.MaxInt64), b.role()
+	switch {
+	case b.d.IsSet("storage.brokerId"):
+	case role == slave && place == 0:
+		b.fail("brokerRole", errdefs.Invalid("", "is %s, and this node is the first of nodes", slave).WithRemedy(order))
+	case b.has("brokerId") && (id == 0) != (place == 0):
+		b.fail("brokerId", errdefs.Invalid("", "is %d, and this node has place %d in nodes", id, place).WithRemedy(order))
+	}
+	b.set("storage.brokerId", id, "brokerId")
+	b.set("storage.brokerRole", role, "brokerRole")
+	if role != slave {
+		return
+	}
+	if b.number("inSyncReplicas", 0, math.MaxInt32) > 1 {
+		b.set("storage.ha.masterRole", syncMaster, "inSyncReplicas")
+	}
+	if !b.d.IsSet("storage.ha.masterRole") { // a guess could turn failover on below an async master
+		b.fail("brokerRole", errdefs.Invalid("", "%s does not say what this node is when it becomes master", slave).
+			WithRemedy("add the master's role: storage.ha.masterRole=%s or %s", syncMaster, asyncMaster))
+	}
+}
+
+// translatePlace takes the keys that need the node's address.
+func (b *brokerConf) translatePlace(self node, place int) error {
+	if len(b.c.Nodes) > 0 {
+		b.translateMember(self, place)
+	}
+	self = b.c.listening(b.d, self)
+	if _, err := netip.ParseAddr(b.byKey["brokerIP1"].Value); err == nil { // RocketMQ also takes a name
+		b.set("storage.brokerIP1", b.byKey["brokerIP1"].Value, "brokerIP1")
+	}
+	haPort := cmp.Or(int(b.number("haListenPort", 0, math.MaxUint16)), self.port+toReplication)
+	b.set("storage.haListen", node{host: self.listenOn, port: haPort}.address(0), "haListenPort")
+	b.set("storage.haAdvertise", node{host: b.byKey["brokerIP2"].Value, port: haPort}.address(0), "brokerIP2")
+	if copies := b.number("inSyncReplicas", 0, math.MaxInt32); copies > 1 { // which count the master
+		b.set("storage.ha.required", copies-1, "inSyncReplicas")
+	}
+	if b.c.ConfigSync.Remoting.Listen != "" { // name servers are of use to RocketMQ's slaves only
+		b.set("configsync.remoting.nameServers", strings.ReplaceAll(b.byKey["namesrvAddr"].Value, ";", ","), "namesrvAddr")
+	} else if b.has("namesrvAddr") {
+		b.d.Note(slog.LevelInfo, "the node registers with no name server: RocketMQ 5's gRPC clients connect to its "+
+			"endpoint, and classic clients cannot connect")
+	}
+	return errors.Join(b.errs...)
+}

@@ -1,0 +1,140 @@
+package app
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/service"
+)
+
+const masterConf = `# a master
+brokerClusterName = Shop
+brokerName = broker-b
+brokerId = 0
+brokerRole = ASYNC_MASTER
+brokerIP1 = 10.0.0.2
+listenPort = 20911
+deleteWhen = 04
+fileReservedTime = 48
+flushDiskType = SYNC_FLUSH
+syncFlushTimeout = 2500
+autoCreateTopicEnable = false
+aclEnable = false
+sendMessageThreadPoolNums = 16
+namesrvAddr = ns-0:9876;ns-1:9876
+`
+
+func TestBrokerConfIsTranslated(t *testing.T) {
+	l := load(t, "broker.conf", masterConf)
+	l.has(t, "storage.brokerClusterName=Shop", "configsync.brokerName=broker-b", "storage.brokerRole=ASYNC_MASTER",
+		"storage.storePathRootDir=/home/mq/store", "configsync.storePathRootDir=/home/mq/store",
+		"storage.listen=:20911", "storage.advertise=10.0.0.2:20911", "storage.haAdvertise=10.0.0.2:20912",
+		"storage.fileReservedTime=48h", "storage.deleteWhen=04", "storage.flushDiskType=SYNC_FLUSH",
+		"storage.syncFlushTimeout=2.5s", "storage.autoCreateTopicEnable=false", "proxy.autoCreateTopicEnable=false")
+	if want := "are ignored: sendMessageThreadPoolNums, namesrvAddr"; !strings.HasSuffix(l.notes, want) {
+		t.Errorf("the notes do not end with %q:\n%s", want, l.notes)
+	}
+	load(t, "broker.conf", masterConf+"proxy.listen=:9000\n", "storage.flushDiskType=ASYNC_FLUSH").
+		has(t, "proxy.listen=:9000", "storage.flushDiskType=ASYNC_FLUSH")
+}
+
+func TestBrokerConfOfASlaveFollowsRocketMQ(t *testing.T) {
+	load(t, "broker.conf", "brokerRole=SLAVE\nbrokerId=2\nhaMasterAddress=old:10912").has(t, "storage.brokerId=2",
+		"storage.master.address=old:10912", "storage.master.legacy=true", "configsync.master.address=old:10911")
+}
+
+func TestBrokerConfOfAGroup(t *testing.T) {
+	const shared = "nodes=mq-0,mq-1,mq-2\nbrokerRole=SYNC_MASTER\ninSyncReplicas=2\n"
+	load(t, "broker.conf", shared).has(t, "storage.brokerId=1", "storage.brokerRole=SLAVE",
+		"storage.ha.masterRole=SYNC_MASTER", "storage.ha.required=1", "storage.ha.failover=true")
+	load(t, "broker.conf", shared, "node=mq-0").has(t, "storage.brokerId=0", "storage.brokerRole=SYNC_MASTER")
+}
+
+func TestBrokerConfThatCannotBeHonoured(t *testing.T) {
+	for _, tc := range []struct{ text, key, says string }{
+		{"aclEnable=true", "aclEnable", "cannot be honoured"},
+		{"aclEnable=false\naclEnable : TRUE ", "aclEnable", "cannot be honoured"},
+		{"authenticationEnabled=true", "authenticationEnabled", "cannot be honoured"},
+		{"enableControllerMode=true", "enableControllerMode", "cannot be honoured"},
+		{"enableDLegerCommitLog=true", "enableDLegerCommitLog", "cannot be honoured"},
+		{"storePathCommitLog=/disk2/log", "storePathCommitLog", "/home/mq/store/commitlog"},
+		{"brokerRole=SLAVE\nbrokerId=1\nnamesrvAddr=ns:9876", "brokerRole", "this slave has no master"},
+		{"nodes=mq-1,mq-2\nbrokerRole=SLAVE", "brokerRole", "the first of nodes"},
+		{"nodes=mq-0,mq-1\nbrokerId=0", "brokerId", "has place 1"},
+		{"nodes=mq-0,mq-1\nlistenPort=20911", "listenPort", "mq-1:10911"},
+		{"listenPort=10911 # the usual", "listenPort", "no whole number"},
+		{"storePathRootDirs=/data", "storePathRootDirs", "did you mean storePathRootDir?"},
+		{"storage.flushDiskTyp=SYNC_FLUSH", "storage.flushDiskTyp", "storage.flushDiskType"},
+	} {
+		t.Run(tc.text, func(t *testing.T) { load(t, "broker.conf", tc.text).refuses(t, tc.key, tc.says) })
+	}
+	if e := errdefs.As(load(t, "broker.conf", "# ACL\n\naclEnable=true").err); !strings.HasSuffix(e.Meta["source"], "broker.conf:3") {
+		t.Errorf("the line is not named: %v", e)
+	}
+}
+
+func TestBrokerConfTakesEveryTranslatedKey(t *testing.T) {
+	all := values(t, defaultConfig())
+	keys := slices.Collect(maps.Values(renamed))
+	for _, key := range slices.Concat(sameInStorage, millisInStorage) {
+		keys = append(keys, "storage."+key)
+	}
+	for _, key := range keys {
+		if _, ok := all[key]; !ok {
+			t.Errorf("there is no key %s", key)
+		}
+	}
+}
+
+func TestFilesAsEditorsSaveThem(t *testing.T) {
+	utf16 := func(order unicode.Endianness) func(string) string {
+		return func(text string) string {
+			text, _ = unicode.UTF16(order, unicode.UseBOM).NewEncoder().String(text)
+			return text
+		}
+	}
+	for form, save := range map[string]func(string) string{
+		"BOM":      func(text string) string { return "\uFEFF" + text },
+		"CRLF":     strings.NewReplacer("\n", "\r\n").Replace,
+		"CR":       strings.NewReplacer("\n", "\r").Replace,
+		"blanks":   strings.NewReplacer("\n", " \n").Replace,
+		"UTF-16LE": utf16(unicode.LittleEndian),
+		"UTF-16BE": utf16(unicode.BigEndian),
+	} {
+		for name, text := range map[string]string{
+			"b.conf": "brokerName=b\nstorePathRootDir=/d\\\n  ä\n", "conf": "brokerName=b\nstorePathRootDir=/d\\u00e4\n",
+			"b.yaml": "brokerName: b\nstorePathRootDir: /dä\n", "yaml": "brokerName: b\nstorePathRootDir: /dä\n",
+		} {
+			if form == "blanks" && name == "b.conf" { // in Java, too, they end the continuation
+				continue
+			}
+			t.Run(form+" "+name, func(t *testing.T) {
+				load(t, name, save(text)).has(t, "storage.brokerName=b", "storage.storePathRootDir=/dä")
+			})
+		}
+	}
+}
+
+func TestFlagOfRocketMQNamesTheFile(t *testing.T) {
+	t.Parallel()
+	start(t, t.TempDir(), "-c", write(t, "broker.conf", "storePathRootDir=data\naclEnable=true\n")).
+		fails(service.ExitConfig, "broker.conf:2: aclEnable: cannot be honoured")
+}
+
+// FuzzBrokerConf: whatever stands before it, a line that asks for ACL stops the start.
+func FuzzBrokerConf(f *testing.F) {
+	for _, text := range []string{masterConf, "a=\\u12\n\\\n", "nodes=[::1]:1,\nnode=-1", "brokerRole=slave\nhaMasterAddress=:"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		load(t, "broker.conf", text) // must not panic
+		if load(t, "broker.conf", "#\n"+text+"\n\n\naclEnable=true\n").err == nil {
+			t.Error("it is valid")
+		}
+	})
+}
