@@ -56,8 +56,9 @@ type part struct {
 	actors []service.Actor
 }
 
-func buildPart[P any](ctx context.Context, env *service.Env, spec service.Spec[P], c *P) (part, error) {
+func buildPart[P any](ctx context.Context, env *service.Env, q *quietStart, spec service.Spec[P], c *P) (part, error) {
 	env = env.Part(spec.Name, parts)
+	env.Logger = q.logger(ctx, env.Logger)
 	actors, err := spec.Build(ctx, c, env)
 	if err != nil {
 		return part{}, fmt.Errorf("%s: %w", spec.Name, inSection(spec.Name, err))
@@ -74,15 +75,16 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err := id.check(); err != nil {
 		return nil, err
 	}
-	messages, err := buildPart(ctx, env, storage.Spec(""), &c.Storage)
+	quiet := &quietStart{}
+	messages, err := buildPart(ctx, env, quiet, storage.Spec(""), &c.Storage)
 	if err != nil {
 		return nil, err
 	}
-	tables, err := buildPart(ctx, env, configsync.Spec(""), &c.ConfigSync)
+	tables, err := buildPart(ctx, env, quiet, configsync.Spec(""), &c.ConfigSync)
 	if err != nil {
 		return nil, err
 	}
-	front, err := buildPart(ctx, env, proxy.Spec(""), &c.Proxy)
+	front, err := buildPart(ctx, env, quiet, proxy.Spec(""), &c.Proxy)
 	if err != nil {
 		return nil, err
 	}
@@ -90,13 +92,13 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil, err
 	}
 	env.SetReady(readyOnce(messages, tables, front))
-	announcer := service.Actor{Name: "announce", Run: func(ctx context.Context) error {
+	own := []service.Actor{{Name: "quiet start", Run: quiet.run}, {Name: "announce", Run: func(ctx context.Context) error {
 		announce(ctx, c, env)
 		<-ctx.Done()
 		return nil
-	}}
+	}}}
 	// They stop in reverse: the storage takes the proxy's last puts, and hands over while config sync still serves.
-	return slices.Concat(tables.actors, messages.actors, front.actors, []service.Actor{announcer}), nil
+	return slices.Concat(tables.actors, messages.actors, front.actors, own), nil
 }
 
 // announce says where clients connect as soon as they can, which makes it the last line of a start.
