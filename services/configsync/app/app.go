@@ -211,7 +211,7 @@ func (a *app) openServer() error {
 	var err error
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
 		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, Providers: a.providers(), Ready: a.ready,
-		Direct: a.env.Direct(a.cfg.Advertise),
+		Direct: a.env.Direct(a.cfg.Advertise), MemoryLimit: a.env.MemoryLimit(),
 	})
 	if err != nil {
 		return err

@@ -49,6 +49,8 @@ type node struct {
 	fs  vfs.FS              // where its folder is
 	log *servicetest.Record // what it has logged
 
+	inBroker bool // it runs as a part of a process, and takes direct calls
+
 	// In this process, while it runs.
 	app  *app
 	stop func() error // ends it and returns what Serve did
@@ -140,7 +142,9 @@ func (n *node) tryStart() error {
 	cfg.Telemetry.LogWriter = n.log
 	a := &app{cfg: &cfg, fs: n.fs}
 	running, err := servicetest.Serve("storage", cfg.Common, func(env *service.Env) ([]service.Actor, error) {
-		a.env = env
+		if a.env = env; n.inBroker {
+			a.env = env.Part("storage", 1)
+		}
 		return a.build()
 	})
 	if err != nil {
