@@ -25,9 +25,11 @@ func (a *app) playgroundCommand() *cobra.Command {
 		Long: "Start a master and its slaves as child processes on free loopback ports, each with a config sync node beside it, wait\n" +
 			"until they are in sync, and print their addresses and what to try; with --ledger a ledger's group of three nodes\n" +
 			"instead. Ctrl-C stops all; the data stays where the last line says. The same --dir again goes on with its data, on the\n" +
-			"same ports. A proxy serves RocketMQ 5's clients, and creates the topics that they ask for.\n\n" +
+			"same ports. A proxy serves RocketMQ 5's clients, and creates the topics that they ask for.\n" +
+			"With --broker each node is one process, with a proxy of its own; a --dir can change between the two forms.\n\n" +
 			"ha.failover is on where the group qualifies: a sync master, and at least twice as many slaves as --acks.",
 		Example: "  tandemctl playground\n" +
+			"  tandemctl playground --broker\n" +
 			"  tandemctl playground --ledger\n" +
 			"  tandemctl playground --slaves 3 --acks 2 --dir ./play\n" +
 			"  tandemctl playground --from /opt/rocketmq/store",
@@ -46,6 +48,8 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.BoolVar(&f.NoFailover, "no-failover", false, "leave ha.failover off: a slave becomes master only by promote")
 	fs.StringVar(&f.Dir, "dir", "", "`folder` for data, configs and logs; empty: a new one among the temporary files")
 	fs.StringVar(&f.From, "from", "", "begin with a copy of this `store` folder that RocketMQ (or Tandem) wrote")
+	fs.BoolVar(&f.Broker, "broker", false, "one process for each node: its storage, config sync node and proxy")
+	fs.StringVar(&f.BrokerBin, "broker-bin", "", "the broker `binary`; empty: beside tandemctl, or in PATH")
 	fs.BoolVar(&f.Ledger, "ledger", false, "a ledger's group of three nodes instead of storages")
 	fs.StringVar(&f.LedgerBin, "ledger-bin", "", "the ledger `binary`; empty: beside tandemctl, or in PATH")
 	fs.BoolVar(&f.NoConfigSync, "no-configsync", false, "storages only: no topics, groups and offsets")
@@ -116,6 +120,9 @@ func (p *play) leave() {
 	how := fmt.Sprintf("--slaves %d", p.Slaves)
 	if p.Slaves > 0 && p.Acks != 1 {
 		how += fmt.Sprintf(" --acks %d", p.Acks)
+	}
+	if p.Broker {
+		how += " --broker"
 	}
 	if p.Async {
 		how += " --async"
@@ -197,12 +204,21 @@ func (p *play) introduceConfigs(w io.Writer) {
 //go:embed playground_clients.txt
 var clientPrograms string
 
-// introduceProxy prints the endpoint, and programs that use it.
+// introduceProxy prints the endpoints, and programs that use the first. That is the one of the master's node, where
+// messages take the shortest way.
 func (p *play) introduceProxy(w io.Writer) {
+	var rows [][]string
 	for _, n := range p.Proxies {
+		at := len(rows)
+		if n.ID == p.Master.ID {
+			at = 0
+		}
+		rows = slices.Insert(rows, at, []string{n.Listen, n.DebugListen, itoa(n.PID())})
+	}
+	if len(rows) > 0 {
 		say(w)
-		table(w, []string{"PROXY", "DEBUG", "PID"}, [][]string{{n.Listen, n.DebugListen, itoa(n.PID())}})
-		sayf(w, "%s", strings.ReplaceAll(clientPrograms, "ENDPOINT", n.Listen))
+		table(w, []string{"PROXY", "DEBUG", "PID"}, rows)
+		sayf(w, "%s", strings.ReplaceAll(clientPrograms, "ENDPOINT", rows[0][0]))
 	}
 }
 

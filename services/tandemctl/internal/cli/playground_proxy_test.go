@@ -47,3 +47,16 @@ func TestPlaygroundWithAProxy(t *testing.T) {
 		t.Errorf("%s\n%s", out, errOut)
 	}
 }
+
+func TestPlaygroundOfBrokersUsage(t *testing.T) {
+	for flag, want := range map[string]string{
+		"--ledger":                     "does not go with --ledger",
+		"--no-proxy":                   "a broker has all three services",
+		"--storage-bin=storage":        "goes with --broker-bin",
+		"--broker-bin=/does/not/exist": "--broker-bin /does/not/exist is no executable file",
+	} {
+		if r := ctl(t, "", "", "playground", "--broker", flag); r.code != exitUsage || !strings.Contains(r.err, want) {
+			t.Errorf("%s: %+v", flag, r)
+		}
+	}
+}

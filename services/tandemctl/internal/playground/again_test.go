@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -17,7 +18,7 @@ import (
 // the last run ended.
 func TestPlaygroundAgain(t *testing.T) {
 	bin := t.TempDir()
-	install := exec.Command("go", "install", "-trimpath", "../../../storage", "../../../configsync", "../..")
+	install := exec.Command("go", "install", "-trimpath", "../../../storage", "../../../configsync", "../../../broker", "../..")
 	install.Env = append(os.Environ(), "GOBIN="+bin, "CGO_ENABLED=0")
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -30,6 +31,14 @@ func TestPlaygroundAgain(t *testing.T) {
 			{nil, []string{put}, "slave-1 is the master", syscall.SIGKILL},
 			{nil, []string{put, "demote --yes NODE"}, "slave-1 is the master", syscall.SIGINT},
 			{nil, []string{put, "status"}, "", syscall.SIGINT},
+		})
+	})
+	t.Run("brokers, and separate services in their folder", func(t *testing.T) {
+		t.Parallel()
+		playAgain(t, bin, []playRun{
+			{[]string{"--broker", "--slaves", "1"}, []string{put, "promote --yes NODE"}, "", syscall.SIGINT},
+			{nil, []string{put}, "slave-1 is the master", syscall.SIGINT},
+			{[]string{"--broker"}, []string{put}, "slave-1 is the master", syscall.SIGINT},
 		})
 	})
 	t.Run("failover in a folder that had none", func(t *testing.T) {
@@ -65,6 +74,20 @@ func killProposed(t *testing.T, p *spawn.Process, out string) {
 	}
 }
 
+// masterComesFirst fails the test unless the first endpoint, which the programs use, is that of the master's process.
+func masterComesFirst(t *testing.T, out string) {
+	t.Helper()
+	master := "master"
+	if strings.Contains(out, "slave-1 is the master") {
+		master = "slave-1"
+	}
+	pid := regexp.MustCompile(`(?m)^` + master + ` .* (\d+)  /`).FindStringSubmatch(out)[1]
+	first := regexp.MustCompile(`PROXY .*\n(\S+) +\S+ +(\d+)\n`).FindStringSubmatch(out)
+	if first[2] != pid || !strings.Contains(out, `("`+first[1]+`"`) {
+		t.Errorf("the endpoint of %s does not come first:\n%s", master, out)
+	}
+}
+
 // playAgain runs playgrounds in one folder, one after the other.
 func playAgain(t *testing.T, bin string, runs []playRun) {
 	t.Helper()
@@ -90,6 +113,9 @@ func playAgain(t *testing.T, bin string, runs []playRun) {
 		out, err := p.Output()
 		if err != nil || !strings.Contains(out, run.printed) {
 			t.Errorf("%v, %q is missing in\n%s", err, run.printed, out)
+		}
+		if slices.Contains(run.flags, "--broker") {
+			masterComesFirst(t, out)
 		}
 		var env []string
 		for _, m := range exports.FindAllStringSubmatch(out, -1) {

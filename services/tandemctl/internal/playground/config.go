@@ -38,7 +38,16 @@ type haSection struct {
 	Failover bool     `yaml:"failover,omitempty"`
 }
 
-func (p *Playground) storageConfig(n *Process) any {
+func (p *Playground) masterRole() string {
+	if p.Async {
+		return "ASYNC_MASTER"
+	}
+	return "SYNC_MASTER"
+}
+
+func (p *Playground) storageConfig(n *Process) any { return p.storageSettings(n) }
+
+func (p *Playground) storageSettings(n *Process) storageFile {
 	c := storageFile{
 		BrokerClusterName: "playground", BrokerName: "broker-a", BrokerID: n.ID, BrokerRole: "SLAVE",
 		StorePathRootDir: n.Dir, Listen: n.Listen, HAListen: n.HAListen,
@@ -49,9 +58,7 @@ func (p *Playground) storageConfig(n *Process) any {
 		c.ConfigSync = &addressSection{Address: p.ConfigSyncs[n.ID].Listen}
 	}
 	if n.ID == 0 {
-		if c.BrokerRole = "SYNC_MASTER"; p.Async {
-			c.BrokerRole = "ASYNC_MASTER"
-		}
+		c.BrokerRole = p.masterRole()
 		if !hasLog(n.Dir) { // files that exist say their size themselves
 			c.MappedFileSizeCommitLog = p.FileSize
 			if p.FileSize <= defaultMaxMessageSize { // a storage refuses a limit that its files cannot hold

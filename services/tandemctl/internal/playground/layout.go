@@ -22,6 +22,9 @@ func (p *Playground) layOut() error {
 		}
 		return err
 	}
+	if p.Broker {
+		return p.layOutBrokers()
+	}
 	bin, err := serviceBinary("storage", p.StorageBin)
 	for id := range p.Slaves + 1 {
 		p.Nodes = append(p.Nodes, p.process("storage", bin, id, p.storageConfig))

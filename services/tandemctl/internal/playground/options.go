@@ -17,11 +17,12 @@ type Options struct {
 	FileSize int64  // of a log file where none exists yet, bytes
 
 	Ledger                            bool // a ledger's group instead of storages
+	Broker                            bool // each node is one process
 	Slaves, Acks                      int
 	Async                             bool
 	NoFailover, NoConfigSync, NoProxy bool
 
-	StorageBin, ConfigSyncBin, ProxyBin, LedgerBin string // empty: searched for
+	StorageBin, ConfigSyncBin, ProxyBin, BrokerBin, LedgerBin string // empty: searched for
 
 	ReadyTimeout time.Duration
 	Client       client.Options    // for calls to the nodes; Addresses is not used
@@ -52,6 +53,11 @@ func (o *Options) check() error {
 		return invalidf("--file-size %d is below 4096", o.FileSize)
 	case o.Ledger && o.FileSize%ledgerFileUnit != 0:
 		return invalidf("--file-size %d is not a multiple of %d", o.FileSize, ledgerFileUnit)
+	case o.Broker && o.Ledger:
+		return invalidf("--broker does not go with --ledger")
+	case o.Broker && (o.NoConfigSync || o.NoProxy || o.StorageBin+o.ConfigSyncBin+o.ProxyBin != ""):
+		return invalidf("a broker has all three services: --broker goes with --broker-bin, " +
+			"not with --no-configsync, --no-proxy or the binary of a service")
 	case o.Ledger && o.NoFailover:
 		return invalidf("--no-failover is about storages: a ledger always elects its leader")
 	case o.Ledger && (o.From != "" || o.Async):

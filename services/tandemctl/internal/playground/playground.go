@@ -19,16 +19,16 @@ import (
 	"github.com/tandemlog/tandem/services/tandemctl/internal/human"
 )
 
-// stopBudget is what a node gets to stop before it is killed; above the storage's own shutdownTimeout.
-const stopBudget = 25 * time.Second
+// stopBudget is what a node gets to stop before it is killed; above a broker's own shutdownTimeout.
+const stopBudget = 30 * time.Second
 
 // Playground is a master and its slaves with the services beside them, or the members of a ledger.
 type Playground struct {
 	Options // Dir is absolute
 
-	Nodes       []*Process // storages, or the ledger's members
+	Nodes       []*Process // storages, brokers, or the ledger's members
 	ConfigSyncs []*Process // one for each storage, or none
-	Proxies     []*Process // one or none
+	Proxies     []*Process // one or none; with brokers one for each
 	Master      *Process   // the storage that accepted writes when Start returned
 
 	lock  io.Closer
@@ -36,8 +36,16 @@ type Playground struct {
 	exits chan *Process // each process once, when it has ended
 }
 
+// services are all that have addresses, the parts of brokers too.
+func (p *Playground) services() []*Process { return slices.Concat(p.Nodes, p.ConfigSyncs, p.Proxies) }
+
 // all are the processes in the order in which they are started.
-func (p *Playground) all() []*Process { return slices.Concat(p.Nodes, p.ConfigSyncs, p.Proxies) }
+func (p *Playground) all() []*Process {
+	if p.Broker {
+		return slices.Clone(p.Nodes)
+	}
+	return p.services()
+}
 
 // Open takes the folder and writes the configurations. Wrong options are errors of the class InvalidArgument.
 func Open(o Options) (p *Playground, err error) {
@@ -100,7 +108,7 @@ func claim(dir string) (io.Closer, error) {
 
 // prepare makes the folders, copies the store to begin with, and writes the configurations.
 func (p *Playground) prepare() error {
-	for _, n := range p.all() {
+	for _, n := range p.services() {
 		if err := n.place(p.Dir); err != nil {
 			return err
 		}
@@ -114,13 +122,18 @@ func (p *Playground) prepare() error {
 	for _, n := range p.all() {
 		err = errors.Join(err, n.writeConfig())
 	}
+	for _, n := range p.Nodes {
+		if err == nil && !p.Broker {
+			err = n.forgetBroker()
+		}
+	}
 	return err
 }
 
 // choosePorts gives addresses to the nodes that have none yet.
 func (p *Playground) choosePorts() error {
 	var all []*string
-	for _, n := range p.all() {
+	for _, n := range p.services() {
 		all = append(all, &n.Listen, &n.HAListen, &n.DebugListen)
 	}
 	var taken []string

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// Process is one child process.
+// Process is one child process, or a service within a broker's.
 type Process struct {
 	*spawn.Process // nil until it is started
 
@@ -27,6 +27,7 @@ type Process struct {
 
 	node, service string             // name its folder, and its files there
 	config        func(*Process) any // the content of Config, once all processes have addresses
+	parts         []*Process         // the other services of a broker
 }
 
 // Addresses returns the gRPC addresses of processes.
@@ -45,19 +46,28 @@ func (n *Process) place(dir string) error {
 	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
 		return fmt.Errorf("make a folder for %s: %w", n.Name, err)
 	}
-	b, err := os.ReadFile(n.Config)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
+	separate := n.Config
+	if n.service == "broker" {
+		separate = filepath.Join(root, "storage.yaml")
 	}
-	var last storageFile // all services have these keys for their addresses
-	if err == nil {
-		err = yaml.Unmarshal(b, &last)
-	}
-	if err != nil {
+	var last storageFile // all separate services have these keys for their addresses
+	err := readLast(separate, &last)
+	n.Listen, n.HAListen, n.DebugListen = last.Listen, last.HAListen, last.Telemetry.DebugListen
+	if err := errors.Join(err, n.takeBrokerAddresses()); err != nil {
 		return fmt.Errorf("read where %s listened: %w", n.Name, err)
 	}
-	n.Listen, n.HAListen, n.DebugListen = last.Listen, last.HAListen, last.Telemetry.DebugListen
 	return nil
+}
+
+// readLast reads a configuration of the last run, if there is one.
+func readLast(file string, into any) error {
+	b, err := os.ReadFile(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return yaml.Unmarshal(b, into)
 }
 
 func (n *Process) writeConfig() error {
@@ -79,7 +89,10 @@ func (n *Process) start(exits chan<- *Process) (err error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	if n.Process, err = spawn.Start(n.Name, n.LogFile, cmd); err != nil {
 		return errdefs.Newf(errdefs.Internal, "START_FAILED", "cannot start %s", n.Bin).Wrap(err).
-			WithRemedy("name another binary with --storage-bin, --configsync-bin, --proxy-bin or --ledger-bin")
+			WithRemedy("name another binary with --%s-bin", n.service)
+	}
+	for _, part := range n.parts {
+		part.Process, part.DebugListen = n.Process, n.DebugListen
 	}
 	go func() {
 		n.Wait()
@@ -93,7 +106,7 @@ func childEnv(env []string) []string {
 	var out []string
 	for _, kv := range env {
 		of := func(service string) bool { return strings.HasPrefix(kv, "TANDEM_"+service+"_") }
-		if !of("STORAGE") && !of("LEDGER") && !of("CONFIGSYNC") && !of("PROXY") {
+		if !of("STORAGE") && !of("LEDGER") && !of("CONFIGSYNC") && !of("PROXY") && !of("BROKER") {
 			out = append(out, kv)
 		}
 	}
