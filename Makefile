@@ -34,35 +34,38 @@ demo: build ## The main job, start to end: a RocketMQ store replicated through k
 interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 18 minutes).
 	@go run ./deploy/e2e/interop -bin $(BIN) -all
 
+# How nodes run: as separate services, as brokers, or mixed.
+FORM ?= services
+
 .PHONY: clients
-clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one; Java 17, Maven, pip, npm, Cargo).
-	@go run ./deploy/e2e/clients/run -bin $(BIN) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)"
+clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one FORM=broker; Java 17, Maven, pip, npm, Cargo).
+	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)"
 
 ROUNDS ?= 20
 
 .PHONY: torture
-torture: build ## Whole nodes killed, frozen, cut off and promoted under load; histories checked (ROUNDS=20 SEED=n).
-	@go run ./deploy/e2e/torture -bin $(BIN) -rounds $(ROUNDS) -seed $(or $(SEED),0)
+torture: build ## Whole nodes killed, frozen, cut off and promoted under load; histories checked (ROUNDS=20 SEED=n FORM=broker).
+	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -rounds $(ROUNDS) -seed $(or $(SEED),0)
 
 DURATION ?= 10m
 
 .PHONY: torture-failover
-torture-failover: build ## Storages killed, frozen and cut off under load, and no operator promotes; histories and pauses checked (DURATION=10m SEED=n).
-	@go run ./deploy/e2e/torture -bin $(BIN) -failover $(DURATION) -seed $(or $(SEED),0)
+torture-failover: build ## Storages killed, frozen and cut off under load, and no operator promotes; histories and pauses checked (DURATION=10m SEED=n FORM=broker).
+	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -failover $(DURATION) -seed $(or $(SEED),0)
 
 SCENES ?= all
 
 .PHONY: failover-scenes
-failover-scenes: build ## Automatic failover of three and five storages, one kind of fault at a time (SCENES=kill,pause/5; all: 6 minutes).
-	@go run ./deploy/e2e/torture -bin $(BIN) -scenes $(SCENES)
+failover-scenes: build ## Automatic failover of three and five storages, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker; all: 6 minutes).
+	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -scenes $(SCENES)
 
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off and with a full disk under load; histories checked (DURATION=10m SEED=n).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: torture-proxy
-torture-proxy: build ## A full account of messages while RocketMQ's Java and Python clients work through faults, restarts and an upgrade (DURATION=10m SCENES=faults,rolling,upgrade).
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -duration $(DURATION) -scenes $(SCENES)
+torture-proxy: build ## A full account of messages while RocketMQ's Java and Python clients work through faults, restarts and an upgrade (DURATION=10m SCENES=faults,rolling,upgrade FORM=broker).
+	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form $(FORM) -duration $(DURATION) -scenes $(SCENES)
 
 .PHONY: retention
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -24,7 +25,26 @@ type Form int
 const (
 	Services Form = iota // a process for the storage, and one for each service that was added
 	Broker               // one process, which always has all three services
+	Mixed                // Broker for a node with an even id, else Services
 )
+
+// Of returns the form of the node with this id: Services or Broker.
+func (f Form) Of(id int) Form {
+	if f == Mixed {
+		return []Form{Broker, Services}[id%2]
+	}
+	return f
+}
+
+// FormFlag defines the flag -form, which sets f.
+func FormFlag(f *Form) {
+	flag.Func("form", "how nodes run: services (default), broker, or mixed (even nodes are brokers)", func(s string) error {
+		if *f = Form(slices.Index([]string{"services", "broker", "mixed"}, s)); *f < 0 {
+			return errors.New("use services, broker or mixed")
+		}
+		return nil
+	})
+}
 
 // Node is a node of a broker group. Changed settings hold from the next start of a process.
 type Node struct {
@@ -105,7 +125,7 @@ func (n *Node) SetForm(form Form, bin string) {
 	old := n.Processes()
 	n.launcher.processes = slices.DeleteFunc(n.launcher.processes,
 		func(p *faults.Process) bool { return slices.Contains(old, p) })
-	n.form, n.bin, n.processes = form, bin, map[string]*faults.Process{}
+	n.form, n.bin, n.processes = form.Of(n.ID), bin, map[string]*faults.Process{}
 	n.configure()
 }
 

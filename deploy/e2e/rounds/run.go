@@ -22,6 +22,7 @@ const roundsOfLife = 5
 // Run is one run of a harness.
 type Run struct {
 	Bin, Dir string
+	Form     cluster.Form
 	Seed     uint64
 	First    int // round
 	Verbose  bool
@@ -50,7 +51,9 @@ func Main(name string, run func(context.Context, *Run) error) {
 
 // Launcher returns a launcher on a new folder of the run.
 func (r *Run) Launcher(folder string) *cluster.Launcher {
-	return cluster.NewLauncher(r.Bin, filepath.Join(r.Dir, folder))
+	l := cluster.NewLauncher(r.Bin, filepath.Join(r.Dir, folder))
+	l.Form = r.Form
+	return l
 }
 
 // Harness is what Play plays. It has one cluster at a time.

@@ -133,6 +133,13 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
 	}
 	l := f.Launcher(s.title())
 	defer l.Close() //nolint:errcheck // the removal of the folder reports a disk that is still mounted
+	if s.separate {
+		if l.Form == cluster.Broker {
+			o.skipped = "a broker's config sync does not fail alone"
+			return nil
+		}
+		l.Form, s.configSync = cluster.Services, true
+	}
 	c, err := newGroup(ctx, l, s.settings)
 	if err != nil {
 		return err

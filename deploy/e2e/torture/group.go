@@ -1,11 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -90,6 +88,9 @@ func (c *group) wire() (err error) {
 			return err
 		}
 		c.raw, c.conns, rawPorts = append(c.raw, raw), append(c.conns, conn), append(rawPorts, n.HAAddr)
+		if c.release1 != "" {
+			n.SetForm(cluster.Services, c.release1)
+		}
 		n.SetPeers(c.links.From(n.ID, c.Addrs))
 		n.Set(cluster.Storage, "haAdvertise="+raw.Addr())
 		c.configure(n)
@@ -109,8 +110,6 @@ func (c *group) wire() (err error) {
 // configure gives a node the current settings for its next start. Without failover times are short, so that a round
 // sees links being given up.
 func (c *group) configure(n *cluster.Node) {
-	storage := n.Storage()
-	storage.Bin = filepath.Join(cmp.Or(c.release1, c.Bin), filepath.Base(storage.Bin))
 	set := func(settings ...string) { n.Set(cluster.Storage, settings...) }
 	set(fmt.Sprint("ha.required=", c.required))
 	if !c.failover {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 )
 
@@ -15,8 +16,10 @@ func main() {
 	flag.IntVar(&f.parallel, "parallel", 8, "scenes that run side by side")
 	flag.BoolVar(&f.short, "short", false, "fewer and shorter scenes")
 	flag.BoolVar(&f.noisy, "noisy", false, "for a busy machine: allow 20 s more, and one more change of the master")
+	var form cluster.Form
+	cluster.FormFlag(&form)
 	rounds.Main("torture", func(ctx context.Context, r *rounds.Run) error {
-		if f.Run = r; f.duration > 0 || f.scenes != "" {
+		if f.Run, r.Form = r, form; f.duration > 0 || f.scenes != "" {
 			return f.run(ctx)
 		}
 		return r.Play(ctx, &torture{Run: r}, func(round int) bool { return round < r.First+*count })

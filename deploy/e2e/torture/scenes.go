@@ -12,6 +12,8 @@ type scene struct {
 	only int  // nodes; 0: three and five
 	ci   int  // nodes with -short; 0: left out
 	old  bool // all nodes begin as release 1
+	// separate says that the scene harms config sync nodes alone, which brokers do not allow.
+	separate bool
 	settings
 }
 
@@ -41,9 +43,9 @@ func allScenes() []scene {
 		{name: "one-way", ci: 3, play: oneWay},
 		{name: "freeze", ci: 3, play: func(t *trial) { t.replace(replaced, 30*time.Second, frozen) }},
 		{name: "required", only: 5, ci: 5, play: changeRequired},
-		{name: "sync-away", ci: 3, settings: settings{configSync: true}, play: syncAway},
-		{name: "sync-lost", ci: 3, settings: settings{configSync: true}, play: syncLost},
-		{name: "sync-preferred", ci: 3, settings: settings{configSync: true}, play: syncPreferred},
+		{name: "sync-away", ci: 3, separate: true, play: syncAway},
+		{name: "sync-lost", ci: 3, separate: true, play: syncLost},
+		{name: "sync-preferred", ci: 3, separate: true, play: syncPreferred},
 		{name: "mixed", old: true, play: mixedVersions},
 		{name: "upgrade", old: true, play: upgrade},
 		{name: "full-disk", ci: 3, settings: settings{smallDisk: true}, play: func(t *trial) {
@@ -148,7 +150,7 @@ func rollingRestart(t *trial) {
 	}
 }
 
-// restart stops a node with SIGTERM and starts it again.
+// restart stops a node with SIGTERM and starts it again, with this tree's binaries.
 func (t *trial) restart(id int) {
 	b := bounds{pause: unnoticed, planned: true}
 	master := id == t.role(0)
@@ -157,7 +159,10 @@ func (t *trial) restart(id int) {
 	}
 	t.step(b, func() {
 		defer t.inflict(stopped, id)()
-		t.configure(t.Nodes[id])
+		if n := t.Nodes[id]; t.isOld(n) {
+			n.SetForm(t.Form, t.Bin)
+			t.configure(n)
+		}
 		if master {
 			t.awaitSuccessor(id)
 		}
@@ -183,7 +188,7 @@ func changeRequired(t *trial) {
 	}
 }
 
-// upgradeSlaves restarts the slaves with this tree's storage and ha.failover, and returns the master.
+// upgradeSlaves restarts the slaves with this tree's binaries and ha.failover, and returns the master.
 func (t *trial) upgradeSlaves() int {
 	t.release1 = ""
 	for _, id := range t.everyone()[:t.copies-1] {

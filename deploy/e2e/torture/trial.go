@@ -169,11 +169,14 @@ func (t *trial) awaitSuccessor(old int) {
 	t.await("another master", func() bool { return t.role(0) != old })
 }
 
+// isOld reports whether a node is of release 1.
+func (t *trial) isOld(n *cluster.Node) bool {
+	return filepath.Dir(n.Storage().Bin) != filepath.Clean(t.Bin)
+}
+
 // awaitGroup waits until all nodes follow the master and, unless one is of release 1, the group says that it is ready.
 func (t *trial) awaitGroup() {
-	mixed := slices.ContainsFunc(t.Nodes, func(n *cluster.Node) bool {
-		return filepath.Dir(n.Storage().Bin) != filepath.Clean(t.Bin)
-	})
+	mixed := slices.ContainsFunc(t.Nodes, t.isOld)
 	t.await("all slaves and group_ready", func() bool {
 		for id := range t.Nodes {
 			st, _ := t.status(t.ctx, id) // without an answer it is not ready

@@ -21,6 +21,7 @@ type options struct {
 	bin, scenes    string
 	duration, calm time.Duration
 	rate           int
+	form           cluster.Form
 }
 
 // run is one scene. One goroutine directs it.
@@ -52,6 +53,7 @@ func main() {
 	flag.DurationVar(&o.duration, "duration", 10*time.Minute, "time of the faults; one of each takes about 4 minutes")
 	flag.DurationVar(&o.calm, "calm", 6*time.Second, "time between two faults")
 	flag.IntVar(&o.rate, "rate", 15, "sends a second of each client to each of the three topics")
+	cluster.FormFlag(&o.form)
 	flag.Parse()
 	if o.scenes == "all" {
 		o.scenes = "faults,rolling,upgrade"
@@ -70,7 +72,9 @@ func main() {
 func (r *run) play(ctx context.Context) (err error) {
 	r.load = &load{numbers: map[string]int{}, kinds: map[message]string{}}
 	r.groups = []group{push, simple, fifo, tx}
-	bin, rate, topics := r.bin, max(r.rate, 1), []string{push.topic, fifo.topic, tx.topic}
+	l := cluster.NewLauncher(r.bin, r.dir)
+	l.Form = r.form
+	rate, topics := max(r.rate, 1), []string{push.topic, fifo.topic, tx.topic}
 	if err := os.MkdirAll(r.dir, 0o755); err != nil {
 		return err
 	}
@@ -83,7 +87,8 @@ func (r *run) play(ctx context.Context) (err error) {
 		rate, topics = 1, []string{fifo.topic}
 	case "upgrade":
 		r.Say("building release 2, %s", release2)
-		bin, err = cluster.BuildCommit(ctx, filepath.Join(r.dir, release2), release2, "storage", "configsync", "proxy")
+		l.Form = cluster.Services
+		l.Bin, err = cluster.BuildCommit(ctx, filepath.Join(r.dir, release2), release2, "storage", "configsync", "proxy")
 		if err != nil {
 			return err
 		}
@@ -93,7 +98,7 @@ func (r *run) play(ctx context.Context) (err error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.stop(cancel)
-	if err := r.start(ctx, bin); err != nil {
+	if err := r.start(ctx, l); err != nil {
 		return err
 	}
 	defer r.judge()

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -26,15 +27,7 @@ func (r *run) playRolling(ctx context.Context) error {
 	}
 	for _, together := range []bool{true, false} {
 		r.load.pause(!together)
-		var all [][]*faults.Process
-		for _, n := range r.Nodes {
-			if node := []*faults.Process{n.Storage(), n.Sync()}; together {
-				all = append(all, node)
-			} else {
-				all = append(all, node[1:], node[:1])
-			}
-		}
-		for _, some := range append(all, []*faults.Process{r.proxy(0)}, []*faults.Process{r.proxy(1)}) {
+		for _, some := range r.restartOrder(together) {
 			master, err := r.Ready(ctx)
 			r.Say("restart of %s and %d more (node %d leads)", some[0].Name, len(some)-1, master)
 			if err = errors.Join(err, restart(some...), r.awaitConsumption(ctx)); err != nil {
@@ -48,9 +41,27 @@ func (r *run) playRolling(ctx context.Context) error {
 	r.judgeOverlaps()
 	repeats, _ := r.repeats(fifo, func(message, story) bool { return true })
 	r.None("rolling: repeats", repeats)
-	refused, err := logged("INVALID_RECEIPT_HANDLE", r.proxy(0), r.proxy(1))
+	refused, err := r.logged("INVALID_RECEIPT_HANDLE", cluster.Proxy)
 	r.None("rolling: refused acknowledgements", refused)
 	return err
+}
+
+// restartOrder returns the processes that are restarted at the same time: storage and config sync of each node,
+// together or not, and then each proxy. A broker comes once.
+func (r *run) restartOrder(together bool) (all [][]*faults.Process) {
+	var proxies [][]*faults.Process
+	for _, n := range r.Nodes {
+		node := n.Processes()
+		if len(node) == 3 {
+			node, proxies = node[:2], append(proxies, node[2:])
+		}
+		if together || len(node) == 1 {
+			all = append(all, node)
+		} else {
+			all = append(all, node[1:], node[:1])
+		}
+	}
+	return append(all, proxies...)
 }
 
 // awaitConsumption waits until the ordered group has finished a message in each queue, on average.
@@ -66,10 +77,14 @@ func (r *run) awaitConsumption(ctx context.Context) error {
 	})
 }
 
-// logged returns the lines with a text in the logs of processes.
-func logged(text string, all ...*faults.Process) (lines []string, err error) {
-	for _, p := range all {
-		log, readErr := os.ReadFile(p.Log)
+// logged returns the lines with a text in the logs of a service and of brokers, those of earlier forms too.
+func (r *run) logged(text, service string) (lines []string, err error) {
+	files, err := os.ReadDir(r.dir)
+	for _, f := range files {
+		if !strings.HasPrefix(f.Name(), service) && !strings.HasPrefix(f.Name(), "broker") {
+			continue
+		}
+		log, readErr := os.ReadFile(filepath.Join(r.dir, f.Name()))
 		for line := range strings.Lines(string(log)) {
 			if strings.Contains(line, text) {
 				lines = append(lines, line)
@@ -82,33 +97,43 @@ func logged(text string, all ...*faults.Process) (lines []string, err error) {
 
 // playUpgrade upgrades node 1 and a proxy, moves the master to and fro, and then upgrades the rest.
 func (r *run) playUpgrade(ctx context.Context) error {
-	upgrade := func(all ...*faults.Process) step {
-		return step{"upgrade of " + all[0].Name, func() error {
-			for _, p := range all {
-				p.Bin = filepath.Join(r.bin, filepath.Base(p.Bin))
-			}
-			return restart(all...)
-		}}
+	upgrade := func(all ...*faults.Process) error {
+		for _, p := range all {
+			p.Bin = filepath.Join(r.bin, filepath.Base(p.Bin))
+		}
+		return restart(all...)
 	}
-	upgradeNode := func(i int) step { return upgrade(r.Nodes[i].Storage(), r.Nodes[i].Sync()) }
+	upgradeProxy := func(i int) step {
+		return step{fmt.Sprint("upgrade of proxy ", i), func() error { return upgrade(r.proxy(i)) }}
+	}
+	upgradeNode := func(i int) step {
+		n := r.Nodes[i]
+		if r.form.Of(i) == cluster.Broker {
+			return step{fmt.Sprintf("node %d becomes a broker", i), func() error { return n.Turn(cluster.Broker, r.bin) }}
+		}
+		return step{fmt.Sprint("upgrade of node ", i), func() error { return upgrade(n.Storage(), n.Sync()) }}
+	}
 	promote := func(node int, release string) step {
 		return step{fmt.Sprintf("node %d (%s) becomes master", node, release), func() error {
 			return r.ChangeMaster(ctx, (node+len(r.Nodes)-1)%len(r.Nodes))
 		}}
 	}
 	copied := step{"node 2 (release 2) copies the snapshots", func() error { return r.awaitSnapshot(ctx, 2) }}
-	for _, s := range []step{
-		upgradeNode(1), promote(1, "new"), copied, promote(2, "release 2"), upgrade(r.proxy(0)),
-		promote(1, "new"), copied, promote(0, "release 2"), upgradeNode(2),
-		upgradeNode(0), upgrade(r.proxy(1)),
-	} {
+	steps := []step{
+		upgradeNode(1), promote(1, "new"), copied, promote(2, "release 2"), upgradeProxy(0),
+		promote(1, "new"), copied, promote(0, "release 2"), upgradeNode(2), upgradeNode(0),
+	}
+	if r.form.Of(1) != cluster.Broker {
+		steps = append(steps, upgradeProxy(1))
+	}
+	for _, s := range steps {
 		r.Say("%s", s.name)
 		if err := errors.Join(s.do(), r.awaitClients(ctx)); err != nil {
 			return err
 		}
 		backoff.Sleep(ctx, r.calm/3)
 	}
-	unreadable, err := logged("cannot be read", r.Nodes[0].Sync(), r.Nodes[1].Sync(), r.Nodes[2].Sync())
+	unreadable, err := r.logged("cannot be read", cluster.ConfigSync)
 	r.None("upgrade: snapshots that a node could not read", unreadable)
 	return errors.Join(err, r.audit(ctx))
 }

@@ -31,8 +31,8 @@ type program struct {
 	input io.Writer
 }
 
-// start starts the broker group with the binaries in a folder, and then proxies and clients. They end with ctx.
-func (r *run) start(ctx context.Context, bin string) error {
+// start starts the broker group, and then proxies and clients. They end with ctx.
+func (r *run) start(ctx context.Context, l *cluster.Launcher) error {
 	file, err := os.OpenFile(filepath.Join(r.dir, "history"), os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func (r *run) start(ctx context.Context, bin string) error {
 		kind: r.load.kind, copies: map[message][]stored{}, dead: map[inGroup]bool{}, begins: map[place]int64{},
 		ends: map[place]int64{}, readable: map[string]int32{push.topic: 4, fifo.topic: 4, tx.topic: 4},
 	}
-	r.Cluster, err = cluster.NewLauncher(bin, r.dir).Start(ctx, 3,
+	r.Cluster, err = l.Start(ctx, 3,
 		fmt.Sprint("mappedFileSizeCommitLog=", fileSize), "maxMessageSize=256KiB",
 		fmt.Sprintf("maxLogSize=%dMiB", logSize), "transactionTimeOut=2s", "transactionCheckInterval=4s")
 	if err == nil {

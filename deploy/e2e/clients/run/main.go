@@ -46,6 +46,7 @@ func (c choice) of(all []string) (names []string, err error) {
 // run is one run of the command.
 type run struct {
 	bin       string
+	form      cluster.Form
 	clients   []*clients.Client
 	scenarios []string
 	report    *cluster.Report
@@ -57,6 +58,8 @@ func main() {
 	only := flag.String("only", "", "scenarios; empty: all")
 	where := flag.String("layouts", "", "one, two, brokers, restarts; empty: all")
 	quick := flag.Bool("quick", false, "the choice of CI")
+	var form cluster.Form
+	cluster.FormFlag(&form)
 	if flag.Parse(); *quick {
 		*who, *where = clients.Java+",python,node,go", "two"
 		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err"
@@ -69,7 +72,7 @@ func main() {
 		if err := errors.Join(errWho, errOnly, errWhere); err != nil {
 			return err
 		}
-		r := &run{bin: *bin, scenarios: chosen, report: report}
+		r := &run{bin: *bin, form: form, scenarios: chosen, report: report}
 		for _, name := range names {
 			report.Say("preparing %s", name)
 			c, err := clients.Install(ctx, name)
@@ -92,7 +95,7 @@ func main() {
 
 // play runs all clients at once against a new cluster.
 func (r *run) play(ctx context.Context, layout, dir string) error {
-	s := &site{}
+	s := &site{form: r.form}
 	defer s.close()
 	if err := s.start(ctx, layout, r.bin, dir); err != nil {
 		return err

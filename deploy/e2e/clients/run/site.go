@@ -28,6 +28,7 @@ const (
 
 // site is what the clients run against.
 type site struct {
+	form     cluster.Form
 	endpoint string
 	groups   []*cluster.Cluster
 	proxies  []*cluster.Node
@@ -36,16 +37,22 @@ type site struct {
 }
 
 func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
-	names, proxies := []string{"a"}, 2
+	names, nodes, proxies := []string{"a"}, 2, 2
 	switch layout {
 	case one:
 		proxies = 1
 	case brokers:
 		names = append(names, "b")
+	case restarts:
+		if s.form != cluster.Services { // a storage stops with each proxy, and only a group of three goes on without one
+			nodes = 3
+		}
 	}
 	var storages, syncs []string
 	for _, name := range names {
-		g, err := cluster.NewLauncher(bin, filepath.Join(dir, name)).Start(ctx, 2,
+		l := cluster.NewLauncher(bin, filepath.Join(dir, name))
+		l.Form = s.form
+		g, err := l.Start(ctx, nodes,
 			"autoCreateTopicEnable=false", "mappedFileSizeCommitLog=64MiB",
 			// tx-commit keeps its transaction open for 5 s, and tx-rollback watches for a check for 15 s.
 			"transactionTimeOut=10s", "transactionCheckInterval=10s")
@@ -59,6 +66,9 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 	s.proxies = s.groups[0].Nodes[:proxies]
 	for _, n := range s.proxies {
 		err := s.groups[0].AddProxy(ctx, n, "storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
+		if err == nil {
+			err = s.awaitReady(ctx, n)
+		}
 		if s.endpoint = n.ProxyAddr; err != nil {
 			return err
 		}
@@ -127,10 +137,16 @@ func (s *site) restartProxies(ctx context.Context) (stops int, err error) {
 		p := n.Process(cluster.Proxy)
 		backoff.Sleep(ctx, 500*time.Millisecond)
 		if err = cmp.Or(p.Terminate(cluster.Patience), p.Start()); err == nil {
-			ctx := context.WithoutCancel(ctx)
-			err = s.groups[0].Await(ctx, "a proxy",
-				func() bool { return grpcx.CheckLocal(ctx, n.ProxyAddr, grpcx.TLS{}) == nil })
+			err = s.awaitReady(context.WithoutCancel(ctx), n)
 		}
 	}
 	return stops, err
+}
+
+// awaitReady waits for a node's proxy, and for its group, which the restart of a broker disturbs.
+func (s *site) awaitReady(ctx context.Context, n *cluster.Node) error {
+	if _, err := s.groups[0].Ready(ctx); err != nil {
+		return err
+	}
+	return s.groups[0].Await(ctx, "a proxy", func() bool { return grpcx.CheckLocal(ctx, n.ProxyAddr, grpcx.TLS{}) == nil })
 }
