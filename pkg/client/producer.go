@@ -111,7 +111,7 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 	l := p.c.lane(n, p.waitsFor(n, limit))
 	defer l.Leave()
 	if l.Enter() {
-		switch out := p.putShared(ctx, l, m, limit); out.Fate {
+		switch out := p.putShared(ctx, l, m, limit); out.Result {
 		case share.Answered:
 			return out.Answer, nil
 		case share.GivenUp:

@@ -125,16 +125,16 @@ func answersOf(r *storagev1.PutStreamResponse) share.Answers[*Result] {
 // CloseSend implements share.Stream.
 func (s *putStream) CloseSend() error { return s.stream.CloseSend() }
 
-// putShared puts a message over a stream with others that are put at the same time. The fate is share.Alone where
+// putShared puts a message over a stream with others that are put at the same time. The result is share.Alone where
 // that cannot be, and where the storage did not store it and only an own call says why.
 func (p *Producer) putShared(ctx context.Context, l *putLane, m *Message, limit time.Duration) putOutcome {
 	size := sizeOf(m)
 	largest := min(largestShared, p.c.o.MaxMessage-requestRoom)
-	if size > largest || m.GetProperties()[propertyWait] != "" || !share.Travels(ctx) {
+	if size > largest || m.GetProperties()[propertyWait] != "" || !share.MayShare(ctx) {
 		return putOutcome{}
 	}
 	out := l.Do(ctx, limit, m, size)
-	if out.Fate != share.Answered {
+	if out.Result != share.Answered {
 		return out
 	}
 	switch out.Answer.GetStatus() {

@@ -33,7 +33,8 @@ const (
 	buffer       = 64 << 10 // of a connection, each way
 
 	// keepaliveTime is what clients and servers ping after when nothing came; gRPC allows clients no less than 10 s. A
-	// server takes pings down to minPing, so that a client with these settings is never sent away. Who does not answer within keepaliveTimeout is given up.
+	// server takes pings down to minPing, so that a client with these settings is never sent away.
+	// A peer that does not answer within keepaliveTimeout is given up.
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 5 * time.Second
 	minPing          = 5 * time.Second

@@ -268,7 +268,7 @@ func TestUnexpectedPeersOnAPlainPort(t *testing.T) {
 	}
 }
 
-// Who speaks TLS to a server that hangs up gets a hint on certificates first: a server of TLS 1.3 that misses the client's does
+// A client that speaks TLS to a server that hangs up gets a hint on certificates first: a server of TLS 1.3 that misses the client's does
 // that, and its alert may be lost.
 func TestHangUpsBehindTLS(t *testing.T) {
 	files := newAuthority(t).files(t, "node")

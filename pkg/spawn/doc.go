@@ -6,6 +6,6 @@
 //	Running  whether a process that an earlier parent started still has its log open
 //	Ports    addresses that a process finds again when it is started again
 //
-// A child does not outlive its parent, unless the command says so itself. Nothing here starts a process a second time: who wants
-// that calls Start again.
+// A child does not outlive its parent, unless the command says so itself. Nothing here starts a process a second time: for that,
+// call Start again.
 package spawn

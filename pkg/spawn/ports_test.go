@@ -27,7 +27,7 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-// TestPortsAreHeld though nothing listens there yet: who else looks at the same time, in another process too, passes them over.
+// TestPortsAreHeld though nothing listens there yet: other searches, in other processes too, skip them.
 func TestPortsAreHeld(t *testing.T) {
 	one := NewPorts()
 	defer one.Release()

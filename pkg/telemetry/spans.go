@@ -15,7 +15,7 @@ const (
 	spanBatch     = 512
 	exportTimeout = 5 * time.Second
 	batchDelay    = 2 * time.Second
-	// promptDelay is the batch delay of the stdout exporter: who reads along waits no longer.
+	// promptDelay is the batch delay of the stdout exporter: short, as a person may be watching.
 	promptDelay = 50 * time.Millisecond
 )
 

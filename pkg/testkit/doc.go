@@ -15,5 +15,5 @@
 //
 //	slave ── Proxy ── master        Up: what the client says        Down: what it receives
 //
-// What this package does not do: it knows no record and no gRPC service; who needs these in a fake builds on it.
+// What this package does not do: it knows no record and no gRPC service; fakes that need these build on it.
 package testkit

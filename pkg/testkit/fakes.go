@@ -43,7 +43,7 @@ func (s *FakeSlave) Report(offsets ...int64) {
 // Next reads one frame and records it.
 func (s *FakeSlave) Next() Frame {
 	s.t.Helper()
-	s.patient()
+	s.setReadDeadline()
 	f, err := ReadFrame(s.conn)
 	if err != nil {
 		s.t.Fatalf("frame %d: %v", len(s.frames)+1, err)
@@ -78,7 +78,7 @@ func (s *FakeSlave) AwaitClose() int {
 	end := s.end("the master's close")
 	for n := 0; ; n++ {
 		end()
-		s.patient()
+		s.setReadDeadline()
 		f, err := ReadFrame(s.conn)
 		if ended(err) {
 			return n
@@ -179,7 +179,7 @@ func NewMasterSession(t testing.TB, conn net.Conn) *MasterSession {
 // Read reads exactly n bytes: a preamble, say.
 func (s *MasterSession) Read(n int) []byte {
 	s.t.Helper()
-	s.patient()
+	s.setReadDeadline()
 	b := make([]byte, n)
 	if _, err := io.ReadFull(s.conn, b); err != nil {
 		s.t.Fatalf("read %d bytes: %v", n, err)
@@ -208,7 +208,7 @@ func (s *MasterSession) AwaitClose() []int64 {
 	s.t.Helper()
 	var reports []int64
 	for end := s.end("the slave's close"); ; end() {
-		s.patient()
+		s.setReadDeadline()
 		var b [8]byte
 		_, err := io.ReadFull(s.conn, b[:])
 		if ended(err) {

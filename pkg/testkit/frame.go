@@ -97,8 +97,8 @@ func (l link) TrySend(chunks ...[]byte) error {
 	return nil
 }
 
-// patient bounds the reads that follow.
-func (l link) patient() {
+// setReadDeadline bounds the reads that follow.
+func (l link) setReadDeadline() {
 	l.t.Helper()
 	if err := l.conn.SetReadDeadline(time.Now().Add(Patience)); err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, io.ErrClosedPipe) {
 		l.t.Fatalf("set deadline: %v", err)

@@ -25,7 +25,7 @@ const closed = 1
 // Mark is a growing int64. The zero value is not usable; see New. All methods may be called concurrently.
 type Mark struct {
 	state atomic.Int64 // twice the number, and 1 once closed
-	first atomic.Int64 // the lowest number that is waited for, or more than any: who moves state past it must wake
+	first atomic.Int64 // the lowest number that is waited for, or more than any: passing it wakes the waiters
 
 	mu      sync.Mutex
 	waiters []*waiter   // by want, lowest first; new ones are nearly always the highest

@@ -49,20 +49,20 @@ func (c *child) end() {
 // patience bounds every single wait. RocketMQ's brokers report to name servers every 30 s.
 const patience = 2 * time.Minute
 
-func patient(ctx context.Context) (context.Context, context.CancelFunc) {
+func withPatience(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, patience, fmt.Errorf("it did not come within %v", patience))
 }
 
 // await is Await with patience.
 func (c *child) await(ctx context.Context, what string, ok func() (bool, error)) error {
-	ctx, cancel := patient(ctx)
+	ctx, cancel := withPatience(ctx)
 	defer cancel()
 	return c.Await(ctx, what, ok)
 }
 
 // printed is Printed with patience.
 func (c *child) printed(ctx context.Context, text string) error {
-	ctx, cancel := patient(ctx)
+	ctx, cancel := withPatience(ctx)
 	defer cancel()
 	return c.Printed(ctx, text)
 }

@@ -190,7 +190,7 @@ func (l *Link) Slow(d time.Duration) {
 	l.delay = d
 }
 
-// Heal makes all good again: what was held comes, who was cut off may connect.
+// Heal ends all faults: held bytes are delivered, and new connections are accepted.
 func (l *Link) Heal() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

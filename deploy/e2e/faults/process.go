@@ -33,7 +33,7 @@ func (p *Process) Command(args ...string) *exec.Cmd {
 	for _, s := range p.Settings {
 		words = append(words, "-set", s)
 	}
-	return exec.Command(p.Bin, append(words, args...)...) //nolint:noctx // who starts it ends it
+	return exec.Command(p.Bin, append(words, args...)...) //nolint:noctx // the caller ends it
 }
 
 // Start starts the process if it is not meant to run already.

@@ -89,7 +89,7 @@ const patience = 3 * time.Minute
 
 // await asks until ok is true, an error comes, or patience ends.
 func await(ctx context.Context, what string, ok func() (bool, error)) error {
-	ctx, cancel := patient(ctx, patience)
+	ctx, cancel := withPatience(ctx, patience)
 	defer cancel()
 	for {
 		done, err := ok()
@@ -105,8 +105,8 @@ func await(ctx context.Context, what string, ok func() (bool, error)) error {
 	}
 }
 
-// patient returns a context that ends with patience.
-func patient(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+// withPatience returns a context that ends with patience.
+func withPatience(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, patience, fmt.Errorf("it did not come within %v", patience))
 }
 

@@ -157,7 +157,7 @@ func (s *stage) configsync(n *node, settings ...string) (_ *configNode, err erro
 
 // leads waits until the service takes changes.
 func (c *configNode) leads(ctx context.Context) error {
-	ctx, cancel := patient(ctx, patience)
+	ctx, cancel := withPatience(ctx, patience)
 	defer cancel()
 	return c.Await(ctx, "Tandem's config sync service taking changes", func() (bool, error) {
 		_, err := c.FindMaster(ctx)

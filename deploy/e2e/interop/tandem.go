@@ -78,7 +78,7 @@ func (n *node) Stop(ctx context.Context) error {
 // await asks for the status until ok says yes.
 func (n *node) await(ctx context.Context, what string, ok func(*client.NodeStatus) bool) error {
 	var last *client.NodeStatus
-	ctx, cancel := patient(ctx, patience)
+	ctx, cancel := withPatience(ctx, patience)
 	defer cancel()
 	err := n.Await(ctx, "Tandem "+what, func() (bool, error) {
 		st, err := n.admin.Status(ctx)

@@ -25,8 +25,8 @@ type timing struct{ least, most, heartbeat time.Duration }
 var (
 	// shipped is what a ledger has by default.
 	shipped = timing{time.Second, 2 * time.Second, 200 * time.Millisecond}
-	// hasty sees elections within a round's faults.
-	hasty = timing{400 * time.Millisecond, 800 * time.Millisecond, 80 * time.Millisecond}
+	// shortTimes sees elections within a round's faults.
+	shortTimes = timing{400 * time.Millisecond, 800 * time.Millisecond, 80 * time.Millisecond}
 )
 
 // group is three nodes, the links between them and connections to each.

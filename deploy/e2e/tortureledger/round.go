@@ -26,7 +26,7 @@ type torture struct {
 
 func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, _ int) (err error) {
 	t.book, t.carried = newBook(), nil
-	t.group, err = newGroup(ctx, l, hasty, true)
+	t.group, err = newGroup(ctx, l, shortTimes, true)
 	return err
 }
 

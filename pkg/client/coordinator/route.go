@@ -27,7 +27,7 @@ type leaders struct {
 	dialer *grpcx.Dialer
 	search singleflight.Group
 
-	mu     sync.Mutex // guards the following, and the lines of all nodes
+	mu     sync.Mutex // guards the following, and the conns of all nodes
 	extra  []*grpc.ClientConn
 	closed bool
 }
@@ -36,11 +36,11 @@ type node struct {
 	addr    string
 	admin   configsyncv1.ConfigAdminServiceClient
 	service service
-	lines   []*line
+	conns   []*pollConn
 }
 
-// line is a connection with the number of its long polls.
-type line struct {
+// pollConn is a connection with the number of its long polls.
+type pollConn struct {
 	service
 	polls int
 }
@@ -59,7 +59,7 @@ func newLeaders(o config.Options) (*leaders, error) {
 		Report: nodes.ReportOf[*config.NodeStatus], Roster: o.Roster,
 		New: func(addr string, conn *grpc.ClientConn) *node {
 			s := l.watched(addr, conn)
-			return &node{addr, configsyncv1.NewConfigAdminServiceClient(conn), s, []*line{{service: s}}}
+			return &node{addr, configsyncv1.NewConfigAdminServiceClient(conn), s, []*pollConn{{service: s}}}
 		},
 		Status: func(ctx context.Context, n *node) (*config.NodeStatus, error) {
 			return n.admin.Status(ctx, &configsyncv1.StatusRequest{})
@@ -109,31 +109,31 @@ func together[T any](ctx context.Context, g *singleflight.Group, find func(conte
 }
 
 // acquire returns a connection to n with room for a long poll.
-func (l *leaders) acquire(n *node) (*line, error) {
+func (l *leaders) acquire(n *node) (*pollConn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return nil, nodes.ErrClosed
 	}
-	for _, ln := range n.lines {
-		if ln.polls < pollsPerLine {
-			ln.polls++
-			return ln, nil
+	for _, pc := range n.conns {
+		if pc.polls < pollsPerLine {
+			pc.polls++
+			return pc, nil
 		}
 	}
 	conn, err := l.dialer.Dial(n.addr)
 	if err != nil {
 		return nil, err
 	}
-	ln := &line{l.watched(n.addr, conn), 1}
-	l.extra, n.lines = append(l.extra, conn), append(n.lines, ln)
-	return ln, nil
+	pc := &pollConn{l.watched(n.addr, conn), 1}
+	l.extra, n.conns = append(l.extra, conn), append(n.conns, pc)
+	return pc, nil
 }
 
-func (l *leaders) release(ln *line) {
+func (l *leaders) release(pc *pollConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	ln.polls--
+	pc.polls--
 }
 
 // Close closes all connections.

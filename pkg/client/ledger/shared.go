@@ -99,7 +99,7 @@ func (s *sharedStream) CloseSend() error { return s.stream.CloseSend() }
 func (t *try) shared(ctx context.Context, n *group.Node, l *appendLane, body []byte) *Result {
 	c := t.a.c
 	bounds := c.known()
-	if bounds == nil || checkBody(body, bounds) != nil || len(body) > largestShared || !share.Travels(ctx) {
+	if bounds == nil || checkBody(body, bounds) != nil || len(body) > largestShared || !share.MayShare(ctx) {
 		return nil
 	}
 	limit := min(c.o.TryTimeout, c.o.Timeout)
@@ -108,14 +108,14 @@ func (t *try) shared(ctx context.Context, n *group.Node, l *appendLane, body []b
 	}
 	after := c.committed.Load()
 	out := l.Do(ctx, limit, body, len(body)+bodyRoom)
-	if out.Fate == share.Answered {
+	if out.Result == share.Answered {
 		return out.Answer
 	}
-	if out.Fate == share.Alone {
+	if out.Result == share.Alone {
 		return nil
 	}
 	t.last = nodes.Explain(out.Err, n.Addr)
-	if out.Fate == share.Lost {
+	if out.Result == share.Lost {
 		t.maybe = true
 		t.key = &ledgerv1.IdempotenceKey{ClientId: out.Stream.(*sharedStream).id, Sequence: out.Number, AfterIndex: after} //nolint:errcheck,forcetypeassert // as made above
 	}

@@ -25,13 +25,13 @@ func behind(n *node) *testkit.Proxy {
 	return p
 }
 
-// patient makes links outlast a stall.
-func patient(c *Config) { c.HAHousekeepingInterval = time.Hour }
+// keepStalledLinks makes links outlast a stall.
+func keepStalledLinks(c *Config) { c.HAHousekeepingInterval = time.Hour }
 
 // TestForgedAcks: an acknowledgement that cannot be true confirms nothing, however it comes.
 func TestForgedAcks(t *testing.T) {
 	t.Parallel()
-	g := group(t, syncMaster, 1, legacy, patient)
+	g := group(t, syncMaster, 1, legacy, keepStalledLinks)
 	master, real := g[0], g[1]
 	link := behind(master)
 	master.start()

@@ -101,10 +101,10 @@ func TestOneMasterInAGroup(t *testing.T) {
 	}
 }
 
-// TestACancelledPutIsReplicated: who gives up waiting for a put stops nothing.
+// TestACancelledPutIsReplicated: a caller that gives up waiting does not stop its put.
 func TestACancelledPutIsReplicated(t *testing.T) {
 	t.Parallel()
-	g := group(t, syncMaster, 1, patient)
+	g := group(t, syncMaster, 1, keepStalledLinks)
 	link := behind(g[0])
 	g[0].start()
 	g[1].start()

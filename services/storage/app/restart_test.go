@@ -251,7 +251,7 @@ func TestAStopUnderLoad(t *testing.T) {
 // TestAStopEndsWaitingPuts: a put that waits for a slave which stands still does not hold up the stop, and gets its status.
 func TestAStopEndsWaitingPuts(t *testing.T) {
 	t.Parallel()
-	g := group(t, syncMaster, 1, patient, func(c *Config) { c.SlaveTimeout = time.Minute })
+	g := group(t, syncMaster, 1, keepStalledLinks, func(c *Config) { c.SlaveTimeout = time.Minute })
 	link := behind(g[0])
 	g[0].start()
 	g[1].start()

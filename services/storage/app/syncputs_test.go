@@ -18,7 +18,7 @@ func TestSyncPutsAreConfirmedInTime(t *testing.T) {
 	if !soak() { // its bounds are tight at full length
 		t.Parallel()
 	}
-	g := group(t, syncMaster, 1, patient, large, func(c *Config) { c.HA.FrameSize = 32 << 10 })
+	g := group(t, syncMaster, 1, keepStalledLinks, large, func(c *Config) { c.HA.FrameSize = 32 << 10 })
 	master, real := g[0], g[1]
 	link := behind(master)
 	link.Delay(testkit.Up, 5*time.Millisecond)

@@ -52,11 +52,11 @@ type Answers[A any] struct {
 	Closing      bool // no more calls should be sent
 }
 
-// Lane is the way of like calls to one server. All methods may be called concurrently.
+// Lane batches calls with equal options to one server. All methods may be called concurrently.
 type Lane[Q, A any] struct {
 	o       Options[Q, A]
 	callers atomic.Int32
-	open    atomic.Pointer[line[Q, A]] // nil: none
+	open    atomic.Pointer[carrier[Q, A]] // nil: none
 	calls   sync.Pool
 
 	mu      sync.Mutex
@@ -143,20 +143,20 @@ func (l *Lane[Q, A]) Leave() {
 	}
 }
 
-// Fate says what became of a call.
-type Fate uint8
+// Result says what became of a call.
+type Result uint8
 
-// Fates.
+// Results.
 const (
-	Alone    Fate = iota // it was not carried out, and has to be made by itself
-	Answered             // there is an answer
-	GivenUp              // the caller's time was over, or it was cancelled, before the call was sent
-	Lost                 // it was sent, and there is no answer
+	Alone    Result = iota // it was not carried out, and has to be made by itself
+	Answered               // there is an answer
+	GivenUp                // the caller's time was over, or it was cancelled, before the call was sent
+	Lost                   // it was sent, and there is no answer
 )
 
 // Outcome of a call.
 type Outcome[Q, A any] struct {
-	Fate   Fate
+	Result Result
 	Answer A
 	Err    error // of GivenUp and Lost
 	// Stream and Number say where the call was sent, and as which one, counted from 1.
@@ -164,9 +164,9 @@ type Outcome[Q, A any] struct {
 	Number uint64
 }
 
-// Travels reports whether a call with this context may share a stream: what gRPC would send along for it alone would
+// MayShare reports whether a call with this context may share a stream: what gRPC would send along for it alone would
 // be lost.
-func Travels(ctx context.Context) bool {
+func MayShare(ctx context.Context) bool {
 	if trace.SpanContextFromContext(ctx).IsSampled() || baggage.FromContext(ctx).Len() > 0 {
 		return false
 	}
@@ -208,7 +208,7 @@ func (l *Lane[Q, A]) run() {
 	patience := time.AfterFunc(openTimeout, cancel)
 	stream, err := l.o.Open(ctx)
 	silent := !patience.Stop()
-	var s *line[Q, A]
+	var s *carrier[Q, A]
 	l.mu.Lock()
 	l.opening = false
 	switch {
@@ -219,7 +219,7 @@ func (l *Lane[Q, A]) run() {
 	case err != nil:
 		l.notYet = time.Now().Add(refusedFor)
 	default:
-		s = newLine(l, stream)
+		s = newCarrier(l, stream)
 		l.open.Store(s)
 	}
 	l.mu.Unlock()

@@ -111,7 +111,7 @@ func TestCallsAreGathered(t *testing.T) {
 		w.reply <- answers{Results: []int{10, 20}}
 		w.reply <- answers{Results: []int{30}}
 		for i, out := range []<-chan outcome{first, second, third} {
-			if o := <-out; o.Fate != share.Answered || o.Answer != 10*(i+1) {
+			if o := <-out; o.Result != share.Answered || o.Answer != 10*(i+1) {
 				t.Errorf("call %d: %+v", i+1, o)
 			}
 		}
@@ -128,10 +128,10 @@ func TestABrokenStream(t *testing.T) {
 		second := do(t.Context(), l, 2)
 		<-w.sent
 		w.end <- errSecond
-		if o := <-first; o.Fate != share.Lost || o.Number != 1 || !errors.Is(o.Err, errSecond) {
+		if o := <-first; o.Result != share.Lost || o.Number != 1 || !errors.Is(o.Err, errSecond) {
 			t.Errorf("the first: %+v", o)
 		}
-		if o := <-second; o.Fate != share.Alone {
+		if o := <-second; o.Result != share.Alone {
 			t.Errorf("the second: %+v", o)
 		}
 	})
@@ -146,10 +146,10 @@ func TestACallerWhoLeaves(t *testing.T) {
 		queued := do(ctx, l, 3)
 		<-w.sent // the first one
 		cancel()
-		if o := <-sent; o.Fate != share.Lost || !errors.Is(o.Err, context.Canceled) {
+		if o := <-sent; o.Result != share.Lost || !errors.Is(o.Err, context.Canceled) {
 			t.Errorf("sent: %+v", o)
 		}
-		if o := <-queued; o.Fate != share.Lost && o.Fate != share.GivenUp || !errors.Is(o.Err, context.Canceled) {
+		if o := <-queued; o.Result != share.Lost && o.Result != share.GivenUp || !errors.Is(o.Err, context.Canceled) {
 			t.Errorf("queued: %+v", o)
 		}
 		n := len(<-w.sent)
@@ -166,10 +166,10 @@ func TestEachCallEndsAtItsOwnLimit(t *testing.T) {
 		l, w := open(t)
 		began := time.Now()
 		sent := do(t.Context(), l, 1) // SendMsg blocks, so the next call stays queued
-		check := func(o outcome, fate share.Fate, after time.Duration) {
+		check := func(o outcome, result share.Result, after time.Duration) {
 			t.Helper()
-			if o.Fate != fate || !errors.Is(o.Err, context.DeadlineExceeded) || time.Since(began) != after {
-				t.Errorf("after %v: %+v, want fate %d after %v", time.Since(began), o, fate, after)
+			if o.Result != result || !errors.Is(o.Err, context.DeadlineExceeded) || time.Since(began) != after {
+				t.Errorf("after %v: %+v, want result %d after %v", time.Since(began), o, result, after)
 			}
 		}
 		check(l.Do(t.Context(), time.Second, 2, 10), share.GivenUp, time.Second)
@@ -181,13 +181,13 @@ func TestEachCallEndsAtItsOwnLimit(t *testing.T) {
 func TestACallThatCannotBeEncodedLeavesTheStreamIntact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, w := open(t)
-		if o := l.Do(t.Context(), time.Minute, -1, 100); o.Fate != share.Alone {
+		if o := l.Do(t.Context(), time.Minute, -1, 100); o.Result != share.Alone {
 			t.Errorf("the bad call: %+v", o)
 		}
 		next := do(t.Context(), l, 2)
 		<-w.sent
 		w.end <- errSecond
-		if o := <-next; o.Fate != share.Lost || o.Number != 1 {
+		if o := <-next; o.Result != share.Lost || o.Number != 1 {
 			t.Errorf("the next one: %+v", o)
 		}
 	})
@@ -227,7 +227,7 @@ func TestStreamsAreClosed(t *testing.T) {
 				if calls, more := <-w.sent; more {
 					t.Errorf("sent %v", calls)
 				}
-				if o := l.Do(t.Context(), time.Minute, 1, 10); o.Fate != share.Alone {
+				if o := l.Do(t.Context(), time.Minute, 1, 10); o.Result != share.Alone {
 					t.Errorf("%+v", o)
 				}
 				w.end <- io.EOF
@@ -236,7 +236,7 @@ func TestStreamsAreClosed(t *testing.T) {
 	}
 }
 
-// TestBounds: who does not fit in, or has too little time, goes alone.
+// TestBounds: a call that does not fit in, or has too little time, goes alone.
 func TestBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, w := open(t)
@@ -246,14 +246,14 @@ func TestBounds(t *testing.T) {
 			"ended": l.Do(cancelled, time.Minute, 1, 10),
 			"bytes": l.Do(t.Context(), time.Minute, 1, 101), "time": l.Do(t.Context(), time.Microsecond, 1, 10),
 		} {
-			if o.Fate != share.Alone {
+			if o.Result != share.Alone {
 				t.Errorf("%s: %+v", name, o)
 			}
 		}
 		w.reply <- answers{Calls: 1}
 		synctest.Wait()
 		first := do(t.Context(), l, 1)
-		if o := l.Do(t.Context(), time.Minute, 2, 10); o.Fate != share.Alone {
+		if o := l.Do(t.Context(), time.Minute, 2, 10); o.Result != share.Alone {
 			t.Errorf("above the window: %+v", o)
 		}
 		<-w.sent

@@ -22,7 +22,7 @@ const (
 type group struct {
 	s        *session
 	name     string
-	starting chan struct{} // capacity 1: who has put a token in fixes a start
+	starting chan struct{} // capacity 1: serializes the choice of start offsets
 	awaited  []string      // the last topics that it asked for before they existed; starting guards it
 
 	mu         sync.Mutex // guards the following, with all members and subscriptions

@@ -83,7 +83,7 @@ func (c *Coordinator) awaitCopy(ctx context.Context) {
 	}
 }
 
-// fetch returns the newer one of a peer's snapshot and the own one. It gives up after a silence.
+// fetch returns the newer one of a peer's snapshot and the local one. It gives up after a silence.
 func (c *Coordinator) fetch(ctx context.Context, addr string, silence time.Duration) (*snapshot, error) {
 	own := c.file.latest()
 	conn, err := c.o.Dial(addr)

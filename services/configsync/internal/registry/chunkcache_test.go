@@ -56,7 +56,7 @@ func TestManyAskAtOnce(t *testing.T) {
 	}
 }
 
-// TestDropStale: who reads an old version reads it to its end.
+// TestDropStale: a reader of an old version can read it to its end.
 func TestDropStale(t *testing.T) {
 	var c chunkCache
 	old, now := groups(t, 3*chunk.MaxEntries), groups(t, 1)

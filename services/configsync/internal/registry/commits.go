@@ -23,7 +23,7 @@ type commits struct {
 	round   int64                          // grows when pending becomes saving
 	saved   atomic.Int64                   // rounds that are saved
 
-	saver chan struct{} // capacity 1: who has put a token in saves
+	saver chan struct{} // capacity 1: serializes saves
 }
 
 func (c *commits) init() {
@@ -199,7 +199,7 @@ func (r *Registry) withSaving(own *table.Table) (*table.Table, error) {
 	return next, nil
 }
 
-// withGathered joins offsets into the own ones as if they had come under the same version: they are ahead of the master's then, and it
+// withGathered joins offsets into the local ones as if they had come under the same version: they are ahead of the master's then, and it
 // asks for them.
 func withGathered(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*table.Table, error) {
 	b := table.NewBuilder(own.Kind())

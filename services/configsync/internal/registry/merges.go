@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
-// merge applies what package table makes of the own table and another node's.
+// merge applies what package table makes of the local table and another node's.
 func (r *Registry) merge(ctx context.Context, kind entry.Kind, heals func(own *table.Table) bool, f func(own *table.Table) (*table.Table, table.Report, error)) (table.Report, error) {
 	if !kind.Valid() {
 		return table.Report{}, table.ErrKind.With("kind", kind)
@@ -46,13 +46,13 @@ func (r *Registry) Join(ctx context.Context, peer *table.Table) (table.Report, e
 	})
 }
 
-// completes reports whether a peer's table can stand in for the own one that is broken.
+// completes reports whether a peer's table can stand in for the local one that is broken.
 func completes(peer, own *table.Table) bool {
 	return (peer.Len() > 0 || !peer.Version().IsZero()) && peer.Version().Compare(own.Version()) >= 0
 }
 
-// Adopt joins peers' offsets into the own ones, resets those of truncated messages and gives the table a version of the
-// epoch, all in one saved change; see table.Adopt. limit is that of the own offsets, gathered commits included. It
+// Adopt joins peers' offsets into the local ones, resets those of truncated messages and gives the table a version of the
+// epoch, all in one saved change; see table.Adopt. limit is that of the local offsets, gathered commits included. It
 // completes a broken table as Join does, and returns the number of offsets that were lowered.
 func (r *Registry) Adopt(
 	ctx context.Context, kind entry.Kind, epoch int64, limit table.Limit, peers []table.Source,

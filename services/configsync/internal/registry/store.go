@@ -31,7 +31,7 @@ type store struct {
 	mu      sync.Mutex
 	waiting []*change
 
-	writer chan struct{} // capacity 1: who has put a token in may use what follows
+	writer chan struct{} // capacity 1: a lock on the following fields
 	disk   *disk.Disk
 
 	size int        // of the JSON file, for the next one; belongs to flush

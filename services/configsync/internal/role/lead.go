@@ -84,7 +84,7 @@ func (m *Manager) supersede(epoch int64) {
 	end()
 }
 
-// takeOver adopts the own offsets and those pulled from peers, and stamps the tables with this epoch. broken are the
+// takeOver adopts the local offsets and those pulled from peers, and stamps the tables with this epoch. broken are the
 // kinds of offsets that were not complete when the node began to take over.
 func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOffsets, broken []entry.Kind) error {
 	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups), m.checkSuperseded(r))

@@ -28,8 +28,8 @@ type peerOffsets struct {
 	lineages []lineage.List
 }
 
-// adopt joins the peers' tables of kind k into the own one, and gives it a version of this epoch. Each table counts as
-// far as the log of its epoch is the present one. imported: an operator has just brought the own table.
+// adopt joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table counts as
+// far as the log of its epoch is the present one. imported: an operator has just brought the local table.
 func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
 	own, start := m.tables.Snapshot(k), r.Lineage.Last().Start
 	current := own.Version().State == r.Epoch

@@ -73,7 +73,7 @@ func (m *Manager) polled(peer string) {
 	delete(m.unpolled, peer)
 }
 
-// poll joins a peer's topics and groups into the own ones, and returns its offsets where they differ. writable: this
+// poll joins a peer's topics and groups into the local ones, and returns its offsets where they differ. writable: this
 // node accepts writes already, so only the offsets count.
 func (m *Manager) poll(ctx context.Context, peer string, r storage.Role, writable bool) ([]peerOffsets, error) {
 	a, err := m.peers.Ask(ctx, peer, !writable)
@@ -182,7 +182,7 @@ func (m *Manager) rest(ctx context.Context, peer string, pause time.Duration) (a
 // IsPeer reports whether an address is that of a configured peer.
 func (m *Manager) IsPeer(addr string) bool { return slices.Contains(m.o.Peers, addr) }
 
-// PollSoon schedules a poll of a configured peer whose offsets differ from the own ones. Other callers are ignored.
+// PollSoon schedules a poll of a configured peer whose offsets differ from the local ones. Other callers are ignored.
 func (m *Manager) PollSoon(peer string) {
 	if !m.IsPeer(peer) {
 		return

@@ -5,7 +5,7 @@
 //	   ▲      among the peers             └─▶ the round, every minute: one Check for all kinds, a Fetch for those that differ
 //	   └── backoff with jitter ◀── NOT_MASTER, a lower epoch, no answer
 //
-// The four kinds are independent: a failure of one does not delay another. A transfer is accepted if it is complete, newer than the own
+// The four kinds are independent: a failure of one does not delay another. A transfer is accepted if it is complete, newer than the local
 // table, and of no lower epoch than known. table.Follow merges it by the kind's rule, the registry saves and publishes it. Any other
 // transfer is refused, counted by its reason, and leaves the table unchanged. A refused kind is requested again with backoff; if a delta
 // did not fit, the complete table is requested.

@@ -104,7 +104,7 @@ type Probe struct {
 	Responded   bool
 	Unreachable bool // there is no connection to it
 	Leading     bool
-	Versions    map[entry.Kind]entry.Version // of its topics and groups; zero where they are the own ones
+	Versions    map[entry.Kind]entry.Version // of its topics and groups; zero where they are the local ones
 }
 
 // Probe asks a peer for the versions of its topics and groups, whatever its role. It changes nothing there.

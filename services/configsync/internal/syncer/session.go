@@ -51,7 +51,7 @@ func leaves(err error) bool {
 	case "NOT_MASTER", "WRONG_GROUP", ErrStaleEpoch.Reason, errMasterGone.Reason:
 		return true
 	}
-	return errdefs.ClassOf(err) == errdefs.Unavailable // that the own disk has failed is of this class too
+	return errdefs.ClassOf(err) == errdefs.Unavailable // that the local disk has failed is of this class too
 }
 
 // keep watches one kind; what fails is tried again with backoff.

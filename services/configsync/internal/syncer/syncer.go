@@ -176,7 +176,7 @@ type Answer struct {
 	NodeID  int64
 	Leading bool
 	Epoch   int64
-	// Differ are the kinds whose content is not the own one, with the peer's versions; Broken those that the peer has lost itself.
+	// Differ are the kinds whose content is not the local one, with the peer's versions; Broken those that the peer has lost itself.
 	Differ map[entry.Kind]entry.Version
 	Broken []entry.Kind
 	// Lineages are those of the epochs that the peer's offsets belong to, as far as it knows them.

@@ -70,7 +70,7 @@ func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered
 	}
 	next = e.table()
 	if joined != own.Table && joined.version.Counter <= own.Table.version.Counter {
-		next.floor = next.version.Counter // a delta since the own version would lack what was joined
+		next.floor = next.version.Counter // a delta since the local version would lack what was joined
 	}
 	return next, lowered, nil
 }

@@ -2,23 +2,23 @@ package table
 
 import "github.com/tandemlog/tandem/pkg/errdefs"
 
-// Reasons not to take what another node has; the own table stays as it is.
+// Reasons not to take what another node has; the local table stays as it is.
 var (
 	// ErrAhead: a slave has offsets of an earlier epoch that its master has not adopted yet.
 	ErrAhead = errdefs.New(errdefs.FailedPrecondition, "OFFSETS_AHEAD", "this node has offsets that the master lacks").
 			WithRemedy("wait until the master has polled this node; if this lasts, check that the master can reach it")
 	// ErrKind: a table or an entry of another kind.
 	ErrKind = errdefs.New(errdefs.InvalidArgument, "WRONG_KIND", "not of this kind")
-	// ErrOlder: the version is older than the own one.
-	ErrOlder = errdefs.New(errdefs.FailedPrecondition, "OLDER_VERSION", "the table is older than the own one")
-	// ErrOtherContent: the own version, or the one that the delta leads to, with another content.
+	// ErrOlder: the version is older than the local one.
+	ErrOlder = errdefs.New(errdefs.FailedPrecondition, "OLDER_VERSION", "the table is older than the local one")
+	// ErrOtherContent: the local version, or the one that the delta leads to, with another content.
 	ErrOtherContent = errdefs.New(errdefs.DataLoss, "OTHER_CONTENT", "the same version with another content")
 	// ErrIncomplete: a table of which a part is missing.
 	ErrIncomplete = errdefs.New(errdefs.DataLoss, "TABLE_NOT_WHOLE", "the table is not complete")
 	// ErrEmpty: an empty table that does not say that its entries were deleted.
 	ErrEmpty = errdefs.New(errdefs.FailedPrecondition, "EMPTY_TABLE", "an empty table does not replace one with entries")
-	// ErrGap: a delta that does not begin at the own version.
-	ErrGap = errdefs.New(errdefs.Aborted, "DELTA_GAP", "the delta begins at another version than the own one")
+	// ErrGap: a delta that does not begin at the local version.
+	ErrGap = errdefs.New(errdefs.Aborted, "DELTA_GAP", "the delta begins at another version than the local one")
 	// ErrDuplicate: a key that is there already.
 	ErrDuplicate = errdefs.New(errdefs.InvalidArgument, "DUPLICATE_KEY", "the key is listed twice")
 	// ErrEpochs: no reset is possible any more.

@@ -2,7 +2,7 @@ package table
 
 import "github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 
-// Join merges a peer's table into the own one before the node leads. Either order gives the same content. Of topics and
+// Join merges a peer's table into the local one before the node leads. Either order gives the same content. Of topics and
 // groups the newer table counts, and an empty one never; offsets are joined one by one. If the result is neither table, it
 // gets a new version, made of state and nowMS.
 func Join(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
@@ -17,7 +17,7 @@ func Join(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 		return own, Report{}, nil
 	}
 	if mayReplace(peer, own) != nil {
-		order = 1 // the own one is empty without a record of deletions
+		order = 1 // the local one is empty without a record of deletions
 	} else if mayReplace(own, peer) != nil {
 		order = -1
 	}
@@ -64,7 +64,7 @@ type JavaOptions struct {
 }
 
 // FollowJava merges a Java master's table into a slave's. Versions of a Java master are only equal or different, so the
-// slave goes on counting its own. Topics and groups become the master's. A master's offset that is lower than the own one is
+// slave goes on counting its own. Topics and groups become the master's. A master's offset that is lower than the local one is
 // reported, and taken only with TakeLower. An offset that the master lacks is kept.
 func FollowJava(own, java *Table, o JavaOptions, nowMS int64) (*Table, Report, error) {
 	if own.kind != java.kind {

@@ -12,9 +12,9 @@ type Report struct {
 	// Ahead counts own offsets that are above what the other node has; they stay.
 	Ahead int
 	// OtherContent says that the content under this version is not the other node's. After a delta of offsets: fetch the
-	// full table; after a full one: the own offsets are ahead.
+	// full table; after a full one: the local offsets are ahead.
 	OtherContent bool
-	// Lower are offsets of a Java master below the own ones, at most 1,000 of LowerCount.
+	// Lower are offsets of a Java master below the local ones, at most 1,000 of LowerCount.
 	Lower      []Difference
 	LowerCount int
 }
@@ -125,7 +125,7 @@ func followDelta(own *Table, d *Delta) (*Table, Report, error) {
 	return next, r, nil
 }
 
-// take puts an entry of another node in, joined with the own one where both have offsets.
+// take puts an entry of another node in, joined with the local one where both have offsets.
 func (e *Edit) take(in Entry, r *Report) error {
 	if in.Value.Kind() != e.base.kind {
 		return ErrKind.With("kind", e.base.kind).With("got", in.Value.Kind())
@@ -181,7 +181,7 @@ func ahead(own, other *entry.Offsets) int {
 	return n
 }
 
-// followOffsets joins a master's complete table of offsets into the own one.
+// followOffsets joins a master's complete table of offsets into the local one.
 func followOffsets(own, master *Table) (*Table, Report, error) {
 	if own.version == master.version && own.Sum() == master.Sum() {
 		return own, Report{}, nil

@@ -24,7 +24,7 @@ type Config struct {
 	ID    raft.NodeID
 	Peers []raft.NodeID // all members, this node too; the same on all of them
 	// Priority of members (DLedger's preferredLeaderIds): a leader hands over to one of a higher number that has caught up.
-	// Who is not named has 0. The same on all members.
+	// A member that is not named has 0. The same on all members.
 	Priority map[raft.NodeID]int
 
 	ElectionMin, ElectionMax raft.Ticks // a follower waits for a random time between; no member votes before ElectionMin

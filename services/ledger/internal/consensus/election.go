@@ -177,7 +177,7 @@ func (c *Core) tickLeader() {
 	}
 }
 
-// heartbeat begins a new round: who answers it has, since then, followed no other leader.
+// heartbeat begins a new round: a member that answers it has, since then, followed no other leader.
 func (c *Core) heartbeat() {
 	c.round++
 	c.nextHeartbeat = c.now + c.cfg.Heartbeat

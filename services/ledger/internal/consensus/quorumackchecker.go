@@ -2,7 +2,7 @@ package consensus
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// DLedger's QuorumAckChecker: what a quorum has. It has no futures to complete; who waits, waits for the commit index.
+// DLedger's QuorumAckChecker: what a quorum has. It has no futures to complete; callers wait for the commit index.
 
 // quorum is the number of members that decide.
 func (c *Core) quorum() int { return (len(c.peers)+1)/2 + 1 }

@@ -300,10 +300,10 @@ func TestAcksComeAtOnce(t *testing.T) {
 
 // TestLeavingLeadershipAnswersAll: 100 appends that wait, each way out of leadership, and an append after it.
 func TestLeavingLeadershipAnswersAll(t *testing.T) {
-	patient := func(o *node.Options) { o.Core.TransferTimeout = 4 * o.Core.Retry } // the target must be sent what it has not answered
+	longTransfer := func(o *node.Options) { o.Core.TransferTimeout = 4 * o.Core.Retry } // the target must be sent what it has not answered
 	for _, way := range []string{"higher term", "transfer", "lost quorum", "shutdown"} {
 		t.Run(way, func(t *testing.T) {
-			bubble(t, 3, patient, func(t *testing.T, c *cluster) {
+			bubble(t, 3, longTransfer, func(t *testing.T, c *cluster) {
 				c.settle(c.put("x"))
 				old, f := c.leader(), c.follower()
 				term := old.node.Soft().Term

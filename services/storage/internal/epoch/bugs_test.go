@@ -97,7 +97,7 @@ func TestRequiredIsLowered(t *testing.T) {
 	}
 }
 
-// TestTwoCandidatesOfOneNumber: who promised the one that did not become master follows the other.
+// TestTwoCandidatesOfOneNumber: a node that promised the one that did not become master follows the other.
 func TestTwoCandidatesOfOneNumber(t *testing.T) {
 	s := newSim(0, group(5, 2))
 	for _, a := range parseTrace("promote 1 11 2; crash 1; promote 2 28; follow 0 2") {

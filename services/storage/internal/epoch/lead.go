@@ -164,7 +164,7 @@ func (w disabledRules) compareEpochs(s LeadState) (LeadDecision, bool) {
 	return LeadDecision{}, false
 }
 
-// compareLogs looks for a log that ranks above the own one. A slave is not promoted over it; a master that does not accept writes yet, be it
+// compareLogs looks for a log that ranks above the local one. A slave is not promoted over it; a master that does not accept writes yet, be it
 // that it starts or that its promotion has begun, fetches it.
 func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 	own := w.rank(s.Lineage.Epochs, s.End)

@@ -63,7 +63,7 @@ func (w disabledRules) mayContinue(s LeadState) bool {
 	return !s.Sync || s.N == 1 || s.Required >= s.Lineage.Required.Most || !w.enabled(ruleLowered)
 }
 
-// opened returns what a new master goes by. Who forces its epoch says that no other node counts.
+// opened returns what a new master goes by. After a forced promotion no other node counts.
 func (s LeadState) opened() Required {
 	r := s.required()
 	if s.Force || s.N == 1 {

@@ -13,7 +13,7 @@ const (
 	ruleStartOrder                   // a starting master copies the best-ranked log among its peers
 	ruleNotWritable                  // a master that does not accept writes refuses slaves
 	ruleChainAhead                   // a slave never truncates a node that is merely ahead of it
-	ruleOwnStart                     // reports below the start of the own epoch confirm nothing
+	ruleOwnStart                     // reports below the start of the local epoch confirm nothing
 	ruleFlushed                      // Readable never passes Flushed with sync flush
 	ruleDropNew                      // a new epoch closes the links
 	ruleDropEmpty                    // a new epoch drops every entry at or past the end

@@ -469,7 +469,7 @@ func TestLegacyMaster(t *testing.T) {
 		n.log.append("java|")
 		wait(0)
 		if r := n.log.Readable().Load(); r != 5 {
-			t.Errorf("Readable %d, want the own end", r)
+			t.Errorf("Readable %d, want the local end", r)
 		}
 		if up := n.m.State().Upstream; up.State != replication.LinkInSync || up.Connects != 1 {
 			t.Errorf("link %+v", up)

@@ -31,7 +31,7 @@ var (
 
 // order is a Promote from the moment at which the node is a master that does not accept writes yet.
 type order struct {
-	// force: begin the epoch with the own log and with the peers that respond.
+	// force: begin the epoch with the local log and with the peers that respond.
 	force bool
 	done  chan error
 }

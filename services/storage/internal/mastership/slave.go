@@ -145,7 +145,7 @@ func (m *Manager) becomeComplete(ctx context.Context, l epoch.Lineage, want int6
 	}
 }
 
-// followLegacy holds a link to a RocketMQ master: no control stream, no epochs, Readable is the own end.
+// followLegacy holds a link to a RocketMQ master: no control stream, no epochs, Readable is the local end.
 func (m *Manager) followLegacy(ctx context.Context) error {
 	l := m.State().Lineage
 	if len(l.Epochs) > 0 || l.Promised.Number > 0 {

@@ -113,7 +113,7 @@ func controllerMaster(s *testkit.MasterSession) []byte {
 	return b
 }
 
-// TestAControllerModeMasterGetsNothingButZeros, whatever the own end is: 2 in the first four bytes would be an acknowledgement.
+// TestAControllerModeMasterGetsNothingButZeros, whatever the local end is: 2 in the first four bytes would be an acknowledgement.
 func TestAControllerModeMasterGetsNothingButZeros(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		sink := newLog(0, 1<<30)

@@ -145,7 +145,7 @@ func (v *View) tryCreate(ctx context.Context, topic string) error {
 	}
 }
 
-// leader is whom to ask after err: the master that it names, or else the own configsync.
+// leader is whom to ask after err: the master that it names, or else the local configsync.
 func (v *View) leader(err error) string {
 	if e := errdefs.As(err); e != nil && e.Reason == reasonNotMaster && e.Meta["master"] != "" {
 		return e.Meta["master"]

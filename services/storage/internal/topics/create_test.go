@@ -99,7 +99,7 @@ func TestCreatesAreBounded(t *testing.T) {
 	})
 }
 
-// TestCreateFindsTheMaster: the one that the own configsync names is asked, and one that is about to lead is asked again.
+// TestCreateFindsTheMaster: the one that the local configsync names is asked, and one that is about to lead is asked again.
 func TestCreateFindsTheMaster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRig(t, true, nil)

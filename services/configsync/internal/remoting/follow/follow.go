@@ -50,7 +50,7 @@ var (
 	ErrHasEpochs = errdefs.New(errdefs.FailedPrecondition, "LEGACY_WITH_EPOCHS", "this log has had Tandem masters, so it no longer follows a RocketMQ broker").
 			WithRemedy("unset master.legacy, or start with empty folders")
 	// ErrLower counts rounds with offsets of the master that are lower and were not taken.
-	ErrLower = errdefs.New(errdefs.FailedPrecondition, "LOWER_OFFSET", "offsets of the master are lower than the own ones and were not taken").
+	ErrLower = errdefs.New(errdefs.FailedPrecondition, "LOWER_OFFSET", "offsets of the master are lower than the local ones and were not taken").
 			WithRemedy("see them with `tandemctl config diff`; master.takeLowerOffsets takes them")
 	errIdle = errdefs.New(errdefs.FailedPrecondition, "NO_MASTER", "this node follows no master now")
 )

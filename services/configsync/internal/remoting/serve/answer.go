@@ -120,7 +120,7 @@ func (s *Server) haInfo(ctx context.Context) (map[string]string, error) {
 
 // bodies are the tables as they were answered last.
 type bodies [5]struct {
-	mu   sync.Mutex // held while the JSON is made: who asks meanwhile gets it too
+	mu   sync.Mutex // held while the JSON is made: concurrent callers share the result
 	from *table.Table
 	json []byte
 }

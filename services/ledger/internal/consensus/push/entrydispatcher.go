@@ -162,7 +162,7 @@ func (d *Dispatcher) locate(v *View, m *raft.Message) raft.Reason {
 		d.common(hint, m.End)
 	case hint.Index <= m.Commit && hint.Index >= v.Log.Base.Index: // a committed entry that this leader does not have
 		d.Conflicts = true
-		d.compare(v.mark(hint.Index)) // shows the follower the own entry at that index
+		d.compare(v.mark(hint.Index)) // shows the follower the local entry at that index
 		d.asked, d.askedAt = true, v.Now
 		return raft.CommittedConflict
 	case hint.Index <= v.Log.Base.Index:

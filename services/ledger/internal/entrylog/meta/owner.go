@@ -8,8 +8,8 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// Owner is whose log it is. What a node has promised it has promised in its name, and to these members: who counts others
-// decides what the members of its group have not agreed to.
+// Owner names the node of a log and the members of its group. Its promises hold only among these: with other members,
+// two quorums need not overlap.
 type Owner struct {
 	Group   string        `json:"group"`
 	Self    raft.NodeID   `json:"self"`

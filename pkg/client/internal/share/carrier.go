@@ -19,22 +19,22 @@ import (
 const (
 	// idleTime is how long a stream stays open that carries nothing.
 	idleTime = time.Second
-	// forever is a time that never passes, and to which the age of a line can be added.
+	// forever is a time that never passes, and to which the age of a carrier can be added.
 	forever time.Duration = 1 << 62
 )
 
-// call belongs to the line while it is in queue or sent. Whoever removes it sets the outcome and signals done.
+// call belongs to the carrier while it is in queue or sent. Whoever removes it sets the outcome and signals done.
 type call[Q, A any] struct {
 	request  Q
 	bytes    int
-	deadline time.Duration // since the line was opened
+	deadline time.Duration // since the carrier was opened
 	number   uint64        // on the stream, from 1; 0: not sent
 	outcome  Outcome[Q, A]
 	done     chan struct{} // capacity 1; nil in the placeholder of a call that was given up
 }
 
-// line is an open stream with the calls that it carries.
-type line[Q, A any] struct {
+// carrier is an open stream with the calls that it carries.
+type carrier[Q, A any] struct {
 	l      *Lane[Q, A]
 	stream Stream[Q, A]
 	wake   chan struct{} // capacity 1: there is something for the writer
@@ -57,8 +57,8 @@ type line[Q, A any] struct {
 	due   time.Duration // when it fires; no deadline is earlier
 }
 
-func newLine[Q, A any](l *Lane[Q, A], stream Stream[Q, A]) *line[Q, A] {
-	s := &line[Q, A]{
+func newCarrier[Q, A any](l *Lane[Q, A], stream Stream[Q, A]) *carrier[Q, A] {
+	s := &carrier[Q, A]{
 		l: l, stream: stream, wake: make(chan struct{}, 1), ended: make(chan struct{}), opened: time.Now(),
 		calls: l.o.MaxCalls, room: l.o.MaxBytes, due: forever,
 	}
@@ -67,7 +67,7 @@ func newLine[Q, A any](l *Lane[Q, A], stream Stream[Q, A]) *line[Q, A] {
 }
 
 // add queues a call; false: there is no room for it.
-func (s *line[Q, A]) add(c *call[Q, A]) bool {
+func (s *carrier[Q, A]) add(c *call[Q, A]) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || len(s.queue)+len(s.sent) >= s.calls || s.bytes+c.bytes > s.room {
@@ -82,7 +82,7 @@ func (s *line[Q, A]) add(c *call[Q, A]) bool {
 	return true
 }
 
-func (s *line[Q, A]) ring() {
+func (s *carrier[Q, A]) ring() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -90,7 +90,7 @@ func (s *line[Q, A]) ring() {
 }
 
 // await returns when c has its outcome.
-func (s *line[Q, A]) await(ctx context.Context, c *call[Q, A]) {
+func (s *carrier[Q, A]) await(ctx context.Context, c *call[Q, A]) {
 	defer s.awake()
 	if ended := ctx.Done(); ended != nil {
 		select {
@@ -106,7 +106,7 @@ func (s *line[Q, A]) await(ctx context.Context, c *call[Q, A]) {
 }
 
 // awake notes that a caller has taken its outcome.
-func (s *line[Q, A]) awake() {
+func (s *carrier[Q, A]) awake() {
 	if s.waking.Add(-1) > 0 {
 		return
 	}
@@ -118,7 +118,7 @@ func (s *line[Q, A]) awake() {
 }
 
 // watch has the timer fire at the deadline of c at the latest. s.mu is held.
-func (s *line[Q, A]) watch(c *call[Q, A]) {
+func (s *carrier[Q, A]) watch(c *call[Q, A]) {
 	if c.deadline < s.due {
 		s.due = c.deadline
 		s.timer.Reset(s.due - time.Since(s.opened))
@@ -126,7 +126,7 @@ func (s *line[Q, A]) watch(c *call[Q, A]) {
 }
 
 // expire gives up the calls whose time is over.
-func (s *line[Q, A]) expire() {
+func (s *carrier[Q, A]) expire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.due = forever
@@ -141,15 +141,15 @@ func (s *line[Q, A]) expire() {
 }
 
 // giveUp ends a call with the error of a context, unless it has its outcome. s.mu is held.
-func (s *line[Q, A]) giveUp(c *call[Q, A], err error) {
+func (s *carrier[Q, A]) giveUp(c *call[Q, A], err error) {
 	err = grpcx.FromStatus(status.FromContextError(err).Err()) // as gRPC reports it
 	if i := slices.Index(s.sent, c); i >= 0 {
 		s.sent[i] = &call[Q, A]{bytes: c.bytes, deadline: forever} // its answer is still to come
-		c.outcome = Outcome[Q, A]{Fate: Lost, Err: err, Stream: s.stream, Number: c.number}
+		c.outcome = Outcome[Q, A]{Result: Lost, Err: err, Stream: s.stream, Number: c.number}
 	} else if i := slices.Index(s.queue, c); i >= 0 {
 		s.queue = slices.Delete(s.queue, i, i+1)
 		s.bytes -= c.bytes
-		c.outcome = Outcome[Q, A]{Fate: GivenUp, Err: err}
+		c.outcome = Outcome[Q, A]{Result: GivenUp, Err: err}
 	} else {
 		return
 	}
@@ -157,7 +157,7 @@ func (s *line[Q, A]) giveUp(c *call[Q, A], err error) {
 }
 
 // write sends what is queued until the stream ends, or is closed as it is not needed any more.
-func (s *line[Q, A]) write() {
+func (s *carrier[Q, A]) write() {
 	idle := time.NewTimer(idleTime)
 	defer idle.Stop()
 	for {
@@ -187,7 +187,7 @@ func (s *line[Q, A]) write() {
 }
 
 // gather lets callers that are ready to run add their calls first.
-func (s *line[Q, A]) gather() {
+func (s *carrier[Q, A]) gather() {
 	for before := 0; s.l.callers.Load() > 1; {
 		runtime.Gosched()
 		s.mu.Lock()
@@ -200,8 +200,8 @@ func (s *line[Q, A]) gather() {
 	}
 }
 
-// rest closes the line if it carries nothing.
-func (s *line[Q, A]) rest() {
+// rest closes the carrier if it carries nothing.
+func (s *carrier[Q, A]) rest() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queue)+len(s.sent) == 0 {
@@ -210,13 +210,13 @@ func (s *line[Q, A]) rest() {
 }
 
 // close has new calls go another way. s.mu is held.
-func (s *line[Q, A]) close() {
+func (s *carrier[Q, A]) close() {
 	s.closed = true
 	s.l.open.CompareAndSwap(s, nil)
 }
 
 // take returns the next request to send, or nil; last says that nothing will follow.
-func (s *line[Q, A]) take() (request any, last bool) {
+func (s *carrier[Q, A]) take() (request any, last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queue) == 0 {
@@ -245,7 +245,7 @@ func (s *line[Q, A]) take() (request any, last bool) {
 }
 
 // read hands out answers until the stream ends, and then settles what is left.
-func (s *line[Q, A]) read() {
+func (s *carrier[Q, A]) read() {
 	defer close(s.ended)
 	for {
 		a, err := s.stream.Recv()
@@ -259,7 +259,7 @@ func (s *line[Q, A]) read() {
 	}
 }
 
-func (s *line[Q, A]) answer(a Answers[A]) error {
+func (s *carrier[Q, A]) answer(a Answers[A]) error {
 	s.mu.Lock()
 	n := len(a.Results)
 	if n > len(s.sent) {
@@ -280,7 +280,7 @@ func (s *line[Q, A]) answer(a Answers[A]) error {
 	s.sent = s.sent[n:]
 	for i, c := range front {
 		s.bytes -= c.bytes
-		c.outcome = Outcome[Q, A]{Fate: Answered, Answer: a.Results[i]}
+		c.outcome = Outcome[Q, A]{Result: Answered, Answer: a.Results[i]}
 	}
 	s.mu.Unlock()
 	s.release(front)
@@ -288,7 +288,7 @@ func (s *line[Q, A]) answer(a Answers[A]) error {
 }
 
 // release lets the callers go on, and clears calls.
-func (s *line[Q, A]) release(calls []*call[Q, A]) {
+func (s *carrier[Q, A]) release(calls []*call[Q, A]) {
 	calls = slices.DeleteFunc(calls, func(c *call[Q, A]) bool { return c.done == nil })
 	s.waking.Add(int64(len(calls)))
 	for i, c := range calls {
@@ -298,7 +298,7 @@ func (s *line[Q, A]) release(calls []*call[Q, A]) {
 }
 
 // fail settles the calls that an ended stream has left behind.
-func (s *line[Q, A]) fail(err error) {
+func (s *carrier[Q, A]) fail(err error) {
 	if errors.Is(err, io.EOF) {
 		err = errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the server ended the stream before it had answered everything")
 	}
@@ -310,7 +310,7 @@ func (s *line[Q, A]) fail(err error) {
 	s.timer.Stop()
 	for _, c := range left {
 		if c.number > 0 && (notTaken == 0 || c.number < notTaken) {
-			c.outcome = Outcome[Q, A]{Fate: Lost, Err: err, Stream: s.stream, Number: c.number}
+			c.outcome = Outcome[Q, A]{Result: Lost, Err: err, Stream: s.stream, Number: c.number}
 		}
 	}
 	s.mu.Unlock()
