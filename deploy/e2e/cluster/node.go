@@ -38,7 +38,7 @@ func (f Form) Of(id int) Form {
 
 // FormFlag defines the flag -form, which sets f.
 func FormFlag(f *Form) {
-	flag.Func("form", "how nodes run: services (default), broker, or mixed (even nodes are brokers)", func(s string) error {
+	flag.Func("form", "services (default), broker, or mixed: even nodes are brokers", func(s string) error {
 		if *f = Form(slices.Index([]string{"services", "broker", "mixed"}, s)); *f < 0 {
 			return errors.New("use services, broker or mixed")
 		}

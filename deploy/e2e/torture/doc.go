@@ -25,6 +25,8 @@
 // -seed repeats the same plan of faults, not the same interleaving. It exits with 0 only when everything held; otherwise the data
 // folder is kept. It loses no disks and forces nothing: the in-process simulations do.
 //
+// With -form broker or mixed, all or some nodes are brokers, and a fault of a storage hits the whole process.
+//
 // # Without an operator
 //
 // With -failover or -scenes the nodes have ha.failover and the default times, in groups of three (required 1) and five

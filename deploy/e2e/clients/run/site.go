@@ -148,5 +148,6 @@ func (s *site) awaitReady(ctx context.Context, n *cluster.Node) error {
 	if _, err := s.groups[0].Ready(ctx); err != nil {
 		return err
 	}
-	return s.groups[0].Await(ctx, "a proxy", func() bool { return grpcx.CheckLocal(ctx, n.ProxyAddr, grpcx.TLS{}) == nil })
+	return s.groups[0].Await(ctx, "a proxy",
+		func() bool { return grpcx.CheckLocal(ctx, n.ProxyAddr, grpcx.TLS{}) == nil })
 }
