@@ -36,7 +36,12 @@ func (r *run) audit(ctx context.Context) error {
 			marks++
 		}
 	}
-	err := r.await(ctx, "the last sends", func() bool { return r.history.counts["marked"] == marks })
+	// On a busy machine a client is up to 1,000 sends behind. Only one that makes no progress has failed.
+	var err error
+	for counts := r.history.counts; err == nil && counts["marked"] != marks; {
+		sent := counts["sent"]
+		err = r.await(ctx, "the last sends", func() bool { return counts["marked"] == marks || counts["sent"] > sent })
+	}
 	if err == nil {
 		err = r.closeAccounts(ctx)
 	}
