@@ -37,6 +37,7 @@ type direct struct {
 	stats      stats.Handler // may be nil
 	maxMessage int
 	methods    map[string]directMethod // by full name; complete before Serve
+	addr       net.Addr                // set before the first call
 	work       chan func()             // to goroutines whose stacks have grown
 
 	mu      sync.Mutex
@@ -44,6 +45,12 @@ type direct struct {
 	running map[*directCall]struct{}
 	idle    chan struct{} // closed when the server takes no calls, and no handler runs
 }
+
+// directAddr is the address by which callers name a server. Its host may be a name.
+type directAddr string
+
+func (directAddr) Network() string  { return "tcp" }
+func (a directAddr) String() string { return string(a) }
 
 // directMethod has one of the two handlers.
 type directMethod struct {
@@ -74,6 +81,7 @@ func (d *direct) register(desc *grpc.ServiceDesc, impl any) {
 
 // open takes calls to addr until close.
 func (d *direct) open(addr string) {
+	d.addr = directAddr(addr)
 	d.peer = &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
 	if addr != "" {
 		directServers.Store(addr, d)
@@ -181,12 +189,17 @@ func (from *directCaller) stream(
 }
 
 // observe begins the span and the measurement of one side of a call, and returns what ends them.
-func observe(ctx context.Context, h stats.Handler, method string, client bool) (context.Context, func(error)) {
+func (c *directCall) observe(ctx context.Context, h stats.Handler, client bool) (context.Context, func(error)) {
 	if h == nil {
 		return ctx, func(error) {}
 	}
 	began := time.Now()
-	ctx = h.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: method})
+	ctx = h.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: c.method})
+	if client { // the headers name the server
+		h.HandleRPC(ctx, &stats.OutHeader{Client: true, FullMethod: c.method, RemoteAddr: c.server.addr})
+	} else {
+		h.HandleRPC(ctx, &stats.InHeader{FullMethod: c.method, LocalAddr: c.server.addr})
+	}
 	return ctx, func(err error) {
 		h.HandleRPC(ctx, &stats.End{Client: client, BeginTime: began, EndTime: time.Now(), Error: err})
 	}

@@ -35,7 +35,7 @@ func (c *directCall) limit() int { return min(c.server.maxMessage, c.caller.maxM
 
 // start hands the request to its handler. After an error nothing has left, and the call has ended.
 func (c *directCall) start(req any, opts []grpc.CallOption) error {
-	ctx, observed := observe(c.ctx, c.caller.stats, c.method, true)
+	ctx, observed := c.observe(c.ctx, c.caller.stats, true)
 	c.observed = observed
 	request, err := encode(req, c.limit())
 	if err != nil {
@@ -49,7 +49,7 @@ func (c *directCall) start(req any, opts []grpc.CallOption) error {
 	}
 	c.server.spawn(func() {
 		defer c.server.ended(c)
-		ctx, observed := observe(arrived(ctx, c.peer, c.method), c.server.stats, c.method, false)
+		ctx, observed := c.observe(arrived(ctx, c.peer, c.method), c.server.stats, false)
 		err := c.handle(ctx, request)
 		observed(err)
 		c.mu.Lock()

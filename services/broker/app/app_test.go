@@ -103,6 +103,12 @@ func hasMetricsOfAll(t *testing.T, debug net.Addr) {
 			t.Errorf("no metric %s", want)
 		}
 	}
+	for _, line := range lines { // of direct calls, as over a connection
+		named := strings.Contains(line, `server_address="127.0.0.1",server_port="`)
+		if strings.HasPrefix(line, "rpc_client_call_duration_seconds_count") && strings.Contains(line, `"OK"`) && !named {
+			t.Errorf("the server is not named: %s", line)
+		}
+	}
 }
 
 // listeners counts the TCP ports on which a process listens.
