@@ -17,7 +17,6 @@ const quietTime = 3 * time.Second
 // waits are the warnings of a service that waits for another, each with the messages that say that the wait is over.
 var waits = map[string][]string{
 	"no link to the upstream":                                                   {"following", "accepts writes as master"},
-	"the storage is not a master":                                               {"leads", "follows"},
 	"the broker group has no writable master":                                   {"master found"},
 	"no config sync node leads: consumers get no messages of this broker group": {"a config sync node leads"},
 }
@@ -27,6 +26,9 @@ var routine = []string{
 	"consume queues opened", "follows the topic table", "changes are refused", "call failed", "leads", "follows",
 	"master found", "a config sync node leads",
 }
+
+// notMaster is a warning of config sync. In one process it repeats what the storage has logged, with the remedy.
+const notMaster = "the storage is not a master"
 
 // quietStart keeps out of the log how the services find each other. It holds their warnings about that back for
 // quietTime, and then writes those whose wait is not over. All other records pass at once.
@@ -79,7 +81,7 @@ func (q *quietStart) takes(from quietHandler, r slog.Record) bool {
 		q.held = append(q.held, heldWarning{from, r.Clone()})
 		return true
 	}
-	return r.Level <= slog.LevelInfo && slices.Contains(routine, r.Message)
+	return r.Message == notMaster || r.Level <= slog.LevelInfo && slices.Contains(routine, r.Message)
 }
 
 type quietHandler struct {
