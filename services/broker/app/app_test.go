@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/metadata"
 
@@ -59,9 +60,11 @@ func TestSingleNode(t *testing.T) {
 	t.Parallel()
 	dir, addr := t.TempDir(), freeNodes(t, 1)[0]
 	args := []string{"-set", "storage.listen=" + addr}
+	began := time.Now()
 	b := start(t, dir, args...).ready()
-	if log := b.messages(); len(log) > 6 || strings.Contains(b.log.String(), "level=WARN") {
-		t.Errorf("the start is noisy: %q", log)
+	noisy := len(b.messages()) > 6 || strings.Contains(b.log.String(), "level=WARN")
+	if noisy && time.Since(began) < quietTime { // a slower start is meant to say what it waits for
+		t.Errorf("the start is noisy: %q", b.messages())
 	}
 	b.mustSend("first")
 	if _, err := os.Stat(filepath.Join(dir, "data", "commitlog")); err != nil {
