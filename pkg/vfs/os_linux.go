@@ -80,7 +80,7 @@ func (o osFS) ReadDir(dir string) ([]Info, error) {
 func (osFS) Stat(name string) (Info, error) {
 	st, err := os.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, lerr := os.Lstat(name); lerr == nil {
+		if link, lerr := os.Lstat(name); lerr == nil && link.Mode()&fs.ModeSymlink != 0 { // else it has just been made
 			return Info{}, fmt.Errorf("stat %s: %w", name, ErrLinkToNowhere)
 		}
 	}

@@ -187,6 +187,21 @@ func TestDirectoryEntriesThatLeadNowhere(t *testing.T) {
 	}
 }
 
+// A storage and its config sync node start at the same time, and either makes their folder.
+func TestAFolderThatAppearsIsNoLinkToNowhere(t *testing.T) {
+	d := disk{vfs.OS(), t.TempDir()}
+	for i := range 300 {
+		name, made := d.path(strconv.Itoa(i)), make(chan error, 1)
+		go func() { made <- os.Mkdir(name, 0o700) }()
+		for len(made) == 0 {
+			if _, err := d.Stat(name); errors.Is(err, vfs.ErrLinkToNowhere) {
+				t.Fatal(err)
+			}
+		}
+		must(t, <-made)
+	}
+}
+
 func TestWritevAllocatesNothing(t *testing.T) {
 	f := disk{vfs.OS(), t.TempDir()}.open(t, "a", create)
 	bufs := make([][]byte, 200)
