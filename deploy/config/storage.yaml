@@ -108,6 +108,8 @@ haTransferBatchSize: 32KiB
 haSlaveFallbehindMax: 256MiB
 # longest wait of a put for slaves, then FLUSH_SLAVE_TIMEOUT
 slaveTimeout: 5s
+# a slave is ready (/readyz) only while it is complete and in sync; else as soon as it has a link
+readyOnlyInSync: false
 ha:
   # gRPC addresses of all nodes of the group, each once and this one's advertise word for word; other slaves confirm no puts; empty: it is alone
   peers: []

@@ -73,6 +73,7 @@ type Config struct {
 	HATransferBatchSize     service.Size  `yaml:"haTransferBatchSize"`
 	HASlaveFallbehindMax    service.Size  `yaml:"haSlaveFallbehindMax"`
 	SlaveTimeout            time.Duration `yaml:"slaveTimeout"`
+	ReadyOnlyInSync         bool          `yaml:"readyOnlyInSync"`
 	HA                      HA            `yaml:"ha"`
 	Master                  Upstream      `yaml:"master"`
 	// Only an operator may say so: a slave truncates what does not fit under rollback/; a starting master goes on with its own log

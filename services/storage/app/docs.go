@@ -55,6 +55,7 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"haTransferBatchSize":     "largest piece sent to a RocketMQ slave at once",
 	"haSlaveFallbehindMax":    "bytes that a slave may lack and still count as in sync",
 	"slaveTimeout":            "longest wait of a put for slaves, then FLUSH_SLAVE_TIMEOUT",
+	"readyOnlyInSync":         "a slave is ready (/readyz) only while it is complete and in sync; else as soon as it has a link",
 
 	"ha.peers":                 "gRPC addresses of all nodes of the group, each once and this one's advertise word for word; other slaves confirm no puts; empty: it is alone",
 	"ha.masterRole":            "what a node of this group becomes when it is promoted, SYNC_MASTER or ASYNC_MASTER; the same on all",

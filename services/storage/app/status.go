@@ -29,7 +29,15 @@ var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neith
 // ready says whether the node does its work: a writable master, or a slave with a link.
 func (a *app) ready(context.Context) error {
 	st := a.role.State()
-	if st.Writable || st.Upstream.State == replication.LinkInSync || st.Upstream.State == replication.LinkCatchingUp {
+	if st.Writable {
+		return nil
+	}
+	if up := st.Upstream; up.State == replication.LinkInSync || up.State == replication.LinkCatchingUp {
+		lacks := max(up.End-a.log.End(), 0)
+		if a.cfg.ReadyOnlyInSync && (!st.Lineage.Complete() || lacks >= int64(a.cfg.HASlaveFallbehindMax)) {
+			return errNotReady.WithMsg("this slave is catching up, and lacks %d bytes", lacks).
+				With("reason", "CATCHING_UP").WithRemedy("wait before you stop another node of the group")
+		}
 		return nil
 	}
 	reason, remedy := st.Reason, st.Remedy
