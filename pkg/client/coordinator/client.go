@@ -164,6 +164,20 @@ func (c *Client) Heartbeat(ctx context.Context, m *Member) error {
 	return err
 }
 
+// StartTime returns when a group started in a topic, 1970 where that is forgotten, and false if it has no offset there.
+func (c *Client) StartTime(ctx context.Context, group, topic string) (time.Time, bool, error) {
+	resp, err := call(ctx, c, service.AlignStart, &configsyncv1.AlignStartRequest{Group: group, Topic: topic})
+	return time.UnixMilli(resp.GetStartTimestamp()), err == nil && resp.StartTimestamp != nil, err
+}
+
+// AlignStart starts a group in a topic, unless it has an offset there, so that it gets all that was stored since a
+// time: the StartTime of another broker group.
+func (c *Client) AlignStart(ctx context.Context, group, topic string, since time.Time) error {
+	req := &configsyncv1.AlignStartRequest{Group: group, Topic: topic, StartTimestamp: new(since.UnixMilli())}
+	_, err := call(ctx, c, service.AlignStart, req)
+	return err
+}
+
 // Leave removes a member. What it holds with Request.Renew is visible again within 3 s, unless it is acknowledged.
 func (c *Client) Leave(ctx context.Context, group, clientID string) error {
 	_, err := call(ctx, c, service.Leave, &configsyncv1.LeaveRequest{Group: group, ClientId: clientID})

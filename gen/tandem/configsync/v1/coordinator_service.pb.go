@@ -1316,6 +1316,112 @@ func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
 	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{12}
 }
 
+type AlignStartRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Topic string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// What another broker group has answered; unset: only ask.
+	StartTimestamp *int64 `protobuf:"varint,3,opt,name=start_timestamp,json=startTimestamp,proto3,oneof" json:"start_timestamp,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *AlignStartRequest) Reset() {
+	*x = AlignStartRequest{}
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AlignStartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AlignStartRequest) ProtoMessage() {}
+
+func (x *AlignStartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AlignStartRequest.ProtoReflect.Descriptor instead.
+func (*AlignStartRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *AlignStartRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *AlignStartRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *AlignStartRequest) GetStartTimestamp() int64 {
+	if x != nil && x.StartTimestamp != nil {
+		return *x.StartTimestamp
+	}
+	return 0
+}
+
+type AlignStartResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Milliseconds since 1970; 0: this coordinator does not remember it; unset: the group has no offset in the topic.
+	StartTimestamp *int64 `protobuf:"varint,1,opt,name=start_timestamp,json=startTimestamp,proto3,oneof" json:"start_timestamp,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *AlignStartResponse) Reset() {
+	*x = AlignStartResponse{}
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AlignStartResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AlignStartResponse) ProtoMessage() {}
+
+func (x *AlignStartResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AlignStartResponse.ProtoReflect.Descriptor instead.
+func (*AlignStartResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *AlignStartResponse) GetStartTimestamp() int64 {
+	if x != nil && x.StartTimestamp != nil {
+		return *x.StartTimestamp
+	}
+	return 0
+}
+
 type LeaveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1326,7 +1432,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1338,7 +1444,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1351,7 +1457,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaveRequest) GetGroup() string {
@@ -1376,7 +1482,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1494,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1507,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{16}
 }
 
 type DescribeGroupRequest struct {
@@ -1413,7 +1519,7 @@ type DescribeGroupRequest struct {
 
 func (x *DescribeGroupRequest) Reset() {
 	*x = DescribeGroupRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1531,7 @@ func (x *DescribeGroupRequest) String() string {
 func (*DescribeGroupRequest) ProtoMessage() {}
 
 func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1544,7 @@ func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DescribeGroupRequest) GetGroup() string {
@@ -1464,7 +1570,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1582,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1595,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GroupMember) GetClientId() string {
@@ -1548,7 +1654,7 @@ type GroupQueue struct {
 
 func (x *GroupQueue) Reset() {
 	*x = GroupQueue{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1666,7 @@ func (x *GroupQueue) String() string {
 func (*GroupQueue) ProtoMessage() {}
 
 func (x *GroupQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1679,7 @@ func (x *GroupQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupQueue.ProtoReflect.Descriptor instead.
 func (*GroupQueue) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GroupQueue) GetTopic() string {
@@ -1653,7 +1759,7 @@ type DescribeGroupResponse struct {
 
 func (x *DescribeGroupResponse) Reset() {
 	*x = DescribeGroupResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1665,7 +1771,7 @@ func (x *DescribeGroupResponse) String() string {
 func (*DescribeGroupResponse) ProtoMessage() {}
 
 func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1678,7 +1784,7 @@ func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DescribeGroupResponse) GetMembers() []*GroupMember {
@@ -1726,7 +1832,7 @@ type FetchSnapshotRequest struct {
 
 func (x *FetchSnapshotRequest) Reset() {
 	*x = FetchSnapshotRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1844,7 @@ func (x *FetchSnapshotRequest) String() string {
 func (*FetchSnapshotRequest) ProtoMessage() {}
 
 func (x *FetchSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1857,7 @@ func (x *FetchSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*FetchSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FetchSnapshotRequest) GetCluster() string {
@@ -1806,7 +1912,7 @@ type FetchSnapshotResponse struct {
 
 func (x *FetchSnapshotResponse) Reset() {
 	*x = FetchSnapshotResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1818,7 +1924,7 @@ func (x *FetchSnapshotResponse) String() string {
 func (*FetchSnapshotResponse) ProtoMessage() {}
 
 func (x *FetchSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1831,7 +1937,7 @@ func (x *FetchSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*FetchSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FetchSnapshotResponse) GetPiece() []byte {
@@ -1930,7 +2036,15 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\rsubscriptions\x18\x03 \x03(\v2\".tandem.configsync.v1.SubscriptionR\rsubscriptions\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06caller\x18\x05 \x01(\x06R\x06caller\"\x13\n" +
-	"\x11HeartbeatResponse\"A\n" +
+	"\x11HeartbeatResponse\"\x81\x01\n" +
+	"\x11AlignStartRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12,\n" +
+	"\x0fstart_timestamp\x18\x03 \x01(\x03H\x00R\x0estartTimestamp\x88\x01\x01B\x12\n" +
+	"\x10_start_timestamp\"V\n" +
+	"\x12AlignStartResponse\x12,\n" +
+	"\x0fstart_timestamp\x18\x01 \x01(\x03H\x00R\x0estartTimestamp\x88\x01\x01B\x12\n" +
+	"\x10_start_timestamp\"A\n" +
 	"\fLeaveRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\"\x0f\n" +
@@ -1994,13 +2108,15 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x12REPLAY_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vREPLAY_MORE\x10\x01\x12\x13\n" +
 	"\x0fREPLAY_COMPLETE\x10\x02\x12\x15\n" +
-	"\x11REPLAY_INCOMPLETE\x10\x032\xf6\x05\n" +
+	"\x11REPLAY_INCOMPLETE\x10\x032\xd7\x06\n" +
 	"\x12CoordinatorService\x12R\n" +
 	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse0\x01\x12M\n" +
 	"\x04Skip\x12!.tandem.configsync.v1.SkipRequest\x1a\".tandem.configsync.v1.SkipResponse\x12S\n" +
 	"\x06Settle\x12#.tandem.configsync.v1.SettleRequest\x1a$.tandem.configsync.v1.SettleResponse\x12b\n" +
 	"\vPrepareCopy\x12(.tandem.configsync.v1.PrepareCopyRequest\x1a).tandem.configsync.v1.PrepareCopyResponse\x12\\\n" +
-	"\tHeartbeat\x12&.tandem.configsync.v1.HeartbeatRequest\x1a'.tandem.configsync.v1.HeartbeatResponse\x12P\n" +
+	"\tHeartbeat\x12&.tandem.configsync.v1.HeartbeatRequest\x1a'.tandem.configsync.v1.HeartbeatResponse\x12_\n" +
+	"\n" +
+	"AlignStart\x12'.tandem.configsync.v1.AlignStartRequest\x1a(.tandem.configsync.v1.AlignStartResponse\x12P\n" +
 	"\x05Leave\x12\".tandem.configsync.v1.LeaveRequest\x1a#.tandem.configsync.v1.LeaveResponse\x12h\n" +
 	"\rDescribeGroup\x12*.tandem.configsync.v1.DescribeGroupRequest\x1a+.tandem.configsync.v1.DescribeGroupResponse\x12j\n" +
 	"\rFetchSnapshot\x12*.tandem.configsync.v1.FetchSnapshotRequest\x1a+.tandem.configsync.v1.FetchSnapshotResponse0\x01BCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
@@ -2018,7 +2134,7 @@ func file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_coordinator_service_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_tandem_configsync_v1_coordinator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_tandem_configsync_v1_coordinator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(StartPosition)(0),            // 0: tandem.configsync.v1.StartPosition
 	(LeaseAction)(0),              // 1: tandem.configsync.v1.LeaseAction
@@ -2038,55 +2154,59 @@ var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(*Subscription)(nil),          // 15: tandem.configsync.v1.Subscription
 	(*HeartbeatRequest)(nil),      // 16: tandem.configsync.v1.HeartbeatRequest
 	(*HeartbeatResponse)(nil),     // 17: tandem.configsync.v1.HeartbeatResponse
-	(*LeaveRequest)(nil),          // 18: tandem.configsync.v1.LeaveRequest
-	(*LeaveResponse)(nil),         // 19: tandem.configsync.v1.LeaveResponse
-	(*DescribeGroupRequest)(nil),  // 20: tandem.configsync.v1.DescribeGroupRequest
-	(*GroupMember)(nil),           // 21: tandem.configsync.v1.GroupMember
-	(*GroupQueue)(nil),            // 22: tandem.configsync.v1.GroupQueue
-	(*DescribeGroupResponse)(nil), // 23: tandem.configsync.v1.DescribeGroupResponse
-	(*FetchSnapshotRequest)(nil),  // 24: tandem.configsync.v1.FetchSnapshotRequest
-	(*FetchSnapshotResponse)(nil), // 25: tandem.configsync.v1.FetchSnapshotResponse
-	nil,                           // 26: tandem.configsync.v1.SettleResponse.RefusedEntry
-	(*durationpb.Duration)(nil),   // 27: google.protobuf.Duration
+	(*AlignStartRequest)(nil),     // 18: tandem.configsync.v1.AlignStartRequest
+	(*AlignStartResponse)(nil),    // 19: tandem.configsync.v1.AlignStartResponse
+	(*LeaveRequest)(nil),          // 20: tandem.configsync.v1.LeaveRequest
+	(*LeaveResponse)(nil),         // 21: tandem.configsync.v1.LeaveResponse
+	(*DescribeGroupRequest)(nil),  // 22: tandem.configsync.v1.DescribeGroupRequest
+	(*GroupMember)(nil),           // 23: tandem.configsync.v1.GroupMember
+	(*GroupQueue)(nil),            // 24: tandem.configsync.v1.GroupQueue
+	(*DescribeGroupResponse)(nil), // 25: tandem.configsync.v1.DescribeGroupResponse
+	(*FetchSnapshotRequest)(nil),  // 26: tandem.configsync.v1.FetchSnapshotRequest
+	(*FetchSnapshotResponse)(nil), // 27: tandem.configsync.v1.FetchSnapshotResponse
+	nil,                           // 28: tandem.configsync.v1.SettleResponse.RefusedEntry
+	(*durationpb.Duration)(nil),   // 29: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
-	27, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
-	27, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
+	29, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
+	29, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
 	0,  // 2: tandem.configsync.v1.LeaseRequest.start:type_name -> tandem.configsync.v1.StartPosition
 	1,  // 3: tandem.configsync.v1.LeasedRun.action:type_name -> tandem.configsync.v1.LeaseAction
 	6,  // 4: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
-	27, // 5: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
+	29, // 5: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
 	2,  // 6: tandem.configsync.v1.Settlement.outcome:type_name -> tandem.configsync.v1.Outcome
-	27, // 7: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
+	29, // 7: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
 	3,  // 8: tandem.configsync.v1.Settlement.transit:type_name -> tandem.configsync.v1.Transit
 	5,  // 9: tandem.configsync.v1.Settlement.terms:type_name -> tandem.configsync.v1.LeaseRequest
 	10, // 10: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
 	4,  // 11: tandem.configsync.v1.SettleRequest.replay:type_name -> tandem.configsync.v1.Replay
-	26, // 12: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
+	28, // 12: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
 	0,  // 13: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
 	15, // 14: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
 	15, // 15: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	27, // 16: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
-	21, // 17: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
-	22, // 18: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
+	29, // 16: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
+	23, // 17: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
+	24, // 18: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
 	5,  // 19: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
 	8,  // 20: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
 	11, // 21: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
 	13, // 22: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
 	16, // 23: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
-	18, // 24: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
-	20, // 25: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	24, // 26: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	7,  // 27: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	9,  // 28: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	12, // 29: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	14, // 30: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	17, // 31: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	19, // 32: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	23, // 33: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	25, // 34: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	27, // [27:35] is the sub-list for method output_type
-	19, // [19:27] is the sub-list for method input_type
+	18, // 24: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
+	20, // 25: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
+	22, // 26: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
+	26, // 27: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
+	7,  // 28: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	9,  // 29: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	12, // 30: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	14, // 31: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	17, // 32: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	19, // 33: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
+	21, // 34: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	25, // 35: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	27, // 36: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	28, // [28:37] is the sub-list for method output_type
+	19, // [19:28] is the sub-list for method input_type
 	19, // [19:19] is the sub-list for extension type_name
 	19, // [19:19] is the sub-list for extension extendee
 	0,  // [0:19] is the sub-list for field type_name
@@ -2098,13 +2218,15 @@ func file_tandem_configsync_v1_coordinator_service_proto_init() {
 		return
 	}
 	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[0].OneofWrappers = []any{}
+	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13].OneofWrappers = []any{}
+	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_coordinator_service_proto_rawDesc), len(file_tandem_configsync_v1_coordinator_service_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	CoordinatorService_Settle_FullMethodName        = "/tandem.configsync.v1.CoordinatorService/Settle"
 	CoordinatorService_PrepareCopy_FullMethodName   = "/tandem.configsync.v1.CoordinatorService/PrepareCopy"
 	CoordinatorService_Heartbeat_FullMethodName     = "/tandem.configsync.v1.CoordinatorService/Heartbeat"
+	CoordinatorService_AlignStart_FullMethodName    = "/tandem.configsync.v1.CoordinatorService/AlignStart"
 	CoordinatorService_Leave_FullMethodName         = "/tandem.configsync.v1.CoordinatorService/Leave"
 	CoordinatorService_DescribeGroup_FullMethodName = "/tandem.configsync.v1.CoordinatorService/DescribeGroup"
 	CoordinatorService_FetchSnapshot_FullMethodName = "/tandem.configsync.v1.CoordinatorService/FetchSnapshot"
@@ -50,6 +51,9 @@ type CoordinatorServiceClient interface {
 	// Heartbeat keeps a member in its group and prolongs its renewed leases. It fixes where the group starts in a topic
 	// that is new to it.
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatResponse, error)
+	// AlignStart says when a group started in a topic. Given that time in another broker group, it first starts
+	// the group here, unless it has an offset: no later than at the first message that was stored since.
+	AlignStart(ctx context.Context, in *AlignStartRequest, opts ...grpc.CallOption) (*AlignStartResponse, error)
 	// Leave removes a member. Its renewed leases end within 3 s; acknowledgements are still taken.
 	Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveResponse, error)
 	// DescribeGroup lists a group's members and its messages in flight.
@@ -125,6 +129,16 @@ func (c *coordinatorServiceClient) Heartbeat(ctx context.Context, in *HeartbeatR
 	return out, nil
 }
 
+func (c *coordinatorServiceClient) AlignStart(ctx context.Context, in *AlignStartRequest, opts ...grpc.CallOption) (*AlignStartResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AlignStartResponse)
+	err := c.cc.Invoke(ctx, CoordinatorService_AlignStart_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *coordinatorServiceClient) Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LeaveResponse)
@@ -185,6 +199,9 @@ type CoordinatorServiceServer interface {
 	// Heartbeat keeps a member in its group and prolongs its renewed leases. It fixes where the group starts in a topic
 	// that is new to it.
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error)
+	// AlignStart says when a group started in a topic. Given that time in another broker group, it first starts
+	// the group here, unless it has an offset: no later than at the first message that was stored since.
+	AlignStart(context.Context, *AlignStartRequest) (*AlignStartResponse, error)
 	// Leave removes a member. Its renewed leases end within 3 s; acknowledgements are still taken.
 	Leave(context.Context, *LeaveRequest) (*LeaveResponse, error)
 	// DescribeGroup lists a group's members and its messages in flight.
@@ -215,6 +232,9 @@ func (UnimplementedCoordinatorServiceServer) PrepareCopy(context.Context, *Prepa
 }
 func (UnimplementedCoordinatorServiceServer) Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Heartbeat not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) AlignStart(context.Context, *AlignStartRequest) (*AlignStartResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AlignStart not implemented")
 }
 func (UnimplementedCoordinatorServiceServer) Leave(context.Context, *LeaveRequest) (*LeaveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Leave not implemented")
@@ -329,6 +349,24 @@ func _CoordinatorService_Heartbeat_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CoordinatorService_AlignStart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AlignStartRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServiceServer).AlignStart(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinatorService_AlignStart_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServiceServer).AlignStart(ctx, req.(*AlignStartRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _CoordinatorService_Leave_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LeaveRequest)
 	if err := dec(in); err != nil {
@@ -398,6 +436,10 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Heartbeat",
 			Handler:    _CoordinatorService_Heartbeat_Handler,
+		},
+		{
+			MethodName: "AlignStart",
+			Handler:    _CoordinatorService_AlignStart_Handler,
 		},
 		{
 			MethodName: "Leave",

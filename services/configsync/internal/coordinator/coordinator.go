@@ -53,6 +53,7 @@ type Storage interface {
 	Below(ctx context.Context, offset int64) (ends storage.Ends, final bool, err error)
 	Watch(ctx context.Context, epoch int64, changed func(ends storage.Ends, more bool)) error
 	Log(ctx context.Context) (storage.Log, error)
+	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 }
 
 // Options of a Coordinator.

@@ -24,6 +24,8 @@ type group struct {
 	name     string
 	starting chan struct{} // capacity 1: serializes the choice of start offsets
 	awaited  []string      // the last topics that it asked for before they existed; starting guards it
+	// started has when it started in each topic, ms since 1970, where this session has seen that; starting guards it.
+	started map[string]int64
 
 	mu         sync.Mutex // guards the following, with all members and subscriptions
 	members    map[string]*member
@@ -68,6 +70,7 @@ func (s *session) use(name string) (*group, error) {
 		if !full && s.groups[name] == nil {
 			s.groups[name] = &group{
 				s: s, name: name, starting: make(chan struct{}, 1), topics: map[string]*subscription{}, used: s.now(),
+				started: map[string]int64{},
 			}
 		}
 		s.mu.Unlock()

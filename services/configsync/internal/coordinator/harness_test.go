@@ -204,6 +204,14 @@ func (r *rig) Below(_ context.Context, offset int64) (storage.Ends, bool, error)
 	return r.ends(offset), true, nil
 }
 
+// Search takes all messages to be older than the test.
+func (r *rig) Search(_ context.Context, topic string, id int32, storeTime int64) (int64, error) {
+	if storeTime <= 0 {
+		return 0, nil
+	}
+	return r.ends(math.MaxInt64).Max(topic, id), nil
+}
+
 func (r *rig) Watch(ctx context.Context, _ int64, changed func(storage.Ends, bool)) error {
 	r.watching.Lock()
 	r.watcher = changed

@@ -1,10 +1,12 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -41,7 +43,7 @@ func (s *session) subscription(
 			return sub, nil
 		}
 		if g.mu.Unlock(); err == nil {
-			err = g.fixStart(ctx, topic, start)
+			err = g.whileStarting(ctx, func() error { return g.fixStart(ctx, topic, start, nil) })
 		}
 		if err != nil {
 			return nil, err
@@ -49,25 +51,64 @@ func (s *session) subscription(
 	}
 }
 
-// fixStart saves where the group begins in all queues of a topic, in one write, unless it has an offset there.
-func (g *group) fixStart(ctx context.Context, topic string, start configsyncv1.StartPosition) error {
+// AlignStart implements CoordinatorService.
+func (c *Coordinator) AlignStart(
+	ctx context.Context, req *configsyncv1.AlignStartRequest,
+) (*configsyncv1.AlignStartResponse, error) {
+	topic, resp := req.GetTopic(), &configsyncv1.AlignStartResponse{}
+	s, err := c.leading()
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(topic)); err != nil {
+		return nil, err
+	}
+	g, err := s.use(req.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	g.mu.Unlock()
+	return resp, g.whileStarting(ctx, func() (err error) {
+		if req.StartTimestamp != nil {
+			err = g.fixStart(ctx, topic, 0, req.StartTimestamp)
+		}
+		for _, q := range s.o.Tables.Offsets(topic, g.name) {
+			if q.Offset != entry.NoOffset {
+				resp.StartTimestamp = new(g.started[topic])
+				break
+			}
+		}
+		return err
+	})
+}
+
+// whileStarting serializes the choice of start offsets.
+func (g *group) whileStarting(ctx context.Context, f func() error) error {
 	select {
 	case g.starting <- struct{}{}:
 		defer func() { <-g.starting }()
+		return f()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// fixStart saves where the group begins in all queues of a topic, in one write, unless it has an offset there.
+// elsewhere is when it has started in another broker group, or nil.
+func (g *group) fixStart(ctx context.Context, topic string, start configsyncv1.StartPosition, elsewhere *int64) error {
 	s, epochs := g.s, map[int32]uint32{}
 	for _, q := range s.o.Tables.Offsets(topic, g.name) {
 		if epochs[q.Queue] = q.Epoch; q.Offset != entry.NoOffset {
 			return s.commit(ctx, nil, true) // subscriptions see only saved offsets
 		}
 	}
+	since := time.Now().UnixMilli()
 	awaited := slices.Contains(g.awaited, topic)
 	if awaited { // the group was there before every message
-		start = earliest
+		start, since = earliest, 0
 	}
 	starts, err := s.starts(ctx, topic, g.startPosition(start))
+	if err == nil && elsewhere != nil {
+		since = min(since, max(*elsewhere, 0))
+		err = s.goBack(ctx, topic, starts, since)
+	}
 	if errors.Is(err, errNoTopic) && !awaited {
 		g.awaited = append(g.awaited[max(0, len(g.awaited)-maxKept+1):], topic)
 	}
@@ -79,6 +120,7 @@ func (g *group) fixStart(ctx context.Context, topic string, start configsyncv1.S
 		all = append(all,
 			table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Epoch: epochs[id]})
 	}
+	g.started[topic] = since
 	if err := s.commit(ctx, all, true); err != nil {
 		return err
 	}
@@ -128,4 +170,22 @@ func (s *session) starts(ctx context.Context, topic string, start configsyncv1.S
 	}
 	maps.DeleteFunc(starts, func(id int32, _ int64) bool { return id < 0 || id >= entry.MaxQueues })
 	return starts, nil
+}
+
+// goBack lowers starts to the first messages that were stored since a time, but not to those of a deleted topic.
+func (s *session) goBack(ctx context.Context, topic string, starts map[int32]int64, since int64) error {
+	firsts, err := s.starts(ctx, topic, earliest)
+	if err != nil {
+		return err
+	}
+	for id, start := range starts {
+		if start > firsts[id] {
+			found, err := s.o.Storage.Search(ctx, topic, id, since)
+			if err != nil {
+				return unreachable(err)
+			}
+			starts[id] = max(firsts[id], min(start, found))
+		}
+	}
+	return nil
 }

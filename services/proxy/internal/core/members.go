@@ -36,10 +36,11 @@ func (c *Core) Everywhere(ctx context.Context, f func(context.Context, *route.Br
 // Join reports a member with its subscriptions, which fixes where a new group starts: it gets what is sent from now on.
 // The group's settings are nil for the defaults. The error is that of Everywhere.
 func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Group) error {
-	at := map[*route.Broker][]*coordinator.Subscription{}
+	at, topics := map[*route.Broker][]*coordinator.Subscription{}, map[string]route.Topic{}
 	for _, sub := range m.GetSubscriptions() {
 		if CheckTopic(sub.GetTopic()) == nil {
 			t, _ := c.Readable(ctx, sub.GetTopic()) // the receives report a failure
+			topics[sub.GetTopic()] = t
 			for _, share := range t.Shares {
 				at[share.Broker] = append(at[share.Broker], sub)
 			}
@@ -52,6 +53,11 @@ func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Gr
 		}
 		if _, err := c.GroupAt(ctx, b, m.GetGroup()); err != nil {
 			return err
+		}
+		for _, sub := range at[b] {
+			if err := c.AlignStart(ctx, b, topics[sub.GetTopic()], m.GetGroup()); err != nil {
+				return err
+			}
 		}
 		return b.Coordinator.Heartbeat(ctx, &coordinator.Member{
 			Group: m.GetGroup(), ClientId: m.GetClientId(), Address: m.GetAddress(), Subscriptions: at[b],

@@ -123,6 +123,9 @@ func Outage(err error) bool {
 
 func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (Batch, error) {
 	group, err := r.c.GroupAt(ctx, b, r.terms.Group)
+	if err == nil {
+		err = r.c.AlignStart(ctx, b, r.topic, r.terms.Group)
+	}
 	if err != nil {
 		return Batch{}, err
 	}

@@ -60,6 +60,7 @@ type Broker struct {
 	failFast  *client.Producer // fails at once without a master
 	topics    cache[config.Topic]
 	groups    cache[config.Group]
+	started   sync.Map // the subscriptions for which AlignStart has nothing more to do
 
 	nodes    Addresses
 	roster   *roster.Roster // of all its clients

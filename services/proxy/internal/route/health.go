@@ -24,6 +24,8 @@ const (
 type health struct {
 	up    atomic.Bool // a storage accepts writes
 	leads atomic.Bool // a config sync node does
+	// leaderless is the opposite of leads, but false until the first poll has ended.
+	leaderless atomic.Bool
 	// withoutTable counts the storages that judge puts without the topic table.
 	withoutTable atomic.Int64
 }
@@ -79,6 +81,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 
 func (b *Broker) pollLeader(ctx context.Context, log *slog.Logger) {
 	b.poll(ctx, b.tables.FindMaster, func(leader string, err error) {
+		b.found.leaderless.Store(err != nil)
 		if b.found.leads.Store(err == nil); err != nil {
 			log.Warn("no config sync node leads: consumers get no messages of this broker group", slog.Any("error", err))
 			return

@@ -1,0 +1,55 @@
+package app
+
+import (
+	"testing"
+	"time"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+)
+
+// A consumer group that starts at a proxy which does not know a broker group yet gets from that broker group all that
+// was stored since, and nothing older. So does one whose offsets are older than its coordinator.
+func TestAGroupStartsAtOneTimeInAllBrokerGroups(t *testing.T) {
+	t.Parallel()
+	second, err := startBroker(t.TempDir(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = second.Close() })
+	old := newRig(t, "NORMAL")
+	topic := old.name.GetName()
+	old.must(second.AddTopic(old.ctx(), topic, "NORMAL"))
+	put := func(body string) {
+		old.must(second.Await(old.ctx(), "a put", func() bool {
+			m := &client.Message{Topic: topic, QueueId: new(int32(0)), Body: []byte(body)}
+			_, err := second.Client.Producer(client.ProducerOptions{}).Put(old.ctx(), m)
+			return err == nil
+		}))
+		stored := time.Now().UnixMilli()
+		old.must(second.Await(old.ctx(), "a later store time", func() bool { return time.Now().UnixMilli() > stored }))
+	}
+	established := &v2.Resource{Name: topic + "-established"}
+	for _, name := range []string{topic, established.GetName()} {
+		group := &config.Group{Name: name, Attributes: map[string]string{"consume.from": "latest"}}
+		_, err = old.broker.Config.Groups().Create(old.ctx(), group, nil)
+		old.must(err)
+	}
+	_, err = old.broker.Config.Offsets().Commit(old.ctx(), &config.Offset{Group: established.GetName(), Topic: topic}, true)
+	old.must(err)
+
+	put("before")
+	old.expectNothing()
+	put("since")
+	r := old.twin(func(c *Config) {
+		c.Storages = append([]string{"broker-b/" + second.Addrs[0]}, c.Storages...)
+		c.ConfigSyncs = append([]string{"broker-b/" + second.SyncAddrs[0]}, c.ConfigSyncs...)
+	})
+	r.awaitMetric(`proxy_broker_up{.*broker="broker-b"`, 1)
+	if got := r.take(1, &request{}); string(got[0].GetBody()) != "since" {
+		t.Errorf("received %q", got[0].GetBody())
+	}
+	r.expectNothing()
+	r.take(2, &request{Group: established})
+}
