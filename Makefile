@@ -120,8 +120,8 @@ lint: $(BUF) $(LINT) $(PYTOOLS) ## Lint protos and code; check that the protos k
 	$(LINT) fmt --diff
 	$(LINT) run ./...
 	cd deploy/e2e/clients/programs/golang && $(abspath $(LINT)) run ./... && go mod tidy -diff
-	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I deploy/e2e/tortureproxy
-	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/tortureproxy/steady.py
+	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I deploy/e2e/clients/steady
+	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/clients/steady/steady.py
 	go mod tidy -diff
 	go test -count=1 ./pkg/internal/archtest
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"embed"
 	"errors"
 	"fmt"
 	"io"
@@ -20,9 +19,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
-
-//go:embed Steady.java steady.py
-var programs embed.FS
 
 // program is a running client.
 type program struct {
@@ -113,18 +109,9 @@ func (r *run) startParker(ctx context.Context, history io.Writer) error {
 }
 
 func (r *run) startClients(ctx context.Context, history string) error {
-	java, err := clients.Install(ctx, clients.Java)
+	programs, err := clients.Steady(ctx, r.dir)
 	if err != nil {
 		return err
-	}
-	python, err := clients.Install(ctx, clients.Python)
-	if err = errors.Join(err, os.CopyFS(r.dir, programs)); err != nil {
-		return err
-	}
-	javac := exec.CommandContext(ctx, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", java.Classpath(),
-		filepath.Join(r.dir, "Steady.java"))
-	if out, err := javac.CombinedOutput(); err != nil {
-		return fmt.Errorf("javac: %w\n%s", err, out)
 	}
 	arguments := func(first int, groups ...group) []string {
 		words := []string{r.links[first].Addr() + ";" + r.links[1-first].Addr(), history}
@@ -133,13 +120,10 @@ func (r *run) startClients(ctx context.Context, history string) error {
 		}
 		return words
 	}
-	shared, script := r.groups[:min(len(r.groups), 4)], []string{python.Interpreter(), "steady.py"}
+	shared, script := r.groups[:min(len(r.groups), 4)], programs["python"]
 	for name, words := range map[string][]string{
 		"python": slices.Concat(script, arguments(1, shared...)),
-		"java": slices.Concat([]string{
-			"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.home=.",
-			"-Drocketmq.log.level=WARN", "-cp", ".:" + java.Classpath(), "Steady",
-		}, arguments(0, shared...)),
+		"java":   slices.Concat(programs["java"], arguments(0, shared...)),
 	} {
 		p, err := r.startProgram(ctx, name, words)
 		if err != nil {
