@@ -15,6 +15,8 @@ BUF      := $(TOOLS)/buf-1.75.0
 LINT     := $(TOOLS)/golangci-lint-2.15.0
 GRPCURL  := $(TOOLS)/grpcurl-1.9.3
 PYTOOLS  := $(TOOLS)/ruff-0.17.8-mypy-2.5.0
+CHARTS   := $(TOOLS)/helm-4.2.0-shellcheck-0.11.0
+KUBE     := $(TOOLS)/kubernetes-1.34.3
 PKGS     := ./pkg/... ./services/...
 
 .PHONY: help
@@ -125,8 +127,13 @@ lint: $(BUF) $(LINT) $(PYTOOLS) ## Lint protos and code; check that the protos k
 	go mod tidy -diff
 	go test -count=1 ./pkg/internal/archtest
 
+.PHONY: lint-deploy
+lint-deploy: build $(CHARTS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts (needs micromamba).
+	$(CHARTS)/bin/shellcheck .ci/run $$(find deploy -name '*.sh')
+	go test -count=1 ./deploy/e2e/kubernetes -run Chart -helm $(abspath $(CHARTS))/bin/helm -bin $(abspath $(BIN))
+
 .PHONY: ci
-ci: lint test race build ## What CI runs: lint, tests, builds, the demo, 20 rounds of torture, automatic failover, one version of RocketMQ beside it, its clients (Java 17, Maven, pip, npm).
+ci: lint lint-deploy test race build ## What CI runs: lint, tests, builds, the demo, 20 rounds of torture, automatic failover, one version of RocketMQ beside it, its clients (Java 17, Maven, pip, npm, micromamba).
 	@go run ./deploy/e2e/demo -bin $(BIN)
 	go test -timeout 5m ./deploy/e2e/...
 	@go run ./deploy/e2e/torture -bin $(BIN)
@@ -140,13 +147,18 @@ ci: lint test race build ## What CI runs: lint, tests, builds, the demo, 20 roun
 .PHONY: images
 images: ## Build the container images (needs a Docker engine).
 	@mkdir -p $(BIN)/data
-	@for s in $(SERVICES); do docker build -q -f deploy/docker/Dockerfile --build-arg SERVICE=$$s -t tandem/$$s:latest $(BIN) >/dev/null && \
+	@for s in $(SERVICES); do case $$s in storage | broker) stage=$$s ;; *) stage=service ;; esac; \
+	  docker build -q -f deploy/docker/Dockerfile --target $$stage --build-arg SERVICE=$$s -t tandem/$$s:latest $(BIN) >/dev/null; \
 	  docker image inspect -f '{{index .RepoTags 0}} {{.Size}} bytes' tandem/$$s:latest; done
 images: build
 
 .PHONY: compose-demo
 compose-demo: ## The demo's story across ten containers (needs make images and a Docker engine).
 	@go run ./deploy/e2e/demo -compose deploy/compose.yaml -bin $(BIN)
+
+.PHONY: kubernetes
+kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster of its own, under RocketMQ's clients (FORM=services; root, micromamba, Docker, Java 17, Maven, pip).
+	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes -form $(or $(FORM),broker)
 
 .PHONY: tools
 tools: $(BUF) $(LINT) $(GRPCURL) ## Install the pinned tools into .bin/.
@@ -159,6 +171,15 @@ $(LINT):
 
 $(PYTOOLS):
 	@python3 -m venv $@ && $@/bin/pip install -q ruff==0.17.8 mypy==2.5.0 || { rm -rf $@; exit 1; }
+
+# From conda-forge, which has them built: helm alone takes minutes to compile.
+CONDA = micromamba create -q -y -p $(abspath $@) -c conda-forge
+
+$(CHARTS):
+	@$(CONDA) kubernetes-helm=4.2.0 shellcheck=0.11.0 || { rm -rf $@; exit 1; }
+
+$(KUBE):
+	@$(CONDA) kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 coredns=1.8.4 cni=1.0.1 cni-plugins=1.3.0 || { rm -rf $@; exit 1; }
 
 $(GRPCURL):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3 && mv $(TOOLS)/grpcurl $@

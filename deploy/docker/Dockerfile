@@ -1,6 +1,5 @@
-# One image recipe for every service: the static binary and nothing else.
-# Build context: the folder with the binaries (make build). See make images.
-FROM scratch
+# The images: a static binary and nothing else. Build context: the folder with the binaries. See make images.
+FROM scratch AS service
 ARG SERVICE
 COPY ${SERVICE} /tandem
 # An empty folder of the user's own: a new volume that is mounted there belongs to the user too.
@@ -8,3 +7,16 @@ COPY --chown=65532:65532 data /data
 USER 65532:65532
 WORKDIR /data
 ENTRYPOINT ["/tandem"]
+
+# A node also has tandemctl, for `docker exec` and `kubectl exec`.
+FROM service AS storage
+COPY tandemctl /usr/local/bin/
+
+FROM storage AS broker
+# The default folder, ./data, is then the volume itself.
+WORKDIR /
+# Published ports do not reach a container's loopback address. Other arguments replace these.
+CMD ["-set", "storage.listen=0.0.0.0:10911", "-set", "telemetry.debugListen=0.0.0.0:10913"]
+
+# Without --target.
+FROM service

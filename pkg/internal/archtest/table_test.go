@@ -177,6 +177,8 @@ func table() map[string]string {
 		"deploy/e2e/torture":                             "pkg gen rounds cluster faults waiting",
 		"deploy/e2e/cluster":                             "pkg gen faults",
 		"deploy/e2e/rounds":                              "backoff cluster",
+		"deploy/e2e/kubernetes":                          "pkg gen cluster clients",
+		"deploy/e2e/kubernetes/pause":                    "",
 		"deploy/e2e/waiting":                             "client",
 		"deploy/e2e/delivery":                            "pkg cluster waiting",
 		"deploy/e2e/tortureledger":                       "pkg gen rounds cluster faults",

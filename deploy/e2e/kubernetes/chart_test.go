@@ -1,0 +1,124 @@
+package main
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+)
+
+var (
+	helmPath = flag.String("helm", "", "the helm program; without it the tests of the chart are skipped")
+	binPath  = flag.String("bin", "../../../bin", "folder of the binaries (make build)")
+)
+
+func helm(t *testing.T, verb, flags string) (string, error) {
+	t.Helper()
+	if *helmPath == "" {
+		t.Skip("make lint-deploy runs this")
+	}
+	out, err := exec.Command(*helmPath, strings.Fields(verb+" ../../helm "+flags)...).CombinedOutput()
+	return string(out), err
+}
+
+type container struct {
+	Name, Image     string
+	Args            []string
+	Resources       struct{ Limits map[string]any }
+	SecurityContext map[string]any `yaml:"securityContext"`
+}
+
+type object struct {
+	Kind string
+	Spec struct {
+		Template struct {
+			Metadata struct{ Annotations map[string]string }
+			Spec     struct {
+				Containers      []container
+				InitContainers  []container    `yaml:"initContainers"`
+				SecurityContext map[string]any `yaml:"securityContext"`
+			}
+		}
+	}
+}
+
+// The chart passes helm's linter, and each program accepts the file and the arguments that it would get.
+func TestChartConfiguresThePrograms(t *testing.T) {
+	const three = `--set-json groups=[{"name":"a"},{"name":"b","nodes":1,"routed":false},` +
+		`{"name":"c","nodes":5,"volume":{"size":"1Ti"},"storage":{"ha":{"required":2}}}]`
+	for flags, want := range map[string]int{ // containers
+		"":                             1,
+		"--set form=services":          3,
+		three + " --set proxies=1":     4,
+		three + " --set form=services": 7,
+		"--set antiAffinity=required,image.registry=example.com,storage.maxMessageSize=1MiB,storage.fileReservedTime=48": 1,
+		"--set form=services,storage.brokerRole=ASYNC_MASTER,storage.maxMessageSize=2097152":                             3,
+	} {
+		t.Run(flags, func(t *testing.T) {
+			if out, err := helm(t, "lint --strict", flags); err != nil {
+				t.Fatal(out)
+			}
+			out, err := helm(t, "template mq", flags)
+			if err != nil {
+				t.Fatal(out)
+			}
+			checked := 0
+			for document := range strings.SplitSeq(out, "\n---\n") {
+				var o object
+				if err := yaml.Unmarshal([]byte(document), &o); err != nil {
+					t.Fatal(err)
+				}
+				pod := o.Spec.Template
+				for _, c := range append(pod.Spec.InitContainers, pod.Spec.Containers...) {
+					checked++
+					checkConfig(t, c, pod.Metadata.Annotations["tandem/"+c.Name+".yaml"])
+					if pod.Spec.SecurityContext["runAsNonRoot"] != true || c.SecurityContext["readOnlyRootFilesystem"] != true ||
+						c.Resources.Limits["memory"] == nil {
+						t.Errorf("%s may be root, may write to its image, or has no memory limit", c.Name)
+					}
+				}
+			}
+			if checked != want {
+				t.Errorf("%d containers, want %d", checked, want)
+			}
+		})
+	}
+}
+
+func checkConfig(t *testing.T, c container, config string) {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, c.Name+".yaml"), []byte(config), 0o600); err != nil || config == "" {
+		t.Fatalf("the file of %s, %q: %v", c.Name, config, err)
+	}
+	arguments := strings.NewReplacer("/etc/tandem", dir, "$(NODE)", "0").Replace(strings.Join(c.Args, " "))
+	cmd := exec.Command(filepath.Join(*binPath, c.Name), strings.Fields("-check-config "+arguments)...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%s: %v: %s\n%s", c.Name, err, out, config)
+	}
+}
+
+func TestChartRefusesWrongValues(t *testing.T) {
+	for values, want := range map[string]string{
+		"replicas=3":                                "'replicas' not allowed",
+		"form=pods":                                 "/form",
+		"volume.size=50":                            "/volume/size",
+		"groups[0].name=Broker_A":                   "/groups/0/name",
+		"groups[0].name=a,groups[1].name=a":         "a is listed twice",
+		"groups[0].name=a,groups[0].routed=false":   "a proxy needs at least one",
+		"groups[0].name=" + strings.Repeat("a", 50): "longer than 52",
+		"nodes=2":                          "2 nodes cannot fail over",
+		"nodes=1,storage.ha.failover=true": "needs 3 nodes or more",
+		"storage.ha.required=2":            "needs 5 nodes",
+		"form=services,proxies=0":          "needs at least 1",
+		"storage.storePathRootDir=/tmp":    "storage.storePathRootDir: the chart sets",
+	} {
+		if out, err := helm(t, "template mq", "--set "+values); err == nil || !strings.Contains(out, want) {
+			t.Errorf("%s: want %q, got %.300s", values, want, out)
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tandemlog/tandem/pkg/spawn"
+)
+
+// kube is the cluster of cluster.sh. It ends when its input is closed, also by a crash of this program.
+type kube struct {
+	dir     string
+	script  *spawn.Process
+	input   io.Closer
+	network string // the file of its network namespace
+}
+
+// startKube returns a cluster that must be stopped, also with an error.
+func startKube(ctx context.Context, dir string) (*kube, error) {
+	k := &kube{dir: filepath.Join(dir, "cluster")}
+	cmd := exec.Command("deploy/e2e/kubernetes/cluster.sh", k.dir) //nolint:noctx // a signal would skip its clean-up
+	cmd.SysProcAttr = &unix.SysProcAttr{Setpgid: true}
+	var err error
+	if k.input, err = cmd.StdinPipe(); err != nil {
+		return k, err
+	}
+	if k.script, err = spawn.Start("cluster.sh", filepath.Join(dir, "cluster.log"), cmd); err != nil {
+		return k, err
+	}
+	if err := k.script.Printed(ctx, "the cluster is ready"); err != nil {
+		return k, err
+	}
+	pid, err := os.ReadFile(filepath.Join(k.dir, "pid"))
+	k.network = fmt.Sprintf("/proc/%s/ns/net", bytes.TrimSpace(pid))
+	return k, err
+}
+
+func (k *kube) stop(ctx context.Context) error {
+	if k.script == nil || k.script.Ended() {
+		return nil
+	}
+	return errors.Join(k.input.Close(), k.script.Finish(context.WithoutCancel(ctx)))
+}
+
+// command runs in the cluster's network.
+func (k *kube) command(ctx context.Context, words ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "nsenter", slices.Concat([]string{"--net=" + k.network}, words)...)
+	cmd.Env = append(os.Environ(), "HOME="+k.dir, "KUBECONFIG="+filepath.Join(k.dir, "kubeconfig"))
+	return cmd
+}
+
+// run returns the output of a command line, whose words are separated by blanks.
+func (k *kube) run(ctx context.Context, format string, args ...any) (string, error) {
+	line := fmt.Sprintf(format, args...)
+	var stderr strings.Builder
+	cmd := k.command(ctx, strings.Fields(line)...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("%s: %w\n%s%s", line, err, out, &stderr)
+	}
+	return string(out), err
+}
+
+// dial connects from the cluster's network. The address must be numeric, or other threads would take part.
+func (k *kube) dial(ctx context.Context, address string) (conn net.Conn, _ error) {
+	network, err := os.Open(k.network)
+	if err != nil {
+		return nil, err
+	}
+	defer network.Close() //nolint:errcheck // read only
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // for good: the thread ends with this goroutine
+		err := unix.Setns(int(network.Fd()), unix.CLONE_NEWNET)
+		if err == nil {
+			conn, err = new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+		done <- err
+	}()
+	err = <-done
+	return conn, err
+}

@@ -1,0 +1,19 @@
+// Command kubernetes installs the Helm chart on a real single-node cluster, and keeps an account of messages while
+// RocketMQ's official Java and Python clients work through the Service: `make kubernetes`.
+//
+// cluster.sh runs the cluster in namespaces of its own. This program acts as an operator does, with helm, kubectl and
+// the tandemctl in the pods:
+//
+//  1. helm install --wait with two broker groups of three nodes
+//  2. the pod of one group's master is deleted; that of the other's is killed
+//  3. an upgrade with a misspelled key, and one without a broker group that is in use: both must be refused
+//  4. an upgrade adds a third broker group; the existing topics must keep their queues
+//  5. a topic is extended to the third group, where messages must arrive and be consumed
+//  6. an upgrade turns brokers into separate services, or the other way round, on the same volumes
+//  7. helm uninstall and helm install: the volumes must still have topics and messages
+//
+// After each of the steps 1 to 6 every consumer group must have consumed every confirmed message, FIFO messages in
+// order. No container may restart by itself, and no rollout may stop two nodes of a group at a time.
+//
+// The tests of this package need no cluster: they lint and render the chart for `make lint-deploy`.
+package main

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/backoff"
+)
+
+// helm installs or upgrades the release. This cluster's DNS has no cache, so a rollout needs only short pauses.
+func (s *story) helm(ctx context.Context, verb, flags string) error {
+	_, err := s.run(ctx, `helm %s mq deploy/helm --wait --timeout 6m --set form=%s,minReadySeconds=10 `+
+		`--set-json groups=[{"name":"%s"}] %s`, verb, s.form, strings.Join(s.brokerGroups, `"},{"name":"`), flags)
+	return err
+}
+
+// upgrade rolls the release out with these broker groups, and watches how many nodes of the old ones are down.
+func (s *story) upgrade(ctx context.Context, groups []string, flags string) error {
+	old := s.brokerGroups
+	s.brokerGroups = groups
+	watching, cancel := context.WithCancel(ctx)
+	var stopped, unready int
+	var watcher sync.WaitGroup
+	watcher.Go(func() { stopped, unready = s.mostNodesDown(watching, old) })
+	err := s.helm(ctx, "upgrade", flags)
+	cancel()
+	watcher.Wait()
+	s.Check("nodes of a group that the rollout stops at a time", stopped, "1 at most", stopped <= 1)
+	s.Note("  not ready at a time", "%d", unready) // the others too, where a change of the master outlasts the probes
+	return errors.Join(err, s.awaitBrokerGroups(ctx))
+}
+
+// mostNodesDown looks once a second until ctx ends.
+func (s *story) mostNodesDown(ctx context.Context, groups []string) (stopped, unready int) {
+	const nodes = 3
+	for backoff.Sleep(ctx, time.Second) {
+		out, err := s.run(ctx, "kubectl get pods --no-headers")
+		if err != nil {
+			continue // helm reports a cluster that does not answer
+		}
+		for _, group := range groups {
+			running, ready := countPods(out, "mq-"+group+"-")
+			if nodes-ready > max(unready, 1) {
+				s.Say("several nodes of group %s are not ready:\n%s", group, out)
+			}
+			stopped, unready = max(stopped, nodes-running), max(unready, nodes-ready)
+		}
+	}
+	return stopped, unready
+}
+
+// countPods reads kubectl's table, whose columns begin with the name, the ready containers and the status.
+func countPods(table, prefix string) (running, ready int) {
+	for line := range strings.Lines(table) {
+		if column := strings.Fields(line); strings.HasPrefix(line, prefix) && column[2] == "Running" {
+			running++
+			if some, all, _ := strings.Cut(column[1], "/"); some == all {
+				ready++
+			}
+		}
+	}
+	return running, ready
+}
+
+func (s *story) tandemctl(ctx context.Context, group, arguments string) (string, error) {
+	return s.run(ctx, "kubectl exec mq-%s-0 -- tandemctl %s", group, arguments)
+}
+
+// awaitBrokerGroups waits until each would survive the loss of its master.
+func (s *story) awaitBrokerGroups(ctx context.Context) error {
+	return await(ctx, func() (err error) {
+		for _, group := range s.brokerGroups {
+			if _, err = s.tandemctl(ctx, group, "status"); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// master returns the pod that accepts writes.
+func (s *story) master(ctx context.Context, group string) (string, error) {
+	out, err := s.tandemctl(ctx, group, "status -o json")
+	for line := range strings.Lines(out) {
+		var node struct {
+			Address string
+			Status  struct{ Open bool }
+		}
+		if json.Unmarshal([]byte(line), &node) == nil && node.Status.Open {
+			pod, _, _ := strings.Cut(node.Address, ".")
+			return pod, nil
+		}
+	}
+	return "", errors.Join(fmt.Errorf("group %s has no master: %s", group, out), err)
+}
+
+// stored counts the messages that broker groups have in the topic normal.
+func (s *story) stored(ctx context.Context, groups ...string) (sum int64, _ error) {
+	for _, group := range groups {
+		out, err := s.tandemctl(ctx, group, "queues --topic normal -o json")
+		if err != nil {
+			return 0, err
+		}
+		for line := range strings.Lines(out) {
+			var queue struct {
+				End int64 `json:"maxQueueOffset,string"`
+			}
+			if err := json.Unmarshal([]byte(line), &queue); err != nil {
+				return 0, fmt.Errorf("the queue %q: %w", line, err)
+			}
+			sum += queue.End
+		}
+	}
+	return sum, nil
+}
+
+// routes returns the queues that a client finds behind the Service. The order within a topic is kept, as it decides
+// the queue of a message group.
+func (s *story) routes(ctx context.Context) (queues []string, _ error) {
+	at, err := netip.ParseAddrPort(s.endpoint)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := grpc.NewClient("passthrough:///"+s.endpoint, grpc.WithContextDialer(s.dial),
+		grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close() //nolint:errcheck // only read
+	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", "operator"), patience)
+	defer cancel()
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		route, err := v2.NewMessagingServiceClient(conn).QueryRoute(ctx, &v2.QueryRouteRequest{
+			Topic: &v2.Resource{Name: topic}, Endpoints: &v2.Endpoints{
+				Scheme:    v2.AddressScheme_IPv4,
+				Addresses: []*v2.Address{{Host: at.Addr().String(), Port: int32(at.Port())}},
+			},
+		}, grpc.WaitForReady(true))
+		if err != nil || route.GetStatus().GetCode() != v2.Code_OK {
+			return nil, errors.Join(fmt.Errorf("no route of %s: %v", topic, route.GetStatus()), err)
+		}
+		for _, q := range route.GetMessageQueues() {
+			queues = append(queues, fmt.Sprintf("%s/%s/%d/%v", topic, q.GetBroker().GetName(), q.GetId(), q.GetPermission()))
+		}
+	}
+	return queues, nil
+}

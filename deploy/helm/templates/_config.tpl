@@ -1,0 +1,144 @@
+{{/* The broker groups and the configurations of the programs. A template that returns data returns it as YAML. */}}
+
+{{/* The domain of all nodes. A pod finds its own full name in /etc/hosts, and so needs no DNS to reach itself. */}}
+{{- define "tandem.domain" -}}
+{{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The list of groups, each with the defaults filled in, the name of its StatefulSet, and its hosts. */}}
+{{- define "tandem.groups" -}}
+{{- $all := list }}
+{{- range .Values.groups }}
+  {{- $group := pick $.Values "nodes" "volume" "storage" "configsync" | deepCopy }}
+  {{- $group = mergeOverwrite $group (dict "routed" true "set" (printf "%s-%s" $.Release.Name .name)) (deepCopy .) }}
+  {{- $hosts := list }}
+  {{- range until (int $group.nodes) }}
+    {{- $hosts = printf "%s-%d.%s" $group.set . (include "tandem.domain" $) | append $hosts }}
+  {{- end }}
+  {{- $all = set $group "hosts" $hosts | append $all }}
+{{- end }}
+{{- toYaml $all }}
+{{- end }}
+
+{{/* The number of proxies in pods of their own. */}}
+{{- define "tandem.proxies" -}}
+{{ kindIs "invalid" .Values.proxies | ternary (eq .Values.form "services" | ternary 2 0) .Values.proxies | int }}
+{{- end }}
+
+{{/* Takes a group and a port. Returns the addresses of its nodes, separated by commas. */}}
+{{- define "tandem.addresses" -}}
+{{ join (printf ":%d," .port) .group.hosts }}:{{ .port }}
+{{- end }}
+
+{{- define "tandem.nodeFiles" -}}
+certFile: /tls/node/tls.crt
+keyFile: /tls/node/tls.key
+caFile: /tls/node/ca.crt
+{{- end }}
+
+{{/* The keys that the chart sets for a service, in either form. The values have the last word. */}}
+{{- define "tandem.keys.storage" -}}
+readyOnlyInSync: true
+{{- if .root.Values.tls.nodeSecret }}
+tls:
+  requireClientCert: true
+  {{- include "tandem.nodeFiles" . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "tandem.keys.proxy" -}}
+{{- range $key, $port := dict "storages" 10911 "configsyncs" 10921 }}
+{{ $key }}:
+  {{- range $group := include "tandem.groups" $.root | fromYamlArray }}
+  {{- range $group.routed | ternary $group.hosts list }}
+  - {{ $group.name }}/{{ . }}:{{ $port }}
+  {{- end }}
+  {{- end }}
+{{- end }}
+{{- with .root.Values.storage.maxMessageSize }}
+maxMessageSize: {{ toYaml . }}
+{{- end }}
+{{- if .root.Values.tls.nodeSecret }}
+brokerTls: {{ include "tandem.nodeFiles" . | nindent 2 }}
+{{- end }}
+{{- if .root.Values.tls.proxySecret }}
+tls: {certFile: /tls/proxy/tls.crt, keyFile: /tls/proxy/tls.key}
+{{- end }}
+{{- end }}
+
+{{- define "tandem.keys.node" -}}
+brokerClusterName: {{ .root.Values.clusterName | default .root.Release.Name | quote }}
+brokerName: {{ .group.name }}
+storePathRootDir: /data
+{{- end }}
+
+{{/* The configuration of each program but for the values. Each takes the root, and the group unless it is the proxy. */}}
+{{- define "tandem.config.broker" -}}
+{{ include "tandem.keys.node" . }}
+nodes: {{ toJson .group.hosts }}
+storage: {{ include "tandem.keys.storage" . | nindent 2 }}
+proxy: {{ include "tandem.keys.proxy" . | nindent 2 }}
+{{- end }}
+
+{{- define "tandem.config.storage" -}}
+{{ include "tandem.keys.node" . }}
+listen: ":10911"
+haListen: ":10912"
+{{ include "tandem.keys.storage" . }}
+{{- if gt (int .group.nodes) 1 }}
+{{- $role := dig "ha" "masterRole" (.group.storage.brokerRole | default "SYNC_MASTER") .group.storage }}
+brokerRole: {{ $role }} # on all nodes: a new group chooses one of them
+ha:
+  peers: {{ include "tandem.addresses" (dict "group" .group "port" 10911) | splitList "," | toJson }}
+  failover: {{ eq (upper $role) "SYNC_MASTER" }}
+{{- end }}
+{{- end }}
+
+{{- define "tandem.config.configsync" -}}
+{{ include "tandem.keys.node" . }}
+listen: ":10921"
+{{- if gt (int .group.nodes) 1 }}
+peers: {{ include "tandem.addresses" (dict "group" .group "port" 10921) | splitList "," | toJson }}
+{{- end }}
+{{- with mergeOverwrite (include "tandem.keys.storage" . | fromYaml) .group.storage }}
+tls: {{ .tls | default dict | toJson }}
+{{- end }}
+{{- end }}
+
+{{- define "tandem.config.proxy" -}}
+listen: ":8081"
+{{ include "tandem.keys.proxy" . }}
+{{- end }}
+
+{{- define "tandem.debugPort" -}}
+{{ get (dict "broker" 10913 "storage" 10913 "configsync" 10923 "proxy" 8083) .program }}
+{{- end }}
+
+{{/* Takes the root, a program and its group. Returns the program's file. */}}
+{{- define "tandem.config" -}}
+{{- $values := .root.Values }}
+{{- $sections := dict "storage" (.group).storage "configsync" (.group).configsync "proxy" $values.proxy | deepCopy }}
+{{- $isBroker := eq .program "broker" }}
+{{- $common := dict
+  "telemetry" (set (deepCopy $values.telemetry) "debugListen" (printf ":%s" (include "tandem.debugPort" .)))
+  "shutdownTimeout" ($isBroker | ternary 3 1 | mul $values.shutdownSeconds | printf "%ds") }}
+{{- $config := include (print "tandem.config." .program) . | fromYaml }}
+{{- mergeOverwrite $config $common ($isBroker | ternary $sections (get $sections .program)) | toYaml }}
+{{- end }}
+
+{{/* Takes the same. Returns the arguments that differ from node to node; the variable NODE has the pod's index. */}}
+{{- define "tandem.args" -}}
+{{- $host := printf "%s-$(NODE).%s" (.group).set (include "tandem.domain" .root) }}
+{{- if eq .program "broker" }}
+- -node=$(NODE)
+{{- else if eq .program "storage" }}
+- -set=brokerId=$(NODE)
+- -set=advertise={{ $host }}:10911
+- -set=haAdvertise={{ $host }}:10912
+- -set=configsync.address={{ $host }}:10921
+{{- else if eq .program "configsync" }}
+- -set=brokerId=$(NODE)
+- -set=advertise={{ $host }}:10921
+- -set=storage.address={{ $host }}:10911
+{{- end }}
+{{- end }}

@@ -1,0 +1,173 @@
+{{/* What all pods share. */}}
+
+{{/* Takes the root and a component. Selectors cannot be changed, so they must not depend on the form. */}}
+{{- define "tandem.selector" -}}
+app.kubernetes.io/name: tandem
+app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
+app.kubernetes.io/component: {{ .component }}
+{{- with .group }}
+tandem/group: {{ .name }}
+{{- end }}
+{{- end }}
+
+{{- define "tandem.labels" -}}
+{{ include "tandem.selector" . }}
+app.kubernetes.io/managed-by: {{ .root.Release.Service }}
+{{- end }}
+
+{{/*
+Takes the root, and the files of a pod by their names. They are annotations, not a ConfigMap: a change then restarts the
+pod, and a pod that a rollout has not reached keeps its old files, also through a restart of its container.
+*/}}
+{{- define "tandem.annotations" -}}
+{{- with .root.Values.pod.annotations }}
+{{ toYaml . }}
+{{- end }}
+{{- range $name, $text := .files }}
+tandem/{{ $name }}.yaml: | {{- $text | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* Takes the same. Returns the fields of a pod's spec that do not depend on its containers. */}}
+{{- define "tandem.pod" -}}
+{{- $values := .root.Values -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+terminationGracePeriodSeconds: {{ mul 3 $values.shutdownSeconds | add 5 }}
+{{- range $key, $value := pick $values.pod "securityContext" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- if $value }}
+{{ $key }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- with $values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+volumes:
+  - name: config
+    downwardAPI:
+      items:
+        {{- range keys .files | sortAlpha }}
+        - path: {{ . }}.yaml
+          fieldRef:
+            fieldPath: metadata.annotations['tandem/{{ . }}.yaml']
+        {{- end }}
+  {{- range $name, $secret := dict "node" $values.tls.nodeSecret "proxy" $values.tls.proxySecret }}
+  {{- if $secret }}
+  - name: tls-{{ $name }}
+    secret: {secretName: {{ quote $secret }}, defaultMode: 288} # 0440
+  {{- end }}
+  {{- end }}
+  {{- range $values.pod.volumes }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{/* Takes the root, a program and its group. With `check`, the container of that name checks its file and ends. */}}
+{{- define "tandem.container" -}}
+{{- $values := .root.Values }}
+{{- $name := .check | default .program -}}
+name: {{ $name }}
+image: {{ list $values.image.registry "tandem" .program | compact | join "/" }}:{{ $values.image.tag }}
+imagePullPolicy: {{ empty $values.image.registry | ternary "Never" $values.image.pullPolicy }}
+args:
+  - -config=/etc/tandem/{{ $name }}.yaml
+  {{- if .check }}
+  - -check-config
+  {{- end }}
+  {{- include "tandem.args" . | indent 2 }}
+{{- if or .group $values.pod.env }}
+env:
+  {{- if and .group .check }}
+  - {name: NODE, value: "0"}
+  {{- else if .group }}
+  - name: NODE
+    valueFrom:
+      fieldRef:
+        fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+  - name: TANDEMCTL_ADDR
+    value: {{ include "tandem.addresses" (dict "group" .group "port" 10911) }}
+  - name: TANDEMCTL_CONFIG_ADDR
+    value: {{ include "tandem.addresses" (dict "group" .group "port" 10921) }}
+  {{- end }}
+  {{- range $values.pod.env }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+terminationMessagePolicy: FallbackToLogsOnError
+volumeMounts:
+  - {name: config, mountPath: /etc/tandem, readOnly: true}
+  {{- if and .group (not .check) }}
+  - {name: data, mountPath: /data}
+  {{- end }}
+  {{- if $values.tls.nodeSecret }}
+  - {name: tls-node, mountPath: /tls/node, readOnly: true}
+  {{- end }}
+  {{- if and $values.tls.proxySecret (has .program (list "broker" "proxy")) }}
+  - {name: tls-proxy, mountPath: /tls/proxy, readOnly: true}
+  {{- end }}
+  {{- range $values.pod.volumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- if .check }}
+resources:
+  requests: {cpu: 10m, memory: 32Mi}
+  limits: {cpu: 500m, memory: 128Mi}
+{{- else }}
+resources: {{ get $values.resources .program | toJson }}
+{{- include "tandem.probes" . }}
+{{- end }}
+{{- end }}
+
+{{/* /healthz answers from the first moment, also during a recovery or an election, so neither is cut short. */}}
+{{- define "tandem.probes" }}
+{{- $debug := include "tandem.debugPort" . }}
+ports:
+  - {name: {{ eq .program "configsync" | ternary "metrics-tables" "metrics" }}, containerPort: {{ $debug }}}
+  {{- if has .program (list "broker" "proxy") }}
+  - {name: clients, containerPort: 8081}
+  {{- end }}
+livenessProbe:
+  httpGet: {path: /healthz, port: {{ $debug }}}
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  httpGet: {path: /readyz, port: {{ $debug }}}
+  periodSeconds: 2
+  timeoutSeconds: 2
+{{- end }}
+
+{{/* Takes what tandem.selector takes, and whether sharing a machine is forbidden. Keeps these pods apart. */}}
+{{- define "tandem.antiAffinity" -}}
+{{- $pods := dict "matchLabels" (include "tandem.selector" . | fromYaml) | toJson -}}
+podAntiAffinity:
+  {{- if .required }}
+  requiredDuringSchedulingIgnoredDuringExecution:
+    - {topologyKey: kubernetes.io/hostname, labelSelector: {{ $pods }}}
+  {{- end }}
+  preferredDuringSchedulingIgnoredDuringExecution:
+    {{- range $key, $weight := dict "kubernetes.io/hostname" 100 "topology.kubernetes.io/zone" 50 }}
+    - weight: {{ $weight }}
+      podAffinityTerm: {topologyKey: {{ $key }}, labelSelector: {{ $pods }}}
+    {{- end }}
+{{- end }}
+
+{{/* Takes what tandem.selector takes, and a name. */}}
+{{- define "tandem.disruptionBudget" -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .name }}
+  labels: {{- include "tandem.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "tandem.selector" . | nindent 6 }}
+{{- end }}

@@ -1,0 +1,31 @@
+{{- $containers := list }}
+{{- range $group := include "tandem.groups" . | fromYamlArray }}
+  {{- range eq $.Values.form "broker" | ternary (list "broker") (list "storage" "configsync") }}
+    {{- $containers = dict "root" $ "program" . "group" $group "check" (print . "-" $group.name) | append $containers }}
+  {{- end }}
+{{- end }}
+{{- if include "tandem.proxies" . | int }}
+  {{- $containers = dict "root" . "program" "proxy" "check" "proxy" | append $containers }}
+{{- end }}
+{{- $pod := dict "root" . "component" "check" "files" dict }}
+{{- range $containers }}
+  {{- $_ := include "tandem.config" . | set $pod.files .check }}
+{{- end -}}
+# The new images check the new configurations and certificates before any node is stopped.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ .Release.Name }}-check
+  labels: {{- merge (include "tandem.labels" $pod | fromYaml) .Values.pod.labels | toYaml | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+    {{- include "tandem.annotations" $pod | indent 4 }}
+spec:
+  restartPolicy: Never
+  {{- include "tandem.pod" $pod | nindent 2 }}
+  containers:
+    {{- range $containers }}
+    - {{ include "tandem.container" . | indent 6 | trim }}
+    {{- end }}

@@ -1,0 +1,55 @@
+{{- /* What cannot work and the schema cannot express or explain. This file renders nothing. */}}
+{{- $groups := dict }}
+{{- $routed := false }}
+{{- range include "tandem.groups" . | fromYamlArray }}
+  {{- $required := dig "ha" "required" 1 .storage | int }}
+  {{- $failover := dig "ha" "failover" nil .storage }}
+  {{- if hasKey $groups .name }}
+    {{- fail (printf "groups: %s is listed twice" .name) }}
+  {{- else if gt (len .set) 52 }}
+    {{- fail (printf "groups: the name %s is longer than 52 characters; shorten that of the group or the release" .set) }}
+  {{- else if eq (int .nodes) 2 }}
+    {{- fail (printf "group %s: 2 nodes cannot fail over; set nodes to 3 or more, or to 1" .name) }}
+  {{- else if and $failover (eq (int .nodes) 1) }}
+    {{- fail (printf "group %s: storage.ha.failover needs 3 nodes or more" .name) }}
+  {{- else if and (gt $required 1) (ge (mul 2 $required) (int .nodes)) (ne (toString $failover) "false") }}
+    {{- fail (printf "group %s: storage.ha.required %d needs %d nodes" .name $required (mul 2 $required | add1)) }}
+  {{- end }}
+  {{- range $section, $keys := dict "storage" .storage "configsync" .configsync "proxy" $.Values.proxy }}
+    {{- range $key, $_ := pick $keys "listen" "haListen" "advertise" "haAdvertise" "brokerId" "brokerName" "brokerClusterName" "storePathRootDir" }}
+      {{- fail (printf "%s.%s: the chart sets names, addresses and the folder; remove the key" $section $key) }}
+    {{- end }}
+  {{- end }}
+  {{- $_ := set $groups .name . }}
+  {{- $routed = or $routed .routed }}
+{{- end }}
+{{- if not $routed }}
+  {{- fail "groups: all have `routed: false`, and a proxy needs at least one" }}
+{{- end }}
+{{- $proxies := include "tandem.proxies" . | int }}
+{{- if and (eq .Values.form "services") (not $proxies) }}
+  {{- fail "proxies: the form services needs at least 1" }}
+{{- end }}
+
+{{- /* Changes of a running release that are safe only in steps. */}}
+{{- if and .Values.checkUpgrade .Release.IsUpgrade }}
+{{- range (lookup "apps/v1" "StatefulSet" $.Release.Namespace "").items }}
+  {{- $labels := .metadata.labels | default dict }}
+  {{- $name := get $labels "tandem/group" }}
+  {{- if and $name (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
+    {{- $next := get $groups $name }}
+    {{- $nodes := int .spec.replicas }}
+    {{- if not $next }}
+      {{- if eq (get .metadata.annotations "tandem/routed") "true" }}
+        {{- fail (printf "groups: %s is missing, and clients use it; drain it and set `routed: false` first" $name) }}
+      {{- end }}
+    {{- else if and (ne $nodes (int $next.nodes)) (eq (min $nodes $next.nodes) 1) }}
+      {{- fail (printf "group %s: a group cannot change from or to 1 node; add a new group instead" $name) }}
+    {{- else if and (ne (min $nodes $next.nodes | int) 0) (gt (sub (max $nodes $next.nodes) (min $nodes $next.nodes)) 1) }}
+      {{- fail (printf "group %s: it has %d nodes; add or remove one in each upgrade" $name $nodes) }}
+    {{- else if and (not $proxies) (eq (get .spec.template.metadata.labels "tandem/proxy") "false") }}
+      {{- fail "proxies: they would stop before the first broker runs; keep them in this upgrade (--set proxies=2)" }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}

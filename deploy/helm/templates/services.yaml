@@ -1,0 +1,32 @@
+# The endpoint of clients: every pod that has a proxy, in either form.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "tandem.labels" (dict "root" . "component" "proxy") | nindent 4 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  selector:
+    app.kubernetes.io/name: tandem
+    app.kubernetes.io/instance: {{ quote .Release.Name }}
+    tandem/proxy: "true"
+  ports:
+    - {name: clients, port: {{ .Values.service.port }}, targetPort: clients}
+---
+# The names of the nodes.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-nodes
+  labels: {{- include "tandem.labels" (dict "root" . "component" "node") | nindent 4 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # nodes must find each other to become ready
+  selector: {{- include "tandem.selector" (dict "root" . "component" "node") | nindent 4 }}
+  ports:
+    - {name: storage, port: 10911}
+    - {name: replication, port: 10912}
+    - {name: configsync, port: 10921}

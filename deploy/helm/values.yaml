@@ -1,0 +1,89 @@
+# The manual is deploy/docs/KUBERNETES.md.
+
+# broker: a node is one process. services: a node is a storage with its config sync node, and proxies are pods apart.
+form: broker
+
+# The broker groups. An entry may have its own nodes, volume, storage and configsync, over those below.
+# With `routed: false` a group runs, and no proxy knows it.
+groups:
+  - name: broker-a
+
+# Nodes of a group: 3 or more replicate synchronously and fail over; 1 has no copy.
+nodes: 3
+# Proxies in pods of their own. null: 2 for the form services, and none for brokers, which have one each.
+proxies: null
+# brokerClusterName. Empty: the name of the release.
+clusterName: ""
+clusterDomain: cluster.local
+
+image:
+  # The images are REGISTRY/tandem/broker and so on. Without a registry none is pulled: load them into each machine.
+  registry: ""
+  tag: latest
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# One for each node. Kubernetes refuses a change of these for a group that exists.
+volume:
+  size: 50Gi
+  storageClass: "" # empty: the cluster's default
+
+# The endpoint of clients.
+service:
+  type: ClusterIP
+  port: 8081
+  annotations: {}
+
+# Names of Secrets.
+tls:
+  nodeSecret: "" # tls.crt, tls.key and ca.crt: mutual TLS between nodes, proxies and tandemctl
+  proxySecret: "" # tls.crt and tls.key of the clients' endpoint; empty: self-signed
+
+# The keys of the services, as in deploy/config. The chart sets names, addresses and the folder.
+storage:
+  fileReservedTime: 72h
+configsync: {}
+proxy:
+  drainDelay: 3s
+telemetry: {}
+
+# shutdownTimeout of each service.
+shutdownSeconds: 9
+# Pause of a rolling restart after each node. Keep it above the time for which the cluster's DNS caches a pod's address.
+minReadySeconds: 30
+# Refuse an upgrade that removes a routed group, changes a group by several nodes, or leaves clients without a proxy.
+checkUpgrade: true
+# preferred: the nodes of a group share a machine only if they must. required: never.
+antiAffinity: preferred
+
+resources:
+  broker:
+    requests: {cpu: 100m, memory: 512Mi}
+    limits: {cpu: 4, memory: 2Gi}
+  storage:
+    requests: {cpu: 100m, memory: 512Mi}
+    limits: {cpu: 4, memory: 2Gi}
+  configsync:
+    requests: {cpu: 25m, memory: 128Mi}
+    limits: {cpu: 2, memory: 512Mi}
+  proxy:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {cpu: 4, memory: 1Gi}
+
+# For all pods and their containers, as Kubernetes writes it.
+pod:
+  annotations: {}
+  labels: {}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+  env: []
+  volumes: []
+  volumeMounts: []
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    runAsGroup: 65532
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: {type: RuntimeDefault}
