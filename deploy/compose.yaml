@@ -3,6 +3,7 @@
 # docker compose -f deploy/compose.yaml run --rm bootstrap; until then it takes no appends.
 #
 # Data lies in named volumes, or in the folders that TANDEM_MASTER_DATA and the like name; TANDEM_UID and TANDEM_GID are their owner.
+# Messages are kept for 72 hours, or for TANDEM_RETENTION; 0 keeps them for ever.
 # A config sync node has the folder of its storage, as in RocketMQ. The storages run with ha.failover: "master" is only
 # the first master. The nodes know each other by their names here, so give clients on the host all three ports of a service.
 # `make compose-demo` runs the demo's story on this file. Ports on the host, gRPC and debug:
@@ -29,6 +30,8 @@ x-node: &node
 x-storage: &storage
   <<: *node
   image: tandem/storage:latest
+  environment:
+    TANDEM_STORAGE_FILE_RESERVED_TIME: ${TANDEM_RETENTION:-72h}
 
 x-configsync: &configsync
   <<: *node
