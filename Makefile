@@ -137,12 +137,12 @@ ci: lint lint-deploy test race build ## What CI runs: lint, tests, builds, the d
 	@go run ./deploy/e2e/demo -bin $(BIN)
 	go test -timeout 5m ./deploy/e2e/...
 	@go run ./deploy/e2e/torture -bin $(BIN)
-	@go run ./deploy/e2e/torture -bin $(BIN) -failover 60s -scenes all -short -noisy -parallel 4
+	@go run ./deploy/e2e/torture -bin $(BIN) -form mixed -failover 60s -scenes all -short -noisy -parallel 4
 	@go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -duration 60s -scenes faults,rolling
+	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -scenes faults,rolling
 	@go run ./deploy/e2e/interop -bin $(BIN)
-	@go run ./deploy/e2e/clients/run -bin $(BIN) -quick
+	@go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick
 
 .PHONY: images
 images: ## Build the container images (needs a Docker engine).
