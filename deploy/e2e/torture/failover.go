@@ -74,8 +74,9 @@ func (f *failover) run(ctx context.Context) error {
 		return err
 	}
 	if slices.ContainsFunc(scenes, func(s scene) bool { return s.old }) {
-		fmt.Println("building the storage of release 1,", release1)
-		if f.oldBin, err = cluster.BuildCommit(ctx, filepath.Join(f.Dir, release1), release1, "storage"); err != nil {
+		fmt.Println("building release 1,", release1)
+		f.oldBin, err = cluster.BuildCommit(ctx, filepath.Join(f.Dir, release1), release1, "storage", "configsync")
+		if err != nil {
 			return err
 		}
 	}
@@ -129,7 +130,8 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
 		s.syncTimeout = shortSyncTimeout
 	}
 	if s.old {
-		s.release1 = f.oldBin
+		// A broker's storage takes its topics from config sync, so a group that becomes brokers has that from the start.
+		s.release1, s.configSync = f.oldBin, f.Form != cluster.Services
 	}
 	l := f.Launcher(s.title())
 	defer l.Close() //nolint:errcheck // the removal of the folder reports a disk that is still mounted

@@ -31,7 +31,7 @@ type settings struct {
 	configSync  bool
 	syncTimeout time.Duration // ha.configSyncTimeout, with failover
 	smallDisk   bool          // n0 has a disk that can be filled
-	release1    string        // the folder of release 1's storage, to be run in place of this tree's
+	release1    string        // the folder of release 1's binaries, to be run in place of this tree's
 }
 
 // slaveGone is the silence after which a master gives a slave up.

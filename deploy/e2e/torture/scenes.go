@@ -3,6 +3,8 @@ package main
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
 )
 
 // scene is what happens to one cluster with ha.failover.
@@ -160,6 +162,7 @@ func (t *trial) restart(id int) {
 	t.step(b, func() {
 		defer t.inflict(stopped, id)()
 		if n := t.Nodes[id]; t.isOld(n) {
+			t.must(faults.Terminate(healTime, n.Processes()...))
 			n.SetForm(t.Form, t.Bin)
 			t.configure(n)
 		}
