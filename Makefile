@@ -158,7 +158,7 @@ compose-demo: ## The demo's story across ten containers (needs make images and a
 
 .PHONY: kubernetes
 kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster of its own, under RocketMQ's clients (FORM=services; root, micromamba, Docker, Java 17, Maven, pip).
-	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes -form $(or $(FORM),broker)
+	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes $(if $(filter file,$(origin FORM)),,-form $(FORM))
 
 .PHONY: tools
 tools: $(BUF) $(LINT) $(GRPCURL) ## Install the pinned tools into .bin/.

@@ -25,6 +25,7 @@ type kube struct {
 	script  *spawn.Process
 	input   io.Closer
 	network string // the file of its network namespace
+	home    string // that of the machine's, where the script itself stays
 }
 
 // startKube returns a cluster that must be stopped, also with an error.
@@ -42,6 +43,7 @@ func startKube(ctx context.Context, dir string) (*kube, error) {
 	if err := k.script.Printed(ctx, "the cluster is ready"); err != nil {
 		return k, err
 	}
+	k.home = fmt.Sprintf("/proc/%d/ns/net", k.script.PID())
 	pid, err := os.ReadFile(filepath.Join(k.dir, "pid"))
 	k.network = fmt.Sprintf("/proc/%s/ns/net", bytes.TrimSpace(pid))
 	return k, err
@@ -75,21 +77,26 @@ func (k *kube) run(ctx context.Context, format string, args ...any) (string, err
 }
 
 // dial connects from the cluster's network. The address must be numeric, or other threads would take part.
-func (k *kube) dial(ctx context.Context, address string) (conn net.Conn, _ error) {
-	network, err := os.Open(k.network)
-	if err != nil {
+func (k *kube) dial(ctx context.Context, address string) (net.Conn, error) {
+	runtime.LockOSThread()
+	if err := enterNetwork(k.network); err != nil {
+		runtime.UnlockOSThread()
 		return nil, err
 	}
-	defer network.Close() //nolint:errcheck // read only
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // for good: the thread ends with this goroutine
-		err := unix.Setns(int(network.Fd()), unix.CLONE_NEWNET)
-		if err == nil {
-			conn, err = new(net.Dialer).DialContext(ctx, "tcp", address)
-		}
-		done <- err
-	}()
-	err = <-done
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	// The thread must come back and live on: its end would kill the child processes that it has started.
+	if err := enterNetwork(k.home); err != nil {
+		return nil, err
+	}
+	runtime.UnlockOSThread()
 	return conn, err
+}
+
+// enterNetwork moves the calling thread into the network namespace of a file.
+func enterNetwork(file string) error {
+	namespace, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET), namespace.Close())
 }

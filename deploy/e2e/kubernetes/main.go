@@ -111,8 +111,8 @@ func (s *story) audit(ctx context.Context, step string, began time.Time) error {
 			return err
 		})
 	}
-	ended := time.Now()
-	err := awaitAccount("a client does not send", func() bool { return a.senders(ended) == len(s.load.processes)*len(topics) })
+	ended, senders := time.Now(), len(s.load.processes)*len(topics)
+	err := awaitAccount("a client does not send", func() bool { return a.senders(ended) == senders })
 	if err != nil {
 		return err
 	}

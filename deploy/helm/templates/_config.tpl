@@ -72,7 +72,7 @@ brokerName: {{ .group.name }}
 storePathRootDir: /data
 {{- end }}
 
-{{/* The configuration of each program but for the values. Each takes the root, and the group unless it is the proxy. */}}
+{{/* Each program's configuration without the values. Each takes the root, and the group unless it is the proxy. */}}
 {{- define "tandem.config.broker" -}}
 {{ include "tandem.keys.node" . }}
 nodes: {{ toJson .group.hosts }}

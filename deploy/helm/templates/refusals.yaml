@@ -7,7 +7,7 @@
   {{- if hasKey $groups .name }}
     {{- fail (printf "groups: %s is listed twice" .name) }}
   {{- else if gt (len .set) 52 }}
-    {{- fail (printf "groups: the name %s is longer than 52 characters; shorten that of the group or the release" .set) }}
+    {{- fail (printf "groups: %s is longer than 52 characters; shorten the group's or the release's name" .set) }}
   {{- else if eq (int .nodes) 2 }}
     {{- fail (printf "group %s: 2 nodes cannot fail over; set nodes to 3 or more, or to 1" .name) }}
   {{- else if and $failover (eq (int .nodes) 1) }}
@@ -16,7 +16,8 @@
     {{- fail (printf "group %s: storage.ha.required %d needs %d nodes" .name $required (mul 2 $required | add1)) }}
   {{- end }}
   {{- range $section, $keys := dict "storage" .storage "configsync" .configsync "proxy" $.Values.proxy }}
-    {{- range $key, $_ := pick $keys "listen" "haListen" "advertise" "haAdvertise" "brokerId" "brokerName" "brokerClusterName" "storePathRootDir" }}
+    {{- range $key, $_ := pick $keys "listen" "haListen" "advertise" "haAdvertise"
+        "brokerId" "brokerName" "brokerClusterName" "storePathRootDir" }}
       {{- fail (printf "%s.%s: the chart sets names, addresses and the folder; remove the key" $section $key) }}
     {{- end }}
   {{- end }}
@@ -45,7 +46,7 @@
       {{- end }}
     {{- else if and (ne $nodes (int $next.nodes)) (eq (min $nodes $next.nodes) 1) }}
       {{- fail (printf "group %s: a group cannot change from or to 1 node; add a new group instead" $name) }}
-    {{- else if and (ne (min $nodes $next.nodes | int) 0) (gt (sub (max $nodes $next.nodes) (min $nodes $next.nodes)) 1) }}
+    {{- else if and $nodes (gt (sub (max $nodes $next.nodes) (min $nodes $next.nodes)) 1) }}
       {{- fail (printf "group %s: it has %d nodes; add or remove one in each upgrade" $name $nodes) }}
     {{- else if and (not $proxies) (eq (get .spec.template.metadata.labels "tandem/proxy") "false") }}
       {{- fail "proxies: they would stop before the first broker runs; keep them in this upgrade (--set proxies=2)" }}

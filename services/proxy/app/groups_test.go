@@ -36,7 +36,8 @@ func TestAGroupStartsAtOneTimeInAllBrokerGroups(t *testing.T) {
 		_, err = old.broker.Config.Groups().Create(old.ctx(), group, nil)
 		old.must(err)
 	}
-	_, err = old.broker.Config.Offsets().Commit(old.ctx(), &config.Offset{Group: established.GetName(), Topic: topic}, true)
+	offset := &config.Offset{Group: established.GetName(), Topic: topic}
+	_, err = old.broker.Config.Offsets().Commit(old.ctx(), offset, true)
 	old.must(err)
 
 	put("before")
