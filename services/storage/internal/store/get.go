@@ -196,7 +196,8 @@ func (s *Store) record(offset int64, size int) (Record, error) {
 // hold units beyond it.
 func (s *Store) bounds(q *queue.Queue, readable int64) (lo, hi int64, err error) {
 	lo, err = q.MinFrom(s.log.FirstOffset())
-	if hi = q.Max(); err != nil || hi <= lo {
+	hi, below := q.MaxBelow(readable)
+	if err != nil || below || hi <= lo {
 		return lo, hi, err
 	}
 	end, err := unitEnd(q, hi-1)

@@ -42,7 +42,7 @@ func (s *Set) Mend(topic []byte, queueID int32, queueOffset int64, u Unit, keep 
 		return false, fmt.Errorf("mend queue %s/%d: %w", q.topic, q.id, err)
 	}
 	if queueOffset == q.next-1 {
-		q.lastEnd, q.doneEnd = u.End(), u.End()
+		q.endAt(u.End())
 	}
 	q.mu.Lock()
 	q.front = None

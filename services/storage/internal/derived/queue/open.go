@@ -179,7 +179,7 @@ func (q *Queue) restore(e summary.Extent) (bool, error) {
 			return false, err
 		}
 		end, err := q.endBefore(min(e.Max, q.row.Files.Hi/UnitSize))
-		q.lastEnd, q.doneEnd = end, end
+		q.endAt(end)
 		return true, err
 	}
 	held := false
@@ -237,7 +237,7 @@ func (q *Queue) end(lo, at int64) error {
 		return err
 	}
 	q.set0(lo, at)
-	q.lastEnd, q.doneEnd = end, end
+	q.endAt(end)
 	return nil
 }
 

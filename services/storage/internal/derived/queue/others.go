@@ -81,7 +81,7 @@ func (q *Queue) judge() error {
 	if q.foreign && !IsLight(q.topic) {
 		return nil
 	}
-	q.lastEnd, q.doneEnd = end, end
+	q.endAt(end)
 	if q.foreign { // what its units point to are messages, though of other topics
 		if lo, err = q.search(lo, hi, q.set.first); err == nil {
 			q.set0(lo, hi)
@@ -102,7 +102,7 @@ func (q *Queue) join() error {
 	}
 	end, err := q.endBefore(hi)
 	q.set0(q.min, hi)
-	q.lastEnd, q.doneEnd = end, end
+	q.endAt(end)
 	return err
 }
 
@@ -195,8 +195,9 @@ func (q *Queue) truncateOther(offset int64) error {
 		return err
 	}
 	if q.lastEnd > 0 {
-		q.lastEnd, err = q.endBefore(at)
-		q.doneEnd = q.lastEnd
+		var end int64
+		end, err = q.endBefore(at)
+		q.endAt(end)
 	}
 	q.next, q.written = at, at
 	q.show(min(q.min, at), at, true)

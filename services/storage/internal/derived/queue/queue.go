@@ -17,7 +17,6 @@ type Queue struct {
 	// The writer's side, guarded by set.writing.
 	next     int64  // queue offset of the next gathered unit
 	lastEnd  int64  // log offset after the last gathered message, 0: none known
-	doneEnd  int64  // the same for the last visible one
 	front    int64  // log offset of the message at min; None: not known
 	written  int64  // queue offset after the last unit on disk, visible or not
 	searched int64  // a gap at this queue offset was looked for in the log already; -1: none
@@ -35,6 +34,7 @@ type Queue struct {
 	known       bool // false: the log has not been read far enough to say what the queue holds
 	min         int64
 	max         int64
+	doneEnd     int64  // log offset after the last visible message, 0: none known
 	tail        []byte // the last units below max, where these are not on disk yet: a part of chunk
 	truncations int
 	grown       *watermark.Mark // is at max
@@ -58,6 +58,13 @@ func (q *Queue) Max() int64 {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	return q.max
+}
+
+// MaxBelow returns Max, and whether all messages are known to end at or below a log offset. It reads no file.
+func (q *Queue) MaxBelow(offset int64) (next int64, known bool) {
+	q.mu.RLock()
+	defer q.mu.RUnlock()
+	return q.max, 0 < q.doneEnd && q.doneEnd <= offset
 }
 
 // Grown returns the mark that follows Max. It is closed with watermark.ErrTruncated, and replaced, when the queue is truncated.

@@ -265,7 +265,8 @@ func (s *Set) saveTruncation(truncations map[*Queue]int64) error {
 
 func (q *Queue) truncate(at int64) error {
 	if at == 0 {
-		q.next, q.written, q.lastEnd, q.doneEnd, q.searched = 0, 0, 0, 0, None
+		q.next, q.written, q.searched = 0, 0, None
+		q.endAt(0)
 		q.show(0, 0, false)
 		return q.row.Clear() //nolint:wrapcheck // says what it did
 	}
@@ -275,6 +276,6 @@ func (q *Queue) truncate(at int64) error {
 		return err
 	}
 	end, err := q.endBefore(at)
-	q.lastEnd, q.doneEnd = end, end
+	q.endAt(end)
 	return err
 }

@@ -75,12 +75,18 @@ func (q *Queue) touch(at int64) {
 // publish makes what was gathered visible.
 func (q *Queue) publish() {
 	q.mu.Lock()
-	q.max, q.tail = q.next, q.chunk
+	q.max, q.tail, q.doneEnd = q.next, q.chunk, q.lastEnd
 	grown := q.grown
 	q.mu.Unlock()
-	q.doneEnd = q.lastEnd
 	q.gathered, q.foreign = false, false
 	grown.Advance(q.next)
+}
+
+// endAt notes where the last message ends in the log. Nothing is gathered.
+func (q *Queue) endAt(end int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.lastEnd, q.doneEnd = end, end
 }
 
 // discard takes back what was gathered.
@@ -104,7 +110,8 @@ func (q *Queue) begin(at int64) error {
 	if err := q.fillFront(start, at); err != nil {
 		return err
 	}
-	q.next, q.lastEnd, q.doneEnd, q.searched = at, 0, 0, -1
+	q.next, q.searched = at, None
+	q.endAt(0)
 	q.written = max(q.written, at)
 	q.show(at, at, true)
 	return nil
