@@ -32,19 +32,18 @@ func (s *story) upgrade(ctx context.Context, groups []string, flags string) erro
 	old := s.brokerGroups
 	s.brokerGroups = groups
 	watching, cancel := context.WithCancel(ctx)
-	var stopped, unready int
+	var unready int
 	var watcher sync.WaitGroup
-	watcher.Go(func() { stopped, unready = s.mostNodesDown(watching, old) })
+	watcher.Go(func() { unready = s.mostNodesDown(watching, old) })
 	err := s.helm(ctx, "upgrade", flags)
 	cancel()
 	watcher.Wait()
-	s.Check("nodes of a group that the rollout stops at a time", stopped, "1 at most", stopped <= 1)
-	s.Note("  not ready at a time", "%d", unready) // the others too, where a change of the master outlasts the probes
+	s.Check("nodes of a group that are not ready at a time", unready, "1 at most", unready <= 1)
 	return errors.Join(err, s.awaitBrokerGroups(ctx))
 }
 
 // mostNodesDown looks once a second until ctx ends.
-func (s *story) mostNodesDown(ctx context.Context, groups []string) (stopped, unready int) {
+func (s *story) mostNodesDown(ctx context.Context, groups []string) (unready int) {
 	const nodes = 3
 	for backoff.Sleep(ctx, time.Second) {
 		out, err := s.run(ctx, "kubectl get pods --no-headers")
@@ -52,27 +51,26 @@ func (s *story) mostNodesDown(ctx context.Context, groups []string) (stopped, un
 			continue // helm reports a cluster that does not answer
 		}
 		for _, group := range groups {
-			running, ready := countPods(out, "mq-"+group+"-")
+			ready := countReady(out, "mq-"+group+"-")
 			if nodes-ready > max(unready, 1) {
 				s.Say("several nodes of group %s are not ready:\n%s", group, out)
 			}
-			stopped, unready = max(stopped, nodes-running), max(unready, nodes-ready)
+			unready = max(unready, nodes-ready)
 		}
 	}
-	return stopped, unready
+	return unready
 }
 
-// countPods reads kubectl's table, whose columns begin with the name, the ready containers and the status.
-func countPods(table, prefix string) (running, ready int) {
+// countReady reads kubectl's table, whose columns begin with the name, the ready containers and the status.
+func countReady(table, prefix string) (ready int) {
 	for line := range strings.Lines(table) {
 		if column := strings.Fields(line); strings.HasPrefix(line, prefix) && column[2] == "Running" {
-			running++
 			if some, all, _ := strings.Cut(column[1], "/"); some == all {
 				ready++
 			}
 		}
 	}
-	return running, ready
+	return ready
 }
 
 func (s *story) tandemctl(ctx context.Context, group, arguments string) (string, error) {
