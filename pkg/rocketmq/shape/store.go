@@ -164,7 +164,7 @@ func (s *store) noteServed() error {
 	if s.light > 0 {
 		s.note("%d light queues (%%LMQ%%) can be read; puts enter them only with enableLmq: true", s.light)
 	}
-	if len(s.log.files) > 0 && s.topics == 0 {
+	if len(s.log.files) > 0 && s.topics == 0 && !s.Own { // a young folder of Tandem has none after a crash
 		s.note("there are no queues: they are built from the log in consumequeue/; a broker that gets the folder back must read them there, without storePathConsumeQueue")
 	}
 	if s.has("epochFileCheckpoint") {
