@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -272,5 +273,31 @@ func TestOneTraceFromSendToAcknowledgement(t *testing.T) {
 		if !strings.Contains(spans.String(), key) {
 			t.Errorf("no span has %s", key)
 		}
+	}
+}
+
+func TestAPushConsumerWithABacklogGetsLargerBatches(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	settings := r.consumerSettings()
+	settings.ClientType = v2.ClientType_PUSH_CONSUMER.Enum()
+	_, settings, err := greet(r.ctx(), r, settings)
+	r.must(err)
+	push := &request{AutoRenew: true, BatchSize: settings.GetSubscription().GetReceiveBatchSize()}
+	var sizes []int
+	for _, backlog := range []int{8*32 + 128 + 1, 33} {
+		messages := make([]*v2.Message, backlog)
+		for i := range messages {
+			messages[i] = r.message("m", nil)
+		}
+		r.send(messages...) // to one queue, where they appear at once
+		for backlog > 0 {
+			got, err := r.receive(push)
+			r.expect(v2.Code_OK)(got, err)
+			sizes, backlog = append(sizes, len(got.messages)), backlog-len(got.messages)
+		}
+	}
+	if want := []int{32, 32, 32, 32, 32, 32, 32, 32, 128, 1, 32, 1}; !slices.Equal(sizes, want) {
+		t.Errorf("answers of %v messages, want %v", sizes, want)
 	}
 }

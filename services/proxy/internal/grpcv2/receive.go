@@ -40,6 +40,7 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 		}
 		return err
 	})
+	s.noteAnswer(ctx, batch)
 	var err error
 	if a := (answer{s, req, stream}); batch.Batch != nil {
 		err = a.batch(ctx, batch)

@@ -9,8 +9,12 @@ import (
 )
 
 const (
-	maxBatch   = 32
-	maxPolling = 20 * time.Second
+	// maxBatch is RocketMQ's bound for the messages of an answer.
+	maxBatch = 32
+	// A push consumer has one receive open at a time, so round trips bound its rate. After backlogAfter full answers in
+	// a row it gets up to backlogBatch. Not at once, as a short burst should be spread over all members.
+	backlogBatch, backlogAfter = 128, 8
+	maxPolling                 = 20 * time.Second
 	// defaultRequestTimeout is that of RocketMQ's clients.
 	defaultRequestTimeout = 3 * time.Second
 )
@@ -29,11 +33,25 @@ func (s *Server) termsOf(ctx context.Context, req *v2.ReceiveMessageRequest) (co
 	case t.Renew:
 		language := languageOf(ctx, nil)
 		t.Invisible, t.MaxOrdered = renewedFor(language), orderedBatch(language)
+		if p := s.consumer(clientID(ctx)); p != nil && p.fullAnswers.Load() >= backlogAfter {
+			t.MaxMessages = min(req.GetBatchSize(), backlogBatch)
+		}
 	default:
 		t.Invisible = req.GetInvisibleDuration().AsDuration()
 		err = checkInvisible(req.GetInvisibleDuration(), s.o.MinInvisible)
 	}
 	return t, err
+}
+
+// noteAnswer counts the full answers that a consumer gets in a row.
+func (s *Server) noteAnswer(ctx context.Context, b core.Batch) {
+	switch p := s.consumer(clientID(ctx)); {
+	case p == nil:
+	case b.Batch != nil && len(b.Messages) >= maxBatch:
+		p.fullAnswers.Add(1)
+	default:
+		p.fullAnswers.Store(0)
+	}
 }
 
 // pollingTime returns how long a receive waits. A client that does not say so has set its deadline to that time plus
@@ -47,8 +65,7 @@ func (s *Server) pollingTime(ctx context.Context, req *v2.ReceiveMessageRequest)
 		return maxPolling
 	}
 	timeout, left := defaultRequestTimeout, time.Until(deadline)
-	v, _ := s.consumers.Load(clientID(ctx))
-	if p, ok := v.(*session); ok {
+	if p := s.consumer(clientID(ctx)); p != nil {
 		timeout = time.Duration(p.requestTimeout.Load())
 	}
 	return min(max(left-min(timeout, left)/2, 0), maxPolling)

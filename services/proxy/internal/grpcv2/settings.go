@@ -84,6 +84,8 @@ func (s *Server) fillConsumer(ctx context.Context, settings *v2.Settings) error 
 	sub.Fifo, sub.ReceiveBatchSize = new(group.GetConsumeMessageOrderly()), new(int32(maxBatch))
 	if most := orderedBatch(language); sub.GetFifo() && most > 0 {
 		sub.ReceiveBatchSize = &most
+	} else if !sub.GetFifo() && settings.GetClientType() == v2.ClientType_PUSH_CONSUMER {
+		sub.ReceiveBatchSize = new(int32(backlogBatch))
 	}
 	if settings.GetClientType() != v2.ClientType_SIMPLE_CONSUMER || sub.LongPollingTimeout == nil {
 		sub.LongPollingTimeout = durationpb.New(pushPolling(language, s.o.PushPolling))

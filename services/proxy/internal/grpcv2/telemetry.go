@@ -29,11 +29,19 @@ type session struct {
 	namespace      string
 	language       v2.Language
 	requestTimeout atomic.Int64 // of a consumer
+	fullAnswers    atomic.Int64 // see backlogAfter
 	checks         chan *v2.RecoverOrphanedTransactionCommand
 	stalled        atomic.Bool // it has not taken the last check
 
 	pollLonger chan time.Duration // see askToWait
 	polling    time.Duration      // the last of these
+}
+
+// consumer returns the session of a consumer; nil unless its stream is at this proxy.
+func (s *Server) consumer(clientID string) *session {
+	v, _ := s.consumers.Load(clientID)
+	p, _ := v.(*session)
+	return p
 }
 
 // longestPolling bounds what askToWait asks for. With it a message of 4 MiB gets through a link of 256 kbit/s.
@@ -42,8 +50,7 @@ const longestPolling = 160 * time.Second
 // askToWait gives a push consumer whose stream is at this proxy a longer polling time, and so a later deadline for its
 // receives.
 func (s *Server) askToWait(clientID string, polling time.Duration) {
-	v, _ := s.consumers.Load(clientID)
-	if p, ok := v.(*session); ok {
+	if p := s.consumer(clientID); p != nil {
 		select {
 		case p.pollLonger <- min(polling, longestPolling):
 		default:
