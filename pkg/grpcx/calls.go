@@ -80,6 +80,7 @@ func (s *Server) trackStream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 	done := make(chan error, 1)
 	go func() {
 		defer s.calls.end(info.FullMethod)
+		GrowStack()
 		done <- next(srv, &middleware.WrappedServerStream{ServerStream: ss, WrappedContext: ctx})
 	}()
 	select {

@@ -100,8 +100,8 @@ func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc
 		grpc.WithChainStreamInterceptor(clientStream(o), caller.stream),
 	}
 	if !o.Providers.off() {
-		caller.stats = o.Providers.clientHandler()
-		opts = append(opts, grpc.WithStatsHandler(caller.stats))
+		caller.observer = newObserver(o.Providers.clientHandler(), o.Providers, true)
+		opts = append(opts, grpc.WithStatsHandler(caller.observer.handler))
 	}
 	if o.TLS.ServerName != "" {
 		opts = append(opts, grpc.WithAuthority(o.TLS.ServerName))

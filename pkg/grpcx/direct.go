@@ -3,6 +3,7 @@ package grpcx
 import (
 	"context"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,9 +13,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
-	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 )
 
 // directServers are the running servers of this process that take direct calls, by ServerOptions.Direct.
@@ -29,15 +28,15 @@ func IsDirect(addr string) bool {
 // errStopped ends the direct calls that outlast a server's drain, as a closed connection would.
 var errStopped = status.Error(codes.Unavailable, "the server has stopped")
 
-// direct is the side of a server that callers in its own process use. Messages are encoded as for a connection, so
-// both sides own what they hold, and the same messages are refused.
+// direct is the side of a server that callers in its own process use. Unless a method is ServerOptions.Uncopied,
+// its messages are encoded as for a connection, so both sides own what they hold.
 type direct struct {
 	unary      grpc.UnaryServerInterceptor
 	stream     grpc.StreamServerInterceptor
-	stats      stats.Handler // may be nil
+	observer   *observer
 	maxMessage int
 	methods    map[string]directMethod // by full name; complete before Serve
-	addr       net.Addr                // set before the first call
+	addr       directAddr              // set before the first call
 	work       chan func()             // to goroutines whose stacks have grown
 
 	mu      sync.Mutex
@@ -57,6 +56,8 @@ type directMethod struct {
 	impl   any
 	unary  grpc.MethodHandler
 	stream grpc.StreamHandler
+	// uncopied is set for a method of ServerOptions.Uncopied.
+	uncopied bool
 }
 
 func newDirect(s *Server) *direct {
@@ -68,9 +69,10 @@ func newDirect(s *Server) *direct {
 }
 
 // register notes the methods of a service that take one request. The others need a connection.
-func (d *direct) register(desc *grpc.ServiceDesc, impl any) {
+func (d *direct) register(desc *grpc.ServiceDesc, impl any, uncopied []string) {
 	for _, m := range desc.Methods {
-		d.methods["/"+desc.ServiceName+"/"+m.MethodName] = directMethod{impl: impl, unary: m.Handler}
+		name := "/" + desc.ServiceName + "/" + m.MethodName
+		d.methods[name] = directMethod{impl: impl, unary: m.Handler, uncopied: slices.Contains(uncopied, name)}
 	}
 	for _, m := range desc.Streams {
 		if !m.ClientStreams {
@@ -118,7 +120,7 @@ func beginDirect(ctx context.Context, cc *grpc.ClientConn, method string, from *
 	if !ok {
 		return nil
 	}
-	c := &directCall{server: d, caller: from, directMethod: m, method: method, replies: make(chan []byte, 1)}
+	c := &directCall{server: d, caller: from, directMethod: m, method: method, replies: make(chan any, 1)}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if c.peer = d.peer; c.peer == nil {
@@ -145,6 +147,7 @@ func (d *direct) spawn(f func()) {
 	default:
 	}
 	go func() {
+		GrowStack()
 		for unused := time.NewTimer(time.Second); ; unused.Reset(time.Second) {
 			f()
 			select {
@@ -160,7 +163,7 @@ func (d *direct) spawn(f func()) {
 
 // directCaller is the side of a Dialer.
 type directCaller struct {
-	stats      stats.Handler // may be nil
+	observer   *observer
 	maxMessage int
 }
 
@@ -188,27 +191,12 @@ func (from *directCaller) stream(
 	return open(ctx, desc, cc, method, opts...)
 }
 
-// observe begins the span and the measurement of one side of a call, and returns what ends them.
-func (c *directCall) observe(ctx context.Context, h stats.Handler, client bool) (context.Context, func(error)) {
-	if h == nil {
-		return ctx, func(error) {}
-	}
-	began := time.Now()
-	ctx = h.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: c.method})
-	if client { // the headers name the server
-		h.HandleRPC(ctx, &stats.OutHeader{Client: true, FullMethod: c.method, RemoteAddr: c.server.addr})
-	} else {
-		h.HandleRPC(ctx, &stats.InHeader{FullMethod: c.method, LocalAddr: c.server.addr})
-	}
-	return ctx, func(err error) {
-		h.HandleRPC(ctx, &stats.End{Client: client, BeginTime: began, EndTime: time.Now(), Error: err})
-	}
-}
-
 // arrived turns a caller's context into a handler's.
 func arrived(ctx context.Context, from *peer.Peer, method string) context.Context {
-	md, _ := metadata.FromOutgoingContext(ctx)
-	ctx = metadata.NewOutgoingContext(metadata.NewIncomingContext(ctx, md), nil)
+	md, sent := metadata.FromOutgoingContext(ctx)
+	if ctx = metadata.NewIncomingContext(ctx, md); sent {
+		ctx = metadata.NewOutgoingContext(ctx, nil)
+	}
 	return grpc.NewContextWithServerTransportStream(peer.NewContext(ctx, from), noHeaders(method))
 }
 
@@ -219,24 +207,6 @@ func (m noHeaders) Method() string             { return string(m) }
 func (noHeaders) SetHeader(metadata.MD) error  { return nil }
 func (noHeaders) SendHeader(metadata.MD) error { return nil }
 func (noHeaders) SetTrailer(metadata.MD) error { return nil }
-
-func encode(m any, limit int) ([]byte, error) {
-	b, err := proto.Marshal(m.(proto.Message)) //nolint:errcheck // of generated code
-	switch {
-	case err != nil:
-		return nil, status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
-	case len(b) > limit:
-		return nil, status.Errorf(codes.ResourceExhausted, "trying to send message larger than max (%d vs. %d)", len(b), limit)
-	}
-	return b, nil
-}
-
-func decode(b []byte, m any) error {
-	if err := proto.Unmarshal(b, m.(proto.Message)); err != nil { //nolint:errcheck // of generated code
-		return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
-	}
-	return nil
-}
 
 func chainUnary(all []grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
 	if len(all) == 1 {

@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"io"
+	"reflect"
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 // directCall is one request with its replies, within the process.
@@ -23,21 +26,46 @@ type directCall struct {
 
 	ctx      context.Context //nolint:containedctx // of the call; it ends when the caller has its result
 	cancel   context.CancelCauseFunc
-	observed func(error) // ends the caller's span, once
+	observed observation // the caller's; it is ended once
 
-	replies chan []byte
+	replies chan any   // results of pack
 	mu      sync.Mutex // guards sending to replies, and the following
 	closed  bool
 	result  error // of the handler; io.EOF for nil. The caller reads it when replies is closed.
 }
 
-func (c *directCall) limit() int { return min(c.server.maxMessage, c.caller.maxMessage) }
+// pack returns a message as it goes to the other side.
+func (c *directCall) pack(m any) (any, error) {
+	if c.uncopied {
+		return m, nil
+	}
+	b, err := proto.Marshal(m.(proto.Message)) //nolint:errcheck // of generated code
+	switch limit := min(c.server.maxMessage, c.caller.maxMessage); {
+	case err != nil:
+		return nil, status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
+	case len(b) > limit:
+		return nil, status.Errorf(codes.ResourceExhausted, "trying to send message larger than max (%d vs. %d)", len(b), limit)
+	}
+	return b, nil
+}
+
+// unpack makes m the message that was packed. That of an uncopied method is moved: the sender must be done with it.
+func unpack(packed, m any) error {
+	b, encoded := packed.([]byte)
+	if !encoded {
+		reflect.ValueOf(m).Elem().Set(reflect.ValueOf(packed).Elem())
+	} else if err := proto.Unmarshal(b, m.(proto.Message)); err != nil { //nolint:errcheck // of generated code
+		return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
+	}
+	return nil
+}
 
 // start hands the request to its handler. After an error nothing has left, and the call has ended.
 func (c *directCall) start(req any, opts []grpc.CallOption) error {
-	ctx, observed := c.observe(c.ctx, c.caller.stats, true)
+	to := destination{c.server.addr, c.method}
+	ctx, observed := c.caller.observer.begin(c.ctx, to)
 	c.observed = observed
-	request, err := encode(req, c.limit())
+	request, err := c.pack(req)
 	if err != nil {
 		c.server.ended(c)
 		return c.finish(err)
@@ -49,9 +77,9 @@ func (c *directCall) start(req any, opts []grpc.CallOption) error {
 	}
 	c.server.spawn(func() {
 		defer c.server.ended(c)
-		ctx, observed := c.observe(arrived(ctx, c.peer, c.method), c.server.stats, false)
+		ctx, observed := c.server.observer.begin(arrived(ctx, c.peer, c.method), to)
 		err := c.handle(ctx, request)
-		observed(err)
+		observed.end(err)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.closed, c.result = true, cmp.Or(err, io.EOF)
@@ -60,14 +88,21 @@ func (c *directCall) start(req any, opts []grpc.CallOption) error {
 	return nil
 }
 
-func (c *directCall) handle(ctx context.Context, request []byte) error {
+func (c *directCall) handle(ctx context.Context, request any) error {
 	if c.stream != nil {
 		info := &grpc.StreamServerInfo{FullMethod: c.method, IsServerStream: true}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel() // frees a handler that was cut while it sends
 		return c.server.stream(c.impl, &directServerStream{call: c, ctx: ctx, request: request}, info, c.stream)
 	}
-	reply, err := c.unary(c.impl, ctx, func(m any) error { return decode(request, m) }, c.server.unary)
+	read, intercept := func(m any) error { return unpack(request, m) }, c.server.unary
+	if c.uncopied { // the request is not moved, as a caller that has given up may send it to another node
+		read = func(any) error { return nil }
+		intercept = func(ctx context.Context, _ any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+			return c.server.unary(ctx, request, info, next)
+		}
+	}
+	reply, err := c.unary(c.impl, ctx, read, intercept)
 	if err != nil {
 		return err
 	}
@@ -75,7 +110,7 @@ func (c *directCall) handle(ctx context.Context, request []byte) error {
 }
 
 func (c *directCall) send(ctx context.Context, reply any) error {
-	b, err := encode(reply, c.limit())
+	packed, err := c.pack(reply)
 	if err != nil {
 		return err
 	}
@@ -85,7 +120,7 @@ func (c *directCall) send(ctx context.Context, reply any) error {
 		return errStopped
 	}
 	select {
-	case c.replies <- b:
+	case c.replies <- packed:
 		return nil
 	case <-ctx.Done():
 		return status.FromContextError(ctx.Err()).Err()
@@ -94,9 +129,9 @@ func (c *directCall) send(ctx context.Context, reply any) error {
 
 func (c *directCall) receive(reply any) error {
 	select {
-	case b, ok := <-c.replies:
+	case packed, ok := <-c.replies:
 		if ok {
-			return decode(b, reply)
+			return unpack(packed, reply)
 		}
 		if c.ctx.Err() == nil { // else the handler's error is only an echo
 			return c.result
@@ -112,9 +147,9 @@ func (c *directCall) receive(reply any) error {
 // finish ends the call on the caller's side, and returns err.
 func (c *directCall) finish(err error) error {
 	if c.cancel(nil); errors.Is(err, io.EOF) {
-		c.observed(nil)
+		c.observed.end(nil)
 	} else {
-		c.observed(err)
+		c.observed.end(err)
 	}
 	return err
 }
@@ -129,7 +164,7 @@ type directClientStream struct {
 
 func (s *directClientStream) SendMsg(req any) error {
 	if s.err = s.start(req, s.opts); s.err == nil {
-		s.abandoned = context.AfterFunc(s.ctx, func() { s.observed(status.FromContextError(s.ctx.Err()).Err()) })
+		s.abandoned = context.AfterFunc(s.ctx, func() { s.observed.end(status.FromContextError(s.ctx.Err()).Err()) })
 	}
 	return s.err
 }
@@ -153,10 +188,10 @@ type directServerStream struct {
 	noHeaders
 	call    *directCall
 	ctx     context.Context //nolint:containedctx // a stream has one
-	request []byte
+	request any
 }
 
 func (s *directServerStream) Context() context.Context { return s.ctx }
-func (s *directServerStream) RecvMsg(req any) error    { return decode(s.request, req) }
+func (s *directServerStream) RecvMsg(req any) error    { return unpack(s.request, req) }
 func (s *directServerStream) SendMsg(reply any) error  { return s.call.send(s.ctx, reply) }
 func (*directServerStream) SetTrailer(metadata.MD)     {}

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"google.golang.org/grpc"
@@ -168,4 +170,66 @@ func TestDirectCallsAreTraced(t *testing.T) {
 			}
 			return fmt.Sprint(all[0].SpanKind, " > ", all[1].SpanKind, " ", all[1].Name)
 		})
+}
+
+// The handler of an uncopied method gets the caller's request, and the caller the handler's reply. It is given up at
+// the deadline all the same.
+func TestUncopiedCalls(t *testing.T) {
+	req := &pb.SimpleRequest{Payload: &pb.Payload{Body: []byte("request")}}
+	impl := &service{unary: func(_ context.Context, r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+		if r.GetPayload() == nil {
+			<-time.After(3 * time.Second)
+		}
+		return &pb.SimpleResponse{Payload: r.GetPayload()}, nil
+	}}
+	o := grpcx.ServerOptions{Uncopied: []string{pb.TestService_UnaryCall_FullMethodName}}
+	const want = `"request" <nil> "" RPC_DEADLINE_EXCEEDED 1s sent=true`
+	bothWays(t, o, impl, want, func(_ *fixture, c pb.TestServiceClient) string {
+		resp, err := c.UnaryCall(context.Background(), req)
+		if same := resp.GetPayload() == req.GetPayload(); same != grpcx.IsDirect("direct.test:1") {
+			t.Errorf("the payload has come back uncopied: %v", same)
+		}
+		return fmt.Sprintf("%q %v %s", resp.GetPayload().GetBody(), err, outcome(c, &pb.SimpleRequest{}))
+	})
+}
+
+// Without spans the labels of a method are made once. Each call still counts under its own code, on both sides.
+func TestUntracedDirectCallsAreMeasured(t *testing.T) {
+	reader := sdkmetric.NewManualReader(sdkmetric.WithTemporalitySelector(sdkmetric.DeltaTemporalitySelector))
+	o := grpcx.ServerOptions{Providers: grpcx.Providers{
+		MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)),
+	}}
+	impl := &service{unary: func(_ context.Context, r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+		if r.GetFillUsername() {
+			return nil, errdefs.New(errdefs.NotFound, "NOT_HERE", "not here")
+		}
+		return &pb.SimpleResponse{}, nil
+	}}
+	const want = "[rpc.client.call.duration grpc.testing.TestService/UnaryCall NOT_FOUND 1" +
+		" rpc.client.call.duration grpc.testing.TestService/UnaryCall OK 2" +
+		" rpc.server.call.duration grpc.testing.TestService/UnaryCall NOT_FOUND 1" +
+		" rpc.server.call.duration grpc.testing.TestService/UnaryCall OK 2]"
+	bothWays(t, o, impl, want, func(_ *fixture, c pb.TestServiceClient) string {
+		for _, fail := range []bool{false, true, false} {
+			outcome(c, &pb.SimpleRequest{FillUsername: fail})
+		}
+		synctest.Wait()
+		var all metricdata.ResourceMetrics
+		if err := reader.Collect(context.Background(), &all); err != nil {
+			return err.Error()
+		}
+		var counts []string
+		for _, scope := range all.ScopeMetrics {
+			for _, m := range scope.Metrics {
+				durations, _ := m.Data.(metricdata.Histogram[float64])
+				for _, p := range durations.DataPoints {
+					method, _ := p.Attributes.Value("rpc.method")
+					code, _ := p.Attributes.Value("rpc.response.status_code")
+					counts = append(counts, fmt.Sprint(m.Name, " ", method.AsString(), " ", code.AsString(), " ", p.Count))
+				}
+			}
+		}
+		slices.Sort(counts)
+		return fmt.Sprint(counts)
+	})
 }

@@ -9,7 +9,8 @@
 //	call -> otelgrpc -> tracked -> ToStatus -> logged -> recovered -> deadline -> handler
 //
 // A call to a server of the same process can be direct (ServerOptions.Direct): it takes the same way from otelgrpc on,
-// without HTTP/2 and sockets. It ends with its context or its server, not with its connection.
+// without HTTP/2 and sockets, and for the methods of ServerOptions.Uncopied without protobuf.
+// It ends with its context or its server, not with its connection.
 //
 // The end of a server:
 //

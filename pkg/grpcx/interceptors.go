@@ -113,6 +113,9 @@ func (r *reporter) ended(ctx context.Context, method string, err error, took tim
 	}
 	code := callCode(err)
 	level := logLevel(code)
+	if errors.Is(err, ErrDraining) { // every stop ends some streams
+		level = slog.LevelDebug
+	}
 	if slow {
 		level = max(level, slog.LevelInfo)
 	}

@@ -62,6 +62,7 @@ func streamID(ctx context.Context) uint64 {
 // watching are credentials whose connections are watched after the handshake.
 type watching struct {
 	credentials.TransportCredentials
+	stopping <-chan struct{}
 }
 
 func (w watching) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
@@ -69,7 +70,9 @@ func (w watching) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 	if err != nil {
 		return nil, nil, err
 	}
-	return &watchedConn{Conn: conn, frames: frameScanner{skip: prefaceSize}}, info, nil
+	return &watchedConn{
+		Conn: conn, frames: frameScanner{skip: prefaceSize}, state: new(Connection), stopping: w.stopping,
+	}, info, nil
 }
 
 func (w watching) Clone() credentials.TransportCredentials { return w }
@@ -82,7 +85,9 @@ type watchedCall struct {
 
 type watchedConn struct {
 	net.Conn
-	frames frameScanner // only the reader uses it
+	frames   frameScanner // only the reader uses it
+	state    *Connection
+	stopping <-chan struct{}
 
 	mu    sync.Mutex
 	calls []watchedCall // the oldest first
@@ -100,6 +105,15 @@ func (c *watchedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.frames.scan(b[:n], c.reset)
 	return n, err
+}
+
+func (c *watchedConn) Close() error {
+	select {
+	case <-c.stopping:
+	default:
+		c.state.broken.Store(true)
+	}
+	return c.Conn.Close()
 }
 
 func (c *watchedConn) watch(call watchedCall) {

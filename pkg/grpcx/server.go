@@ -78,13 +78,17 @@ type ServerOptions struct {
 	// ProxyProtocol takes connections that begin with a header of the PROXY protocol, too. The peer of their calls is the
 	// address in it, which any caller can choose.
 	ProxyProtocol bool
-	// WatchLateAnswers makes OnLateAnswer work.
+	// WatchLateAnswers makes OnLateAnswer and ConnectionOf work.
 	WatchLateAnswers bool
 	// OwnCallTelemetry leaves the spans and metrics of calls to the handlers.
 	OwnCallTelemetry bool
 	// Direct is the address by which Dialers of this process name the server. Their calls with one request then go to
 	// the handlers without a connection, through the same interceptors; empty: none do.
 	Direct string
+	// Uncopied are the full names of unary methods whose direct calls pass their messages as they are. Their handlers
+	// bound the sizes themselves, change no request and keep no reply. Their callers change no request after a failed
+	// call, because its handler may still run.
+	Uncopied []string
 	// MemoryLimit is the server's part of the process's memory limit, bytes; 0: all of it.
 	MemoryLimit int64
 	// Tuning overrides this package's settings of gRPC, which suit a few busy connections.
@@ -132,14 +136,14 @@ func NewServer(o ServerOptions) (*Server, error) {
 	if o.ProxyProtocol {
 		creds = balanced{creds}
 	}
-	if o.WatchLateAnswers {
-		creds = watching{creds}
-	}
 	s := &Server{
 		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(),
 		cut: make(chan struct{}), memory: newMemory(o.MemoryLimit, o.MaxMessage, cmp.Or(o.StallTime, stallTime)),
 	}
 	s.draining, s.drain = context.WithCancelCause(context.Background())
+	if o.WatchLateAnswers {
+		creds = watching{creds, s.draining.Done()}
+	}
 	s.stop, s.direct = sync.OnceValue(s.shutdown), newDirect(s)
 	opts := []grpc.ServerOption{
 		grpc.Creds(creds),
@@ -159,8 +163,8 @@ func NewServer(o ServerOptions) (*Server, error) {
 		grpc.MaxHeaderListSize(maxHeaders),
 	}
 	if !o.Providers.off() && !o.OwnCallTelemetry {
-		s.direct.stats = o.Providers.serverHandler()
-		opts = append(opts, grpc.StatsHandler(s.direct.stats))
+		s.direct.observer = newObserver(o.Providers.serverHandler(), o.Providers, false)
+		opts = append(opts, grpc.StatsHandler(s.direct.observer.handler))
 	}
 	s.grpc = grpc.NewServer(append(opts, o.Tuning...)...)
 	healthpb.RegisterHealthServer(s.grpc, s.health)
@@ -175,7 +179,7 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, impl any) {
 		d = s.memory.bound(d, &s.opts)
 	}
 	s.grpc.RegisterService(d, impl)
-	s.direct.register(d, impl)
+	s.direct.register(d, impl, s.opts.Uncopied)
 }
 
 // aliveService is the name under which the health service says that the server answers calls, ready or not. CheckLocal

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/receipt"
 )
 
@@ -171,6 +173,8 @@ func (c *Client) sendWaiting() {
 }
 
 func (c *Client) sendRounds() {
+	grpcx.GrowStack()
+	runtime.Gosched() // callers that are ready to run add their reports first
 	for q := &c.reports; ; {
 		q.mu.Lock()
 		if q.sending = len(q.rounds) > 0; !q.sending {

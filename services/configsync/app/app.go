@@ -212,6 +212,7 @@ func (a *app) openServer() error {
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
 		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, Providers: a.providers(), Ready: a.ready,
 		Direct: a.env.Direct(a.cfg.Advertise), MemoryLimit: a.env.MemoryLimit(),
+		Uncopied: []string{configsyncv1.CoordinatorService_Settle_FullMethodName},
 	})
 	if err != nil {
 		return err

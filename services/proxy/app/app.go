@@ -45,8 +45,8 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil, err
 	}
 	env.Defer("brokers", func(error) error { return cluster.Close() })
-	var stopping, closing atomic.Bool
-	server, err := newServer(c, env, closing.Load, func(ctx context.Context) error {
+	var stopping atomic.Bool
+	server, err := newServer(c, env, func(ctx context.Context) error {
 		if stopping.Load() {
 			return grpcx.ErrDraining
 		}
@@ -66,7 +66,6 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 			<-ctx.Done()
 			stopping.Store(true)
 			backoff.Sleep(context.WithoutCancel(ctx), c.DrainDelay)
-			closing.Store(true)
 			return nil
 		}},
 	}, nil
@@ -91,9 +90,7 @@ func (l limitUnsent) Accept() (net.Conn, error) {
 
 const maxUnsent = 64 << 10
 
-func newServer(
-	c *Config, env *service.Env, closing func() bool, ready func(context.Context) error,
-) (*grpcx.Server, error) {
+func newServer(c *Config, env *service.Env, ready func(context.Context) error) (*grpcx.Server, error) {
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
@@ -109,7 +106,6 @@ func newServer(
 			grpc.MaxSendMsgSize(c.maxMessage() + grpcv2.MaxUnpacked),
 			// Together these are less than coordinator.ArrivalTime.
 			grpc.KeepaliveParams(keepalive.ServerParameters{Time: 11 * time.Second, Timeout: 20 * time.Second}),
-			grpc.StatsHandler(grpcv2.Connections{Stopping: closing}),
 		},
 	})
 }

@@ -378,6 +378,10 @@ func (a *app) openServer() error {
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
 		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, MaxMessage: a.maxMessage(), Providers: a.providers(), Ready: a.ready,
 		Direct: a.env.Direct(a.cfg.Advertise), MemoryLimit: a.env.MemoryLimit(),
+		Uncopied: []string{
+			storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName,
+			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetMany_FullMethodName,
+		},
 		LargeRequests: []string{storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName},
 		LargeReplies: []string{
 			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetByOffset_FullMethodName,

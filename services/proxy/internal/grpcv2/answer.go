@@ -128,7 +128,7 @@ func (a answer) recipient(ctx context.Context) *recipient {
 }
 
 // missed reports whether the answer may not have arrived.
-func (r *recipient) missed() bool { return r.late.Load() || r.conn.broken.Load() }
+func (r *recipient) missed() bool { return r.late.Load() || r.conn.Broken() }
 
 // tooSlow notes that an answer of this size did not reach the client in time. A single message cannot be made smaller,
 // so the client is asked to wait longer.

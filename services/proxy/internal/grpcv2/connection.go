@@ -3,52 +3,26 @@ package grpcv2
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/stats"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // connection is what the proxy knows of the way to its clients: whether it has broken, and for whom it is too slow.
 type connection struct {
-	broken atomic.Bool // it has ended, and not because the proxy stops
+	*grpcx.Connection
 
 	mu    sync.Mutex
 	paces map[string]*pace // by client id, as a balancer shares its connections
 }
 
-type connectionKey struct{}
-
 func connectionOf(ctx context.Context) *connection {
-	if c, ok := ctx.Value(connectionKey{}).(*connection); ok {
-		return c
+	c := grpcx.ConnectionOf(ctx)
+	if c.Value.Load() == nil {
+		c.Value.CompareAndSwap(nil, &connection{Connection: c})
 	}
-	return &connection{}
+	return c.Value.Load().(*connection) //nolint:errcheck // it holds nothing else
 }
-
-// Connections is the stats handler that a Server needs in its gRPC server.
-type Connections struct {
-	// Stopping reports whether the proxy has begun to end its connections.
-	Stopping func() bool
-}
-
-// TagConn implements stats.Handler.
-func (Connections) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
-	return context.WithValue(ctx, connectionKey{}, &connection{})
-}
-
-// HandleConn implements stats.Handler.
-func (h Connections) HandleConn(ctx context.Context, s stats.ConnStats) {
-	if _, ended := s.(*stats.ConnEnd); ended && !h.Stopping() {
-		connectionOf(ctx).broken.Store(true)
-	}
-}
-
-// TagRPC implements stats.Handler.
-func (Connections) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
-
-// HandleRPC implements stats.Handler.
-func (Connections) HandleRPC(context.Context, stats.RPCStats) {}
 
 const (
 	// smallAnswer is a size that any usable link carries within a client's deadline, bytes.

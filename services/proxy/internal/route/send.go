@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -65,6 +66,7 @@ func (c *Cluster) spread(ctx context.Context, t Topic, turn uint32, batch Batch)
 		if !again {
 			return b, results, err
 		}
+		batch.Messages = cloneAll(batch.Messages) // a storage of this process that hangs may still read them
 		left = slices.DeleteFunc(slices.Clone(left), func(s Share) bool { return s.Broker == b || !s.Up() })
 		if queues(left) > 0 {
 			c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
@@ -72,6 +74,13 @@ func (c *Cluster) spread(ctx context.Context, t Topic, turn uint32, batch Batch)
 			return b, results, err
 		}
 	}
+}
+
+func cloneAll(messages []*client.Message) (clones []*client.Message) {
+	for _, m := range messages {
+		clones = append(clones, proto.CloneOf(m))
+	}
+	return clones
 }
 
 // ofTopic reports whether a storage has refused the topic, which has just changed there.

@@ -1,0 +1,69 @@
+package grpcx
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	tracenoop "go.opentelemetry.io/otel/trace/noop"
+	"google.golang.org/grpc/stats"
+)
+
+// observer makes the spans and metrics of one side of direct calls, as gRPC does for a connection. A nil one makes none.
+type observer struct {
+	handler stats.Handler
+	client  bool
+	// Without spans, the handler makes the same labels for every call of a method, so they are made once.
+	untraced bool
+	labelled sync.Map // destination -> context.Context
+}
+
+type destination struct {
+	addr   directAddr
+	method string
+}
+
+func newObserver(h stats.Handler, p Providers, client bool) *observer {
+	_, untraced := p.orDefault().TracerProvider.(tracenoop.TracerProvider)
+	return &observer{handler: h, client: client, untraced: untraced}
+}
+
+// observation is one side of a call that has begun.
+type observation struct {
+	by     *observer
+	tagged context.Context //nolint:containedctx // where the handler keeps span and labels
+	began  time.Time
+}
+
+// begin returns the context in which the call goes on.
+func (o *observer) begin(ctx context.Context, to destination) (context.Context, observation) {
+	switch {
+	case o == nil:
+		return ctx, observation{}
+	case !o.untraced:
+		began := time.Now()
+		ctx = o.tag(ctx, to)
+		return ctx, observation{o, ctx, began}
+	}
+	tagged, ok := o.labelled.Load(to)
+	if !ok {
+		tagged, _ = o.labelled.LoadOrStore(to, o.tag(context.Background(), to))
+	}
+	return ctx, observation{o, tagged.(context.Context), time.Now()} //nolint:errcheck // the map holds nothing else
+}
+
+func (o *observer) tag(ctx context.Context, to destination) context.Context {
+	ctx = o.handler.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: to.method})
+	if o.client { // the headers name the server
+		o.handler.HandleRPC(ctx, &stats.OutHeader{Client: true, FullMethod: to.method, RemoteAddr: to.addr})
+	} else {
+		o.handler.HandleRPC(ctx, &stats.InHeader{FullMethod: to.method, LocalAddr: to.addr})
+	}
+	return ctx
+}
+
+func (o observation) end(err error) {
+	if o.by != nil {
+		o.by.handler.HandleRPC(o.tagged, &stats.End{Client: o.by.client, BeginTime: o.began, EndTime: time.Now(), Error: err})
+	}
+}
