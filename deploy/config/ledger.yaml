@@ -36,12 +36,16 @@ listen: "127.0.0.1:20911"
 flush: sync
 # async: time between two flushes
 flushFileInterval: 10ms
-# length of each file of entries; 0: that of the files, else DLedger's 1GiB
+# length of each file of entries; 0: that of the files, else DLedger's 1GiB, less with a maxLogSize below 8GiB
 mappedFileSizeForEntryData: "0"
-# length of each file of the index; 0: that of the files, else DLedger's 160MiB
+# length of each file of the index; 0: that of the files, else DLedger's 160MiB, less with a maxLogSize below 8GiB
 mappedFileSizeForEntryIndex: "0"
 # read the whole log at the start, not only what is newer than the last checkpoint
 verifyOnStart: false
+# age at which entries are purged, hours or with a unit, such as 72h; 0: never
+fileReservedTime: "0"
+# size of the entries above which their oldest files are purged; at least two files; 0: off
+maxLogSize: "0"
 # shortest silence of the leader after which a follower stands for election
 minElectionTimeout: 1s
 # longest such silence; each time it is random between the two

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
@@ -40,6 +41,13 @@ func (t *torture) inflict(ctx context.Context, f rounds.Fault) {
 		if err != nil {
 			count("transfers refused")
 		}
+	case purge:
+		t.purge(ctx, id)
+	case outrun:
+		c.nodes[id].Kill()
+		backoff.Sleep(ctx, f.Lasts)
+		t.purge(ctx, (id+1)%copies)
+		_ = c.nodes[id].Start() // heal starts it again and reports why not
 	case fullDisk:
 		c.nodes[0].Excuse(true)
 		_ = c.disk.Fill() // heal reports what is wrong with the disk
@@ -51,6 +59,26 @@ func (t *torture) inflict(ctx context.Context, f rounds.Fault) {
 		for _, p := range links {
 			p.Heal()
 		}
+	}
+}
+
+// purge writes what a node has committed into the book, and then has the group purge it.
+func (t *torture) purge(ctx context.Context, id int) {
+	t.bookMu.Lock()
+	defer t.bookMu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	st, err := t.group.admin(id).Status(ctx, &ledgerv1.StatusRequest{})
+	var log []entry
+	if err == nil {
+		log, err = t.group.readLog(ctx, id, t.book.next(), st.GetCommittedIndex())
+	}
+	if err == nil {
+		t.badLog = errors.Join(t.badLog, t.book.add(log))
+		_, err = t.group.admin(id).Purge(ctx, &ledgerv1.PurgeRequest{Before: t.book.next()})
+	}
+	if err != nil { // other faults are in the way
+		t.Faults.Count("purges refused")
 	}
 }
 

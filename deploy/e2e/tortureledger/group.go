@@ -140,6 +140,18 @@ func (c *group) atRest(ctx context.Context) (int64, error) {
 	})
 }
 
+// purged waits until all logs begin at the highest floor of any node, and returns it.
+func (c *group) purged(ctx context.Context) (int64, error) {
+	return c.settled(ctx, func(all []*ledgerv1.StatusResponse) (int64, string) {
+		for id, st := range all {
+			if st.GetFloor() != all[0].GetFloor() || st.GetFirstIndex() != st.GetFloor() {
+				return 0, fmt.Sprintf("%s: %v", c.nodes[id].Name, st)
+			}
+		}
+		return all[0].GetFloor(), ""
+	})
+}
+
 // settled waits until one node leads, all others follow it closely as voters, and ok says nothing against it.
 func (c *group) settled(ctx context.Context, ok func([]*ledgerv1.StatusResponse) (int64, string)) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, restTime)

@@ -19,13 +19,15 @@ const (
 	mute     rounds.Kind = "hold links from"             // the other
 	slow     rounds.Kind = "delay links of"
 	transfer rounds.Kind = "transfer to"
-	fullDisk rounds.Kind = "full disk of n0" // whatever its role
+	fullDisk rounds.Kind = "full disk of n0"         // whatever its role
+	purge    rounds.Kind = "purge at"                // all that it has committed
+	outrun   rounds.Kind = "purge beyond the end of" // it is killed meanwhile, and must begin anew
 )
 
 func (*torture) Plan(r rounds.Dice) rounds.Plan {
 	weighted := []rounds.Kind{
 		kill, kill, kill, kill, killTwo, killAll, freeze, freeze, usurp, usurp, usurp, cutOff, cutOff, isolate, isolate, isolate,
-		deafen, deafen, mute, mute, slow, transfer, transfer, fullDisk,
+		deafen, deafen, mute, mute, slow, transfer, transfer, fullDisk, purge, purge, outrun,
 	}
 	p := rounds.Plan{Lasts: r.Millis(3000, 8000)}
 	for range 2 + r.IntN(6) {

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rounds"
@@ -22,6 +24,9 @@ type torture struct {
 	group   *group
 	book    *book
 	carried []op // appends of unknown fate that are not in the log yet
+
+	bookMu sync.Mutex // guards book and badLog while faults are inflicted
+	badLog error      // what was wrong with entries that were read before a purge
 }
 
 func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, _ int) (err error) {
@@ -39,12 +44,13 @@ func (t *torture) Round(ctx context.Context, round int, p rounds.Plan) (string, 
 // check runs one plan and checks the history.
 func (t *torture) check(ctx context.Context, round int, p rounds.Plan) (*verdict, error) {
 	c, b, h := t.group, t.book, newHistory(t.carried)
+	from := b.next()
 	l, err := startLoad(ctx, c, h, t.errors.Count, t.Began, round, p.Lasts)
 	if err != nil {
 		return &verdict{}, err
 	}
 	p.CarryOut(ctx, t.inflict)
-	err = c.heal()
+	err = errors.Join(t.badLog, c.heal())
 	l.end()
 	if err != nil {
 		return &verdict{}, err
@@ -53,8 +59,7 @@ func (t *torture) check(ctx context.Context, round int, p rounds.Plan) (*verdict
 	if err != nil {
 		return &verdict{}, err
 	}
-	from := b.next()
-	if err := c.readAll(ctx, b, from, last); err != nil {
+	if err := c.readAll(ctx, b, b.next(), last); err != nil {
 		return &verdict{}, err
 	}
 	v := h.check(b, from)
@@ -89,12 +94,16 @@ func (c *group) readAll(ctx context.Context, b *book, from, last int64) error {
 // End holds all logs against what was read before, stops the nodes and has their folders checked.
 func (t *torture) End(ctx context.Context) error {
 	c, b := t.group, t.book
+	floor, err := c.purged(ctx)
+	if err != nil {
+		return err
+	}
 	for id, n := range c.nodes {
-		log, err := c.readLog(ctx, id, 0, b.next()-1)
+		log, err := c.readLog(ctx, id, floor, b.next()-1)
 		if err != nil {
 			return err
 		}
-		if differ := sameLog(b.entries, log); differ != "" {
+		if differ := sameLog(b.entries[floor:], log); differ != "" {
 			return fmt.Errorf("%s: what was committed has changed: %s", n.Name, differ)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -31,6 +32,8 @@ const (
 // Ledger is a group whose nodes share one log: what is appended is committed at once. All methods may be called concurrently.
 type Ledger struct {
 	Nodes []*LedgerNode
+
+	floor atomic.Int64 // of Purge
 
 	mu      sync.Mutex
 	leader  int // index of the leading node, -1: none

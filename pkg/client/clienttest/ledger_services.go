@@ -100,6 +100,8 @@ func (n *LedgerNode) Get(_ context.Context, req *ledgerv1.GetRequest) (*ledgerv1
 	switch i := req.GetIndex(); {
 	case i < 0:
 		return nil, errdefs.Invalid("index", "%d is negative", i)
+	case n.group.purged(i) != nil:
+		return nil, n.group.purged(i)
 	case i >= int64(len(all)):
 		return nil, errNotCommitted.WithField("index").With("index", i).With("committed", len(all)-1)
 	}
@@ -113,10 +115,14 @@ func (n *LedgerNode) GetRange(_ context.Context, req *ledgerv1.GetRangeRequest) 
 	if req.GetIndex() < 0 {
 		return nil, errdefs.Invalid("index", "%d is below 0", req.GetIndex())
 	}
+	if err := n.group.purged(req.GetIndex()); err != nil {
+		return nil, err
+	}
 	from := min(req.GetIndex(), int64(len(all)))
 	to := min(from+most, int64(len(all)))
 	return &ledgerv1.GetRangeResponse{
 		Entries: all[from:to], NextIndex: req.GetIndex() + to - from, CommittedIndex: int64(len(all)) - 1,
+		FirstIndex: n.group.floor.Load(),
 	}, nil
 }
 
@@ -139,6 +145,9 @@ func (n *LedgerNode) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreaming
 		all, changed := slices.Clone(n.group.entries), n.group.changed
 		n.group.mu.Unlock()
 		for ; next < int64(len(all)); next++ {
+			if err := n.group.purged(next); err != nil {
+				return err
+			}
 			if err := stream.Send(&ledgerv1.TailResponse{
 				Entries: all[next : next+1], NextIndex: next + 1, CommittedIndex: int64(len(all)) - 1,
 			}); err != nil {
@@ -155,7 +164,9 @@ func (n *LedgerNode) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreaming
 
 // GetBounds implements LedgerService.
 func (n *LedgerNode) GetBounds(context.Context, *ledgerv1.GetBoundsRequest) (*ledgerv1.GetBoundsResponse, error) {
-	return n.bounds(), nil
+	b := n.bounds()
+	b.FirstIndex = n.group.floor.Load()
+	return b, nil
 }
 
 // Status implements LedgerAdminService.
@@ -165,7 +176,7 @@ func (n *LedgerNode) Status(context.Context, *ledgerv1.StatusRequest) (*ledgerv1
 	st := &ledgerv1.StatusResponse{
 		Group: "test", Id: n.ID, Address: n.Addr(), Role: ledgerv1.Role_ROLE_FOLLOWER, Term: g.term, Voter: true,
 		LastIndex: int64(len(g.entries)) - 1, CommittedIndex: int64(len(g.entries)) - 1, SyncedIndex: int64(len(g.entries)) - 1,
-		FlushMode: ledgerv1.FlushMode_FLUSH_MODE_SYNC, Version: "test",
+		FlushMode: ledgerv1.FlushMode_FLUSH_MODE_SYNC, Version: "test", FirstIndex: g.floor.Load(), Floor: g.floor.Load(),
 	}
 	if g.leader >= 0 {
 		st.Leader, st.LeaderAddress = g.Nodes[g.leader].ID, g.Nodes[g.leader].Addr()
@@ -222,6 +233,32 @@ func (n *LedgerNode) Bootstrap(_ context.Context, req *ledgerv1.BootstrapRequest
 		return nil, errdefs.Invalid("members", "are not those that the node is configured with")
 	}
 	return &ledgerv1.BootstrapResponse{Members: ids}, nil
+}
+
+// Purge implements LedgerAdminService: calls read nothing below the floor any more. Entries and Bodies still show all.
+func (n *LedgerNode) Purge(_ context.Context, req *ledgerv1.PurgeRequest) (*ledgerv1.PurgeResponse, error) {
+	g := n.group
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch before := req.GetBefore(); {
+	case before < 1:
+		return nil, errdefs.Invalid("before", "%d is below 1", before)
+	case before > int64(len(g.entries)):
+		return nil, errdefs.New(errdefs.OutOfRange, "FLOOR_NOT_COMMITTED", "only committed entries can be purged").
+			WithField("before").With("before", before).With("committed", len(g.entries)-1)
+	}
+	floor := max(g.floor.Load(), req.GetBefore())
+	g.floor.Store(floor)
+	return &ledgerv1.PurgeResponse{Floor: floor, FirstIndex: floor}, nil
+}
+
+// purged returns the error of a read below the floor, else nil.
+func (g *Ledger) purged(index int64) error {
+	if first := g.floor.Load(); index < first {
+		return errdefs.New(errdefs.OutOfRange, "INDEX_OUT_OF_RANGE", "the log does not reach back to this index").
+			WithField("index").With("index", index).With("first", first)
+	}
+	return nil
 }
 
 // TransferLeadership implements ElectionService.

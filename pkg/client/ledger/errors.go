@@ -25,8 +25,11 @@ var (
 	ErrWindowPassed = errdefs.New(errdefs.FailedPrecondition, "IDEMPOTENCE_WINDOW_PASSED", "the entry may be stored already, and the group does not remember that far")
 	// ErrNotCommitted: there is no entry of this index yet; `committed` is the last one.
 	ErrNotCommitted = errdefs.New(errdefs.OutOfRange, "INDEX_NOT_COMMITTED", "no entry of this index is committed")
-	// ErrOutOfRange: the entry has been removed from the beginning of the log; `first` is the first one.
+	// ErrOutOfRange: all nodes that answer have purged the entry; `first` is the first one that can be read.
 	ErrOutOfRange = errdefs.New(errdefs.OutOfRange, "INDEX_OUT_OF_RANGE", "the log does not reach back to this index")
+	// ErrOldRelease: the node does not know the call. Nothing was changed.
+	ErrOldRelease = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "the node runs a release without this call").
+			WithRemedy("upgrade all members first")
 	// ErrStalled: a stream that should speak was silent for longer than Options.Timeout.
 	ErrStalled = errdefs.New(errdefs.DeadlineExceeded, attempt.ReasonStalled, "the node fell silent in the middle of a stream")
 )

@@ -49,6 +49,7 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) 
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
 	wrongServices := 0 // that answered one after the other
+	purged := 0        // nodes that had purged the entry
 	for i := 0; ; i++ {
 		n, err := c.readNode()
 		if err != nil {
@@ -57,6 +58,12 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) 
 		one, cancel := context.WithTimeout(ctx, c.o.TryTimeout)
 		err = nodes.Explain(f(one, n), n.Addr)
 		cancel()
+		if errors.Is(err, ErrOutOfRange) && purged < len(c.nodes.Addresses()) {
+			purged++
+			if err = c.findOlder(ctx, n, err); err == nil {
+				continue
+			}
+		}
 		if err == nil || !elsewhere(err) {
 			return err
 		}
@@ -128,6 +135,7 @@ type TailOptions struct {
 // from the entry after the last one. What ends it:
 //   - f returns an error, or ctx ends: that is its result.
 //   - A node refuses: the request is wrong, the caller may not, or an entry is larger than this client takes.
+//   - All nodes have purged the next entry: ErrOutOfRange. Tail never skips one.
 //   - No address could be reached in the first round, or none could read there. Once a node has taken the stream, be it that no entry
 //     came, Tail goes on until one takes it again.
 func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) error {
@@ -152,7 +160,13 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case progress:
-			try = 0
+			try, t.purged = 0, 0
+		}
+		if errors.Is(err, ErrOutOfRange) && t.purged < len(c.nodes.Addresses()) {
+			t.purged++
+			if err = c.findOlder(ctx, n, err); err == nil {
+				continue
+			}
 		}
 		c.turn(n)
 		if t.wrongServices++; !nodes.IsWrongService(err) {
@@ -184,6 +198,7 @@ type tail struct {
 	next          int64
 	connected     bool // a node has taken the stream once
 	wrongServices int  // addresses in a row where it is another service that answers
+	purged        int  // nodes in a row that had purged the next entry
 }
 
 // taken reports whether a node has taken a stream that ended with err, be it that no entry came: that it breaks, or that the node

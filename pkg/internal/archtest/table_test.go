@@ -149,6 +149,7 @@ func table() map[string]string {
 		"services/ledger/internal/idempotency":           "consensus consensus/raft entrylog/entry node durable vfs watermark census",
 		"services/ledger/internal/peer":                  "consensus/raft entrylog/entry refusal grpcx gen",
 		"services/ledger/internal/refusal":               "",
+		"services/ledger/internal/retention":             "consensus consensus/raft durable vfs",
 		"services/ledger/internal/rpc":                   "own watermark grpcx gen",
 		"services/proxy/internal/filter":                 "",
 		"services/proxy":                                 "own grpcx service",

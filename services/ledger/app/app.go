@@ -23,6 +23,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 	"github.com/tandemlog/tandem/services/ledger/internal/peer"
 	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
+	"github.com/tandemlog/tandem/services/ledger/internal/retention"
 	"github.com/tandemlog/tandem/services/ledger/internal/rpc"
 )
 
@@ -39,6 +40,7 @@ type app struct {
 	node      *node.Node
 	transport *peer.Transport
 	appender  *idempotency.Appender
+	purger    *retention.Purger
 	server    *grpcx.Server
 }
 
@@ -53,7 +55,7 @@ func (a *app) build() ([]service.Actor, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, open := range []func() error{a.openLog, a.openNode, a.openAppends, a.openServer, a.openMetrics} {
+	for _, open := range []func() error{a.openLog, a.openNode, a.openAppends, a.openPurger, a.openServer, a.openMetrics} {
 		if err := open(); err != nil {
 			return nil, err
 		}
@@ -63,6 +65,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "node", Run: a.node.Run},
 		{Name: "peers", Run: a.transport.Run},
 		{Name: "appends", Run: a.appender.Run},
+		{Name: "purges", Run: a.purger.Run},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, ln) }},
 		{Name: "leadership", Run: a.handOver},
 	}, nil
@@ -76,6 +79,7 @@ func (c *Config) logOptions() entrylog.Options {
 	return entrylog.Options{
 		DataFileSize: int64(c.MappedFileSizeForEntryData), IndexFileSize: int64(c.MappedFileSizeForEntryIndex), Async: c.Flush == flushAsync,
 		BootID: vfs.Run(c.StorePath), Verify: c.VerifyOnStart, Owner: &meta.Owner{Group: c.Group, Self: raft.NodeID(c.SelfID), Members: c.ids()},
+		MaxSize: int64(c.MaxLogSize),
 	}
 }
 

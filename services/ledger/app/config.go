@@ -34,6 +34,8 @@ type Config struct {
 	MappedFileSizeForEntryData  service.Size  `yaml:"mappedFileSizeForEntryData"`
 	MappedFileSizeForEntryIndex service.Size  `yaml:"mappedFileSizeForEntryIndex"`
 	VerifyOnStart               bool          `yaml:"verifyOnStart"`
+	FileReservedTime            service.Hours `yaml:"fileReservedTime"`
+	MaxLogSize                  service.Size  `yaml:"maxLogSize"`
 
 	MinElectionTimeout             time.Duration `yaml:"minElectionTimeout"`
 	MaxElectionTimeout             time.Duration `yaml:"maxElectionTimeout"`
@@ -79,7 +81,9 @@ func defaultConfig() *Config {
 
 // Validate checks every key and fills in what follows from others. The error names the key.
 func (c *Config) Validate() error {
-	for _, check := range []func() error{c.checkIdentity, c.checkPeers, c.checkFiles, c.checkElections, c.checkLimits, c.checkTLS} {
+	for _, check := range []func() error{
+		c.checkIdentity, c.checkPeers, c.checkFiles, c.checkRetention, c.checkElections, c.checkLimits, c.checkTLS,
+	} {
 		if err := check(); err != nil {
 			return err
 		}

@@ -82,6 +82,10 @@ func TestMemberThatContradictsItsGroup(t *testing.T) {
 	if err := l.app.ready(t.Context()); err != nil {
 		t.Errorf("the leader: %v", err)
 	}
+	for _, s := range []*testNode{l, g[0]} {
+		_, err = s.admin().Purge(t.Context(), &ledgerv1.PurgeRequest{Before: 1})
+		wantReason(t, "a purge at "+s.cfg.SelfID, err, "COMMITTED_CONFLICT")
+	}
 
 	halt(g[0])
 	g[0].wipe()

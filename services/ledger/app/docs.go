@@ -11,9 +11,11 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 
 	"flush":                       "sync: an entry is on the disks of a majority before it is acknowledged; async: in their page caches",
 	"flushFileInterval":           "async: time between two flushes",
-	"mappedFileSizeForEntryData":  "length of each file of entries; 0: that of the files, else DLedger's 1GiB",
-	"mappedFileSizeForEntryIndex": "length of each file of the index; 0: that of the files, else DLedger's 160MiB",
+	"mappedFileSizeForEntryData":  "length of each file of entries; 0: that of the files, else DLedger's 1GiB, less with a maxLogSize below 8GiB",
+	"mappedFileSizeForEntryIndex": "length of each file of the index; 0: that of the files, else DLedger's 160MiB, less with a maxLogSize below 8GiB",
 	"verifyOnStart":               "read the whole log at the start, not only what is newer than the last checkpoint",
+	"fileReservedTime":            "age at which entries are purged, hours or with a unit, such as 72h; 0: never",
+	"maxLogSize":                  "size of the entries above which their oldest files are purged; at least two files; 0: off",
 
 	"minElectionTimeout":             "shortest silence of the leader after which a follower stands for election",
 	"maxElectionTimeout":             "longest such silence; each time it is random between the two",

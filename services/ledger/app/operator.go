@@ -203,7 +203,7 @@ func (a *app) problemOf(s *node.Status) (reason, remedy string) {
 	case s.Contradicts != "":
 		return a.contradiction(s.Contradicts), ownRemedy
 	case s.DiskFull != nil, s.NoSpace != nil:
-		return "the disk is full", "free disk space: the node continues by itself"
+		return "the disk is full", "free disk space, or purge old entries: the node continues by itself"
 	case !s.Voter && s.Term == 0 && s.Leader == "":
 		return "the node is empty and belongs to no group that has a leader", "for a new group: tandemctl ledger bootstrap; else it joins by itself as soon as it reaches the leader"
 	case !s.Voter && a.recovery.NoVote != "":

@@ -58,10 +58,11 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 		Leader: string(s.Leader), LeaderAddress: c.members[s.Leader], Voter: s.Voter, FirstIndex: int64(a.log.First()),
 		LastIndex: int64(a.log.Last()), CommittedIndex: int64(s.Committed), SyncedIndex: int64(a.log.Synced()),
 		FlushMode: ledgerv1.FlushMode_FLUSH_MODE_SYNC, Lease: s.UnderLease, Transferee: string(s.Transferee), Refused: a.refused.Counts(),
-		DroppedMessages: int64(s.Dropped), DiskFullRefusals: int64(s.NoRoom), LogSize: a.log.End(), //nolint:gosec // counters
+		DroppedMessages: int64(s.Dropped), DiskFullRefusals: int64(s.NoRoom), LogSize: a.log.Size(), //nolint:gosec // counters
 		StartedAt: timestamppb.New(started), Version: a.env.Version, Elections: int64(s.Counters.Elections), //nolint:gosec // a counter
 		PushRetries: int64(s.Counters.Retries), WindowStart: int64(a.appender.WindowStart()), //nolint:gosec // a counter
 		DiskFullTransfers: int64(s.HandedOver), //nolint:gosec // a counter
+		Floor:             int64(a.node.Purgeable().Floor),
 	}
 	if s.Async {
 		out.FlushMode = ledgerv1.FlushMode_FLUSH_MODE_ASYNC
@@ -102,7 +103,7 @@ func (a *app) followers(out *ledgerv1.StatusResponse, peers []consensus.PeerStat
 			f.State, f.MatchIndex, f.NextIndex, f.Lag = pushStates[p.State], int64(p.Match), int64(p.Next), int64(p.Lag)
 			f.CommittedIndex, f.InflightEntries, f.InflightBytes = int64(p.Commit), int64(p.InflightEntries), p.InflightBytes
 			f.Silent = durationpb.New(time.Duration(p.Silent) * time.Millisecond)
-			f.Learner, f.Refused = p.Learner, ledgerv1.Reason(p.Refused)
+			f.Learner, f.Refused, f.Resets = p.Learner, ledgerv1.Reason(p.Refused), int64(p.Resets)
 		}
 		out.Followers = append(out.Followers, f)
 	}
@@ -120,6 +121,8 @@ func (a *app) openMetrics() error {
 		func() int64 { return instrument.OneIf(soft().Leader != "") })
 	set.Gauge("ledger.index.committed", "{entry}", "Index of the last committed entry", a.node.Committed().Load)
 	set.Gauge("ledger.index.last", "{entry}", "Index of the last entry", func() int64 { return int64(a.log.Last()) })
+	set.Gauge("ledger.index.first", "{entry}", "Index of the first entry", func() int64 { return int64(a.log.First()) })
+	set.Gauge("ledger.log.size", "By", "Bytes from the first entry to the end of the log", a.log.Size)
 	set.Gauge("ledger.disk_full.transfers", "{transfer}", "Leaderships that were handed over because the disk was full",
 		func() int64 { return int64(a.node.HandedOver()) }) //nolint:gosec // a counter
 	free := func() (int64, error) { return a.fs.FreeSpace(a.cfg.StorePath) }

@@ -261,8 +261,10 @@ type HeartbeatRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Envelope *Envelope              `protobuf:"bytes,1,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	// Number of the round, and its moment on the leader's clock, milliseconds; both come back.
-	Round         uint64 `protobuf:"varint,2,opt,name=round,proto3" json:"round,omitempty"`
-	Sent          int64  `protobuf:"varint,3,opt,name=sent,proto3" json:"sent,omitempty"`
+	Round uint64 `protobuf:"varint,2,opt,name=round,proto3" json:"round,omitempty"`
+	Sent  int64  `protobuf:"varint,3,opt,name=sent,proto3" json:"sent,omitempty"`
+	// The entries before this index are to be purged: the leader's floor, as far as the follower is known to have the same log.
+	Floor         int64 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -318,6 +320,13 @@ func (x *HeartbeatRequest) GetSent() int64 {
 	return 0
 }
 
+func (x *HeartbeatRequest) GetFloor() int64 {
+	if x != nil {
+		return x.Floor
+	}
+	return 0
+}
+
 type HeartbeatResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Envelope *Envelope              `protobuf:"bytes,1,opt,name=envelope,proto3" json:"envelope,omitempty"`
@@ -329,7 +338,9 @@ type HeartbeatResponse struct {
 	Refused Reason `protobuf:"varint,6,opt,name=refused,proto3,enum=tandem.ledger.v1.Reason" json:"refused,omitempty"`
 	// For how long after the heartbeat the follower votes for no other candidate, milliseconds: the leader's lease rests on it.
 	// 0: nothing is said.
-	Silence       int64 `protobuf:"varint,7,opt,name=silence,proto3" json:"silence,omitempty"`
+	Silence int64 `protobuf:"varint,7,opt,name=silence,proto3" json:"silence,omitempty"`
+	// The follower's floor, which a new leader may not know yet.
+	Floor         int64 `protobuf:"varint,8,opt,name=floor,proto3" json:"floor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -409,6 +420,13 @@ func (x *HeartbeatResponse) GetRefused() Reason {
 func (x *HeartbeatResponse) GetSilence() int64 {
 	if x != nil {
 		return x.Silence
+	}
+	return 0
+}
+
+func (x *HeartbeatResponse) GetFloor() int64 {
+	if x != nil {
+		return x.Floor
 	}
 	return 0
 }
@@ -898,11 +916,12 @@ const file_tandem_ledger_v1_election_service_proto_rawDesc = "" +
 	"\tlast_term\x18\x03 \x01(\x03R\blastTerm\"}\n" +
 	"\x0fPreVoteResponse\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x122\n" +
-	"\arefused\x18\x02 \x01(\x0e2\x18.tandem.ledger.v1.ReasonR\arefused\"t\n" +
+	"\arefused\x18\x02 \x01(\x0e2\x18.tandem.ledger.v1.ReasonR\arefused\"\x8a\x01\n" +
 	"\x10HeartbeatRequest\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x12\n" +
-	"\x04sent\x18\x03 \x01(\x03R\x04sent\"\xed\x01\n" +
+	"\x04sent\x18\x03 \x01(\x03R\x04sent\x12\x14\n" +
+	"\x05floor\x18\x04 \x01(\x03R\x05floor\"\x83\x02\n" +
 	"\x11HeartbeatResponse\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x12\n" +
@@ -910,7 +929,8 @@ const file_tandem_ledger_v1_election_service_proto_rawDesc = "" +
 	"\x03end\x18\x04 \x01(\x03R\x03end\x12\x16\n" +
 	"\x06commit\x18\x05 \x01(\x03R\x06commit\x122\n" +
 	"\arefused\x18\x06 \x01(\x0e2\x18.tandem.ledger.v1.ReasonR\arefused\x12\x18\n" +
-	"\asilence\x18\a \x01(\x03R\asilence\"y\n" +
+	"\asilence\x18\a \x01(\x03R\asilence\x12\x14\n" +
+	"\x05floor\x18\b \x01(\x03R\x05floor\"y\n" +
 	"\x10ReadIndexRequest\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x17\n" +
 	"\aread_id\x18\x02 \x01(\x04R\x06readId\x12\x14\n" +

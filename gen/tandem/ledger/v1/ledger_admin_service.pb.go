@@ -255,8 +255,10 @@ type Follower struct {
 	LastErrorTime   *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=last_error_time,json=lastErrorTime,proto3" json:"last_error_time,omitempty"`
 	// Messages to it that were dropped because its queue was full, or because the log was truncated meanwhile.
 	DroppedMessages int64 `protobuf:"varint,17,opt,name=dropped_messages,json=droppedMessages,proto3" json:"dropped_messages,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// How often in this leadership it began anew at the leader's first entry, because what it lacked was purged.
+	Resets        int64 `protobuf:"varint,18,opt,name=resets,proto3" json:"resets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Follower) Reset() {
@@ -408,6 +410,13 @@ func (x *Follower) GetDroppedMessages() int64 {
 	return 0
 }
 
+func (x *Follower) GetResets() int64 {
+	if x != nil {
+		return x.Resets
+	}
+	return 0
+}
+
 type StatusResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Group   string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -443,7 +452,7 @@ type StatusResponse struct {
 	// Why the node takes no appends, or has no vote, and what to do about it; empty: nothing is wrong.
 	Reason string `protobuf:"bytes,21,opt,name=reason,proto3" json:"reason,omitempty"`
 	Remedy string `protobuf:"bytes,22,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	// Bytes of the log, and free bytes of its disk.
+	// Bytes from the first entry to the end of the log, and free bytes of its disk.
 	LogSize   int64                  `protobuf:"varint,23,opt,name=log_size,json=logSize,proto3" json:"log_size,omitempty"`
 	DiskFree  int64                  `protobuf:"varint,24,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,25,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
@@ -457,7 +466,9 @@ type StatusResponse struct {
 	DiskFullTransfers int64 `protobuf:"varint,30,opt,name=disk_full_transfers,json=diskFullTransfers,proto3" json:"disk_full_transfers,omitempty"`
 	// Members whose committed entries contradict this node's, as a leader finds out and the member that it asks; reason and remedy say
 	// what to do.
-	Contradicts   []string `protobuf:"bytes,31,rep,name=contradicts,proto3" json:"contradicts,omitempty"`
+	Contradicts []string `protobuf:"bytes,31,rep,name=contradicts,proto3" json:"contradicts,omitempty"`
+	// The entries before this index are to be purged, by order of a Purge call; 0: none.
+	Floor         int64 `protobuf:"varint,32,opt,name=floor,proto3" json:"floor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -709,6 +720,13 @@ func (x *StatusResponse) GetContradicts() []string {
 	return nil
 }
 
+func (x *StatusResponse) GetFloor() int64 {
+	if x != nil {
+		return x.Floor
+	}
+	return 0
+}
+
 type WatchStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time between answers, 100 ms to 1 h; unset: 1 s.
@@ -897,12 +915,111 @@ func (x *BootstrapResponse) GetMembers() []string {
 	return nil
 }
 
+type PurgeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// First index to keep: from 1 to the commit index + 1.
+	Before        int64 `protobuf:"varint,1,opt,name=before,proto3" json:"before,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeRequest) Reset() {
+	*x = PurgeRequest{}
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeRequest) ProtoMessage() {}
+
+func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
+func (*PurgeRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PurgeRequest) GetBefore() int64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+type PurgeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The floor now: `before`, or a higher one of an earlier call.
+	Floor int64 `protobuf:"varint,1,opt,name=floor,proto3" json:"floor,omitempty"`
+	// First entry that this node holds now. It is below the floor while a leader keeps entries for a follower that is catching up.
+	FirstIndex    int64 `protobuf:"varint,2,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeResponse) Reset() {
+	*x = PurgeResponse{}
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeResponse) ProtoMessage() {}
+
+func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
+func (*PurgeResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *PurgeResponse) GetFloor() int64 {
+	if x != nil {
+		return x.Floor
+	}
+	return 0
+}
+
+func (x *PurgeResponse) GetFirstIndex() int64 {
+	if x != nil {
+		return x.FirstIndex
+	}
+	return 0
+}
+
 var File_tandem_ledger_v1_ledger_admin_service_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"+tandem/ledger/v1/ledger_admin_service.proto\x12\x10tandem.ledger.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtandem/ledger/v1/member.proto\"\x0f\n" +
-	"\rStatusRequest\"\x8d\x05\n" +
+	"\rStatusRequest\"\xa5\x05\n" +
 	"\bFollower\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x121\n" +
@@ -924,7 +1041,8 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"last_error\x18\x0e \x01(\tR\tlastError\x12*\n" +
 	"\x11last_error_reason\x18\x0f \x01(\tR\x0flastErrorReason\x12B\n" +
 	"\x0flast_error_time\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12)\n" +
-	"\x10dropped_messages\x18\x11 \x01(\x03R\x0fdroppedMessages\"\x82\t\n" +
+	"\x10dropped_messages\x18\x11 \x01(\x03R\x0fdroppedMessages\x12\x16\n" +
+	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\x98\t\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -963,7 +1081,8 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\fpush_retries\x18\x1c \x01(\x03R\vpushRetries\x12!\n" +
 	"\fwindow_start\x18\x1d \x01(\x03R\vwindowStart\x12.\n" +
 	"\x13disk_full_transfers\x18\x1e \x01(\x03R\x11diskFullTransfers\x12 \n" +
-	"\vcontradicts\x18\x1f \x03(\tR\vcontradicts\x1a:\n" +
+	"\vcontradicts\x18\x1f \x03(\tR\vcontradicts\x12\x14\n" +
+	"\x05floor\x18  \x01(\x03R\x05floor\x1a:\n" +
 	"\fRefusedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"K\n" +
@@ -975,7 +1094,13 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x1b\n" +
 	"\tnode_only\x18\x02 \x01(\bR\bnodeOnly\"-\n" +
 	"\x11BootstrapResponse\x12\x18\n" +
-	"\amembers\x18\x01 \x03(\tR\amembers*l\n" +
+	"\amembers\x18\x01 \x03(\tR\amembers\"&\n" +
+	"\fPurgeRequest\x12\x16\n" +
+	"\x06before\x18\x01 \x01(\x03R\x06before\"F\n" +
+	"\rPurgeResponse\x12\x14\n" +
+	"\x05floor\x18\x01 \x01(\x03R\x05floor\x12\x1f\n" +
+	"\vfirst_index\x18\x02 \x01(\x03R\n" +
+	"firstIndex*l\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rROLE_FOLLOWER\x10\x01\x12\x16\n" +
@@ -990,11 +1115,12 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\tFlushMode\x12\x1a\n" +
 	"\x16FLUSH_MODE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fFLUSH_MODE_SYNC\x10\x01\x12\x14\n" +
-	"\x10FLUSH_MODE_ASYNC\x10\x022\x95\x02\n" +
+	"\x10FLUSH_MODE_ASYNC\x10\x022\xdf\x02\n" +
 	"\x12LedgerAdminService\x12K\n" +
 	"\x06Status\x12\x1f.tandem.ledger.v1.StatusRequest\x1a .tandem.ledger.v1.StatusResponse\x12\\\n" +
 	"\vWatchStatus\x12$.tandem.ledger.v1.WatchStatusRequest\x1a%.tandem.ledger.v1.WatchStatusResponse0\x01\x12T\n" +
-	"\tBootstrap\x12\".tandem.ledger.v1.BootstrapRequest\x1a#.tandem.ledger.v1.BootstrapResponseB;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
+	"\tBootstrap\x12\".tandem.ledger.v1.BootstrapRequest\x1a#.tandem.ledger.v1.BootstrapResponse\x12H\n" +
+	"\x05Purge\x12\x1e.tandem.ledger.v1.PurgeRequest\x1a\x1f.tandem.ledger.v1.PurgeResponseB;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
 
 var (
 	file_tandem_ledger_v1_ledger_admin_service_proto_rawDescOnce sync.Once
@@ -1009,7 +1135,7 @@ func file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_ledger_v1_ledger_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_tandem_ledger_v1_ledger_admin_service_proto_goTypes = []any{
 	(Role)(0),                     // 0: tandem.ledger.v1.Role
 	(PushState)(0),                // 1: tandem.ledger.v1.PushState
@@ -1021,31 +1147,35 @@ var file_tandem_ledger_v1_ledger_admin_service_proto_goTypes = []any{
 	(*WatchStatusResponse)(nil),   // 7: tandem.ledger.v1.WatchStatusResponse
 	(*BootstrapRequest)(nil),      // 8: tandem.ledger.v1.BootstrapRequest
 	(*BootstrapResponse)(nil),     // 9: tandem.ledger.v1.BootstrapResponse
-	nil,                           // 10: tandem.ledger.v1.StatusResponse.RefusedEntry
-	(*durationpb.Duration)(nil),   // 11: google.protobuf.Duration
-	(Reason)(0),                   // 12: tandem.ledger.v1.Reason
-	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	(*PurgeRequest)(nil),          // 10: tandem.ledger.v1.PurgeRequest
+	(*PurgeResponse)(nil),         // 11: tandem.ledger.v1.PurgeResponse
+	nil,                           // 12: tandem.ledger.v1.StatusResponse.RefusedEntry
+	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
+	(Reason)(0),                   // 14: tandem.ledger.v1.Reason
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
 }
 var file_tandem_ledger_v1_ledger_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.ledger.v1.Follower.state:type_name -> tandem.ledger.v1.PushState
-	11, // 1: tandem.ledger.v1.Follower.silent:type_name -> google.protobuf.Duration
-	12, // 2: tandem.ledger.v1.Follower.refused:type_name -> tandem.ledger.v1.Reason
-	13, // 3: tandem.ledger.v1.Follower.last_error_time:type_name -> google.protobuf.Timestamp
+	13, // 1: tandem.ledger.v1.Follower.silent:type_name -> google.protobuf.Duration
+	14, // 2: tandem.ledger.v1.Follower.refused:type_name -> tandem.ledger.v1.Reason
+	15, // 3: tandem.ledger.v1.Follower.last_error_time:type_name -> google.protobuf.Timestamp
 	0,  // 4: tandem.ledger.v1.StatusResponse.role:type_name -> tandem.ledger.v1.Role
 	2,  // 5: tandem.ledger.v1.StatusResponse.flush_mode:type_name -> tandem.ledger.v1.FlushMode
 	4,  // 6: tandem.ledger.v1.StatusResponse.followers:type_name -> tandem.ledger.v1.Follower
-	10, // 7: tandem.ledger.v1.StatusResponse.refused:type_name -> tandem.ledger.v1.StatusResponse.RefusedEntry
-	13, // 8: tandem.ledger.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	11, // 9: tandem.ledger.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	12, // 7: tandem.ledger.v1.StatusResponse.refused:type_name -> tandem.ledger.v1.StatusResponse.RefusedEntry
+	15, // 8: tandem.ledger.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	13, // 9: tandem.ledger.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
 	5,  // 10: tandem.ledger.v1.WatchStatusResponse.status:type_name -> tandem.ledger.v1.StatusResponse
 	3,  // 11: tandem.ledger.v1.LedgerAdminService.Status:input_type -> tandem.ledger.v1.StatusRequest
 	6,  // 12: tandem.ledger.v1.LedgerAdminService.WatchStatus:input_type -> tandem.ledger.v1.WatchStatusRequest
 	8,  // 13: tandem.ledger.v1.LedgerAdminService.Bootstrap:input_type -> tandem.ledger.v1.BootstrapRequest
-	5,  // 14: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
-	7,  // 15: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
-	9,  // 16: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
-	14, // [14:17] is the sub-list for method output_type
-	11, // [11:14] is the sub-list for method input_type
+	10, // 14: tandem.ledger.v1.LedgerAdminService.Purge:input_type -> tandem.ledger.v1.PurgeRequest
+	5,  // 15: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
+	7,  // 16: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
+	9,  // 17: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
+	11, // 18: tandem.ledger.v1.LedgerAdminService.Purge:output_type -> tandem.ledger.v1.PurgeResponse
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
 	11, // [11:11] is the sub-list for extension type_name
 	11, // [11:11] is the sub-list for extension extendee
 	0,  // [0:11] is the sub-list for field type_name
@@ -1063,7 +1193,7 @@ func file_tandem_ledger_v1_ledger_admin_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc), len(file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

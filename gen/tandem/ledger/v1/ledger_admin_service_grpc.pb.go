@@ -22,13 +22,14 @@ const (
 	LedgerAdminService_Status_FullMethodName      = "/tandem.ledger.v1.LedgerAdminService/Status"
 	LedgerAdminService_WatchStatus_FullMethodName = "/tandem.ledger.v1.LedgerAdminService/WatchStatus"
 	LedgerAdminService_Bootstrap_FullMethodName   = "/tandem.ledger.v1.LedgerAdminService/Bootstrap"
+	LedgerAdminService_Purge_FullMethodName       = "/tandem.ledger.v1.LedgerAdminService/Purge"
 )
 
 // LedgerAdminServiceClient is the client API for LedgerAdminService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LedgerAdminService shows the group as one node sees it, and makes new groups.
+// LedgerAdminService shows the group as one node sees it, makes new groups, and purges old entries.
 type LedgerAdminServiceClient interface {
 	// Status reports role, term, commit index and, on the leader, the state of each follower.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
@@ -37,6 +38,10 @@ type LedgerAdminServiceClient interface {
 	// Bootstrap makes a new group of the members that the node is configured with: all of them must answer and hold nothing. It
 	// may be repeated. It is for a brand-new group only: in a group that lost members it would forget what they had promised.
 	Bootstrap(ctx context.Context, in *BootstrapRequest, opts ...grpc.CallOption) (*BootstrapResponse, error)
+	// Purge sets the floor: all members remove their entries before it. Any member takes the call, also without a leader and with
+	// a full disk. The floor is on its disk at the answer, and reaches the others with the heartbeats. It only grows, so the call
+	// may be repeated. FLOOR_NOT_COMMITTED: it would remove entries that are not committed; nothing was changed.
+	Purge(ctx context.Context, in *PurgeRequest, opts ...grpc.CallOption) (*PurgeResponse, error)
 }
 
 type ledgerAdminServiceClient struct {
@@ -86,11 +91,21 @@ func (c *ledgerAdminServiceClient) Bootstrap(ctx context.Context, in *BootstrapR
 	return out, nil
 }
 
+func (c *ledgerAdminServiceClient) Purge(ctx context.Context, in *PurgeRequest, opts ...grpc.CallOption) (*PurgeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PurgeResponse)
+	err := c.cc.Invoke(ctx, LedgerAdminService_Purge_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LedgerAdminServiceServer is the server API for LedgerAdminService service.
 // All implementations must embed UnimplementedLedgerAdminServiceServer
 // for forward compatibility.
 //
-// LedgerAdminService shows the group as one node sees it, and makes new groups.
+// LedgerAdminService shows the group as one node sees it, makes new groups, and purges old entries.
 type LedgerAdminServiceServer interface {
 	// Status reports role, term, commit index and, on the leader, the state of each follower.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
@@ -99,6 +114,10 @@ type LedgerAdminServiceServer interface {
 	// Bootstrap makes a new group of the members that the node is configured with: all of them must answer and hold nothing. It
 	// may be repeated. It is for a brand-new group only: in a group that lost members it would forget what they had promised.
 	Bootstrap(context.Context, *BootstrapRequest) (*BootstrapResponse, error)
+	// Purge sets the floor: all members remove their entries before it. Any member takes the call, also without a leader and with
+	// a full disk. The floor is on its disk at the answer, and reaches the others with the heartbeats. It only grows, so the call
+	// may be repeated. FLOOR_NOT_COMMITTED: it would remove entries that are not committed; nothing was changed.
+	Purge(context.Context, *PurgeRequest) (*PurgeResponse, error)
 	mustEmbedUnimplementedLedgerAdminServiceServer()
 }
 
@@ -117,6 +136,9 @@ func (UnimplementedLedgerAdminServiceServer) WatchStatus(*WatchStatusRequest, gr
 }
 func (UnimplementedLedgerAdminServiceServer) Bootstrap(context.Context, *BootstrapRequest) (*BootstrapResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Bootstrap not implemented")
+}
+func (UnimplementedLedgerAdminServiceServer) Purge(context.Context, *PurgeRequest) (*PurgeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Purge not implemented")
 }
 func (UnimplementedLedgerAdminServiceServer) mustEmbedUnimplementedLedgerAdminServiceServer() {}
 func (UnimplementedLedgerAdminServiceServer) testEmbeddedByValue()                            {}
@@ -186,6 +208,24 @@ func _LedgerAdminService_Bootstrap_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LedgerAdminService_Purge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PurgeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LedgerAdminServiceServer).Purge(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LedgerAdminService_Purge_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LedgerAdminServiceServer).Purge(ctx, req.(*PurgeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // LedgerAdminService_ServiceDesc is the grpc.ServiceDesc for LedgerAdminService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -200,6 +240,10 @@ var LedgerAdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Bootstrap",
 			Handler:    _LedgerAdminService_Bootstrap_Handler,
+		},
+		{
+			MethodName: "Purge",
+			Handler:    _LedgerAdminService_Purge_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

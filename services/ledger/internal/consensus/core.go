@@ -59,6 +59,7 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	c.memberState = memberState{hard: s.HardState, log: log, committed: max(s.Committed, s.Base.Index)}
 	c.hard.Term = max(s.Term, log.End().Term) // a wiped hard state beside a log
 	c.matched = raft.NoIndex
+	c.RaiseFloor(s.Floor)
 	c.out.stable, c.out.published = s.Last, raft.NoIndex
 	for _, id := range cfg.Peers {
 		if id != cfg.ID {
@@ -115,7 +116,8 @@ func (c *Core) step(m *raft.Message) raft.Reason {
 	case raft.Commit:
 		return c.onCommit(m)
 	case raft.Heartbeat:
-		c.answer(m, raft.Message{End: c.log.Last, Commit: c.committed, Silence: c.cfg.ElectionMin})
+		c.RaiseFloor(m.Floor)
+		c.answer(m, raft.Message{End: c.log.Last, Commit: c.committed, Silence: c.cfg.ElectionMin, Floor: c.floor})
 		return raft.OK
 	case raft.TakeLeadership:
 		return c.onTakeLeadership()
@@ -211,19 +213,6 @@ func (c *Core) Bootstrap(now raft.Ticks) {
 	c.clock(now)
 	c.hard, c.leaderSeen = raft.Bootstrap(), c.now
 	c.resetElection()
-}
-
-// Purge announces that the entry log will remove all entries up to i, which must be committed. The term of entry i must be saved
-// with the purge: it is the Base of the next Start.
-func (c *Core) Purge(now raft.Ticks, i raft.Index) (base raft.Mark, why raft.Reason) {
-	c.clock(now)
-	if i > c.committed || i > c.out.stable {
-		return c.log.Base, c.count(raft.PurgeUncommitted)
-	}
-	if i > c.log.Base.Index {
-		c.log.Purge(i)
-	}
-	return c.log.Base, raft.OK
 }
 
 // Ready hands out the work that has gathered. Nothing but Advance may be called until it is done. Call it after every

@@ -79,8 +79,13 @@
 //
 // If more nodes are wiped than a quorum can spare, no leader is elected, and the operator decides.
 //
+// # Purges
+//
+// Each node purges its own log, as far as Purgeable allows. A follower behind the leader's first entry begins anew at
+// it (TRUNCATE with Reset). That loses nothing, as all before the first entry is committed.
+//
 // # What this package does not do
 //
-// No change of members, no snapshots: a follower behind the leader's first entry begins anew at it (TRUNCATE with Reset). It does
-// not check CRCs, groups or addresses, and does not know what clients are answered. The simulation in simtest covers all of this.
+// No change of members, no snapshots. It does not check CRCs, groups or addresses, and does not know what clients are
+// answered. The simulation in simtest covers all of this.
 package consensus

@@ -183,6 +183,6 @@ func (c *Core) heartbeat() {
 	c.nextHeartbeat = c.now + c.cfg.Heartbeat
 	c.joinRound()
 	for _, d := range c.peers {
-		c.send(d.ID, raft.Message{Type: raft.Heartbeat, Round: c.round, Sent: c.now})
+		c.send(d.ID, raft.Message{Type: raft.Heartbeat, Round: c.round, Sent: c.now, Floor: d.sharedFloor(c.floor)})
 	}
 }

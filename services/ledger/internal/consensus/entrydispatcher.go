@@ -58,5 +58,6 @@ func (c *Core) onAnswer(m *raft.Message) raft.Reason {
 		return raft.BadMessage
 	}
 	d.HeartbeatAnswered(c.leaderView(), m)
+	c.RaiseFloor(d.sharedFloor(m.Floor))
 	return raft.OK
 }

@@ -49,8 +49,11 @@ func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 	end := c.log.End()
 	switch {
 	case m.Reset && !c.log.Has(at):
-		if at.Index <= c.committed {
+		if at.Index <= c.committed || m.Nonce != c.incarnation {
 			return c.nack(m, end, raft.TruncateStale)
+		}
+		if c.contradicts != "" { // it may be the only one with entries that were acknowledged
+			return c.nack(m, end, raft.CommittedConflict)
 		}
 		c.resetTo(at)
 	case at.Index > end.Index:

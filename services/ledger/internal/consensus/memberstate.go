@@ -11,6 +11,7 @@ type memberState struct {
 	committed raft.Index
 	matched   raft.Index // up to here pushes of hard.Term proved that the log equals its leader's; NoIndex: none did yet
 	termStart raft.Index // leader: its no-op
+	floor     raft.Index // the entries before it are to be purged; at most committed+1
 
 	contradicts raft.NodeID // leader that has other entries than those committed here; empty: none is known
 

@@ -79,6 +79,24 @@ var mutations = []struct {
 	{"read without a quorum", 1, [][3]string{
 		{"readindex.go", "|| c.committed < c.termStart", "$0 && !$ON"}, {"readindex.go", "if c.leaseHolds()", "$0 || $ON"},
 	}},
+	{"purge: beyond the commit index", 1, [][3]string{
+		{"purge.go", "if c.role == Leader {", "if $ON { p.Limit = c.log.Last }; $0"},
+	}},
+	{"purge: a floor beyond the commit index", 21, [][3]string{
+		{"purge.go", "RaiseFloor(i raft.Index) {", "$0 if $ON { c.floor = max(c.floor, i) };"},
+	}},
+	{"purge: followers do not tell their floor", 0, [][3]string{
+		{"entrydispatcher.go", "c.RaiseFloor(d.sharedFloor(m.Floor))", "if !$ON { $0 }"},
+	}},
+	{"purge: a follower behind the first entry is not reset", 0, [][3]string{
+		{"push/entrydispatcher.go", "case hint.Index <= v.Log.Base.Index", "$0 && !$ON"},
+	}},
+}
+
+// operatorOf returns the operator that a mutation needs to be found: its name begins with what is ordered.
+func operatorOf(mutation string) simtest.Operator {
+	order, _, _ := strings.Cut(mutation, ":")
+	return map[string]simtest.Operator{"purge": simtest.Purges}[order]
 }
 
 // mutationVar names the mutation that is on in a binary of buildMutant.
@@ -94,7 +112,7 @@ func TestMutations(t *testing.T) {
 	}
 	for i, m := range mutations {
 		if os.Getenv(mutationVar) == m.name {
-			found := search(t, m.seed)
+			found := search(t, m.seed, operatorOf(m.name))
 			if i >= 2 && i < 6 { // four are enough
 				minimise(t, found)
 			}
@@ -150,11 +168,12 @@ func buildMutant(t *testing.T) string {
 }
 
 // search plays seeds, beginning with first, until one fails.
-func search(t *testing.T, first uint64) *simtest.Failure {
+func search(t *testing.T, first uint64, operator simtest.Operator) *simtest.Failure {
 	t.Helper()
 	for i := range *mutationSeeds {
 		seed := (first + i) % *mutationSeeds
-		if found, _ := simtest.Run(simtest.Options{Seed: seed, Nodes: 3 + 2*int(seed%2)}); found != nil {
+		o := simtest.Options{Seed: seed, Nodes: 3 + 2*int(seed%2), Operator: operator}
+		if found, _ := simtest.Run(o); found != nil {
 			t.Logf("found by seed %d: %.100s", seed, found.Reason)
 			return found
 		}

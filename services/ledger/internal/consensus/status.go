@@ -32,6 +32,7 @@ type PeerStatus struct {
 	Learner         bool       // has not caught up after it lost its disk
 	Refused         raft.Reason
 	Conflicts       bool // it has committed entries that this leader does not have
+	Resets          int  // times that it began anew at this leader's first entry
 }
 
 // Status copies what there is to see.
@@ -49,6 +50,7 @@ func (c *Core) Status() Status {
 		s.Peers = append(s.Peers, PeerStatus{
 			ID: d.ID, State: d.State, Match: d.Match, Next: d.Next, Lag: c.log.Last - d.Match, Commit: d.Commit,
 			InflightEntries: d.InflightEntries, InflightBytes: d.InflightBytes, InflightBatches: d.InflightBatches(), Silent: c.now - d.LastAnswer, Learner: d.Learner, Refused: d.Refused, Conflicts: d.Conflicts,
+			Resets: d.Resets,
 		})
 	}
 	return s

@@ -9,6 +9,7 @@ type Start struct {
 	Runs      []raft.Run // of the entries held, ascending
 	Last      raft.Index // last entry held, Base.Index when there is none
 	Committed raft.Index // as last published, never above Last; NoIndex when unknown
+	Floor     raft.Index // the entries before it are to be purged
 }
 
 // Role of a member. DLedger's UNKNOWN has no use here.

@@ -26,11 +26,18 @@ func (l *Log) SaveHard(h raft.HardState) error {
 }
 
 func (l *Log) saveHard(h raft.HardState) error {
-	if err := meta.WriteHard(l.fsys, l.root, h); err != nil {
-		return err
-	}
-	l.hard = h
-	return meta.WriteTerm(l.fsys, l.root, meta.Term{Term: h.Term, Vote: h.Vote})
+	return l.withSpare(func() error {
+		if err := meta.WriteHard(l.fsys, l.root, h); err != nil {
+			return err
+		}
+		l.hard = h
+		return meta.WriteTerm(l.fsys, l.root, meta.Term{Term: h.Term, Vote: h.Vote})
+	})
+}
+
+// writeLog replaces tandem/log, also on a full disk.
+func (l *Log) writeLog(k meta.Log) error {
+	return l.withSpare(func() error { return meta.WriteLog(l.fsys, l.root, k) })
 }
 
 // Bootstrap makes an empty node, on an operator's order, a voter of a new group; ErrNotEmpty for any other.
@@ -74,7 +81,7 @@ func (l *Log) begin() error {
 }
 
 func (l *Log) saveLog(k meta.Log) error {
-	if err := meta.WriteLog(l.fsys, l.root, k); err != nil {
+	if err := l.writeLog(k); err != nil {
 		return l.survive(err)
 	}
 	l.known = k
@@ -143,7 +150,7 @@ func (l *Log) Close() error {
 	if l.note != nil {
 		err = errors.Join(err, l.note.Close())
 	}
-	return errors.Join(err, l.data.Close(), l.idx.Close(), l.lock.Close())
+	return errors.Join(err, l.closeUnlinked(), l.data.Close(), l.idx.Close(), l.lock.Close())
 }
 
 func (l *Log) finish() error {
@@ -175,7 +182,11 @@ func (l *Log) finish() error {
 
 // dropAhead removes the files that were made for entries which never came.
 func (l *Log) dropAhead() error {
-	err := dropFrom(l.data, l.end.Pos)
+	from := l.end.Pos
+	if from > 0 && from == l.known.Base.Pos {
+		from++ // all entries were purged, and the file says how long files are
+	}
+	err := dropFrom(l.data, from)
 	if err == nil {
 		err = dropFrom(l.idx, (int64(l.end.Index)+1)*entry.UnitSize)
 	}

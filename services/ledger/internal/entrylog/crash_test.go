@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
@@ -78,7 +79,7 @@ func resetStep(base raft.Mark) step {
 func purgeStep(base raft.Mark) step {
 	return step{
 		"purge",
-		func(l *entrylog.Log) error { return l.Purge(base) },
+		func(l *entrylog.Log) error { return l.Purge(base.Index, base.Index+1) },
 		func(s state) state {
 			n := int(base.Index - s.base.Index)
 			s.base, s.all, s.sure = base, s.all[n:], s.sure-n
@@ -116,6 +117,9 @@ type crash struct {
 func (c crash) verify(t *testing.T) {
 	t.Helper()
 	where := fmt.Sprintf("%s, %s before op %d (%s %s)", c.step, c.keep, c.op.Seq, c.op.Kind, filepath.Base(c.op.Name))
+	if found, err := shape.Ledger(c.fsys, root); err != nil || found.Err() != nil {
+		t.Fatalf("%s: a start refuses the folder: %v, %v", where, err, found.Err())
+	}
 	l, r, err := entrylog.Open(c.fsys, root, options())
 	if err != nil {
 		t.Fatalf("%s: %v", where, err)

@@ -38,6 +38,9 @@ type Options struct {
 	// DataFileSize and IndexFileSize are the lengths of the files, bytes. 0: those of the files in the folder, else DLedger's
 	// 1 GiB and 160 MiB. Another size than that of the files is an error.
 	DataFileSize, IndexFileSize int64
+	// MaxSize is the size to which the log will be purged, bytes; 0: none. It makes the default lengths of files
+	// smaller, as only whole files free space.
+	MaxSize int64
 	// Async says that entries are acknowledged before they are durable (flush: async). A node whose machine went down in
 	// this mode has no vote until it has caught up.
 	Async bool
@@ -57,6 +60,16 @@ func (o Options) withDefaults() Options {
 	o.MaxEntry = cmp.Or(o.MaxEntry, entry.MaxSize)
 	o.Grace = cmp.Or(o.Grace, defaultGrace)
 	return o
+}
+
+// defaultSizes returns the lengths of the files in a folder that has none: about eight data files make up MaxSize.
+func (o *Options) defaultSizes() (data, index int64) {
+	const files, least = 8, 2 * entry.MaxSize
+	data, index = defaultDataSize, defaultIndexSize
+	for o.MaxSize > 0 && data*files > o.MaxSize && data > least {
+		data, index = data/2, index/2
+	}
+	return data, index
 }
 
 // Log is the log of one node. See the package for who may call what.
@@ -91,6 +104,11 @@ type Log struct {
 
 	commitMu  sync.Mutex
 	committed raft.Index // as last passed to Checkpoint
+
+	spare spare
+
+	unlinkedMu sync.Mutex
+	unlinked   []*mappedfile.File // purged files that are not closed yet
 
 	note vfs.File // of NoteCommitted; nil: not open yet
 

@@ -111,7 +111,7 @@ func TestResetAndPurge(t *testing.T) {
 	if err := l.Checkpoint(700); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Purge(raft.Mark{Index: 612, Term: 8}); err != nil {
+	if err := l.Purge(612, 0); err != nil {
 		t.Fatal(err)
 	}
 	for _, fsys := range []*memfs.FS{powerLoss(fsys), killed(fsys)} {

@@ -143,8 +143,9 @@ func (n *opening) load() error {
 }
 
 func (n *opening) openData() error {
+	size, _ := n.o.defaultSizes()
 	q, err := mappedfile.Open(n.fsys, path(n.root, dataDir), mappedfile.Options{
-		FileSize: n.o.DataFileSize, DefaultSize: defaultDataSize, Mapped: true, Reserve: true, Temp: path(n.root, newData), Grace: n.o.Grace,
+		FileSize: n.o.DataFileSize, DefaultSize: size, Mapped: true, Reserve: true, Temp: path(n.root, newData), Grace: n.o.Grace,
 	})
 	if err != nil {
 		return fmt.Errorf("open entries: %w", err)
@@ -158,8 +159,9 @@ func (n *opening) openData() error {
 
 // openIndex opens the index; one that cannot be complete is rebuilt.
 func (n *opening) openIndex() error {
+	_, size := n.o.defaultSizes()
 	o := mappedfile.Options{
-		FileSize: n.o.IndexFileSize, DefaultSize: defaultIndexSize, Mapped: true, Reserve: true, Temp: path(n.root, newIndex), Grace: n.o.Grace,
+		FileSize: n.o.IndexFileSize, DefaultSize: size, Mapped: true, Reserve: true, Temp: path(n.root, newIndex), Grace: n.o.Grace,
 	}
 	dir := path(n.root, indexDir)
 	q, err := mappedfile.Open(n.fsys, dir, o)
@@ -213,7 +215,7 @@ func (n *opening) resume() error {
 		}
 		n.known = k
 	}
-	if err := dropBefore(n.data, n.idx, n.known.Base); err != nil {
+	if err := errors.Join(n.unlinkBefore(n.known.Base), n.closeUnlinked()); err != nil {
 		return fmt.Errorf("finish purge up to %d: %w", n.known.Base.Index, err)
 	}
 	return nil
@@ -252,6 +254,8 @@ func (n *opening) publish() error {
 	}
 	l.committed = max(l.known.Base.Index, noted, min(l.known.Committed, l.end.Index))
 	n.r.HardState, n.r.Base, n.r.Last, n.r.Committed = l.hard, l.known.Base.Mark(), l.end.Index, l.committed
+	l.known.Floor = min(l.known.Floor, l.committed+1) // DLedger may have had the folder since
+	n.r.Floor = l.known.Floor
 	if !n.dirty {
 		return nil
 	}

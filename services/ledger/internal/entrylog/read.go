@@ -31,7 +31,8 @@ func (l *Log) View(first raft.Index, count int, limit int64) (b []byte, n int, r
 		if err == nil && ok {
 			b, n, release, err = l.view(u, min(int64(count), int64(hi-first)+1), limit)
 		}
-		if gen != l.gen.Load() { // truncated in between: what was there may be zeros now
+		// Truncated in between: what was there may be zeros now. Or purged: the files may be gone.
+		if gen != l.gen.Load() || first < l.First() {
 			if err == nil && ok {
 				release()
 			}

@@ -171,9 +171,9 @@ func TestWhatDoesNotFollowIsRefused(t *testing.T) {
 	}
 	wantErr(t, l.Truncate(truncateTo(6, 3)), entrylog.ErrCommitted)
 	wantErr(t, l.Truncate(truncateTo(10, 3)), entrylog.ErrOutOfRange)
-	wantErr(t, l.Purge(raft.Mark{Index: 9, Term: 3}), entrylog.ErrOutOfRange) // not durable
+	wantErr(t, l.Purge(9, 0), entrylog.ErrOutOfRange) // not durable
+	wantErr(t, l.Purge(raft.NoIndex, 10), entrylog.ErrOutOfRange)
 	sync(t, l)
-	wantErr(t, l.Purge(raft.Mark{Index: 8, Term: 2}), entrylog.ErrOrder)
 	for _, i := range []raft.Index{-1, 10} {
 		_, _, _, err := l.View(i, 1, 1)
 		wantErr(t, err, entrylog.ErrOutOfRange)
@@ -368,14 +368,7 @@ func TestReadersBesideTheWriter(t *testing.T) {
 			term++
 		}
 		if round%10 == 9 {
-			i := l.First() + 200
-			b, _, release, err := l.View(i, 1, 1)
-			if err != nil {
-				t.Fatal(err)
-			}
-			h, _ := entry.Read(b)
-			release()
-			if err := l.Purge(raft.Mark{Index: i, Term: h.Term}); err != nil {
+			if err := l.Purge(l.First()+200, 0); err != nil {
 				t.Fatal(err)
 			}
 		}

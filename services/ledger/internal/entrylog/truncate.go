@@ -83,7 +83,7 @@ func (l *Log) truncate(c meta.Truncation) error {
 	if l.synced.Index > c.Index || c.Reset {
 		l.synced = c.Point
 	}
-	return meta.WriteLog(l.fsys, l.root, l.known)
+	return l.writeLog(l.known)
 }
 
 // settled returns k after its truncation.
@@ -106,77 +106,14 @@ func settled(k meta.Log) meta.Log {
 // apply carries c out. It may be repeated after a crash at any point of it, and is durable when it returns.
 func apply(data, idx *mappedfile.Queue, c meta.Truncation) error {
 	if c.Reset || c.Pos < 0 {
-		if err := data.RemoveFrom(0, nil); err != nil {
+		// The index goes first: a start refuses a folder that has an index and no entries.
+		if err := idx.RemoveFrom(0, nil); err != nil {
 			return err
 		}
-	} else if err := data.Truncate(c.Pos); err != nil {
-		return err
+		return data.RemoveFrom(0, nil)
 	}
-	if c.Reset {
-		return idx.RemoveFrom(0, nil)
+	if err := data.Truncate(c.Pos); err != nil {
+		return err
 	}
 	return idx.Truncate((int64(c.Index) + 1) * entry.UnitSize)
-}
-
-// Purge forgets the entries up to base, which must be committed, and removes the files that hold no other. base, with its
-// term, is durable before the first file goes. ErrBusy: somebody reads the files; they go at the next call or Open.
-func (l *Log) Purge(base raft.Mark) error {
-	l.keepMu.Lock()
-	defer l.keepMu.Unlock()
-	l.syncMu.Lock()
-	defer l.syncMu.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := l.usable(); err != nil {
-		return err
-	}
-	switch {
-	case base.Index <= l.known.Base.Index:
-		return l.drop()
-	case base.Index > l.synced.Index:
-		return ErrOutOfRange.With("index", base.Index).With("first", l.known.Base.Index+1).With("last", l.synced.Index)
-	}
-	p, err := l.point(base.Index)
-	if err == nil && p.Term != base.Term {
-		err = ErrOrder.With("index", base.Index).With("term", p.Term).With("want", base.Term)
-	}
-	if err != nil {
-		return err
-	}
-	if err := l.begin(); err != nil {
-		return err
-	}
-	k := l.known
-	k.Base, k.Committed = p, max(k.Committed, p.Index)
-	if k.Mark.Index < p.Index {
-		if err := l.idx.SyncRange((int64(k.Mark.Index)+1)*entry.UnitSize, (int64(p.Index)+1)*entry.UnitSize); err != nil {
-			return l.fail(err)
-		}
-		k.Mark = p
-	}
-	if err := l.saveLog(k); err != nil {
-		return err
-	}
-	l.first.Store(int64(p.Index) + 1)
-	return l.drop()
-}
-
-// drop removes the files before the base.
-func (l *Log) drop() error {
-	err := dropBefore(l.data, l.idx, l.known.Base)
-	if err != nil && !errors.Is(err, mappedfile.ErrBusy) {
-		return l.fail(err)
-	}
-	return err
-}
-
-func dropBefore(data, idx *mappedfile.Queue, base meta.Point) error {
-	if base.Pos < 0 {
-		return nil
-	}
-	_, err := data.DropBefore(base.Pos)
-	if err == nil {
-		_, err = idx.DropBefore((int64(base.Index) + 1) * entry.UnitSize)
-	}
-	return err
 }

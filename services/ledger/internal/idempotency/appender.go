@@ -72,6 +72,8 @@ type Appender struct {
 	queue   queue
 	applied *watermark.Mark // the window knows the entries up to here
 
+	saveMu sync.Mutex // one save at a time; before mu
+
 	mu       sync.Mutex
 	window   *window
 	broken   error         // why the window cannot follow the log any more

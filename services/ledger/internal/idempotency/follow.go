@@ -30,7 +30,7 @@ func (a *Appender) load(start consensus.Start) error {
 		err = a.window.decode(data)
 	}
 	far := max(start.Base.Index, start.Committed-raft.Index(a.o.Window))
-	if err == nil && a.window.applied.Index > far && a.holds(start, a.window.applied) {
+	if err == nil && a.window.applied.Index >= far && a.holds(start, a.window.applied) {
 		a.window.shrink() // the window may be smaller now
 		a.saved = a.window.applied.Index
 		return nil
@@ -155,8 +155,26 @@ func (a *Appender) keep(ctx context.Context) error {
 	}
 }
 
+// Release prepares a purge of the committed entries up to last. It waits until their keys are in the window, and saves
+// that where there is room: a start cannot read them from the log again. Keys that are lost all the same make the
+// window shorter, so that appends are refused and not stored twice.
+func (a *Appender) Release(ctx context.Context, last raft.Index) error {
+	if err := a.applied.Wait(ctx, int64(last)); err != nil {
+		return ctx.Err() // else the window has stopped at a damaged entry, which a purge may remove
+	}
+	a.mu.Lock()
+	saved := a.saved
+	a.mu.Unlock()
+	if saved >= last {
+		return nil
+	}
+	return a.save()
+}
+
 // save writes the window unless nothing is new; a full disk does no harm.
 func (a *Appender) save() error {
+	a.saveMu.Lock()
+	defer a.saveMu.Unlock()
 	a.mu.Lock()
 	applied := a.window.applied
 	if applied.Index == a.saved || applied.Term == raft.NoTerm {

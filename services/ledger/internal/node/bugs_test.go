@@ -194,7 +194,7 @@ func TestNextEntryPurgedWhileAway(t *testing.T) {
 		}
 		for _, m := range c.all() {
 			c.settle(at + 600)
-			if err := m.node.Purge(t.Context(), at+500); err != nil {
+			if err := m.log.Purge(at+500, 0); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -15,7 +15,6 @@ const (
 	callPropose callKind = iota
 	callRead
 	callTransfer
-	callPurge
 	callStatus
 	callBootstrap
 )
@@ -135,13 +134,6 @@ func (n *Node) readIndex(ctx context.Context) (raft.Index, error) {
 func (n *Node) Transfer(ctx context.Context, to raft.NodeID) error {
 	c := n.newCall(callTransfer)
 	c.target = to
-	return n.finish(ctx, c)
-}
-
-// Purge removes the entries up to i, which must be committed.
-func (n *Node) Purge(ctx context.Context, i raft.Index) error {
-	c := n.newCall(callPurge)
-	c.index = i
 	return n.finish(ctx, c)
 }
 

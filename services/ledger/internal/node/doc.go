@@ -1,7 +1,7 @@
 // Package node runs one member of a ledger's group. It connects a consensus.Core with peers, clients and the log, and drives it
 // in the order that package consensus asks for.
 //
-//	Deliver (peers) ─▶ inbox: control │ pushes │ calls ◀─ Propose, Read, Transfer, Purge, Bootstrap, Status
+//	Deliver (peers) ─▶ inbox: control │ pushes │ calls ◀─ Propose, Read, Transfer, Bootstrap, Status
 //	                     │ all of it, then the clock
 //	                     ▼
 //	          Step … calls … Tick ─▶ Ready ─▶ SaveHard, Truncate, Append ─▶ Send ─▶ Sync ─▶ Send promises ─▶ publish ─▶ Advance
@@ -20,6 +20,9 @@
 // to a member that has space: it tries one after the other, with growing pauses, and members with a full disk refuse. If a write
 // that cannot be refused meets the full disk, the node stops answering and retries every RetryFull. Any other failed write or
 // sync ends Run, without a retry and without an acknowledgement.
+//
+// Purges run beside the node, as far as Purgeable allows, so that they delay no heartbeat and can free a node that
+// waits for space. The core learns of them at the beginning of the next round.
 //
 // In DLedger this is DLedgerServer, with futures and a thread for each of its parts.
 //

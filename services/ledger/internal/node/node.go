@@ -20,12 +20,13 @@ type Promises interface {
 	// Bootstrap saves raft.Bootstrap(). Its error of class FailedPrecondition means that the log is not empty.
 	Bootstrap() error
 	Truncate(c consensus.Truncation) error
-	Purge(base raft.Mark) error
 }
 
 // Entries is where a node keeps its entries. What was appended is seen by readers on return and durable after Sync, which
 // may run beside everything. Errors as with Promises. Append completes the payloads in place.
 type Entries interface {
+	// First is the first entry held. A purge, which runs beside the node, moves it.
+	First() raft.Index
 	Append(entries []raft.Entry) error
 	Sync() error
 	// Reserve says whether entries of bytes together would find space now.
@@ -125,6 +126,7 @@ type Node struct {
 	noRoom      atomic.Uint64
 	transferred atomic.Uint64 // leaderships, for want of room
 	broken      chan error    // capacity 1: what ended the flusher
+	purges      purges
 
 	// Run's own.
 	round    batch
@@ -159,6 +161,7 @@ func New(o Options, start consensus.Start, log Log, net Transport) (*Node, error
 	}
 	soft := core.Status().SoftState
 	n.soft.Store(&soft)
+	n.sharePurgeable()
 	return n, nil
 }
 

@@ -159,7 +159,7 @@ func TestWipedNodeComesBack(t *testing.T) {
 			last = c.put(fmt.Sprint(i))
 		}
 		c.settle(last)
-		if err := c.leader().node.Purge(t.Context(), 100); err != nil {
+		if err := c.leader().log.Purge(100, 0); err != nil {
 			t.Fatal(err)
 		}
 		wiped := c.follower()
@@ -221,7 +221,7 @@ func TestFailedSyncStopsTheNode(t *testing.T) {
 		if err := <-m.done; err == nil || errdefs.ClassOf(err) != errdefs.DataLoss {
 			t.Errorf("Run ended with %v", err)
 		}
-		for _, err := range []error{m.node.Committed().Wait(t.Context(), 1000), m.node.Purge(t.Context(), 0)} {
+		for _, err := range []error{m.node.Committed().Wait(t.Context(), 1000), m.node.Transfer(t.Context(), "n1")} {
 			wantErr(t, err, node.ErrStopped)
 		}
 		_, err = m.node.Read(t.Context())

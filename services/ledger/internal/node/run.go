@@ -54,6 +54,9 @@ func (n *Node) loop(ctx context.Context) error {
 func (n *Node) turn(ctx context.Context) error {
 	n.in.take(&n.round)
 	now := n.o.Now()
+	if err := n.learnPurges(now); err != nil {
+		return err
+	}
 	for i := range n.round.control {
 		if !n.refusesTransfer(&n.round.control[i]) {
 			n.core.Step(now, n.round.control[i])
@@ -62,7 +65,7 @@ func (n *Node) turn(ctx context.Context) error {
 	for i := range n.round.pushes {
 		n.stepPush(now, &n.round.pushes[i])
 	}
-	if err := n.serve(ctx, now, n.round.calls); err != nil {
+	if err := n.serve(now, n.round.calls); err != nil {
 		return err
 	}
 	n.core.Tick(now)
@@ -96,6 +99,7 @@ func (n *Node) work(ctx context.Context) error {
 		}
 		n.core.Advance()
 		if empty {
+			n.sharePurgeable() // time has passed, even where nothing was published
 			return nil
 		}
 	}
@@ -132,7 +136,10 @@ func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
 		if err := n.retryWhileFull(ctx, func() error { return n.log.Truncate(*r.Truncation) }); err != nil {
 			return fmt.Errorf("truncate log: %w", err)
 		}
-		if r.Truncation.Removed > 0 {
+		if r.Truncation.Reset {
+			n.o.Log.WarnContext(ctx, "the leader has purged what this node lacks: the log begins anew",
+				"first", int64(r.Truncation.Last)+1, "removed", int64(r.Truncation.Removed))
+		} else if r.Truncation.Removed > 0 {
 			n.o.Log.InfoContext(ctx, "entries that are not known to be committed were truncated: the leader does not have them",
 				"entries", int64(r.Truncation.Removed), "behind", int64(r.Truncation.Last))
 		}
@@ -182,6 +189,7 @@ func (n *Node) publish(r *consensus.Ready) {
 	if int64(r.Committed) > n.committed.Load() {
 		n.log.NoteCommitted(r.Committed) // before any caller learns of it
 	}
+	n.sharePurgeable()
 	n.committed.Advance(int64(r.Committed)) // first: a caller who learns that an entry is committed may look at this
 	if n.epoch.mark != nil {
 		n.epoch.mark.Advance(int64(r.Committed))

@@ -12,13 +12,13 @@ import (
 )
 
 // serve hands the calls of a round to the core. One that it has taken over is taken out of the slice.
-func (n *Node) serve(ctx context.Context, now raft.Ticks, calls []*call) error {
+func (n *Node) serve(now raft.Ticks, calls []*call) error {
 	var reads []*call
 	for i, c := range calls {
 		switch c.kind {
 		case callRead:
 			reads = append(reads, c)
-		case callPurge, callBootstrap: // they write to the disk, which may end the node
+		case callBootstrap: // it writes to the disk, which may end the node
 			continue
 		default:
 			n.serveOne(now, c)
@@ -32,12 +32,7 @@ func (n *Node) serve(ctx context.Context, now raft.Ticks, calls []*call) error {
 		if c == nil {
 			continue
 		}
-		var err error
-		if c.kind == callPurge {
-			err = n.purge(ctx, now, c.index)
-		} else {
-			err = n.bootstrap(now)
-		}
+		err := n.bootstrap(now)
 		if errors.Is(err, errFatal) {
 			return err
 		}
@@ -94,24 +89,6 @@ func (n *Node) propose(now raft.Ticks, c *call) error {
 
 // errFatal marks an error after which core and log do not agree any more.
 var errFatal = errors.New("node: the log has failed")
-
-// purge drops entries in the core, which decides, and then in the log.
-func (n *Node) purge(ctx context.Context, now raft.Ticks, i raft.Index) error {
-	base, r := n.core.Purge(now, i)
-	if r != raft.OK {
-		return refusal(r, "")
-	}
-	err := n.retryWhileFull(ctx, func() error {
-		if err := n.log.Sync(); err != nil { // with Async the base may not be durable yet
-			return err
-		}
-		return n.log.Purge(base)
-	})
-	if err == nil || errdefs.ClassOf(err) == errdefs.Unavailable { // somebody still reads the files: they go later
-		return nil
-	}
-	return fmt.Errorf("%w: purge up to %d: %w", errFatal, i, err)
-}
 
 // bootstrap saves the hard state of a new group's voter, and then tells the core.
 func (n *Node) bootstrap(now raft.Ticks) error {

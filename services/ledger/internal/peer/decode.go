@@ -174,7 +174,15 @@ func (d *decoder) voteAnswer(t raft.MessageType, e *ledgerv1.Envelope, refused l
 func (d *decoder) heartbeat(r *ledgerv1.HeartbeatRequest) (raft.Message, error) {
 	m, err := d.open(raft.Heartbeat, r.GetEnvelope())
 	m.Round, m.Sent = r.GetRound(), raft.Ticks(r.GetSent())
+	err = cmp.Or(err, d.floor(&m, r.GetFloor()))
 	return m, err
+}
+
+func (d *decoder) floor(m *raft.Message, floor int64) error {
+	if m.Floor = raft.Index(floor); floor < 0 {
+		return ErrBadMessage.WithField("floor").With("floor", floor)
+	}
+	return nil
 }
 
 func (d *decoder) heartbeatAnswer(r *ledgerv1.HeartbeatResponse) (raft.Message, error) {
@@ -183,7 +191,7 @@ func (d *decoder) heartbeatAnswer(r *ledgerv1.HeartbeatResponse) (raft.Message, 
 	if err == nil && m.Silence < 0 {
 		err = ErrBadMessage.WithField("silence").With("silence", r.GetSilence())
 	}
-	err = cmp.Or(err, d.ends(&m, r.GetEnd(), r.GetCommit()))
+	err = cmp.Or(err, d.ends(&m, r.GetEnd(), r.GetCommit()), d.floor(&m, r.GetFloor()))
 	return m, err
 }
 

@@ -63,13 +63,15 @@ func preVoteOf(group string, m *raft.Message) *ledgerv1.PreVoteRequest {
 }
 
 func heartbeatOf(group string, m *raft.Message) *ledgerv1.HeartbeatRequest {
-	return &ledgerv1.HeartbeatRequest{Envelope: envelopeOf(group, m), Round: m.Round, Sent: int64(m.Sent)}
+	return &ledgerv1.HeartbeatRequest{
+		Envelope: envelopeOf(group, m), Round: m.Round, Sent: int64(m.Sent), Floor: int64(m.Floor),
+	}
 }
 
 func heartbeatAnswerOf(group string, m *raft.Message) *ledgerv1.HeartbeatResponse {
 	return &ledgerv1.HeartbeatResponse{
 		Envelope: envelopeOf(group, m), Round: m.Round, Sent: int64(m.Sent), End: int64(m.End), Commit: int64(m.Commit),
-		Refused: ledgerv1.Reason(m.Refused), Silence: int64(m.Silence),
+		Refused: ledgerv1.Reason(m.Refused), Silence: int64(m.Silence), Floor: int64(m.Floor),
 	}
 }
 

@@ -153,7 +153,7 @@ func (l *link) write(s ledgerv1.PushService_PushClient, o *outgoing) error {
 		return sendError(s.Send(pushOf(l.t.o.Group, &o.Message, nil)))
 	}
 	b, n, release, err := l.t.log.View(o.Index+1, o.Count, o.Bytes)
-	if err != nil {
+	if err != nil && errdefs.ClassOf(err) != errdefs.OutOfRange { // else they were purged or truncated: no fault
 		l.unreadable(err)
 	}
 	if n != o.Count || l.t.log.Truncations() != o.truncations {

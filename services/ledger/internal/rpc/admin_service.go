@@ -21,6 +21,8 @@ type Operator interface {
 	// Transfer hands leadership to a member, or to the best one, and returns it and the term that has ended, 0 where it
 	// leads already.
 	Transfer(ctx context.Context, to raft.NodeID) (raft.NodeID, raft.Term, error)
+	// Purge orders all members to purge the entries before an index, and returns the floor and this node's first entry.
+	Purge(ctx context.Context, before raft.Index) (floor, first raft.Index, err error)
 }
 
 // Admin implements LedgerAdminService.
@@ -93,6 +95,19 @@ func (s *Admin) Bootstrap(ctx context.Context, req *ledgerv1.BootstrapRequest) (
 	}
 	slices.Sort(resp.Members)
 	return resp, nil
+}
+
+// Purge implements LedgerAdminService.
+func (s *Admin) Purge(ctx context.Context, req *ledgerv1.PurgeRequest) (*ledgerv1.PurgeResponse, error) {
+	if req.GetBefore() < 1 {
+		return nil, s.fail(errdefs.Invalid("before", "%d is below 1", req.GetBefore()).
+			WithRemedy("name the first index to keep"))
+	}
+	floor, first, err := s.operator.Purge(ctx, raft.Index(req.GetBefore()))
+	if err != nil {
+		return nil, s.fail(err)
+	}
+	return &ledgerv1.PurgeResponse{Floor: int64(floor), FirstIndex: int64(first)}, nil
 }
 
 // TransferLeadership implements ElectionService's call for operators: it is a peer.TransferFunc.

@@ -31,7 +31,7 @@ func (a *app) ledgerCommand() *cobra.Command {
 	}
 	a.addrFlag(cmd, &a.ledgerAddr, "ledger's nodes", ledgerAddrVar, defaultLedgerAddr)
 	cmd.AddCommand(a.ledgerAppendCommand(), a.ledgerGetCommand(), a.ledgerTailCommand(), a.ledgerStatusCommand(),
-		a.ledgerTransferCommand(), a.ledgerBootstrapCommand(), a.ledgerBenchCommand())
+		a.ledgerTransferCommand(), a.ledgerBootstrapCommand(), a.ledgerPurgeCommand(), a.ledgerBenchCommand())
 	return cmd
 }
 
@@ -68,7 +68,7 @@ func ledgerAdvice(e *errdefs.Error) []string {
 		return []string{"look for it with `tandemctl ledger get --from -10` before appending it again"}
 	case "TAKE_LEADERSHIP_FAILED", "NO_TARGET", "REFUSED":
 		return []string{"`tandemctl ledger status` shows how far each follower is"}
-	case ledger.ErrOutOfRange.Reason, ledger.ErrNotCommitted.Reason:
+	case ledger.ErrOutOfRange.Reason, ledger.ErrNotCommitted.Reason, "FLOOR_NOT_COMMITTED":
 		return []string{"`tandemctl ledger status` shows the first and the committed index"}
 	}
 	if e.Class == errdefs.DeadlineExceeded || errors.Is(e, context.DeadlineExceeded) {

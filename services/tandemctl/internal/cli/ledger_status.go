@@ -99,6 +99,9 @@ func (p page) followers(s *ledger.NodeStatus) {
 		if f.GetLearner() {
 			state += ", no vote"
 		}
+		if n := f.GetResets(); n > 0 {
+			state += ", " + human.Plural(int(n), "reset")
+		}
 		link := "down"
 		if f.GetConnected() {
 			link = "up"

@@ -49,6 +49,10 @@ type Dispatcher struct {
 	Refused    raft.Reason // by the last answer
 	// Conflicts: the follower has committed entries that this leader does not have.
 	Conflicts bool
+
+	ProgressAt raft.Ticks // when Match moved last, or the follower lacked nothing
+	progress   raft.Index // Match at that time
+	Resets     int        // times that it began anew at the leader's first entry
 }
 
 // batch is an Append that was not answered yet.
@@ -67,6 +71,7 @@ func (d *Dispatcher) Begin(now raft.Ticks, end raft.Mark) {
 	*d = Dispatcher{
 		ID: d.ID, Seq: d.Seq, inflight: d.inflight,
 		Match: raft.NoIndex, Acked: raft.NoIndex, Commit: raft.NoIndex, commitSent: raft.NoIndex, LastAnswer: now, Lease: math.MinInt64,
+		ProgressAt: now, progress: raft.NoIndex,
 	}
 	d.compare(end)
 }

@@ -4,6 +4,9 @@ import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
 // Due puts what is due to the follower into v.Out. Call it whenever anything may have changed.
 func (d *Dispatcher) Due(v *View) {
+	if d.Match != d.progress || d.Match == v.Log.Last {
+		d.ProgressAt, d.progress = v.Now, d.Match
+	}
 	if d.State == Appending && len(d.inflight) > 0 && v.Now-d.inflight[0].sent >= v.Limits.Retry {
 		v.Retries++
 		d.compare(v.Log.End()) // one small question instead of the whole pipeline again: the follower may be gone
@@ -136,6 +139,10 @@ func (d *Dispatcher) onPushAnswer(v *View, m *raft.Message) raft.Reason {
 	case !current:
 		return raft.StaleAnswer
 	case m.Refused == raft.OK && m.Type == raft.TruncateAnswer:
+		if d.reset {
+			d.Resets++
+		}
+		d.Conflicts = false
 		d.enter(Appending)
 		d.Next = m.Index + 1
 		d.Match = m.Index
@@ -145,6 +152,7 @@ func (d *Dispatcher) onPushAnswer(v *View, m *raft.Message) raft.Reason {
 			return r
 		}
 	default: // refused for a reason that asking again at once would not change
+		d.Conflicts = d.Conflicts || d.reset && m.Refused == raft.CommittedConflict
 		d.compare(v.Log.End())
 		d.asked, d.askedAt = true, v.Now
 		return raft.OK

@@ -13,8 +13,8 @@ const (
 	AppendAnswer                           // Index: my log equals yours up to it, durably; End, Commit. Refused: Index, LogTerm as in CompareAnswer
 	Commit                                 // an Append without entries; moves only the commit index
 	CommitAnswer                           // as AppendAnswer
-	Heartbeat                              // Round, Sent echo
-	HeartbeatAnswer                        // End, Commit, Silence
+	Heartbeat                              // Round, Sent echo; Floor
+	HeartbeatAnswer                        // End, Commit, Silence, Floor
 	PreVote                                // Term: the one asked for; Index, LogTerm: the log's end
 	PreVoteAnswer                          // granted: Term as asked for; Refused: the voter's Term
 	Vote                                   // Index, LogTerm: the log's end; Force: the leader wants it
@@ -45,6 +45,7 @@ type Message struct {
 	LogTerm Term
 	Commit  Index
 	End     Index // last entry of the sender
+	Floor   Index // the entries before it are to be purged
 
 	Count   int     // Append, outgoing: entries Index+1 to Index+Count, which the driver adds from its log
 	Bytes   int64   // Append, outgoing: what they take

@@ -25,6 +25,9 @@ const traceTail = 120
 // Replay is the flag that plays the run again.
 func (f *Failure) Replay() string {
 	s := fmt.Sprintf("-sim.nodes=%d -sim.seed=%d", f.opts.Nodes, f.opts.Seed)
+	if f.opts.Operator != NoOperator {
+		s += fmt.Sprintf(" -sim.operator=%d", f.opts.Operator)
+	}
 	if f.opts.Keep != nil {
 		keep := make([]string, len(f.opts.Keep))
 		for i, k := range f.opts.Keep {

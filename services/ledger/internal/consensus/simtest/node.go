@@ -19,6 +19,7 @@ type disk struct {
 	base      raft.Mark
 	log       []raft.Entry // never changed in place: a truncation copies
 	committed raft.Index
+	floor     raft.Index
 }
 
 func (d *disk) last() raft.Index { return d.base.Index + raft.Index(len(d.log)) }
@@ -46,6 +47,7 @@ func (d *disk) holds(m raft.Mark) bool {
 
 func (d *disk) start() consensus.Start {
 	s := consensus.Start{HardState: d.hard, Base: d.base, Last: d.last(), Committed: min(d.committed, d.last())}
+	s.Floor = d.floor
 	for i, e := range d.log {
 		if i == 0 || d.log[i-1].Term != e.Term {
 			s.Runs = append(s.Runs, raft.Run{First: e.Index, Term: e.Term})
@@ -56,6 +58,9 @@ func (d *disk) start() consensus.Start {
 
 // Extent makes disk a push.Log.
 func (d *disk) Extent(first, last raft.Index, maxEntries int, maxBytes int64) (count int, bytes int64) {
+	if first <= d.base.Index {
+		return 0, 0 // purged, and the core does not know it yet
+	}
 	for i := first; i <= last && count < maxEntries; i++ {
 		size := int64(d.entry(i).Size)
 		if count > 0 && bytes+size > maxBytes {
@@ -80,6 +85,7 @@ type node struct {
 	ready       consensus.Ready
 	busy        bool // a Ready is being done
 	paused      bool
+	banned      bool // it is not started
 	inbox       []raft.Message
 	tickDue     bool
 
@@ -131,7 +137,7 @@ func (n *node) config() consensus.Config {
 
 // start boots a node from what its disk kept.
 func (n *node) start() {
-	if n.up || n.w.failed != "" {
+	if n.up || n.banned || n.w.failed != "" {
 		return
 	}
 	n.disk = n.saved
@@ -169,6 +175,9 @@ func (n *node) pump() {
 	for n.idle() {
 		inbox := n.inbox
 		n.inbox = nil
+		if n.tickDue { // later than the real driver, which looks in every round
+			n.learnPurge()
+		}
 		for _, m := range inbox {
 			if n.w.opts.Trace {
 				n.w.note("%s <- %s", n.id, show(m))

@@ -206,15 +206,7 @@ func (w *world) harm(n *node, a action) {
 }
 
 // mayWipe spares a group that could not elect a leader without the node: it would stand still for ever, as it must.
-func (w *world) mayWipe(n *node) bool {
-	voters := 0
-	for _, o := range w.nodes {
-		if o != n && o.saved.hard.Voter {
-			voters++
-		}
-	}
-	return voters > len(w.nodes)/2
-}
+func (w *world) mayWipe(n *node) bool { return w.votersWithout(n) > len(w.nodes)/2 }
 
 func (w *world) target(i int) *node {
 	if i != onLeader {

@@ -15,6 +15,8 @@ var (
 	seed  = flag.Uint64("sim.seed", 0, "play this seed only, with its trace")
 	nodes = flag.Int("sim.nodes", 3, "nodes for -sim.seed")
 	keep  = flag.String("sim.keep", "", "actions of the plan to keep for -sim.seed, comma separated; - for none")
+
+	operator = flag.Int("sim.operator", 0, "simtest.Operator for -sim.seed")
 )
 
 // TestSimulation plays seeds and wants no promise broken. More seeds: go test -run TestSimulation -args -sim.seeds=5000.
@@ -44,12 +46,41 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
+// TestSimulationWithPurges plays as many seeds in all as TestSimulation does for one size of group.
+func TestSimulationWithPurges(t *testing.T) {
+	sum := play(t, simtest.Purges)
+	if min(sum.Purges, sum.Floors, sum.Resets, sum.Minorities) == 0 {
+		t.Errorf("something was never exercised: %+v", sum)
+	}
+}
+
+// play plays seeds with an operator, on 3 and 5 nodes in turn.
+func play(t *testing.T, operator simtest.Operator) (sum simtest.Stats) {
+	t.Helper()
+	if *seed != 0 {
+		t.Skip("-sim.seed names one seed, which TestReplay plays")
+	}
+	count := uint64(*seeds)
+	if testing.Short() {
+		count = min(count, 25)
+	}
+	for s := *first; s < *first+count; s++ {
+		f, stats := simtest.Run(simtest.Options{Seed: s, Nodes: 3 + 2*int(s%2), Operator: operator})
+		if f != nil {
+			t.Fatalf("seed %d: %v", s, simtest.Minimise(f, 200))
+		}
+		sum.Add(stats)
+	}
+	t.Logf("%d seeds: %+v", count, sum)
+	return sum
+}
+
 // TestReplay plays the seed of -sim.seed again, which a failure has printed.
 func TestReplay(t *testing.T) {
 	if *seed == 0 {
 		t.Skip("plays one seed again, and -sim.seed names none")
 	}
-	o := simtest.Options{Seed: *seed, Nodes: *nodes, Trace: true}
+	o := simtest.Options{Seed: *seed, Nodes: *nodes, Trace: true, Operator: simtest.Operator(*operator)}
 	if *keep != "" {
 		o.Keep = []int{}
 		for _, k := range strings.Split(*keep, ",") {

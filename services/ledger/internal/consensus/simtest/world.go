@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
 // Options name a run.
@@ -15,11 +16,15 @@ type Options struct {
 	Nodes int   // 3 or 5
 	Keep  []int // numbers of the plan's actions to do; nil: all
 	Trace bool
+	// Operator says what is ordered besides the plan's faults.
+	Operator Operator
 }
 
 // Stats says what a run exercised.
 type Stats struct {
 	Steps, Leaders, Commits, Reads, Crashes, Wipes, Rejoins, Truncations, Resets, Transfers, DiskErrors, Repeated, Refused int
+
+	Purges, Floors, Minorities int // with an Operator
 }
 
 // Add sums up.
@@ -38,6 +43,9 @@ func (s *Stats) Add(o Stats) {
 		{&s.DiskErrors, &o.DiskErrors},
 		{&s.Repeated, &o.Repeated},
 		{&s.Refused, &o.Refused},
+		{&s.Purges, &o.Purges},
+		{&s.Floors, &o.Floors},
+		{&s.Minorities, &o.Minorities},
 	} {
 		*p[0] += *p[1]
 	}
@@ -91,6 +99,9 @@ type world struct {
 	nextID uint64
 	prefer bool // priorities are set
 	uneven bool // every other node waits longer before it stands for election, and promises so
+
+	healedAt int64
+	ordered  raft.Index // highest floor that a node has accepted from the operator
 }
 
 // Run plays one seed. The result is nil when nothing was found.
@@ -114,10 +125,16 @@ func Run(o Options) (*Failure, Stats) {
 		}
 	}
 	w.client()
+	if o.Operator != NoOperator {
+		w.operate()
+	}
 	w.playUntil(faultyTime, func() bool { return false })
+	if w.failed == "" && o.Operator != NoOperator {
+		w.withoutMinority()
+	}
 	if w.failed == "" {
 		w.heal()
-		w.playUntil(faultyTime+healTime, w.agreed)
+		w.playUntil(w.healedAt+healTime, w.agreed)
 		if w.failed == "" && !w.agreed() {
 			w.fail("the group does not agree %d ticks after all faults ended:%s", healTime, w.describe())
 		}
@@ -192,7 +209,7 @@ func (w *world) leader() *node {
 // heal ends all faults.
 func (w *world) heal() {
 	w.note("all faults end")
-	w.calm = true
+	w.calm, w.healedAt = true, max(w.now, faultyTime)
 	w.net.heal()
 	for _, n := range w.nodes {
 		n.diskFails, n.slowUntil = false, 0
@@ -204,7 +221,7 @@ func (w *world) heal() {
 // agreed says that all nodes vote, hold the same and have committed it, some of it in the calm.
 func (w *world) agreed() bool {
 	l := w.leader()
-	if !w.calm || l == nil || w.now < faultyTime+healTime/8 {
+	if !w.calm || l == nil || w.now < w.healedAt+healTime/8 {
 		return false
 	}
 	s := l.core.Status()
@@ -214,7 +231,7 @@ func (w *world) agreed() bool {
 			return false
 		}
 	}
-	return s.Committed > 0 && w.check.top().Term == s.Term
+	return s.Committed > 0 && w.check.top().Term == s.Term && w.purgedToFloor()
 }
 
 func (w *world) describe() string {

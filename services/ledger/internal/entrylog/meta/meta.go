@@ -55,6 +55,7 @@ type Log struct {
 	Base       Point       `json:"base"` // the log begins after it
 	Mark       Point       `json:"mark"` // durable up to here, index included
 	Committed  raft.Index  `json:"committed"`
+	Floor      raft.Index  `json:"floor,omitempty"` // the entries before it are to be purged
 	Truncation *Truncation `json:"cut,omitempty"`
 	Open       *Session    `json:"open,omitempty"`  // nil after a clean end
 	Owner      *Owner      `json:"owner,omitempty"` // nil: not known

@@ -1,0 +1,117 @@
+package ledger
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+
+	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/client/internal/group"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// Purged has the floor after a purge, and the first entry of the node that answered.
+type Purged = ledgerv1.PurgeResponse
+
+// Purge makes all members remove their entries before the given index, which is at most the commit index + 1. It cannot
+// be undone, and may be repeated. The leader decides; without one, any node that knows the entries to be committed
+// does. Members that are down purge when they are back, those of a release without purges never.
+func (c *Client) Purge(ctx context.Context, before int64) (*Purged, error) {
+	ctx, cancel := c.bounded(ctx)
+	defer cancel()
+	var done *Purged
+	leader, err := c.nodes.Find(ctx)
+	if nodes.IsWrongService(err) {
+		return nil, err
+	}
+	if err == nil {
+		if done, err = purgeAt(ctx, leader, before); err != nil {
+			return nil, err
+		}
+	}
+	// The others get the call too: one that waits for disk space takes no heartbeat.
+	others := c.others(leader)
+	answers, errs := make([]*Purged, len(others)), make([]error, len(others))
+	c.each(ctx, others, func(ctx context.Context, i int, n *group.Node) {
+		answers[i], errs[i] = purgeAt(ctx, n, before)
+	})
+	if done != nil {
+		return done, nil
+	}
+	if i := slices.IndexFunc(answers, func(p *Purged) bool { return p != nil }); i >= 0 {
+		return answers[i], nil
+	}
+	for _, refusal := range errs {
+		if refusal != nil && !elsewhere(refusal) {
+			return nil, refusal
+		}
+	}
+	return nil, err
+}
+
+func purgeAt(ctx context.Context, n *group.Node, before int64) (*Purged, error) {
+	resp, err := n.Admin.Purge(ctx, &ledgerv1.PurgeRequest{Before: before})
+	if errdefs.ClassOf(err) == errdefs.Unimplemented {
+		return nil, ErrOldRelease.With("address", n.Addr)
+	}
+	return resp, nodes.Explain(err, n.Addr)
+}
+
+// others returns the nodes of the client's addresses but one, which may be nil.
+func (c *Client) others(but *group.Node) []*group.Node {
+	var all []*group.Node
+	for _, addr := range c.nodes.Addresses() {
+		if n, err := c.nodes.Get(addr); err == nil && n != but {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+// each calls f for all nodes at once, for the time of one try.
+func (c *Client) each(ctx context.Context, all []*group.Node, f func(context.Context, int, *group.Node)) {
+	ctx, cancel := context.WithTimeout(ctx, c.o.TryTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for i, n := range all {
+		calls.Go(func() { f(ctx, i, n) })
+	}
+	calls.Wait()
+}
+
+// findOlder takes the error of a read at one node. If that node has purged the entry, it looks for another one that has
+// not, as each purges by itself. It returns nil when reads go to such a node now. Otherwise it returns the error,
+// whose `first` is then the lowest index that can still be read.
+func (c *Client) findOlder(ctx context.Context, from *group.Node, err error) error {
+	e := errdefs.As(err)
+	if e == nil || !errors.Is(err, ErrOutOfRange) {
+		return err
+	}
+	index, indexErr := strconv.ParseInt(e.Meta["index"], 10, 64)
+	first, firstErr := strconv.ParseInt(e.Meta["first"], 10, 64)
+	if indexErr != nil || firstErr != nil {
+		return err
+	}
+	others := c.others(from)
+	bounds := make([]*Bounds, len(others))
+	c.each(ctx, others, func(ctx context.Context, i int, n *group.Node) {
+		bounds[i], _ = n.Ledger.GetBounds(ctx, &ledgerv1.GetBoundsRequest{Consistency: Local}) // or it is of no help
+	})
+	for i, b := range bounds {
+		switch {
+		case b == nil || b.GetCommittedIndex() < max(index, b.GetFirstIndex()):
+		case b.GetFirstIndex() <= index:
+			c.mu.Lock()
+			c.reader = slices.Index(c.nodes.Addresses(), others[i].Addr)
+			c.mu.Unlock()
+			return nil
+		case b.GetFirstIndex() < first:
+			first = b.GetFirstIndex()
+			err = e.With("first", first).With("address", others[i].Addr)
+		}
+	}
+	return err
+}

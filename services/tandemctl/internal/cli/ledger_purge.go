@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandemlog/tandem/pkg/client/ledger"
+)
+
+func (a *app) ledgerPurgeCommand() *cobra.Command {
+	var before int64
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "purge --before INDEX",
+		Short: "Remove the entries before an index on all members",
+		Long: "Remove the entries before an index on all members. It cannot be undone: there is no snapshot, and a reader below the\n" +
+			"index gets an error. Only committed entries can go. Disk space is freed by whole files.\n\n" +
+			"It works with full disks and without a leader; name all nodes with --addr then. A member that is down purges when it\n" +
+			"is back. To purge by age or size, set fileReservedTime or maxLogSize in the nodes' configuration.",
+		Example: "  tandemctl ledger purge --before 100000",
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if before < 1 {
+				return usagef("ledger purge needs the first index to keep, 1 or more: tandemctl ledger purge --before 1000")
+			}
+			return a.ledgerPurge(cmd.Context(), before, yes)
+		},
+	}
+	cmd.Flags().Int64Var(&before, "before", 0, "first `index` to keep; at most the commit index + 1")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func (a *app) ledgerPurge(ctx context.Context, before int64, yes bool) error {
+	return a.withLedger(func(c *ledger.Client) error {
+		b, err := c.Bounds(ctx, ledger.Local)
+		if err != nil {
+			return err
+		}
+		err = a.confirm(yes, "The log has the entries %d to %d.\nRemove those before %d on all members, for good?",
+			b.GetFirstIndex(), b.GetCommittedIndex(), before)
+		if err != nil {
+			return err
+		}
+		done, err := c.Purge(ctx, before)
+		switch {
+		case err != nil:
+			return err
+		case a.json():
+			return printProto(a.out, done)
+		case done.GetFirstIndex() < done.GetFloor():
+			sayf(a.out, "the floor is %d; the leader keeps the entries from %d on until its followers have them\n",
+				done.GetFloor(), done.GetFirstIndex())
+		default:
+			sayf(a.out, "the floor is %d; the log begins at %d\n", done.GetFloor(), done.GetFirstIndex())
+		}
+		return nil
+	})
+}
