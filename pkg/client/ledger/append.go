@@ -239,7 +239,7 @@ func (t *try) once(ctx context.Context, n *group.Node) (attempt.Verdict, error) 
 	switch {
 	case v == attempt.NotStored && one.Err() != nil && ctx.Err() == nil: // the try's own time was up before it left
 		v = attempt.TryAgain
-	case t.key != nil && errors.Is(err, ErrWindowPassed) && !t.maybe && !t.fresh:
+	case t.key != nil && needsNewIndex(err) && !t.maybe && !t.fresh:
 		// Nothing was sent that could be stored: a later index is as true.
 		if _, askErr := t.a.c.ask(ctx, n); askErr != nil {
 			return v, err

@@ -36,6 +36,8 @@ type (
 	Bounds = ledgerv1.GetBoundsResponse
 	// NodeStatus is the group as one node sees it.
 	NodeStatus = ledgerv1.StatusResponse
+	// Generation is one history of the log; nil is the first. Answers carry it.
+	Generation = ledgerv1.Generation
 	// Consistency of a read.
 	Consistency = ledgerv1.Consistency
 )
@@ -100,13 +102,18 @@ func Dial(o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := group.New(o.Addresses, dialer)
-	if err != nil {
+	c := &Client{o: o, tracer: o.TracerProvider.Tracer("github.com/tandemlog/tandem/pkg/client/ledger")}
+	c.forget()
+	if c.nodes, err = group.New(o.Addresses, dialer, c.forget); err != nil {
 		return nil, err
 	}
-	c := &Client{o: o, nodes: all, tracer: o.TracerProvider.Tracer("github.com/tandemlog/tandem/pkg/client/ledger")}
-	c.committed.Store(-1)
 	return c, nil
+}
+
+// forget drops what is known of the log: a recovered one may be shorter.
+func (c *Client) forget() {
+	c.keep(nil)
+	c.committed.Store(-1)
 }
 
 // learn notes that an index is committed.

@@ -1,6 +1,8 @@
 package ledger
 
 import (
+	"errors"
+
 	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
 	"github.com/tandemlog/tandem/pkg/client/internal/group"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
@@ -27,6 +29,14 @@ var (
 	ErrNotCommitted = errdefs.New(errdefs.OutOfRange, "INDEX_NOT_COMMITTED", "no entry of this index is committed")
 	// ErrOutOfRange: all nodes that answer have purged the entry; `first` is the first one that can be read.
 	ErrOutOfRange = errdefs.New(errdefs.OutOfRange, "INDEX_OUT_OF_RANGE", "the log does not reach back to this index")
+	// ErrOldGeneration: the node was left out of a recovery of the group, which this client has seen. Its answer was
+	// not used.
+	ErrOldGeneration = group.ErrOldGeneration
+	// ErrGenerationChanged ends a Tail: the group was recovered, and entries that were read may be others now.
+	// `shared`, if it is given, is the last index that is known to be unchanged.
+	ErrGenerationChanged = errdefs.New(errdefs.FailedPrecondition, "GENERATION_CHANGED",
+		"the group was recovered, and entries that were read may be gone or replaced").
+		WithRemedy("compare what was made of them with the log, then follow it anew")
 	// ErrOldRelease: the node does not know the call. Nothing was changed.
 	ErrOldRelease = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "the node runs a release without this call").
 			WithRemedy("upgrade all members first")
@@ -36,6 +46,9 @@ var (
 
 var errEnded = errdefs.New(errdefs.Unavailable, "STREAM_ENDED",
 	"the node ended the stream before it had answered everything")
+
+// needsNewIndex reports whether an append was refused for the commit index in its key.
+func needsNewIndex(err error) bool { return errors.Is(err, ErrWindowPassed) || group.IsOldIndex(err) }
 
 // judge is attempt.Judge with the ledger's words: an append goes on to another node where this one does not lead.
 func judge(err error, left bool) attempt.Verdict {

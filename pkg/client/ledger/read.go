@@ -136,17 +136,18 @@ type TailOptions struct {
 //   - f returns an error, or ctx ends: that is its result.
 //   - A node refuses: the request is wrong, the caller may not, or an entry is larger than this client takes.
 //   - All nodes have purged the next entry: ErrOutOfRange. Tail never skips one.
+//   - The group was recovered, and entries that f has got may be others now: ErrGenerationChanged.
 //   - No address could be reached in the first round, or none could read there. Once a node has taken the stream, be it that no entry
 //     came, Tail goes on until one takes it again.
 func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) error {
+	t := &tail{c: c, o: o, f: f, next: o.From}
 	if o.From < 0 {
 		b, err := c.Bounds(ctx, o.Consistency)
 		if err != nil {
 			return err
 		}
-		o.From = b.GetCommittedIndex() + 1
+		t.next, t.begun, t.generation = b.GetCommittedIndex()+1, true, b.GetGeneration()
 	}
-	t := &tail{o: o, f: f, next: o.From}
 	var first error // of all addresses, while none has answered
 	for try := 0; ; try++ {
 		n, err := c.readNode()
@@ -192,6 +193,7 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 }
 
 type tail struct {
+	c             *Client
 	o             TailOptions
 	f             func(*Entry) error
 	fErr          error
@@ -199,6 +201,37 @@ type tail struct {
 	connected     bool // a node has taken the stream once
 	wrongServices int  // addresses in a row where it is another service that answers
 	purged        int  // nodes in a row that had purged the next entry
+
+	begun      bool        // next is an index of generation
+	generation *Generation //
+}
+
+// enter goes on in a generation, unless the tail has passed entries that are not known to be part of it.
+func (t *tail) enter(g *Generation) error {
+	if t.begun && group.Compare(g, t.generation) != 0 {
+		err := ErrGenerationChanged.With("generation", group.Name(g)).With("next", t.next)
+		if g.GetNumber() != t.generation.GetNumber()+1 || g.GetParentId() != t.generation.GetId() {
+			return err
+		}
+		if t.next-1 > g.GetSharedIndex() {
+			return err.With("shared", g.GetSharedIndex())
+		}
+	}
+	t.generation = g
+	return nil
+}
+
+// greet learns a node's generation where it may be another one. A stream would show it only with the next entry, which
+// may never come.
+func (t *tail) greet(ctx context.Context, n *group.Node) error {
+	if (!t.begun || !t.connected) && !t.c.nodes.Generations.Recovered() {
+		return nil
+	}
+	b, err := t.c.ask(ctx, n)
+	if err != nil {
+		return err
+	}
+	return t.enter(b.GetGeneration())
 }
 
 // taken reports whether a node has taken a stream that ended with err, be it that no entry came: that it breaks, or that the node
@@ -211,6 +244,9 @@ func taken(err error) bool {
 func (t *tail) follow(ctx context.Context, n *group.Node) (progress bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if err := t.greet(ctx, n); err != nil {
+		return false, err
+	}
 	stream, err := n.Ledger.Tail(ctx, &ledgerv1.TailRequest{Index: t.next, Consistency: t.o.Consistency})
 	if err != nil {
 		return false, nodes.Explain(err, n.Addr)
@@ -224,6 +260,10 @@ func (t *tail) follow(ctx context.Context, n *group.Node) (progress bool, err er
 		if err != nil {
 			return progress, nodes.Explain(err, n.Addr)
 		}
+		if err := t.enter(resp.GetGeneration()); err != nil {
+			return progress, err
+		}
+		t.begun = true
 		for _, e := range resp.GetEntries() {
 			if e.GetIndex() != t.next {
 				return progress, errdefs.New(errdefs.DataLoss, "TAIL_OUT_OF_STEP", "the node sent another entry than the next one").

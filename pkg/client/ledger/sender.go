@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -128,7 +127,7 @@ func (s *Sender) run(ctx context.Context) error {
 			return ctx.Err()
 		case ended == nil || oldest == nil:
 			continue
-		case errors.Is(ended, ErrWindowPassed) && !oldest.Maybe:
+		case needsNewIndex(ended) && !oldest.Maybe:
 			// Nothing was sent yet under the index that is too old: a later one is as true.
 		case judge(ended, true) == attempt.NotStored:
 			return ended

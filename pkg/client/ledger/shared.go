@@ -84,6 +84,7 @@ func (s *sharedStream) Recv() (share.Answers[*Result], error) {
 	all, results := make([]*Result, len(r.GetIndexes())), make([]Result, len(r.GetIndexes()))
 	for i, index := range r.GetIndexes() {
 		results[i] = Result{Index: index, Term: r.GetTerm(), CommittedIndex: r.GetCommittedIndex()}
+		results[i].Generation = r.GetGeneration()
 		all[i] = &results[i]
 	}
 	return share.Answers[*Result]{

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -42,6 +43,8 @@ type app struct {
 	appender  *idempotency.Appender
 	purger    *retention.Purger
 	server    *grpcx.Server
+
+	newer atomic.Pointer[successor] // nil: no member has shown a newer generation
 }
 
 // build makes the service.
@@ -165,8 +168,9 @@ func (a *app) openNode() error {
 	data, _ := a.log.FileSizes() // what does not fit is refused to the leader, which reports it
 	a.transport, err = peer.New(peer.Options{
 		Group: c.Group, Self: raft.NodeID(c.SelfID), Members: c.members, Dial: a.dialer.Dial, CallTimeout: c.MinElectionTimeout,
-		MaxEntry: int(min(entry.MaxSize, data-entry.BlankSize)),
-		Refused:  a.refused, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "peer"),
+		MaxEntry:   int(min(entry.MaxSize, data-entry.BlankSize)),
+		Generation: a.checkGeneration,
+		Refused:    a.refused, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "peer"),
 	}, a.log, a)
 	if err != nil {
 		return err

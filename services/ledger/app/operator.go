@@ -206,12 +206,20 @@ func (a *app) problemOf(s *node.Status) (reason, remedy string) {
 		return "the disk is full", "free disk space, or purge old entries: the node continues by itself"
 	case !s.Voter && s.Term == 0 && s.Leader == "":
 		return "the node is empty and belongs to no group that has a leader", "for a new group: tandemctl ledger bootstrap; else it joins by itself as soon as it reaches the leader"
-	case !s.Voter && a.recovery.NoVote != "":
-		return "the node has no vote until it has caught up: " + a.recovery.NoVote, "wait until it has; all members must be up"
 	case !s.Voter:
-		return "the node has no vote until it has caught up", "wait until it has; all members must be up"
+		reason, remedy = "the node has no vote until it has caught up", "wait until it has; all members must be up"
+		if a.recovery.NoVote != "" {
+			reason += ": " + a.recovery.NoVote
+		}
+		if s.Leader == "" {
+			remedy = "it needs a leader, and all members up. " + lostMajority
+		}
+		return reason, remedy
+	case s.Founding:
+		return "the recovered group waits for its members", "start all other members empty; they copy the log by themselves"
 	case s.Leader == "":
-		return "no leader is known", "an election takes a moment; a majority of the members must be up and reach each other"
+		return "no leader is known",
+			"an election takes a moment; a majority of the members must be up and reach each other. " + lostMajority
 	}
 	return "", ""
 }

@@ -18,6 +18,6 @@ func Spec(version string) service.Spec[Config] {
 			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
 		},
 		Build:    build,
-		Commands: []service.Command[Config]{checkCommand(), bootstrapCommand()},
+		Commands: []service.Command[Config]{checkCommand(), bootstrapCommand(), recoverCommand()},
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+	"github.com/tandemlog/tandem/services/ledger/internal/peer"
 )
 
 // started is when this process began.
@@ -62,7 +63,7 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 		StartedAt: timestamppb.New(started), Version: a.env.Version, Elections: int64(s.Counters.Elections), //nolint:gosec // a counter
 		PushRetries: int64(s.Counters.Retries), WindowStart: int64(a.appender.WindowStart()), //nolint:gosec // a counter
 		DiskFullTransfers: int64(s.HandedOver), //nolint:gosec // a counter
-		Floor:             int64(a.node.Purgeable().Floor),
+		Floor:             int64(a.node.Purgeable().Floor), Generation: peer.EncodeGeneration(s.Generation),
 	}
 	if s.Async {
 		out.FlushMode = ledgerv1.FlushMode_FLUSH_MODE_ASYNC
@@ -74,6 +75,7 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 	}
 	out.Reason, out.Remedy = a.problemOf(&s)
 	a.contradictions(out, &s)
+	a.superseded(out, &s)
 	if free, err := a.fs.FreeSpace(c.StorePath); err == nil {
 		out.DiskFree = free
 	}

@@ -468,7 +468,9 @@ type StatusResponse struct {
 	// what to do.
 	Contradicts []string `protobuf:"bytes,31,rep,name=contradicts,proto3" json:"contradicts,omitempty"`
 	// The entries before this index are to be purged, by order of a Purge call; 0: none.
-	Floor         int64 `protobuf:"varint,32,opt,name=floor,proto3" json:"floor,omitempty"`
+	Floor int64 `protobuf:"varint,32,opt,name=floor,proto3" json:"floor,omitempty"`
+	// Unset: the group was never recovered.
+	Generation    *Generation `protobuf:"bytes,33,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -725,6 +727,13 @@ func (x *StatusResponse) GetFloor() int64 {
 		return x.Floor
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
 }
 
 type WatchStatusRequest struct {
@@ -1042,7 +1051,7 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\x11last_error_reason\x18\x0f \x01(\tR\x0flastErrorReason\x12B\n" +
 	"\x0flast_error_time\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12)\n" +
 	"\x10dropped_messages\x18\x11 \x01(\x03R\x0fdroppedMessages\x12\x16\n" +
-	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\x98\t\n" +
+	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\xd6\t\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -1082,7 +1091,10 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\fwindow_start\x18\x1d \x01(\x03R\vwindowStart\x12.\n" +
 	"\x13disk_full_transfers\x18\x1e \x01(\x03R\x11diskFullTransfers\x12 \n" +
 	"\vcontradicts\x18\x1f \x03(\tR\vcontradicts\x12\x14\n" +
-	"\x05floor\x18  \x01(\x03R\x05floor\x1a:\n" +
+	"\x05floor\x18  \x01(\x03R\x05floor\x12<\n" +
+	"\n" +
+	"generation\x18! \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\x1a:\n" +
 	"\fRefusedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"K\n" +
@@ -1153,6 +1165,7 @@ var file_tandem_ledger_v1_ledger_admin_service_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
 	(Reason)(0),                   // 14: tandem.ledger.v1.Reason
 	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*Generation)(nil),            // 16: tandem.ledger.v1.Generation
 }
 var file_tandem_ledger_v1_ledger_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.ledger.v1.Follower.state:type_name -> tandem.ledger.v1.PushState
@@ -1164,21 +1177,22 @@ var file_tandem_ledger_v1_ledger_admin_service_proto_depIdxs = []int32{
 	4,  // 6: tandem.ledger.v1.StatusResponse.followers:type_name -> tandem.ledger.v1.Follower
 	12, // 7: tandem.ledger.v1.StatusResponse.refused:type_name -> tandem.ledger.v1.StatusResponse.RefusedEntry
 	15, // 8: tandem.ledger.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	13, // 9: tandem.ledger.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	5,  // 10: tandem.ledger.v1.WatchStatusResponse.status:type_name -> tandem.ledger.v1.StatusResponse
-	3,  // 11: tandem.ledger.v1.LedgerAdminService.Status:input_type -> tandem.ledger.v1.StatusRequest
-	6,  // 12: tandem.ledger.v1.LedgerAdminService.WatchStatus:input_type -> tandem.ledger.v1.WatchStatusRequest
-	8,  // 13: tandem.ledger.v1.LedgerAdminService.Bootstrap:input_type -> tandem.ledger.v1.BootstrapRequest
-	10, // 14: tandem.ledger.v1.LedgerAdminService.Purge:input_type -> tandem.ledger.v1.PurgeRequest
-	5,  // 15: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
-	7,  // 16: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
-	9,  // 17: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
-	11, // 18: tandem.ledger.v1.LedgerAdminService.Purge:output_type -> tandem.ledger.v1.PurgeResponse
-	15, // [15:19] is the sub-list for method output_type
-	11, // [11:15] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	16, // 9: tandem.ledger.v1.StatusResponse.generation:type_name -> tandem.ledger.v1.Generation
+	13, // 10: tandem.ledger.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	5,  // 11: tandem.ledger.v1.WatchStatusResponse.status:type_name -> tandem.ledger.v1.StatusResponse
+	3,  // 12: tandem.ledger.v1.LedgerAdminService.Status:input_type -> tandem.ledger.v1.StatusRequest
+	6,  // 13: tandem.ledger.v1.LedgerAdminService.WatchStatus:input_type -> tandem.ledger.v1.WatchStatusRequest
+	8,  // 14: tandem.ledger.v1.LedgerAdminService.Bootstrap:input_type -> tandem.ledger.v1.BootstrapRequest
+	10, // 15: tandem.ledger.v1.LedgerAdminService.Purge:input_type -> tandem.ledger.v1.PurgeRequest
+	5,  // 16: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
+	7,  // 17: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
+	9,  // 18: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
+	11, // 19: tandem.ledger.v1.LedgerAdminService.Purge:output_type -> tandem.ledger.v1.PurgeResponse
+	16, // [16:20] is the sub-list for method output_type
+	12, // [12:16] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_tandem_ledger_v1_ledger_admin_service_proto_init() }

@@ -213,7 +213,8 @@ type AppendResponse struct {
 	// The entry stood already: an earlier attempt had come through.
 	Repeated bool `protobuf:"varint,3,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// Commit index at the answer.
-	CommittedIndex int64 `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	CommittedIndex int64       `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	Generation     *Generation `protobuf:"bytes,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -274,6 +275,13 @@ func (x *AppendResponse) GetCommittedIndex() int64 {
 		return x.CommittedIndex
 	}
 	return 0
+}
+
+func (x *AppendResponse) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
 }
 
 type AppendBatchRequest struct {
@@ -343,8 +351,9 @@ type AppendBatchResponse struct {
 	Indexes []int64 `protobuf:"varint,1,rep,packed,name=indexes,proto3" json:"indexes,omitempty"`
 	Term    int64   `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	// How many of them stood already.
-	RepeatedEntries int32 `protobuf:"varint,3,opt,name=repeated_entries,json=repeatedEntries,proto3" json:"repeated_entries,omitempty"`
-	CommittedIndex  int64 `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	RepeatedEntries int32       `protobuf:"varint,3,opt,name=repeated_entries,json=repeatedEntries,proto3" json:"repeated_entries,omitempty"`
+	CommittedIndex  int64       `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	Generation      *Generation `protobuf:"bytes,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -405,6 +414,13 @@ func (x *AppendBatchResponse) GetCommittedIndex() int64 {
 		return x.CommittedIndex
 	}
 	return 0
+}
+
+func (x *AppendBatchResponse) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
 }
 
 type AppendStreamRequest struct {
@@ -511,7 +527,8 @@ type AppendStreamResponse struct {
 	// Term of the leader that answers.
 	Term int64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
 	// Of a shared stream: the server is about to stop. It takes and answers what comes until the client closes the stream.
-	Closing       bool `protobuf:"varint,7,opt,name=closing,proto3" json:"closing,omitempty"`
+	Closing       bool        `protobuf:"varint,7,opt,name=closing,proto3" json:"closing,omitempty"`
+	Generation    *Generation `protobuf:"bytes,8,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -593,6 +610,13 @@ func (x *AppendStreamResponse) GetClosing() bool {
 		return x.Closing
 	}
 	return false
+}
+
+func (x *AppendStreamResponse) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
 }
 
 // LedgerEntry is a committed entry.
@@ -747,6 +771,7 @@ type GetResponse struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Entry          *LedgerEntry           `protobuf:"bytes,1,opt,name=entry,proto3" json:"entry,omitempty"`
 	CommittedIndex int64                  `protobuf:"varint,2,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	Generation     *Generation            `protobuf:"bytes,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -793,6 +818,13 @@ func (x *GetResponse) GetCommittedIndex() int64 {
 		return x.CommittedIndex
 	}
 	return 0
+}
+
+func (x *GetResponse) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
 }
 
 type GetRangeRequest struct {
@@ -870,9 +902,10 @@ type GetRangeResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Entries []*LedgerEntry         `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
 	// Where to read on.
-	NextIndex      int64 `protobuf:"varint,2,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
-	FirstIndex     int64 `protobuf:"varint,3,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
-	CommittedIndex int64 `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	NextIndex      int64       `protobuf:"varint,2,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
+	FirstIndex     int64       `protobuf:"varint,3,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	CommittedIndex int64       `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	Generation     *Generation `protobuf:"bytes,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -933,6 +966,13 @@ func (x *GetRangeResponse) GetCommittedIndex() int64 {
 		return x.CommittedIndex
 	}
 	return 0
+}
+
+func (x *GetRangeResponse) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
 }
 
 type TailRequest struct {
@@ -1011,6 +1051,7 @@ type TailResponse struct {
 	Entries        []*LedgerEntry         `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
 	NextIndex      int64                  `protobuf:"varint,2,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
 	CommittedIndex int64                  `protobuf:"varint,3,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	Generation     *Generation            `protobuf:"bytes,4,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1064,6 +1105,13 @@ func (x *TailResponse) GetCommittedIndex() int64 {
 		return x.CommittedIndex
 	}
 	return 0
+}
+
+func (x *TailResponse) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
 }
 
 type GetBoundsRequest struct {
@@ -1123,6 +1171,7 @@ type GetBoundsResponse struct {
 	MaxBatchSize    int64 `protobuf:"varint,6,opt,name=max_batch_size,json=maxBatchSize,proto3" json:"max_batch_size,omitempty"`
 	// Longest time that an append waits to be committed, whatever the caller's deadline.
 	AppendTimeout *durationpb.Duration `protobuf:"bytes,7,opt,name=append_timeout,json=appendTimeout,proto3" json:"append_timeout,omitempty"`
+	Generation    *Generation          `protobuf:"bytes,8,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1206,11 +1255,18 @@ func (x *GetBoundsResponse) GetAppendTimeout() *durationpb.Duration {
 	return nil
 }
 
+func (x *GetBoundsResponse) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
+}
+
 var File_tandem_ledger_v1_ledger_service_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
-	"%tandem/ledger/v1/ledger_service.proto\x12\x10tandem.ledger.v1\x1a\x1egoogle/protobuf/duration.proto\"j\n" +
+	"%tandem/ledger/v1/ledger_service.proto\x12\x10tandem.ledger.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1dtandem/ledger/v1/member.proto\"j\n" +
 	"\x0eIdempotenceKey\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\fR\bclientId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1f\n" +
@@ -1219,21 +1275,27 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\rAppendRequest\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12\x18\n" +
 	"\achannel\x18\x02 \x01(\x05R\achannel\x122\n" +
-	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\x7f\n" +
+	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\xbd\x01\n" +
 	"\x0eAppendResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12\x1a\n" +
 	"\brepeated\x18\x03 \x01(\bR\brepeated\x12'\n" +
-	"\x0fcommitted_index\x18\x04 \x01(\x03R\x0ecommittedIndex\"z\n" +
+	"\x0fcommitted_index\x18\x04 \x01(\x03R\x0ecommittedIndex\x12<\n" +
+	"\n" +
+	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\"z\n" +
 	"\x12AppendBatchRequest\x12\x16\n" +
 	"\x06bodies\x18\x01 \x03(\fR\x06bodies\x12\x18\n" +
 	"\achannel\x18\x02 \x01(\x05R\achannel\x122\n" +
-	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\x97\x01\n" +
+	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\xd5\x01\n" +
 	"\x13AppendBatchResponse\x12\x18\n" +
 	"\aindexes\x18\x01 \x03(\x03R\aindexes\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12)\n" +
 	"\x10repeated_entries\x18\x03 \x01(\x05R\x0frepeatedEntries\x12'\n" +
-	"\x0fcommitted_index\x18\x04 \x01(\x03R\x0ecommittedIndex\"\xb9\x01\n" +
+	"\x0fcommitted_index\x18\x04 \x01(\x03R\x0ecommittedIndex\x12<\n" +
+	"\n" +
+	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\"\xb9\x01\n" +
 	"\x13AppendStreamRequest\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x16\n" +
 	"\x06bodies\x18\x02 \x03(\fR\x06bodies\x12\x18\n" +
@@ -1241,7 +1303,7 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\tclient_id\x18\x04 \x01(\fR\bclientId\x12\x1f\n" +
 	"\vafter_index\x18\x05 \x01(\x03R\n" +
 	"afterIndex\x12\x16\n" +
-	"\x06shared\x18\x06 \x01(\bR\x06shared\"\xed\x01\n" +
+	"\x06shared\x18\x06 \x01(\bR\x06shared\"\xab\x02\n" +
 	"\x14AppendStreamResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\x03R\aindexes\x12'\n" +
@@ -1249,7 +1311,10 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x0ewindow_entries\x18\x04 \x01(\x05R\rwindowEntries\x12!\n" +
 	"\fwindow_bytes\x18\x05 \x01(\x03R\vwindowBytes\x12\x12\n" +
 	"\x04term\x18\x06 \x01(\x03R\x04term\x12\x18\n" +
-	"\aclosing\x18\a \x01(\bR\aclosing\"\xb3\x01\n" +
+	"\aclosing\x18\a \x01(\bR\aclosing\x12<\n" +
+	"\n" +
+	"generation\x18\b \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\"\xb3\x01\n" +
 	"\vLedgerEntry\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12\x12\n" +
@@ -1261,36 +1326,45 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12?\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"k\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xa9\x01\n" +
 	"\vGetResponse\x123\n" +
 	"\x05entry\x18\x01 \x01(\v2\x1d.tandem.ledger.v1.LedgerEntryR\x05entry\x12'\n" +
-	"\x0fcommitted_index\x18\x02 \x01(\x03R\x0ecommittedIndex\"\xa6\x01\n" +
+	"\x0fcommitted_index\x18\x02 \x01(\x03R\x0ecommittedIndex\x12<\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\"\xa6\x01\n" +
 	"\x0fGetRangeRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x1f\n" +
 	"\vmax_entries\x18\x02 \x01(\x05R\n" +
 	"maxEntries\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x03R\bmaxBytes\x12?\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xb4\x01\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xf2\x01\n" +
 	"\x10GetRangeResponse\x127\n" +
 	"\aentries\x18\x01 \x03(\v2\x1d.tandem.ledger.v1.LedgerEntryR\aentries\x12\x1d\n" +
 	"\n" +
 	"next_index\x18\x02 \x01(\x03R\tnextIndex\x12\x1f\n" +
 	"\vfirst_index\x18\x03 \x01(\x03R\n" +
 	"firstIndex\x12'\n" +
-	"\x0fcommitted_index\x18\x04 \x01(\x03R\x0ecommittedIndex\"\xa2\x01\n" +
+	"\x0fcommitted_index\x18\x04 \x01(\x03R\x0ecommittedIndex\x12<\n" +
+	"\n" +
+	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\"\xa2\x01\n" +
 	"\vTailRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x1f\n" +
 	"\vmax_entries\x18\x02 \x01(\x05R\n" +
 	"maxEntries\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x03R\bmaxBytes\x12?\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\x8f\x01\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xcd\x01\n" +
 	"\fTailResponse\x127\n" +
 	"\aentries\x18\x01 \x03(\v2\x1d.tandem.ledger.v1.LedgerEntryR\aentries\x12\x1d\n" +
 	"\n" +
 	"next_index\x18\x02 \x01(\x03R\tnextIndex\x12'\n" +
-	"\x0fcommitted_index\x18\x03 \x01(\x03R\x0ecommittedIndex\"S\n" +
+	"\x0fcommitted_index\x18\x03 \x01(\x03R\x0ecommittedIndex\x12<\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\"S\n" +
 	"\x10GetBoundsRequest\x12?\n" +
-	"\vconsistency\x18\x01 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xad\x02\n" +
+	"\vconsistency\x18\x01 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xeb\x02\n" +
 	"\x11GetBoundsResponse\x12\x1f\n" +
 	"\vfirst_index\x18\x01 \x01(\x03R\n" +
 	"firstIndex\x12'\n" +
@@ -1299,7 +1373,10 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\rmax_body_size\x18\x04 \x01(\x03R\vmaxBodySize\x12*\n" +
 	"\x11max_batch_entries\x18\x05 \x01(\x05R\x0fmaxBatchEntries\x12$\n" +
 	"\x0emax_batch_size\x18\x06 \x01(\x03R\fmaxBatchSize\x12@\n" +
-	"\x0eappend_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\rappendTimeout*_\n" +
+	"\x0eappend_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\rappendTimeout\x12<\n" +
+	"\n" +
+	"generation\x18\b \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
@@ -1345,38 +1422,46 @@ var file_tandem_ledger_v1_ledger_service_proto_goTypes = []any{
 	(*TailResponse)(nil),         // 14: tandem.ledger.v1.TailResponse
 	(*GetBoundsRequest)(nil),     // 15: tandem.ledger.v1.GetBoundsRequest
 	(*GetBoundsResponse)(nil),    // 16: tandem.ledger.v1.GetBoundsResponse
-	(*durationpb.Duration)(nil),  // 17: google.protobuf.Duration
+	(*Generation)(nil),           // 17: tandem.ledger.v1.Generation
+	(*durationpb.Duration)(nil),  // 18: google.protobuf.Duration
 }
 var file_tandem_ledger_v1_ledger_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.ledger.v1.AppendRequest.key:type_name -> tandem.ledger.v1.IdempotenceKey
-	1,  // 1: tandem.ledger.v1.AppendBatchRequest.key:type_name -> tandem.ledger.v1.IdempotenceKey
-	0,  // 2: tandem.ledger.v1.GetRequest.consistency:type_name -> tandem.ledger.v1.Consistency
-	8,  // 3: tandem.ledger.v1.GetResponse.entry:type_name -> tandem.ledger.v1.LedgerEntry
-	0,  // 4: tandem.ledger.v1.GetRangeRequest.consistency:type_name -> tandem.ledger.v1.Consistency
-	8,  // 5: tandem.ledger.v1.GetRangeResponse.entries:type_name -> tandem.ledger.v1.LedgerEntry
-	0,  // 6: tandem.ledger.v1.TailRequest.consistency:type_name -> tandem.ledger.v1.Consistency
-	8,  // 7: tandem.ledger.v1.TailResponse.entries:type_name -> tandem.ledger.v1.LedgerEntry
-	0,  // 8: tandem.ledger.v1.GetBoundsRequest.consistency:type_name -> tandem.ledger.v1.Consistency
-	17, // 9: tandem.ledger.v1.GetBoundsResponse.append_timeout:type_name -> google.protobuf.Duration
-	2,  // 10: tandem.ledger.v1.LedgerService.Append:input_type -> tandem.ledger.v1.AppendRequest
-	4,  // 11: tandem.ledger.v1.LedgerService.AppendBatch:input_type -> tandem.ledger.v1.AppendBatchRequest
-	6,  // 12: tandem.ledger.v1.LedgerService.AppendStream:input_type -> tandem.ledger.v1.AppendStreamRequest
-	9,  // 13: tandem.ledger.v1.LedgerService.Get:input_type -> tandem.ledger.v1.GetRequest
-	11, // 14: tandem.ledger.v1.LedgerService.GetRange:input_type -> tandem.ledger.v1.GetRangeRequest
-	13, // 15: tandem.ledger.v1.LedgerService.Tail:input_type -> tandem.ledger.v1.TailRequest
-	15, // 16: tandem.ledger.v1.LedgerService.GetBounds:input_type -> tandem.ledger.v1.GetBoundsRequest
-	3,  // 17: tandem.ledger.v1.LedgerService.Append:output_type -> tandem.ledger.v1.AppendResponse
-	5,  // 18: tandem.ledger.v1.LedgerService.AppendBatch:output_type -> tandem.ledger.v1.AppendBatchResponse
-	7,  // 19: tandem.ledger.v1.LedgerService.AppendStream:output_type -> tandem.ledger.v1.AppendStreamResponse
-	10, // 20: tandem.ledger.v1.LedgerService.Get:output_type -> tandem.ledger.v1.GetResponse
-	12, // 21: tandem.ledger.v1.LedgerService.GetRange:output_type -> tandem.ledger.v1.GetRangeResponse
-	14, // 22: tandem.ledger.v1.LedgerService.Tail:output_type -> tandem.ledger.v1.TailResponse
-	16, // 23: tandem.ledger.v1.LedgerService.GetBounds:output_type -> tandem.ledger.v1.GetBoundsResponse
-	17, // [17:24] is the sub-list for method output_type
-	10, // [10:17] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	17, // 1: tandem.ledger.v1.AppendResponse.generation:type_name -> tandem.ledger.v1.Generation
+	1,  // 2: tandem.ledger.v1.AppendBatchRequest.key:type_name -> tandem.ledger.v1.IdempotenceKey
+	17, // 3: tandem.ledger.v1.AppendBatchResponse.generation:type_name -> tandem.ledger.v1.Generation
+	17, // 4: tandem.ledger.v1.AppendStreamResponse.generation:type_name -> tandem.ledger.v1.Generation
+	0,  // 5: tandem.ledger.v1.GetRequest.consistency:type_name -> tandem.ledger.v1.Consistency
+	8,  // 6: tandem.ledger.v1.GetResponse.entry:type_name -> tandem.ledger.v1.LedgerEntry
+	17, // 7: tandem.ledger.v1.GetResponse.generation:type_name -> tandem.ledger.v1.Generation
+	0,  // 8: tandem.ledger.v1.GetRangeRequest.consistency:type_name -> tandem.ledger.v1.Consistency
+	8,  // 9: tandem.ledger.v1.GetRangeResponse.entries:type_name -> tandem.ledger.v1.LedgerEntry
+	17, // 10: tandem.ledger.v1.GetRangeResponse.generation:type_name -> tandem.ledger.v1.Generation
+	0,  // 11: tandem.ledger.v1.TailRequest.consistency:type_name -> tandem.ledger.v1.Consistency
+	8,  // 12: tandem.ledger.v1.TailResponse.entries:type_name -> tandem.ledger.v1.LedgerEntry
+	17, // 13: tandem.ledger.v1.TailResponse.generation:type_name -> tandem.ledger.v1.Generation
+	0,  // 14: tandem.ledger.v1.GetBoundsRequest.consistency:type_name -> tandem.ledger.v1.Consistency
+	18, // 15: tandem.ledger.v1.GetBoundsResponse.append_timeout:type_name -> google.protobuf.Duration
+	17, // 16: tandem.ledger.v1.GetBoundsResponse.generation:type_name -> tandem.ledger.v1.Generation
+	2,  // 17: tandem.ledger.v1.LedgerService.Append:input_type -> tandem.ledger.v1.AppendRequest
+	4,  // 18: tandem.ledger.v1.LedgerService.AppendBatch:input_type -> tandem.ledger.v1.AppendBatchRequest
+	6,  // 19: tandem.ledger.v1.LedgerService.AppendStream:input_type -> tandem.ledger.v1.AppendStreamRequest
+	9,  // 20: tandem.ledger.v1.LedgerService.Get:input_type -> tandem.ledger.v1.GetRequest
+	11, // 21: tandem.ledger.v1.LedgerService.GetRange:input_type -> tandem.ledger.v1.GetRangeRequest
+	13, // 22: tandem.ledger.v1.LedgerService.Tail:input_type -> tandem.ledger.v1.TailRequest
+	15, // 23: tandem.ledger.v1.LedgerService.GetBounds:input_type -> tandem.ledger.v1.GetBoundsRequest
+	3,  // 24: tandem.ledger.v1.LedgerService.Append:output_type -> tandem.ledger.v1.AppendResponse
+	5,  // 25: tandem.ledger.v1.LedgerService.AppendBatch:output_type -> tandem.ledger.v1.AppendBatchResponse
+	7,  // 26: tandem.ledger.v1.LedgerService.AppendStream:output_type -> tandem.ledger.v1.AppendStreamResponse
+	10, // 27: tandem.ledger.v1.LedgerService.Get:output_type -> tandem.ledger.v1.GetResponse
+	12, // 28: tandem.ledger.v1.LedgerService.GetRange:output_type -> tandem.ledger.v1.GetRangeResponse
+	14, // 29: tandem.ledger.v1.LedgerService.Tail:output_type -> tandem.ledger.v1.TailResponse
+	16, // 30: tandem.ledger.v1.LedgerService.GetBounds:output_type -> tandem.ledger.v1.GetBoundsResponse
+	24, // [24:31] is the sub-list for method output_type
+	17, // [17:24] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_tandem_ledger_v1_ledger_service_proto_init() }
@@ -1384,6 +1469,7 @@ func file_tandem_ledger_v1_ledger_service_proto_init() {
 	if File_tandem_ledger_v1_ledger_service_proto != nil {
 		return
 	}
+	file_tandem_ledger_v1_member_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

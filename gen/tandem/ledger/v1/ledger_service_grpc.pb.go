@@ -40,6 +40,9 @@ const (
 // an append may be repeated without harm only with an idempotence key.
 //
 // Any node answers reads.
+//
+// After `ledger recover` answers carry the group's generation, and errors have its number, "." and its id in hex as `generation`
+// in the ErrorInfo's metadata. A client that has seen a generation must not use answers of an older one.
 type LedgerServiceClient interface {
 	// Append appends one entry and answers when it is committed.
 	Append(ctx context.Context, in *AppendRequest, opts ...grpc.CallOption) (*AppendResponse, error)
@@ -161,6 +164,9 @@ func (c *ledgerServiceClient) GetBounds(ctx context.Context, in *GetBoundsReques
 // an append may be repeated without harm only with an idempotence key.
 //
 // Any node answers reads.
+//
+// After `ledger recover` answers carry the group's generation, and errors have its number, "." and its id in hex as `generation`
+// in the ErrorInfo's metadata. A client that has seen a generation must not use answers of an older one.
 type LedgerServiceServer interface {
 	// Append appends one entry and answers when it is committed.
 	Append(context.Context, *AppendRequest) (*AppendResponse, error)

@@ -79,6 +79,10 @@ const (
 	Reason_REASON_READS_FULL Reason = 25
 	// Only committed entries may be purged.
 	Reason_REASON_PURGE_UNCOMMITTED Reason = 26
+	// The sender is of another generation. It is counted, and never sent.
+	Reason_REASON_WRONG_GENERATION Reason = 27
+	// A recovered group waits for its members. It is counted, and never sent.
+	Reason_REASON_FOUNDING Reason = 28
 )
 
 // Enum value maps for Reason.
@@ -111,6 +115,8 @@ var (
 		24: "REASON_TRANSFER_LAG",
 		25: "REASON_READS_FULL",
 		26: "REASON_PURGE_UNCOMMITTED",
+		27: "REASON_WRONG_GENERATION",
+		28: "REASON_FOUNDING",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":        0,
@@ -140,6 +146,8 @@ var (
 		"REASON_TRANSFER_LAG":       24,
 		"REASON_READS_FULL":         25,
 		"REASON_PURGE_UNCOMMITTED":  26,
+		"REASON_WRONG_GENERATION":   27,
+		"REASON_FOUNDING":           28,
 	}
 )
 
@@ -174,7 +182,8 @@ func (Reason) EnumDescriptor() ([]byte, []int) {
 // and changes nothing.
 type Envelope struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the group, the same on all members.
+	// Name of the group, the same on all members. After a recovery "#", the generation's number, "." and its id in hex follow,
+	// so that releases which know no generations refuse the message too.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Ids of the sender and of the receiver, as DLedger's selfId ("n0").
 	From string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
@@ -182,7 +191,9 @@ type Envelope struct {
 	// The sender's term; of a PreVote the one that is asked for.
 	Term int64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	// The sender is no voter yet: it lost its disk, or was added empty, and has not caught up. What it says is not counted.
-	Learner       bool `protobuf:"varint,5,opt,name=learner,proto3" json:"learner,omitempty"`
+	Learner bool `protobuf:"varint,5,opt,name=learner,proto3" json:"learner,omitempty"`
+	// The sender's generation. Only an empty node takes a message of another one, and only of a newer one.
+	Generation    *Generation `protobuf:"bytes,6,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -252,17 +263,107 @@ func (x *Envelope) GetLearner() bool {
 	return false
 }
 
+func (x *Envelope) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
+}
+
+// Generation is one history of a group's log. `ledger recover` begins a new one, in which indexes may have other entries than
+// before. Generations are ordered by number, then by id. Unset: the first one, with number and id 0.
+type Generation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One more than that of the folder that it was recovered from.
+	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// The time of the recovery, and random bits.
+	Id uint64 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	// Id of the generation that it was recovered from.
+	ParentId uint64 `protobuf:"varint,3,opt,name=parent_id,json=parentId,proto3" json:"parent_id,omitempty"`
+	// The entries up to this index are the same as in that generation; -1: none is known to be.
+	SharedIndex   int64 `protobuf:"varint,4,opt,name=shared_index,json=sharedIndex,proto3" json:"shared_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Generation) Reset() {
+	*x = Generation{}
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Generation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Generation) ProtoMessage() {}
+
+func (x *Generation) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Generation.ProtoReflect.Descriptor instead.
+func (*Generation) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_member_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Generation) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Generation) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Generation) GetParentId() uint64 {
+	if x != nil {
+		return x.ParentId
+	}
+	return 0
+}
+
+func (x *Generation) GetSharedIndex() int64 {
+	if x != nil {
+		return x.SharedIndex
+	}
+	return 0
+}
+
 var File_tandem_ledger_v1_member_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtandem/ledger/v1/member.proto\x12\x10tandem.ledger.v1\"r\n" +
+	"\x1dtandem/ledger/v1/member.proto\x12\x10tandem.ledger.v1\"\xb0\x01\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\tR\x02to\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x03R\x04term\x12\x18\n" +
-	"\alearner\x18\x05 \x01(\bR\alearner*\x9d\x05\n" +
+	"\alearner\x18\x05 \x01(\bR\alearner\x12<\n" +
+	"\n" +
+	"generation\x18\x06 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\"t\n" +
+	"\n" +
+	"Generation\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x1b\n" +
+	"\tparent_id\x18\x03 \x01(\x04R\bparentId\x12!\n" +
+	"\fshared_index\x18\x04 \x01(\x03R\vsharedIndex*\xcf\x05\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12REASON_BAD_MESSAGE\x10\x01\x12\x17\n" +
@@ -292,7 +393,9 @@ const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	"\x13REASON_TRANSFERRING\x10\x17\x12\x17\n" +
 	"\x13REASON_TRANSFER_LAG\x10\x18\x12\x15\n" +
 	"\x11REASON_READS_FULL\x10\x19\x12\x1c\n" +
-	"\x18REASON_PURGE_UNCOMMITTED\x10\x1aB;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
+	"\x18REASON_PURGE_UNCOMMITTED\x10\x1a\x12\x1b\n" +
+	"\x17REASON_WRONG_GENERATION\x10\x1b\x12\x13\n" +
+	"\x0fREASON_FOUNDING\x10\x1cB;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
 
 var (
 	file_tandem_ledger_v1_member_proto_rawDescOnce sync.Once
@@ -307,17 +410,19 @@ func file_tandem_ledger_v1_member_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_ledger_v1_member_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_ledger_v1_member_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+var file_tandem_ledger_v1_member_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_tandem_ledger_v1_member_proto_goTypes = []any{
-	(Reason)(0),      // 0: tandem.ledger.v1.Reason
-	(*Envelope)(nil), // 1: tandem.ledger.v1.Envelope
+	(Reason)(0),        // 0: tandem.ledger.v1.Reason
+	(*Envelope)(nil),   // 1: tandem.ledger.v1.Envelope
+	(*Generation)(nil), // 2: tandem.ledger.v1.Generation
 }
 var file_tandem_ledger_v1_member_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	2, // 0: tandem.ledger.v1.Envelope.generation:type_name -> tandem.ledger.v1.Generation
+	1, // [1:1] is the sub-list for method output_type
+	1, // [1:1] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_tandem_ledger_v1_member_proto_init() }
@@ -331,7 +436,7 @@ func file_tandem_ledger_v1_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_ledger_v1_member_proto_rawDesc), len(file_tandem_ledger_v1_member_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   1,
+			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -29,6 +29,7 @@ const surveyTimeout = 2 * time.Second
 // Set is the members of a group, and its leader as far as it is known.
 type Set struct {
 	*nodes.Set[*Node, *ledgerv1.StatusResponse]
+	Generations *Generations
 }
 
 // Node is a connection to one member.
@@ -42,21 +43,23 @@ type Node struct {
 
 type reply = nodes.Reply[*Node, *ledgerv1.StatusResponse]
 
-// New makes a set of at least one address; connections are made when they are first needed.
-func New(addresses []string, dialer *grpcx.Dialer) (Set, error) {
+// New makes a set of at least one address; connections are made when they are first needed. For forget see
+// Generations.
+func New(addresses []string, dialer *grpcx.Dialer, forget func()) (Set, error) {
+	generations := &Generations{Forget: forget}
 	set, err := nodes.New(addresses, dialer, nodes.Kind[*Node, *ledgerv1.StatusResponse]{
 		Example: "node, such as 127.0.0.1:20911", Timeout: surveyTimeout,
 		New: func(addr string, conn *grpc.ClientConn) *Node {
 			return &Node{
-				Addr: addr, Ledger: ledgerv1.NewLedgerServiceClient(conn), Admin: ledgerv1.NewLedgerAdminServiceClient(conn),
-				Election: ledgerv1.NewElectionServiceClient(conn),
+				Addr: addr, Ledger: ledgerv1.NewLedgerServiceClient(checkedConn{conn, generations}),
+				Admin: ledgerv1.NewLedgerAdminServiceClient(conn), Election: ledgerv1.NewElectionServiceClient(conn),
 			}
 		},
 		Status: func(ctx context.Context, n *Node) (*ledgerv1.StatusResponse, error) {
 			return n.Admin.Status(ctx, &ledgerv1.StatusRequest{})
 		},
 	})
-	return Set{set}, err
+	return Set{set, generations}, err
 }
 
 // Find asks all addresses, and the node that got the last appends, who leads, and notes it. Once a majority has answered, and
@@ -74,6 +77,7 @@ func (s Set) Find(ctx context.Context) (*Node, error) {
 	var got []reply
 	for range asked {
 		got = append(got, <-answers)
+		s.refuseOld(got)
 		if n := leaderOf(got); n != nil && len(got) > len(asked)/2 {
 			s.Moved(n.Addr)
 			return n, nil
@@ -84,6 +88,15 @@ func (s Set) Find(ctx context.Context) (*Node, error) {
 		return s.Get(addr)
 	}
 	return nil, noLeader(got)
+}
+
+// refuseOld turns the answers of older generations into errors: their terms say nothing. The last answer is new.
+func (s Set) refuseOld(got []reply) {
+	for i, h := range slices.Backward(got) {
+		if h.Err == nil {
+			got[i].Err = nodes.Explain(s.Generations.check(h.Status.GetGeneration()), h.Node.Addr)
+		}
+	}
 }
 
 // leaderOf returns the node that leads the newest term of all answers, or nil.

@@ -52,7 +52,8 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 		return nil, err
 	}
 	log, ok := raft.NewLineage(s.Base, s.Runs, s.Last)
-	if !ok || s.Term < 0 || s.Committed < raft.NoIndex || s.Committed > s.Last || log.End().Term > s.Term && s.Voter {
+	if !ok || s.Term < 0 || s.Committed < raft.NoIndex || s.Committed > s.Last || log.End().Term > s.Term && s.Voter ||
+		s.Founder && (!s.Voter || s.Vote != cfg.ID) {
 		return nil, ErrStart
 	}
 	c := &Core{cfg: cfg, store: store, now: now, incarnation: cfg.Random.Uint64()}
@@ -66,7 +67,8 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 			c.peers = append(c.peers, &member{Dispatcher: push.Dispatcher{ID: id, Match: raft.NoIndex, Acked: raft.NoIndex}})
 		}
 	}
-	c.rejoin = rejoin{leaderTerm: raft.NoTerm, target: raft.NoIndex}
+	c.forgetRejoin()
+	c.founding = s.Founder
 	c.leaderSeen = now
 	c.resetElection()
 	return c, nil
@@ -85,6 +87,9 @@ func (c *Core) Step(now raft.Ticks, m raft.Message) raft.Reason {
 
 func (c *Core) step(m *raft.Message) raft.Reason {
 	if r := c.admit(m); r != raft.OK {
+		return r
+	}
+	if r := c.meetGeneration(m); r != raft.OK {
 		return r
 	}
 	switch m.Type {
@@ -170,6 +175,8 @@ func (c *Core) Tick(now raft.Ticks) {
 	switch {
 	case c.role == Leader:
 		c.tickLeader()
+	case c.hard.Founder:
+		c.found()
 	case !c.hard.Voter:
 		c.tickRejoin()
 	case c.now >= c.deadline:
@@ -192,6 +199,8 @@ func (c *Core) Propose(now raft.Ticks, batch []raft.Entry) (raft.Mark, raft.Reas
 	switch {
 	case c.role != Leader:
 		return raft.Mark{}, c.count(raft.NotLeader)
+	case c.founding:
+		return raft.Mark{}, c.count(raft.Founding)
 	case len(batch) == 0:
 		return raft.Mark{}, c.count(raft.BadProposal)
 	case c.transferee != "":
@@ -259,6 +268,7 @@ func (c *Core) Advance() {
 	clear(o.promises)
 	o.pending, o.messages, o.promises, o.reads = o.pending[:0], o.messages[:0], o.promises[:0], o.reads[:0]
 	c.alarms = c.alarms[:0]
+	c.founding = c.hard.Founder
 	if c.role == Leader {
 		c.advanceCommit()
 	}
@@ -288,13 +298,14 @@ func (c *Core) peer(id raft.NodeID) *member {
 
 // send puts a leader's message out at once: it promises nothing that is not on disk already.
 func (c *Core) send(to raft.NodeID, m raft.Message) {
-	m.From, m.To, m.Term = c.cfg.ID, to, c.hard.Term
+	m.From, m.To, m.Term, m.Generation = c.cfg.ID, to, c.hard.Term, c.hard.Generation
 	c.out.messages = append(c.out.messages, m)
 }
 
 // promise puts a message out that may leave only when all that came before it is on disk.
 func (c *Core) promise(to raft.NodeID, m raft.Message) {
 	m.From, m.To, m.Learner = c.cfg.ID, to, !c.hard.Voter
+	m.Generation = c.hard.Generation
 	if m.Term == 0 {
 		m.Term = c.hard.Term
 	}

@@ -79,6 +79,17 @@
 //
 // If more nodes are wiped than a quorum can spare, no leader is elected, and the operator decides.
 //
+// # Generations
+//
+// The operator's way out is to found a new generation on one survivor's log (HardState.Recovered). Messages of other
+// generations are refused, so old members cannot harm it. All other members start empty, take the generation over, and
+// become voters as wiped nodes do.
+//
+// They cannot vote before that, so the founder leads its term without an election, also after restarts, and does not
+// step down for lack of a quorum. This is safe because no other node knows a lower term of this generation, and the
+// founder appends nothing but its no-op. So a restart cannot make it write two entries under one index and term. It is
+// an ordinary member once the no-op is committed or a higher term is seen, and saves that before it takes proposals.
+//
 // # Purges
 //
 // Each node purges its own log, as far as Purgeable allows. A follower behind the leader's first entry begins anew at

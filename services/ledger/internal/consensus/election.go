@@ -161,7 +161,7 @@ func (c *Core) upToDate(m *raft.Message) bool {
 
 // tickLeader sends heartbeats, checks that a quorum still answers and ends or begins transfers.
 func (c *Core) tickLeader() {
-	if c.quorumOf(int64(c.now), (*member).lastAnswer) < int64(c.now-c.cfg.ElectionMax) {
+	if !c.founding && c.quorumOf(int64(c.now), (*member).lastAnswer) < int64(c.now-c.cfg.ElectionMax) {
 		c.becomeFollower(c.hard.Term, "")
 		return
 	}

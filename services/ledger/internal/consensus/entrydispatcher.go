@@ -30,6 +30,7 @@ func (c *Core) leaderView() *push.View {
 	v := &c.view
 	v.Self, v.Term, v.Now, v.Log, v.Committed = c.cfg.ID, c.hard.Term, c.now, &c.log, c.committed
 	v.Limits, v.Silence, v.Store, v.Stable, v.Pending = &c.cfg.Limits, c.cfg.ElectionMin, c.store, c.out.stable, c.out.pending
+	v.Generation = c.hard.Generation
 	return v
 }
 
@@ -56,8 +57,13 @@ func (c *Core) onAnswer(m *raft.Message) raft.Reason {
 		return r
 	case m.Round > c.round || m.Sent > c.now:
 		return raft.BadMessage
+	case m.Sent < c.leadsSince: // a founder leads its term again after a restart, and counts rounds anew
+		return raft.StaleAnswer
 	}
 	d.HeartbeatAnswered(c.leaderView(), m)
+	if c.founding {
+		d.Reconfirm(c.leaderView())
+	}
 	c.RaiseFloor(d.sharedFloor(m.Floor))
 	return raft.OK
 }

@@ -13,6 +13,9 @@ type memberState struct {
 	termStart raft.Index // leader: its no-op
 	floor     raft.Index // the entries before it are to be purged; at most committed+1
 
+	founding   bool       // the saved hard state says Founder
+	leadsSince raft.Ticks // leader
+
 	contradicts raft.NodeID // leader that has other entries than those committed here; empty: none is known
 
 	transferee    raft.NodeID // leader: the member that shall take over; empty: none
@@ -23,7 +26,10 @@ type memberState struct {
 }
 
 func (c *Core) soft() SoftState {
-	return SoftState{Role: c.role, Term: c.hard.Term, Leader: c.leader, Transferee: c.transferee, Voter: c.hard.Voter, Contradicts: c.contradicts}
+	return SoftState{
+		Role: c.role, Term: c.hard.Term, Leader: c.leader, Transferee: c.transferee, Voter: c.hard.Voter,
+		Contradicts: c.contradicts, Generation: c.hard.Generation, Blank: c.blank(), Founding: c.founding,
+	}
 }
 
 // meetTerm applies the rule of terms: a higher one is taken over, a lower one is answered with ours. A leader's message makes its
@@ -59,6 +65,7 @@ func (c *Core) becomeFollower(t raft.Term, leader raft.NodeID) {
 	if t > c.hard.Term {
 		c.hard.Term, c.hard.Vote, c.matched = t, "", raft.NoIndex
 		c.out.hardDirty = true
+		c.endFounding()
 	}
 	if c.role == Leader {
 		c.failReads()
@@ -69,15 +76,26 @@ func (c *Core) becomeFollower(t raft.Term, leader raft.NodeID) {
 }
 
 func (c *Core) becomeLeader() {
+	c.lead()
+	c.openTerm()
+	c.tickLeader()
+}
+
+// lead begins a leadership that knows nothing of its followers.
+func (c *Core) lead() {
+	c.leadsSince = c.now
 	c.role, c.leader, c.contradicts = Leader, c.cfg.ID, "" // the others contradict it from now on
 	c.transferee, c.leaseForfeit, c.spurned = "", false, 0
 	c.round, c.nextHeartbeat, c.nextPriority = 0, c.now, c.now+c.cfg.PriorityInterval
 	for _, d := range c.peers {
 		d.Begin(c.now, c.log.End())
 	}
+}
+
+// openTerm appends the leader's no-op.
+func (c *Core) openTerm() {
 	c.termStart = c.log.Last + 1
 	c.push(raft.Entry{Index: c.termStart, Term: c.hard.Term, Kind: raft.NoOp, Size: c.cfg.NoOpBytes})
-	c.tickLeader()
 }
 
 // push adds one entry to the log's end and to what must be saved.

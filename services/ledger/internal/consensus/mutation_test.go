@@ -33,7 +33,7 @@ var mutations = []struct {
 	}}},
 	{"old-term entries committed by counting", 31, [][3]string{{"quorumackchecker.go", "i < c.termStart", "$0 && !$ON"}}},
 	{"no no-op", 11, [][3]string{
-		{"memberstate.go", "c.termStart = c.log.Last + 1", "$0; if $ON { c.tickLeader(); return }"},
+		{"memberstate.go", "c.termStart = c.log.Last + 1", "$0; if $ON { return }"},
 	}},
 	{"truncate whatever is ordered", 40, [][3]string{{
 		"entryhandler.go", "case m.Nonce != c.incarnation || at.Index < c.matched:",
@@ -91,12 +91,24 @@ var mutations = []struct {
 	{"purge: a follower behind the first entry is not reset", 0, [][3]string{
 		{"push/entrydispatcher.go", "case hint.Index <= v.Log.Base.Index", "$0 && !$ON"},
 	}},
+	{"recover: the generation is ignored", 0, [][3]string{
+		{"generation.go", "if m.Generation == c.hard.Generation", "$0 || $ON && !c.blank()"},
+	}},
+	{"recover: an old member takes the new generation over", 0, [][3]string{
+		{"generation.go", "if !c.blank()", "$0 && !$ON"},
+	}},
+	{"recover: the founder takes proposals", 12, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
+	{"recover: the founder stays one", 1, [][3]string{{"generation.go", "if c.hard.Founder", "$0 && !$ON"}}},
+	{"recover: the founder leads a later term", 39, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
+	{"recover: acks of new voters are not asked for", 3, [][3]string{
+		{"entrydispatcher.go", "if c.founding", "$0 && !$ON"},
+	}},
 }
 
 // operatorOf returns the operator that a mutation needs to be found: its name begins with what is ordered.
 func operatorOf(mutation string) simtest.Operator {
 	order, _, _ := strings.Cut(mutation, ":")
-	return map[string]simtest.Operator{"purge": simtest.Purges}[order]
+	return map[string]simtest.Operator{"purge": simtest.Purges, "recover": simtest.Recoveries}[order]
 }
 
 // mutationVar names the mutation that is on in a binary of buildMutant.

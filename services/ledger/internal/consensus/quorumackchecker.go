@@ -34,6 +34,7 @@ func (c *Core) advanceCommit() {
 		return
 	}
 	c.committed = max(c.committed, i)
+	c.endFounding()
 }
 
 // startCount begins an election's count with this node's own vote.

@@ -25,6 +25,8 @@ func (c *Core) Read(now raft.Ticks, id uint64) raft.Reason {
 	switch {
 	case c.contradicts != "":
 		return c.count(raft.CommittedConflict)
+	case c.founding:
+		return c.count(raft.Founding)
 	case c.role != Leader && c.leader == "":
 		return c.count(raft.NoLeader)
 	case c.role != Leader:

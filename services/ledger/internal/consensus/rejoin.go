@@ -10,6 +10,13 @@ type rejoin struct {
 	target     raft.Index // that leader's last entry when it answered first
 }
 
+func (c *Core) forgetRejoin() {
+	c.rejoin = rejoin{leaderTerm: raft.NoTerm, target: raft.NoIndex}
+	for _, d := range c.peers {
+		d.rejoinAnswered = false
+	}
+}
+
 func (c *Core) tickRejoin() {
 	if c.now < c.nextAsk {
 		return

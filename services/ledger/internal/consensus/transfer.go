@@ -26,6 +26,9 @@ func (c *Core) Transfer(now raft.Ticks, to raft.NodeID) raft.Reason {
 }
 
 func (c *Core) canTakeOver(d *member) bool {
+	if c.founding { // a restart would forget that it has forfeited its lease
+		return false
+	}
 	return !d.Learner && d.State == push.Appending && d.LastAnswer > c.now-c.cfg.ElectionMin && c.log.Last-d.Match <= c.cfg.MaxTransferLag
 }
 

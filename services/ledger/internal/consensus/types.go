@@ -36,6 +36,10 @@ type SoftState struct {
 	Voter      bool
 	// Contradicts is the leader whose log has other entries where this node has committed ones; empty: none.
 	Contradicts raft.NodeID
+
+	Generation raft.Generation
+	Blank      bool // it holds nothing and has promised nothing, so it would join a newer generation
+	Founding   bool // it has founded its generation, and takes no requests until a quorum has its log
 }
 
 // Truncation orders the entry log to remove all entries after Last. With Reset it removes all entries, and the log continues

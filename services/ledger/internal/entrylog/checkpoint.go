@@ -14,6 +14,9 @@ import (
 // SaveHard makes what the node promises durable, and writes currterm for DLedger. After an error nothing may be promised,
 // and the old state or the new one is on the disk; all but vfs.ErrNoSpace end the log.
 func (l *Log) SaveHard(h raft.HardState) error {
+	if err := l.enter(h.Generation, nil); err != nil {
+		return err
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {

@@ -114,7 +114,7 @@ func (n *opening) load() error {
 	switch {
 	case hardFound && termFound && term.Term > hard.Term:
 		n.r.Java = true
-		hard.Term, hard.Vote = term.Term, term.Vote
+		hard.Term, hard.Vote, hard.Founder = term.Term, term.Vote, false
 		if !hard.Voter {
 			hard.Vote = ""
 		}
@@ -129,6 +129,7 @@ func (n *opening) load() error {
 		hard = raft.HardState{Term: term.Term, Vote: term.Vote, Voter: true}
 	}
 	n.hard = hard
+	n.hard.Generation = raft.Generation(n.known.Generation)
 	n.javaEnd = meta.Checkpoint{Committed: raft.NoIndex, End: raft.NoIndex}
 	if n.found {
 		return nil
@@ -237,7 +238,7 @@ func (n *opening) judgeVote() {
 		lost = "entries that DLedger had are gone"
 	}
 	if lost != "" && n.hard.Voter {
-		n.hard.Voter, n.hard.Vote, n.r.NoVote = false, "", lost
+		n.hard.Voter, n.hard.Vote, n.hard.Founder, n.r.NoVote = false, "", false, lost
 		n.dirty = true
 	}
 }

@@ -33,6 +33,9 @@ var (
 	// ErrBootstrapRace: a term or entries reached the node before the bootstrap did. Nothing was done.
 	ErrBootstrapRace = errdefs.New(errdefs.Aborted, "BOOTSTRAP_RACE", "the node joined a group during the bootstrap").
 				WithRemedy("none is needed: it catches up with that group")
+	// ErrFounding: this node has founded a new generation, and no majority has its log yet. Nothing was done.
+	ErrFounding = errdefs.New(errdefs.Unavailable, "GROUP_INCOMPLETE", "the recovered group waits for its members").
+			WithRetry(retrySoon).WithRemedy("start all other members empty")
 	// ErrReadLost: the answer to a read did not come in time.
 	ErrReadLost = errdefs.New(errdefs.Unavailable, "READ_LOST", "no leader confirmed the read in time").WithRetry(retrySoon)
 	// ErrStopped: the node has ended; its cause, if there is one, is what ended it.
@@ -50,6 +53,8 @@ func refusal(r raft.Reason, leader raft.NodeID) error {
 		return ErrPendingFull
 	case raft.CommittedConflict:
 		return ErrContradiction
+	case raft.Founding:
+		return ErrFounding
 	case raft.ReadsFull:
 		return ErrBusy
 	case raft.Transferring:

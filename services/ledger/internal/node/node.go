@@ -171,6 +171,9 @@ func (n *Node) Committed() *watermark.Mark { return n.committed }
 // Soft is the node's role, its term and the leader it knows, as of the last round.
 func (n *Node) Soft() consensus.SoftState { return *n.soft.Load() }
 
+// Generation is that of the node's log. It changes only while the log is empty.
+func (n *Node) Generation() raft.Generation { return n.soft.Load().Generation }
+
 // HandedOver counts the leaderships that this node gave away because its disk was full.
 func (n *Node) HandedOver() uint64 { return n.transferred.Load() }
 

@@ -226,6 +226,9 @@ func (n *Node) changed(s consensus.SoftState, committed raft.Index) {
 		c.done <- err
 	}
 	n.transferEnded(old, s)
+	if old.Generation != s.Generation {
+		n.o.Log.Info("joined a recovered group", "generation", s.Generation.String())
+	}
 	if old.Role != s.Role || old.Term != s.Term || old.Leader != s.Leader {
 		n.o.Log.Info("role changed", "role", s.Role.String(), "term", int64(s.Term), "leader", string(s.Leader), "voter", s.Voter)
 	}

@@ -93,7 +93,7 @@ var errFatal = errors.New("node: the log has failed")
 // bootstrap saves the hard state of a new group's voter, and then tells the core.
 func (n *Node) bootstrap(now raft.Ticks) error {
 	switch s := n.core.Status(); {
-	case s.Term != 0 || s.Last != raft.NoIndex:
+	case s.Term != 0 || s.Last != raft.NoIndex || s.Generation.Number != 0:
 		return ErrBootstrapRace
 	case s.Voter:
 		return nil

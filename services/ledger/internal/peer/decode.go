@@ -15,13 +15,20 @@ type decoder struct {
 	self     raft.NodeID
 	known    func(raft.NodeID) bool // another member
 	maxEntry int
+	// generation refuses one that the node would not take; nil: none is refused here.
+	generation func(from raft.NodeID, g raft.Generation) error
 }
 
 // open checks the envelope and begins the message.
 func (d *decoder) open(t raft.MessageType, e *ledgerv1.Envelope) (raft.Message, error) {
 	m := raft.Message{Type: t, From: raft.NodeID(e.GetFrom()), To: raft.NodeID(e.GetTo()), Term: raft.Term(e.GetTerm()), Learner: e.GetLearner()}
+	if g := e.GetGeneration(); g.GetNumber() > 0 {
+		m.Generation = raft.Generation{
+			Number: g.GetNumber(), ID: g.GetId(), Parent: g.GetParentId(), Shared: raft.Index(g.GetSharedIndex()),
+		}
+	}
 	switch {
-	case e.GetGroup() != d.group:
+	case e.GetGroup() != d.group+m.Generation.Suffix():
 		return m, ErrGroup.With("got", e.GetGroup()).With("want", d.group)
 	case !d.known(m.From):
 		return m, ErrUnknownPeer.With("from", m.From)
@@ -29,6 +36,10 @@ func (d *decoder) open(t raft.MessageType, e *ledgerv1.Envelope) (raft.Message, 
 		return m, ErrTarget.With("to", m.To).With("self", d.self)
 	case m.Term < 0 || m.Term > math.MaxInt64/2:
 		return m, ErrBadMessage.WithField("envelope.term").With("term", m.Term)
+	case m.Generation.Shared < raft.NoIndex || m.Generation.Number > math.MaxInt64/2:
+		return m, ErrBadMessage.WithField("envelope.generation").With("generation", m.Generation)
+	case d.generation != nil:
+		return m, d.generation(m.From, m.Generation)
 	}
 	return m, nil
 }

@@ -6,7 +6,18 @@ import (
 )
 
 func envelopeOf(group string, m *raft.Message) *ledgerv1.Envelope {
-	return &ledgerv1.Envelope{Group: group, From: string(m.From), To: string(m.To), Term: int64(m.Term), Learner: m.Learner}
+	return &ledgerv1.Envelope{
+		Group: group + m.Generation.Suffix(), From: string(m.From), To: string(m.To), Term: int64(m.Term),
+		Learner: m.Learner, Generation: EncodeGeneration(m.Generation),
+	}
+}
+
+// EncodeGeneration makes the wire's form of a generation: nil for the first.
+func EncodeGeneration(g raft.Generation) *ledgerv1.Generation {
+	if g.Number == 0 {
+		return nil
+	}
+	return &ledgerv1.Generation{Number: g.Number, Id: g.ID, ParentId: g.Parent, SharedIndex: int64(g.Shared)}
 }
 
 // pushOf makes the wire's form of a push; entries are those of an Append.

@@ -228,6 +228,7 @@ func (l *link) lost(m *raft.Message) {
 	if m.Type == raft.ReadIndex {
 		l.t.deliver(raft.Message{
 			Type: raft.ReadIndexAnswer, From: l.id, To: m.From, Term: m.Term, ReadID: m.ReadID, Nonce: m.Nonce, Refused: raft.NoLeader,
+			Generation: m.Generation,
 		})
 	}
 }

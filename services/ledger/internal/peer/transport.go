@@ -41,9 +41,12 @@ type Options struct {
 	PushQueue, ControlQueue int
 	// MaxEntry bounds an entry that is taken, header included, bytes (4 MiB).
 	MaxEntry int
-	Refused  *refusal.Tally
-	Log      *slog.Logger
-	Meter    metric.Meter
+	// Generation returns the error for a message of a generation that the node would not take, so that its sender
+	// learns why. The node checks it again; nil: only the node does.
+	Generation func(from raft.NodeID, g raft.Generation) error
+	Refused    *refusal.Tally
+	Log        *slog.Logger
+	Meter      metric.Meter
 }
 
 func (o Options) withDefaults() Options {
@@ -73,6 +76,7 @@ func New(o Options, log Log, inbox Inbox) (*Transport, error) {
 	t := &Transport{o: o, log: log, inbox: inbox, links: map[raft.NodeID]*link{}}
 	t.answers.calls, t.answers.streams = map[uint64]*waiting{}, map[raft.NodeID]*pushStream{}
 	t.decoder = decoder{group: o.Group, self: o.Self, maxEntry: o.MaxEntry, known: func(id raft.NodeID) bool { return t.links[id] != nil }}
+	t.decoder.generation = o.Generation
 	for id, addr := range o.Members {
 		if id == o.Self {
 			continue

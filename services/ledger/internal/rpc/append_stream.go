@@ -83,7 +83,9 @@ func (s *Ledger) AppendStream(stream appendStream) error {
 			}
 		case <-stopping:
 			stopping = nil
-			if err := stream.Send(&ledgerv1.AppendStreamResponse{Sequence: answer.GetSequence(), Closing: true}); err != nil {
+			if err := stream.Send(&ledgerv1.AppendStreamResponse{
+				Sequence: answer.GetSequence(), Closing: true, Generation: s.generation(),
+			}); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -117,6 +119,7 @@ func (r *streamReader) settle(ctx context.Context, p *underWay, answer *ledgerv1
 func (r *streamReader) answer(a *ledgerv1.AppendStreamResponse) error {
 	entries, bytes := r.place.Share()
 	a.CommittedIndex, a.WindowEntries, a.WindowBytes = r.s.committed(), int32(entries), bytes //nolint:gosec // bounded by the batch
+	a.Generation = r.s.generation()
 	return r.stream.Send(a)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/idempotency"
+	"github.com/tandemlog/tandem/services/ledger/internal/peer"
 	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
 )
 
@@ -28,6 +29,7 @@ type Appender interface {
 type Reader interface {
 	Read(ctx context.Context) (raft.Index, error)
 	Committed() *watermark.Mark
+	Generation() raft.Generation
 }
 
 // Log is where entries are read: see entrylog.Log.
@@ -64,8 +66,21 @@ func NewLedger(a Appender, r Reader, log Log, addresses map[raft.NodeID]string, 
 	return &Ledger{appends: a, reads: r, log: log, addresses: addresses, limits: limits, refused: o.Refused, meters: meters}, err
 }
 
-// fail counts an error and adds the address of the leader that it names.
-func (s *Ledger) fail(err error) error { return s.refused.Count(withLeader(err, s.addresses)) }
+// fail counts an error and adds the address of the leader that it names, and the generation.
+func (s *Ledger) fail(err error) error {
+	err = withLeader(err, s.addresses)
+	if g := s.reads.Generation(); g.Number > 0 {
+		if e := errdefs.As(err); e != nil {
+			err = e.With("generation", g)
+		}
+	}
+	return s.refused.Count(err)
+}
+
+// generation goes into every answer.
+func (s *Ledger) generation() *ledgerv1.Generation {
+	return peer.EncodeGeneration(s.reads.Generation())
+}
 
 func withLeader(err error, addresses map[raft.NodeID]string) error {
 	e := errdefs.As(err)
@@ -90,6 +105,7 @@ func (s *Ledger) Append(ctx context.Context, req *ledgerv1.AppendRequest) (*ledg
 	}
 	return &ledgerv1.AppendResponse{
 		Index: int64(done.Indexes[0]), Term: int64(done.Term), Repeated: done.Repeated > 0, CommittedIndex: s.committed(),
+		Generation: s.generation(),
 	}, nil
 }
 
@@ -105,7 +121,7 @@ func (s *Ledger) AppendBatch(ctx context.Context, req *ledgerv1.AppendBatchReque
 	}
 	return &ledgerv1.AppendBatchResponse{
 		Indexes: indexesOf(nil, done.Indexes), Term: int64(done.Term), RepeatedEntries: int32(done.Repeated), //nolint:gosec // bounded by the batch
-		CommittedIndex: s.committed(),
+		CommittedIndex: s.committed(), Generation: s.generation(),
 	}, nil
 }
 
@@ -218,6 +234,7 @@ func (s *Ledger) GetBounds(ctx context.Context, req *ledgerv1.GetBoundsRequest) 
 		FirstIndex: int64(s.log.First()), CommittedIndex: int64(committed), Window: int64(s.appends.Window()),
 		MaxBodySize: int64(s.limits.MaxBody), MaxBatchEntries: int32(s.limits.MaxBatchEntries), //nolint:gosec // bounded by the config
 		MaxBatchSize: s.limits.MaxBatchBytes, AppendTimeout: durationpb.New(s.limits.AppendTimeout),
+		Generation: s.generation(),
 	}, nil
 }
 

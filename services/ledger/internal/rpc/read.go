@@ -45,7 +45,7 @@ func (s *Ledger) Get(ctx context.Context, req *ledgerv1.GetRequest) (*ledgerv1.G
 	if err := s.read(&r); err != nil {
 		return nil, s.fail(err)
 	}
-	return &ledgerv1.GetResponse{Entry: r.out[0], CommittedIndex: int64(committed)}, nil
+	return &ledgerv1.GetResponse{Entry: r.out[0], CommittedIndex: int64(committed), Generation: s.generation()}, nil
 }
 
 // GetRange implements LedgerService.
@@ -62,6 +62,7 @@ func (s *Ledger) GetRange(ctx context.Context, req *ledgerv1.GetRangeRequest) (*
 	}
 	return &ledgerv1.GetRangeResponse{
 		Entries: r.out, NextIndex: int64(r.next), FirstIndex: int64(s.log.First()), CommittedIndex: int64(r.to),
+		Generation: s.generation(),
 	}, nil
 }
 
@@ -83,7 +84,9 @@ func (s *Ledger) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreamingServ
 			if err := s.read(&r); err != nil {
 				return s.fail(err)
 			}
-			if err := stream.Send(&ledgerv1.TailResponse{Entries: r.out, NextIndex: int64(r.next), CommittedIndex: int64(r.to)}); err != nil {
+			if err := stream.Send(&ledgerv1.TailResponse{
+				Entries: r.out, NextIndex: int64(r.next), CommittedIndex: int64(r.to), Generation: s.generation(),
+			}); err != nil {
 				return err
 			}
 			r.out = nil

@@ -82,7 +82,7 @@ func (a *app) ledgerBootstrapCommand() *cobra.Command {
 		Long: "Make a new group. All members must run, answer, and hold nothing. It may be repeated until it has been done.\n\n" +
 			"It is for a new group only, never for one that lost members: a node that lost its disk comes back by itself and gets\n" +
 			"the log from the others, but would forget here what it had promised them. Where a majority has lost its disks, what\n" +
-			"was acknowledged can be gone.",
+			"was acknowledged can be gone, and `ledger recover` makes a new group of what is left.",
 		Example: "  tandemctl ledger bootstrap --addr 10.0.0.1:20911\n" +
 			"  tandemctl ledger bootstrap --members n0,n1,n2 --yes",
 		Args: noArgs,

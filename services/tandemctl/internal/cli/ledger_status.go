@@ -82,6 +82,9 @@ func standing(s *ledger.NodeStatus) string {
 	default:
 		text += ", no leader"
 	}
+	if n := s.GetGeneration().GetNumber(); n > 0 {
+		text += fmt.Sprintf(", generation %d", n)
+	}
 	if s.GetTransferee() != "" {
 		text += ", handing over to " + s.GetTransferee()
 	}

@@ -130,6 +130,14 @@ func (d *Dispatcher) HeartbeatAnswered(v *View, m *raft.Message) {
 	}
 }
 
+// Reconfirm asks a follower again for what it had acknowledged before it was a voter. Only a leader that appends
+// nothing needs it: the answer to the next push does the same.
+func (d *Dispatcher) Reconfirm(v *View) {
+	if !d.Learner && d.State == Appending && len(d.inflight) == 0 && d.Acked < d.Match {
+		d.compare(v.Log.End())
+	}
+}
+
 func (d *Dispatcher) onPushAnswer(v *View, m *raft.Message) raft.Reason {
 	current := m.Seq == d.Seq
 	d.Refused = m.Refused

@@ -21,22 +21,23 @@ type Log interface {
 
 // View is the leader as its dispatchers see it, and where they put what they send.
 type View struct {
-	Self      raft.NodeID
-	Term      raft.Term
-	Now       raft.Ticks
-	Log       *raft.Lineage
-	Committed raft.Index
-	Limits    *Limits
-	Silence   raft.Ticks   // that the lease is reckoned with
-	Store     Log          // entries up to Stable
-	Stable    raft.Index   //
-	Pending   []raft.Entry // entries behind it, which are being saved
-	Out       []raft.Message
-	Retries   uint64 // pushes that were not answered in time
+	Self       raft.NodeID
+	Term       raft.Term
+	Generation raft.Generation
+	Now        raft.Ticks
+	Log        *raft.Lineage
+	Committed  raft.Index
+	Limits     *Limits
+	Silence    raft.Ticks   // that the lease is reckoned with
+	Store      Log          // entries up to Stable
+	Stable     raft.Index   //
+	Pending    []raft.Entry // entries behind it, which are being saved
+	Out        []raft.Message
+	Retries    uint64 // pushes that were not answered in time
 }
 
 func (v *View) send(to raft.NodeID, m raft.Message) {
-	m.From, m.To, m.Term = v.Self, to, v.Term
+	m.From, m.To, m.Term, m.Generation = v.Self, to, v.Term, v.Generation
 	v.Out = append(v.Out, m)
 }
 

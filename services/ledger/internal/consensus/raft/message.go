@@ -41,6 +41,8 @@ type Message struct {
 	From, To NodeID
 	Term     Term // of the sender
 
+	Generation Generation // of the sender
+
 	Index   Index
 	LogTerm Term
 	Commit  Index

@@ -33,6 +33,8 @@ const (
 	TransferLag              // the target is too far behind, silent, or no voter
 	ReadsFull                // too many reads wait
 	PurgeUncommitted         // only committed entries may be purged
+	WrongGeneration          // the sender's log has another history
+	Founding                 // a recovered group has no quorum of voters yet
 	NumReasons
 )
 
@@ -41,7 +43,8 @@ var reasonTexts = [...]string{
 	"not the leader", "no leader known", "answer is out of date", "batch malformed", "entry before is missing", "entries differ",
 	"committed entries differ", "truncation below the commit index", "truncation is out of date", "commit index beyond the end", "too many unsaved bytes",
 	"a leader is alive", "vote is given", "log is older", "node has not caught up yet", "proposal malformed", "too many uncommitted entries",
-	"leadership is being transferred", "target cannot take over now", "too many reads wait", "purge beyond the commit index", "?",
+	"leadership is being transferred", "target cannot take over now", "too many reads wait", "purge beyond the commit index",
+	"sender is of another generation", "recovered group waits for its members", "?",
 }
 
 func (r Reason) String() string { return reasonTexts[min(int(r), len(reasonTexts)-1)] }

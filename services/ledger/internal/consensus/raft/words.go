@@ -49,6 +49,10 @@ type HardState struct {
 	Term  Term
 	Vote  NodeID // empty: none in this term
 	Voter bool   // false on a node that was wiped or added empty, until it has caught up; see doc.go
+
+	Generation Generation
+	// Founder: this node leads Term without an election, until a quorum has its log.
+	Founder bool
 }
 
 // Bootstrap is the hard state of a node of a brand-new group. Only an operator's explicit order may write it: a node whose

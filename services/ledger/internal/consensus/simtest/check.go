@@ -29,6 +29,7 @@ type check struct {
 	reads     map[uint64]raft.Index
 	nodes     []view
 	wipes     bool
+	kept      raft.Mark // the last entry of the log that this generation was founded on
 }
 
 // view is what one node has shown.
@@ -40,7 +41,7 @@ type view struct {
 }
 
 func (c *check) init(w *world) {
-	c.w = w
+	c.w, c.kept.Index = w, raft.NoIndex
 	c.leaders = map[raft.Term]raft.NodeID{}
 	c.votes = map[ballot]raft.NodeID{}
 	c.facts = map[raft.Mark]fact{}
@@ -62,6 +63,9 @@ func (c *check) top() raft.Mark {
 func (c *check) published(n *node) raft.Index { return c.nodes[n.index].published }
 
 func (c *check) started(n *node) {
+	if !n.current() {
+		return
+	}
 	v := &c.nodes[n.index]
 	if n.saved.hard.Term < v.term {
 		c.w.fail("%s starts in term %d, but promised something in %d", n.id, n.saved.hard.Term, v.term)
@@ -71,6 +75,9 @@ func (c *check) started(n *node) {
 }
 
 func (c *check) crashed(n *node) {
+	if !n.current() {
+		return
+	}
 	v := &c.nodes[n.index]
 	if !c.wipes && v.published > n.saved.last() {
 		c.w.fail("%s published %d, but its disk ends at %d", n.id, v.published, n.saved.last())
@@ -84,6 +91,9 @@ func (c *check) wiped(n *node) {
 
 // truncation: committed entries are never removed.
 func (c *check) truncation(n *node, to *consensus.Truncation) {
+	if !n.current() {
+		return
+	}
 	v := &c.nodes[n.index]
 	switch {
 	case to.Last < v.published:
@@ -95,6 +105,9 @@ func (c *check) truncation(n *node, to *consensus.Truncation) {
 
 // entry: log matching. What has one index and term is one entry with one predecessor, so by induction one log.
 func (c *check) entry(n *node, before raft.Mark, e raft.Entry) {
+	if !n.current() {
+		return
+	}
 	if e.Index != before.Index+1 || e.Term < before.Term {
 		c.w.fail("%s appends %d/%d behind %v", n.id, e.Index, e.Term, before)
 	}
@@ -111,6 +124,9 @@ func (c *check) entry(n *node, before raft.Mark, e raft.Entry) {
 
 // promise notes what leaves a node for good.
 func (c *check) promise(n *node, m raft.Message) {
+	if !n.current() {
+		return
+	}
 	v := &c.nodes[n.index]
 	candidate := raft.NodeID("")
 	switch {
@@ -133,6 +149,9 @@ func (c *check) promise(n *node, m raft.Message) {
 
 // soft: one leader a term, who holds all that was committed; terms only grow.
 func (c *check) soft(n *node, s consensus.SoftState) {
+	if !n.current() {
+		return
+	}
 	v := &c.nodes[n.index]
 	if s.Term < v.seenTerm {
 		c.w.fail("%s falls from term %d to %d", n.id, v.seenTerm, s.Term)
@@ -160,6 +179,9 @@ func (c *check) soft(n *node, s consensus.SoftState) {
 
 // publish: commit indexes only grow, name the same entries everywhere, and are durable on a quorum.
 func (c *check) publish(n *node, r consensus.Ready) {
+	if !n.current() {
+		return
+	}
 	v := &c.nodes[n.index]
 	if r.Committed < v.published {
 		c.w.fail("%s falls from commit index %d to %d", n.id, v.published, r.Committed)
@@ -175,6 +197,9 @@ func (c *check) publish(n *node, r consensus.Ready) {
 			at.Term = e.Term
 		} else if i < n.disk.base.Index { // left out by a reset
 			continue
+		}
+		if i == c.kept.Index && at != c.kept {
+			c.w.fail("%s publishes %v, but the generation was founded on %v", n.id, at, c.kept)
 		}
 		if int(i) == len(c.committed) {
 			c.durable(n, at)

@@ -315,6 +315,7 @@ func (n *node) crash(mode int) {
 			hard := n.saved.hard
 			n.saved = n.disk
 			n.saved.hard = hard
+			n.saved.hard.Generation = n.disk.hard.Generation // it is saved with the log
 			keep := n.w.rng.IntN(len(n.saved.log) + 1)
 			if first := len(n.saved.log) - len(n.ready.Entries); keep < first {
 				keep = first
@@ -322,7 +323,7 @@ func (n *node) crash(mode int) {
 			n.saved.log = n.saved.log[:keep:keep]
 			n.saved.hard.Term = max(hard.Term, n.saved.end().Term) // a log is never opened below its terms
 			if n.saved.hard.Term != hard.Term {
-				n.saved.hard.Vote = ""
+				n.saved.hard.Vote, n.saved.hard.Founder = "", false
 			}
 		default:
 		}
@@ -332,6 +333,7 @@ func (n *node) crash(mode int) {
 	n.up, n.inbox = false, nil
 	n.incarnation++
 	n.w.note("%s crashes: left %+v end %v", n.id, n.saved.hard, n.saved.end())
+	n.disk = n.saved
 	n.w.check.crashed(n)
 }
 
@@ -341,6 +343,7 @@ func (n *node) wipe() {
 	n.w.stats.Wipes++
 	n.w.note("%s is wiped", n.id)
 	n.saved = disk{base: raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}, committed: raft.NoIndex}
+	n.disk = n.saved
 	n.w.check.wiped(n)
 }
 

@@ -15,11 +15,17 @@ const (
 	// Purges sets floors, and all nodes purge beside their cores. Before all faults end, the group must make progress
 	// while a minority stays down.
 	Purges
+	// Recoveries founds new generations on any node's log, while the old members go on for a while.
+	Recoveries
 )
 
-// operate lets one node purge, now and again.
+// operate does what is due at one node, now and again.
 func (w *world) operate() {
-	if n := w.nodes[w.rng.IntN(len(w.nodes))]; n.up && !n.paused && !n.busy {
+	n := w.nodes[w.rng.IntN(len(w.nodes))]
+	if w.opts.Operator >= Recoveries {
+		w.recoverOrWipe(n)
+	}
+	if n.current() && n.up && !n.paused && !n.busy {
 		switch dice := w.rng.IntN(24); {
 		case dice == 0 && !w.calm:
 			n.raiseFloor()
@@ -108,7 +114,7 @@ func (w *world) withoutMinority() {
 func (w *world) votersWithout(n *node) int {
 	voters := 0
 	for _, o := range w.nodes {
-		if o != n && !o.banned && o.saved.hard.Voter {
+		if o != n && !o.banned && o.saved.hard.Voter && o.saved.hard.Generation == w.generation {
 			voters++
 		}
 	}

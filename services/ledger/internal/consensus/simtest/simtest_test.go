@@ -54,6 +54,13 @@ func TestSimulationWithPurges(t *testing.T) {
 	}
 }
 
+// TestSimulationWithRecoveries plays as many.
+func TestSimulationWithRecoveries(t *testing.T) {
+	if sum := play(t, simtest.Recoveries); min(sum.Recoveries, sum.Purges, sum.Resets, sum.Minorities) == 0 {
+		t.Errorf("something was never exercised: %+v", sum)
+	}
+}
+
 // play plays seeds with an operator, on 3 and 5 nodes in turn.
 func play(t *testing.T, operator simtest.Operator) (sum simtest.Stats) {
 	t.Helper()

@@ -24,7 +24,7 @@ type Options struct {
 type Stats struct {
 	Steps, Leaders, Commits, Reads, Crashes, Wipes, Rejoins, Truncations, Resets, Transfers, DiskErrors, Repeated, Refused int
 
-	Purges, Floors, Minorities int // with an Operator
+	Purges, Floors, Minorities, Recoveries int // with an Operator
 }
 
 // Add sums up.
@@ -46,6 +46,7 @@ func (s *Stats) Add(o Stats) {
 		{&s.Purges, &o.Purges},
 		{&s.Floors, &o.Floors},
 		{&s.Minorities, &o.Minorities},
+		{&s.Recoveries, &o.Recoveries},
 	} {
 		*p[0] += *p[1]
 	}
@@ -100,8 +101,9 @@ type world struct {
 	prefer bool // priorities are set
 	uneven bool // every other node waits longer before it stands for election, and promises so
 
-	healedAt int64
-	ordered  raft.Index // highest floor that a node has accepted from the operator
+	generation raft.Generation // the newest
+	healedAt   int64
+	ordered    raft.Index // highest floor that a node has accepted from the operator
 }
 
 // Run plays one seed. The result is nil when nothing was found.
@@ -199,7 +201,7 @@ func (w *world) client() {
 func (w *world) leader() *node {
 	var best *node
 	for _, n := range w.nodes {
-		if n.up && n.soft.Role == consensus.Leader && (best == nil || n.soft.Term > best.soft.Term) {
+		if n.up && n.current() && n.soft.Role == consensus.Leader && (best == nil || n.soft.Term > best.soft.Term) {
 			best = n
 		}
 	}
@@ -227,7 +229,7 @@ func (w *world) agreed() bool {
 	s := l.core.Status()
 	for _, n := range w.nodes {
 		t := n.core.Status()
-		if !n.up || !t.Voter || t.Leader != l.id || t.Term != s.Term || t.Committed < s.Committed-64 || t.Committed < w.check.published(l) {
+		if !n.up || !n.current() || !t.Voter || t.Leader != l.id || t.Term != s.Term || t.Committed < s.Committed-64 || t.Committed < w.check.published(l) {
 			return false
 		}
 	}

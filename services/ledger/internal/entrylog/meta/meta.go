@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -23,6 +24,8 @@ type hardJSON struct {
 	Term  raft.Term   `json:"term"`
 	Vote  raft.NodeID `json:"vote"`
 	Voter bool        `json:"voter"`
+
+	Founder bool `json:"founder,omitempty"`
 }
 
 // Remedy is what to do about a broken file.
@@ -59,6 +62,16 @@ type Log struct {
 	Truncation *Truncation `json:"cut,omitempty"`
 	Open       *Session    `json:"open,omitempty"`  // nil after a clean end
 	Owner      *Owner      `json:"owner,omitempty"` // nil: not known
+	// Generation is kept here, not with the promises: it must not be lost while there are entries.
+	Generation Generation `json:"generation,omitzero"`
+}
+
+// Generation is raft.Generation as it is saved.
+type Generation struct {
+	Number uint64     `json:"number"`
+	ID     uint64     `json:"id,string"`
+	Parent uint64     `json:"parent,string"`
+	Shared raft.Index `json:"shared"`
 }
 
 // Fresh is the log of a new folder.
@@ -72,15 +85,15 @@ func Fresh() Log {
 func ReadHard(fsys vfs.FS, root string) (h raft.HardState, ok bool, err error) {
 	var j hardJSON
 	ok, err = read(fsys, root, hardFile, &j)
-	if err == nil && ok && (j.Term < 0 || j.Vote != "" && !j.Voter) {
+	if err == nil && ok && (j.Term < 0 || j.Vote != "" && !j.Voter || j.Founder && j.Vote == "") {
 		err = broken(hardFile).With("term", j.Term)
 	}
-	return raft.HardState{Term: j.Term, Vote: j.Vote, Voter: j.Voter}, ok, err
+	return raft.HardState{Term: j.Term, Vote: j.Vote, Voter: j.Voter, Founder: j.Founder}, ok, err
 }
 
-// WriteHard replaces what the node has promised; it is durable on return.
+// WriteHard replaces what the node has promised, but for its generation; it is durable on return.
 func WriteHard(fsys vfs.FS, root string, h raft.HardState) error {
-	return write(fsys, root, hardFile, hardJSON(h))
+	return write(fsys, root, hardFile, hardJSON{Term: h.Term, Vote: h.Vote, Voter: h.Voter, Founder: h.Founder})
 }
 
 // ReadLog returns what is known of the log; ok is false when there is no such file.
@@ -89,11 +102,21 @@ func ReadLog(fsys vfs.FS, root string) (l Log, ok bool, err error) {
 	if err == nil && ok && (l.Base.Index < raft.NoIndex || l.Mark.Index < l.Base.Index || l.Base.Pos < -1 || l.Mark.Pos < l.Base.Pos) {
 		err = broken(LogFile).With("base", l.Base.Index).With("mark", l.Mark.Index)
 	}
+	if l.Owner != nil {
+		l.Owner.Group = strings.TrimSuffix(l.Owner.Group, raft.Generation(l.Generation).Suffix())
+	}
 	return l, ok, err
 }
 
 // WriteLog replaces what is known of the log; it is durable on return.
-func WriteLog(fsys vfs.FS, root string, l Log) error { return write(fsys, root, LogFile, l) }
+func WriteLog(fsys vfs.FS, root string, l Log) error {
+	if l.Owner != nil { // so releases that know no generations refuse the folder
+		owner := *l.Owner
+		owner.Group += raft.Generation(l.Generation).Suffix()
+		l.Owner = &owner
+	}
+	return write(fsys, root, LogFile, l)
+}
 
 // Distrust notes, if the disk still can, that entries which were acknowledged before they were durable may be gone, as if the machine
 // had gone down.

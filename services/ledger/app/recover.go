@@ -1,0 +1,218 @@
+package app
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"time"
+
+	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/ledger/internal/check"
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+	"github.com/tandemlog/tandem/services/ledger/internal/entrylog"
+	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
+)
+
+const recoverArgs = "[-dry-run] [-yes]"
+
+const recoverUsage = `usage: ledger [flags] recover ` + recoverArgs + `
+
+Makes a new group from the folder of one stopped node (storePath), after a majority has lost its disks or its votes.
+Entries that only other members had are lost, acknowledged ones too. The new group has the members of peers.
+
+  1. Stop all members. Run this with -dry-run on each that has a folder: it only shows what the folder holds.
+  2. Run it on the one whose last entry has the highest term, and among those the highest index. It asks first,
+     unless -yes is given.
+  3. Move the folders of all others away. Start all members, with no bootstrap.
+
+Exit code: 0 done, or shown; 1 the folder is damaged; 2 the command line is wrong, or the folder holds no ledger;
+3 refused, or not confirmed.
+`
+
+const recoverWarning = `
+The new group keeps all these entries, committed or not, and has the members %s.
+Entries that only other members had are lost, acknowledged ones too.
+All other old members must be wiped or kept off for good: a majority of them could still elect a leader of the old log.
+Programs with a client of release 1 or 2 must be restarted.
+`
+
+// Errors of `ledger recover`. No new group was made.
+var (
+	errNothingToKeep = errdefs.New(errdefs.FailedPrecondition, "NOTHING_TO_RECOVER", "the folder has never held an entry").
+				WithRemedy("recover from another member's folder; a brand-new group begins with bootstrap")
+	errMemberRuns = errdefs.New(errdefs.FailedPrecondition, "MEMBER_RUNNING", "another member runs on a folder of the old group").
+			WithRemedy("a group that still has a majority needs no recovery; else stop all members first")
+	errNotConfirmed = errdefs.New(errdefs.Aborted, "NOT_CONFIRMED", "not confirmed, no new group was made").
+			WithRemedy("-yes answers yes")
+)
+
+// recoverCommand is `ledger recover`. Like bootstrap it is no flag of the service, which could stay in a start script.
+func recoverCommand() service.Command[Config] {
+	return service.Command[Config]{
+		Name: "recover", Args: recoverArgs,
+		Summary: "make a new group from the folder of one stopped node, after a majority was lost; asks first",
+		Run: func(ctx context.Context, c *Config, args []string, out io.Writer) error {
+			r := &recovery{fs: vfs.OS(), cfg: c, in: os.Stdin, out: out}
+			return r.run(ctx, args)
+		},
+	}
+}
+
+// recovery is one run of `ledger recover`.
+type recovery struct {
+	fs  vfs.FS
+	cfg *Config
+	in  io.Reader
+	out io.Writer
+
+	dryRun, yes bool
+}
+
+func (r *recovery) run(ctx context.Context, args []string) error {
+	flags := flag.NewFlagSet("recover", flag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	flags.BoolVar(&r.dryRun, "dry-run", false, "")
+	flags.BoolVar(&r.yes, "yes", false, "")
+	err := flags.Parse(args)
+	if errors.Is(err, flag.ErrHelp) {
+		return errors.Join(r.say(recoverUsage), err)
+	}
+	if err == nil && flags.NArg() > 0 {
+		err = fmt.Errorf("unexpected %q: the folder is that of storePath", flags.Arg(0))
+	}
+	if err != nil {
+		return errdefs.Invalid("recover", "%v; usage: ledger [flags] recover %s", err, recoverArgs)
+	}
+	log, found, err := r.open()
+	if err != nil {
+		return err
+	}
+	return errors.Join(r.recover(ctx, log, found), log.Close())
+}
+
+// open opens the folder as a start does, except that it may have had other members.
+func (r *recovery) open() (*entrylog.Log, *entrylog.Recovery, error) {
+	dir, o := r.cfg.StorePath, r.cfg.logOptions()
+	folder, err := lookAt(r.fs, dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !folder.Own && !folder.Foreign {
+		return nil, nil, check.ErrNoFolder.With("folder", dir)
+	}
+	known, _, err := meta.ReadLog(r.fs, dir)
+	switch {
+	case err != nil:
+		return nil, nil, fmt.Errorf("open the log in %s: %w", dir, err)
+	case known.Owner != nil:
+		o.Owner.Members = known.Owner.Members
+	}
+	log, found, err := entrylog.Open(r.fs, dir, o)
+	if err != nil {
+		return nil, nil, fmt.Errorf("open the log in %s: %w", dir, err)
+	}
+	return log, found, nil
+}
+
+func (r *recovery) recover(ctx context.Context, log *entrylog.Log, found *entrylog.Recovery) error {
+	c := r.cfg
+	if found.Last == raft.NoIndex {
+		return errNothingToKeep.With("folder", c.StorePath)
+	}
+	lastTerm := found.Base.Term
+	if n := len(found.Runs); n > 0 {
+		lastTerm = found.Runs[n-1].Term
+	}
+	err := r.say("%s of group %s in %s, generation %d\n  last entry: term %d, index %d\n  first entry: index %d\n"+
+		"  known as committed: up to index %d\n",
+		c.SelfID, c.Group, c.StorePath, found.Generation.Number, lastTerm, found.Last, log.First(), found.Committed)
+	if err != nil || r.dryRun {
+		return err
+	}
+	if err := r.othersStopped(ctx); err != nil {
+		return err
+	}
+	if err := r.confirm(ctx); err != nil {
+		return err
+	}
+	g, err := log.Found(generationID(), *c.logOptions().Owner)
+	if err != nil {
+		return fmt.Errorf("found the new group, which may be tried again: %w", err)
+	}
+	next := "Start it."
+	if len(c.members) > 1 {
+		next = "Start it, and all other members with empty folders and no bootstrap; appends are taken once they have the log."
+	}
+	return r.say("%s has founded generation %v of group %s.\n%s\n", c.SelfID, g, c.Group, next)
+}
+
+// generationID orders two recoveries of one generation by their times, and tells them apart in any case.
+func generationID() uint64 {
+	const randomBits = 20
+	return uint64(time.Now().UnixMilli())<<randomBits | rand.Uint64N(1<<randomBits)
+}
+
+// othersStopped refuses a recovery while another member answers and is not empty. That one which does not answer is
+// really stopped, only the operator can know.
+func (r *recovery) othersStopped(ctx context.Context) error {
+	c := r.cfg
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{TLS: c.TLS.TLS()})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.MaxElectionTimeout)
+	defer cancel()
+	others := &app{cfg: c, dialer: dialer}
+	_, err = others.everyOther(ctx, func(ctx context.Context, _ raft.NodeID, admin ledgerv1.LedgerAdminServiceClient) error {
+		st, _ := admin.Status(ctx, &ledgerv1.StatusRequest{}) // no answer is what is hoped for
+		if st.GetGroup() == c.Group && (st.GetVoter() || st.GetTerm() > 0) {
+			return errMemberRuns.With("leader", st.GetLeader()).With("last", st.GetLastIndex())
+		}
+		return nil
+	})
+	return err
+}
+
+// confirm says what will happen, and asks.
+func (r *recovery) confirm(ctx context.Context) error {
+	var ids []string
+	for _, id := range r.cfg.ids() {
+		ids = append(ids, string(id))
+	}
+	if err := r.say(recoverWarning, strings.Join(ids, ", ")); err != nil || r.yes {
+		return err
+	}
+	if err := r.say("Make the new group? [y/N] "); err != nil {
+		return err
+	}
+	answer := make(chan string, 1)
+	go func() { // a read of a terminal cannot be interrupted; it ends with the process
+		line, _ := bufio.NewReader(r.in).ReadString('\n') // what cannot be read is no yes
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case line := <-answer:
+		if line == "y" || line == "yes" {
+			return nil
+		}
+	case <-ctx.Done():
+	}
+	return errNotConfirmed
+}
+
+func (r *recovery) say(format string, args ...any) error {
+	if _, err := fmt.Fprintf(r.out, format, args...); err != nil {
+		return fmt.Errorf("write the output: %w", err)
+	}
+	return nil
+}

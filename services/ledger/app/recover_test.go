@@ -1,0 +1,243 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
+)
+
+// tryRecover runs `ledger recover` on the node's folder with an answer, and returns what it printed.
+func (s *testNode) tryRecover(answer string, args ...string) (string, error) {
+	cfg := *s.cfg
+	if err := cfg.Validate(); err != nil {
+		return "", err
+	}
+	var out strings.Builder
+	err := (&recovery{fs: s.fs, cfg: &cfg, in: strings.NewReader(answer), out: &out}).run(s.t.Context(), args)
+	return out.String(), err
+}
+
+func (s *testNode) recover() *testNode {
+	s.t.Helper()
+	if out, err := s.tryRecover("y\n"); err != nil {
+		s.t.Fatal(out, err)
+	}
+	return s
+}
+
+func startEmpty(group ...*testNode) {
+	for _, s := range group {
+		s.end()
+		s.wipe()
+		s.start()
+	}
+}
+
+func awaitReady(group ...*testNode) {
+	for _, s := range group {
+		s.await("no problem", func(st *ledgerv1.StatusResponse) bool { return st.GetReason() == "" })
+	}
+}
+
+// TestAsyncGroupAfterALossOfPower: no member has a vote, Status names the way out, and it leads out.
+func TestAsyncGroupAfterALossOfPower(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 3} {
+		g := newGroup(t, size, func(c *Config) { c.Flush = flushAsync })
+		startAll(g)
+		c := newClient(t)
+		last := c.put(g, "kept").GetIndex()
+		for _, s := range g {
+			s.await("a sync", func(st *ledgerv1.StatusResponse) bool { return st.GetSyncedIndex() >= last })
+		}
+		for _, s := range g {
+			s.crash()
+			known, _, err := meta.ReadLog(s.fs, s.cfg.StorePath)
+			if err != nil {
+				t.Fatal(err)
+			}
+			meta.Distrust(s.fs, s.cfg.StorePath, known) // as if the machine had booted since
+		}
+		for _, s := range g {
+			if st := s.start().status(); st.GetVoter() || !strings.Contains(st.GetRemedy(), "ledger recover") {
+				t.Errorf("%v", st)
+			}
+		}
+		for _, s := range g {
+			s.end()
+		}
+		g[0].recover().start()
+		startEmpty(g[1:]...)
+		last = c.put(g, "new").GetIndex()
+		awaitReady(g...)
+		for _, s := range g {
+			if got := s.bodies(last); !slices.Equal(got, []string{"kept", "new"}) {
+				t.Errorf("%s has %v", s.cfg.SelfID, got)
+			}
+		}
+	}
+}
+
+// TestOldMajorityComesBack recovers from a purged member that lacks entries. The two others come back, elect a leader,
+// and harm neither the new group nor a client that has seen it.
+func TestOldMajorityComesBack(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3, quick)
+	startAll(g)
+	c, cl := newClient(t), goClient(t, g[1], g[2], g[0])
+	c.put(g, "purged")
+	shared := c.put(g, "shared").GetIndex()
+	g[0].awaitCommit(shared)
+	if _, err := g[0].admin().Purge(t.Context(), &ledgerv1.PurgeRequest{Before: shared}); err != nil {
+		t.Fatal(err)
+	}
+	g[0].end()
+	appender := cl.Appender(ledger.AppenderOptions{})
+	for i := range 20 {
+		if _, err := appender.Append(t.Context(), fmt.Append(nil, "lost ", i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, s := range g[1:] {
+		s.end()
+	}
+	g[0].recover().start()
+	for _, s := range g[1:] {
+		s.start()
+	}
+	c.put(g[1:], "lost too")
+	for _, s := range g[1:] {
+		s.await("the news", func(st *ledgerv1.StatusResponse) bool { return strings.Contains(st.GetReason(), "was recovered") })
+	}
+	_, err := g[0].ledger().Append(t.Context(), &ledgerv1.AppendRequest{Body: []byte("early")})
+	wantReason(t, "an append before the others have joined", err, "GROUP_INCOMPLETE")
+	g[0].crash()
+	g[0].start()
+
+	seen := goClient(t, g[0], g[1], g[2])
+	if b, err := seen.Bounds(t.Context(), ledger.Local); err != nil || b.GetGeneration().GetSharedIndex() != shared {
+		t.Fatal(b, err)
+	}
+	g[0].end()
+	short, cancel := context.WithTimeout(t.Context(), g[0].cfg.MinElectionTimeout)
+	defer cancel()
+	if e, err := seen.Get(short, shared+5, ledger.Linearizable); err == nil {
+		t.Errorf("a client went back to the old generation: %v", e)
+	}
+	if addr, err := seen.FindLeader(t.Context()); err == nil {
+		t.Errorf("a client found the old leader %s", addr)
+	}
+
+	for _, s := range g[1:] {
+		s.end()
+	}
+	g[0].start()
+	startEmpty(g[1:]...)
+	awaitReady(g...)
+	done, err := appender.Append(t.Context(), []byte("new")) // it knows a commit index that the new log has not reached
+	if err != nil || done.GetGeneration().GetNumber() != 1 {
+		t.Fatal(done, err)
+	}
+	for _, s := range g {
+		s.awaitCommit(done.GetIndex())
+		r, err := s.ledger().GetRange(t.Context(), &ledgerv1.GetRangeRequest{Index: shared})
+		got := slices.DeleteFunc(r.GetEntries(), (*ledgerv1.LedgerEntry).GetNoOp)
+		if err != nil || len(got) != 2 || string(got[0].GetBody()) != "shared" || string(got[1].GetBody()) != "new" {
+			t.Errorf("%s has %v, %v", s.cfg.SelfID, got, err)
+		}
+	}
+}
+
+// TestTailsAcrossARecovery: one that has read lost entries ends, and one that has not goes on. The new group has other
+// members.
+func TestTailsAcrossARecovery(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3, quick)
+	startAll(g)
+	c := newClient(t)
+	tail := func(of ...*testNode) (<-chan string, <-chan error) {
+		bodies, ended, cl := make(chan string, 10), make(chan error, 1), goClient(t, of...)
+		go func() {
+			ended <- cl.Tail(t.Context(), ledger.TailOptions{}, func(e *ledger.Entry) error {
+				if !e.GetNoOp() {
+					bodies <- string(e.GetBody())
+				}
+				return nil
+			})
+		}()
+		return bodies, ended
+	}
+	next := func(bodies <-chan string, ended <-chan error, want string) {
+		t.Helper()
+		select {
+		case got := <-bodies:
+			if got != want {
+				t.Fatalf("%q, want %q", got, want)
+			}
+		case err := <-ended:
+			t.Fatalf("%v, want %q", err, want)
+		}
+	}
+	shared := c.put(g, "shared").GetIndex()
+	behind, behindEnded := tail(g[0])
+	ahead, aheadEnded := tail(g[1], g[0])
+	next(behind, behindEnded, "shared")
+	next(ahead, aheadEnded, "shared")
+	g[0].end()
+	c.put(g, "lost")
+	next(ahead, aheadEnded, "lost")
+	g[1].end()
+	g[2].end()
+
+	g[0].cfg.Peers = nil
+	c.put([]*testNode{g[0].recover().start()}, "new")
+	next(behind, behindEnded, "new")
+	err := <-aheadEnded
+	if !errors.Is(err, ledger.ErrGenerationChanged) || errdefs.As(err).Meta["shared"] != fmt.Sprint(shared) {
+		t.Error(err)
+	}
+}
+
+func TestRecoverRefuses(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3)
+	s := g[2]
+	refused := func(what, answer, want string, args ...string) {
+		t.Helper()
+		_, err := s.tryRecover(answer, args...)
+		wantReason(t, what, err, want)
+	}
+	refused("no folder", "y\n", "NO_LEDGER")
+	s.bootstrap()
+	refused("no entries", "y\n", "NOTHING_TO_RECOVER")
+	s.wipe()
+	startAll(g)
+	last := newClient(t).put(g, "x").GetIndex()
+	s.awaitCommit(last)
+	refused("it runs", "y\n", "FOLDER_LOCKED")
+	s.end()
+	refused("the others run", "", "MEMBER_RUNNING", "-yes")
+	if out, err := s.tryRecover("", "-dry-run"); err != nil || !strings.Contains(out, fmt.Sprintf("term 1, index %d\n", last)) {
+		t.Error(out, err)
+	}
+	g[1].end()
+	g[0].end()
+	refused("no", "n\n", "NOT_CONFIRMED")
+	refused("no answer", "", "NOT_CONFIRMED")
+	refused("a wrong flag", "y\n", "INVALID_FIELD", "-force")
+	refused("a folder", "y\n", "INVALID_FIELD", "/data")
+	s.cfg.Group = "other"
+	refused("another group", "y\n", "FOLDER_OF_ANOTHER")
+	s.cfg.Group = g[0].cfg.Group
+	if st := s.start().status(); st.GetGeneration() != nil || st.GetTerm() != 1 || !st.GetVoter() {
+		t.Errorf("after all that: %v", st)
+	}
+}

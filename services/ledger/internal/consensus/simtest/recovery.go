@@ -1,0 +1,45 @@
+package simtest
+
+import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+
+// current says that the node is of the newest generation. Nothing is promised about the others, but they must do that
+// generation no harm.
+func (n *node) current() bool { return n.disk.hard.Generation == n.w.generation }
+
+// recoverOrWipe seldom founds a generation on the node, and sooner or later wipes one that was left out.
+func (w *world) recoverOrWipe(n *node) {
+	blank := !n.disk.hard.Voter && n.disk.hard.Term == 0 && n.disk.last() == raft.NoIndex
+	switch {
+	case n.current() && n.saved.last() != raft.NoIndex && !w.calm && w.rng.IntN(150) == 0:
+		w.recover(n)
+	case !n.current() && !blank && (w.calm || w.rng.IntN(6) == 0):
+		n.wipe()
+		w.after(w.rng.Int64N(electMin), n.start)
+	}
+}
+
+// recover is `ledger recover`. From then on the group is held to the survivor's log.
+func (w *world) recover(n *node) {
+	n.crash(w.rng.IntN(4))
+	d := &n.saved
+	shared := max(d.committed, d.base.Index)
+	w.stats.Recoveries++
+	d.hard = d.hard.Recovered(n.id, uint64(w.now), d.end().Term, shared)
+	n.disk = *d
+	w.generation, w.ordered = d.hard.Generation, d.floor
+	w.note("%s is recovered: %+v end %v", n.id, d.hard, d.end())
+
+	committed := w.check.committed[:shared+1]
+	w.check = check{}
+	w.check.init(w)
+	w.check.committed, w.check.kept, w.check.wipes = committed, d.end(), true
+	w.after(w.rng.Int64N(electMax), n.start)
+	for range w.rng.IntN(4) { // it is killed while the others join
+		w.after(w.rng.Int64N(4*electMax), func() {
+			if !w.calm {
+				n.crash(w.rng.IntN(4))
+				w.after(1+w.rng.Int64N(electMin), n.start)
+			}
+		})
+	}
+}
