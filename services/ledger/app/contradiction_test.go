@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,11 +39,21 @@ func TestMemberThatContradictsItsGroup(t *testing.T) {
 	for i := range 10 {
 		c.put(g, fmt.Sprint("only n0 ", i))
 	}
+	term := g[0].status().GetTerm()
 	halt(g[0])
 	halt(g[1])
 	g[1].fs, g[1].mem = old, old
 	g[1].start()
 	g[2].start()
+	// n1 has forgotten its votes, so a term may have a second leader. Entries of one index and term would look alike.
+	poll(t, "a later term", func(ctx context.Context) error {
+		l := leader(t, g)
+		if l.status().GetTerm() > term {
+			return nil
+		}
+		_, err := l.election().TransferLeadership(ctx, &ledgerv1.TransferLeadershipRequest{})
+		return errors.Join(err, errors.New("the term is not over"))
+	})
 	for i := range 20 {
 		c.put(g, fmt.Sprint("new ", i))
 	}

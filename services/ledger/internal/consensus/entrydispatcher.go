@@ -61,9 +61,7 @@ func (c *Core) onAnswer(m *raft.Message) raft.Reason {
 		return raft.StaleAnswer
 	}
 	d.HeartbeatAnswered(c.leaderView(), m)
-	if c.founding {
-		d.Reconfirm(c.leaderView())
-	}
+	d.Reconfirm(c.leaderView())
 	c.RaiseFloor(d.sharedFloor(m.Floor))
 	return raft.OK
 }

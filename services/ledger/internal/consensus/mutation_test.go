@@ -32,7 +32,7 @@ var mutations = []struct {
 		"$0 if $ON && m.Type == raft.VoteAnswer && m.Refused == raft.OK { return raft.OK }",
 	}}},
 	{"old-term entries committed by counting", 31, [][3]string{{"quorumackchecker.go", "i < c.termStart", "$0 && !$ON"}}},
-	{"no no-op", 11, [][3]string{
+	{"no no-op", 13, [][3]string{
 		{"memberstate.go", "c.termStart = c.log.Last + 1", "$0; if $ON { return }"},
 	}},
 	{"truncate whatever is ordered", 40, [][3]string{{
@@ -98,10 +98,10 @@ var mutations = []struct {
 		{"generation.go", "if !c.blank()", "$0 && !$ON"},
 	}},
 	{"recover: the founder takes proposals", 12, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
-	{"recover: the founder stays one", 1, [][3]string{{"generation.go", "if c.hard.Founder", "$0 && !$ON"}}},
-	{"recover: the founder leads a later term", 39, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
+	{"recover: the founder stays one", 2, [][3]string{{"generation.go", "if c.hard.Founder", "$0 && !$ON"}}},
+	{"recover: the founder leads a later term", 69, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
 	{"recover: acks of new voters are not asked for", 3, [][3]string{
-		{"entrydispatcher.go", "if c.founding", "$0 && !$ON"},
+		{"entrydispatcher.go", "d.Reconfirm(c.leaderView())", "if !$ON { $0 }"},
 	}},
 }
 

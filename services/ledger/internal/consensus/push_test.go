@@ -378,3 +378,21 @@ func TestUnreplicatedEntryOfADeadLeaderGoes(t *testing.T) {
 		t.Error("the old leader's entry is still there")
 	}
 }
+
+// TestRestartedLearnerIdleLeader: it had copied the whole log before its restart, so nothing is pushed to it.
+func TestRestartedLearnerIdleLeader(t *testing.T) {
+	c := newCluster(t, 3)
+	l := c.elect("a")
+	l.propose(10)
+	c.pass(50)
+	c.isolate("b", true) // whose answer it needs for its vote
+	c.nodes["c"] = wiped(t, "c", l.now)
+	w := c.nodes["c"]
+	c.pass(100)
+	w.want("last", w.disk.last(), l.disk.last())
+	w.want("voter", w.hard.Voter, false)
+	w.start()
+	c.isolate("b", false)
+	c.pass(100)
+	w.want("voter after its restart", w.hard.Voter, true)
+}

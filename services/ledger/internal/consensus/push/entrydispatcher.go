@@ -130,10 +130,11 @@ func (d *Dispatcher) HeartbeatAnswered(v *View, m *raft.Message) {
 	}
 }
 
-// Reconfirm asks a follower again for what it had acknowledged before it was a voter. Only a leader that appends
-// nothing needs it: the answer to the next push does the same.
+// Reconfirm compares again with a follower that has acknowledged entries only while it was no voter. One that was
+// restarted learns from it that its log is the leader's, and one that is a voter by now is counted. In a group that
+// appends, the next push does the same.
 func (d *Dispatcher) Reconfirm(v *View) {
-	if !d.Learner && d.State == Appending && len(d.inflight) == 0 && d.Acked < d.Match {
+	if d.State == Appending && len(d.inflight) == 0 && d.Match == v.Log.Last && (d.Learner || d.Acked < d.Match) {
 		d.compare(v.Log.End())
 	}
 }
