@@ -56,6 +56,15 @@ func (p *Producer) EndTransaction(ctx context.Context, group, transactionID stri
 	})
 }
 
+// EndTransactionAt is EndTransaction for a caller that only has the Offset and the MessageId of the half message.
+func (p *Producer) EndTransactionAt(ctx context.Context, group string, offset int64, id string, d Decision) error {
+	req := &storagev1.EndTransactionRequest{Offset: &offset, MessageId: id, ProducerGroup: group, Outcome: d}
+	return p.repeat(ctx, func(ctx context.Context, n *nodes.Node) error {
+		_, err := n.Delivery.EndTransaction(ctx, req)
+		return err
+	})
+}
+
 // CheckOptions say whose open transactions AnswerChecks decides, and how.
 type CheckOptions struct {
 	// Group is the producer group.

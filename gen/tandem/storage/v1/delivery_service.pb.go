@@ -179,6 +179,9 @@ type EndTransactionRequest struct {
 	// Property PGROUP of the half message.
 	ProducerGroup string             `protobuf:"bytes,2,opt,name=producer_group,json=producerGroup,proto3" json:"producer_group,omitempty"`
 	Outcome       TransactionOutcome `protobuf:"varint,3,opt,name=outcome,proto3,enum=tandem.storage.v1.TransactionOutcome" json:"outcome,omitempty"`
+	// In place of transaction_id: the offset of the half message in the log, and its UNIQ_KEY.
+	Offset        *int64 `protobuf:"varint,4,opt,name=offset,proto3,oneof" json:"offset,omitempty"`
+	MessageId     string `protobuf:"bytes,5,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +235,20 @@ func (x *EndTransactionRequest) GetOutcome() TransactionOutcome {
 		return x.Outcome
 	}
 	return TransactionOutcome_TRANSACTION_OUTCOME_UNSPECIFIED
+}
+
+func (x *EndTransactionRequest) GetOffset() int64 {
+	if x != nil && x.Offset != nil {
+		return *x.Offset
+	}
+	return 0
+}
+
+func (x *EndTransactionRequest) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
 }
 
 type EndTransactionResponse struct {
@@ -694,11 +711,15 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\rrecall_handle\x18\x02 \x01(\tR\frecallHandle\"/\n" +
 	"\x0eRecallResponse\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\"\xa6\x01\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\"\xed\x01\n" +
 	"\x15EndTransactionRequest\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12%\n" +
 	"\x0eproducer_group\x18\x02 \x01(\tR\rproducerGroup\x12?\n" +
-	"\aoutcome\x18\x03 \x01(\x0e2%.tandem.storage.v1.TransactionOutcomeR\aoutcome\"\x18\n" +
+	"\aoutcome\x18\x03 \x01(\x0e2%.tandem.storage.v1.TransactionOutcomeR\aoutcome\x12\x1b\n" +
+	"\x06offset\x18\x04 \x01(\x03H\x00R\x06offset\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x05 \x01(\tR\tmessageIdB\t\n" +
+	"\a_offset\"\x18\n" +
 	"\x16EndTransactionResponse\"b\n" +
 	"\x18CheckTransactionsRequest\x12%\n" +
 	"\x0eproducer_group\x18\x01 \x01(\tR\rproducerGroup\x12\x1f\n" +
@@ -793,6 +814,7 @@ func file_tandem_storage_v1_delivery_service_proto_init() {
 		return
 	}
 	file_tandem_storage_v1_message_service_proto_init()
+	file_tandem_storage_v1_delivery_service_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tandem_storage_v1_delivery_service_proto_msgTypes[6].OneofWrappers = []any{
 		(*RelayChecksRequest_Live)(nil),
 		(*RelayChecksRequest_Gone)(nil),

@@ -56,6 +56,30 @@ func (s *Service) Recall(ctx context.Context, topic, handle string) (id string, 
 	return id, nil
 }
 
+// TransactionAt returns the id of the transaction whose half message is at an offset of the log. The message id tells
+// it from another message that a later master has put there.
+func (s *Service) TransactionAt(ctx context.Context, offset int64, messageID string) (string, error) {
+	if _, err := s.begin(ctx); err != nil {
+		return "", err
+	}
+	unknown := ErrNoTransaction.WithField("offset").With("offset", offset)
+	if offset < 0 || offset >= s.log.End() {
+		return "", unknown
+	}
+	if err := s.log.Readable().Wait(ctx, offset+1); err != nil {
+		return "", err
+	}
+	r, err := s.store.GetByOffset(offset, 0)
+	if err != nil {
+		return "", unknown.Wrap(err)
+	}
+	e, waits := waiting.Rules{}.EntryOf(&r.View) // the rules only decide the time, which End ignores
+	if id, _ := r.View.Property(record.PropertyUniqueKey); !waits || e.Queue != waiting.Halves || string(id) != messageID {
+		return "", unknown
+	}
+	return e.Handle(), nil
+}
+
 // End commits a transaction of the group, or rolls it back.
 func (s *Service) End(ctx context.Context, group, id string, commit bool) error {
 	h, ok := waiting.ParseHandle(waiting.Halves, id)

@@ -37,7 +37,14 @@ func (s *Delivery) EndTransaction(
 	if !commit && req.GetOutcome() != storagev1.TransactionOutcome_TRANSACTION_OUTCOME_ROLLBACK {
 		return nil, errdefs.Invalid("outcome", "%v is neither a commit nor a roll back", req.GetOutcome())
 	}
-	if err := s.Service.End(ctx, req.GetProducerGroup(), req.GetTransactionId(), commit); err != nil {
+	id := req.GetTransactionId()
+	if id == "" && req.Offset != nil {
+		var err error
+		if id, err = s.Service.TransactionAt(ctx, req.GetOffset(), req.GetMessageId()); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.Service.End(ctx, req.GetProducerGroup(), id, commit); err != nil {
 		return nil, err
 	}
 	return &storagev1.EndTransactionResponse{}, nil

@@ -137,7 +137,7 @@ func bounded(props []byte, name string, most int64) (int64, error) {
 	}
 	n, err := strconv.ParseInt(string(text), 10, 64)
 	if err != nil || n < 0 || n > most {
-		return 0, errdefs.Invalid(field(name), "%.40q is not a number from 0 to %d", text, most)
+		return 0, errdefs.Invalid(field(name), "%.40q is not a number from 0 to %d", text, most).With("max", most)
 	}
 	return n, nil
 }
