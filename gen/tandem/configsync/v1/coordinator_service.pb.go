@@ -1752,7 +1752,9 @@ type DescribeGroupResponse struct {
 	MemberCount int32          `protobuf:"varint,2,opt,name=member_count,json=memberCount,proto3" json:"member_count,omitempty"`
 	Queues      []*GroupQueue  `protobuf:"bytes,3,rep,name=queues,proto3" json:"queues,omitempty"`
 	// Consumers that commit offsets themselves are in the group too: both kinds get the same messages.
-	Mixed         bool `protobuf:"varint,4,opt,name=mixed,proto3" json:"mixed,omitempty"`
+	Mixed bool `protobuf:"varint,4,opt,name=mixed,proto3" json:"mixed,omitempty"`
+	// The first 1,000 by client id. They are among the members too.
+	Pullers       []*Puller `protobuf:"bytes,5,rep,name=pullers,proto3" json:"pullers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1813,6 +1815,13 @@ func (x *DescribeGroupResponse) GetMixed() bool {
 		return x.Mixed
 	}
 	return false
+}
+
+func (x *DescribeGroupResponse) GetPullers() []*Puller {
+	if x != nil {
+		return x.Pullers
+	}
+	return nil
 }
 
 type FetchSnapshotRequest struct {
@@ -1951,7 +1960,7 @@ var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescrip
 
 const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\"\xec\x03\n" +
+	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a!tandem/configsync/v1/puller.proto\"\xec\x03\n" +
 	"\fLeaseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2067,12 +2076,13 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\tin_flight\x18\x06 \x01(\x05R\binFlight\x12\x10\n" +
 	"\x03due\x18\a \x01(\x05R\x03due\x12!\n" +
 	"\fmax_attempts\x18\b \x01(\x05R\vmaxAttempts\x12\x1b\n" +
-	"\tlocked_by\x18\t \x01(\tR\blockedBy\"\xc7\x01\n" +
+	"\tlocked_by\x18\t \x01(\tR\blockedBy\"\xff\x01\n" +
 	"\x15DescribeGroupResponse\x12;\n" +
 	"\amembers\x18\x01 \x03(\v2!.tandem.configsync.v1.GroupMemberR\amembers\x12!\n" +
 	"\fmember_count\x18\x02 \x01(\x05R\vmemberCount\x128\n" +
 	"\x06queues\x18\x03 \x03(\v2 .tandem.configsync.v1.GroupQueueR\x06queues\x12\x14\n" +
-	"\x05mixed\x18\x04 \x01(\bR\x05mixed\"\xad\x01\n" +
+	"\x05mixed\x18\x04 \x01(\bR\x05mixed\x126\n" +
+	"\apullers\x18\x05 \x03(\v2\x1c.tandem.configsync.v1.PullerR\apullers\"\xad\x01\n" +
 	"\x14FetchSnapshotRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2108,7 +2118,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x12REPLAY_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vREPLAY_MORE\x10\x01\x12\x13\n" +
 	"\x0fREPLAY_COMPLETE\x10\x02\x12\x15\n" +
-	"\x11REPLAY_INCOMPLETE\x10\x032\xd7\x06\n" +
+	"\x11REPLAY_INCOMPLETE\x10\x032\x8d\t\n" +
 	"\x12CoordinatorService\x12R\n" +
 	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse0\x01\x12M\n" +
 	"\x04Skip\x12!.tandem.configsync.v1.SkipRequest\x1a\".tandem.configsync.v1.SkipResponse\x12S\n" +
@@ -2118,7 +2128,11 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
 	"AlignStart\x12'.tandem.configsync.v1.AlignStartRequest\x1a(.tandem.configsync.v1.AlignStartResponse\x12P\n" +
 	"\x05Leave\x12\".tandem.configsync.v1.LeaveRequest\x1a#.tandem.configsync.v1.LeaveResponse\x12h\n" +
-	"\rDescribeGroup\x12*.tandem.configsync.v1.DescribeGroupRequest\x1a+.tandem.configsync.v1.DescribeGroupResponse\x12j\n" +
+	"\rDescribeGroup\x12*.tandem.configsync.v1.DescribeGroupRequest\x1a+.tandem.configsync.v1.DescribeGroupResponse\x12i\n" +
+	"\fRelayPullers\x12).tandem.configsync.v1.RelayPullersRequest\x1a*.tandem.configsync.v1.RelayPullersResponse(\x010\x01\x12_\n" +
+	"\n" +
+	"LockQueues\x12'.tandem.configsync.v1.LockQueuesRequest\x1a(.tandem.configsync.v1.LockQueuesResponse\x12h\n" +
+	"\rQueryPosition\x12*.tandem.configsync.v1.QueryPositionRequest\x1a+.tandem.configsync.v1.QueryPositionResponse\x12j\n" +
 	"\rFetchSnapshot\x12*.tandem.configsync.v1.FetchSnapshotRequest\x1a+.tandem.configsync.v1.FetchSnapshotResponse0\x01BCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
 
 var (
@@ -2166,6 +2180,13 @@ var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(*FetchSnapshotResponse)(nil), // 27: tandem.configsync.v1.FetchSnapshotResponse
 	nil,                           // 28: tandem.configsync.v1.SettleResponse.RefusedEntry
 	(*durationpb.Duration)(nil),   // 29: google.protobuf.Duration
+	(*Puller)(nil),                // 30: tandem.configsync.v1.Puller
+	(*RelayPullersRequest)(nil),   // 31: tandem.configsync.v1.RelayPullersRequest
+	(*LockQueuesRequest)(nil),     // 32: tandem.configsync.v1.LockQueuesRequest
+	(*QueryPositionRequest)(nil),  // 33: tandem.configsync.v1.QueryPositionRequest
+	(*RelayPullersResponse)(nil),  // 34: tandem.configsync.v1.RelayPullersResponse
+	(*LockQueuesResponse)(nil),    // 35: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionResponse)(nil), // 36: tandem.configsync.v1.QueryPositionResponse
 }
 var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
 	29, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
@@ -2187,29 +2208,36 @@ var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
 	29, // 16: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
 	23, // 17: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
 	24, // 18: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
-	5,  // 19: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
-	8,  // 20: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
-	11, // 21: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
-	13, // 22: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
-	16, // 23: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
-	18, // 24: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
-	20, // 25: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
-	22, // 26: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	26, // 27: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	7,  // 28: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	9,  // 29: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	12, // 30: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	14, // 31: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	17, // 32: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	19, // 33: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
-	21, // 34: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	25, // 35: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	27, // 36: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	28, // [28:37] is the sub-list for method output_type
-	19, // [19:28] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	30, // 19: tandem.configsync.v1.DescribeGroupResponse.pullers:type_name -> tandem.configsync.v1.Puller
+	5,  // 20: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
+	8,  // 21: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
+	11, // 22: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
+	13, // 23: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
+	16, // 24: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
+	18, // 25: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
+	20, // 26: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
+	22, // 27: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
+	31, // 28: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
+	32, // 29: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
+	33, // 30: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
+	26, // 31: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
+	7,  // 32: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	9,  // 33: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	12, // 34: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	14, // 35: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	17, // 36: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	19, // 37: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
+	21, // 38: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	25, // 39: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	34, // 40: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
+	35, // 41: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
+	36, // 42: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
+	27, // 43: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	32, // [32:44] is the sub-list for method output_type
+	20, // [20:32] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_coordinator_service_proto_init() }
@@ -2217,6 +2245,7 @@ func file_tandem_configsync_v1_coordinator_service_proto_init() {
 	if File_tandem_configsync_v1_coordinator_service_proto != nil {
 		return
 	}
+	file_tandem_configsync_v1_puller_proto_init()
 	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13].OneofWrappers = []any{}
 	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14].OneofWrappers = []any{}

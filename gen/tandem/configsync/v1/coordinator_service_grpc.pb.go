@@ -27,6 +27,9 @@ const (
 	CoordinatorService_AlignStart_FullMethodName    = "/tandem.configsync.v1.CoordinatorService/AlignStart"
 	CoordinatorService_Leave_FullMethodName         = "/tandem.configsync.v1.CoordinatorService/Leave"
 	CoordinatorService_DescribeGroup_FullMethodName = "/tandem.configsync.v1.CoordinatorService/DescribeGroup"
+	CoordinatorService_RelayPullers_FullMethodName  = "/tandem.configsync.v1.CoordinatorService/RelayPullers"
+	CoordinatorService_LockQueues_FullMethodName    = "/tandem.configsync.v1.CoordinatorService/LockQueues"
+	CoordinatorService_QueryPosition_FullMethodName = "/tandem.configsync.v1.CoordinatorService/QueryPosition"
 	CoordinatorService_FetchSnapshot_FullMethodName = "/tandem.configsync.v1.CoordinatorService/FetchSnapshot"
 )
 
@@ -58,6 +61,14 @@ type CoordinatorServiceClient interface {
 	Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveResponse, error)
 	// DescribeGroup lists a group's members and its messages in flight.
 	DescribeGroup(ctx context.Context, in *DescribeGroupRequest, opts ...grpc.CallOption) (*DescribeGroupResponse, error)
+	// RelayPullers is for a proxy whose clients are pullers. It names them as they come and go, and learns those of all
+	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 40 s.
+	RelayPullers(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayPullersRequest, RelayPullersResponse], error)
+	// LockQueues gives a puller those of the queues that no other one of its group has, for 60 s, or takes them back.
+	// FAILED_PRECONDITION with LOCKS_UNKNOWN in the first seconds of a coordinator.
+	LockQueues(ctx context.Context, in *LockQueuesRequest, opts ...grpc.CallOption) (*LockQueuesResponse, error)
+	// QueryPosition says where a puller begins in a queue.
+	QueryPosition(ctx context.Context, in *QueryPositionRequest, opts ...grpc.CallOption) (*QueryPositionResponse, error)
 	// FetchSnapshot sends this node's snapshot in pieces, if it is newer than the caller's. It is for peers.
 	FetchSnapshot(ctx context.Context, in *FetchSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchSnapshotResponse], error)
 }
@@ -159,9 +170,42 @@ func (c *coordinatorServiceClient) DescribeGroup(ctx context.Context, in *Descri
 	return out, nil
 }
 
+func (c *coordinatorServiceClient) RelayPullers(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayPullersRequest, RelayPullersResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &CoordinatorService_ServiceDesc.Streams[1], CoordinatorService_RelayPullers_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RelayPullersRequest, RelayPullersResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CoordinatorService_RelayPullersClient = grpc.BidiStreamingClient[RelayPullersRequest, RelayPullersResponse]
+
+func (c *coordinatorServiceClient) LockQueues(ctx context.Context, in *LockQueuesRequest, opts ...grpc.CallOption) (*LockQueuesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LockQueuesResponse)
+	err := c.cc.Invoke(ctx, CoordinatorService_LockQueues_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *coordinatorServiceClient) QueryPosition(ctx context.Context, in *QueryPositionRequest, opts ...grpc.CallOption) (*QueryPositionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(QueryPositionResponse)
+	err := c.cc.Invoke(ctx, CoordinatorService_QueryPosition_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *coordinatorServiceClient) FetchSnapshot(ctx context.Context, in *FetchSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchSnapshotResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &CoordinatorService_ServiceDesc.Streams[1], CoordinatorService_FetchSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &CoordinatorService_ServiceDesc.Streams[2], CoordinatorService_FetchSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -206,6 +250,14 @@ type CoordinatorServiceServer interface {
 	Leave(context.Context, *LeaveRequest) (*LeaveResponse, error)
 	// DescribeGroup lists a group's members and its messages in flight.
 	DescribeGroup(context.Context, *DescribeGroupRequest) (*DescribeGroupResponse, error)
+	// RelayPullers is for a proxy whose clients are pullers. It names them as they come and go, and learns those of all
+	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 40 s.
+	RelayPullers(grpc.BidiStreamingServer[RelayPullersRequest, RelayPullersResponse]) error
+	// LockQueues gives a puller those of the queues that no other one of its group has, for 60 s, or takes them back.
+	// FAILED_PRECONDITION with LOCKS_UNKNOWN in the first seconds of a coordinator.
+	LockQueues(context.Context, *LockQueuesRequest) (*LockQueuesResponse, error)
+	// QueryPosition says where a puller begins in a queue.
+	QueryPosition(context.Context, *QueryPositionRequest) (*QueryPositionResponse, error)
 	// FetchSnapshot sends this node's snapshot in pieces, if it is newer than the caller's. It is for peers.
 	FetchSnapshot(*FetchSnapshotRequest, grpc.ServerStreamingServer[FetchSnapshotResponse]) error
 	mustEmbedUnimplementedCoordinatorServiceServer()
@@ -241,6 +293,15 @@ func (UnimplementedCoordinatorServiceServer) Leave(context.Context, *LeaveReques
 }
 func (UnimplementedCoordinatorServiceServer) DescribeGroup(context.Context, *DescribeGroupRequest) (*DescribeGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribeGroup not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) RelayPullers(grpc.BidiStreamingServer[RelayPullersRequest, RelayPullersResponse]) error {
+	return status.Error(codes.Unimplemented, "method RelayPullers not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) LockQueues(context.Context, *LockQueuesRequest) (*LockQueuesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LockQueues not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) QueryPosition(context.Context, *QueryPositionRequest) (*QueryPositionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method QueryPosition not implemented")
 }
 func (UnimplementedCoordinatorServiceServer) FetchSnapshot(*FetchSnapshotRequest, grpc.ServerStreamingServer[FetchSnapshotResponse]) error {
 	return status.Error(codes.Unimplemented, "method FetchSnapshot not implemented")
@@ -403,6 +464,49 @@ func _CoordinatorService_DescribeGroup_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CoordinatorService_RelayPullers_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(CoordinatorServiceServer).RelayPullers(&grpc.GenericServerStream[RelayPullersRequest, RelayPullersResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CoordinatorService_RelayPullersServer = grpc.BidiStreamingServer[RelayPullersRequest, RelayPullersResponse]
+
+func _CoordinatorService_LockQueues_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LockQueuesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServiceServer).LockQueues(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinatorService_LockQueues_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServiceServer).LockQueues(ctx, req.(*LockQueuesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CoordinatorService_QueryPosition_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(QueryPositionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServiceServer).QueryPosition(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinatorService_QueryPosition_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServiceServer).QueryPosition(ctx, req.(*QueryPositionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _CoordinatorService_FetchSnapshot_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(FetchSnapshotRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -449,12 +553,26 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "DescribeGroup",
 			Handler:    _CoordinatorService_DescribeGroup_Handler,
 		},
+		{
+			MethodName: "LockQueues",
+			Handler:    _CoordinatorService_LockQueues_Handler,
+		},
+		{
+			MethodName: "QueryPosition",
+			Handler:    _CoordinatorService_QueryPosition_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Lease",
 			Handler:       _CoordinatorService_Lease_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "RelayPullers",
+			Handler:       _CoordinatorService_RelayPullers_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 		{
 			StreamName:    "FetchSnapshot",

@@ -6,6 +6,9 @@
 // Its last snapshot has all that it has answered, so a planned change loses nothing; replay.go has what follows a crash.
 // While the node does not lead, it copies the master's snapshots.
 //
+// Pullers (pullers.go) are consumers that divide queues among themselves. The coordinator only keeps their list and
+// their locks, in memory: the proxies name both again to the next coordinator.
+//
 // Each group has its own lock, which is never held over I/O. The session's lock is taken after a group's.
 //
 // What this package does not do: it reads and writes no message, and elects no node.

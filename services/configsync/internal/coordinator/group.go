@@ -105,6 +105,16 @@ func (g *group) forget(m *member) {
 
 func (g *group) isMixed(now int64) bool { return now < g.plainUntil && len(g.members) > 0 }
 
+// hasMembers reports whether a group has members that share messages.
+func (s *session) hasMembers(name string) bool {
+	g := s.find(name)
+	if g == nil {
+		return false
+	}
+	defer g.mu.Unlock()
+	return len(g.members) > 0
+}
+
 func (g *group) sweep(now int64, out *swept) {
 	for _, m := range g.members {
 		if m.waits == 0 && now-m.Seen > memberTimeout {
@@ -127,7 +137,7 @@ func (g *group) sweep(now int64, out *swept) {
 // Committed notes that a consumer commits offsets of a group by itself.
 func (c *Coordinator) Committed(name string) {
 	s := c.session.Load()
-	if s == nil {
+	if s == nil || s.pullers.serve(name) { // while pullers are served, sharing members get nothing
 		return
 	}
 	g := s.find(name)

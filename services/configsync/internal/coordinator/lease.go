@@ -178,7 +178,7 @@ func (w *waiter) reads(q *queue) bool {
 // take leases a message in doubt or a batch of others, and reports whether it got anything.
 func (w *waiter) take(now int64) bool {
 	sub, s := w.sub, w.sub.g.s
-	if s.closed.Load() || w.lease.Blocked(now) {
+	if s.closed.Load() || w.lease.Blocked(now) || s.pullers.serve(sub.g.name) {
 		return false
 	}
 	w.lease.Delivery, w.lease.MaxOpen = s.deliveries.Add(1), s.openLimit()

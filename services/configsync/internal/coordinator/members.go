@@ -109,12 +109,13 @@ func (c *Coordinator) DescribeGroup(
 	if err != nil {
 		return nil, err
 	}
-	g := s.find(req.GetGroup())
-	if g == nil {
-		return &configsyncv1.DescribeGroupResponse{}, nil
+	resp := &configsyncv1.DescribeGroupResponse{}
+	if g := s.find(req.GetGroup()); g != nil {
+		resp = g.describe(s.now())
+		g.mu.Unlock()
 	}
-	defer g.mu.Unlock()
-	return g.describe(s.now()), nil
+	s.pullers.describe(req.GetGroup(), resp)
+	return resp, nil
 }
 
 func (g *group) describe(now int64) *configsyncv1.DescribeGroupResponse {

@@ -39,6 +39,7 @@ type session struct {
 	crashed  bool             // that snapshot was not the last state of its coordinator
 	replayed sync.Map         // the callers that have repeated their reports since
 	losses   losses
+	pullers  *pullers
 
 	version    atomic.Int64  // of the latest snapshot that was begun
 	closed     atomic.Bool   // the last snapshot was begun, so a change may be lost
@@ -90,6 +91,7 @@ func newSession(c *Coordinator, epoch int64, over, done <-chan struct{}) *sessio
 	}
 	s.deliveries.Store(rand.Uint64()>>2 + 1) //nolint:gosec // unique, not secret
 	s.mixed.Store(new([]string))
+	s.pullers = newPullers(s.hasMembers, c.o.Log)
 	return s
 }
 
@@ -174,6 +176,7 @@ func (s *session) sweep(ctx context.Context) error {
 			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
 		}
 	}
+	s.pullers.sweep(s.now()) // after the floors, at which pullers take a group over
 	return err
 }
 

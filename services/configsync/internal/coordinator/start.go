@@ -104,7 +104,7 @@ func (g *group) fixStart(ctx context.Context, topic string, start configsyncv1.S
 	if awaited { // the group was there before every message
 		start, since = earliest, 0
 	}
-	starts, err := s.starts(ctx, topic, g.startPosition(start))
+	starts, err := s.starts(ctx, topic, s.startPosition(g.name, start))
 	if err == nil && elsewhere != nil {
 		since = min(since, max(*elsewhere, 0))
 		err = s.goBack(ctx, topic, starts, since)
@@ -128,8 +128,8 @@ func (g *group) fixStart(ctx context.Context, topic string, start configsyncv1.S
 	return nil
 }
 
-func (g *group) startPosition(asked configsyncv1.StartPosition) configsyncv1.StartPosition {
-	if config := g.s.o.Tables.Snapshot(entry.Groups).Group(g.name); config != nil && asked == 0 {
+func (s *session) startPosition(group string, asked configsyncv1.StartPosition) configsyncv1.StartPosition {
+	if config := s.o.Tables.Snapshot(entry.Groups).Group(group); config != nil && asked == 0 {
 		switch config.Attributes["consume.from"] {
 		case "earliest":
 			return earliest

@@ -1,0 +1,134 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"strings"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+type (
+	pullerStream = configsyncv1.CoordinatorService_RelayPullersServer
+	pullerNews   = configsyncv1.RelayPullersResponse
+)
+
+// RelayPullers implements CoordinatorService.
+func (c *Coordinator) RelayPullers(stream pullerStream) error {
+	s, err := c.leading()
+	if err != nil {
+		return err
+	}
+	r := s.pullers.connect()
+	defer func() { s.pullers.disconnect(r, s.now()) }()
+	ended := make(chan error, 1)
+	go func() { ended <- s.listen(r, stream) }() // ends with the stream, which ends when this handler has returned
+	err = stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_Epoch{Epoch: s.epoch}})
+	for err == nil {
+		select {
+		case <-r.news:
+			for _, view := range s.pullers.take(r) {
+				err = cmp.Or(err, stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_View{View: view}}))
+			}
+		case note := <-r.notes:
+			err = stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_Note{Note: note}})
+		case err = <-ended:
+		case <-s.done:
+			err = errChanging
+		case <-stream.Context().Done():
+			err = context.Cause(stream.Context())
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+func (s *session) listen(r *relay, stream pullerStream) error {
+	for {
+		req, err := stream.Recv()
+		if note := req.GetNote(); note != nil {
+			s.pullers.pass(r, note)
+		} else if report := req.GetReport(); report != nil {
+			if err = checkReport(report); err == nil {
+				err = s.pullers.report(r, report, s.now())
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// checkReport also shortens what is only shown.
+func checkReport(report *configsyncv1.PullerReport) error {
+	err := entry.ValidateGroupName(report.GetGroup())
+	for _, p := range report.GetPullers() {
+		err = cmp.Or(err, checkClient(p.GetClientId(), true),
+			within("pullers.subscriptions", len(p.GetSubscriptions()), 0, maxKept))
+		p.Address, p.Language = shown(p.GetAddress()), shown(p.GetLanguage())
+		p.ConsumeType, p.ConsumeFrom = shown(p.GetConsumeType()), shown(p.GetConsumeFrom())
+		for _, sub := range p.GetSubscriptions() {
+			sub.Topic, sub.Expression = shown(sub.GetTopic()), shown(sub.GetExpression())
+		}
+	}
+	for _, l := range report.GetLocks() {
+		err = cmp.Or(err, checkClient(l.GetClientId(), true), checkQueue(l.GetQueue()))
+	}
+	return err
+}
+
+func checkQueue(q *configsyncv1.TopicQueue) error {
+	return cmp.Or(entry.ValidateTopicName(q.GetTopic()), within("queue_id", q.GetQueueId(), 0, entry.MaxQueues-1))
+}
+
+// LockQueues implements CoordinatorService.
+func (c *Coordinator) LockQueues(
+	_ context.Context, req *configsyncv1.LockQueuesRequest,
+) (*configsyncv1.LockQueuesResponse, error) {
+	s, err := c.leading()
+	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true),
+		within("queues", len(req.GetQueues()), 0, 1<<16))
+	for _, q := range req.GetQueues() {
+		err = cmp.Or(err, checkQueue(q))
+	}
+	if err != nil {
+		return nil, err
+	}
+	held, err := s.pullers.lock(req, s.now())
+	return &configsyncv1.LockQueuesResponse{Held: held}, err
+}
+
+// QueryPosition implements CoordinatorService.
+func (c *Coordinator) QueryPosition(
+	ctx context.Context, req *configsyncv1.QueryPositionRequest,
+) (*configsyncv1.QueryPositionResponse, error) {
+	s, err := c.leading()
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkQueue(req.GetQueue())); err != nil {
+		return nil, err
+	}
+	topic, id, resp := req.GetQueue().GetTopic(), req.GetQueue().GetQueueId(), &configsyncv1.QueryPositionResponse{}
+	for _, q := range s.o.Tables.Offsets(topic, req.GetGroup()) {
+		if q.Queue == id {
+			if resp.ResetEpoch = q.Epoch; q.Offset != entry.NoOffset {
+				resp.Offset = new(q.Offset)
+				return resp, nil
+			}
+		}
+	}
+	firsts, err := s.starts(ctx, topic, earliest)
+	starts := firsts
+	if err == nil && !strings.HasPrefix(topic, rocketmq.RetryPrefix) { // no retry may be passed over
+		starts, err = s.starts(ctx, topic, s.startPosition(req.GetGroup(), 0))
+	}
+	if err != nil && !errors.Is(err, errNoTopic) {
+		return nil, err
+	}
+	resp.FirstOffset, resp.BeginsAtFirst = firsts[id], starts[id] <= firsts[id]
+	return resp, nil
+}

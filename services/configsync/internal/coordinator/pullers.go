@@ -1,0 +1,343 @@
+package coordinator
+
+import (
+	"cmp"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// Times, milliseconds.
+const (
+	// gatherTime is how long a new coordinator waits for the proxies to name their pullers and locks. A client that
+	// has lost its connection shows itself with its next commit, within 5 s.
+	gatherTime = 6_000
+	// lingerTime is how long the pullers of a lost proxy stay. They send a heartbeat every 30 s, then to another one.
+	lingerTime = 40_000
+	// lockTime is RocketMQ's. A client renews its locks every 20 s, and trusts them for 30 s.
+	lockTime = minute
+)
+
+// maxLocks bounds the locks of all groups.
+const maxLocks = 1_000_000
+
+var errLocksUnknown = errdefs.New(errdefs.FailedPrecondition, "LOCKS_UNKNOWN",
+	"the coordinator has just started, and waits for the proxies to name their locks").WithRemedy("try again")
+
+// pullers are the consumers that divide queues among themselves. Its lock is taken before that of a group.
+type pullers struct {
+	hasMembers func(group string) bool
+	log        *slog.Logger
+	served     sync.Map // the names of the groups in which pullers came first
+
+	mu     sync.Mutex // guards the following, with all that they hold
+	groups map[string]*pullGroup
+	relays map[*relay]bool
+	count  int // pullers in all reports
+	locks  int
+}
+
+type pullGroup struct {
+	name      string
+	reports   map[*relay]*configsyncv1.PullerReport
+	lingering map[string]lingerer // by client id
+	locks     map[lockKey]*queueLock
+	view      *configsyncv1.PullerView // replaced, never changed
+	contested bool                     // it has pullers and sharing members
+}
+
+type lingerer struct {
+	*configsyncv1.Puller
+	until int64
+}
+
+type lockKey struct {
+	topic string
+	id    int32
+}
+
+type queueLock struct {
+	owner  string
+	until  int64
+	wanted bool // by another puller
+}
+
+// relay is the stream of one proxy.
+type relay struct {
+	due   map[string]*configsyncv1.PullerView // by group: what is still to be sent
+	news  chan struct{}                       // capacity 1
+	notes chan *configsyncv1.ClientNote
+}
+
+func newPullers(hasMembers func(string) bool, log *slog.Logger) *pullers {
+	return &pullers{hasMembers: hasMembers, log: log, groups: map[string]*pullGroup{}, relays: map[*relay]bool{}}
+}
+
+// serve reports whether a group is that of its pullers, so that sharing members get nothing. It takes no lock.
+func (ps *pullers) serve(group string) bool {
+	_, served := ps.served.Load(group)
+	return served
+}
+
+func (ps *pullers) connect() *relay {
+	const maxNotes = 256
+	r := &relay{
+		due: map[string]*configsyncv1.PullerView{}, news: make(chan struct{}, 1),
+		notes: make(chan *configsyncv1.ClientNote, maxNotes),
+	}
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.relays[r] = true
+	return r
+}
+
+func (ps *pullers) disconnect(r *relay, now int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	delete(ps.relays, r)
+	for _, g := range ps.groups {
+		if report := g.reports[r]; report != nil {
+			for _, p := range report.GetPullers() {
+				g.lingering[p.GetClientId()] = lingerer{p, now + lingerTime}
+			}
+			ps.count -= len(report.GetPullers())
+			delete(g.reports, r)
+			ps.update(g, now)
+		}
+	}
+}
+
+func (ps *pullers) group(name string) (*pullGroup, error) {
+	if ps.groups[name] == nil {
+		if len(ps.groups) >= maxCount {
+			return nil, errFull.With("groups", maxCount)
+		}
+		ps.groups[name] = &pullGroup{
+			name: name, reports: map[*relay]*configsyncv1.PullerReport{}, lingering: map[string]lingerer{},
+			locks: map[lockKey]*queueLock{},
+		}
+	}
+	return ps.groups[name], nil
+}
+
+// report replaces what a proxy has of a group.
+func (ps *pullers) report(r *relay, report *configsyncv1.PullerReport, now int64) error {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g, err := ps.group(report.GetGroup())
+	if err != nil || !ps.relays[r] {
+		return err
+	}
+	before := g.reports[r]
+	if report.GetClosed() {
+		ps.count -= len(before.GetPullers())
+		delete(g.reports, r)
+		ps.update(g, now)
+		return nil
+	}
+	count := ps.count - len(before.GetPullers()) + len(report.GetPullers())
+	if count > maxCount {
+		return errFull.With("members", maxCount)
+	}
+	if ps.count, g.reports[r] = count, report; now < gatherTime {
+		ps.inherit(g, report, now)
+	}
+	if ps.update(g, now); before == nil || report.GetNeedsView() {
+		r.send(g.view)
+	}
+	return nil
+}
+
+// inherit takes over what the coordinator before has decided.
+func (ps *pullers) inherit(g *pullGroup, report *configsyncv1.PullerReport, now int64) {
+	if report.GetServed() {
+		ps.served.Store(g.name, true)
+	}
+	for _, l := range report.GetLocks() {
+		key, until := keyOf(l.GetQueue()), now+lockTime-max(0, millis(l.GetAge()))
+		if held := g.locks[key]; held == nil || held.until < until {
+			ps.setLock(g, key, l.GetClientId(), until)
+		}
+	}
+}
+
+func keyOf(q *configsyncv1.TopicQueue) lockKey { return lockKey{q.GetTopic(), q.GetQueueId()} }
+
+// all returns the pullers of a group by client id.
+func (g *pullGroup) all() map[string]*configsyncv1.Puller {
+	all := map[string]*configsyncv1.Puller{}
+	for _, report := range g.reports {
+		for _, p := range report.GetPullers() {
+			all[p.GetClientId()] = p
+			delete(g.lingering, p.GetClientId())
+		}
+	}
+	for id, l := range g.lingering {
+		all[id] = l.Puller
+	}
+	return all
+}
+
+// update decides who is served, and sends the view if it has changed.
+func (ps *pullers) update(g *pullGroup, now int64) {
+	all, certain, commits := g.all(), now >= gatherTime, false
+	for _, p := range all {
+		commits = commits || !p.GetBroadcasting()
+	}
+	for _, report := range g.reports {
+		certain = certain && !report.GetIncomplete()
+	}
+	contested := commits && ps.hasMembers(g.name)
+	switch {
+	case !commits && certain:
+		ps.served.Delete(g.name)
+	case commits && !contested && now >= gatherTime: // by then sharing members have called too
+		ps.served.Store(g.name, true)
+	}
+	view := &configsyncv1.PullerView{
+		Group: g.name, ClientIds: slices.Sorted(maps.Keys(all)), Certain: certain, Excluded: contested && !ps.serve(g.name),
+	}
+	if contested && !g.contested {
+		ps.log.Warn("a group has classic consumers and sharing members; the later kind gets nothing until the other has left",
+			slog.String("group", g.name), slog.Bool("classic_are_served", !view.GetExcluded()))
+	}
+	if g.contested = contested; !proto.Equal(view, g.view) {
+		g.view = view
+		g.announce()
+	}
+}
+
+func (g *pullGroup) announce() {
+	for r := range g.reports {
+		r.send(g.view)
+	}
+}
+
+func (r *relay) send(view *configsyncv1.PullerView) {
+	r.due[view.GetGroup()] = view
+	select {
+	case r.news <- struct{}{}:
+	default:
+	}
+}
+
+// take returns the views that are due.
+func (ps *pullers) take(r *relay) []*configsyncv1.PullerView {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	defer clear(r.due)
+	return slices.Collect(maps.Values(r.due))
+}
+
+// pass gives a note to all other proxies that keep up.
+func (ps *pullers) pass(from *relay, note *configsyncv1.ClientNote) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for r := range ps.relays {
+		if r != from {
+			select {
+			case r.notes <- note:
+			default:
+			}
+		}
+	}
+}
+
+func (ps *pullers) lock(req *configsyncv1.LockQueuesRequest, now int64) (held []*configsyncv1.TopicQueue, _ error) {
+	if now < gatherTime && !req.GetUnlock() {
+		return nil, errLocksUnknown
+	}
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g, err := ps.group(req.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	for _, q := range req.GetQueues() {
+		key := keyOf(q)
+		switch l := g.locks[key]; {
+		case l != nil && l.owner != req.GetClientId() && now < l.until:
+			l.wanted = l.wanted || !req.GetUnlock()
+		case req.GetUnlock():
+			ps.unlock(g, key)
+		case ps.setLock(g, key, req.GetClientId(), now+lockTime):
+			held = append(held, q)
+		}
+	}
+	return held, nil
+}
+
+// setLock reports whether there was room for the lock.
+func (ps *pullers) setLock(g *pullGroup, key lockKey, owner string, until int64) bool {
+	if g.locks[key] == nil {
+		if ps.locks >= maxLocks {
+			return false
+		}
+		ps.locks++
+		g.locks[key] = &queueLock{}
+	}
+	g.locks[key].owner, g.locks[key].until = owner, until
+	return true
+}
+
+// unlock frees a queue. A puller that was refused it would else ask again only after 20 s.
+func (ps *pullers) unlock(g *pullGroup, key lockKey) {
+	if l := g.locks[key]; l != nil {
+		ps.locks--
+		if delete(g.locks, key); l.wanted {
+			g.announce()
+		}
+	}
+}
+
+// sweep forgets what has expired, and notices sharing members that have come or gone.
+func (ps *pullers) sweep(now int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for name, g := range ps.groups {
+		lingered := len(g.lingering)
+		maps.DeleteFunc(g.lingering, func(_ string, l lingerer) bool { return now >= l.until })
+		for key, l := range g.locks {
+			if now >= l.until {
+				ps.unlock(g, key)
+			}
+		}
+		if len(g.lingering) < lingered || !g.view.GetCertain() || g.contested != ps.hasMembers(name) {
+			ps.update(g, now)
+		}
+		if len(g.reports)+len(g.lingering)+len(g.locks) == 0 {
+			delete(ps.groups, name)
+			ps.served.Delete(name)
+		}
+	}
+}
+
+// describe adds the pullers of a group to its description.
+func (ps *pullers) describe(name string, resp *configsyncv1.DescribeGroupResponse) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return
+	}
+	all, size := g.all(), proto.Size(resp)
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		if resp.MemberCount++; len(resp.GetMembers()) >= maxListed || size >= maxListedBytes {
+			continue
+		}
+		p := all[id]
+		m := &configsyncv1.GroupMember{ClientId: id, Address: p.GetAddress(), Silence: durationpb.New(0)}
+		for _, sub := range p.GetSubscriptions() {
+			m.Subscriptions = append(m.Subscriptions,
+				&configsyncv1.Subscription{Topic: sub.GetTopic(), Filter: cmp.Or(sub.GetExpression(), "*")})
+		}
+		resp.Members, resp.Pullers, size = append(resp.Members, m), append(resp.Pullers, p), size+2*proto.Size(p)
+	}
+}
