@@ -30,25 +30,30 @@ func serverCredentials(o ServerOptions, m *instruments) (credentials.TransportCr
 	case o.TLS.RequireClientCert:
 		return nil, errdefs.Invalid("tls.requireClientCert", "has no effect on a port that also takes plain text")
 	case !o.TLS.Enabled():
-		if creds, err = selfSigned(); err != nil {
-			return nil, fmt.Errorf("make a certificate: %w", err)
+		config, err := selfSigned()
+		if err != nil {
+			return nil, err
 		}
+		creds = credentials.NewTLS(config)
 	}
 	return permissive{creds, protosniff.Credentials(m.handshakeFailed)}, nil
 }
 
 // selfSigned serves clients that insist on TLS and verify no certificate.
-func selfSigned() (credentials.TransportCredentials, error) {
+func selfSigned() (*tls.Config, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("make a key: %w", err)
 	}
 	cert := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "localhost"}, DNSNames: []string{"localhost"},
 		NotBefore: time.Now().AddDate(0, 0, -1), NotAfter: time.Now().AddDate(10, 0, 0),
 	}
 	der, err := x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)
-	return credentials.NewServerTLSFromCert(&tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}), err
+	if err != nil {
+		return nil, fmt.Errorf("make a certificate: %w", err)
+	}
+	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}, nil
 }
 
 // permissive chooses between TLS and plain text by the first byte of a connection.

@@ -78,6 +78,9 @@ type ServerOptions struct {
 	// ProxyProtocol takes connections that begin with a header of the PROXY protocol, too. The peer of their calls is the
 	// address in it, which any caller can choose.
 	ProxyProtocol bool
+	// OtherProtocol takes over the connections that begin with the length of a frame, or with TLS that offers no
+	// application protocol. It gets them as from Secure, and must not block; nil: they are refused.
+	OtherProtocol func(net.Conn)
 	// WatchLateAnswers makes OnLateAnswer and ConnectionOf work.
 	WatchLateAnswers bool
 	// OwnCallTelemetry leaves the spans and metrics of calls to the handlers.
@@ -115,6 +118,7 @@ type Server struct {
 	calls  *calls
 	memory *memory // nil: no limit
 	direct *direct
+	other  diverting
 
 	draining context.Context //nolint:containedctx // its end is a state of the server: streams shall end
 	drain    context.CancelCauseFunc
@@ -133,11 +137,15 @@ func NewServer(o ServerOptions) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	other := newDiverting(o, creds, meters)
+	if o.OtherProtocol != nil {
+		creds = other
+	}
 	if o.ProxyProtocol {
 		creds = balanced{creds}
 	}
 	s := &Server{
-		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(),
+		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(), other: other,
 		cut: make(chan struct{}), memory: newMemory(o.MemoryLimit, o.MaxMessage, cmp.Or(o.StallTime, stallTime)),
 	}
 	s.draining, s.drain = context.WithCancelCause(context.Background())

@@ -1,0 +1,136 @@
+package grpcx
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/pires/go-proxyproto"
+	"google.golang.org/grpc/credentials"
+)
+
+// maxLengthByte is the highest first byte of a frame's length. TLS and HTTP/2 begin with higher ones.
+const maxLengthByte = 0x15
+
+var (
+	errPlainText = errors.New("the caller speaks plain text, this port TLS")
+	errHelloSeen = errors.New("the hello was only looked at")
+)
+
+// diverting hands the connections of another protocol to ServerOptions.OtherProtocol.
+type diverting struct {
+	credentials.TransportCredentials
+	to     func(net.Conn)
+	config func() (*tls.Config, error) // nil: no TLS
+	plain  bool
+	meters *instruments
+}
+
+func newDiverting(o ServerOptions, creds credentials.TransportCredentials, m *instruments) diverting {
+	d := diverting{TransportCredentials: creds, to: o.OtherProtocol, plain: o.Permissive || !o.TLS.Enabled(), meters: m}
+	if p, ok := creds.(permissive); ok {
+		creds, d.config = p.TransportCredentials, sync.OnceValues(selfSigned)
+	}
+	if f, ok := creds.(*following); ok {
+		d.config = func() (*tls.Config, error) {
+			f.ring.current() // reads files that have changed
+			f.ring.mu.Lock()
+			defer f.ring.mu.Unlock()
+			return f.ring.config, nil
+		}
+	}
+	return d
+}
+
+func (d diverting) Clone() credentials.TransportCredentials { return d }
+
+func (d diverting) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, err := peek(raw) // gRPC has set the deadline of the handshake, and lifts it when this returns
+	if err != nil {
+		return nil, nil, err
+	}
+	first := conn.first[0]
+	other := first <= maxLengthByte
+	if first == tlsHandshake && d.config != nil {
+		conn, other = offersNoProtocol(conn)
+	}
+	if !other {
+		return d.TransportCredentials.ServerHandshake(conn)
+	}
+	secured, err := d.secure(conn)
+	if err != nil {
+		return nil, nil, err
+	}
+	d.to(secured)
+	return nil, nil, credentials.ErrConnDispatched
+}
+
+func peek(raw net.Conn) (*peeked, error) {
+	conn := &peeked{raw, make([]byte, 1)}
+	_, err := io.ReadFull(raw, conn.first)
+	return conn, err
+}
+
+// offersNoProtocol reads the hello of a TLS client, and returns a connection that has it still to be read.
+func offersNoProtocol(conn net.Conn) (_ *peeked, none bool) {
+	seen := &recording{Conn: conn}
+	_ = tls.Server(seen, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		none = len(hello.SupportedProtos) == 0
+		return nil, errHelloSeen
+	}}).HandshakeContext(context.Background()) // the real handshake reports a broken hello
+	return &peeked{conn, seen.read.Bytes()}, none
+}
+
+// recording keeps what is read, and writes nothing.
+type recording struct {
+	net.Conn
+	read bytes.Buffer
+}
+
+func (r *recording) Read(b []byte) (int, error)  { return io.TeeReader(r.Conn, &r.read).Read(b) }
+func (r *recording) Write(b []byte) (int, error) { return len(b), nil }
+
+func (d diverting) secure(conn *peeked) (_ net.Conn, err error) {
+	defer func() {
+		if err != nil {
+			d.meters.handshakeFailed(conn, err)
+		}
+	}()
+	if conn.first[0] != tlsHandshake || d.config == nil {
+		if !d.plain {
+			return nil, errPlainText
+		}
+		return conn, nil
+	}
+	config, err := d.config()
+	if err != nil {
+		return nil, err
+	}
+	secured := tls.Server(conn, config)
+	return secured, secured.HandshakeContext(context.Background()) // the connection has a deadline
+}
+
+// Secure applies the server's rules for TLS and the PROXY protocol to a connection of another protocol, from any
+// listener. After an error the caller closes it.
+func (s *Server) Secure(raw net.Conn) (net.Conn, error) {
+	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
+		return nil, err
+	}
+	if s.opts.ProxyProtocol {
+		raw = proxyproto.NewConn(raw, proxyproto.WithPolicy(proxyproto.USE), proxyproto.SetReadHeaderTimeout(0))
+	}
+	conn, err := peek(raw)
+	if err != nil {
+		return nil, err
+	}
+	secured, err := s.other.secure(conn)
+	if err != nil {
+		return nil, err
+	}
+	return secured, raw.SetDeadline(time.Time{})
+}
