@@ -11,7 +11,7 @@
 #   master 10911 10913    config-master 10921 10923    ledger0 20911 20913
 #   slave1 11911 11913    config-slave1 11921 11923    ledger1 21911 21913
 #   slave2 12911 12913    config-slave2 12921 12923    ledger2 22911 22913
-#   proxy   8081  8083    (the endpoint of RocketMQ 5's clients)
+#   proxy   8081  8083    (the endpoint of RocketMQ's gRPC clients, and the name server of its classic ones)
 name: tandem
 
 x-node: &node
@@ -84,6 +84,7 @@ services:
     <<: *node
     image: tandem/proxy:latest
     ports: ["127.0.0.1:${TANDEM_PROXY_PORT:-8081}:8081", "127.0.0.1:${TANDEM_PROXY_DEBUG_PORT:-8083}:8083"]
+    command: ["-config", "/etc/tandem.yaml", "-set", "classic.advertise=127.0.0.1:${TANDEM_PROXY_PORT:-8081}"]
     volumes:
       - ./config/proxy-compose.yaml:/etc/tandem.yaml:ro
 

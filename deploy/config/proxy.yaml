@@ -20,7 +20,7 @@ telemetry:
   shutdownTimeout: 2s
 # bounds a stop; 0: 9s, below the ten seconds after which container engines kill
 shutdownTimeout: 9s
-# address of gRPC on this host: the endpoint of RocketMQ's clients
+# address on this host: the endpoint of RocketMQ's gRPC clients, and the name server of its classic ones
 listen: "127.0.0.1:8081"
 # gRPC addresses of the storages; of several broker groups: NAME/host:port, the same on all proxies
 storages: ["127.0.0.1:10911"]
@@ -46,6 +46,15 @@ longPollingTimeout: 5s
 maxReceives: 10000
 # time for which a stopping proxy is not ready and still serves, so that a balancer notices
 drainDelay: 0s
+classic:
+  # further addresses for classic clients; NAME/host:port serves only that broker group
+  listen: []
+  # [NAME/]host:port that their routes name; empty: the address at which the connection arrived
+  advertise: []
+  # the cluster's name in routes, as `mqadmin -c` takes it
+  clusterName: DefaultCluster
+  # let every client that reaches a port change topics, groups and offsets, as mqadmin does
+  allowAdmin: false
 # take plain text beside TLS on the port
 allowPlainText: true
 tls:

@@ -157,6 +157,7 @@ func table() map[string]string {
 		"services/broker/app":                            "service backoff durable nearest vfs",
 		"services/proxy/app":                             "own pkg gen",
 		"services/proxy/internal/core":                   "route filter client client/config client/coordinator backoff rocketmq",
+		"services/proxy/internal/classic":                "core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen",
 		"services/proxy/internal/grpcv2":                 "core route rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen",
 		"services/proxy/internal/route":                  "client/roster client client/config client/coordinator backoff grpcx rocketmq",
 		"services/tandemctl":                             "cli",

@@ -54,6 +54,7 @@ func (c *Config) deriveShared(d service.Deriver) {
 		d.Inherit(key, "storage."+key)
 		d.Inherit("storage."+key, "configsync."+key)
 	}
+	d.Inherit("storage.brokerClusterName", "proxy.classic.clusterName")
 	d.Inherit("fileReservedTime", "storage.fileReservedTime")
 	for _, key := range []string{"maxMessageSize", "defaultTopicQueueNums"} {
 		d.Inherit("storage."+key, "proxy."+key)
@@ -128,6 +129,11 @@ func (c *Config) deriveAddresses(d service.Deriver, self node) {
 		d.Inherit("storage.haAdvertise", "configsync.remoting.haServerAddr")
 	}
 	c.endpoint = self.reaching(c.Proxy.Listen)
+	// Whoever reaches a loopback port also reaches config sync, so mqadmin gains no right there.
+	host, _, _ := net.SplitHostPort(c.Proxy.Listen) // the proxy names a wrong one
+	if isLoopback(host) && len(c.Proxy.Classic.Listen) == 0 && !c.Storage.TLS.RequireClientCert {
+		d.Default("proxy.classic.allowAdmin", true, "proxy.listen")
+	}
 }
 
 func (c *Config) deriveRoles(d service.Deriver, nodes []node, self int) {

@@ -109,7 +109,7 @@ func foreign() map[string]string {
 		"brokerIP2":       "write storage.haAdvertise, as HOST:PORT",
 		"haMasterAddress": "list the group in nodes; for a RocketMQ master write storage.master and configsync.master",
 		"inSyncReplicas":  "write storage.ha.required, the number of slaves without the master",
-		"namesrvAddr":     "leave it out: clients connect to the proxy's endpoint, and need no name server",
+		"namesrvAddr":     "leave it out: the proxy's endpoint is the name server of classic clients",
 		"grpcServerPort":  "write proxy.listen, as HOST:PORT",
 
 		"flushConsumerOffsetInterval": "write configsync.flushConsumerOffsetInterval, with a unit such as ms",

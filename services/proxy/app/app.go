@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -32,10 +33,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil, err
 	}
 	ln = limitUnsent{ln}
-	if a, ok := ln.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() && !c.TLS.RequireClientCert {
-		env.Logger.Warn("access keys are not checked: every client that reaches the port may send and receive",
-			slog.String("listen", c.Listen))
-	}
+	warnOfNoAccessKeys(c, env, ln)
 	cluster, err := route.New(ctx, route.Options{
 		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), MaxMessage: c.maxMessage(),
 		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, Queues: c.DefaultTopicQueueNums,
@@ -45,8 +43,16 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil, err
 	}
 	env.Defer("brokers", func(error) error { return cluster.Close() })
+	shared := core.New(core.Options{
+		CheckTypes: c.EnableTopicMessageTypeCheck, MaxReceives: c.MaxReceives, MaxHeld: min(512<<20, env.MemoryLimit()/4),
+		Log: env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"), // the released name of the scope
+	}, cluster)
+	front, err := newClassicFront(c, env, shared)
+	if err != nil {
+		return nil, err
+	}
 	var stopping atomic.Bool
-	server, err := newServer(c, env, func(ctx context.Context) error {
+	server, err := newServer(c, env, front.Serve, func(ctx context.Context) error {
 		if stopping.Load() {
 			return grpcx.ErrDraining
 		}
@@ -55,12 +61,11 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err != nil {
 		return nil, err
 	}
-	messaging := newMessaging(c, env, cluster)
+	messaging := newMessaging(c, env, shared)
 	v2.RegisterMessagingServiceServer(server, messaging)
 	env.SetReady(cluster.Ready)
-	return []service.Actor{
-		{Name: "brokers", Run: cluster.Run},
-		{Name: "checks", Run: messaging.RelayChecks},
+	behind := []service.Actor{{Name: "brokers", Run: cluster.Run}, {Name: "checks", Run: messaging.RelayChecks}}
+	return slices.Concat(behind, front.actors(server), []service.Actor{
 		{Name: "grpc", Run: func(ctx context.Context) error { return server.Serve(ctx, ln) }},
 		{Name: "drain", Run: func(ctx context.Context) error {
 			<-ctx.Done()
@@ -68,7 +73,14 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 			backoff.Sleep(context.WithoutCancel(ctx), c.DrainDelay)
 			return nil
 		}},
-	}, nil
+	}), nil
+}
+
+func warnOfNoAccessKeys(c *Config, env *service.Env, ln net.Listener) {
+	if a, ok := ln.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() && !c.TLS.RequireClientCert {
+		env.Logger.Warn("access keys are not checked: every client that reaches the port may send and receive",
+			slog.String("listen", a.String()), slog.Bool("may_administer", c.Classic.AllowAdmin))
+	}
 }
 
 // limitUnsent keeps the system from taking megabytes for a slow link, which would hide from a receive that its answer
@@ -90,11 +102,13 @@ func (l limitUnsent) Accept() (net.Conn, error) {
 
 const maxUnsent = 64 << 10
 
-func newServer(c *Config, env *service.Env, ready func(context.Context) error) (*grpcx.Server, error) {
+func newServer(
+	c *Config, env *service.Env, classic func(net.Conn), ready func(context.Context) error,
+) (*grpcx.Server, error) {
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
-		WatchLateAnswers: true, MemoryLimit: env.MemoryLimit(),
+		OtherProtocol: classic, WatchLateAnswers: true, MemoryLimit: env.MemoryLimit(),
 		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},
 		StallTime:     100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
 		SlowCall:      -1,                     // during a failover every call is slow
@@ -110,7 +124,7 @@ func newServer(c *Config, env *service.Env, ready func(context.Context) error) (
 	})
 }
 
-func newMessaging(c *Config, env *service.Env, cluster *route.Cluster) *grpcv2.Server {
+func newMessaging(c *Config, env *service.Env, shared *core.Core) *grpcv2.Server {
 	o := grpcv2.Options{
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxBody: int(c.MaxMessageSize), MaxDelay: c.MaxDelayTime,
 		MinInvisible: c.MinInvisibleTime, PushPolling: c.LongPollingTimeout, Log: env.Logger,
@@ -118,8 +132,5 @@ func newMessaging(c *Config, env *service.Env, cluster *route.Cluster) *grpcv2.S
 	if e := c.Telemetry.Exporter; e != "" && e != telemetry.None {
 		o.Tracer = env.TracerProvider.Tracer(scope + "grpcv2")
 	}
-	return grpcv2.New(o, core.New(core.Options{
-		CheckTypes: c.EnableTopicMessageTypeCheck, MaxReceives: c.MaxReceives, MaxHeld: min(512<<20, env.MemoryLimit()/4),
-		Log: env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"), // the released name of the scope
-	}, cluster))
+	return grpcv2.New(o, shared)
 }

@@ -36,6 +36,8 @@ type Config struct {
 	MaxReceives        int           `yaml:"maxReceives"`
 	DrainDelay         time.Duration `yaml:"drainDelay"`
 
+	Classic Classic `yaml:"classic"`
+
 	AllowPlainText bool             `yaml:"allowPlainText"`
 	TLS            grpcx.TLSSection `yaml:"tls"`
 	BrokerTLS      BrokerTLS        `yaml:"brokerTls"`
@@ -65,6 +67,7 @@ func defaultConfig() *Config {
 		DefaultTopicQueueNums: 8, AutoCreateSubscriptionGroup: true, EnableTopicMessageTypeCheck: true,
 		MaxMessageSize: 4 << 20, MaxDelayTime: 24 * time.Hour, MinInvisibleTime: 10 * time.Second,
 		LongPollingTimeout: 5 * time.Second, MaxReceives: 10000, AllowPlainText: true,
+		Classic: Classic{ClusterName: "DefaultCluster"},
 	}
 }
 
@@ -79,6 +82,7 @@ func (c *Config) Validate() error {
 		within("minInvisibleTime", c.MinInvisibleTime, time.Millisecond, time.Hour),
 		within("longPollingTimeout", c.LongPollingTimeout, time.Second, 20*time.Second),
 		within("maxReceives", c.MaxReceives, 1, 1<<20),
+		c.checkClassic(),
 		c.checkDrain(),
 		c.checkTLS(),
 	)

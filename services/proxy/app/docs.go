@@ -2,7 +2,7 @@ package app
 
 // docs say in one line what each key of the config means; -print-config prints them.
 var docs = map[string]string{ //nolint:gochecknoglobals // a table
-	"listen":      "address of gRPC on this host: the endpoint of RocketMQ's clients",
+	"listen":      "address on this host: the endpoint of RocketMQ's gRPC clients, and the name server of its classic ones",
 	"storages":    "gRPC addresses of the storages; of several broker groups: NAME/host:port, the same on all proxies",
 	"configsyncs": "gRPC addresses of the config sync nodes, written like those of the storages",
 
@@ -18,6 +18,11 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"maxReceives":        "receives that may wait at a time; more are answered with TOO_MANY_REQUESTS",
 	"drainDelay":         "time for which a stopping proxy is not ready and still serves, so that a balancer notices",
 
+	"classic.listen":      "further addresses for classic clients; NAME/host:port serves only that broker group",
+	"classic.advertise":   "[NAME/]host:port that their routes name; empty: the address at which the connection arrived",
+	"classic.clusterName": "the cluster's name in routes, as `mqadmin -c` takes it",
+	"classic.allowAdmin":  "let every client that reaches a port change topics, groups and offsets, as mqadmin does",
+
 	"allowPlainText":        "take plain text beside TLS on the port",
 	"tls.certFile":          "certificate (PEM) of the port; empty: a self-signed one is made at each start",
 	"tls.keyFile":           "its private key (PEM)",
@@ -32,8 +37,10 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 // foreign are keys of RocketMQ's proxy, and what takes their place.
 var foreign = map[string]string{ //nolint:gochecknoglobals // a table
 	"grpcServerPort":             "set `listen`",
+	"remotingListenPort":         "set `classic.listen`",
+	"remotingAccessAddr":         "set `classic.advertise`",
 	"namesrvAddr":                "name the nodes in `storages` and `configsyncs`",
-	"rocketMQClusterName":        "leave it out: `storages` and `configsyncs` name the cluster",
+	"rocketMQClusterName":        "set `classic.clusterName`; `storages` and `configsyncs` name the nodes",
 	"proxyMode":                  "leave it out: the proxy is always a process of its own",
 	"useEndpointPortFromRequest": "leave it out: routes always have the endpoints of the request",
 	"maxDelayTimeMills":          "set `maxDelayTime`, such as 24h",

@@ -87,7 +87,7 @@ func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 		expect := func(want string) {
 			t.Helper()
 			got := ""
-			for _, s := range usable([]Share{{a, 1, 1, 1}, {b, 1, 1, 1}, {readOnly, 1, 0, 0}}) {
+			for _, s := range usable([]Share{{a, 1, 1, nil, 1}, {b, 1, 1, nil, 1}, {readOnly, 1, 0, nil, 0}}) {
 				got += s.Name
 			}
 			if got != want {

@@ -32,6 +32,8 @@ type Share struct {
 	*Broker
 	// Readable and Writable count the queues, from 0 on, that permit it.
 	Readable, Writable int32
+	// Config is the topic's entry in the table. It must not be changed.
+	Config *config.Topic
 
 	// targets counts the writable queues that sends go to: one beyond the topic's read queues would hide them.
 	targets int32
@@ -95,7 +97,7 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 		if e == nil {
 			continue
 		}
-		s := Share{Broker: b}
+		s := Share{Broker: b, Config: e}
 		if e.GetPerm()&permRead != 0 {
 			s.Readable = e.GetReadQueues()
 		}

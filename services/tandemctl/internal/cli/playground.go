@@ -219,6 +219,7 @@ func (p *play) introduceProxy(w io.Writer) {
 		say(w)
 		table(w, []string{"PROXY", "DEBUG", "PID"}, rows)
 		sayf(w, "%s", strings.ReplaceAll(clientPrograms, "ENDPOINT", rows[0][0]))
+		sayf(w, "\nClassic clients and mqadmin have it as their name server:\n\n  export NAMESRV_ADDR=%s\n", rows[0][0])
 	}
 }
 

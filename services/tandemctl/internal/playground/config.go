@@ -95,13 +95,15 @@ type proxyFile struct {
 	Storages              []string         `yaml:"storages"`
 	ConfigSyncs           []string         `yaml:"configsyncs"`
 	AutoCreateTopicEnable bool             `yaml:"autoCreateTopicEnable"`
+	Classic               map[string]any   `yaml:"classic"`
 	Telemetry             telemetrySection `yaml:"telemetry"`
 }
 
 func (p *Playground) proxyConfig(n *Process) any {
 	return proxyFile{
 		Listen: n.Listen, Storages: Addresses(p.Nodes), ConfigSyncs: Addresses(p.ConfigSyncs),
-		AutoCreateTopicEnable: true, Telemetry: telemetrySection{DebugListen: n.DebugListen},
+		AutoCreateTopicEnable: true, Classic: map[string]any{"allowAdmin": true},
+		Telemetry: telemetrySection{DebugListen: n.DebugListen},
 	}
 }
 

@@ -1,0 +1,128 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/identity"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// Classic is for the clients that are configured with a name server.
+type Classic struct {
+	Listen      []string `yaml:"listen"`
+	Advertise   []string `yaml:"advertise"`
+	ClusterName string   `yaml:"clusterName"`
+	AllowAdmin  bool     `yaml:"allowAdmin"`
+}
+
+// splitEntry splits [NAME/]host:port.
+func splitEntry(entry string) (broker, addr string) {
+	if broker, addr, named := strings.Cut(entry, "/"); named {
+		return broker, addr
+	}
+	return "", entry
+}
+
+// checkClassic needs the broker groups.
+func (c *Config) checkClassic() error {
+	taken, advertised := []identity.Own{{Key: "listen", Address: c.Listen}}, map[string]bool{}
+	for i, entry := range c.Classic.Listen {
+		key := fmt.Sprintf("classic.listen[%d]", i)
+		if err := c.checkEntry(key, entry); err != nil {
+			return err
+		}
+		_, addr := splitEntry(entry)
+		if other := identity.Is(addr, taken); other != "" {
+			return errdefs.Invalid(key, "%s is also the address of %s", addr, other)
+		}
+		taken = append(taken, identity.Own{Key: key, Address: addr})
+	}
+	for i, entry := range c.Classic.Advertise {
+		key := fmt.Sprintf("classic.advertise[%d]", i)
+		if err := c.checkEntry(key, entry); err != nil {
+			return err
+		}
+		broker, addr := splitEntry(entry)
+		host, port, _ := net.SplitHostPort(addr) // checked
+		if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() || strings.Trim(port, "0") == "" {
+			return errdefs.Invalid(key, "no client can connect to %s", addr).WithRemedy("name a host and a port")
+		}
+		if advertised[broker] {
+			return errdefs.Invalid(key, "is a second address for the same broker groups").
+				WithRemedy("write one host:port, and one NAME/host:port for each group that has its own")
+		}
+		advertised[broker] = true
+	}
+	return identity.CheckName("classic.clusterName", c.Classic.ClusterName)
+}
+
+func (c *Config) checkEntry(key, entry string) error {
+	broker, addr := splitEntry(entry)
+	if broker != "" && !slices.ContainsFunc(c.brokers, func(a route.Addresses) bool { return a.Name == broker }) {
+		return errdefs.Invalid(key, "%q is no broker group of storages", broker)
+	}
+	return identity.CheckAddress(key, addr)
+}
+
+// classicFront is the server of classic clients, with its further ports.
+type classicFront struct {
+	*classic.Server
+	ports []classicPort
+}
+
+type classicPort struct {
+	net.Listener
+	broker string
+}
+
+func newClassicFront(c *Config, env *service.Env, shared *core.Core) (*classicFront, error) {
+	o := classic.Options{
+		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin,
+		Advertise: map[string]string{}, Ports: map[string]uint16{},
+		CreateTopics: c.AutoCreateTopicEnable, Queues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
+		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
+		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"),
+	}
+	for _, entry := range c.Classic.Advertise {
+		broker, addr := splitEntry(entry)
+		o.Advertise[broker] = addr
+	}
+	front := &classicFront{}
+	for i, entry := range c.Classic.Listen {
+		broker, addr := splitEntry(entry)
+		ln, err := env.Listen(fmt.Sprintf("classic.listen[%d]", i), addr)
+		if err != nil {
+			return nil, err
+		}
+		warnOfNoAccessKeys(c, env, ln)
+		if a, ok := ln.Addr().(*net.TCPAddr); ok && broker != "" {
+			o.Ports[broker] = cmp.Or(o.Ports[broker], a.AddrPort().Port())
+		}
+		front.ports = append(front.ports, classicPort{ln, broker})
+	}
+	front.Server = classic.New(o, shared)
+	return front, nil
+}
+
+// actors stop in reverse: the ports close first.
+func (f *classicFront) actors(server *grpcx.Server) []service.Actor {
+	actors := []service.Actor{{Name: "classic", Run: f.Run}}
+	for _, port := range f.ports {
+		actors = append(actors, service.Actor{Name: "classic " + port.Addr().String(), Run: func(ctx context.Context) error {
+			f.Accept(ctx, port, port.broker, server.Secure)
+			return nil
+		}})
+	}
+	return actors
+}

@@ -1,0 +1,202 @@
+package classic
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"math"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+// This file has the requests of tools that change something. At a port of several broker groups they change all.
+
+const filterTypePrefix = "TOPIC_FILTER_TYPE_"
+
+// each calls change with the broker groups of a request, until one fails.
+func (r *request) each(change func(*link) error) (answer, error) {
+	for _, l := range r.links() {
+		if r.err == nil {
+			r.fail(change(l))
+		}
+	}
+	return answer{}, r.err
+}
+
+func unlessMissing(err error) error {
+	if errdefs.ClassOf(err) == errdefs.NotFound {
+		return nil
+	}
+	return err
+}
+
+// changeAttributes returns attributes after changes as tools write them: +name sets one, and -name removes it.
+func changeAttributes(before, changes map[string]string) (map[string]string, error) {
+	after := map[string]string{}
+	maps.Copy(after, before)
+	for change, value := range changes {
+		switch {
+		case len(change) > 1 && change[0] == '+':
+			after[change[1:]] = value
+		case len(change) > 1 && change[0] == '-':
+			delete(after, change[1:])
+		case before[change] != value: // tools send back what they have read
+			return nil, errdefs.Invalid("attributes", "%.64q is neither +name=value nor -name", change)
+		}
+	}
+	return after, nil
+}
+
+func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
+	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.text("topicFilterType")]
+	t := &config.Topic{
+		Name: r.topic("topic"), ReadQueues: r.int32("readQueueNums"), WriteQueues: r.int32("writeQueueNums"),
+		Perm: new(r.int32("perm")), SysFlag: int32(r.optional("topicSysFlag", 0)), Order: r.Fields["order"] == "true",
+		FilterType: configsyncv1.TopicFilterType(filterType),
+	}
+	changes := map[string]string{}
+	for pair := range strings.SplitSeq(r.Fields["attributes"], ",") {
+		if name, value, _ := strings.Cut(pair, "="); name != "" {
+			changes[name] = value
+		}
+	}
+	fields := []string{"read_queues", "write_queues", "perm", "filter_type", "sys_flag", "order", "attributes"}
+	return r.each(func(l *link) error {
+		before, err := l.Tables().Topics().Get(ctx, t.GetName())
+		if err = unlessMissing(err); err == nil {
+			t.Attributes, err = changeAttributes(before.GetAttributes(), changes)
+		}
+		if err == nil {
+			_, err = l.Tables().Topics().Update(ctx, t, fields, true, config.Condition{Etag: before.GetEtag()})
+		}
+		return err
+	})
+}
+
+func (s *Server) deleteTopic(ctx context.Context, r *request) (answer, error) {
+	name := r.topic("topic")
+	return r.each(func(l *link) error { return unlessMissing(l.Tables().Topics().Delete(ctx, name, config.Condition{})) })
+}
+
+// deleteNothing is for what only a name server of RocketMQ keeps of a topic.
+func (s *Server) deleteNothing(context.Context, *request) (answer, error) { return answer{}, nil }
+
+// groupData is RocketMQ's SubscriptionGroupConfig.
+type groupData struct {
+	GroupName                                                   string
+	ConsumeEnable, ConsumeFromMinEnable, ConsumeBroadcastEnable *bool
+	NotifyConsumerIdsChangedEnable, ConsumeMessageOrderly       *bool
+	RetryQueueNums, RetryMaxTimes, ConsumeTimeoutMinute         *int32
+	GroupRetryPolicy                                            json.RawMessage
+	Attributes                                                  map[string]string
+}
+
+// group returns the settings, and the names of those that the tool has sent: RocketMQ 4 knows fewer.
+func (d *groupData) group() (g *config.Group, fields []string) {
+	g = &config.Group{
+		Name: d.GroupName, ConsumeEnable: d.ConsumeEnable, ConsumeFromMinEnable: d.ConsumeFromMinEnable,
+		ConsumeBroadcastEnable: d.ConsumeBroadcastEnable, NotifyConsumerIdsChangedEnable: d.NotifyConsumerIdsChangedEnable,
+		ConsumeMessageOrderly: d.ConsumeMessageOrderly != nil && *d.ConsumeMessageOrderly,
+		RetryQueues:           d.RetryQueueNums, RetryMaxTimes: d.RetryMaxTimes, ConsumeTimeoutMinutes: d.ConsumeTimeoutMinute,
+		RetryPolicyJson: string(d.GroupRetryPolicy),
+	}
+	for name, sent := range map[string]bool{
+		"consume_enable": d.ConsumeEnable != nil, "consume_from_min_enable": d.ConsumeFromMinEnable != nil,
+		"consume_broadcast_enable": d.ConsumeBroadcastEnable != nil, "retry_queues": d.RetryQueueNums != nil,
+		"notify_consumer_ids_changed_enable": d.NotifyConsumerIdsChangedEnable != nil, "attributes": true,
+		"consume_message_orderly": d.ConsumeMessageOrderly != nil, "retry_max_times": d.RetryMaxTimes != nil,
+		"consume_timeout_minutes": d.ConsumeTimeoutMinute != nil, "retry_policy_json": d.GroupRetryPolicy != nil,
+	} {
+		if sent {
+			fields = append(fields, name)
+		}
+	}
+	return g, fields
+}
+
+func (s *Server) updateGroup(ctx context.Context, r *request) (answer, error) {
+	var data groupData
+	r.decode(&data)
+	r.fail(core.CheckGroup(data.GroupName))
+	g, fields := data.group()
+	return r.each(func(l *link) error {
+		before, err := l.Tables().Groups().Get(ctx, g.GetName())
+		if err = unlessMissing(err); err == nil {
+			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes)
+		}
+		if err == nil {
+			_, err = l.Tables().Groups().Update(ctx, g, fields, true, config.Condition{Etag: before.GetEtag()})
+		}
+		return err
+	})
+}
+
+func (s *Server) deleteGroup(ctx context.Context, r *request) (answer, error) {
+	name := r.group("groupName")
+	return r.each(func(l *link) error { return unlessMissing(l.Tables().Groups().Delete(ctx, name, config.Condition{})) })
+}
+
+// resetOffsets moves a group in a topic. Running members follow when they next commit, see cursor.
+func (s *Server) resetOffsets(ctx context.Context, r *request) (answer, error) {
+	req := &config.ResetRequest{Group: r.group("group"), Topic: r.topic("topic")}
+	id, offset := r.optional("queueId", -1), r.optional("offset", -1)
+	switch at := r.number("timestamp", -1, math.MaxInt64); {
+	case id >= 0 && offset >= 0:
+		req.To = &configsyncv1.ResetRequest_Offset{Offset: offset}
+	case at < 0:
+		req.To = &configsyncv1.ResetRequest_Latest{Latest: true}
+	default:
+		req.To = &configsyncv1.ResetRequest_Time{Time: timestamppb.New(time.UnixMilli(at))}
+	}
+	if id >= 0 {
+		req.QueueId = new(int32(min(id, math.MaxInt32)))
+	}
+	shares, err := s.shares(ctx, r, req.GetTopic())
+	if err != nil {
+		return answer{}, err
+	}
+	if req.QueueId != nil && len(shares) > 1 {
+		r.link() // says what to do
+		return answer{}, r.err
+	}
+	var table byQueue
+	for l := range shares {
+		offsets, err := l.reset(ctx, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
+		if err != nil {
+			return answer{}, err
+		}
+		for _, o := range offsets {
+			table.add(messageQueue{l.Name, o.GetQueueId(), req.GetTopic()}, o.GetNewOffset())
+		}
+	}
+	return table.answer(""), nil
+}
+
+// reset returns the offsets that hold afterwards. Without force, none is moved forward.
+func (l *link) reset(ctx context.Context, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
+	req.DryRun = !force
+	offsets, err := l.Tables().Offsets().Reset(ctx, req)
+	if errdefs.ClassOf(err) == errdefs.NotFound { // neither messages nor offsets
+		return nil, nil
+	}
+	for _, o := range offsets {
+		switch {
+		case force || err != nil:
+		case 0 <= o.GetOldOffset() && o.GetOldOffset() <= o.GetNewOffset():
+			o.NewOffset = o.GetOldOffset()
+		default:
+			_, err = l.Tables().Offsets().Reset(ctx, &config.ResetRequest{
+				Group: req.GetGroup(), Topic: req.GetTopic(), QueueId: new(o.GetQueueId()),
+				To: &configsyncv1.ResetRequest_Offset{Offset: o.GetNewOffset()},
+			})
+		}
+	}
+	return offsets, err
+}

@@ -1,0 +1,226 @@
+package classic
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+// maxNote is the largest frame that goes to another proxy, bytes.
+const maxNote = 1 << 20
+
+// parcel is a frame that is passed on.
+type parcel struct {
+	*frame.Command
+	body []byte
+}
+
+// clients finds a client by its id, also at another proxy.
+type clients struct {
+	mu      sync.Mutex
+	byID    map[string][]*conn // the newest last
+	ids     map[*conn]string
+	awaited map[string]chan parcel // answers from other proxies, by the name that they are sent to
+}
+
+func newClients() *clients {
+	return &clients{byID: map[string][]*conn{}, ids: map[*conn]string{}, awaited: map[string]chan parcel{}}
+}
+
+// introduce notes the id of a connection's client. A connection keeps its first.
+func (s *Server) introduce(c *conn, id string) {
+	cs := s.clients
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.ids[c] == "" {
+		cs.ids[c], cs.byID[id] = id, append(cs.byID[id], c)
+		s.useCoordinators()
+	}
+}
+
+func (cs *clients) remove(c *conn) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	id := cs.ids[c]
+	delete(cs.ids, c)
+	if cs.byID[id] = slices.DeleteFunc(cs.byID[id], func(x *conn) bool { return x == c }); len(cs.byID[id]) == 0 {
+		delete(cs.byID, id)
+	}
+}
+
+// find returns the newest connection of a client, or nil.
+func (cs *clients) find(id string) *conn {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for _, c := range slices.Backward(cs.byID[id]) {
+		if !isClosed(c.closed) {
+			return c
+		}
+	}
+	return nil
+}
+
+func (cs *clients) all() map[*conn]string {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return maps.Clone(cs.ids)
+}
+
+func errUnreachable(id string) error {
+	return refuse(systemError, "the client %.255q is not connected, or has not answered", id)
+}
+
+// askOthers sends a request through a coordinator to all other proxies, with the name for the answers as its remark.
+// It is for a client, or with an empty id for the proxies themselves. The caller calls done in any case.
+func (s *Server) askOthers(ctx context.Context, id string, question parcel) (_ <-chan parcel, done func(), _ error) {
+	cs, answers := s.clients, make(chan parcel, 16)
+	question.Remark = rand.Text()
+	cs.mu.Lock()
+	cs.awaited[question.Remark] = answers
+	cs.mu.Unlock()
+	return answers, func() {
+		cs.mu.Lock()
+		defer cs.mu.Unlock()
+		delete(cs.awaited, question.Remark)
+	}, s.reachable()[0].pass(ctx, id, question)
+}
+
+// ask sends a request to a client at any proxy, and returns its answer.
+func (s *Server) ask(ctx context.Context, id string, question parcel) (parcel, error) {
+	if c := s.clients.find(id); c != nil {
+		return c.ask(ctx, id, question)
+	}
+	answers, done, err := s.askOthers(ctx, id, question)
+	defer done()
+	if err != nil {
+		return parcel{}, err
+	}
+	select {
+	case a := <-answers:
+		return a, nil
+	case <-ctx.Done():
+		return parcel{}, errUnreachable(id)
+	}
+}
+
+func (c *conn) ask(ctx context.Context, id string, question parcel) (parcel, error) {
+	answers := make(chan parcel, 1)
+	if opaque, sent := c.push(question.Code, question.Fields, question.body, answers); sent {
+		defer c.answered(parcel{Command: &frame.Command{Opaque: opaque}}) // forgets the question
+		select {
+		case a := <-answers:
+			return a, nil
+		case <-c.closed:
+		case <-ctx.Done():
+		}
+	}
+	return parcel{}, errUnreachable(id)
+}
+
+// answered takes the client's answer to a request.
+func (c *conn) answered(a parcel) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if to := c.awaited[a.Opaque]; to != nil {
+		delete(c.awaited, a.Opaque)
+		to <- a
+	}
+}
+
+// pass sends a frame to the other proxies.
+func (l *link) pass(ctx context.Context, to string, p parcel) error {
+	content := append(frame.Append(nil, p.Command, len(p.body)), p.body...)
+	if len(content) > maxNote {
+		return errdefs.Invalid("body", "has %d bytes; %d can go to a client of another proxy", len(content), maxNote)
+	}
+	l.s.useCoordinators()
+	select {
+	case l.notes <- &configsyncv1.ClientNote{ClientId: to, Content: content}:
+		return nil
+	case <-ctx.Done():
+		return errUnreachable(to)
+	}
+}
+
+// noted takes a frame from another proxy. Most are for neither this proxy nor its clients.
+func (l *link) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
+	cs, id, content := l.s.clients, note.GetClientId(), note.GetContent()
+	header, size, err := remoting.ReadHeader(bytes.NewReader(content), maxNote)
+	if err != nil || size > len(content) {
+		return
+	}
+	p := parcel{header, content[len(content)-size:]}
+	if header.Response() {
+		cs.mu.Lock()
+		defer cs.mu.Unlock()
+		select {
+		case cs.awaited[id] <- p:
+		default:
+		}
+	} else if id == "" {
+		work.Go(func() { l.nameProducers(header) })
+	} else if c := cs.find(id); c != nil {
+		work.Go(func() {
+			ctx, cancel := bounded()
+			defer cancel()
+			a, err := c.ask(ctx, id, p)
+			if err == nil {
+				err = l.pass(ctx, header.Remark, a)
+			}
+			l.s.logFailure("Relay", c, err)
+		})
+	}
+}
+
+// reply passes the reply to a request on to the client that waits for it.
+func (s *Server) reply(ctx context.Context, r *request) (answer, error) {
+	n, now := r.sendNames(), itoa(time.Now().UnixMilli())
+	props, err := parseProperties(r.Fields[n.properties])
+	if r.fail(err); checkClientID(props[propReplyTo]) != nil {
+		r.fail(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
+	}
+	host := r.conn.storeHost(r.links()[0])
+	fields := map[string]string{
+		"producerGroup": r.text(n.group), "topic": r.text(n.topic), "defaultTopic": "TBW102",
+		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.int32(n.sysFlag)), "flag": itoa(r.int32(n.flag)),
+		"bornTimestamp": itoa(r.optional(n.born, 0)), "bornHost": r.conn.remote, "reconsumeTimes": "0",
+		"storeTimestamp": now, "storeHost": host.String(), "unitMode": "false", "properties": r.Fields[n.properties],
+	}
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	a, err := s.ask(ctx, props[propReplyTo], parcel{&frame.Command{Code: pushReply, Fields: fields}, r.body})
+	if err == nil && code(a.Code) != success {
+		err = refuse(systemError, "the client has refused the reply: %.256s", a.Remark)
+	}
+	return answer{fields: map[string]string{
+		"msgId": record.OffsetMessageID(host, 0), "queueId": "0", "queueOffset": "0",
+	}}, err
+}
+
+// runningInfo passes the request on to a consumer, and its answer back.
+func (s *Server) runningInfo(ctx context.Context, r *request) (answer, error) {
+	id := r.text("clientId")
+	fields := map[string]string{"consumerGroup": r.group("consumerGroup"), "clientId": id, "jstackEnable": "false"}
+	if r.Fields["jstackEnable"] == "true" && s.o.AllowAdmin { // it stops the application's threads for a moment
+		fields["jstackEnable"] = "true"
+	}
+	if r.fail(checkClientID(id)); r.err != nil {
+		return answer{}, r.err
+	}
+	a, err := s.ask(ctx, id, parcel{Command: &frame.Command{Code: r.Code, Fields: fields}})
+	if err != nil {
+		return answer{}, err
+	}
+	return answer{code: code(a.Code), remark: a.Remark, body: a.body}, nil
+}

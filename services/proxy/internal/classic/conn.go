@@ -1,0 +1,360 @@
+package classic
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+const (
+	// idleTime is RocketMQ's; clients call every 30 s.
+	idleTime = 2 * time.Minute
+	// stallTime is how long a frame may take to arrive, and a piece of the answers to leave.
+	stallTime = 30 * time.Second
+	// lastWriteTime is what a stopping proxy gives its last answers.
+	lastWriteTime = 500 * time.Millisecond
+)
+
+// Sizes, bytes.
+const (
+	readBuffer  = 8 << 10
+	connCost    = readBuffer + 8<<10 // with the stack of its reader
+	requestCost = 8 << 10            // the stack of its goroutine
+	fieldCost   = 64                 // besides its text
+	piece       = 256 << 10
+	// A connection with pullBacklog of unwritten answers reads no messages, and with maxBacklog no requests.
+	pullBacklog = 1 << 20
+	maxBacklog  = 16 << 20
+)
+
+// parallelReads bounds the pulls of a connection that read at the storage at a time.
+const parallelReads = 8
+
+// conn is the connection of a client.
+type conn struct {
+	s      *Server
+	nc     net.Conn
+	only   *link // the broker group of its port; nil: any
+	local  netip.AddrPort
+	remote string // ip:port, or empty
+	reads  chan struct{}
+	closed chan struct{}
+	close  func()
+
+	presences map[string]*presence // by consumer group; groups.mu guards it and introduced
+	// introduced is set by the first heartbeat.
+	introduced bool
+
+	mu       sync.Mutex // guards the following
+	held     int64      // bytes of the budget
+	running  int        // requests
+	out      []byte     // frames that the writer has not taken yet
+	unsent   int        // bytes of those, and of the ones that it has
+	writing  bool
+	progress signal // a request has ended, or bytes have left
+	news     signal // what held pulls depend on has changed
+	encoding frame.Encoding
+	opaque   int32                 // of the last request to the client
+	awaited  map[int32]chan parcel // by opaque
+	cursors  map[groupQueue]*cursor
+	producer producer
+}
+
+// signal wakes those that wait for the next change. The lock of its owner guards it.
+type signal struct{ ch chan struct{} }
+
+func (s *signal) next() <-chan struct{} {
+	if s.ch == nil {
+		s.ch = make(chan struct{})
+	}
+	return s.ch
+}
+
+func (s *signal) fire() {
+	if s.ch != nil {
+		close(s.ch)
+		s.ch = nil
+	}
+}
+
+func newConn(s *Server, nc net.Conn, only *link) *conn {
+	c := &conn{
+		s: s, nc: nc, only: only, local: addrOf(nc.LocalAddr()),
+		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}),
+	}
+	if remote := addrOf(nc.RemoteAddr()); remote.IsValid() {
+		c.remote = remote.String()
+	}
+	c.close = sync.OnceFunc(func() {
+		close(c.closed)
+		_ = nc.Close() // nothing more is owed to the client
+	})
+	return c
+}
+
+func addrOf(a net.Addr) netip.AddrPort {
+	p, _ := netip.ParseAddrPort(a.String()) // a connection without IP has none
+	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
+}
+
+// take reports whether the connection may hold n more bytes. One connection gets a quarter of the budget, or room for
+// one frame where that is more.
+func (c *conn) take(n int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	most := c.s.o.MaxMemory
+	if n > 0 && (c.held+int64(n) > max(most/4, 2*int64(c.s.o.MaxBody)) || c.s.memory.Load()+int64(n) > most) {
+		return false
+	}
+	c.count(n)
+	return true
+}
+
+// count needs the lock.
+func (c *conn) count(n int) {
+	c.held += int64(n)
+	c.s.memory.Add(int64(n))
+}
+
+// run reads requests until the connection ends, and then forgets the client. Timers bound reads and writes: gRPC lifts
+// the deadlines of a connection after it has handed it over.
+func (c *conn) run() {
+	c.s.memory.Add(connCost)
+	watchdog := time.AfterFunc(idleTime, c.close)
+	in := bufio.NewReaderSize(c.nc, readBuffer)
+	var err error
+	for err == nil {
+		if _, err = in.Peek(1); err == nil {
+			watchdog.Reset(stallTime)
+			err = c.next(in)
+			watchdog.Reset(idleTime)
+		}
+	}
+	watchdog.Stop()
+	if errdefs.As(err) != nil {
+		c.s.logFailure("Frame", c, err)
+	}
+	c.close()
+	c.s.forget(c)
+	c.await(nil, func() bool { return c.running == 0 && !c.writing })
+	c.s.forgetProducer(c) // again, as a send may have added it since
+	c.s.clients.remove(c)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.s.memory.Add(-connCost - c.held)
+}
+
+// next reads a frame and starts the work on it.
+func (c *conn) next(in *bufio.Reader) error {
+	header, size, err := c.readHeader(in)
+	if err != nil {
+		return err
+	}
+	r := &request{Command: header, conn: c}
+	cost, err := c.readBody(in, r, size)
+	if err != nil {
+		return err
+	}
+	if header.Response() {
+		c.answered(parcel{header, r.body})
+		c.take(-cost)
+		return nil
+	}
+	k := c.s.kindOf(header.Code)
+	if !c.await(c.closed, func() bool { return c.unsent < maxBacklog }) {
+		return net.ErrClosed
+	}
+	c.mu.Lock()
+	c.encoding = header.Encoding
+	c.running++
+	c.mu.Unlock()
+	if !k.inOrder && isClosed(c.s.stopping) {
+		r.refused = errStopping
+	}
+	if k.inOrder || k.handle == nil || r.refused != nil {
+		c.work(k, r, cost)
+	} else {
+		go c.work(k, r, cost)
+	}
+	return nil
+}
+
+// readHeader counts a large header while it arrives. Without memory for it there is no number to answer to.
+func (c *conn) readHeader(in *bufio.Reader) (_ *frame.Command, bodySize int, _ error) {
+	maxFrame := max(frame.DefaultMaxFrame, 2*c.s.o.MaxBody)
+	if first, err := in.Peek(frame.PrefixSize); err == nil {
+		if p, err := frame.ParsePrefix(first, maxFrame); err == nil && p.Header > readBuffer/4 {
+			if !c.take(2 * p.Header) {
+				return nil, 0, errBusy
+			}
+			defer c.take(-2 * p.Header)
+		}
+	}
+	return remoting.ReadHeader(in, maxFrame) // it reports the errors
+}
+
+// readBody takes memory as the bytes arrive, and returns how much. Where there is none, the request is refused.
+func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err error) {
+	need := requestCost + len(r.Remark)
+	for name, value := range r.Fields {
+		need += fieldCost + len(name) + len(value)
+	}
+	for {
+		n := min(size-len(r.body), max(piece, len(r.body)))
+		if need += n; !c.take(need) {
+			_, err = in.Discard(size - len(r.body))
+			r.body, r.refused = nil, errBusy
+			return cost, err
+		}
+		at := len(r.body)
+		cost, need, r.body = cost+need, 0, slices.Grow(r.body, n)[:at+n]
+		if _, err = io.ReadFull(in, r.body[at:]); err != nil || len(r.body) == size {
+			return cost, err
+		}
+	}
+}
+
+func (c *conn) work(k *kind, r *request, cost int) {
+	c.s.handle(k, r)
+	c.finish(cost)
+}
+
+// spawn runs work of the connection that has taken memory, as it does a request. Only a request calls it.
+func (c *conn) spawn(cost int, work func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running++
+	go func() {
+		work()
+		c.finish(cost)
+	}()
+}
+
+func (c *conn) finish(cost int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.count(-cost)
+	c.running--
+	c.progress.fire()
+}
+
+// await waits until done, which is called with the lock, is true. It returns false if end is closed before.
+func (c *conn) await(end <-chan struct{}, done func() bool) bool {
+	for {
+		c.mu.Lock()
+		if done() {
+			c.mu.Unlock()
+			return true
+		}
+		progress := c.progress.next()
+		c.mu.Unlock()
+		select {
+		case <-progress:
+		case <-end:
+			return false
+		}
+	}
+}
+
+// drain closes the connection when its requests are answered.
+func (c *conn) drain() {
+	defer c.close()
+	defer time.AfterFunc(requestTime+lastWriteTime, c.close).Stop()
+	c.await(c.closed, func() bool { return c.running == 0 })
+	defer time.AfterFunc(lastWriteTime, c.close).Stop()
+	c.await(c.closed, func() bool { return !c.writing })
+}
+
+func (c *conn) answer(r *request, a answer) {
+	if r.OneWay() || a.code == silence {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.queue(&frame.Command{
+		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse,
+		Remark: a.remark, Fields: a.fields,
+	}, a.body)
+}
+
+// push sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is wanted.
+func (c *conn) push(code int32, fields map[string]string, body []byte, to chan parcel) (opaque int32, sent bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unsent >= maxBacklog || isClosed(c.closed) {
+		return 0, false
+	}
+	c.opaque++
+	header := &frame.Command{Encoding: c.encoding, Code: code, Opaque: c.opaque, Fields: fields, Flag: frame.FlagOneWay}
+	if to != nil {
+		if header.Flag = 0; c.awaited == nil {
+			c.awaited = map[int32]chan parcel{}
+		}
+		c.awaited[c.opaque] = to
+	}
+	c.queue(header, body)
+	return c.opaque, true
+}
+
+// queue needs the lock.
+func (c *conn) queue(header *frame.Command, body []byte) {
+	if isClosed(c.closed) {
+		return
+	}
+	header.Language, header.Version = frame.Java, remoting.Version // clients judge a broker's abilities by it
+	before := len(c.out)
+	c.out = append(frame.Append(slices.Grow(c.out, 256+len(body)), header, len(body)), body...)
+	c.unsent += len(c.out) - before
+	if c.count(len(c.out) - before); !c.writing {
+		c.writing = true
+		go c.write()
+	}
+}
+
+// write sends what is queued, until there is no more.
+func (c *conn) write() {
+	watchdog := time.AfterFunc(stallTime, c.close)
+	defer watchdog.Stop()
+	for out, n := []byte(nil), 0; ; out = out[n:] {
+		c.mu.Lock()
+		c.count(-n)
+		if c.unsent -= n; len(out) == 0 {
+			out, c.out = c.out, nil
+		}
+		c.writing = len(out) > 0
+		c.progress.fire()
+		c.mu.Unlock()
+		if n = min(len(out), piece); n == 0 {
+			return
+		}
+		watchdog.Reset(stallTime)
+		if _, err := c.nc.Write(out[:n]); err != nil {
+			c.close()
+			n = len(out)
+		}
+	}
+}
+
+// wake has the held pulls of the connection look again.
+func (c *conn) wake() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.news.fire()
+}
+
+func (c *conn) woken() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.news.next()
+}
+
+var errGone = errors.Join(errQuiet, net.ErrClosed)

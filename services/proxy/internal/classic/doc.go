@@ -1,0 +1,12 @@
+// Package classic serves RocketMQ's classic (remoting) clients and mqadmin, as their name server and their broker.
+// ../../docs/CLASSIC.md has the behaviour, and table.go lists the requests.
+//
+// A connection has one goroutine that reads. It carries out the requests that only change memory, which keeps their
+// order, and starts a goroutine for each other one. Answers are queued, and written together. All that a connection
+// holds counts against one budget of memory.
+//
+// Each broker group has a link: one stream to its coordinator for the members of all consumer groups, one to its
+// storage that wakes held pulls, and the commits that are still to be made. The streams open at their first use.
+//
+// What this package does not do: it saves nothing, checks no access keys, and has no POP consumption.
+package classic

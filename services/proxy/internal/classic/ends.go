@@ -1,0 +1,103 @@
+package classic
+
+import (
+	"context"
+	"sync"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+)
+
+// ends follows the bounds of a broker group's queues, for the pulls that wait there.
+type ends struct {
+	used once
+
+	mu     sync.Mutex
+	queues map[queue]*end
+	live   bool               // they are those of the present master
+	cancel context.CancelFunc // of the stream
+}
+
+type end struct {
+	bounds
+	changed signal
+}
+
+// bounds are the first and the next offset of a queue.
+type bounds struct{ min, max int64 }
+
+// watch returns the bounds of a queue, whether they are up to date, and what is closed at their next change.
+func (e *ends) watch(q queue) (_ bounds, live bool, changed <-chan struct{}) {
+	e.used.fire()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	x := e.of(q)
+	return x.bounds, e.live, x.changed.next()
+}
+
+func (e *ends) of(q queue) *end {
+	if e.queues[q] == nil {
+		e.queues[q] = &end{}
+	}
+	return e.queues[q]
+}
+
+// restart ends the stream: an earlier master may keep it open, and never get another message.
+func (e *ends) restart() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.cancel != nil {
+		e.cancel()
+	}
+}
+
+// arrived takes an answer of the stream. With the first complete list all pulls look again.
+func (e *ends) arrived(resp *storagev1.WatchQueuesResponse) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, q := range resp.GetQueues() {
+		x := e.of(queue{q.GetTopic(), q.GetQueueId()})
+		x.bounds = bounds{q.GetMinQueueOffset(), q.GetMaxQueueOffset()}
+		x.changed.fire()
+	}
+	if !e.live && !resp.GetMore() {
+		e.live = true
+		for _, x := range e.queues {
+			x.changed.fire()
+		}
+	}
+}
+
+// lost forgets the bounds: the next master may lack a queue.
+func (e *ends) lost() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.live = false
+	for _, x := range e.queues {
+		x.bounds = bounds{}
+	}
+}
+
+func (l *link) watchEnds(ctx context.Context) {
+	l.keep(ctx, l.ends.used, "WatchQueues", func() error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		l.ends.mu.Lock()
+		l.ends.cancel = cancel
+		l.ends.mu.Unlock()
+		err := l.Coordinator.AtStorage(ctx, l.epoch.Load(), func(m storagev1.MessageServiceClient) error {
+			defer l.ends.lost()
+			stream, err := m.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
+			for err == nil {
+				var resp *storagev1.WatchQueuesResponse
+				if resp, err = stream.Recv(); err == nil {
+					l.ends.arrived(resp)
+				}
+			}
+			return err
+		})
+		if ctx.Err() != nil {
+			return nil // restart has ended it
+		}
+		return err
+	})
+}

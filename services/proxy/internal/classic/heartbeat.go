@@ -1,0 +1,194 @@
+package classic
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+// Values of consumeFromWhere.
+const (
+	fromFirst = "CONSUME_FROM_FIRST_OFFSET"
+	fromLast  = "CONSUME_FROM_LAST_OFFSET"
+	fromTime  = "CONSUME_FROM_TIMESTAMP"
+)
+
+// maxShown bounds the subscriptions of a member that the coordinator gets.
+const maxShown = 32
+
+// heartbeatData is the body of a heartbeat.
+type heartbeatData struct {
+	ClientID  string                       `json:"clientID"`
+	Producers []struct{ GroupName string } `json:"producerDataSet"`
+	Consumers []consumerData               `json:"consumerDataSet"`
+}
+
+type consumerData struct {
+	GroupName                                   string
+	ConsumeType, MessageModel, ConsumeFromWhere enum
+	Subscriptions                               []subscriptionData `json:"subscriptionDataSet"`
+}
+
+type subscriptionData struct {
+	Topic, SubString, ExpressionType string
+	SubVersion                       json.Number
+}
+
+// enum is a name of Java's, or its number as some clients write it.
+type enum string
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (e *enum) UnmarshalJSON(text []byte) error {
+	*e = enum(strings.ToUpper(strings.Trim(string(text), `"`)))
+	return nil
+}
+
+// member is a consumer as its last heartbeat describes it. It is never changed.
+type member struct {
+	*configsyncv1.Puller
+	topics map[string]*subscription
+}
+
+// parseHeartbeat returns a heartbeat, and its consumers by group.
+func (r *request) parseHeartbeat() (data heartbeatData, members map[string]*member) {
+	r.decode(&data)
+	if r.fail(checkClientID(data.ClientID)); len(data.Consumers) > core.MaxTopics {
+		r.fail(errdefs.Invalid("consumerDataSet", "has more than %d groups", core.MaxTopics))
+	}
+	members = map[string]*member{}
+	for _, c := range data.Consumers {
+		if r.err == nil && core.CheckGroup(c.GroupName) == nil { // its pulls report a wrong name, and others go on
+			members[c.GroupName] = r.member(data.ClientID, c)
+		}
+	}
+	return data, members
+}
+
+func (r *request) member(id string, c consumerData) *member {
+	m := &member{topics: map[string]*subscription{}, Puller: &configsyncv1.Puller{
+		ClientId: id, Address: r.conn.remote, Language: r.Language.String(), Version: r.Version,
+		Broadcasting: c.MessageModel == "BROADCASTING" || c.MessageModel == "0",
+		ConsumeType:  "CONSUME_PASSIVELY", ConsumeFrom: fromLast,
+	}}
+	if c.ConsumeType == "CONSUME_ACTIVELY" || c.ConsumeType == "0" {
+		m.ConsumeType = "CONSUME_ACTIVELY"
+	}
+	switch c.ConsumeFromWhere {
+	case fromFirst, "4":
+		m.ConsumeFrom = fromFirst
+	case fromTime, "5":
+		m.ConsumeFrom = fromTime
+	}
+	slices.SortFunc(c.Subscriptions, func(a, b subscriptionData) int { return cmp.Compare(a.Topic, b.Topic) })
+	for _, data := range c.Subscriptions {
+		if checkTopic(data.Topic) != nil {
+			continue
+		}
+		sub := newSubscription(data.SubString, data.ExpressionType)
+		sub.version, _ = data.SubVersion.Int64() // 0 where there is none
+		if m.topics[data.Topic] = sub; len(m.GetSubscriptions()) < maxShown {
+			m.Subscriptions = append(m.Subscriptions, &configsyncv1.PullerSubscription{
+				Topic: data.Topic, Expression: fmt.Sprintf("%.256s", data.SubString), Sql: sub.sql,
+			})
+		}
+	}
+	return m
+}
+
+// size estimates what a member holds, with its parsed filters, bytes.
+func (m *member) size() (n int) {
+	if m == nil {
+		return 0
+	}
+	for topic, sub := range m.topics {
+		n += 256 + len(topic) + 16*len(sub.expression)
+	}
+	return n + 512
+}
+
+// heartbeat replaces the groups of a connection. It is answered from memory: a late answer makes clients connect anew.
+func (s *Server) heartbeat(_ context.Context, r *request) (answer, error) {
+	data, members := r.parseHeartbeat()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	c := r.conn
+	joined, err := s.groups.heartbeat(c, members)
+	if err != nil {
+		return answer{}, err
+	}
+	s.introduce(c, data.ClientID)
+	c.mu.Lock()
+	c.producer.language, c.producer.version = r.Language.String(), r.Version
+	c.mu.Unlock()
+	// It adds to the groups: a heartbeat that was made before a producer started can come after its first send.
+	s.changeProducers(c, func(groups []string) []string {
+		for _, p := range data.Producers {
+			if validProducers(p.GroupName) {
+				groups = append(groups, p.GroupName)
+			}
+		}
+		return groups
+	})
+	if len(joined) > 0 && c.take(requestCost) {
+		c.spawn(requestCost, func() { s.prepare(c, joined) })
+	}
+	return answer{}, nil
+}
+
+// prepare creates groups and their retry topics, as tools list groups by these.
+func (s *Server) prepare(c *conn, groups []string) {
+	ctx, cancel := bounded()
+	defer cancel()
+	for _, name := range groups {
+		for _, l := range s.links {
+			if !l.Leaderless() && name != toolsGroup && ctx.Err() == nil {
+				_, _, err := s.retryTopic(ctx, l, name)
+				s.logFailure("CreateGroup", c, err) // a pull creates the group too, and a retry the topic
+			}
+		}
+	}
+}
+
+// unregister takes a client out of a group.
+func (s *Server) unregister(ctx context.Context, r *request) (answer, error) {
+	if r.text("clientID"); r.err != nil {
+		return answer{}, r.err
+	}
+	if group := r.Fields["producerGroup"]; group != "" {
+		s.changeProducers(r.conn, func(groups []string) []string {
+			return slices.DeleteFunc(groups, func(g string) bool { return g == group })
+		})
+	}
+	if group := r.Fields["consumerGroup"]; group != "" {
+		s.saveOffsets(ctx, r.conn, group)
+		s.groups.leave(r.conn, group)
+	}
+	return answer{}, nil
+}
+
+// forget takes the client of a closed connection out of its groups.
+func (s *Server) forget(c *conn) {
+	s.forgetProducer(c)
+	ctx, cancel := bounded()
+	defer cancel()
+	s.saveOffsets(ctx, c, "")
+	s.groups.closed(c)
+}
+
+// checkSubscription refuses a filter that cannot be used, which keeps its consumer from starting.
+func (s *Server) checkSubscription(_ context.Context, r *request) (answer, error) {
+	var body struct{ SubscriptionData subscriptionData }
+	if r.decode(&body); r.err != nil {
+		return answer{}, r.err
+	}
+	_, err := newSubscription(body.SubscriptionData.SubString, body.SubscriptionData.ExpressionType).selector()
+	return answer{}, err
+}

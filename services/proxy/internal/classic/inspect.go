@@ -1,0 +1,283 @@
+package classic
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// This file has the requests of tools that change nothing. Tools ask each address of a route and add the answers up.
+
+// maxTimed bounds the queues of an answer for which a message is read to give its time.
+const maxTimed = 256
+
+func (s *Server) clusterInfo(_ context.Context, r *request) (answer, error) {
+	brokers := object{}
+	for _, l := range s.links {
+		brokers[l.Name] = s.brokerData(r.conn, l)
+	}
+	return jsonAnswer(object{
+		"brokerAddrTable": brokers, "clusterAddrTable": object{s.o.ClusterName: slices.Sorted(maps.Keys(brokers))},
+	})
+}
+
+// runtimeInfo has only what the proxy measures.
+func (s *Server) runtimeInfo(_ context.Context, r *request) (answer, error) {
+	var put, got [2]float64
+	active := true
+	for _, l := range r.links() {
+		for i, seconds := range [...]int64{10, 60} {
+			put[i], got[i] = put[i]+l.stored.perSecond(seconds), got[i]+l.delivered.perSecond(seconds)
+		}
+		active = active && l.Up()
+	}
+	puts, gets := fmt.Sprintf("%.2f %.2f", put[0], put[1]), fmt.Sprintf("%.2f %.2f", got[0], got[1])
+	return jsonAnswer(object{"table": object{
+		"brokerVersionDesc": "Tandem", "brokerActive": fmt.Sprint(active), "putTps": puts,
+		"getTransferredTps": gets, "getTransferedTps": gets, // the second is the spelling of RocketMQ 4
+	}})
+}
+
+// topicList leaves out the broker groups that do not answer, as a name server does, unless none does.
+func (s *Server) topicList(ctx context.Context, _ *request) (answer, error) {
+	names := []string{}
+	for _, l := range s.reachable() {
+		err := l.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
+			names = append(names, t.GetName())
+			return nil
+		})
+		if err != nil {
+			return answer{}, err
+		}
+	}
+	slices.Sort(names)
+	return jsonAnswer(object{"topicList": slices.Compact(names)})
+}
+
+func (s *Server) reachable() []*link {
+	if led := slices.DeleteFunc(slices.Clone(s.links), (*link).Leaderless); len(led) > 0 {
+		return led
+	}
+	return s.links
+}
+
+func (s *Server) topicTable(ctx context.Context, r *request) (answer, error) {
+	return r.export(ctx, configsyncv1.Kind_KIND_TOPICS)
+}
+
+func (s *Server) groupTable(ctx context.Context, r *request) (answer, error) {
+	return r.export(ctx, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS)
+}
+
+// export answers with a table as RocketMQ's file has it, which is also the form of this answer.
+func (r *request) export(ctx context.Context, kind config.Kind) (answer, error) {
+	tables := r.link().Tables()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	master, err := tables.FindMaster(ctx)
+	if err != nil {
+		return answer{}, err
+	}
+	admin, err := tables.Admin(master)
+	if err != nil {
+		return answer{}, err
+	}
+	files, err := admin.Export(ctx, kind)
+	if err != nil || len(files) == 0 {
+		return answer{}, cmp.Or(err, refuse(systemError, "config sync has sent no table"))
+	}
+	return answer{body: files[0].Data}, nil
+}
+
+// shares returns what the broker groups of a request have of its topic, at least one.
+func (s *Server) shares(ctx context.Context, r *request, topic string) (map[*link]route.Share, error) {
+	links := r.links()
+	if r.err != nil {
+		return nil, r.err
+	}
+	t, err := s.core.Current(ctx, topic)
+	shares := map[*link]route.Share{}
+	for _, l := range links {
+		if share, there := t.At(l.Broker); there {
+			shares[l] = share
+		}
+	}
+	if err == nil && len(shares) == 0 {
+		err = route.ErrNoTopic.With("topic", topic)
+	}
+	return shares, err
+}
+
+func (s *Server) topicConfig(ctx context.Context, r *request) (answer, error) {
+	shares, err := s.shares(ctx, r, r.text("topic"))
+	if err != nil {
+		return answer{}, err
+	}
+	t := shares[s.links[slices.IndexFunc(s.links, func(l *link) bool { return shares[l].Config != nil })]].Config
+	attributes := map[string]string{}
+	maps.Copy(attributes, t.GetAttributes())
+	return jsonAnswer(object{
+		"topicName": t.GetName(), "readQueueNums": t.GetReadQueues(), "writeQueueNums": t.GetWriteQueues(),
+		"perm": t.GetPerm(), "topicSysFlag": t.GetSysFlag(), "order": t.GetOrder(), "attributes": attributes,
+		"topicFilterType": strings.TrimPrefix(t.GetFilterType().String(), filterTypePrefix),
+	})
+}
+
+// byQueue is a map of Java's whose keys are queues. RocketMQ writes these keys as objects, which is no JSON.
+type byQueue struct{ text []byte }
+
+func (m *byQueue) add(q messageQueue, value any) {
+	key, _ := json.Marshal(q)      // strings and a number
+	text, _ := json.Marshal(value) // numbers
+	if m.text != nil {
+		m.text = append(m.text, ',')
+	}
+	m.text = fmt.Appendf(m.text, "%s:%s", key, text)
+}
+
+// answer has the map as offsetTable, after other members of the object.
+func (m *byQueue) answer(before string) answer {
+	return answer{body: fmt.Appendf(nil, `{%s"offsetTable":{%s}}`, before, m.text)}
+}
+
+func (s *Server) topicStats(ctx context.Context, r *request) (answer, error) {
+	topic := r.text("topic")
+	shares, err := s.shares(ctx, r, topic)
+	if err != nil {
+		return answer{}, err
+	}
+	var table byQueue
+	for l, share := range shares {
+		ends, err := l.queues(ctx, topic)
+		for id := range max(share.Config.GetReadQueues(), share.Config.GetWriteQueues()) {
+			var last int64
+			if err == nil && id < maxTimed {
+				last, err = l.storeTime(ctx, queue{topic, id}, ends[id].max-1)
+			}
+			table.add(messageQueue{l.Name, id, topic},
+				object{"minOffset": ends[id].min, "maxOffset": ends[id].max, "lastUpdateTimestamp": last})
+		}
+		if err != nil {
+			return answer{}, err
+		}
+	}
+	return table.answer(""), nil
+}
+
+// queues returns the bounds of a topic's queues, by id.
+func (l *link) queues(ctx context.Context, topic string) (map[int32]bounds, error) {
+	all := map[int32]bounds{}
+	for req := (&storagev1.ListQueuesRequest{Topic: topic}); ; {
+		resp, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
+			return m.ListQueues(ctx, req)
+		})
+		for _, q := range resp.GetQueues() {
+			all[q.GetQueueId()] = bounds{q.GetMinQueueOffset(), q.GetMaxQueueOffset()}
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+			return all, err
+		}
+	}
+}
+
+// consumeStats gives a group's offsets. Tools take the lag as the difference from the end, so the group's offset is
+// shown as the end less its lag: that is also right for gRPC consumers, and after retention.
+func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
+	links, group, topic := r.links(), r.group("consumerGroup"), r.Fields["topic"]
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	var table byQueue
+	timed := 0
+	for _, l := range links {
+		err := l.Tables().Offsets().LagOfAllQueues(ctx, group, topic, func(lag *config.Lag) (err error) {
+			if topic != "" && lag.GetTopic() != topic {
+				return nil
+			}
+			offset, last := lag.GetMaxOffset()-lag.GetLag(), int64(0)
+			if timed++; timed <= maxTimed {
+				last, err = l.storeTime(ctx, queue{lag.GetTopic(), lag.GetQueueId()}, offset-1)
+			}
+			table.add(messageQueue{l.Name, lag.GetQueueId(), lag.GetTopic()}, object{
+				"brokerOffset": lag.GetMaxOffset(), "consumerOffset": offset, "pullOffset": offset, "lastTimestamp": last,
+			})
+			return err
+		})
+		if err != nil {
+			return answer{}, err
+		}
+	}
+	// Tools ask once for each broker group and add up, so each answer has its part of the rate.
+	tps := s.groups.rateOf(group) / float64(len(s.links))
+	return table.answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)), nil
+}
+
+func (s *Server) groupsOfTopic(ctx context.Context, r *request) (answer, error) {
+	topic, names := r.text("topic"), []string{}
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	for _, l := range s.reachable() { // tools ask only one address
+		err := l.Tables().Offsets().Lag(ctx, "", topic, func(lag *config.Lag) error {
+			if lag.GetTopic() == topic {
+				names = append(names, lag.GetGroup())
+			}
+			return nil
+		})
+		if err != nil {
+			return answer{}, err
+		}
+	}
+	slices.Sort(names)
+	return jsonAnswer(object{"groupList": slices.Compact(names)})
+}
+
+func (s *Server) consumerConnections(ctx context.Context, r *request) (answer, error) {
+	group := r.group("consumerGroup")
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	described, err := s.reachable()[0].Coordinator.Describe(ctx, group) // each coordinator has all members
+	if err != nil {
+		return answer{}, err
+	}
+	pullers := described.GetPullers()
+	if len(pullers) == 0 {
+		return answer{code: consumerNotOnline, remark: fmt.Sprintf(
+			"the consumer group[%s] not online with classic clients; see `tandemctl group members %[1]s`", group)}, nil
+	}
+	connections, subscriptions, model := []object{}, object{}, "CLUSTERING"
+	for _, p := range pullers {
+		connections = append(connections, connection(p.GetClientId(), p.GetAddress(), p.GetLanguage(), p.GetVersion()))
+		for _, sub := range p.GetSubscriptions() {
+			kind := "TAG"
+			if sub.GetSql() {
+				kind = "SQL92"
+			}
+			subscriptions[sub.GetTopic()] = object{
+				"topic": sub.GetTopic(), "subString": sub.GetExpression(), "expressionType": kind,
+			}
+		}
+	}
+	if pullers[0].GetBroadcasting() {
+		model = "BROADCASTING"
+	}
+	return jsonAnswer(object{
+		"connectionSet": connections, "subscriptionTable": subscriptions, "messageModel": model,
+		"consumeType": pullers[0].GetConsumeType(), "consumeFromWhere": pullers[0].GetConsumeFrom(),
+	})
+}
+
+func connection(id, address, language string, version int32) object {
+	return object{"clientId": id, "clientAddr": address, "language": language, "version": version}
+}

@@ -1,0 +1,156 @@
+package classic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// viewTime is how long a request waits for the coordinator's list. A client asks for each topic in turn, and is
+// notified when the list is known.
+const viewTime = time.Second
+
+var errMembersUnknown = fmt.Errorf("the members of the group are not all known yet: %w", errQuiet)
+
+func (s *Server) memberIDs(c *conn, group string) ([]string, error) {
+	late := time.NewTimer(viewTime)
+	defer late.Stop()
+	for {
+		ids, changed, err := s.groups.members(c, group)
+		if err != nil || len(ids) > 0 {
+			return ids, err
+		}
+		select {
+		case <-changed:
+		case <-late.C:
+			return nil, errMembersUnknown
+		}
+	}
+}
+
+// members answers with the list by which clients divide the queues. After an error they keep those that they have.
+func (s *Server) members(_ context.Context, r *request) (answer, error) {
+	group := r.group("consumerGroup")
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	ids, err := s.memberIDs(r.conn, group)
+	if err != nil {
+		return answer{}, err
+	}
+	return jsonAnswer(object{"consumerIdList": ids})
+}
+
+// assignment divides the queues for a client that does not do it itself, and has it pull them.
+func (s *Server) assignment(ctx context.Context, r *request) (answer, error) {
+	var body struct{ Topic, ConsumerGroup, ClientID, StrategyName, MessageModel string }
+	r.decode(&body)
+	if r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID))); r.err != nil {
+		return answer{}, r.err
+	}
+	t, fallback, err := s.routed(ctx, body.Topic)
+	ids := []string{body.ClientID}
+	if err == nil && body.MessageModel != "BROADCASTING" {
+		ids, err = s.memberIDs(r.conn, body.ConsumerGroup)
+	}
+	if err != nil {
+		return answer{}, err
+	}
+	var all []messageQueue
+	for _, l := range s.links {
+		share, there := t.At(l.Broker)
+		if !there {
+			share = route.Share{Readable: fallback.GetReadQueues()}
+		}
+		for id := range share.Readable {
+			all = append(all, messageQueue{l.Name, id, body.Topic})
+		}
+	}
+	mine, err := divide(all, slices.Index(ids, body.ClientID), len(ids), body.StrategyName)
+	if err != nil {
+		return answer{}, err
+	}
+	assignments := []object{}
+	for _, q := range mine {
+		assignments = append(assignments, object{"messageQueue": q, "mode": "PULL"})
+	}
+	return jsonAnswer(object{"messageQueueAssignments": assignments})
+}
+
+// divide returns the queues of the i-th of n members, as the clients' strategy of that name does.
+func divide(all []messageQueue, i, n int, strategy string) (mine []messageQueue, _ error) {
+	switch {
+	case i < 0:
+		return nil, errMembersUnknown
+	case strategy == "AVG_BY_CIRCLE":
+		for ; i < len(all); i += n {
+			mine = append(mine, all[i])
+		}
+		return mine, nil
+	case strategy != "AVG":
+		return nil, errdefs.Invalid("strategyName", "%.64q is neither AVG nor AVG_BY_CIRCLE", strategy).
+			WithRemedy("let the client divide the queues: setClientRebalance(true)")
+	}
+	start := func(i int) int { return i*(len(all)/n) + min(i, len(all)%n) }
+	return all[start(i):start(i+1)], nil
+}
+
+func (s *Server) lock(ctx context.Context, r *request) (answer, error) {
+	held, err := s.changeLocks(ctx, r, false)
+	if err != nil { // after an empty list, clients would stop the queues that they hold
+		return answer{}, err
+	}
+	return jsonAnswer(object{"lockOKMQSet": held})
+}
+
+func (s *Server) unlock(ctx context.Context, r *request) (answer, error) {
+	_, err := s.changeLocks(ctx, r, true)
+	return answer{}, err
+}
+
+// changeLocks returns the queues that the client holds afterwards. Those of a request are in one broker group.
+func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]messageQueue, error) {
+	var body struct {
+		ConsumerGroup, ClientID string
+		MQSet                   []messageQueue
+	}
+	r.decode(&body)
+	if r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID))); r.err != nil || len(body.MQSet) == 0 {
+		return []messageQueue{}, r.err
+	}
+	name := body.MQSet[0].BrokerName
+	req := &configsyncv1.LockQueuesRequest{Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock}
+	for _, q := range body.MQSet {
+		if q.BrokerName != name || s.link(name) == nil {
+			return nil, errdefs.Invalid("mqSet", "its queues are not all in one broker group of this proxy")
+		}
+		req.Queues = append(req.Queues, &configsyncv1.TopicQueue{Topic: q.Topic, QueueId: q.QueueID})
+	}
+	l := s.link(name)
+	if unlock { // the next owner begins at the offsets of this one
+		if err := l.commits.flush(ctx, false); err != nil {
+			return nil, err
+		}
+	}
+	queues, err := l.Coordinator.LockQueues(ctx, req)
+	if errdefs.ReasonOf(err) == "LOCKS_UNKNOWN" {
+		err = errors.Join(err, errQuiet)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.groups.locked(l, req, queues)
+	held := []messageQueue{}
+	for _, q := range queues {
+		held = append(held, messageQueue{name, q.GetQueueId(), q.GetTopic()})
+	}
+	return held, nil
+}

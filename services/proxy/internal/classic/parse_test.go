@@ -1,0 +1,122 @@
+package classic
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"testing"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+func batchItem(body, props string) []byte {
+	b := binary.BigEndian.AppendUint32(nil, uint32(22+len(body)+len(props)))
+	b = binary.BigEndian.AppendUint32(append(b, make([]byte, 8)...), 7)
+	b = append(binary.BigEndian.AppendUint32(b, uint32(len(body))), body...)
+	return append(binary.BigEndian.AppendUint16(b, uint16(len(props))), props...)
+}
+
+func TestBatches(t *testing.T) {
+	good := append(batchItem("one", "KEYS\x01k\x02WAIT\x01true\x02"), batchItem("two", "")...)
+	got, err := parseBatch(good)
+	if err != nil || len(got) != 2 || string(got[1].GetBody()) != "two" || got[0].GetFlag() != 7 ||
+		fmt.Sprint(got[0].GetProperties()) != "map[KEYS:k]" {
+		t.Fatalf("%v, %v", got, err)
+	}
+	changed := func(at int, to byte) []byte {
+		b := bytes.Clone(good)
+		b[at] = to
+		return b
+	}
+	for name, body := range map[string][]byte{
+		"empty": nil, "cut short": good[:len(good)-1], "a byte more": append(bytes.Clone(good), 0),
+		"size": changed(3, 1), "negative size": changed(0, 0xff), "body length": changed(19, 4),
+		"negative body length": changed(16, 0xff), "no UTF-8": batchItem("x", "a\x01\xff"),
+		"too many": bytes.Repeat(batchItem("x", ""), maxBatch+1),
+	} {
+		if _, err := parseBatch(body); errdefs.ClassOf(err) != errdefs.InvalidArgument {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// FuzzBatch: what is taken can be marshalled, as one message that cannot would break a stream that others share.
+func FuzzBatch(f *testing.F) {
+	f.Add(append(batchItem("one", "TAGS\x01a\x02DELAY\x01-1"), batchItem("two", "\x01\x02\x02")...))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		messages, err := parseBatch(body)
+		if err == nil && len(messages) == 0 {
+			t.Fatal("a batch without messages")
+		}
+		for _, m := range messages {
+			if _, err := proto.Marshal(m); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+func heartbeatOf(body string) (*request, map[string]*member) {
+	r := &request{Command: &frame.Command{}, body: []byte(body), conn: &conn{}}
+	_, members := r.parseHeartbeat()
+	return r, members
+}
+
+const cppHeartbeat = `{"clientID":"c","consumerDataSet":[{"groupName":"g","consumeFromWhere":4,"consumeType":1,
+	"messageModel":0,"subscriptionDataSet":[{"topic":"T","subString":"a || b","subVersion":"17"},{"topic":"bad name"}]}]}`
+
+func TestAHeartbeatMayHaveNumbersForNames(t *testing.T) {
+	r, members := heartbeatOf(cppHeartbeat)
+	m := members["g"]
+	if r.err != nil || !m.GetBroadcasting() || m.GetConsumeFrom() != fromFirst || len(m.topics) != 1 ||
+		m.topics["T"].version != 17 || m.topics["T"].tags != "a || b" {
+		t.Errorf("%v, %v", m, r.err)
+	}
+}
+
+// FuzzHeartbeat: what is taken can be reported to the coordinator.
+func FuzzHeartbeat(f *testing.F) {
+	f.Add(cppHeartbeat)
+	f.Add(`{"clientID":"c","consumerDataSet":[{"groupName":"g","messageModel":"CLUSTERING","subscriptionDataSet":
+		[{"topic":"T","subString":"a > 1","expressionType":"SQL92"}]}],"producerDataSet":[{"groupName":"p"}]}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		_, members := heartbeatOf(body)
+		for name, m := range members {
+			if _, err := proto.Marshal(m.Puller); err != nil || !utf8.ValidString(name) ||
+				checkClientID(m.GetClientId()) != nil || len(m.GetSubscriptions()) > maxShown {
+				t.Fatalf("%q: %v, %v", name, m, err)
+			}
+			for _, sub := range m.topics {
+				_, _ = sub.selector()
+			}
+		}
+	})
+}
+
+func TestQueuesAreDividedAsClientsDo(t *testing.T) {
+	var all []messageQueue
+	for id := range int32(5) {
+		all = append(all, messageQueue{QueueID: id})
+	}
+	for _, tc := range []struct {
+		strategy string
+		members  int
+		want     string
+	}{{"AVG", 3, "01|23|4|"}, {"AVG", 7, "0|1|2|3|4|||"}, {"AVG_BY_CIRCLE", 2, "024|13|"}} {
+		got := ""
+		for i := range tc.members {
+			mine, _ := divide(all, i, tc.members, tc.strategy)
+			for _, q := range mine {
+				got += itoa(q.QueueID)
+			}
+			got += "|"
+		}
+		if got != tc.want {
+			t.Errorf("%+v: %s", tc, got)
+		}
+	}
+}

@@ -1,0 +1,278 @@
+package classic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// Bits of a pull's sysFlag.
+const (
+	pullCommits         = 1
+	pullMayWait         = 2
+	pullHasSubscription = 4
+)
+
+const (
+	// maxHold is below the 30 s for which clients wait.
+	maxHold      = 25 * time.Second
+	maxPulled    = 1024      // messages
+	maxPullBytes = 256 << 10 // RocketMQ's; the first message may have more
+	// toolsGroup is the group of mqadmin's reads. It is in no table.
+	toolsGroup = "TOOLS_CONSUMER"
+	// movedTime is after what the Java client 4 has dropped a queue whose offset has moved, and can take it up again.
+	movedTime = 11 * time.Second
+)
+
+var errNotYet = fmt.Errorf("the group is consumed by gRPC clients, or its filter is not known yet: %w", errQuiet)
+
+// pull is one request for messages.
+type pull struct {
+	groupQueue
+	r            *request
+	conn         *conn
+	asked, next  int64 // the client's offset, and the first that has not been looked at
+	most, bytes  int32
+	hold         time.Duration
+	subscription *subscription // nil: that of the heartbeat
+	version      int64
+	bounds       bounds
+}
+
+func (r *request) parsePull() (p *pull, commit int64) {
+	p = &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.link(), r.group("consumerGroup"), r.queue()}}
+	flags := r.int32("sysFlag")
+	p.asked, p.version = r.number("queueOffset", -1, math.MaxInt64), r.optional("subVersion", 0)
+	p.next, p.most = max(p.asked, 0), int32(min(r.number("maxMsgNums", 1, math.MaxInt32), maxPulled))
+	if p.bytes = maxPullBytes; r.optional("maxMsgBytes", 0) > 0 {
+		p.bytes = int32(min(r.optional("maxMsgBytes", 0), maxPullBytes))
+	}
+	if flags&pullMayWait != 0 {
+		p.hold = time.Duration(min(max(r.optional("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
+	}
+	if flags&pullHasSubscription != 0 {
+		p.subscription = newSubscription(r.Fields["subscription"], r.Fields["expressionType"])
+	}
+	if commit = -1; flags&pullCommits != 0 {
+		commit = r.optional("commitOffset", -1)
+	}
+	return p, commit
+}
+
+// pull answers with messages, and waits for them if the client lets it. Clients ask again at once after any answer
+// but an error.
+func (s *Server) pull(ctx context.Context, r *request) (answer, error) {
+	p, commit := r.parsePull()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	if err := s.mayPull(ctx, p); err != nil {
+		return answer{}, err
+	}
+	cursor, err := r.conn.cursor(p.groupQueue)
+	if err != nil {
+		return answer{}, err
+	}
+	if commit >= 0 {
+		p.link.commits.add(cursor, commit)
+	}
+	over := time.NewTimer(p.hold)
+	defer over.Stop()
+	for {
+		woken := r.conn.woken()
+		known, live, changed := p.link.ends.watch(p.queue)
+		if live {
+			p.bounds = known
+		}
+		c, body, err := s.look(p, cursor, live && p.hold > 0 && known.max == p.next)
+		if waits := p.hold > 0 && (c == pullNotFound || errors.Is(err, errNotYet)); !waits {
+			return p.answer(cursor, c, body), err
+		}
+		select {
+		case <-changed:
+		case <-woken:
+		case <-over.C:
+			return p.answer(cursor, pullNotFound, nil), nil
+		case <-r.conn.closed:
+			return answer{}, errGone
+		case <-s.stopping: // an error makes the client pause, so that its next pull is not lost with the connection
+			return answer{}, errStopping
+		}
+	}
+}
+
+// mayPull checks a pull against the tables.
+func (s *Server) mayPull(ctx context.Context, p *pull) error {
+	l, name := p.link, p.group
+	if name != toolsGroup {
+		group, err := s.core.GroupAt(ctx, l.Broker, name)
+		if err != nil {
+			return err
+		}
+		if group != nil && group.ConsumeEnable != nil && !group.GetConsumeEnable() {
+			return refuse(noPermission, "the group may not consume; `tandemctl group update %s --consume-enable=true`", name)
+		}
+	}
+	topic, id := p.topic, p.id
+	_, share, err := s.share(ctx, l, topic, func(share route.Share) bool { return id < share.Readable })
+	switch {
+	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see routed
+		_, _, err = s.retryTopic(ctx, l, name)
+	case err == nil && id >= share.Readable:
+		err = refuse(noPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
+	}
+	return err
+}
+
+// look reads once, unless the queue is known to have nothing new.
+func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) {
+	st, err := s.groups.standing(p.conn, p.group, p.hold > 0)
+	if err != nil {
+		return systemError, nil, err
+	}
+	if to, moved := p.link.commits.moved(cursor, p.asked); moved {
+		p.next = to
+		return pullOffsetMoved, nil, nil
+	}
+	sub := p.filter(st)
+	switch {
+	case sub == nil || st.excluded:
+		return systemError, nil, errNotYet
+	case idle:
+		return pullNotFound, nil, nil
+	}
+	c, e, count, err := p.read(sub)
+	if count == 0 {
+		return c, nil, err
+	}
+	s.core.Delivered.Add(int64(count))
+	p.link.delivered.add(count)
+	st.delivered.add(count)
+	return c, e.out, err
+}
+
+// filter returns the subscription of a pull, or nil while it must wait for the client's heartbeat.
+func (p *pull) filter(st standing) *subscription {
+	if p.subscription != nil {
+		return p.subscription
+	}
+	if st.member != nil {
+		if sub := st.member.topics[p.topic]; sub != nil && sub.version >= p.version {
+			return sub
+		}
+	}
+	// The pulls of the Go client always say TAG.
+	if kind := p.r.Fields["expressionType"]; kind != "" && kind != "TAG" || p.r.fromGo() && !st.introduced {
+		return nil
+	}
+	return everything
+}
+
+// read gets messages from the storage, when the connection has room for them.
+func (p *pull) read(sub *subscription) (_ code, e *encoder, count int, _ error) {
+	selector, err := sub.selector()
+	if err != nil {
+		return systemError, nil, 0, err
+	}
+	ctx, cancel := bounded()
+	defer cancel()
+	done, err := p.conn.awaitRoom(ctx)
+	if err != nil {
+		return systemError, nil, 0, err
+	}
+	defer done()
+	resp, err := p.link.get(ctx, &storagev1.GetRequest{
+		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: p.bytes,
+		TagFilter: sub.tags, Raw: true,
+	})
+	if err != nil {
+		return systemError, nil, 0, err
+	}
+	e = p.conn.encoder(p.link)
+	err = eachRecord(resp, e, func(v *record.View) {
+		if matches(selector, v) {
+			e.add(v)
+			count++
+		}
+	})
+	if err != nil {
+		return systemError, nil, 0, err
+	}
+	return p.advance(resp, count), e, count, nil
+}
+
+func eachRecord(resp *storagev1.GetResponse, e *encoder, f func(*record.View)) error {
+	size := 0
+	for _, raw := range resp.GetRecords() {
+		size += len(raw) + len(e.added)
+	}
+	e.out = slices.Grow(e.out, size)
+	var v record.View
+	for _, raw := range resp.GetRecords() {
+		if err := record.Decode(raw, &v); err != nil {
+			return err
+		}
+		f(&v)
+	}
+	for _, m := range resp.GetMessages() { // from a storage of release 2
+		f(viewOf(m))
+	}
+	return nil
+}
+
+// advance takes the offsets of a read, and returns the code for it.
+func (p *pull) advance(resp *storagev1.GetResponse, count int) code {
+	from := p.next
+	p.next, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
+	switch status := resp.GetStatus(); {
+	case count > 0:
+		return success
+	case status != storagev1.GetStatus_GET_STATUS_FOUND && status != storagev1.GetStatus_GET_STATUS_NO_MATCHED_MESSAGE:
+		if p.next != from {
+			return pullOffsetMoved
+		}
+	case p.next < p.bounds.max || p.hold == 0:
+		return pullRetry
+	}
+	return pullNotFound
+}
+
+// awaitRoom waits until the client has read most of its answers. The caller calls done when it has its messages.
+func (c *conn) awaitRoom(ctx context.Context) (done func(), _ error) {
+	select {
+	case c.reads <- struct{}{}:
+	case <-ctx.Done():
+		return nil, errBusy.WithMsg("the pulls of this connection are not answered in time")
+	}
+	room := c.await(ctx.Done(), func() bool { return c.unsent < pullBacklog })
+	if !room || !c.take(maxPullBytes) {
+		<-c.reads
+		return nil, errBusy
+	}
+	return func() {
+		c.take(-maxPullBytes)
+		<-c.reads
+	}, nil
+}
+
+func (p *pull) answer(cursor *cursor, c code, body []byte) answer {
+	if c == pullOffsetMoved && cursor.notifying.CompareAndSwap(false, true) {
+		time.AfterFunc(movedTime, func() {
+			cursor.notifying.Store(false)
+			cursor.conn.notify(cursor.group)
+		})
+	}
+	p.link.commits.handedOut(cursor, p.next)
+	return answer{code: c, body: body, fields: map[string]string{
+		"suggestWhichBrokerId": "0", "nextBeginOffset": itoa(p.next),
+		"minOffset": itoa(p.bounds.min), "maxOffset": itoa(max(p.bounds.max, p.next)),
+	}}
+}

@@ -1,0 +1,105 @@
+package classic
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// messageAt returns the message at an offset of the log, if its topic may be read. The id of a delayed or a half
+// message leads to the record that waits, and counts for the topic that it was sent to.
+func (s *Server) messageAt(ctx context.Context, l *link, offset int64) (*client.StoredMessage, error) {
+	resp, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
+	})
+	if err != nil {
+		return nil, err
+	}
+	topic := sentTo(resp.GetMessage())
+	if err := checkTopic(topic); err != nil {
+		return nil, err
+	}
+	_, share, err := s.share(ctx, l, topic, func(share route.Share) bool { return share.Readable > 0 })
+	if err == nil && share.Readable == 0 {
+		err = refuse(noPermission, "the topic %s may not be read", topic)
+	}
+	return resp.GetMessage(), err
+}
+
+func sentTo(stored *client.StoredMessage) string {
+	m := stored.GetMessage()
+	if rocketmq.IsInternalTopic(m.GetTopic()) {
+		return m.GetProperties()["REAL_TOPIC"]
+	}
+	return m.GetTopic()
+}
+
+// byOffset answers with the message of an id. The id does not say which broker group of a shared port it is of.
+func (s *Server) byOffset(ctx context.Context, r *request) (answer, error) {
+	links, offset, topic := r.links(), r.offset("offset"), r.Fields["topic"]
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	var found *encoder
+	for _, l := range links {
+		m, err := s.messageAt(ctx, l, offset)
+		switch class := errdefs.ClassOf(err); {
+		case len(links) > 1 && (class == errdefs.InvalidArgument || class == errdefs.OutOfRange):
+		case err != nil:
+			return answer{}, err
+		case len(links) > 1 && topic != "" && topic != sentTo(m):
+		case found != nil:
+			r.link() // says what to do
+			return answer{}, r.err
+		default:
+			found = r.conn.encoder(l)
+			found.add(viewOf(m))
+		}
+	}
+	if found == nil {
+		return answer{}, errdefs.Invalid("offset", "no such message starts at %d", offset)
+	}
+	return answer{body: found.out}, nil
+}
+
+// byKey answers with the newest messages of a key or a message id.
+func (s *Server) byKey(ctx context.Context, r *request) (answer, error) {
+	req := &storagev1.GetByKeyRequest{
+		Topic: r.topic("topic"), Key: r.text("key"), Unique: r.Fields["_UNIQUE_KEY_QUERY"] == "true",
+		FromTimestamp: max(0, r.optional("beginTimestamp", 0)), ToTimestamp: max(0, r.optional("endTimestamp", 0)),
+		MaxMessages: int32(min(r.number("maxNum", 1, math.MaxInt32), maxPulled)), MaxBytes: 2 << 20,
+	}
+	links := r.links()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	var body []byte
+	for _, l := range links {
+		_, _, err := s.share(ctx, l, req.GetTopic(), func(route.Share) bool { return true })
+		if errors.Is(err, route.ErrNoTopic) {
+			continue
+		}
+		resp, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+			return m.GetByKey(ctx, req)
+		})
+		if err != nil {
+			return answer{}, err
+		}
+		e := r.conn.encoder(l)
+		for _, m := range resp.GetMessages() {
+			e.add(viewOf(m))
+		}
+		body = append(body, e.out...)
+	}
+	a := answer{body: body, fields: map[string]string{"indexLastUpdateTimestamp": "0", "indexLastUpdatePhyoffset": "0"}}
+	if len(body) == 0 {
+		a.code, a.remark = queryNotFound, "no message has this key in that time"
+	}
+	return a, nil
+}

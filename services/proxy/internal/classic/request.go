@@ -1,0 +1,143 @@
+package classic
+
+import (
+	"cmp"
+	"encoding/json"
+	"math"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+const (
+	maxQueueID = 1<<16 - 2
+	maxID      = 255     // of a client, bytes
+	maxJSON    = 1 << 20 // of a body, bytes
+	traceTopic = "RMQ_SYS_TRACE_TOPIC"
+)
+
+// request is a frame from a client. Its methods that read a field note the first fault in err.
+type request struct {
+	*frame.Command
+	body    []byte
+	conn    *conn
+	refused error // why it is not carried out
+	err     error
+}
+
+type answer struct {
+	code   code
+	remark string
+	fields map[string]string
+	body   []byte
+}
+
+func (r *request) fail(err error) { r.err = cmp.Or(r.err, err) }
+
+// text reads a field that is required.
+func (r *request) text(name string) string {
+	value := r.Fields[name]
+	if value == "" || !utf8.ValidString(value) {
+		r.fail(errdefs.Invalid(name, "is missing, or no UTF-8"))
+	}
+	return value
+}
+
+// number reads a field that is required.
+func (r *request) number(name string, least, most int64) int64 {
+	n, err := strconv.ParseInt(r.Fields[name], 10, 64)
+	if err != nil || n < least || n > most {
+		r.fail(errdefs.Invalid(name, "%.40q is not a number from %d to %d", r.Fields[name], least, most))
+		return least
+	}
+	return n
+}
+
+// optional reads a number that may be left out.
+func (r *request) optional(name string, absent int64) int64 {
+	if r.Fields[name] == "" {
+		return absent
+	}
+	return r.number(name, math.MinInt64, math.MaxInt64)
+}
+
+func (r *request) int32(name string) int32 {
+	return int32(r.number(name, math.MinInt32, math.MaxInt32))
+}
+
+func (r *request) offset(name string) int64 { return r.number(name, 0, math.MaxInt64) }
+
+func (r *request) topic(name string) string {
+	r.fail(checkTopic(r.Fields[name]))
+	return r.Fields[name]
+}
+
+func (r *request) group(name string) string {
+	r.fail(core.CheckGroup(r.Fields[name]))
+	return r.Fields[name]
+}
+
+func (r *request) queue() queue {
+	return queue{r.topic("topic"), int32(r.number("queueId", 0, maxQueueID))}
+}
+
+// decode reads a body of JSON.
+func (r *request) decode(into any) {
+	if len(r.body) > maxJSON {
+		r.fail(errdefs.Invalid("body", "has %d bytes, more than %d", len(r.body), maxJSON))
+	} else if err := json.Unmarshal(r.body, into); err != nil {
+		r.fail(errdefs.Invalid("body", "is not the JSON of this request: %v", err))
+	}
+}
+
+// fromGo reports whether the Go client asks, which takes some errors for results.
+func (r *request) fromGo() bool { return r.Language == frame.Go }
+
+// checkTopic also takes the system topics that classic clients write to.
+func checkTopic(name string) error {
+	if name == traceTopic || name == "BenchmarkTest" {
+		return nil
+	}
+	if name == rocketmq.RetryPrefix || name == rocketmq.DeadLetterPrefix {
+		return core.ErrTopicName.WithMsg("the topic %s lacks the name of its group", name)
+	}
+	return core.CheckTopic(name)
+}
+
+func checkClientID(id string) error {
+	if id == "" || len(id) > maxID {
+		return errdefs.Invalid("clientID", "has %d bytes, not 1 to %d", len(id), maxID)
+	}
+	return nil
+}
+
+// queue names a queue within a broker group.
+type queue struct {
+	topic string
+	id    int32
+}
+
+// messageQueue is a queue as clients write it.
+type messageQueue struct {
+	BrokerName string `json:"brokerName"`
+	QueueID    int32  `json:"queueId"`
+	Topic      string `json:"topic"`
+}
+
+// object is a JSON object of an answer. Its keys are written in order, without white space, as the Go client needs.
+type object = map[string]any
+
+func jsonAnswer(v any) (answer, error) {
+	body, err := json.Marshal(v)
+	return answer{body: body}, err
+}
+
+func itoa[N int | int32 | int64](n N) string { return strconv.FormatInt(int64(n), 10) }
+
+func offsetAnswer(offset int64) answer {
+	return answer{fields: map[string]string{"offset": itoa(offset)}}
+}

@@ -1,0 +1,111 @@
+package classic
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+const (
+	// firstRetryLevel is the delay level of a first retry, 10 s; each further one has the next.
+	firstRetryLevel = 3
+	defaultRetries  = 16
+)
+
+// retryTopic creates a group and its retry topic where they are missing.
+func (s *Server) retryTopic(ctx context.Context, l *link, name string) (*config.Group, string, error) {
+	if err := core.CheckGroup(name); err != nil {
+		return nil, "", err
+	}
+	group, err := s.core.GroupAt(ctx, l.Broker, name)
+	if err != nil {
+		return nil, "", err
+	}
+	topic := rocketmq.RetryPrefix + name
+	return group, topic, l.EnsureTopic(ctx, topic, 1)
+}
+
+// retry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it is
+// exhausted. The limit of retries is the client's, and without one the group's.
+func (s *Server) retry(
+	ctx context.Context, l *link, name string, m *client.Message, exhausted func(limit int64) bool, limit int64,
+) (*client.Result, error) {
+	group, topic, err := s.retryTopic(ctx, l, name)
+	if err != nil {
+		return nil, err
+	}
+	if limit < 0 && group != nil && group.RetryMaxTimes != nil {
+		limit = int64(group.GetRetryMaxTimes())
+	} else if limit < 0 {
+		limit = defaultRetries
+	}
+	if limit < 0 {
+		limit = math.MaxInt64
+	}
+	// These would make the storage hold the copy back once more, put it into other queues, or confirm it early.
+	maps.DeleteFunc(m.GetProperties(), func(name, _ string) bool {
+		return name == record.PropertyTransactionMessage || name == record.PropertyWait ||
+			strings.HasPrefix(name, "TIMER_") || strings.HasPrefix(name, "REAL_") || strings.HasPrefix(name, "INNER_MULTI_")
+	})
+	if m.Topic = topic; exhausted(limit) {
+		m.Topic = rocketmq.DeadLetterPrefix + name
+		delete(m.GetProperties(), record.PropertyDelay)
+		if err := l.EnsureTopic(ctx, m.GetTopic(), 1); err != nil {
+			return nil, err
+		}
+	}
+	results, err := l.put(ctx, 0, route.Batch{Messages: []*client.Message{m}}, false)
+	if err != nil {
+		return nil, err
+	}
+	if results[0].GetStatus() != client.StatusOK { // the client would commit past a copy that a failover can lose
+		return nil, putError(results[0])
+	}
+	return results[0], nil
+}
+
+// sendBack copies a message that a consumer has failed on.
+func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
+	l, group, offset := r.link(), r.group("group"), r.offset("offset")
+	level, limit := int64(r.int32("delayLevel")), r.optional("maxReconsumeTimes", -1)
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	stored, err := s.messageAt(ctx, l, offset)
+	if err != nil {
+		return answer{}, err
+	}
+	m, attempts := stored.GetMessage(), int64(min(max(stored.GetReconsumeTimes(), 0), 1<<30))
+	props := map[string]string{}
+	maps.Copy(props, m.GetProperties())
+	id := cmp.Or(props[record.PropertyUniqueKey], record.OffsetMessageID(r.conn.storeHost(l), offset))
+	if !names(r.Fields["originMsgId"], stored) { // a later master has put another message there
+		return answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q", offset, id, r.Fields["originMsgId"])
+	}
+	props[propRetryTopic] = cmp.Or(props[propRetryTopic], m.GetTopic())
+	props[propOriginID] = cmp.Or(props[propOriginID], id)
+	props[record.PropertyDelay] = itoa(cmp.Or(level, firstRetryLevel+attempts))
+	_, err = s.retry(ctx, l, group, &client.Message{
+		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
+		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(), ReconsumeTimes: int32(attempts + 1),
+	}, func(limit int64) bool { return level < 0 || attempts >= limit }, limit)
+	return answer{}, err
+}
+
+// names reports whether an id can be that of a message: it is empty, the message's own, or made of its offset.
+func names(id string, m *client.StoredMessage) bool {
+	const offsetDigits = 16
+	byOffset := m.GetOffsetMessageId()
+	return id == "" || id == m.GetMessage().GetProperties()[record.PropertyUniqueKey] ||
+		strings.HasSuffix(id, byOffset[max(0, len(byOffset)-offsetDigits):])
+}

@@ -1,0 +1,221 @@
+package classic
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// sendNames are the names of a send's fields.
+type sendNames struct {
+	group, topic, queues, queueID, sysFlag, born, flag, properties, attempts, maxAttempts, batch string
+}
+
+var (
+	shortNames = &sendNames{"a", "b", "d", "e", "f", "g", "h", "i", "j", "l", "m"}
+	longNames  = &sendNames{
+		"producerGroup", "topic", "defaultTopicQueueNums", "queueId", "sysFlag", "bornTimestamp", "flag", "properties",
+		"reconsumeTimes", "maxReconsumeTimes", "batch",
+	}
+)
+
+func (r *request) sendNames() *sendNames {
+	if r.Code == sendWithLongNames || r.Code == replyWithLongNames {
+		return longNames
+	}
+	return shortNames
+}
+
+// messages reads those of a send.
+func (r *request) messages() (messages []*client.Message) {
+	n, err := r.sendNames(), error(nil)
+	if len(r.body) > r.conn.s.o.MaxBody {
+		r.fail(errdefs.Invalid("body", "has %d bytes, more than the %d allowed", len(r.body), r.conn.s.o.MaxBody).
+			WithRemedy("split or compress it, or raise maxMessageSize"))
+		return nil
+	}
+	if r.Code == sendBatch || r.Fields[n.batch] == "true" {
+		messages, err = parseBatch(r.body)
+	} else {
+		messages = []*client.Message{{Body: r.body, Flag: r.int32(n.flag)}}
+		messages[0].Properties, err = parseProperties(r.Fields[n.properties])
+	}
+	r.fail(err)
+	topic, sysFlag, born := r.topic(n.topic), r.int32(n.sysFlag)&bodyFlags, max(0, r.optional(n.born, 0))
+	attempts := int32(min(max(r.optional(n.attempts, 0), 0), 1<<30))
+	for _, m := range messages {
+		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.remote, attempts
+	}
+	return messages
+}
+
+// send stores messages in the queue that the client has chosen. The type of the topic is not checked, as a broker of
+// RocketMQ does not check it for these clients.
+func (s *Server) send(ctx context.Context, r *request) (answer, error) {
+	n := r.sendNames()
+	l, messages, queueID := r.link(), r.messages(), r.int32(n.queueID)
+	queues, maxAttempts := r.optional(n.queues, 0), r.optional(n.maxAttempts, -1)
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{}) // a put may begin a trace
+	first := messages[0]
+	if isRetry(first.GetTopic()) && len(messages) == 1 { // a consumer whose send back has failed
+		group := strings.TrimPrefix(first.GetTopic(), rocketmq.RetryPrefix)
+		result, err := s.retry(ctx, l, group, first, func(limit int64) bool {
+			return int64(first.GetReconsumeTimes()) >= limit
+		}, maxAttempts)
+		if err != nil {
+			return answer{}, err
+		}
+		return sent(r.conn, l, first.GetTopic(), []*client.Result{result})
+	}
+	queueID, elsewhere, err := s.destination(ctx, l, first.GetTopic(), queueID, queues)
+	if err != nil {
+		return answer{}, err
+	}
+	batch := route.Batch{Messages: messages, Timed: timed(first)}
+	if strings.EqualFold(first.GetProperties()[record.PropertyTransactionMessage], "true") {
+		s.beginTransaction(r.conn, first, r.Fields[n.group])
+	}
+	if id := first.GetProperties()[propReplyTo]; id != "" && len(id) <= maxID { // it may not have sent a heartbeat yet
+		s.introduce(r.conn, id)
+	}
+	results, err := l.put(ctx, queueID, batch, elsewhere)
+	if err != nil {
+		return answer{}, err
+	}
+	return sent(r.conn, l, first.GetTopic(), results)
+}
+
+func timed(m *client.Message) bool {
+	p := m.GetProperties()
+	return cmp.Or(p[record.PropertyTimerDeliverMs], p[record.PropertyTimerDelayMs], p[record.PropertyTimerDelaySec]) != ""
+}
+
+// destination returns the queue of a send, and whether the client can go to another broker group that is up.
+func (s *Server) destination(
+	ctx context.Context, l *link, topic string, queueID int32, queues int64,
+) (_ int32, elsewhere bool, _ error) {
+	fits := func(share route.Share) bool { return max(queueID, 0) < share.Writable }
+	t, share, err := s.share(ctx, l, topic, fits)
+	if errors.Is(err, route.ErrNoTopic) && s.o.CreateTopics && !strings.HasPrefix(topic, rocketmq.DeadLetterPrefix) {
+		if err = s.createTopic(ctx, l, t, topic, queues); err == nil {
+			t, share, err = s.share(ctx, l, topic, fits)
+		}
+	}
+	switch {
+	case err != nil:
+		return 0, false, err
+	case share.Writable == 0:
+		return 0, false, refuse(noPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
+	case queueID >= share.Writable:
+		return 0, false, refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
+	case queueID < 0:
+		queueID = rand.Int32N(min(share.Writable, max(share.Config.GetReadQueues(), 1)))
+	}
+	for _, other := range t.Shares {
+		elsewhere = elsewhere || other.Broker != l.Broker && other.Writable > 0 && other.Up()
+	}
+	return queueID, elsewhere, nil
+}
+
+// createTopic creates a topic at l. One that is new to all broker groups is created in the others too, or the client's
+// next route would have only the first.
+func (s *Server) createTopic(ctx context.Context, l *link, t route.Topic, topic string, asked int64) error {
+	queues := s.o.Queues
+	if asked > 0 {
+		queues = int32(min(asked, int64(queues)))
+	}
+	for _, other := range s.links {
+		if other != l && len(t.Shares) == 0 && other.Up() {
+			s.logFailure("CreateTopic", nil, other.EnsureTopic(ctx, topic, queues)) // its first send tries again
+		}
+	}
+	return l.EnsureTopic(ctx, topic, queues)
+}
+
+// put stores a batch. A delay level above the storage's highest becomes that one, as in RocketMQ.
+func (l *link) put(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
+	results, err := l.Put(ctx, queueID, batch, elsewhere)
+	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
+		props := batch.Messages[0].GetProperties()
+		if _, invalid := strconv.ParseUint(props[record.PropertyDelay], 10, 31); invalid == nil {
+			props[record.PropertyDelay] = e.Meta["max"]
+			results, err = l.Put(ctx, queueID, batch, elsewhere)
+		}
+	}
+	if err == nil && results[0].GetStatus() == client.StatusOK {
+		l.s.core.Sent.Add(int64(len(results)))
+		l.stored.add(len(results))
+	}
+	return results, err
+}
+
+// sent returns the answer to a send.
+func sent(c *conn, l *link, topic string, results []*client.Result) (answer, error) {
+	first := results[0]
+	a := answer{remark: first.GetReason()}
+	switch first.GetStatus() {
+	case client.StatusOK:
+	case client.StatusFlushDiskTimeout:
+		a.code = flushDiskTimeout
+	case client.StatusFlushSlaveTimeout:
+		a.code = flushSlaveTimeout
+	case client.StatusSlaveNotAvailable:
+		a.code = slaveNotAvailable
+	case client.StatusMessageIllegal:
+		return a, refuse(messageIllegal, "%s", first.GetReason())
+	default:
+		return a, putError(first)
+	}
+	ids, host := make([]string, len(results)), c.storeHost(l)
+	for i, r := range results {
+		ids[i] = record.OffsetMessageID(host, r.GetOffset())
+	}
+	a.fields = map[string]string{
+		"msgId": strings.Join(ids, ","), "queueId": itoa(first.GetQueueId()),
+		"queueOffset": itoa(max(0, first.GetQueueOffset())), propRegion: region, "TRACE_ON": "true",
+	}
+	if first.GetTransactionId() != "" {
+		a.fields["transactionId"] = first.GetMessageId()
+	}
+	if handle := first.GetRecallHandle(); handle != "" {
+		// Clients read the broker group from RocketMQ's form, where the last word is a message id.
+		text := strings.Join([]string{"v1", topic, l.Name, "0", handle}, " ")
+		a.fields["recallHandle"] = base64.URLEncoding.EncodeToString([]byte(text))
+	}
+	return a, nil
+}
+
+func putError(r *client.Result) error {
+	return errdefs.New(errdefs.Unavailable, client.StatusName(r.GetStatus()), cmp.Or(r.GetReason(), "the put failed")).
+		WithRemedy("see `tandemctl status`")
+}
+
+// recall removes a timed message that still waits.
+func (s *Server) recall(ctx context.Context, r *request) (answer, error) {
+	topic := r.topic("topic")
+	text, err := base64.URLEncoding.DecodeString(r.text("recallHandle"))
+	words := strings.Split(string(text), " ")
+	if err != nil || len(words) != 5 || s.link(words[2]) == nil {
+		r.fail(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").WithRemedy("pass it on unchanged"))
+	}
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	id, err := s.link(words[2]).Producer.Recall(ctx, topic, words[4])
+	return answer{fields: map[string]string{"msgId": id}}, err
+}

@@ -1,0 +1,222 @@
+package classic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// requestTime bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
+const requestTime = 2500 * time.Millisecond
+
+// Options are the settings of a Server.
+type Options struct {
+	ClusterName string
+	// Advertise has the host:port at which clients reach a broker group, by its name; under "" that of all others.
+	Advertise map[string]string
+	// Ports has the port that serves only one broker group, by its name.
+	Ports map[string]uint16
+	// CreateTopics lets a send create its topic, with at most Queues queues in each broker group.
+	CreateTopics bool
+	Queues       int32
+	// AllowAdmin serves the requests that change topics, groups and offsets.
+	AllowAdmin bool
+	MaxBody    int   // bytes
+	MaxMemory  int64 // bytes that all connections may hold
+
+	Log   *slog.Logger
+	Meter metric.Meter
+}
+
+// Server serves connections. Its methods may be called concurrently, Run once.
+type Server struct {
+	o        Options
+	core     *core.Core
+	requests map[int32]*kind
+	links    []*link
+	groups   *groups
+	clients  *clients
+	memory   atomic.Int64 // bytes
+	resolved sync.Map     // the host of an advertised address -> netip.Addr
+
+	stopping chan struct{} // closed when Run begins to stop
+	mu       sync.Mutex    // guards conns, and the closing of stopping
+	conns    map[*conn]bool
+	readers  sync.WaitGroup
+}
+
+// New makes a server.
+func New(o Options, c *core.Core) *Server {
+	s := &Server{o: o, core: c, requests: map[int32]*kind{}, stopping: make(chan struct{}), conns: map[*conn]bool{}}
+	for _, k := range table() {
+		s.requests[k.code] = &k
+	}
+	for _, b := range c.Brokers() {
+		s.links = append(s.links, newLink(s, b))
+	}
+	s.groups, s.clients = newGroups(s.links), newClients()
+	set := instrument.New(o.Meter)
+	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return int64(len(s.conns))
+	})
+	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold", s.memory.Load)
+	set.LogErr(o.Log)
+	return s
+}
+
+// Serve takes over a connection, and returns at once.
+func (s *Server) Serve(nc net.Conn) { s.serve(nc, nil) }
+
+func (s *Server) serve(nc net.Conn, only *link) {
+	c := newConn(s, nc, only)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// Half of the memory is left to the requests of those that are connected.
+	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || isClosed(s.stopping) {
+		if full {
+			s.logFailure("Connect", c, errBusy)
+		}
+		go c.close() // TLS may block
+		return
+	}
+	s.conns[c] = true
+	s.readers.Go(func() {
+		c.run()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.conns, c)
+	})
+}
+
+// Accept serves a further port until ctx ends. With the name of a broker group, that is the one which requests mean.
+// secure makes the handshake of a connection.
+func (s *Server) Accept(ctx context.Context, ln net.Listener, broker string, secure func(net.Conn) (net.Conn, error)) {
+	var handshakes sync.WaitGroup
+	defer handshakes.Wait()
+	defer context.AfterFunc(ctx, func() { _ = ln.Close() })()
+	for pause := (backoff.Backoff{Min: 5 * time.Millisecond, Max: time.Second}); ; {
+		raw, err := ln.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil { // such as too many open files
+			s.logFailure("Connect", nil, err)
+			pause.Wait(ctx)
+			continue
+		}
+		pause.Reset()
+		handshakes.Go(func() {
+			stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
+			if nc, err := secure(raw); stop() && err == nil {
+				s.serve(nc, s.link(broker))
+			} else {
+				_ = raw.Close() // secure has reported it
+			}
+		})
+	}
+}
+
+// Run keeps the links to the broker groups until ctx ends. Then it answers what is under way, and closes all
+// connections.
+func (s *Server) Run(ctx context.Context) error {
+	ctx = route.Untraced(ctx)
+	var all sync.WaitGroup
+	all.Go(func() { s.resolveHosts(ctx) })
+	for _, l := range s.links {
+		all.Go(func() { l.relay(ctx) })
+		all.Go(func() { l.watchEnds(ctx) })
+		all.Go(func() { l.commits.run(ctx) })
+	}
+	<-ctx.Done()
+	all.Wait() // without the streams, the coordinators keep the members while they move to another proxy
+	s.mu.Lock()
+	close(s.stopping)
+	for c := range s.conns {
+		all.Go(c.drain)
+	}
+	s.mu.Unlock()
+	all.Wait()
+	s.readers.Wait()
+	return nil
+}
+
+func isClosed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}
+
+// bounded returns the context of a request. It does not end with the connection: a one-way send outlives that.
+func bounded() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(route.Untraced(context.Background()), requestTime)
+}
+
+// handle is the frame of every request: it carries it out, answers, and measures and logs the outcome.
+func (s *Server) handle(k *kind, r *request) {
+	start := time.Now()
+	ctx, cancel := bounded()
+	defer cancel()
+	var a answer
+	var err error
+	switch {
+	case r.refused != nil:
+		err = r.refused
+	case k.handle == nil:
+		err = k.notSupported(r.Code)
+	case k.changes && !s.o.AllowAdmin:
+		err = errNoAdmin(k.instead)
+	default:
+		a, err = k.handle(s, ctx, r)
+	}
+	if err != nil {
+		a = answer{code: k.codeOf(r, err), remark: remarkOf(err)}
+	}
+	r.conn.answer(r, a)
+	outcome := core.Outcome{Method: k.name, Code: a.code.String()}
+	s.core.Measure(ctx, outcome, time.Since(start))
+	if err != nil && !isClosed(s.stopping) && !errors.Is(err, errQuiet) {
+		s.log(outcome, r.conn, err)
+	}
+}
+
+// logFailure logs an error that no answer has, unless it is nil.
+func (s *Server) logFailure(what string, c *conn, err error) {
+	if err != nil && !isClosed(s.stopping) {
+		s.log(core.Outcome{Method: what, Code: codeOf(err).String()}, c, err)
+	}
+}
+
+// log reports a failure, unless one like it was just reported.
+func (s *Server) log(o core.Outcome, c *conn, err error) {
+	if !s.core.MayLog(o) {
+		return
+	}
+	level, client := slog.LevelInfo, ""
+	if class := errdefs.ClassOf(err); core.Outage(err) || class == errdefs.ResourceExhausted || class == errdefs.DataLoss {
+		level = slog.LevelWarn
+	}
+	if c != nil {
+		client = c.remote
+	}
+	s.o.Log.LogAttrs(context.Background(), level, "request of a classic client failed",
+		slog.String("method", o.Method), slog.String("code", o.Code), slog.String("client", client),
+		slog.String("error", fmt.Sprintf("%.2048s", err)))
+}

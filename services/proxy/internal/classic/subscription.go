@@ -1,0 +1,72 @@
+package classic
+
+import (
+	"strings"
+	"sync"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/filter"
+)
+
+// maxStorageTags is the longest tag expression that a storage takes, bytes.
+const maxStorageTags = 4096
+
+// subscription is the filter of one consumer for one topic. Clients check tags again, so a tag filter may pass too
+// much. They do not check SQL92.
+type subscription struct {
+	expression string
+	sql        bool
+	version    int64
+	tags       string // for the storage; empty: all
+	// selector returns nil for a tag filter.
+	selector func() (*filter.Selector, error)
+}
+
+var everything = newSubscription("", "")
+
+func newSubscription(expression, kind string) *subscription {
+	sub := &subscription{expression: expression, sql: kind != "" && kind != "TAG"}
+	sub.selector = sync.OnceValues(func() (*filter.Selector, error) {
+		if !sub.sql {
+			return nil, nil
+		}
+		if kind != "SQL92" {
+			return nil, core.ErrFilter.WithMsg("%.32q is neither TAG nor SQL92", kind)
+		}
+		selector, err := filter.Parse(expression)
+		if err != nil {
+			return nil, core.ErrFilter.WithMsg("%v; correct the expression of the subscription", err)
+		}
+		return selector, nil
+	})
+	if !sub.sql && storageTakes(expression) {
+		sub.tags = expression
+	}
+	return sub
+}
+
+// storageTakes reports whether the storage reads a tag expression as clients do, which trim only ASCII from tags.
+func storageTakes(expression string) bool {
+	if _, err := record.ParseTagFilter(expression); err != nil || len(expression) > maxStorageTags {
+		return false
+	}
+	for tag := range strings.SplitSeq(expression, "||") {
+		if strings.TrimSpace(tag) != strings.TrimFunc(tag, func(c rune) bool { return c <= ' ' }) {
+			return false
+		}
+	}
+	return strings.ToValidUTF8(expression, "") == expression
+}
+
+func matches(selector *filter.Selector, v *record.View) bool {
+	if selector == nil {
+		return true
+	}
+	props := map[string]string{}
+	record.EachProperty(v.Properties, func(name, value []byte) bool {
+		props[string(name)] = string(value)
+		return true
+	})
+	return selector.Match(props[record.PropertyTags], props)
+}

@@ -1,0 +1,187 @@
+package classic
+
+import (
+	"context"
+	"slices"
+)
+
+// kind is a kind of request.
+type kind struct {
+	code   int32
+	name   string // RocketMQ's
+	handle func(*Server, context.Context, *request) (answer, error)
+	// failure chooses the code for an error; nil: codeOf.
+	failure func(*request, error) code
+	// inOrder: the connection's reader carries it out, so it must not wait. A stopping proxy still does.
+	inOrder bool
+	// changes: it needs Options.AllowAdmin.
+	changes bool
+	about   string // for the page
+	instead string // the command of tandemctl that does the same
+}
+
+// Codes of requests that the code names.
+const (
+	sendWithLongNames  = 10
+	replyWithLongNames = 324
+	sendBatch          = 320
+	// To clients.
+	checkTransaction = 39
+	membersChanged   = 40
+	pushReply        = 326
+)
+
+// table lists the requests. docs/CLASSIC-REQUESTS.md is made of it: TestTheSupportPage says how.
+func table() []kind {
+	return slices.Concat(producerRequests(), consumerRequests(), toolRequests(), changeRequests(), unsupportedRequests())
+}
+
+func producerRequests() []kind {
+	return []kind{
+		{code: 105, name: "GET_ROUTEINFO_BY_TOPIC", handle: (*Server).route, about: "the queues of a topic"},
+		{code: 34, name: "HEART_BEAT", handle: (*Server).heartbeat, inOrder: true, about: "a client's groups"},
+		{code: 35, name: "UNREGISTER_CLIENT", handle: (*Server).unregister, about: "a client leaves a group"},
+		{code: sendWithLongNames, name: "SEND_MESSAGE", handle: (*Server).send, failure: sendCode, about: "send"},
+		{code: 310, name: "SEND_MESSAGE_V2", handle: (*Server).send, failure: sendCode, about: "send"},
+		{code: sendBatch, name: "SEND_BATCH_MESSAGE", handle: (*Server).send, failure: sendCode, about: "send a batch"},
+		{code: 37, name: "END_TRANSACTION", handle: (*Server).endTransaction, about: "commit, or roll back"},
+		{code: 370, name: "RECALL_MESSAGE", handle: (*Server).recall, about: "recall a timed message"},
+		{code: replyWithLongNames, name: "SEND_REPLY_MESSAGE", handle: (*Server).reply, about: "reply; it is not stored"},
+		{code: 325, name: "SEND_REPLY_MESSAGE_V2", handle: (*Server).reply, about: "reply; it is not stored"},
+	}
+}
+
+func consumerRequests() []kind {
+	return []kind{
+		{code: 11, name: "PULL_MESSAGE", handle: (*Server).pull, about: "pull, with long polling"},
+		{code: 361, name: "LITE_PULL_MESSAGE", handle: (*Server).pull, about: "pull, with long polling"},
+		{
+			code: 14, name: "QUERY_CONSUMER_OFFSET", handle: (*Server).queryOffset, failure: successWithoutOffset,
+			about: "a group's offset",
+		},
+		{
+			code: 15, name: "UPDATE_CONSUMER_OFFSET", handle: (*Server).commit, inOrder: true,
+			about: "commit; a lower offset than the group has is ignored",
+		},
+		{code: 29, name: "SEARCH_OFFSET_BY_TIMESTAMP", handle: (*Server).searchOffset, about: "the offset of a time"},
+		{code: 30, name: "GET_MAX_OFFSET", handle: (*Server).maxOffset, about: "the end of a queue"},
+		{code: 31, name: "GET_MIN_OFFSET", handle: (*Server).minOffset, about: "the start of a queue"},
+		{code: 32, name: "GET_EARLIEST_MSG_STORETIME", handle: (*Server).earliestTime, about: "the time of that"},
+		{
+			code: 36, name: "CONSUMER_SEND_MSG_BACK", handle: (*Server).sendBack, failure: silentToGo,
+			about: "retry a message later, or make it a dead letter",
+		},
+		{
+			code: 38, name: "GET_CONSUMER_LIST_BY_GROUP", handle: (*Server).members, failure: silentToGo,
+			about: "the members at all proxies",
+		},
+		{code: 41, name: "LOCK_BATCH_MQ", handle: (*Server).lock, about: "lock queues, for orderly consumers"},
+		{code: 42, name: "UNLOCK_BATCH_MQ", handle: (*Server).unlock, about: "unlock them"},
+		{code: 46, name: "CHECK_CLIENT_CONFIG", handle: (*Server).checkSubscription, about: "check an SQL92 filter"},
+		{code: 400, name: "QUERY_ASSIGNMENT", handle: (*Server).assignment, about: "a member's queues, in mode PULL"},
+	}
+}
+
+func toolRequests() []kind {
+	return []kind{
+		{code: 12, name: "QUERY_MESSAGE", handle: (*Server).byKey, about: "`queryMsgByKey`, `queryMsgByUniqueKey`"},
+		{code: 33, name: "VIEW_MESSAGE_BY_ID", handle: (*Server).byOffset, about: "`queryMsgById`"},
+		{code: 106, name: "GET_BROKER_CLUSTER_INFO", handle: (*Server).clusterInfo, about: "`clusterList`"},
+		{
+			code: 28, name: "GET_BROKER_RUNTIME_INFO", handle: (*Server).runtimeInfo,
+			about: "`clusterList`, `brokerStatus`; rates are those of classic clients at this proxy",
+		},
+		{code: 206, name: "GET_ALL_TOPIC_LIST_FROM_NAMESERVER", handle: (*Server).topicList, about: "`topicList`"},
+		{code: 21, name: "GET_ALL_TOPIC_CONFIG", handle: (*Server).topicTable, about: "the table of topics"},
+		{code: 201, name: "GET_ALL_SUBSCRIPTIONGROUP_CONFIG", handle: (*Server).groupTable, about: "that of groups"},
+		{code: 351, name: "GET_TOPIC_CONFIG", handle: (*Server).topicConfig, about: "a topic's settings"},
+		{code: 202, name: "GET_TOPIC_STATS_INFO", handle: (*Server).topicStats, about: "`topicStatus`"},
+		{
+			code: 208, name: "GET_CONSUME_STATS", handle: (*Server).consumeStats,
+			about: "`consumerProgress`; the rate is that of classic members at this proxy",
+		},
+		{code: 300, name: "QUERY_TOPIC_CONSUME_BY_WHO", handle: (*Server).groupsOfTopic, about: "groups with offsets"},
+		{
+			code: 203, name: "GET_CONSUMER_CONNECTION_LIST", handle: (*Server).consumerConnections,
+			about: "`consumerConnection`: the classic members at all proxies",
+		},
+		{
+			code: 204, name: "GET_PRODUCER_CONNECTION_LIST", handle: (*Server).producerConnections,
+			about: "`producerConnection`: the classic producers at all proxies",
+		},
+		{code: 307, name: "GET_CONSUMER_RUNNING_INFO", handle: (*Server).runningInfo, about: "`consumerStatus`"},
+	}
+}
+
+func changeRequests() []kind {
+	return []kind{
+		{
+			code: 17, name: "UPDATE_AND_CREATE_TOPIC", handle: (*Server).updateTopic, changes: true,
+			about: "`updateTopic`", instead: "topic create",
+		},
+		{
+			code: 215, name: "DELETE_TOPIC_IN_BROKER", handle: (*Server).deleteTopic, changes: true,
+			about: "`deleteTopic`", instead: "topic delete",
+		},
+		{
+			code: 216, name: "DELETE_TOPIC_IN_NAMESRV", handle: (*Server).deleteNothing, changes: true,
+			about: "`deleteTopic`; routes follow the tables, so it has nothing to do", instead: "topic delete",
+		},
+		{
+			code: 102, name: "DELETE_KV_CONFIG", handle: (*Server).deleteNothing, changes: true,
+			about: "`deleteTopic`; the proxy keeps no such entries", instead: "topic delete",
+		},
+		{
+			code: 200, name: "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP", handle: (*Server).updateGroup, changes: true,
+			about: "`updateSubGroup`", instead: "group create",
+		},
+		{
+			code: 207, name: "DELETE_SUBSCRIPTIONGROUP", handle: (*Server).deleteGroup, changes: true,
+			about: "`deleteSubGroup`; its offsets stay", instead: "group delete",
+		},
+		{
+			code: 222, name: "INVOKE_BROKER_TO_RESET_OFFSET", handle: (*Server).resetOffsets, changes: true,
+			about: "`resetOffsetByTime`, also while the group runs", instead: "offset reset",
+		},
+	}
+}
+
+func unsupportedRequests() []kind {
+	return []kind{
+		{code: 25, name: "UPDATE_BROKER_CONFIG", about: "`updateBrokerConfig`"},
+		{code: 26, name: "GET_BROKER_CONFIG", about: "`getBrokerConfig`"},
+		{code: 43, name: "GET_ALL_CONSUMER_OFFSET", about: "the table of offsets", instead: "config export"},
+		{code: 205, name: "WIPE_WRITE_PERM_OF_BROKER", about: "`wipeWritePerm`"},
+		{code: 305, name: "GET_SYSTEM_TOPIC_LIST_FROM_BROKER", about: "`exportMetadata`", instead: "config export"},
+		{code: 309, name: "CONSUME_MESSAGE_DIRECTLY", about: "resend a message to one consumer"},
+		{code: 315, name: "VIEW_BROKER_STATS_DATA", about: "`statsAll`"},
+		{code: 317, name: "GET_BROKER_CONSUME_STATS", about: "`brokerConsumeStats`", instead: "offset lag"},
+		{code: 401, name: "SET_MESSAGE_REQUEST_MODE", about: "`setConsumeMode`"},
+		{code: 907, name: "GET_BROKER_HA_STATUS", about: "`haStatus`", instead: "status"},
+		{code: 200050, name: "POP_MESSAGE", about: "POP consumption"},
+	}
+}
+
+// unknown stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
+var unknown = &kind{name: "UNKNOWN_REQUEST"}
+
+func (s *Server) kindOf(code int32) *kind {
+	if k := s.requests[code]; k != nil {
+		return k
+	}
+	return unknown
+}
+
+func (k *kind) notSupported(code int32) error {
+	if k.instead != "" {
+		return refuse(notSupported, "request type %d not supported; use `tandemctl %s`", code, k.instead)
+	}
+	return refuse(notSupported, "request type %d not supported", code)
+}
+
+func (k *kind) codeOf(r *request, err error) code {
+	if k.failure != nil {
+		return k.failure(r, err)
+	}
+	return codeOf(err)
+}

@@ -1,0 +1,103 @@
+package classic
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// innerProducers is the group that every Java client has for its own sends.
+const innerProducers = "CLIENT_INNER_PRODUCER"
+
+// producer is what a connection has said of its producers. The connection's lock guards it.
+type producer struct {
+	id       string // in its half messages; the client's own is not known before its first heartbeat
+	groups   []string
+	known    *core.Producer
+	language string
+	version  int32
+}
+
+// changeProducers replaces the producer groups about whose transactions a connection is asked, and returns its id.
+func (s *Server) changeProducers(c *conn, change func(groups []string) []string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := &c.producer
+	groups := slices.Compact(slices.Sorted(slices.Values(change(slices.Clone(p.groups)))))
+	if groups = groups[:min(len(groups), core.MaxTopics)]; slices.Equal(groups, p.groups) {
+		return p.id
+	}
+	before := p.known
+	if p.id, p.groups, p.known = cmp.Or(p.id, "classic-"+rand.Text()), groups, nil; len(groups) > 0 {
+		p.known = &core.Producer{ID: p.id, Ask: c.check}
+		s.core.Producers.Add(p.known, groups)
+	}
+	if before != nil {
+		s.core.Producers.Remove(before)
+	}
+	return p.id
+}
+
+func (s *Server) forgetProducer(c *conn) {
+	s.changeProducers(c, func([]string) []string { return nil })
+}
+
+func validProducers(group string) bool {
+	at, _ := rocketmq.Illegal(group)
+	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducers
+}
+
+// beginTransaction makes a half message one that this connection is asked about.
+func (s *Server) beginTransaction(c *conn, m *client.Message, group string) {
+	props := m.GetProperties()
+	if group = cmp.Or(props[propProducers], group); validProducers(group) {
+		props[propProducers] = group
+		props[rocketmq.PropertySender] = s.changeProducers(c, func(gs []string) []string { return append(gs, group) })
+	}
+}
+
+// check asks the client about a transaction.
+func (c *conn) check(from *route.Broker, check *client.Check) bool {
+	half, l := check.GetMessage(), c.s.link(from.Name)
+	c.mu.Lock()
+	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducers])
+	c.mu.Unlock()
+	if !has { // the client would ignore it, and the check would count
+		return false
+	}
+	e, id := c.encoder(l), half.GetMessage().GetProperties()[record.PropertyUniqueKey]
+	e.add(viewOf(half))
+	_, sent := c.push(checkTransaction, map[string]string{
+		"tranStateTableOffset": itoa(half.GetQueueOffset()), "commitLogOffset": itoa(half.GetOffset()),
+		"msgId": id, "transactionId": id, "offsetMsgId": record.OffsetMessageID(e.host, half.GetOffset()),
+		"topic": half.GetMessage().GetTopic(), "bname": l.Name,
+	}, e.out, nil)
+	return sent
+}
+
+// endTransaction commits a transaction or rolls it back. Clients do not wait for it; after a failure they are asked.
+func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error) {
+	l, group, offset, id := r.link(), r.text("producerGroup"), r.offset("commitLogOffset"), r.text("msgId")
+	decision := client.Undecided
+	switch outcome := r.int32("commitOrRollback"); outcome {
+	case record.TransactionNone:
+	case record.TransactionCommit:
+		decision = client.Commit
+	case record.TransactionRollback:
+		decision = client.RollBack
+	default:
+		r.fail(errdefs.Invalid("commitOrRollback", "%d is none of 0, 8 and 12", outcome))
+	}
+	if r.err != nil || decision == client.Undecided {
+		return answer{}, r.err
+	}
+	return answer{}, l.Producer.EndTransactionAt(ctx, group, offset, id, decision)
+}
