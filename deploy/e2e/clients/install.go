@@ -22,6 +22,10 @@ const (
 	Node    = "node-1.0.8"
 	Rust    = "rust-5.0.0"
 	Go      = "go-5.1.4"
+	// Those of the classic protocol.
+	Classic    = "classic-5.3.3"
+	ClassicOld = "classic-4.9.7"
+	Admin      = "mqadmin-5.3.3"
 )
 
 //go:embed programs
@@ -67,6 +71,10 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 			"java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8", "-Duser.home=.",
 			"-Drocketmq.log.level=WARN", "-cp", c.Classpath(), "GrpcClient",
 		}
+	case "classic":
+		return c.classicRecipe("rocketmq-client", version, "RemotingClient", "Sends")
+	case "mqadmin":
+		return c.classicRecipe("rocketmq-tools", version, "AdminClient")
 	case "python":
 		files = []string{"grpc_client.py"}
 		steps = [][]string{
@@ -87,6 +95,31 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 	}
 	return files, steps, run
 }
+
+// classicRecipe is recipe for a program of these classes, of which the first is run.
+func (c *Client) classicRecipe(
+	artifact, version string, classes ...string,
+) (files []string, steps [][]string, run []string) {
+	files = []string{"classic/pom.xml", "Suite.java"}
+	compile := []string{"javac", "-nowarn", "-encoding", "UTF-8", "-cp", "lib/*", "Suite.java"}
+	for _, class := range classes {
+		files, compile = append(files, "classic/"+class+".java"), append(compile, class+".java")
+	}
+	steps = [][]string{
+		{
+			"mvn", "-q", "-B", "-Dartifact=" + artifact, "-Drelease=" + version, "dependency:copy-dependencies",
+			"-DoutputDirectory=lib",
+		},
+		compile,
+	}
+	return files, steps, []string{
+		"java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8", "-Duser.home=.",
+		"-Drocketmq.log.level=WARN", "-Drocketmq.client.logLevel=WARN", "-cp", c.Classpath(), classes[0],
+	}
+}
+
+// IsClassic reports whether the client of a name speaks the classic protocol.
+func IsClassic(name string) bool { return name == Classic || name == ClassicOld || name == Admin }
 
 // Install returns the client of this name, installed now unless it was before. Several processes may call it at a time.
 func Install(ctx context.Context, name string) (*Client, error) {

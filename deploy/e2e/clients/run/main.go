@@ -61,11 +61,14 @@ func main() {
 	var form cluster.Form
 	cluster.FormFlag(&form)
 	if flag.Parse(); *quick {
-		*who, *where = clients.Java+",python,node,go", "two"
-		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err"
+		*who, *where = clients.Java+",python,node,go,"+clients.Classic+",mqadmin", "two"
+		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err,request-reply,admin"
 	}
 	cluster.Main("clients", func(ctx context.Context, dir string, report *cluster.Report) error {
-		all := []string{clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go}
+		all := []string{
+			clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go,
+			clients.Classic, clients.ClassicOld, clients.Admin,
+		}
 		names, errWho := choice(*who).of(all)
 		chosen, errOnly := choice(*only).of(scenarios)
 		layouts, errWhere := choice(*where).of([]string{one, two, brokers, restarts})
@@ -113,7 +116,7 @@ func (r *run) play(ctx context.Context, layout, dir string) error {
 	for i, c := range r.clients {
 		all.Go(func() (err error) {
 			if len(wanted[i]) > 0 {
-				passed[i], err = r.judge(ctx, c, filepath.Join(dir, c.Name), s.endpoint, layout, wanted[i])
+				passed[i], err = r.judge(ctx, c, filepath.Join(dir, c.Name), s.address(c), layout, wanted[i])
 			}
 			return err
 		})

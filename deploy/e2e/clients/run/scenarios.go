@@ -16,6 +16,25 @@ var scenarios = []string{
 	"retry-dlq", "tx-check", "tx-rollback", "restart", "steady", "share", "send-receive", "push", "tag-filter",
 	"sql-filter", "fifo", "fifo-retry", "three-topics", "delay-time", "recall", "tx-commit", "invisible",
 	"change-invisible", "new-group", "tls", "err-topic", "err-name", "err-body", "err-delay", "err-type",
+	"batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "admin",
+}
+
+// classicOnly and grpcOnly are the scenarios that the other protocol has no calls for.
+var (
+	classicOnly = []string{"batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment"}
+	grpcOnly    = []string{"steady", "three-topics", "invisible", "change-invisible", "err-type"}
+	// since5 need the classic client 5.
+	since5 = []string{"delay-time", "recall", "err-delay", "assignment"}
+)
+
+func appliesToClassic(scenario, client, layout string) bool {
+	switch {
+	case layout == restarts: // a classic producer reports a send that meets the stop of its proxy
+		return false
+	case client == clients.Admin || scenario == "admin":
+		return client == clients.Admin && scenario == "admin"
+	}
+	return !slices.Contains(grpcOnly, scenario) && (client == clients.Classic || !slices.Contains(since5, scenario))
 }
 
 var goScenarios = []string{
@@ -26,6 +45,10 @@ var goScenarios = []string{
 // applies reports whether a client runs a scenario in a layout.
 func applies(scenario, client, layout string) bool {
 	switch {
+	case clients.IsClassic(client):
+		return appliesToClassic(scenario, client, layout)
+	case slices.Contains(classicOnly, scenario) || scenario == "admin":
+		return false
 	case client == clients.Rust:
 		return layout != restarts && (scenario == "send-receive" || scenario == "tag-filter")
 	case client == clients.Go && !slices.Contains(goScenarios, scenario):
@@ -42,12 +65,12 @@ func applies(scenario, client, layout string) bool {
 var reasons = map[string]string{
 	"err-topic": "40402|route|to be RUNNING",
 	"err-name":  "40002|illegal characters|regex|is forbidden|route",
-	"err-body":  "exceeds the threshold",
-	"err-delay": "40012",
+	"err-body":  "exceeds the threshold|CODE: 13",
+	"err-delay": "40012|CODE: 13",
 	"err-type":  "40014|type not match",
 }
 
-var nextRefusal = regexp.MustCompile("; (system topic|consumer): ")
+var nextRefusal = regexp.MustCompile("; (system topic|consumer|by the server): ")
 
 func rightReason(scenario, detail string) bool {
 	reason := regexp.MustCompile(reasons[scenario])

@@ -34,6 +34,7 @@ type site struct {
 	proxies  []*cluster.Node
 	balancer net.Listener
 	turn     atomic.Uint32
+	classic  []*classicAddress // the first is the name server; none: that is the endpoint
 }
 
 func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
@@ -64,8 +65,12 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 		}
 	}
 	s.proxies = s.groups[0].Nodes[:proxies]
-	for _, n := range s.proxies {
-		err := s.groups[0].AddProxy(ctx, n, "storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
+	if err := s.balanceClassic(ctx, layout, names); err != nil {
+		return err
+	}
+	for i, n := range s.proxies {
+		err := s.groups[0].AddProxy(ctx, n, append(s.classicSettings(i),
+			"storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))...)
 		if err == nil {
 			err = s.awaitReady(ctx, n)
 		}
@@ -80,7 +85,7 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 		return err
 	}
 	if s.endpoint = s.balancer.Addr().String(); layout == restarts {
-		go s.balanceConnections(ctx)
+		go balanceConnections(ctx, s.balancer, func() string { return s.proxy(s.turn.Load()).ProxyAddr })
 	} else {
 		go s.balanceCalls()
 	}
@@ -88,6 +93,9 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 }
 
 func (s *site) close() {
+	for _, a := range s.classic {
+		_ = a.Close() // the clients have ended
+	}
 	if s.balancer != nil {
 		_ = s.balancer.Close() // the clients have ended
 	}
@@ -114,13 +122,13 @@ func (s *site) balanceCalls() {
 
 // balanceConnections passes each connection to the proxy whose turn it is. As with any balancer that watches
 // readiness, a proxy gets no new connections shortly before it stops.
-func (s *site) balanceConnections(ctx context.Context) {
+func balanceConnections(ctx context.Context, ln net.Listener, next func() string) {
 	pass := func(to, from net.Conn) {
 		_, _ = io.Copy(to, from) // the client reports what is lost
 		_ = to.Close()
 	}
-	for in, err := s.balancer.Accept(); err == nil; in, err = s.balancer.Accept() {
-		out, err := new(net.Dialer).DialContext(ctx, "tcp", s.proxy(s.turn.Load()).ProxyAddr)
+	for in, err := ln.Accept(); err == nil; in, err = ln.Accept() {
+		out, err := new(net.Dialer).DialContext(ctx, "tcp", next())
 		if err != nil {
 			_ = in.Close()
 			continue
