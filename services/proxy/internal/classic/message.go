@@ -1,7 +1,11 @@
 package classic
 
 import (
+	"bytes"
+	"compress/gzip"
+	"compress/zlib"
 	"encoding/binary"
+	"io"
 	"maps"
 	"net/netip"
 	"slices"
@@ -108,12 +112,31 @@ func (e *encoder) add(v *record.View) {
 		e.props = append(e.props[:0], v.Properties...)
 	}
 	at := len(e.out)
+	body, sysFlag := readable(v.Body, v.SysFlag)
 	e.out = record.Append(e.out, &record.Draft{
-		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: v.SysFlag, Body: v.Body, Properties: e.props,
+		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.props,
 		BornTimestamp: v.BornTimestamp, BornHost: v.BornHost, StoreHost: e.host, ReconsumeTimes: v.ReconsumeTimes,
 		PreparedTransactionOffset: v.PreparedTransactionOffset,
 	}, false)
 	record.Stamp(e.out[at:], v.QueueOffset, v.PhysicalOffset, v.StoreTimestamp)
+}
+
+// readable turns the gzip of a gRPC producer into zlib: classic clients pass over a message that they cannot unpack.
+// A body that is broken, or above maxUnpacked, is delivered as it is stored.
+func readable(body []byte, sysFlag int32) ([]byte, int32) {
+	const codecFlags, maxUnpacked = 0x700, 16 << 20
+	if sysFlag&record.SysFlagCompressed == 0 || !bytes.HasPrefix(body, []byte{0x1f, 0x8b}) {
+		return body, sysFlag
+	}
+	sysFlag &^= codecFlags
+	if r, err := gzip.NewReader(bytes.NewReader(body)); err == nil {
+		var packed bytes.Buffer
+		w := zlib.NewWriter(&packed)
+		if n, err := io.Copy(w, io.LimitReader(r, maxUnpacked+1)); err == nil && n <= maxUnpacked && w.Close() == nil {
+			return packed.Bytes(), sysFlag
+		}
+	}
+	return body, sysFlag &^ record.SysFlagCompressed
 }
 
 // viewOf returns a message that the storage has decoded as a record.

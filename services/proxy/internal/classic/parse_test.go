@@ -2,8 +2,11 @@ package classic
 
 import (
 	"bytes"
+	"compress/gzip"
+	"compress/zlib"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"testing"
 	"unicode/utf8"
 
@@ -58,6 +61,24 @@ func FuzzBatch(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestGzipBecomesZlib(t *testing.T) {
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	w.Write([]byte("text"))
+	w.Close()
+	body, flag := readable(packed.Bytes(), 1)
+	r, err := zlib.NewReader(bytes.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text, err := io.ReadAll(r); err != nil || string(text) != "text" || flag != 1 {
+		t.Errorf("%q, flag %d, %v", text, flag, err)
+	}
+	if body, flag := readable(packed.Bytes()[:12], 1); len(body) != 12 || flag != 0 {
+		t.Errorf("a broken body is %q, flag %d", body, flag)
+	}
 }
 
 func heartbeatOf(body string) (*request, map[string]*member) {
