@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -96,7 +97,7 @@ func main() {
 	})
 }
 
-// play runs all clients at once against a new cluster.
+// play runs the gRPC clients at once, and then the classic ones, against a new cluster.
 func (r *run) play(ctx context.Context, layout, dir string) error {
 	s := &site{form: r.form}
 	defer s.close()
@@ -113,8 +114,17 @@ func (r *run) play(ctx context.Context, layout, dir string) error {
 		}
 	}
 	var all errgroup.Group
+	var first sync.WaitGroup // the gRPC clients, which are listed first
 	for i, c := range r.clients {
+		if !clients.IsClassic(c.Name) {
+			first.Add(1)
+		}
 		all.Go(func() (err error) {
+			if clients.IsClassic(c.Name) {
+				first.Wait() // more processes at once would starve the clients, whose scenarios have time limits
+			} else {
+				defer first.Done()
+			}
 			if len(wanted[i]) > 0 {
 				passed[i], err = r.judge(ctx, c, filepath.Join(dir, c.Name), s.address(c), layout, wanted[i])
 			}
