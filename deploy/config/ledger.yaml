@@ -24,7 +24,7 @@ shutdownTimeout: 9s
 group: default
 # which of the members this node is
 selfId: n0
-# all members, this node included, as DLedger writes them: n0-host:port; the same on all; empty: it is alone
+# the first members, this node included, as DLedger writes them: n0-host:port; the same on all; empty: it is alone, or will be added
 peers: []
 # members that shall lead when they can, the first one first; the same on all
 preferredLeaderIds: []

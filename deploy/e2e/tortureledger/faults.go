@@ -47,7 +47,9 @@ func (t *torture) inflict(ctx context.Context, f rounds.Fault) {
 		c.nodes[id].Kill()
 		backoff.Sleep(ctx, f.Lasts)
 		t.purge(ctx, (id+1)%copies)
-		_ = c.nodes[id].Start() // heal starts it again and reports why not
+		c.start(id)
+	case replace:
+		t.beginReplacing(ctx, id)
 	case fullDisk:
 		c.nodes[0].Excuse(true)
 		_ = c.disk.Fill() // heal reports what is wrong with the disk
@@ -89,8 +91,14 @@ func (c *group) kill(ctx context.Context, f rounds.Fault, id int) {
 	}
 	backoff.Sleep(ctx, f.Lasts)
 	for i := range n {
-		_ = c.nodes[(id+i)%copies].Start() // heal starts it again and reports why not
+		c.start((id + i) % copies)
 	}
+}
+
+func (c *group) start(id int) {
+	c.folders.RLock()
+	defer c.folders.RUnlock()
+	_ = c.nodes[id].Start() // heal starts it again and reports why not
 }
 
 // disturb does to the links of a node what the fault says, and returns those to heal.

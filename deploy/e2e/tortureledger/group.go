@@ -37,6 +37,8 @@ type group struct {
 	links cluster.Mesh
 	conns []*grpc.ClientConn
 	disk  *faults.Disk // of n0; nil: its disk is that of all
+
+	folders sync.RWMutex // no node is started while a folder is wiped
 }
 
 // newGroup starts three nodes, with files so small that rounds fill several, and waits until they have a leader. With

@@ -22,12 +22,13 @@ const (
 	fullDisk rounds.Kind = "full disk of n0"         // whatever its role
 	purge    rounds.Kind = "purge at"                // all that it has committed
 	outrun   rounds.Kind = "purge beyond the end of" // it is killed meanwhile, and must begin anew
+	replace  rounds.Kind = "remove, wipe and add"
 )
 
 func (*torture) Plan(r rounds.Dice) rounds.Plan {
 	weighted := []rounds.Kind{
 		kill, kill, kill, kill, killTwo, killAll, freeze, freeze, usurp, usurp, usurp, cutOff, cutOff, isolate, isolate, isolate,
-		deafen, deafen, mute, mute, slow, transfer, transfer, fullDisk, purge, purge, outrun,
+		deafen, deafen, mute, mute, slow, transfer, transfer, fullDisk, purge, purge, outrun, replace,
 	}
 	p := rounds.Plan{Lasts: r.Millis(3000, 8000)}
 	for range 2 + r.IntN(6) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rounds"
@@ -27,6 +28,8 @@ type torture struct {
 
 	bookMu sync.Mutex // guards book and badLog while faults are inflicted
 	badLog error      // what was wrong with entries that were read before a purge
+
+	replacing atomic.Pointer[replacement] // of this round; nil: none
 }
 
 func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, _ int) (err error) {
@@ -51,6 +54,9 @@ func (t *torture) check(ctx context.Context, round int, p rounds.Plan) (*verdict
 	}
 	p.CarryOut(ctx, t.inflict)
 	err = errors.Join(t.badLog, c.heal())
+	if r := t.replacing.Swap(nil); r != nil && err == nil {
+		err = r.finish(ctx, restTime)
+	}
 	l.end()
 	if err != nil {
 		return &verdict{}, err

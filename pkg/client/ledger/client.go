@@ -54,6 +54,9 @@ const (
 type Options struct {
 	// Addresses are gRPC addresses (host:port) of nodes of one group; the leader is found among them and by what they say.
 	Addresses []string
+	// FixedAddresses keeps the client from adding the addresses of new members to them, when the group's have changed.
+	// Appends still go to a leader that is named.
+	FixedAddresses bool
 	// TLS names the files for TLS and mutual TLS; the zero value is plain text.
 	TLS grpcx.TLS
 	// Timeout bounds each call whose context has no deadline, and the time that a Sender goes on without progress; 0: 10 s.
@@ -104,7 +107,7 @@ func Dial(o Options) (*Client, error) {
 	}
 	c := &Client{o: o, tracer: o.TracerProvider.Tracer("github.com/tandemlog/tandem/pkg/client/ledger")}
 	c.forget()
-	if c.nodes, err = group.New(o.Addresses, dialer, c.forget); err != nil {
+	if c.nodes, err = group.New(o.Addresses, o.FixedAddresses, dialer, c.forget); err != nil {
 		return nil, err
 	}
 	return c, nil

@@ -43,11 +43,14 @@
 // all addresses are asked. Reads go to the first address that answers, and after an error to the next. For a linearizable read the
 // node asks the leader for the commit index. Admin talks to exactly one node.
 //
+// When the members of the group change, the client learns their addresses from the answers that it gets. One that makes
+// no call while all nodes that it knows are replaced cannot.
+//
 // # After a recovery
 //
 // `ledger recover` begins a new generation of the log, in which acknowledged entries may be missing. Every answer names
-// its Generation. A client goes on with the newest that it has seen and never uses an older one again. An append that was
-// under way may end as ErrAppendUnknown, and a Tail with ErrGenerationChanged.
+// its Generation. A client goes on with the newest that it has seen and never uses an older one again. An append
+// that was under way may end as ErrAppendUnknown, and a Tail with ErrGenerationChanged.
 //
 // Entries and statuses are the generated types of tandem.ledger.v1: their comments say what each field means.
 //

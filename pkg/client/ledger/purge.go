@@ -60,10 +60,10 @@ func purgeAt(ctx context.Context, n *group.Node, before int64) (*Purged, error) 
 	return resp, nodes.Explain(err, n.Addr)
 }
 
-// others returns the nodes of the client's addresses but one, which may be nil.
+// others returns the nodes of all known addresses but one, which may be nil.
 func (c *Client) others(but *group.Node) []*group.Node {
 	var all []*group.Node
-	for _, addr := range c.nodes.Addresses() {
+	for _, addr := range c.nodes.Known() {
 		if n, err := c.nodes.Get(addr); err == nil && n != but {
 			all = append(all, n)
 		}
@@ -105,7 +105,7 @@ func (c *Client) findOlder(ctx context.Context, from *group.Node, err error) err
 		case b == nil || b.GetCommittedIndex() < max(index, b.GetFirstIndex()):
 		case b.GetFirstIndex() <= index:
 			c.mu.Lock()
-			c.reader = slices.Index(c.nodes.Addresses(), others[i].Addr)
+			c.reader = max(0, slices.Index(c.nodes.Known(), others[i].Addr))
 			c.mu.Unlock()
 			return nil
 		case b.GetFirstIndex() < first:

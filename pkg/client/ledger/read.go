@@ -58,7 +58,7 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) 
 		one, cancel := context.WithTimeout(ctx, c.o.TryTimeout)
 		err = nodes.Explain(f(one, n), n.Addr)
 		cancel()
-		if errors.Is(err, ErrOutOfRange) && purged < len(c.nodes.Addresses()) {
+		if errors.Is(err, ErrOutOfRange) && purged < len(c.nodes.Known()) {
 			purged++
 			if err = c.findOlder(ctx, n, err); err == nil {
 				continue
@@ -71,10 +71,10 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) 
 		if wrongServices++; !nodes.IsWrongService(err) {
 			wrongServices = 0
 		}
-		if wrongServices == len(c.nodes.Addresses()) {
+		if wrongServices == len(c.nodes.Known()) {
 			return err
 		}
-		if round := (i + 1) / len(c.nodes.Addresses()); (i+1)%len(c.nodes.Addresses()) == 0 {
+		if round := (i + 1) / len(c.nodes.Known()); (i+1)%len(c.nodes.Known()) == 0 {
 			deadline, _ := ctx.Deadline() // bounded gave it one
 			pause := min(nodes.Backoff(round-1), nodes.LongestPause)
 			if time.Until(deadline) <= pause {
@@ -107,7 +107,8 @@ func elsewhere(err error) bool {
 
 func (c *Client) readNode() (*group.Node, error) {
 	c.mu.Lock()
-	addr := c.nodes.Addresses()[c.reader]
+	all := c.nodes.Known()
+	addr := all[c.reader%len(all)]
 	c.mu.Unlock()
 	return c.nodes.Get(addr)
 }
@@ -116,8 +117,8 @@ func (c *Client) readNode() (*group.Node, error) {
 func (c *Client) turn(from *group.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if all := c.nodes.Addresses(); all[c.reader] == from.Addr {
-		c.reader = (c.reader + 1) % len(all)
+	if all := c.nodes.Known(); all[c.reader%len(all)] == from.Addr {
+		c.reader = (c.reader%len(all) + 1) % len(all)
 	}
 }
 
@@ -163,7 +164,7 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 		case progress:
 			try, t.purged = 0, 0
 		}
-		if errors.Is(err, ErrOutOfRange) && t.purged < len(c.nodes.Addresses()) {
+		if errors.Is(err, ErrOutOfRange) && t.purged < len(c.nodes.Known()) {
 			t.purged++
 			if err = c.findOlder(ctx, n, err); err == nil {
 				continue
@@ -173,11 +174,11 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 		if t.wrongServices++; !nodes.IsWrongService(err) {
 			t.wrongServices = 0
 		}
-		if !elsewhere(err) || t.connected && t.wrongServices == len(c.nodes.Addresses()) {
+		if !elsewhere(err) || t.connected && t.wrongServices == len(c.nodes.Known()) {
 			return err
 		}
 		if !t.connected {
-			if first = nodes.Join(first, err); try+1 >= len(c.nodes.Addresses()) {
+			if first = nodes.Join(first, err); try+1 >= len(c.nodes.Known()) {
 				return first
 			}
 			continue

@@ -136,7 +136,7 @@ func (c *Config) consensus() consensus.Config {
 		o.LeaseMargin = o.ElectionMin
 	}
 	o.TransferTimeout, o.MaxTransferLag = ms(c.LeadershipTransferWaitTimeout), raft.Index(c.MaxLeadershipTransferWaitIndex)
-	o.MaxUncommitted = raft.Index(c.MaxPendingRequestsNum)
+	o.MaxUncommitted, o.Addresses = raft.Index(c.MaxPendingRequestsNum), c.members
 	for i, id := range c.PreferredLeaderIDs {
 		if o.Priority == nil {
 			o.Priority = map[raft.NodeID]int{}
@@ -165,10 +165,9 @@ func (a *app) openNode() error {
 	if err != nil {
 		return err
 	}
-	data, _ := a.log.FileSizes() // what does not fit is refused to the leader, which reports it
 	a.transport, err = peer.New(peer.Options{
 		Group: c.Group, Self: raft.NodeID(c.SelfID), Members: c.members, Dial: a.dialer.Dial, CallTimeout: c.MinElectionTimeout,
-		MaxEntry:   int(min(entry.MaxSize, data-entry.BlankSize)),
+		MaxEntry:   a.maxEntry(), // what does not fit is refused to the leader, which reports it
 		Generation: a.checkGeneration,
 		Refused:    a.refused, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "peer"),
 	}, a.log, a)
@@ -176,9 +175,18 @@ func (a *app) openNode() error {
 		return err
 	}
 	a.env.Defer("peers", func(error) error { return a.transport.Close() })
+	core := c.consensus()
+	core.Encode = a.encodeRecord
+	if founders := a.recovery.Founders; founders != nil { // `peers` may have been edited since
+		core.Peers = founders
+	}
 	a.node, err = node.New(node.Options{
-		Core: c.consensus(), Now: bootClock, Async: c.Flush == flushAsync, FlushInterval: c.FlushFileInterval, Log: a.env.Logger,
+		Core: core, Members: a.link, Now: bootClock, Async: c.Flush == flushAsync, FlushInterval: c.FlushFileInterval,
+		Log: a.env.Logger,
 	}, a.recovery.Start, a.log, a.transport)
+	if err == nil {
+		a.linkAtStart()
+	}
 	return err
 }
 
@@ -211,14 +219,14 @@ func (a *app) openServer() error {
 		return err
 	}
 	t := rpc.Telemetry{Refused: a.refused, Meter: a.env.MeterProvider.Meter(scope + "rpc")}
-	ledger, err := rpc.NewLedger(a.appender, a.node, a.log, c.members, rpc.Limits{
+	ledger, err := rpc.NewLedger(a.appender, a.node, a.log, rpc.Limits{
 		MaxBody: int(c.MaxBodySize), MaxBatchEntries: c.MaxBatchEntries, MaxBatchBytes: int64(c.MaxBatchSize), MaxReply: int(c.MaxReplySize),
-		AppendTimeout: c.AppendTimeout,
+		AppendTimeout: c.AppendTimeout, Leaderless: 2 * c.MaxElectionTimeout,
 	}, t)
 	if err != nil {
 		return err
 	}
-	admin := rpc.NewAdmin(a, c.members, t)
+	admin := rpc.NewAdmin(a, t)
 	members := peer.NewMembers(a.transport, admin.TransferLeadership)
 	ledgerv1.RegisterLedgerServiceServer(a.server, ledger)
 	ledgerv1.RegisterLedgerAdminServiceServer(a.server, admin)

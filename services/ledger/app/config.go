@@ -151,7 +151,8 @@ func (c *Config) checkPeers() error {
 		return err
 	}
 	for i, id := range c.PreferredLeaderIDs {
-		if c.members[raft.NodeID(id)] == "" || slices.Index(c.PreferredLeaderIDs, id) != i {
+		later := len(c.Peers) == 0 && checkID("", id) == nil // the folder may name members that `peers` does not
+		if c.members[raft.NodeID(id)] == "" && !later || slices.Index(c.PreferredLeaderIDs, id) != i {
 			return errdefs.Invalid(fmt.Sprintf("preferredLeaderIds[%d]", i), "%s is no member of peers, or is listed twice", id)
 		}
 	}

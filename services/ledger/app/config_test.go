@@ -52,7 +52,7 @@ func TestConfigNamesTheKey(t *testing.T) {
 		"peers[1]":                      func(c *Config) { c.Peers = []string{peers[0], "n0-b:1"} },
 		"peers[2]":                      func(c *Config) { c.Peers = []string{peers[0], peers[1], "n2-b:1"} },
 		"peers[0]":                      func(c *Config) { c.Peers = []string{"a:1"} },
-		"preferredLeaderIds[0]":         func(c *Config) { c.PreferredLeaderIDs = []string{"n7"} },
+		"preferredLeaderIds[0]":         func(c *Config) { c.Peers, c.PreferredLeaderIDs = []string{"n0-a:1"}, []string{"n7"} },
 		"maxElectionTimeout":            func(c *Config) { c.MaxElectionTimeout = c.MinElectionTimeout },
 		"heartBeatTimeInterval":         func(c *Config) { c.HeartBeatTimeInterval = c.MinElectionTimeout / 2 },
 		"flushFileInterval":             func(c *Config) { c.FlushFileInterval = 0 },

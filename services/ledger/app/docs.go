@@ -4,7 +4,7 @@ package app
 var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"group":              "name of the group; the same on all members",
 	"selfId":             "which of the members this node is",
-	"peers":              "all members, this node included, as DLedger writes them: n0-host:port; the same on all; empty: it is alone",
+	"peers":              "the first members, this node included, as DLedger writes them: n0-host:port; the same on all; empty: it is alone, or will be added",
 	"preferredLeaderIds": "members that shall lead when they can, the first one first; the same on all",
 	"storePath":          "folder of this node; DLedger's is {storeBaseDir}/dledger-{selfId}",
 	"listen":             "address of gRPC on this host; `peers` says where others reach it, through a port mapping too",

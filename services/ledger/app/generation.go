@@ -15,7 +15,7 @@ const lostMajority = "If a majority has no vote or is gone for good, waiting doe
 
 var errGeneration = errdefs.New(errdefs.FailedPrecondition, "WRONG_GENERATION",
 	"the two members are of different generations").
-	WithRemedy("the group was recovered: stop the member of the older generation, move its folder away, and start it empty")
+	WithRemedy("the group was recovered: start the member of the older generation with an empty folder")
 
 // successor is a member that is of a newer generation than this node.
 type successor struct {

@@ -58,7 +58,7 @@ func (a *app) best(peers []consensus.PeerStatus) raft.NodeID {
 	most := raft.NoIndex - 1
 	for _, p := range peers {
 		answers := a.transport.Status(p.ID).Connected && time.Duration(p.Silent)*time.Millisecond < a.cfg.MinElectionTimeout
-		if answers && !p.Learner && p.State == push.Appending && p.Match > most {
+		if answers && !p.NonVoter && !p.Learner && p.State == push.Appending && p.Match > most {
 			id, most = p.ID, p.Match
 		}
 	}
@@ -68,7 +68,7 @@ func (a *app) best(peers []consensus.PeerStatus) raft.NodeID {
 // handOver gives leadership away before the node stops, so that clients need not wait for an election.
 func (a *app) handOver(ctx context.Context) error {
 	<-ctx.Done()
-	if a.node.Soft().Role != consensus.Leader || len(a.cfg.members) == 1 {
+	if a.node.Soft().Role != consensus.Leader || a.Record().Voters() == 1 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*a.cfg.LeadershipTransferWaitTimeout)
@@ -204,8 +204,14 @@ func (a *app) problemOf(s *node.Status) (reason, remedy string) {
 		return a.contradiction(s.Contradicts), ownRemedy
 	case s.DiskFull != nil, s.NoSpace != nil:
 		return "the disk is full", "free disk space, or purge old entries: the node continues by itself"
+	case s.Removed:
+		return "the node was removed from its group", "stop it; to add it again, start it with an empty folder"
+	case s.Key != 0 && s.Term == 0:
+		return "the node waits to be added to its group", "repeat `tandemctl ledger member add`"
 	case !s.Voter && s.Term == 0 && s.Leader == "":
-		return "the node is empty and belongs to no group that has a leader", "for a new group: tandemctl ledger bootstrap; else it joins by itself as soon as it reaches the leader"
+		return "the node is empty and belongs to no group that has a leader",
+			"for a new group: tandemctl ledger bootstrap; for a new member: tandemctl ledger member add; " +
+				"else it joins by itself as soon as it reaches the leader"
 	case !s.Voter:
 		reason, remedy = "the node has no vote until it has caught up", "wait until it has; all members must be up"
 		if a.recovery.NoVote != "" {

@@ -25,7 +25,8 @@ func (c *Config) checkLogSize(file int64) error {
 	if c.MaxLogSize == 0 || int64(c.MaxLogSize) >= 2*file {
 		return nil
 	}
-	return errdefs.Invalid("maxLogSize", "%v is less than two files of entries, of %v each", c.MaxLogSize, service.Size(file)).
+	return errdefs.Invalid("maxLogSize", "%v is less than two files of entries, of %v each",
+		c.MaxLogSize, service.Size(file)).
 		WithRemedy("raise it, or start the node empty with a smaller mappedFileSizeForEntryData")
 }
 

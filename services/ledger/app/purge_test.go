@@ -29,6 +29,9 @@ func goClient(t *testing.T, group ...*testNode) *ledger.Client {
 	return c
 }
 
+// briefStop keeps a leader that stops from waiting long for a successor that has stopped too.
+func briefStop(c *Config) { c.LeadershipTransferWaitTimeout = 100 * time.Millisecond }
+
 // putLarge appends n entries of which five fill a file, and returns the last index.
 func (c *client) putLarge(group []*testNode, n int) (last int64) {
 	c.t.Helper()
@@ -51,7 +54,7 @@ func (s *testNode) awaitCommit(index int64) *ledgerv1.StatusResponse {
 // TestPurgeByCall: the floor reaches all members, also one that was away, and outlives a loss of power, as do the keys.
 func TestPurgeByCall(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3, quick)
+	g := newGroup(t, 3, quick, briefStop)
 	startAll(g)
 	c := newClient(t)
 	first := c.put(g, "first").GetIndex()
@@ -91,11 +94,13 @@ func TestPurgeByCall(t *testing.T) {
 // TestReadersBelowTheFirstEntry get it from a member that still has it, or an error that says where the log begins.
 func TestReadersBelowTheFirstEntry(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3)
+	g := newGroup(t, 3, briefStop)
 	startAll(g)
 	last := newClient(t).putLarge(g, 10)
+	for _, s := range g { // or a follower that lags would be reset
+		s.awaitCommit(last)
+	}
 	for i, upTo := range []int64{7, 7, 3} {
-		g[i].awaitCommit(last)
 		if err := g[i].app.log.Purge(raft.Index(upTo), 0); err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +127,7 @@ func TestReadersBelowTheFirstEntry(t *testing.T) {
 func TestPurgeBySize(t *testing.T) {
 	t.Parallel()
 	const limit = 768 << 10
-	g := newGroup(t, 3, func(c *Config) { c.MaxLogSize = limit })
+	g := newGroup(t, 3, briefStop, func(c *Config) { c.MaxLogSize = limit })
 	startAll(g)
 	c := newClient(t)
 	c.put(g, "x")
@@ -173,7 +178,7 @@ func TestPurgeOnFullDisks(t *testing.T) {
 	}{{1, true}, {2, true}, {3, true}, {3, false}} {
 		t.Run(fmt.Sprintf("%d full, leader %t", tc.full, tc.leader), func(t *testing.T) {
 			t.Parallel()
-			g := newGroup(t, 3, quick)
+			g := newGroup(t, 3, quick, briefStop)
 			startAll(g)
 			c := newClient(t)
 			last := c.putLarge(g, 30)

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"strings"
@@ -50,7 +51,7 @@ Programs with a client of release 1 or 2 must be restarted.
 var (
 	errNothingToKeep = errdefs.New(errdefs.FailedPrecondition, "NOTHING_TO_RECOVER", "the folder has never held an entry").
 				WithRemedy("recover from another member's folder; a brand-new group begins with bootstrap")
-	errMemberRuns = errdefs.New(errdefs.FailedPrecondition, "MEMBER_RUNNING", "another member runs on a folder of the old group").
+	errMemberRuns = errdefs.New(errdefs.FailedPrecondition, "MEMBER_RUNNING", "a member of the old group still runs").
 			WithRemedy("a group that still has a majority needs no recovery; else stop all members first")
 	errNotConfirmed = errdefs.New(errdefs.Aborted, "NOT_CONFIRMED", "not confirmed, no new group was made").
 			WithRemedy("-yes answers yes")
@@ -139,7 +140,7 @@ func (r *recovery) recover(ctx context.Context, log *entrylog.Log, found *entryl
 	if err != nil || r.dryRun {
 		return err
 	}
-	if err := r.othersStopped(ctx); err != nil {
+	if err := r.othersStopped(ctx, found.Records); err != nil {
 		return err
 	}
 	if err := r.confirm(ctx); err != nil {
@@ -151,7 +152,8 @@ func (r *recovery) recover(ctx context.Context, log *entrylog.Log, found *entryl
 	}
 	next := "Start it."
 	if len(c.members) > 1 {
-		next = "Start it, and all other members with empty folders and no bootstrap; appends are taken once they have the log."
+		next = "Start it, and all other members with empty folders and no bootstrap; " +
+			"appends are taken once they have the log."
 	}
 	return r.say("%s has founded generation %v of group %s.\n%s\n", c.SelfID, g, c.Group, next)
 }
@@ -164,8 +166,12 @@ func generationID() uint64 {
 
 // othersStopped refuses a recovery while another member answers and is not empty. That one which does not answer is
 // really stopped, only the operator can know.
-func (r *recovery) othersStopped(ctx context.Context) error {
-	c := r.cfg
+func (r *recovery) othersStopped(ctx context.Context, records []*raft.Record) error {
+	c := new(*r.cfg)
+	c.members = maps.Clone(c.members)
+	if n := len(records); n > 0 { // the old group had other members than `peers` says
+		maps.Copy(c.members, addressesOf(records[n-1]))
+	}
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{TLS: c.TLS.TLS()})
 	if err != nil {
 		return err
@@ -173,8 +179,8 @@ func (r *recovery) othersStopped(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.MaxElectionTimeout)
 	defer cancel()
 	others := &app{cfg: c, dialer: dialer}
-	_, err = others.everyOther(ctx, func(ctx context.Context, _ raft.NodeID, admin ledgerv1.LedgerAdminServiceClient) error {
-		st, _ := admin.Status(ctx, &ledgerv1.StatusRequest{}) // no answer is what is hoped for
+	_, err = others.everyOther(ctx, func(ctx context.Context, _ raft.NodeID, a ledgerv1.LedgerAdminServiceClient) error {
+		st, _ := a.Status(ctx, &ledgerv1.StatusRequest{}) // no answer is what is hoped for
 		if st.GetGroup() == c.Group && (st.GetVoter() || st.GetTerm() > 0) {
 			return errMemberRuns.With("leader", st.GetLeader()).With("last", st.GetLastIndex())
 		}

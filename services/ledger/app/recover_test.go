@@ -51,7 +51,7 @@ func awaitReady(group ...*testNode) {
 func TestAsyncGroupAfterALossOfPower(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
-		g := newGroup(t, size, func(c *Config) { c.Flush = flushAsync })
+		g := newGroup(t, size, briefStop, func(c *Config) { c.Flush = flushAsync })
 		startAll(g)
 		c := newClient(t)
 		last := c.put(g, "kept").GetIndex()
@@ -90,7 +90,7 @@ func TestAsyncGroupAfterALossOfPower(t *testing.T) {
 // and harm neither the new group nor a client that has seen it.
 func TestOldMajorityComesBack(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3, quick)
+	g := newGroup(t, 3, quick, briefStop)
 	startAll(g)
 	c, cl := newClient(t), goClient(t, g[1], g[2], g[0])
 	c.put(g, "purged")
@@ -160,7 +160,7 @@ func TestOldMajorityComesBack(t *testing.T) {
 // members.
 func TestTailsAcrossARecovery(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3, quick)
+	g := newGroup(t, 3, quick, briefStop)
 	startAll(g)
 	c := newClient(t)
 	tail := func(of ...*testNode) (<-chan string, <-chan error) {
@@ -208,7 +208,7 @@ func TestTailsAcrossARecovery(t *testing.T) {
 
 func TestRecoverRefuses(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3)
+	g := newGroup(t, 3, briefStop)
 	s := g[2]
 	refused := func(what, answer, want string, args ...string) {
 		t.Helper()

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/peer"
+	"github.com/tandemlog/tandem/services/ledger/internal/rpc"
 )
 
 // started is when this process began.
@@ -53,10 +54,10 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := a.cfg
+	c, addresses := a.cfg, addressesOf(s.Record)
 	out := &ledgerv1.StatusResponse{
-		Group: c.Group, Id: c.SelfID, Address: c.members[raft.NodeID(c.SelfID)], Role: roles[s.Role], Term: int64(s.Term), Vote: string(s.Vote),
-		Leader: string(s.Leader), LeaderAddress: c.members[s.Leader], Voter: s.Voter, FirstIndex: int64(a.log.First()),
+		Group: c.Group, Id: c.SelfID, Address: addresses[s.ID], Role: roles[s.Role], Term: int64(s.Term), Vote: string(s.Vote),
+		Leader: string(s.Leader), LeaderAddress: addresses[s.Leader], Voter: s.Voter, FirstIndex: int64(a.log.First()),
 		LastIndex: int64(a.log.Last()), CommittedIndex: int64(s.Committed), SyncedIndex: int64(a.log.Synced()),
 		FlushMode: ledgerv1.FlushMode_FLUSH_MODE_SYNC, Lease: s.UnderLease, Transferee: string(s.Transferee), Refused: a.refused.Counts(),
 		DroppedMessages: int64(s.Dropped), DiskFullRefusals: int64(s.NoRoom), LogSize: a.log.Size(), //nolint:gosec // counters
@@ -64,6 +65,7 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 		PushRetries: int64(s.Counters.Retries), WindowStart: int64(a.appender.WindowStart()), //nolint:gosec // a counter
 		DiskFullTransfers: int64(s.HandedOver), //nolint:gosec // a counter
 		Floor:             int64(a.node.Purgeable().Floor), Generation: peer.EncodeGeneration(s.Generation),
+		Members: rpc.EncodeMembers(s.Record), MembersIndex: int64(s.Record.At.Index), Key: uint64(s.Key),
 	}
 	if s.Async {
 		out.FlushMode = ledgerv1.FlushMode_FLUSH_MODE_ASYNC
@@ -89,7 +91,8 @@ func (a *app) followers(out *ledgerv1.StatusResponse, peers []consensus.PeerStat
 	for _, p := range peers {
 		known[p.ID] = p
 	}
-	for _, id := range a.cfg.ids() {
+	for _, m := range out.GetMembers() {
+		id := raft.NodeID(m.GetId())
 		if string(id) == a.cfg.SelfID {
 			continue
 		}

@@ -635,8 +635,10 @@ type RejoinResponse struct {
 	Envelope *Envelope              `protobuf:"bytes,1,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	Nonce    uint64                 `protobuf:"varint,2,opt,name=nonce,proto3" json:"nonce,omitempty"`
 	// The node leads the envelope's term, and its last entry is end.
-	Leads         bool  `protobuf:"varint,3,opt,name=leads,proto3" json:"leads,omitempty"`
-	End           int64 `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
+	Leads bool  `protobuf:"varint,3,opt,name=leads,proto3" json:"leads,omitempty"`
+	End   int64 `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
+	// It leads as the founder of its generation, which has no majority of voters yet.
+	Founds        bool `protobuf:"varint,5,opt,name=founds,proto3" json:"founds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -697,6 +699,13 @@ func (x *RejoinResponse) GetEnd() int64 {
 		return x.End
 	}
 	return 0
+}
+
+func (x *RejoinResponse) GetFounds() bool {
+	if x != nil {
+		return x.Founds
+	}
+	return false
 }
 
 type TakeLeadershipRequest struct {
@@ -944,12 +953,13 @@ const file_tandem_ledger_v1_election_service_proto_rawDesc = "" +
 	"\blog_term\x18\x06 \x01(\x03R\alogTerm\"]\n" +
 	"\rRejoinRequest\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x14\n" +
-	"\x05nonce\x18\x02 \x01(\x04R\x05nonce\"\x86\x01\n" +
+	"\x05nonce\x18\x02 \x01(\x04R\x05nonce\"\x9e\x01\n" +
 	"\x0eRejoinResponse\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\x04R\x05nonce\x12\x14\n" +
 	"\x05leads\x18\x03 \x01(\bR\x05leads\x12\x10\n" +
-	"\x03end\x18\x04 \x01(\x03R\x03end\"O\n" +
+	"\x03end\x18\x04 \x01(\x03R\x03end\x12\x16\n" +
+	"\x06founds\x18\x05 \x01(\bR\x06founds\"O\n" +
 	"\x15TakeLeadershipRequest\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\"\x18\n" +
 	"\x16TakeLeadershipResponse\"h\n" +

@@ -188,6 +188,65 @@ func (FlushMode) EnumDescriptor() ([]byte, []int) {
 	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{2}
 }
 
+// ChangeKind says what happens to a member.
+type ChangeKind int32
+
+const (
+	ChangeKind_CHANGE_KIND_UNSPECIFIED ChangeKind = 0
+	// An empty node that runs at `address` becomes a non-voter.
+	ChangeKind_CHANGE_KIND_ADD ChangeKind = 1
+	// A non-voter that has caught up becomes a voter.
+	ChangeKind_CHANGE_KIND_PROMOTE ChangeKind = 2
+	ChangeKind_CHANGE_KIND_REMOVE  ChangeKind = 3
+	// The member, which runs at `address` with its folder, is reached there from now on.
+	ChangeKind_CHANGE_KIND_UPDATE ChangeKind = 4
+)
+
+// Enum value maps for ChangeKind.
+var (
+	ChangeKind_name = map[int32]string{
+		0: "CHANGE_KIND_UNSPECIFIED",
+		1: "CHANGE_KIND_ADD",
+		2: "CHANGE_KIND_PROMOTE",
+		3: "CHANGE_KIND_REMOVE",
+		4: "CHANGE_KIND_UPDATE",
+	}
+	ChangeKind_value = map[string]int32{
+		"CHANGE_KIND_UNSPECIFIED": 0,
+		"CHANGE_KIND_ADD":         1,
+		"CHANGE_KIND_PROMOTE":     2,
+		"CHANGE_KIND_REMOVE":      3,
+		"CHANGE_KIND_UPDATE":      4,
+	}
+)
+
+func (x ChangeKind) Enum() *ChangeKind {
+	p := new(ChangeKind)
+	*p = x
+	return p
+}
+
+func (x ChangeKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ChangeKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_enumTypes[3].Descriptor()
+}
+
+func (ChangeKind) Type() protoreflect.EnumType {
+	return &file_tandem_ledger_v1_ledger_admin_service_proto_enumTypes[3]
+}
+
+func (x ChangeKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ChangeKind.Descriptor instead.
+func (ChangeKind) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{3}
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -470,7 +529,12 @@ type StatusResponse struct {
 	// The entries before this index are to be purged, by order of a Purge call; 0: none.
 	Floor int64 `protobuf:"varint,32,opt,name=floor,proto3" json:"floor,omitempty"`
 	// Unset: the group was never recovered.
-	Generation    *Generation `protobuf:"bytes,33,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation *Generation `protobuf:"bytes,33,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The members as this node knows them, and the index of the entry that lists them; 0: they are those of its configuration.
+	Members      []*Member `protobuf:"bytes,34,rep,name=members,proto3" json:"members,omitempty"`
+	MembersIndex int64     `protobuf:"varint,35,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	// This node's key: see Envelope.
+	Key           uint64 `protobuf:"fixed64,36,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -734,6 +798,27 @@ func (x *StatusResponse) GetGeneration() *Generation {
 		return x.Generation
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetMembers() []*Member {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetKey() uint64 {
+	if x != nil {
+		return x.Key
+	}
+	return 0
 }
 
 type WatchStatusRequest struct {
@@ -1023,6 +1108,430 @@ func (x *PurgeResponse) GetFirstIndex() int64 {
 	return 0
 }
 
+type ListMembersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMembersRequest) Reset() {
+	*x = ListMembersRequest{}
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMembersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMembersRequest) ProtoMessage() {}
+
+func (x *ListMembersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMembersRequest.ProtoReflect.Descriptor instead.
+func (*ListMembersRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{9}
+}
+
+// MemberProgress is a member as the leader sees it.
+type MemberProgress struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Member *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	Leader bool                   `protobuf:"varint,2,opt,name=leader,proto3" json:"leader,omitempty"`
+	// It has answered within minElectionTimeout, and has not lost its vote with its disk.
+	Answers bool `protobuf:"varint,3,opt,name=answers,proto3" json:"answers,omitempty"`
+	// Last entry that it is known to have; -1: none.
+	MatchIndex int64 `protobuf:"varint,4,opt,name=match_index,json=matchIndex,proto3" json:"match_index,omitempty"`
+	// For maxElectionTimeout it has had each entry within minElectionTimeout of its commit. Only then is it promoted.
+	CaughtUp      bool `protobuf:"varint,5,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberProgress) Reset() {
+	*x = MemberProgress{}
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberProgress) ProtoMessage() {}
+
+func (x *MemberProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberProgress.ProtoReflect.Descriptor instead.
+func (*MemberProgress) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *MemberProgress) GetMember() *Member {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *MemberProgress) GetLeader() bool {
+	if x != nil {
+		return x.Leader
+	}
+	return false
+}
+
+func (x *MemberProgress) GetAnswers() bool {
+	if x != nil {
+		return x.Answers
+	}
+	return false
+}
+
+func (x *MemberProgress) GetMatchIndex() int64 {
+	if x != nil {
+		return x.MatchIndex
+	}
+	return 0
+}
+
+func (x *MemberProgress) GetCaughtUp() bool {
+	if x != nil {
+		return x.CaughtUp
+	}
+	return false
+}
+
+type ListMembersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of their ids.
+	Members []*MemberProgress `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
+	// Index of the entry that lists them; 0: they have never changed. A change is under way while it is above committed_index.
+	MembersIndex   int64 `protobuf:"varint,2,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	CommittedIndex int64 `protobuf:"varint,3,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ListMembersResponse) Reset() {
+	*x = ListMembersResponse{}
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMembersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMembersResponse) ProtoMessage() {}
+
+func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
+func (*ListMembersResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ListMembersResponse) GetMembers() []*MemberProgress {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *ListMembersResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
+}
+
+func (x *ListMembersResponse) GetCommittedIndex() int64 {
+	if x != nil {
+		return x.CommittedIndex
+	}
+	return 0
+}
+
+type ChangeMembersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  ChangeKind             `protobuf:"varint,1,opt,name=kind,proto3,enum=tandem.ledger.v1.ChangeKind" json:"kind,omitempty"`
+	Id    string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// host:port, for ADD and UPDATE only.
+	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	// That of ListMembers. MEMBERS_CHANGED where it is another by now: so no change is made twice, or on top of an unseen one.
+	MembersIndex  int64 `protobuf:"varint,4,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeMembersRequest) Reset() {
+	*x = ChangeMembersRequest{}
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeMembersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeMembersRequest) ProtoMessage() {}
+
+func (x *ChangeMembersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeMembersRequest.ProtoReflect.Descriptor instead.
+func (*ChangeMembersRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ChangeMembersRequest) GetKind() ChangeKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ChangeKind_CHANGE_KIND_UNSPECIFIED
+}
+
+func (x *ChangeMembersRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ChangeMembersRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *ChangeMembersRequest) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
+}
+
+type ChangeMembersResponse struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Members      []*Member              `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
+	MembersIndex int64                  `protobuf:"varint,2,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	// What the operator should know about the new members; empty: nothing.
+	Warning       string `protobuf:"bytes,3,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeMembersResponse) Reset() {
+	*x = ChangeMembersResponse{}
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeMembersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeMembersResponse) ProtoMessage() {}
+
+func (x *ChangeMembersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeMembersResponse.ProtoReflect.Descriptor instead.
+func (*ChangeMembersResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ChangeMembersResponse) GetMembers() []*Member {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *ChangeMembersResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
+}
+
+func (x *ChangeMembersResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+type EnlistRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the node must be configured with.
+	Group      string      `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Id         string      `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Generation *Generation `protobuf:"bytes,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	// Largest entry that the leader's files can hold, bytes.
+	MaxEntrySize  int64 `protobuf:"varint,4,opt,name=max_entry_size,json=maxEntrySize,proto3" json:"max_entry_size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnlistRequest) Reset() {
+	*x = EnlistRequest{}
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnlistRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnlistRequest) ProtoMessage() {}
+
+func (x *EnlistRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnlistRequest.ProtoReflect.Descriptor instead.
+func (*EnlistRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *EnlistRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *EnlistRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *EnlistRequest) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
+}
+
+func (x *EnlistRequest) GetMaxEntrySize() int64 {
+	if x != nil {
+		return x.MaxEntrySize
+	}
+	return 0
+}
+
+type EnlistResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The key that the node has drawn and saved.
+	Key           uint64 `protobuf:"fixed64,1,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnlistResponse) Reset() {
+	*x = EnlistResponse{}
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnlistResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnlistResponse) ProtoMessage() {}
+
+func (x *EnlistResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnlistResponse.ProtoReflect.Descriptor instead.
+func (*EnlistResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *EnlistResponse) GetKey() uint64 {
+	if x != nil {
+		return x.Key
+	}
+	return 0
+}
+
 var File_tandem_ledger_v1_ledger_admin_service_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
@@ -1051,7 +1560,8 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\x11last_error_reason\x18\x0f \x01(\tR\x0flastErrorReason\x12B\n" +
 	"\x0flast_error_time\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12)\n" +
 	"\x10dropped_messages\x18\x11 \x01(\x03R\x0fdroppedMessages\x12\x16\n" +
-	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\xd6\t\n" +
+	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\xc1\n" +
+	"\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -1094,7 +1604,10 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\x05floor\x18  \x01(\x03R\x05floor\x12<\n" +
 	"\n" +
 	"generation\x18! \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
-	"generation\x1a:\n" +
+	"generation\x122\n" +
+	"\amembers\x18\" \x03(\v2\x18.tandem.ledger.v1.MemberR\amembers\x12#\n" +
+	"\rmembers_index\x18# \x01(\x03R\fmembersIndex\x12\x10\n" +
+	"\x03key\x18$ \x01(\x06R\x03key\x1a:\n" +
 	"\fRefusedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"K\n" +
@@ -1112,7 +1625,37 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\rPurgeResponse\x12\x14\n" +
 	"\x05floor\x18\x01 \x01(\x03R\x05floor\x12\x1f\n" +
 	"\vfirst_index\x18\x02 \x01(\x03R\n" +
-	"firstIndex*l\n" +
+	"firstIndex\"\x14\n" +
+	"\x12ListMembersRequest\"\xb2\x01\n" +
+	"\x0eMemberProgress\x120\n" +
+	"\x06member\x18\x01 \x01(\v2\x18.tandem.ledger.v1.MemberR\x06member\x12\x16\n" +
+	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x18\n" +
+	"\aanswers\x18\x03 \x01(\bR\aanswers\x12\x1f\n" +
+	"\vmatch_index\x18\x04 \x01(\x03R\n" +
+	"matchIndex\x12\x1b\n" +
+	"\tcaught_up\x18\x05 \x01(\bR\bcaughtUp\"\x9f\x01\n" +
+	"\x13ListMembersResponse\x12:\n" +
+	"\amembers\x18\x01 \x03(\v2 .tandem.ledger.v1.MemberProgressR\amembers\x12#\n" +
+	"\rmembers_index\x18\x02 \x01(\x03R\fmembersIndex\x12'\n" +
+	"\x0fcommitted_index\x18\x03 \x01(\x03R\x0ecommittedIndex\"\x97\x01\n" +
+	"\x14ChangeMembersRequest\x120\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1c.tandem.ledger.v1.ChangeKindR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\x12#\n" +
+	"\rmembers_index\x18\x04 \x01(\x03R\fmembersIndex\"\x8a\x01\n" +
+	"\x15ChangeMembersResponse\x122\n" +
+	"\amembers\x18\x01 \x03(\v2\x18.tandem.ledger.v1.MemberR\amembers\x12#\n" +
+	"\rmembers_index\x18\x02 \x01(\x03R\fmembersIndex\x12\x18\n" +
+	"\awarning\x18\x03 \x01(\tR\awarning\"\x99\x01\n" +
+	"\rEnlistRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12<\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\x12$\n" +
+	"\x0emax_entry_size\x18\x04 \x01(\x03R\fmaxEntrySize\"\"\n" +
+	"\x0eEnlistResponse\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key*l\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rROLE_FOLLOWER\x10\x01\x12\x16\n" +
@@ -1127,12 +1670,22 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\tFlushMode\x12\x1a\n" +
 	"\x16FLUSH_MODE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fFLUSH_MODE_SYNC\x10\x01\x12\x14\n" +
-	"\x10FLUSH_MODE_ASYNC\x10\x022\xdf\x02\n" +
+	"\x10FLUSH_MODE_ASYNC\x10\x02*\x87\x01\n" +
+	"\n" +
+	"ChangeKind\x12\x1b\n" +
+	"\x17CHANGE_KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fCHANGE_KIND_ADD\x10\x01\x12\x17\n" +
+	"\x13CHANGE_KIND_PROMOTE\x10\x02\x12\x16\n" +
+	"\x12CHANGE_KIND_REMOVE\x10\x03\x12\x16\n" +
+	"\x12CHANGE_KIND_UPDATE\x10\x042\xea\x04\n" +
 	"\x12LedgerAdminService\x12K\n" +
 	"\x06Status\x12\x1f.tandem.ledger.v1.StatusRequest\x1a .tandem.ledger.v1.StatusResponse\x12\\\n" +
 	"\vWatchStatus\x12$.tandem.ledger.v1.WatchStatusRequest\x1a%.tandem.ledger.v1.WatchStatusResponse0\x01\x12T\n" +
 	"\tBootstrap\x12\".tandem.ledger.v1.BootstrapRequest\x1a#.tandem.ledger.v1.BootstrapResponse\x12H\n" +
-	"\x05Purge\x12\x1e.tandem.ledger.v1.PurgeRequest\x1a\x1f.tandem.ledger.v1.PurgeResponseB;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
+	"\x05Purge\x12\x1e.tandem.ledger.v1.PurgeRequest\x1a\x1f.tandem.ledger.v1.PurgeResponse\x12Z\n" +
+	"\vListMembers\x12$.tandem.ledger.v1.ListMembersRequest\x1a%.tandem.ledger.v1.ListMembersResponse\x12`\n" +
+	"\rChangeMembers\x12&.tandem.ledger.v1.ChangeMembersRequest\x1a'.tandem.ledger.v1.ChangeMembersResponse\x12K\n" +
+	"\x06Enlist\x12\x1f.tandem.ledger.v1.EnlistRequest\x1a .tandem.ledger.v1.EnlistResponseB;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
 
 var (
 	file_tandem_ledger_v1_ledger_admin_service_proto_rawDescOnce sync.Once
@@ -1146,53 +1699,74 @@ func file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP() []byte {
 	return file_tandem_ledger_v1_ledger_admin_service_proto_rawDescData
 }
 
-var file_tandem_ledger_v1_ledger_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_tandem_ledger_v1_ledger_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_tandem_ledger_v1_ledger_admin_service_proto_goTypes = []any{
 	(Role)(0),                     // 0: tandem.ledger.v1.Role
 	(PushState)(0),                // 1: tandem.ledger.v1.PushState
 	(FlushMode)(0),                // 2: tandem.ledger.v1.FlushMode
-	(*StatusRequest)(nil),         // 3: tandem.ledger.v1.StatusRequest
-	(*Follower)(nil),              // 4: tandem.ledger.v1.Follower
-	(*StatusResponse)(nil),        // 5: tandem.ledger.v1.StatusResponse
-	(*WatchStatusRequest)(nil),    // 6: tandem.ledger.v1.WatchStatusRequest
-	(*WatchStatusResponse)(nil),   // 7: tandem.ledger.v1.WatchStatusResponse
-	(*BootstrapRequest)(nil),      // 8: tandem.ledger.v1.BootstrapRequest
-	(*BootstrapResponse)(nil),     // 9: tandem.ledger.v1.BootstrapResponse
-	(*PurgeRequest)(nil),          // 10: tandem.ledger.v1.PurgeRequest
-	(*PurgeResponse)(nil),         // 11: tandem.ledger.v1.PurgeResponse
-	nil,                           // 12: tandem.ledger.v1.StatusResponse.RefusedEntry
-	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
-	(Reason)(0),                   // 14: tandem.ledger.v1.Reason
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*Generation)(nil),            // 16: tandem.ledger.v1.Generation
+	(ChangeKind)(0),               // 3: tandem.ledger.v1.ChangeKind
+	(*StatusRequest)(nil),         // 4: tandem.ledger.v1.StatusRequest
+	(*Follower)(nil),              // 5: tandem.ledger.v1.Follower
+	(*StatusResponse)(nil),        // 6: tandem.ledger.v1.StatusResponse
+	(*WatchStatusRequest)(nil),    // 7: tandem.ledger.v1.WatchStatusRequest
+	(*WatchStatusResponse)(nil),   // 8: tandem.ledger.v1.WatchStatusResponse
+	(*BootstrapRequest)(nil),      // 9: tandem.ledger.v1.BootstrapRequest
+	(*BootstrapResponse)(nil),     // 10: tandem.ledger.v1.BootstrapResponse
+	(*PurgeRequest)(nil),          // 11: tandem.ledger.v1.PurgeRequest
+	(*PurgeResponse)(nil),         // 12: tandem.ledger.v1.PurgeResponse
+	(*ListMembersRequest)(nil),    // 13: tandem.ledger.v1.ListMembersRequest
+	(*MemberProgress)(nil),        // 14: tandem.ledger.v1.MemberProgress
+	(*ListMembersResponse)(nil),   // 15: tandem.ledger.v1.ListMembersResponse
+	(*ChangeMembersRequest)(nil),  // 16: tandem.ledger.v1.ChangeMembersRequest
+	(*ChangeMembersResponse)(nil), // 17: tandem.ledger.v1.ChangeMembersResponse
+	(*EnlistRequest)(nil),         // 18: tandem.ledger.v1.EnlistRequest
+	(*EnlistResponse)(nil),        // 19: tandem.ledger.v1.EnlistResponse
+	nil,                           // 20: tandem.ledger.v1.StatusResponse.RefusedEntry
+	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
+	(Reason)(0),                   // 22: tandem.ledger.v1.Reason
+	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*Generation)(nil),            // 24: tandem.ledger.v1.Generation
+	(*Member)(nil),                // 25: tandem.ledger.v1.Member
 }
 var file_tandem_ledger_v1_ledger_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.ledger.v1.Follower.state:type_name -> tandem.ledger.v1.PushState
-	13, // 1: tandem.ledger.v1.Follower.silent:type_name -> google.protobuf.Duration
-	14, // 2: tandem.ledger.v1.Follower.refused:type_name -> tandem.ledger.v1.Reason
-	15, // 3: tandem.ledger.v1.Follower.last_error_time:type_name -> google.protobuf.Timestamp
+	21, // 1: tandem.ledger.v1.Follower.silent:type_name -> google.protobuf.Duration
+	22, // 2: tandem.ledger.v1.Follower.refused:type_name -> tandem.ledger.v1.Reason
+	23, // 3: tandem.ledger.v1.Follower.last_error_time:type_name -> google.protobuf.Timestamp
 	0,  // 4: tandem.ledger.v1.StatusResponse.role:type_name -> tandem.ledger.v1.Role
 	2,  // 5: tandem.ledger.v1.StatusResponse.flush_mode:type_name -> tandem.ledger.v1.FlushMode
-	4,  // 6: tandem.ledger.v1.StatusResponse.followers:type_name -> tandem.ledger.v1.Follower
-	12, // 7: tandem.ledger.v1.StatusResponse.refused:type_name -> tandem.ledger.v1.StatusResponse.RefusedEntry
-	15, // 8: tandem.ledger.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	16, // 9: tandem.ledger.v1.StatusResponse.generation:type_name -> tandem.ledger.v1.Generation
-	13, // 10: tandem.ledger.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	5,  // 11: tandem.ledger.v1.WatchStatusResponse.status:type_name -> tandem.ledger.v1.StatusResponse
-	3,  // 12: tandem.ledger.v1.LedgerAdminService.Status:input_type -> tandem.ledger.v1.StatusRequest
-	6,  // 13: tandem.ledger.v1.LedgerAdminService.WatchStatus:input_type -> tandem.ledger.v1.WatchStatusRequest
-	8,  // 14: tandem.ledger.v1.LedgerAdminService.Bootstrap:input_type -> tandem.ledger.v1.BootstrapRequest
-	10, // 15: tandem.ledger.v1.LedgerAdminService.Purge:input_type -> tandem.ledger.v1.PurgeRequest
-	5,  // 16: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
-	7,  // 17: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
-	9,  // 18: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
-	11, // 19: tandem.ledger.v1.LedgerAdminService.Purge:output_type -> tandem.ledger.v1.PurgeResponse
-	16, // [16:20] is the sub-list for method output_type
-	12, // [12:16] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	5,  // 6: tandem.ledger.v1.StatusResponse.followers:type_name -> tandem.ledger.v1.Follower
+	20, // 7: tandem.ledger.v1.StatusResponse.refused:type_name -> tandem.ledger.v1.StatusResponse.RefusedEntry
+	23, // 8: tandem.ledger.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	24, // 9: tandem.ledger.v1.StatusResponse.generation:type_name -> tandem.ledger.v1.Generation
+	25, // 10: tandem.ledger.v1.StatusResponse.members:type_name -> tandem.ledger.v1.Member
+	21, // 11: tandem.ledger.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	6,  // 12: tandem.ledger.v1.WatchStatusResponse.status:type_name -> tandem.ledger.v1.StatusResponse
+	25, // 13: tandem.ledger.v1.MemberProgress.member:type_name -> tandem.ledger.v1.Member
+	14, // 14: tandem.ledger.v1.ListMembersResponse.members:type_name -> tandem.ledger.v1.MemberProgress
+	3,  // 15: tandem.ledger.v1.ChangeMembersRequest.kind:type_name -> tandem.ledger.v1.ChangeKind
+	25, // 16: tandem.ledger.v1.ChangeMembersResponse.members:type_name -> tandem.ledger.v1.Member
+	24, // 17: tandem.ledger.v1.EnlistRequest.generation:type_name -> tandem.ledger.v1.Generation
+	4,  // 18: tandem.ledger.v1.LedgerAdminService.Status:input_type -> tandem.ledger.v1.StatusRequest
+	7,  // 19: tandem.ledger.v1.LedgerAdminService.WatchStatus:input_type -> tandem.ledger.v1.WatchStatusRequest
+	9,  // 20: tandem.ledger.v1.LedgerAdminService.Bootstrap:input_type -> tandem.ledger.v1.BootstrapRequest
+	11, // 21: tandem.ledger.v1.LedgerAdminService.Purge:input_type -> tandem.ledger.v1.PurgeRequest
+	13, // 22: tandem.ledger.v1.LedgerAdminService.ListMembers:input_type -> tandem.ledger.v1.ListMembersRequest
+	16, // 23: tandem.ledger.v1.LedgerAdminService.ChangeMembers:input_type -> tandem.ledger.v1.ChangeMembersRequest
+	18, // 24: tandem.ledger.v1.LedgerAdminService.Enlist:input_type -> tandem.ledger.v1.EnlistRequest
+	6,  // 25: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
+	8,  // 26: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
+	10, // 27: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
+	12, // 28: tandem.ledger.v1.LedgerAdminService.Purge:output_type -> tandem.ledger.v1.PurgeResponse
+	15, // 29: tandem.ledger.v1.LedgerAdminService.ListMembers:output_type -> tandem.ledger.v1.ListMembersResponse
+	17, // 30: tandem.ledger.v1.LedgerAdminService.ChangeMembers:output_type -> tandem.ledger.v1.ChangeMembersResponse
+	19, // 31: tandem.ledger.v1.LedgerAdminService.Enlist:output_type -> tandem.ledger.v1.EnlistResponse
+	25, // [25:32] is the sub-list for method output_type
+	18, // [18:25] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_tandem_ledger_v1_ledger_admin_service_proto_init() }
@@ -1206,8 +1780,8 @@ func file_tandem_ledger_v1_ledger_admin_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc), len(file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   10,
+			NumEnums:      4,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

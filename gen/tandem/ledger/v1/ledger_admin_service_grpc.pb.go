@@ -19,17 +19,20 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LedgerAdminService_Status_FullMethodName      = "/tandem.ledger.v1.LedgerAdminService/Status"
-	LedgerAdminService_WatchStatus_FullMethodName = "/tandem.ledger.v1.LedgerAdminService/WatchStatus"
-	LedgerAdminService_Bootstrap_FullMethodName   = "/tandem.ledger.v1.LedgerAdminService/Bootstrap"
-	LedgerAdminService_Purge_FullMethodName       = "/tandem.ledger.v1.LedgerAdminService/Purge"
+	LedgerAdminService_Status_FullMethodName        = "/tandem.ledger.v1.LedgerAdminService/Status"
+	LedgerAdminService_WatchStatus_FullMethodName   = "/tandem.ledger.v1.LedgerAdminService/WatchStatus"
+	LedgerAdminService_Bootstrap_FullMethodName     = "/tandem.ledger.v1.LedgerAdminService/Bootstrap"
+	LedgerAdminService_Purge_FullMethodName         = "/tandem.ledger.v1.LedgerAdminService/Purge"
+	LedgerAdminService_ListMembers_FullMethodName   = "/tandem.ledger.v1.LedgerAdminService/ListMembers"
+	LedgerAdminService_ChangeMembers_FullMethodName = "/tandem.ledger.v1.LedgerAdminService/ChangeMembers"
+	LedgerAdminService_Enlist_FullMethodName        = "/tandem.ledger.v1.LedgerAdminService/Enlist"
 )
 
 // LedgerAdminServiceClient is the client API for LedgerAdminService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LedgerAdminService shows the group as one node sees it, makes new groups, and purges old entries.
+// LedgerAdminService shows the group as one node sees it, makes new groups, purges old entries, and changes the members.
 type LedgerAdminServiceClient interface {
 	// Status reports role, term, commit index and, on the leader, the state of each follower.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
@@ -42,6 +45,14 @@ type LedgerAdminServiceClient interface {
 	// a full disk. The floor is on its disk at the answer, and reaches the others with the heartbeats. It only grows, so the call
 	// may be repeated. FLOOR_NOT_COMMITTED: it would remove entries that are not committed; nothing was changed.
 	Purge(ctx context.Context, in *PurgeRequest, opts ...grpc.CallOption) (*PurgeResponse, error)
+	// ListMembers shows the members and how far each is. Only the leader answers; NOT_LEADER names its address.
+	ListMembers(ctx context.Context, in *ListMembersRequest, opts ...grpc.CallOption) (*ListMembersResponse, error)
+	// ChangeMembers changes one member, at the leader, and answers when that is committed. After CHANGE_UNKNOWN or no answer it may
+	// be committed yet; after any other error the members are as before. A leader that is to be removed hands over and answers
+	// NOT_LEADER: repeat the call at the next one.
+	ChangeMembers(ctx context.Context, in *ChangeMembersRequest, opts ...grpc.CallOption) (*ChangeMembersResponse, error)
+	// Enlist is what a leader asks of an empty node before it adds it.
+	Enlist(ctx context.Context, in *EnlistRequest, opts ...grpc.CallOption) (*EnlistResponse, error)
 }
 
 type ledgerAdminServiceClient struct {
@@ -101,11 +112,41 @@ func (c *ledgerAdminServiceClient) Purge(ctx context.Context, in *PurgeRequest, 
 	return out, nil
 }
 
+func (c *ledgerAdminServiceClient) ListMembers(ctx context.Context, in *ListMembersRequest, opts ...grpc.CallOption) (*ListMembersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListMembersResponse)
+	err := c.cc.Invoke(ctx, LedgerAdminService_ListMembers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *ledgerAdminServiceClient) ChangeMembers(ctx context.Context, in *ChangeMembersRequest, opts ...grpc.CallOption) (*ChangeMembersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeMembersResponse)
+	err := c.cc.Invoke(ctx, LedgerAdminService_ChangeMembers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *ledgerAdminServiceClient) Enlist(ctx context.Context, in *EnlistRequest, opts ...grpc.CallOption) (*EnlistResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EnlistResponse)
+	err := c.cc.Invoke(ctx, LedgerAdminService_Enlist_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LedgerAdminServiceServer is the server API for LedgerAdminService service.
 // All implementations must embed UnimplementedLedgerAdminServiceServer
 // for forward compatibility.
 //
-// LedgerAdminService shows the group as one node sees it, makes new groups, and purges old entries.
+// LedgerAdminService shows the group as one node sees it, makes new groups, purges old entries, and changes the members.
 type LedgerAdminServiceServer interface {
 	// Status reports role, term, commit index and, on the leader, the state of each follower.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
@@ -118,6 +159,14 @@ type LedgerAdminServiceServer interface {
 	// a full disk. The floor is on its disk at the answer, and reaches the others with the heartbeats. It only grows, so the call
 	// may be repeated. FLOOR_NOT_COMMITTED: it would remove entries that are not committed; nothing was changed.
 	Purge(context.Context, *PurgeRequest) (*PurgeResponse, error)
+	// ListMembers shows the members and how far each is. Only the leader answers; NOT_LEADER names its address.
+	ListMembers(context.Context, *ListMembersRequest) (*ListMembersResponse, error)
+	// ChangeMembers changes one member, at the leader, and answers when that is committed. After CHANGE_UNKNOWN or no answer it may
+	// be committed yet; after any other error the members are as before. A leader that is to be removed hands over and answers
+	// NOT_LEADER: repeat the call at the next one.
+	ChangeMembers(context.Context, *ChangeMembersRequest) (*ChangeMembersResponse, error)
+	// Enlist is what a leader asks of an empty node before it adds it.
+	Enlist(context.Context, *EnlistRequest) (*EnlistResponse, error)
 	mustEmbedUnimplementedLedgerAdminServiceServer()
 }
 
@@ -139,6 +188,15 @@ func (UnimplementedLedgerAdminServiceServer) Bootstrap(context.Context, *Bootstr
 }
 func (UnimplementedLedgerAdminServiceServer) Purge(context.Context, *PurgeRequest) (*PurgeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Purge not implemented")
+}
+func (UnimplementedLedgerAdminServiceServer) ListMembers(context.Context, *ListMembersRequest) (*ListMembersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListMembers not implemented")
+}
+func (UnimplementedLedgerAdminServiceServer) ChangeMembers(context.Context, *ChangeMembersRequest) (*ChangeMembersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeMembers not implemented")
+}
+func (UnimplementedLedgerAdminServiceServer) Enlist(context.Context, *EnlistRequest) (*EnlistResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Enlist not implemented")
 }
 func (UnimplementedLedgerAdminServiceServer) mustEmbedUnimplementedLedgerAdminServiceServer() {}
 func (UnimplementedLedgerAdminServiceServer) testEmbeddedByValue()                            {}
@@ -226,6 +284,60 @@ func _LedgerAdminService_Purge_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LedgerAdminService_ListMembers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListMembersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LedgerAdminServiceServer).ListMembers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LedgerAdminService_ListMembers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LedgerAdminServiceServer).ListMembers(ctx, req.(*ListMembersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LedgerAdminService_ChangeMembers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeMembersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LedgerAdminServiceServer).ChangeMembers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LedgerAdminService_ChangeMembers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LedgerAdminServiceServer).ChangeMembers(ctx, req.(*ChangeMembersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LedgerAdminService_Enlist_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EnlistRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LedgerAdminServiceServer).Enlist(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LedgerAdminService_Enlist_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LedgerAdminServiceServer).Enlist(ctx, req.(*EnlistRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // LedgerAdminService_ServiceDesc is the grpc.ServiceDesc for LedgerAdminService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -244,6 +356,18 @@ var LedgerAdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Purge",
 			Handler:    _LedgerAdminService_Purge_Handler,
+		},
+		{
+			MethodName: "ListMembers",
+			Handler:    _LedgerAdminService_ListMembers_Handler,
+		},
+		{
+			MethodName: "ChangeMembers",
+			Handler:    _LedgerAdminService_ChangeMembers_Handler,
+		},
+		{
+			MethodName: "Enlist",
+			Handler:    _LedgerAdminService_Enlist_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

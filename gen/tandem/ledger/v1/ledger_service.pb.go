@@ -215,6 +215,7 @@ type AppendResponse struct {
 	// Commit index at the answer.
 	CommittedIndex int64       `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation     *Generation `protobuf:"bytes,5,opt,name=generation,proto3" json:"generation,omitempty"`
+	MembersIndex   int64       `protobuf:"varint,6,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -282,6 +283,13 @@ func (x *AppendResponse) GetGeneration() *Generation {
 		return x.Generation
 	}
 	return nil
+}
+
+func (x *AppendResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
 }
 
 type AppendBatchRequest struct {
@@ -354,6 +362,7 @@ type AppendBatchResponse struct {
 	RepeatedEntries int32       `protobuf:"varint,3,opt,name=repeated_entries,json=repeatedEntries,proto3" json:"repeated_entries,omitempty"`
 	CommittedIndex  int64       `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation      *Generation `protobuf:"bytes,5,opt,name=generation,proto3" json:"generation,omitempty"`
+	MembersIndex    int64       `protobuf:"varint,6,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -421,6 +430,13 @@ func (x *AppendBatchResponse) GetGeneration() *Generation {
 		return x.Generation
 	}
 	return nil
+}
+
+func (x *AppendBatchResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
 }
 
 type AppendStreamRequest struct {
@@ -529,6 +545,7 @@ type AppendStreamResponse struct {
 	// Of a shared stream: the server is about to stop. It takes and answers what comes until the client closes the stream.
 	Closing       bool        `protobuf:"varint,7,opt,name=closing,proto3" json:"closing,omitempty"`
 	Generation    *Generation `protobuf:"bytes,8,opt,name=generation,proto3" json:"generation,omitempty"`
+	MembersIndex  int64       `protobuf:"varint,9,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -619,6 +636,13 @@ func (x *AppendStreamResponse) GetGeneration() *Generation {
 	return nil
 }
 
+func (x *AppendStreamResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
+}
+
 // LedgerEntry is a committed entry.
 type LedgerEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -630,7 +654,7 @@ type LedgerEntry struct {
 	// Of an append with an idempotence key.
 	ClientId []byte `protobuf:"bytes,5,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	Sequence uint64 `protobuf:"varint,6,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// The entry without a body that opens a term.
+	// An entry of the ledger's own, shown without a body: it opens a term, or changes the members.
 	NoOp          bool `protobuf:"varint,7,opt,name=no_op,json=noOp,proto3" json:"no_op,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -772,6 +796,7 @@ type GetResponse struct {
 	Entry          *LedgerEntry           `protobuf:"bytes,1,opt,name=entry,proto3" json:"entry,omitempty"`
 	CommittedIndex int64                  `protobuf:"varint,2,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation     *Generation            `protobuf:"bytes,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	MembersIndex   int64                  `protobuf:"varint,4,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -825,6 +850,13 @@ func (x *GetResponse) GetGeneration() *Generation {
 		return x.Generation
 	}
 	return nil
+}
+
+func (x *GetResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
 }
 
 type GetRangeRequest struct {
@@ -906,6 +938,7 @@ type GetRangeResponse struct {
 	FirstIndex     int64       `protobuf:"varint,3,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
 	CommittedIndex int64       `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation     *Generation `protobuf:"bytes,5,opt,name=generation,proto3" json:"generation,omitempty"`
+	MembersIndex   int64       `protobuf:"varint,6,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -973,6 +1006,13 @@ func (x *GetRangeResponse) GetGeneration() *Generation {
 		return x.Generation
 	}
 	return nil
+}
+
+func (x *GetRangeResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
 }
 
 type TailRequest struct {
@@ -1052,6 +1092,7 @@ type TailResponse struct {
 	NextIndex      int64                  `protobuf:"varint,2,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
 	CommittedIndex int64                  `protobuf:"varint,3,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation     *Generation            `protobuf:"bytes,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	MembersIndex   int64                  `protobuf:"varint,5,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1114,6 +1155,13 @@ func (x *TailResponse) GetGeneration() *Generation {
 	return nil
 }
 
+func (x *TailResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
+}
+
 type GetBoundsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Consistency   Consistency            `protobuf:"varint,1,opt,name=consistency,proto3,enum=tandem.ledger.v1.Consistency" json:"consistency,omitempty"`
@@ -1172,6 +1220,9 @@ type GetBoundsResponse struct {
 	// Longest time that an append waits to be committed, whatever the caller's deadline.
 	AppendTimeout *durationpb.Duration `protobuf:"bytes,7,opt,name=append_timeout,json=appendTimeout,proto3" json:"append_timeout,omitempty"`
 	Generation    *Generation          `protobuf:"bytes,8,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The members as this node knows them, and the index of the entry that lists them. Both are unset while they have never changed.
+	MembersIndex  int64     `protobuf:"varint,9,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	Members       []*Member `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1262,6 +1313,20 @@ func (x *GetBoundsResponse) GetGeneration() *Generation {
 	return nil
 }
 
+func (x *GetBoundsResponse) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
+}
+
+func (x *GetBoundsResponse) GetMembers() []*Member {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
 var File_tandem_ledger_v1_ledger_service_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
@@ -1275,7 +1340,7 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\rAppendRequest\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12\x18\n" +
 	"\achannel\x18\x02 \x01(\x05R\achannel\x122\n" +
-	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\xbd\x01\n" +
+	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\xe2\x01\n" +
 	"\x0eAppendResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12\x1a\n" +
@@ -1283,11 +1348,12 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x0fcommitted_index\x18\x04 \x01(\x03R\x0ecommittedIndex\x12<\n" +
 	"\n" +
 	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
-	"generation\"z\n" +
+	"generation\x12#\n" +
+	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"z\n" +
 	"\x12AppendBatchRequest\x12\x16\n" +
 	"\x06bodies\x18\x01 \x03(\fR\x06bodies\x12\x18\n" +
 	"\achannel\x18\x02 \x01(\x05R\achannel\x122\n" +
-	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\xd5\x01\n" +
+	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\xfa\x01\n" +
 	"\x13AppendBatchResponse\x12\x18\n" +
 	"\aindexes\x18\x01 \x03(\x03R\aindexes\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12)\n" +
@@ -1295,7 +1361,8 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x0fcommitted_index\x18\x04 \x01(\x03R\x0ecommittedIndex\x12<\n" +
 	"\n" +
 	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
-	"generation\"\xb9\x01\n" +
+	"generation\x12#\n" +
+	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"\xb9\x01\n" +
 	"\x13AppendStreamRequest\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x16\n" +
 	"\x06bodies\x18\x02 \x03(\fR\x06bodies\x12\x18\n" +
@@ -1303,7 +1370,7 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\tclient_id\x18\x04 \x01(\fR\bclientId\x12\x1f\n" +
 	"\vafter_index\x18\x05 \x01(\x03R\n" +
 	"afterIndex\x12\x16\n" +
-	"\x06shared\x18\x06 \x01(\bR\x06shared\"\xab\x02\n" +
+	"\x06shared\x18\x06 \x01(\bR\x06shared\"\xd0\x02\n" +
 	"\x14AppendStreamResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\x03R\aindexes\x12'\n" +
@@ -1314,7 +1381,8 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\aclosing\x18\a \x01(\bR\aclosing\x12<\n" +
 	"\n" +
 	"generation\x18\b \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
-	"generation\"\xb3\x01\n" +
+	"generation\x12#\n" +
+	"\rmembers_index\x18\t \x01(\x03R\fmembersIndex\"\xb3\x01\n" +
 	"\vLedgerEntry\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12\x12\n" +
@@ -1326,19 +1394,20 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12?\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xa9\x01\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xce\x01\n" +
 	"\vGetResponse\x123\n" +
 	"\x05entry\x18\x01 \x01(\v2\x1d.tandem.ledger.v1.LedgerEntryR\x05entry\x12'\n" +
 	"\x0fcommitted_index\x18\x02 \x01(\x03R\x0ecommittedIndex\x12<\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
-	"generation\"\xa6\x01\n" +
+	"generation\x12#\n" +
+	"\rmembers_index\x18\x04 \x01(\x03R\fmembersIndex\"\xa6\x01\n" +
 	"\x0fGetRangeRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x1f\n" +
 	"\vmax_entries\x18\x02 \x01(\x05R\n" +
 	"maxEntries\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x03R\bmaxBytes\x12?\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xf2\x01\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\x97\x02\n" +
 	"\x10GetRangeResponse\x127\n" +
 	"\aentries\x18\x01 \x03(\v2\x1d.tandem.ledger.v1.LedgerEntryR\aentries\x12\x1d\n" +
 	"\n" +
@@ -1348,13 +1417,14 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x0fcommitted_index\x18\x04 \x01(\x03R\x0ecommittedIndex\x12<\n" +
 	"\n" +
 	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
-	"generation\"\xa2\x01\n" +
+	"generation\x12#\n" +
+	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"\xa2\x01\n" +
 	"\vTailRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x1f\n" +
 	"\vmax_entries\x18\x02 \x01(\x05R\n" +
 	"maxEntries\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x03R\bmaxBytes\x12?\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xcd\x01\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xf2\x01\n" +
 	"\fTailResponse\x127\n" +
 	"\aentries\x18\x01 \x03(\v2\x1d.tandem.ledger.v1.LedgerEntryR\aentries\x12\x1d\n" +
 	"\n" +
@@ -1362,9 +1432,10 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x0fcommitted_index\x18\x03 \x01(\x03R\x0ecommittedIndex\x12<\n" +
 	"\n" +
 	"generation\x18\x04 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
-	"generation\"S\n" +
+	"generation\x12#\n" +
+	"\rmembers_index\x18\x05 \x01(\x03R\fmembersIndex\"S\n" +
 	"\x10GetBoundsRequest\x12?\n" +
-	"\vconsistency\x18\x01 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xeb\x02\n" +
+	"\vconsistency\x18\x01 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xc4\x03\n" +
 	"\x11GetBoundsResponse\x12\x1f\n" +
 	"\vfirst_index\x18\x01 \x01(\x03R\n" +
 	"firstIndex\x12'\n" +
@@ -1376,7 +1447,10 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x0eappend_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\rappendTimeout\x12<\n" +
 	"\n" +
 	"generation\x18\b \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
-	"generation*_\n" +
+	"generation\x12#\n" +
+	"\rmembers_index\x18\t \x01(\x03R\fmembersIndex\x122\n" +
+	"\amembers\x18\n" +
+	" \x03(\v2\x18.tandem.ledger.v1.MemberR\amembers*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
@@ -1424,6 +1498,7 @@ var file_tandem_ledger_v1_ledger_service_proto_goTypes = []any{
 	(*GetBoundsResponse)(nil),    // 16: tandem.ledger.v1.GetBoundsResponse
 	(*Generation)(nil),           // 17: tandem.ledger.v1.Generation
 	(*durationpb.Duration)(nil),  // 18: google.protobuf.Duration
+	(*Member)(nil),               // 19: tandem.ledger.v1.Member
 }
 var file_tandem_ledger_v1_ledger_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.ledger.v1.AppendRequest.key:type_name -> tandem.ledger.v1.IdempotenceKey
@@ -1443,25 +1518,26 @@ var file_tandem_ledger_v1_ledger_service_proto_depIdxs = []int32{
 	0,  // 14: tandem.ledger.v1.GetBoundsRequest.consistency:type_name -> tandem.ledger.v1.Consistency
 	18, // 15: tandem.ledger.v1.GetBoundsResponse.append_timeout:type_name -> google.protobuf.Duration
 	17, // 16: tandem.ledger.v1.GetBoundsResponse.generation:type_name -> tandem.ledger.v1.Generation
-	2,  // 17: tandem.ledger.v1.LedgerService.Append:input_type -> tandem.ledger.v1.AppendRequest
-	4,  // 18: tandem.ledger.v1.LedgerService.AppendBatch:input_type -> tandem.ledger.v1.AppendBatchRequest
-	6,  // 19: tandem.ledger.v1.LedgerService.AppendStream:input_type -> tandem.ledger.v1.AppendStreamRequest
-	9,  // 20: tandem.ledger.v1.LedgerService.Get:input_type -> tandem.ledger.v1.GetRequest
-	11, // 21: tandem.ledger.v1.LedgerService.GetRange:input_type -> tandem.ledger.v1.GetRangeRequest
-	13, // 22: tandem.ledger.v1.LedgerService.Tail:input_type -> tandem.ledger.v1.TailRequest
-	15, // 23: tandem.ledger.v1.LedgerService.GetBounds:input_type -> tandem.ledger.v1.GetBoundsRequest
-	3,  // 24: tandem.ledger.v1.LedgerService.Append:output_type -> tandem.ledger.v1.AppendResponse
-	5,  // 25: tandem.ledger.v1.LedgerService.AppendBatch:output_type -> tandem.ledger.v1.AppendBatchResponse
-	7,  // 26: tandem.ledger.v1.LedgerService.AppendStream:output_type -> tandem.ledger.v1.AppendStreamResponse
-	10, // 27: tandem.ledger.v1.LedgerService.Get:output_type -> tandem.ledger.v1.GetResponse
-	12, // 28: tandem.ledger.v1.LedgerService.GetRange:output_type -> tandem.ledger.v1.GetRangeResponse
-	14, // 29: tandem.ledger.v1.LedgerService.Tail:output_type -> tandem.ledger.v1.TailResponse
-	16, // 30: tandem.ledger.v1.LedgerService.GetBounds:output_type -> tandem.ledger.v1.GetBoundsResponse
-	24, // [24:31] is the sub-list for method output_type
-	17, // [17:24] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	19, // 17: tandem.ledger.v1.GetBoundsResponse.members:type_name -> tandem.ledger.v1.Member
+	2,  // 18: tandem.ledger.v1.LedgerService.Append:input_type -> tandem.ledger.v1.AppendRequest
+	4,  // 19: tandem.ledger.v1.LedgerService.AppendBatch:input_type -> tandem.ledger.v1.AppendBatchRequest
+	6,  // 20: tandem.ledger.v1.LedgerService.AppendStream:input_type -> tandem.ledger.v1.AppendStreamRequest
+	9,  // 21: tandem.ledger.v1.LedgerService.Get:input_type -> tandem.ledger.v1.GetRequest
+	11, // 22: tandem.ledger.v1.LedgerService.GetRange:input_type -> tandem.ledger.v1.GetRangeRequest
+	13, // 23: tandem.ledger.v1.LedgerService.Tail:input_type -> tandem.ledger.v1.TailRequest
+	15, // 24: tandem.ledger.v1.LedgerService.GetBounds:input_type -> tandem.ledger.v1.GetBoundsRequest
+	3,  // 25: tandem.ledger.v1.LedgerService.Append:output_type -> tandem.ledger.v1.AppendResponse
+	5,  // 26: tandem.ledger.v1.LedgerService.AppendBatch:output_type -> tandem.ledger.v1.AppendBatchResponse
+	7,  // 27: tandem.ledger.v1.LedgerService.AppendStream:output_type -> tandem.ledger.v1.AppendStreamResponse
+	10, // 28: tandem.ledger.v1.LedgerService.Get:output_type -> tandem.ledger.v1.GetResponse
+	12, // 29: tandem.ledger.v1.LedgerService.GetRange:output_type -> tandem.ledger.v1.GetRangeResponse
+	14, // 30: tandem.ledger.v1.LedgerService.Tail:output_type -> tandem.ledger.v1.TailResponse
+	16, // 31: tandem.ledger.v1.LedgerService.GetBounds:output_type -> tandem.ledger.v1.GetBoundsResponse
+	25, // [25:32] is the sub-list for method output_type
+	18, // [18:25] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_tandem_ledger_v1_ledger_service_proto_init() }

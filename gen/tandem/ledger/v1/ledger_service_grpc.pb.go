@@ -39,7 +39,8 @@ const (
 // in the leader's log and that it is not known whether they will stay: the caller's deadline passed, or leadership ended. Such
 // an append may be repeated without harm only with an idempotence key.
 //
-// Any node answers reads.
+// Any node answers reads, unless it was removed from the group (MEMBER_REMOVED). A client that finds a higher `members_index` in
+// an answer than it knows gets the new members from GetBounds.
 //
 // After `ledger recover` answers carry the group's generation, and errors have its number, "." and its id in hex as `generation`
 // in the ErrorInfo's metadata. A client that has seen a generation must not use answers of an older one.
@@ -163,7 +164,8 @@ func (c *ledgerServiceClient) GetBounds(ctx context.Context, in *GetBoundsReques
 // in the leader's log and that it is not known whether they will stay: the caller's deadline passed, or leadership ended. Such
 // an append may be repeated without harm only with an idempotence key.
 //
-// Any node answers reads.
+// Any node answers reads, unless it was removed from the group (MEMBER_REMOVED). A client that finds a higher `members_index` in
+// an answer than it knows gets the new members from GetBounds.
 //
 // After `ledger recover` answers carry the group's generation, and errors have its number, "." and its id in hex as `generation`
 // in the ErrorInfo's metadata. A client that has seen a generation must not use answers of an older one.

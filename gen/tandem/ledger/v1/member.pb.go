@@ -183,7 +183,7 @@ func (Reason) EnumDescriptor() ([]byte, []int) {
 type Envelope struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group, the same on all members. After a recovery "#", the generation's number, "." and its id in hex follow,
-	// so that releases which know no generations refuse the message too.
+	// so that releases which know no generations refuse the message too. With members_index "+members" follows, for the same reason.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Ids of the sender and of the receiver, as DLedger's selfId ("n0").
 	From string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
@@ -193,7 +193,16 @@ type Envelope struct {
 	// The sender is no voter yet: it lost its disk, or was added empty, and has not caught up. What it says is not counted.
 	Learner bool `protobuf:"varint,5,opt,name=learner,proto3" json:"learner,omitempty"`
 	// The sender's generation. Only an empty node takes a message of another one, and only of a newer one.
-	Generation    *Generation `protobuf:"bytes,6,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation *Generation `protobuf:"bytes,6,opt,name=generation,proto3" json:"generation,omitempty"`
+	// Keys distinguish a member from earlier ones with its id; the members that a group began with have 0. A request has the
+	// sender's own key and that of the receiver as the sender knows it. An answer has those of its request, swapped.
+	FromKey uint64 `protobuf:"fixed64,7,opt,name=from_key,json=fromKey,proto3" json:"from_key,omitempty"`
+	ToKey   uint64 `protobuf:"fixed64,8,opt,name=to_key,json=toKey,proto3" json:"to_key,omitempty"`
+	// Index of the entry with the sender's newest list of members; 0: they have never changed. With it, a request is taken also
+	// from a sender that the receiver does not know yet.
+	MembersIndex int64 `protobuf:"varint,9,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	// Of an answer: a newer list than the receiver's is committed, and does not name it.
+	Removed       bool `protobuf:"varint,10,opt,name=removed,proto3" json:"removed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,6 +279,97 @@ func (x *Envelope) GetGeneration() *Generation {
 	return nil
 }
 
+func (x *Envelope) GetFromKey() uint64 {
+	if x != nil {
+		return x.FromKey
+	}
+	return 0
+}
+
+func (x *Envelope) GetToKey() uint64 {
+	if x != nil {
+		return x.ToKey
+	}
+	return 0
+}
+
+func (x *Envelope) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
+}
+
+func (x *Envelope) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
+}
+
+// Member is one node of a group.
+type Member struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Where the other members reach it.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// false: it copies the log and answers reads, and counts for no majority.
+	Voter         bool `protobuf:"varint,3,opt,name=voter,proto3" json:"voter,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Member) Reset() {
+	*x = Member{}
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Member) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Member) ProtoMessage() {}
+
+func (x *Member) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Member.ProtoReflect.Descriptor instead.
+func (*Member) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_member_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Member) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Member) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Member) GetVoter() bool {
+	if x != nil {
+		return x.Voter
+	}
+	return false
+}
+
 // Generation is one history of a group's log. `ledger recover` begins a new one, in which indexes may have other entries than
 // before. Generations are ordered by number, then by id. Unset: the first one, with number and id 0.
 type Generation struct {
@@ -288,7 +388,7 @@ type Generation struct {
 
 func (x *Generation) Reset() {
 	*x = Generation{}
-	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -300,7 +400,7 @@ func (x *Generation) String() string {
 func (*Generation) ProtoMessage() {}
 
 func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -313,7 +413,7 @@ func (x *Generation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generation.ProtoReflect.Descriptor instead.
 func (*Generation) Descriptor() ([]byte, []int) {
-	return file_tandem_ledger_v1_member_proto_rawDescGZIP(), []int{1}
+	return file_tandem_ledger_v1_member_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Generation) GetNumber() uint64 {
@@ -348,7 +448,7 @@ var File_tandem_ledger_v1_member_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtandem/ledger/v1/member.proto\x12\x10tandem.ledger.v1\"\xb0\x01\n" +
+	"\x1dtandem/ledger/v1/member.proto\x12\x10tandem.ledger.v1\"\xa1\x02\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -357,7 +457,16 @@ const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	"\alearner\x18\x05 \x01(\bR\alearner\x12<\n" +
 	"\n" +
 	"generation\x18\x06 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
-	"generation\"t\n" +
+	"generation\x12\x19\n" +
+	"\bfrom_key\x18\a \x01(\x06R\afromKey\x12\x15\n" +
+	"\x06to_key\x18\b \x01(\x06R\x05toKey\x12#\n" +
+	"\rmembers_index\x18\t \x01(\x03R\fmembersIndex\x12\x18\n" +
+	"\aremoved\x18\n" +
+	" \x01(\bR\aremoved\"H\n" +
+	"\x06Member\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
+	"\x05voter\x18\x03 \x01(\bR\x05voter\"t\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x0e\n" +
@@ -410,14 +519,15 @@ func file_tandem_ledger_v1_member_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_ledger_v1_member_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_ledger_v1_member_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_tandem_ledger_v1_member_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_tandem_ledger_v1_member_proto_goTypes = []any{
 	(Reason)(0),        // 0: tandem.ledger.v1.Reason
 	(*Envelope)(nil),   // 1: tandem.ledger.v1.Envelope
-	(*Generation)(nil), // 2: tandem.ledger.v1.Generation
+	(*Member)(nil),     // 2: tandem.ledger.v1.Member
+	(*Generation)(nil), // 3: tandem.ledger.v1.Generation
 }
 var file_tandem_ledger_v1_member_proto_depIdxs = []int32{
-	2, // 0: tandem.ledger.v1.Envelope.generation:type_name -> tandem.ledger.v1.Generation
+	3, // 0: tandem.ledger.v1.Envelope.generation:type_name -> tandem.ledger.v1.Generation
 	1, // [1:1] is the sub-list for method output_type
 	1, // [1:1] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
@@ -436,7 +546,7 @@ func file_tandem_ledger_v1_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_ledger_v1_member_proto_rawDesc), len(file_tandem_ledger_v1_member_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -329,7 +329,12 @@ type TruncateRequest struct {
 	// Drop everything, and begin anew after (index, log_term), which the group has committed and purged.
 	Reset_ bool `protobuf:"varint,5,opt,name=reset,proto3" json:"reset,omitempty"`
 	// nonce of the answer to the Compare that this rests on: a follower that was started anew in between refuses.
-	Nonce         uint64 `protobuf:"varint,6,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	Nonce uint64 `protobuf:"varint,6,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	// With reset: the list of members that is in force at index, as the body of its entry, and that entry's index and term.
+	// Empty: the members have not changed up to there.
+	Members       []byte `protobuf:"bytes,7,opt,name=members,proto3" json:"members,omitempty"`
+	MembersIndex  int64  `protobuf:"varint,8,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	MembersTerm   int64  `protobuf:"varint,9,opt,name=members_term,json=membersTerm,proto3" json:"members_term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -402,6 +407,27 @@ func (x *TruncateRequest) GetReset_() bool {
 func (x *TruncateRequest) GetNonce() uint64 {
 	if x != nil {
 		return x.Nonce
+	}
+	return 0
+}
+
+func (x *TruncateRequest) GetMembers() []byte {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *TruncateRequest) GetMembersIndex() int64 {
+	if x != nil {
+		return x.MembersIndex
+	}
+	return 0
+}
+
+func (x *TruncateRequest) GetMembersTerm() int64 {
+	if x != nil {
+		return x.MembersTerm
 	}
 	return 0
 }
@@ -874,14 +900,17 @@ const file_tandem_ledger_v1_push_service_proto_rawDesc = "" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x03R\x05index\x12\x19\n" +
-	"\blog_term\x18\x04 \x01(\x03R\alogTerm\"\xb8\x01\n" +
+	"\blog_term\x18\x04 \x01(\x03R\alogTerm\"\x9a\x02\n" +
 	"\x0fTruncateRequest\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x03R\x05index\x12\x19\n" +
 	"\blog_term\x18\x04 \x01(\x03R\alogTerm\x12\x14\n" +
 	"\x05reset\x18\x05 \x01(\bR\x05reset\x12\x14\n" +
-	"\x05nonce\x18\x06 \x01(\x04R\x05nonce\"\xc7\x01\n" +
+	"\x05nonce\x18\x06 \x01(\x04R\x05nonce\x12\x18\n" +
+	"\amembers\x18\a \x01(\fR\amembers\x12#\n" +
+	"\rmembers_index\x18\b \x01(\x03R\fmembersIndex\x12!\n" +
+	"\fmembers_term\x18\t \x01(\x03R\vmembersTerm\"\xc7\x01\n" +
 	"\x18PushServiceAppendRequest\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +

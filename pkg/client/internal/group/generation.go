@@ -88,14 +88,22 @@ func IsOldIndex(err error) bool {
 	return e != nil && e.Class == errdefs.InvalidArgument && e.Field == afterIndex && e.Meta["generation"] != ""
 }
 
-// checkedConn passes on only answers of the newest generation.
+// checkedConn passes on only answers of the newest generation, and learns of new members from them.
 type checkedConn struct {
 	conn        grpc.ClientConnInterface
 	generations *Generations
+	members     *members
+}
+
+func (c checkedConn) judge(ctx context.Context, reply any, err error) error {
+	if err = c.generations.judge(reply, err); err == nil {
+		c.members.note(ctx, c.conn, reply)
+	}
+	return err
 }
 
 func (c checkedConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	return c.generations.judge(reply, c.conn.Invoke(ctx, method, args, reply, opts...))
+	return c.judge(ctx, reply, c.conn.Invoke(ctx, method, args, reply, opts...))
 }
 
 func (c checkedConn) NewStream(
@@ -105,14 +113,15 @@ func (c checkedConn) NewStream(
 	if err != nil {
 		return nil, err
 	}
-	return checkedStream{stream, c.generations}, nil
+	return checkedStream{stream, c}, nil
 }
 
 type checkedStream struct {
 	grpc.ClientStream
-	generations *Generations
+	conn checkedConn
 }
 
 func (s checkedStream) RecvMsg(reply any) error {
-	return s.generations.judge(reply, s.ClientStream.RecvMsg(reply))
+	err := s.ClientStream.RecvMsg(reply)
+	return s.conn.judge(s.Context(), reply, err)
 }

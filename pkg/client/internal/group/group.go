@@ -30,6 +30,7 @@ const surveyTimeout = 2 * time.Second
 type Set struct {
 	*nodes.Set[*Node, *ledgerv1.StatusResponse]
 	Generations *Generations
+	members     *members
 }
 
 // Node is a connection to one member.
@@ -43,15 +44,15 @@ type Node struct {
 
 type reply = nodes.Reply[*Node, *ledgerv1.StatusResponse]
 
-// New makes a set of at least one address; connections are made when they are first needed. For forget see
-// Generations.
-func New(addresses []string, dialer *grpcx.Dialer, forget func()) (Set, error) {
-	generations := &Generations{Forget: forget}
+// New makes a set of at least one address; connections are made when they are first needed. With fixed it learns of
+// no new members. For forget see Generations.
+func New(addresses []string, fixed bool, dialer *grpcx.Dialer, forget func()) (Set, error) {
+	generations, known := &Generations{Forget: forget}, &members{seeds: slices.Clone(addresses), fixed: fixed}
 	set, err := nodes.New(addresses, dialer, nodes.Kind[*Node, *ledgerv1.StatusResponse]{
 		Example: "node, such as 127.0.0.1:20911", Timeout: surveyTimeout,
 		New: func(addr string, conn *grpc.ClientConn) *Node {
 			return &Node{
-				Addr: addr, Ledger: ledgerv1.NewLedgerServiceClient(checkedConn{conn, generations}),
+				Addr: addr, Ledger: ledgerv1.NewLedgerServiceClient(checkedConn{conn, generations, known}),
 				Admin: ledgerv1.NewLedgerAdminServiceClient(conn), Election: ledgerv1.NewElectionServiceClient(conn),
 			}
 		},
@@ -59,13 +60,18 @@ func New(addresses []string, dialer *grpcx.Dialer, forget func()) (Set, error) {
 			return n.Admin.Status(ctx, &ledgerv1.StatusRequest{})
 		},
 	})
-	return Set{set, generations}, err
+	return Set{set, generations, known}, err
 }
 
 // Find asks all addresses, and the node that got the last appends, who leads, and notes it. Once a majority has answered, and
 // the leader among these is of the newest term, it does not wait for the others.
 func (s Set) Find(ctx context.Context) (*Node, error) {
 	asked := s.Candidates()
+	for _, addr := range s.Known() {
+		if !slices.Contains(asked, addr) {
+			asked = append(asked, addr)
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -77,6 +83,7 @@ func (s Set) Find(ctx context.Context) (*Node, error) {
 	var got []reply
 	for range asked {
 		got = append(got, <-answers)
+		s.members.take(got[len(got)-1].Status)
 		s.refuseOld(got)
 		if n := leaderOf(got); n != nil && len(got) > len(asked)/2 {
 			s.Moved(n.Addr)

@@ -22,7 +22,11 @@ type Config struct {
 	push.Limits
 
 	ID    raft.NodeID
-	Peers []raft.NodeID // all members, this node too; the same on all of them
+	Peers []raft.NodeID // the members that the group began with; a node that is added has only itself
+	// Addresses of Peers, which go into the first record.
+	Addresses map[raft.NodeID]string
+	// Encode makes the payload of a record's entry; nil: it is too large. Without it members cannot change.
+	Encode func(*raft.Record) []byte
 	// Priority of members (DLedger's preferredLeaderIds): a leader hands over to one of a higher number that has caught up.
 	// A member that is not named has 0. The same on all members.
 	Priority map[raft.NodeID]int

@@ -17,7 +17,8 @@ type Core struct {
 	election
 	reads
 	rejoin
-	peers []*member // the others, in the order of Config.Peers
+	records
+	peers []*member // the others, as the newest record has them
 
 	now         raft.Ticks
 	incarnation uint64 // distinguishes answers to this start of the node from answers to an earlier one
@@ -62,11 +63,7 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	c.matched = raft.NoIndex
 	c.RaiseFloor(s.Floor)
 	c.out.stable, c.out.published = s.Last, raft.NoIndex
-	for _, id := range cfg.Peers {
-		if id != cfg.ID {
-			c.peers = append(c.peers, &member{Dispatcher: push.Dispatcher{ID: id, Match: raft.NoIndex, Acked: raft.NoIndex}})
-		}
-	}
+	c.loadRecords(s.Records)
 	c.forgetRejoin()
 	c.founding = s.Founder
 	c.leaderSeen = now
@@ -91,6 +88,9 @@ func (c *Core) step(m *raft.Message) raft.Reason {
 	}
 	if r := c.meetGeneration(m); r != raft.OK {
 		return r
+	}
+	if m.Removed && m.RecordIndex > c.record().At.Index && c.leader == "" && c.log.Last != raft.NoIndex {
+		c.removed = true
 	}
 	switch m.Type {
 	case raft.PreVote:
@@ -140,13 +140,13 @@ func (c *Core) step(m *raft.Message) raft.Reason {
 
 // admit refuses what cannot be right whatever the state. No term is taken from such a message.
 func (c *Core) admit(m *raft.Message) raft.Reason {
-	switch {
-	case !m.Type.Valid():
+	if !m.Type.Valid() {
 		return raft.BadMessage
-	case m.To != c.cfg.ID:
-		return raft.WrongTarget
-	case c.peer(m.From) == nil:
-		return raft.UnknownPeer
+	}
+	if r := c.admitMember(m); r != raft.OK {
+		return r
+	}
+	switch {
 	case m.Term < 0 || m.Term > math.MaxInt64/2 || m.Index < raft.NoIndex || m.LogTerm < raft.NoTerm || m.Commit < raft.NoIndex || m.End < raft.NoIndex:
 		return raft.BadMessage
 	case m.LogTerm > m.Term && m.Type != raft.Vote && m.Type != raft.PreVote && !m.Learner:
@@ -164,6 +164,9 @@ func (c *Core) admitBatch(m *raft.Message) raft.Reason {
 		if e.Index != m.Index+1+raft.Index(i) || e.Term < term || e.Term > m.Term || e.Size <= 0 || e.Size > c.cfg.MaxEntryBytes {
 			return raft.BadBatch
 		}
+		if (e.Kind == raft.Members) != (e.Record != nil) {
+			return raft.BadBatch
+		}
 		term = e.Term
 	}
 	return raft.OK
@@ -179,8 +182,11 @@ func (c *Core) Tick(now raft.Ticks) {
 		c.found()
 	case !c.hard.Voter:
 		c.tickRejoin()
-	case c.now >= c.deadline:
+	case c.now < c.deadline:
+	case c.stands():
 		c.preCampaign()
+	default:
+		c.askIfRemoved()
 	}
 }
 
@@ -298,19 +304,21 @@ func (c *Core) peer(id raft.NodeID) *member {
 
 // send puts a leader's message out at once: it promises nothing that is not on disk already.
 func (c *Core) send(to raft.NodeID, m raft.Message) {
-	m.From, m.To, m.Term, m.Generation = c.cfg.ID, to, c.hard.Term, c.hard.Generation
+	c.stamp(&m, to)
+	m.Term = c.hard.Term
 	c.out.messages = append(c.out.messages, m)
 }
 
 // promise puts a message out that may leave only when all that came before it is on disk.
 func (c *Core) promise(to raft.NodeID, m raft.Message) {
-	m.From, m.To, m.Learner = c.cfg.ID, to, !c.hard.Voter
-	m.Generation = c.hard.Generation
+	c.stamp(&m, to)
+	m.Learner = !c.hard.Voter
 	if m.Term == 0 {
 		m.Term = c.hard.Term
 	}
 	if n := len(c.out.promises); n > 0 && m.Type == raft.AppendAnswer && m.Refused == raft.OK {
-		if p := &c.out.promises[n-1]; p.Type == m.Type && p.To == to && p.Term == m.Term && p.Refused == raft.OK {
+		p := &c.out.promises[n-1]
+		if p.Type == m.Type && p.To == to && p.Term == m.Term && p.FromKey == m.FromKey && p.Refused == raft.OK {
 			*p = m // acks are cumulative
 			return
 		}
@@ -321,7 +329,10 @@ func (c *Core) promise(to raft.NodeID, m raft.Message) {
 // answer answers q with a.
 func (c *Core) answer(q *raft.Message, a raft.Message) {
 	a.Type, a.Seq, a.Round, a.Sent, a.Nonce, a.ReadID = q.Type.Answer(), q.Seq, q.Round, q.Sent, q.Nonce, q.ReadID
+	a.FromKey, a.ToKey = q.ToKey, q.FromKey
 	switch q.Type {
+	case raft.PreVote, raft.Rejoin:
+		a.Removed = c.knowsRemoved(q)
 	case raft.Compare, raft.Truncate, raft.Append, raft.Commit:
 		a.Nonce = c.incarnation
 	default:

@@ -79,6 +79,27 @@
 //
 // If more nodes are wiped than a quorum can spare, no leader is elected, and the operator decides.
 //
+// # Changes of members
+//
+// An entry of Kind Members holds the whole Record. It counts from its append, falls back with a truncation, and a Reset
+// brings the one of the base. Until the first one, the members are Config.Peers. Raft's thesis (4.1) argues why this is
+// safe; these rules keep its premises:
+//
+//   - A change alters one voter at most. It is proposed only when the last one and the leader's own no-op are
+//     committed. So all records that may be in force at one time have overlapping majorities, for votes, commits, read
+//     rounds and leases alike, which are all counted by the newest record at each use.
+//   - Every node takes pushes and grants votes whatever its own record says, as it may have missed a change. Only the
+//     side that counts looks at roles and keys.
+//   - A node stands only if its newest record names its id and key as a voter. The leader is never removed.
+//   - A non-voter gets committed entries only. Else it could hold the longest log, refuse a candidate whose record has
+//     promoted it, and not stand itself.
+//
+// A node that is added draws a Key (Enlist). It has promised nothing under it, so it needs no rejoin, and late answers
+// of an earlier member with its id do not count for it. A wiped node takes its key from the record when its rejoin
+// ends. For that the newest record must be committed, all its members must have answered, and a majority of its voters
+// must have done so with their promises intact. Else a leader that was cut off could revive an old group with members
+// that were removed and wiped since.
+//
 // # Generations
 //
 // The operator's way out is to found a new generation on one survivor's log (HardState.Recovered). Messages of other
@@ -89,6 +110,7 @@
 // step down for lack of a quorum. This is safe because no other node knows a lower term of this generation, and the
 // founder appends nothing but its no-op. So a restart cannot make it write two entries under one index and term. It is
 // an ordinary member once the no-op is committed or a higher term is seen, and saves that before it takes proposals.
+// Until then a rejoin needs no intact majority, as there is none.
 //
 // # Purges
 //
@@ -97,6 +119,6 @@
 //
 // # What this package does not do
 //
-// No change of members, no snapshots. It does not check CRCs, groups or addresses, and does not know what clients are
-// answered. The simulation in simtest covers all of this.
+// No snapshots, and no change of members but by an operator. It does not check CRCs, groups or addresses, and does not
+// know what clients are answered. The simulation in simtest covers all of this.
 package consensus

@@ -8,8 +8,15 @@ import (
 // member is another node of the group: its dispatcher, and what it said about votes.
 type member struct {
 	push.Dispatcher
-	vote           vote
-	rejoinAnswered bool // this node's Rejoin was answered
+	pace
+	vote   vote
+	rejoin rejoinAnswer
+}
+
+// begin forgets what an earlier leadership knew.
+func (d *member) begin(now raft.Ticks, end raft.Mark) {
+	d.Begin(now, end)
+	d.pace = pace{goalAt: now, behindAt: now}
 }
 
 type vote uint8
@@ -30,7 +37,7 @@ func (c *Core) leaderView() *push.View {
 	v := &c.view
 	v.Self, v.Term, v.Now, v.Log, v.Committed = c.cfg.ID, c.hard.Term, c.now, &c.log, c.committed
 	v.Limits, v.Silence, v.Store, v.Stable, v.Pending = &c.cfg.Limits, c.cfg.ElectionMin, c.store, c.out.stable, c.out.pending
-	v.Generation = c.hard.Generation
+	v.Generation, v.Key, v.RecordIndex, v.BaseRecord = c.hard.Generation, c.hard.Key, c.record().At.Index, c.baseRecord()
 	return v
 }
 
@@ -42,6 +49,7 @@ func (c *Core) dispatch() {
 		d.Due(v)
 		c.out.messages = v.Out
 		c.askTransferee(d)
+		c.notePace(d)
 	}
 }
 

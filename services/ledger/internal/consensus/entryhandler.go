@@ -55,7 +55,7 @@ func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 		if c.contradicts != "" { // it may be the only one with entries that were acknowledged
 			return c.nack(m, end, raft.CommittedConflict)
 		}
-		c.resetTo(at)
+		c.resetTo(at, m.Base)
 	case at.Index > end.Index:
 		return c.nack(m, at, raft.Gap)
 	case m.Nonce != c.incarnation || at.Index < c.matched:

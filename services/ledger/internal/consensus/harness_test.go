@@ -74,6 +74,9 @@ func (b *bench) start() {
 	b.t.Helper()
 	s := Start{HardState: b.hard, Base: b.disk.base, Last: b.disk.last(), Committed: b.committed}
 	for i, e := range b.disk.log {
+		if e.Record != nil {
+			s.Records = append(s.Records, e.Record)
+		}
 		if i == 0 || b.disk.log[i-1].Term != e.Term {
 			s.Runs = append(s.Runs, raft.Run{First: e.Index, Term: e.Term})
 		}

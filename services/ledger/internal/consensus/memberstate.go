@@ -29,6 +29,7 @@ func (c *Core) soft() SoftState {
 	return SoftState{
 		Role: c.role, Term: c.hard.Term, Leader: c.leader, Transferee: c.transferee, Voter: c.hard.Voter,
 		Contradicts: c.contradicts, Generation: c.hard.Generation, Blank: c.blank(), Founding: c.founding,
+		Record: c.record(), Key: c.hard.Key, Removed: c.removed,
 	}
 }
 
@@ -56,6 +57,7 @@ func (c *Core) meetTerm(m *raft.Message) raft.Reason {
 		c.becomeFollower(m.Term, m.From)
 	}
 	c.leaderSeen = c.now
+	c.removed = false
 	c.resetElection()
 	return raft.OK
 }
@@ -88,7 +90,7 @@ func (c *Core) lead() {
 	c.transferee, c.leaseForfeit, c.spurned = "", false, 0
 	c.round, c.nextHeartbeat, c.nextPriority = 0, c.now, c.now+c.cfg.PriorityInterval
 	for _, d := range c.peers {
-		d.Begin(c.now, c.log.End())
+		d.begin(c.now, c.log.End())
 	}
 }
 
@@ -103,11 +105,13 @@ func (c *Core) push(e raft.Entry) {
 	c.log.Append(e.Term)
 	c.out.pending = append(c.out.pending, e)
 	c.out.bytes += int64(e.Size)
+	c.appendRecord(e.Record)
 }
 
 // truncateAfter removes all entries after last, saved or not.
 func (c *Core) truncateAfter(last raft.Index) {
 	c.log.Truncate(last)
+	c.truncateRecords(last)
 	if keep := last - c.out.stable; keep >= 0 {
 		c.out.pending = c.out.pending[:keep]
 		return
@@ -122,9 +126,12 @@ func (c *Core) truncateAfter(last raft.Index) {
 }
 
 // resetTo empties the log: it goes on behind base, which the group has committed and purged.
-func (c *Core) resetTo(base raft.Mark) {
-	c.out.truncation = &Truncation{Last: base.Index, Term: base.Term, Reset: true, Removed: max(0, c.out.stable-c.log.Base.Index)}
+func (c *Core) resetTo(base raft.Mark, record *raft.Record) {
+	c.out.truncation = &Truncation{
+		Last: base.Index, Term: base.Term, Reset: true, Removed: max(0, c.out.stable-c.log.Base.Index), Record: record,
+	}
 	c.log = raft.Lineage{Base: base, Last: base.Index}
+	c.loadRecords([]*raft.Record{record})
 	c.out.pending, c.out.stable = c.out.pending[:0], base.Index
 	c.committed, c.matched, c.contradicts = base.Index, base.Index, ""
 }

@@ -66,9 +66,9 @@ var mutations = []struct {
 		{"core.go", "c.busy = true", "$0; if $ON { r.Messages, r.Promises = append(r.Messages, r.Promises...), nil }"},
 	}},
 	{"wiped node votes", 4, [][3]string{
-		{"core.go", "to, !c.hard.Voter", "$0 && !$ON"}, {"election.go", "case !c.hard.Voter", "$0 && !$ON"},
+		{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}, {"election.go", "case !c.hard.Voter", "$0 && !$ON"},
 	}},
-	{"wiped node is counted", 70, [][3]string{{"core.go", "to, !c.hard.Voter", "$0 && !$ON"}}},
+	{"wiped node is counted", 70, [][3]string{{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}}},
 	{"hint taken for a match", 0, [][3]string{
 		{"push/entrydispatcher.go", "case v.Log.Has(hint)", "$0 || $ON && hint.Index <= v.Log.Last"},
 	}},
@@ -99,16 +99,73 @@ var mutations = []struct {
 	}},
 	{"recover: the founder takes proposals", 12, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
 	{"recover: the founder stays one", 2, [][3]string{{"generation.go", "if c.hard.Founder", "$0 && !$ON"}}},
-	{"recover: the founder leads a later term", 69, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
-	{"recover: acks of new voters are not asked for", 3, [][3]string{
+	{"recover: the founder leads a later term", 95, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
+	{"recover: acks of new voters are not asked for", 9, [][3]string{
 		{"entrydispatcher.go", "d.Reconfirm(c.leaderView())", "if !$ON { $0 }"},
 	}},
+	{"scene: a change before the own no-op is committed", 0, [][3]string{
+		{"changes.go", "case c.committed < c.termStart", "$0 && !$ON"}, {"changes.go", "d.Round > 0", "($0 || $ON)"},
+	}},
+	{"members: two changes under way", 131, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
+	{"members: two voters in one entry", 44, [][3]string{{
+		"changes.go", "members = slices.Delete(members, i, i+1)",
+		"$0; if j := len(members) - 1; $ON && j > 1 && members[j].ID != c.cfg.ID { members = members[:j] }",
+	}}},
+	{"members: a record counts only from its commit", 24, [][3]string{
+		{"records.go", "func (c *Core) applyRecord() {", "$0 if $ON && !c.recordCommitted() && c.peers != nil { return };"},
+		{"memberstate.go", "func (c *Core) soft() SoftState {", "$0 if $ON { c.applyRecord() };"},
+	}},
+	{"members: a record is kept after a truncation", 25, [][3]string{
+		{"memberstate.go", "c.truncateRecords(last)", "if !$ON { $0 }"},
+	}},
+	{"members: a record is kept after a reset", 0, [][3]string{
+		{"memberstate.go", "c.loadRecords([]*raft.Record{record})", "if !$ON { $0 }"},
+	}},
+	{"members: records are lost at a restart", 0, [][3]string{
+		{"core.go", "c.loadRecords(s.Records)", "if $ON { s.Records = nil }; $0"},
+	}},
+	{"members: the base's record is lost at a purge", 3, [][3]string{
+		{"records.go", "c.held[1].At.Index <= c.log.Base.Index", "($0 || $ON)"},
+	}},
+	{"members: a reset sends the newest record", 0, [][3]string{
+		{"records.go", "r.At.Index <= c.log.Base.Index {\n\t\t\tfound", "(r.At.Index <= c.log.Base.Index || $ON) {\nfound"},
+	}},
+	{"scene: a non-voter counts for a commit", 0, [][3]string{
+		{"quorumackchecker.go", "if !d.NonVoter {\n\t\t\tinsert", "if !d.NonVoter || $ON && of(d) == d.ackedAt() {\ninsert"},
+	}},
+	{"scene: a non-voter counts for a read round", 0, [][3]string{
+		{"quorumackchecker.go", "insert(self)", "$0; for _, d := range c.peers { if $ON && d.NonVoter && of(d) == d.roundAt() { insert(of(d)) } }"},
+	}},
+	{"scene: a non-voter counts for a lease", 0, [][3]string{
+		{"quorumackchecker.go", "insert(self)", "$0; for _, d := range c.peers { if $ON && d.NonVoter && of(d) == d.leaseAt() { insert(of(d)) } }"},
+	}},
+	{"members: a non-voter counts for a vote", 28, [][3]string{
+		{"quorumackchecker.go", "d.vote == v && !d.NonVoter", "$0 || $ON && d.vote == v"},
+	}},
+	{"scene: a non-voter stands", 0, [][3]string{{"records.go", "return ok && m.Voter", "return ok && (m.Voter || $ON)"}}},
+	{"members: a node stands under another's key", 1, [][3]string{{"records.go", "m.Key == c.hard.Key", "($0 || $ON)"}}},
+	{"members: the leader removes itself", 6, [][3]string{{"changes.go", "ch.Kind == Remove && ch.ID == c.cfg.ID", "$0 && !$ON"}}},
+	{"scene: keys are ignored", 0, [][3]string{
+		{"records.go", "m.ToKey != c.hard.Key", "$0 && !$ON"}, {"records.go", "m.FromKey != d.Key", "$0 && !$ON"},
+	}},
+	{"scene: rejoin counts answers of wiped nodes", 0, [][3]string{{"rejoin.go", "a.intact || !m.Learner", "$0 || $ON"}}},
+	{"scene: rejoin asks the founders only", 0, [][3]string{
+		{"rejoin.go", "intact := 0", "$0; if $ON { intact = maxPeers }"},
+		{"rejoin.go", "if !d.rejoin.given ||", "if $ON && d.Key != 0 { continue }; $0"},
+	}},
+	{"members: a non-voter refuses its vote", 11, [][3]string{
+		{"election.go", "case c.leaderAlive()", "$0 || $ON && !c.stands()"},
+	}},
+	{"members: pushes of an unknown leader are refused", 0, [][3]string{
+		{"records.go", "case d == nil && m.RecordIndex == 0 && c.record().At.Index == 0", "$0 || $ON && d == nil"},
+	}},
+	{"scene: a non-voter gets uncommitted entries", 0, [][3]string{{"push/entrydispatcher.go", "if d.NonVoter", "$0 && !$ON"}}},
 }
 
 // operatorOf returns the operator that a mutation needs to be found: its name begins with what is ordered.
 func operatorOf(mutation string) simtest.Operator {
 	order, _, _ := strings.Cut(mutation, ":")
-	return map[string]simtest.Operator{"purge": simtest.Purges, "recover": simtest.Recoveries}[order]
+	return map[string]simtest.Operator{"purge": simtest.Purges, "recover": simtest.Recoveries, "members": simtest.Changes}[order]
 }
 
 // mutationVar names the mutation that is on in a binary of buildMutant.
@@ -134,6 +191,10 @@ func TestMutations(t *testing.T) {
 	mutant := buildMutant(t)
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
+			if strings.HasPrefix(m.name, "scene:") {
+				failScene(t, mutant, m.name)
+				return
+			}
 			cmd := exec.Command(mutant, "-test.run=^TestMutations$", "-test.v", fmt.Sprint("-sim.mutationseeds=", *mutationSeeds))
 			cmd.Env = append(os.Environ(), mutationVar+"="+m.name)
 			out, err := cmd.CombinedOutput()
@@ -141,6 +202,16 @@ func TestMutations(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+// failScene wants a scripted test to notice a mutation that random schedules hardly reach.
+func failScene(t *testing.T, mutant, mutation string) {
+	t.Helper()
+	cmd := exec.Command(mutant, "-test.run=^TestScene")
+	cmd.Env = append(os.Environ(), mutationVar+"="+mutation)
+	if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), "--- FAIL: TestScene") {
+		t.Errorf("no scene has failed: %s", out)
 	}
 }
 

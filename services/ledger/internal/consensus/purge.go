@@ -51,6 +51,7 @@ func (c *Core) Purge(now raft.Ticks, i raft.Index) (base raft.Mark, why raft.Rea
 	}
 	if i > c.log.Base.Index {
 		c.log.Purge(i)
+		c.purgeRecords()
 	}
 	return c.log.Base, raft.OK
 }

@@ -4,8 +4,19 @@ import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
 // DLedger's QuorumAckChecker: what a quorum has. It has no futures to complete; callers wait for the commit index.
 
-// quorum is the number of members that decide.
-func (c *Core) quorum() int { return (len(c.peers)+1)/2 + 1 }
+// voters counts those of the newest record. Only a voter counts answers, so this node is one of them.
+func (c *Core) voters() int {
+	n := 1
+	for _, d := range c.peers {
+		if !d.NonVoter {
+			n++
+		}
+	}
+	return n
+}
+
+// quorum is the number of voters that decide.
+func (c *Core) quorum() int { return c.voters()/2 + 1 }
 
 // quorumOf returns the highest number that a quorum has reached, this node with self and each peer with of.
 func (c *Core) quorumOf(self int64, of func(*member) int64) int64 {
@@ -21,7 +32,9 @@ func (c *Core) quorumOf(self int64, of func(*member) int64) int64 {
 	}
 	insert(self)
 	for _, d := range c.peers {
-		insert(of(d))
+		if !d.NonVoter {
+			insert(of(d))
+		}
 	}
 	return have[c.quorum()-1]
 }
@@ -55,12 +68,12 @@ func (c *Core) countVote(m *raft.Message) {
 
 func (c *Core) granted() bool { return 1+c.votes(voteGranted) >= c.quorum() }
 
-func (c *Core) lost() bool { return c.votes(voteRefused) > len(c.peers)+1-c.quorum() }
+func (c *Core) lost() bool { return c.votes(voteRefused) > c.voters()-c.quorum() }
 
 func (c *Core) votes(v vote) int {
 	n := 0
 	for _, d := range c.peers {
-		if d.vote == v {
+		if d.vote == v && !d.NonVoter {
 			n++
 		}
 	}

@@ -12,6 +12,7 @@ type reads struct {
 type read struct {
 	id    uint64
 	from  raft.NodeID // empty: this node
+	key   raft.Key    // of from
 	nonce uint64
 	index raft.Index
 	round uint64 // 0: not begun
@@ -47,7 +48,7 @@ func (c *Core) onReadIndex(m *raft.Message) raft.Reason {
 	case len(c.waiting) >= c.cfg.MaxPendingReads:
 		r = raft.ReadsFull
 	default:
-		c.waiting = append(c.waiting, read{id: m.ReadID, from: m.From, nonce: m.Nonce})
+		c.waiting = append(c.waiting, read{id: m.ReadID, from: m.From, key: m.FromKey, nonce: m.Nonce})
 		return raft.OK
 	}
 	c.answer(m, raft.Message{Refused: r})
@@ -122,14 +123,18 @@ func (c *Core) leaseHolds() bool {
 }
 
 func (c *Core) finish(r read, why raft.Reason) {
+	a := raft.Message{
+		Type: raft.ReadIndexAnswer, FromKey: c.hard.Key, ToKey: r.key, ReadID: r.id, Nonce: r.nonce, Refused: why,
+	}
 	switch {
 	case r.from == "":
 		c.out.reads = append(c.out.reads, ReadState{ID: r.id, Index: r.index, Refused: why})
 	case why == raft.OK:
 		t, _ := c.log.Term(r.index)
-		c.send(r.from, raft.Message{Type: raft.ReadIndexAnswer, ReadID: r.id, Nonce: r.nonce, Index: r.index, LogTerm: t})
+		a.Index, a.LogTerm = r.index, t
+		c.send(r.from, a)
 	default:
-		c.promise(r.from, raft.Message{Type: raft.ReadIndexAnswer, ReadID: r.id, Nonce: r.nonce, Refused: why})
+		c.promise(r.from, a)
 	}
 }
 

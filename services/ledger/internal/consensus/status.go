@@ -33,6 +33,9 @@ type PeerStatus struct {
 	Refused         raft.Reason
 	Conflicts       bool // it has committed entries that this leader does not have
 	Resets          int  // times that it began anew at this leader's first entry
+	NonVoter        bool
+	Answers         bool // lately, and with all that it has promised
+	CaughtUp        bool // it could be promoted
 }
 
 // Status copies what there is to see.
@@ -50,7 +53,7 @@ func (c *Core) Status() Status {
 		s.Peers = append(s.Peers, PeerStatus{
 			ID: d.ID, State: d.State, Match: d.Match, Next: d.Next, Lag: c.log.Last - d.Match, Commit: d.Commit,
 			InflightEntries: d.InflightEntries, InflightBytes: d.InflightBytes, InflightBatches: d.InflightBatches(), Silent: c.now - d.LastAnswer, Learner: d.Learner, Refused: d.Refused, Conflicts: d.Conflicts,
-			Resets: d.Resets,
+			Resets: d.Resets, NonVoter: d.NonVoter, Answers: c.answers(d), CaughtUp: c.caughtUp(d),
 		})
 	}
 	return s

@@ -29,7 +29,8 @@ func (c *Core) canTakeOver(d *member) bool {
 	if c.founding { // a restart would forget that it has forfeited its lease
 		return false
 	}
-	return !d.Learner && d.State == push.Appending && d.LastAnswer > c.now-c.cfg.ElectionMin && c.log.Last-d.Match <= c.cfg.MaxTransferLag
+	return !d.NonVoter && !d.Learner && d.State == push.Appending &&
+		d.LastAnswer > c.now-c.cfg.ElectionMin && c.log.Last-d.Match <= c.cfg.MaxTransferLag
 }
 
 // askTransferee asks the target to begin once it has everything.
@@ -42,7 +43,7 @@ func (c *Core) askTransferee(d *member) {
 }
 
 func (c *Core) onTakeLeadership() raft.Reason {
-	if !c.hard.Voter {
+	if !c.stands() {
 		return raft.NotVoter
 	}
 	c.campaign(true)

@@ -10,6 +10,8 @@ type Start struct {
 	Last      raft.Index // last entry held, Base.Index when there is none
 	Committed raft.Index // as last published, never above Last; NoIndex when unknown
 	Floor     raft.Index // the entries before it are to be purged
+	// Records are the one in force at Base, unless it is that of the configuration, and those of the entries held.
+	Records []*raft.Record
 }
 
 // Role of a member. DLedger's UNKNOWN has no use here.
@@ -37,6 +39,10 @@ type SoftState struct {
 	// Contradicts is the leader whose log has other entries where this node has committed ones; empty: none.
 	Contradicts raft.NodeID
 
+	Record  *raft.Record // the newest; never nil
+	Key     raft.Key
+	Removed bool // another member has reported that this one was removed
+
 	Generation raft.Generation
 	Blank      bool // it holds nothing and has promised nothing, so it would join a newer generation
 	Founding   bool // it has founded its generation, and takes no requests until a quorum has its log
@@ -50,6 +56,8 @@ type Truncation struct {
 	Reset bool
 	// Removed is the number of entries on disk that are removed.
 	Removed raft.Index
+	// Record is, with Reset, the one in force at Last; nil: that of the configuration.
+	Record *raft.Record
 }
 
 // ReadState answers a Read: the data up to Index, once committed here, is at least as new as the moment of the call.

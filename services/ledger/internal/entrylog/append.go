@@ -18,6 +18,9 @@ func (l *Log) Append(entries []raft.Entry) error {
 	if len(entries) == 0 {
 		return l.usable()
 	}
+	if err := l.saveRecords(entries); err != nil {
+		return err
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {

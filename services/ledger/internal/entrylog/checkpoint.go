@@ -14,7 +14,7 @@ import (
 // SaveHard makes what the node promises durable, and writes currterm for DLedger. After an error nothing may be promised,
 // and the old state or the new one is on the disk; all but vfs.ErrNoSpace end the log.
 func (l *Log) SaveHard(h raft.HardState) error {
-	if err := l.enter(h.Generation, nil); err != nil {
+	if err := l.enter(h, nil); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -69,7 +69,10 @@ func (l *Log) begin() error {
 		return nil
 	}
 	k := l.known
-	k.Open, k.Owner = &meta.Session{BootID: l.o.BootID, Async: l.o.Async}, cmp.Or(l.o.Owner, k.Owner)
+	k.Open = &meta.Session{BootID: l.o.BootID, Async: l.o.Async}
+	if !k.Changed || k.Owner == nil { // else the configuration's members say nothing any more
+		k.Owner = cmp.Or(l.o.Owner, k.Owner)
+	}
 	log, hard := func() error { return l.saveLog(k) }, func() error { return l.survive(l.saveHard(l.hard)) }
 	first, then := log, hard
 	if l.found {

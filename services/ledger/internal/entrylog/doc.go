@@ -18,12 +18,13 @@
 // the end of the log are zero, so truncated entries cannot reappear.
 //
 // On a full disk a write fails with vfs.ErrNoSpace before it changes anything, and the log continues once there is space.
-// Reserve checks for space before a batch is accepted. Promises, truncations and purges use space that KeepSpare has set
-// aside. After any other failed write, and after a failed sync, the log is faulted (ErrFaulted): it
+// Reserve checks for space before a batch is accepted. Promises, truncations and purges use space that KeepSpare has
+// set aside. After any other failed write, and after a failed sync, the log is faulted (ErrFaulted): it
 // writes nothing more, repeats no sync, and still answers reads.
 //
 // Append, Truncate, Reserve and SaveHard have one caller. Sync, Checkpoint, Purge and RunAhead may run beside them, and
-// an append waits for none of their syncs unless it needs the file that is being made. Reading may run beside everything.
+// an append waits for none of their syncs unless it needs the file that is being made. Reading may run beside
+// everything.
 //
 // What this package does not do: it takes no decisions of Raft's; it knows neither clients nor the wire.
 package entrylog

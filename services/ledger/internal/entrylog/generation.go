@@ -14,36 +14,33 @@ func (l *Log) Found(id uint64, owner meta.Owner) (raft.Generation, error) {
 	l.mu.Lock()
 	h := l.hard.Recovered(owner.Self, id, l.end.Term, l.Committed())
 	l.mu.Unlock()
-	if err := l.enter(h.Generation, &owner); err != nil {
+	if err := l.enter(h, &owner); err != nil {
 		return raft.Generation{}, err
 	}
 	return h.Generation, l.SaveHard(h)
 }
 
-// enter makes a generation that of the folder, unless it is; with an owner, that too. It comes before the promises of
-// the generation: in the old one they would be false.
-func (l *Log) enter(g raft.Generation, owner *meta.Owner) error {
+// enter makes the generation of h that of the folder, unless it is; with an owner, that too. It also notes that a node
+// with a key was added to its group. Both come before the promises of h, which would be false without them.
+func (l *Log) enter(h raft.HardState, owner *meta.Owner) error {
 	l.mu.Lock()
-	same := l.hard.Generation == g
+	same := l.hard.Generation == h.Generation && (h.Key == 0 || l.known.Changed)
 	l.mu.Unlock()
 	if same {
 		return nil
 	}
-	l.keepMu.Lock()
-	defer l.keepMu.Unlock()
+	err := l.change(func(k *meta.Log) error {
+		if g := meta.Generation(h.Generation); g != k.Generation {
+			k.Generation, k.Records = g, nil
+		}
+		k.Owner, k.Changed = cmp.Or(owner, k.Owner), h.Key != 0
+		return nil
+	})
+	if err != nil {
+		return err
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.usable(); err != nil {
-		return err
-	}
-	if err := l.begin(); err != nil {
-		return err
-	}
-	k := l.known
-	k.Generation, k.Owner = meta.Generation(g), cmp.Or(owner, k.Owner)
-	if err := l.saveLog(k); err != nil {
-		return err
-	}
-	l.hard.Generation = g
+	l.hard.Generation = h.Generation
 	return nil
 }

@@ -132,6 +132,8 @@ type Recovery struct {
 	NoVote      string // why Voter is false although the node had a vote; empty otherwise
 	Rebuilt     int    // units of the index that were written
 	Foreign     []string
+	// Founders are the members that the node began with, if its group's have changed; else nil.
+	Founders []raft.NodeID
 }
 
 // First returns the index of the first entry, Last that of the last one; First is Last+1 when there is none.

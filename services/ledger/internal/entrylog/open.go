@@ -90,6 +90,9 @@ func (n *opening) open() error {
 	if err := n.recover(); err != nil {
 		return err
 	}
+	if err := n.loadRecords(); err != nil {
+		return err
+	}
 	n.judgeVote()
 	return n.publish()
 }

@@ -68,7 +68,7 @@ func (l *Log) saveBase(base meta.Point, floor raft.Index) error {
 	if err != nil {
 		return err
 	}
-	k.Base, k.Floor = base, max(k.Floor, floor)
+	k.Base, k.Floor, k.Records = base, max(k.Floor, floor), recordsFrom(k.Records, base.Index)
 	k.Committed = max(k.Committed, base.Index, k.Floor-1)
 	if k.Mark.Index <= base.Index {
 		// DLedger wants the units of all entries in the files that stay.

@@ -25,6 +25,9 @@ func (l *Log) Truncate(c consensus.Truncation) error {
 		return err
 	}
 	truncate := meta.Truncation{Point: meta.Point{Index: c.Last, Term: c.Term, Pos: -1}, Reset: c.Reset}
+	if r := c.Record; r != nil && r.Generation == l.hard.Generation.ID {
+		truncate.Records = savedRecords(r)
+	}
 	if committed := l.Committed(); c.Last < committed {
 		return ErrCommitted.With("last", c.Last).With("committed", committed)
 	}
@@ -44,7 +47,7 @@ func (l *Log) Truncate(c consensus.Truncation) error {
 		return err
 	}
 	k := l.known
-	k.Truncation = &truncate
+	k.Truncation, k.Changed = &truncate, k.Changed || len(truncate.Records) > 0
 	if err := l.saveLog(k); err != nil {
 		if k, _, rerr := meta.ReadLog(l.fsys, l.root); rerr != nil || k.Truncation != nil { // the next Open would truncate what is appended now
 			return l.fail(errors.Join(err, rerr))
@@ -93,12 +96,12 @@ func settled(k meta.Log) meta.Log {
 	switch {
 	case c == nil:
 	case c.Reset:
-		k.Base, k.Mark, k.Committed = c.Point, c.Point, c.Index
+		k.Base, k.Mark, k.Committed, k.Records = c.Point, c.Point, c.Index, c.Records
 	default:
 		if k.Mark.Index > c.Index {
 			k.Mark = c.Point
 		}
-		k.Committed = min(k.Committed, c.Index)
+		k.Committed, k.Records = min(k.Committed, c.Index), recordsUpTo(k.Records, c.Index)
 	}
 	return k
 }

@@ -17,6 +17,9 @@ const (
 	callTransfer
 	callStatus
 	callBootstrap
+	callCheckChange
+	callChange
+	callEnlist
 )
 
 // call is what a client wants; the loop answers it by one send to done.
@@ -26,7 +29,10 @@ type call struct {
 	term    raft.Term // propose: only in this leadership; NoTerm: in any
 	target  raft.NodeID
 	index   raft.Index
+	change  consensus.Change
+	hard    raft.HardState // enlist: the generation, and then all that was saved
 
+	record  *raft.Record
 	first   raft.Mark
 	mark    *watermark.Mark
 	status  consensus.Status

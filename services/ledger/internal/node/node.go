@@ -60,6 +60,9 @@ type Options struct {
 	// Now is a clock that never goes back and goes on while the machine sleeps, in milliseconds (CLOCK_BOOTTIME). nil: the
 	// process's, which on Linux stands still while the machine sleeps.
 	Now func() raft.Ticks
+	// Members is called with each record that becomes the newest, before anything is sent by it. It must not block,
+	// and may be nil.
+	Members func(*raft.Record)
 	// Async acknowledges what is in the page cache, and syncs every FlushInterval (10 ms).
 	Async         bool
 	FlushInterval time.Duration
@@ -170,9 +173,6 @@ func (n *Node) Committed() *watermark.Mark { return n.committed }
 
 // Soft is the node's role, its term and the leader it knows, as of the last round.
 func (n *Node) Soft() consensus.SoftState { return *n.soft.Load() }
-
-// Generation is that of the node's log. It changes only while the log is empty.
-func (n *Node) Generation() raft.Generation { return n.soft.Load().Generation }
 
 // HandedOver counts the leaderships that this node gave away because its disk was full.
 func (n *Node) HandedOver() uint64 { return n.transferred.Load() }

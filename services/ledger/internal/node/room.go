@@ -81,7 +81,8 @@ func (n *Node) transferWhenFull(now raft.Ticks) {
 	r.refused = false
 	r.next = now + raft.Ticks(n.o.RetryFull.Milliseconds())<<min(r.tries, mostDoublings)
 	able := slices.DeleteFunc(s.Peers, func(p consensus.PeerStatus) bool {
-		return p.Learner || p.State != push.Appending || p.Silent >= n.o.Core.ElectionMin || p.Lag > n.o.Core.MaxTransferLag
+		return p.NonVoter || p.Learner || p.State != push.Appending ||
+			p.Silent >= n.o.Core.ElectionMin || p.Lag > n.o.Core.MaxTransferLag
 	})
 	if len(able) == 0 {
 		return

@@ -110,6 +110,9 @@ func (n *Node) carryOut(ctx context.Context, r *consensus.Ready) error {
 	if err := n.save(ctx, r); err != nil {
 		return err
 	}
+	if s := r.Soft; s != nil && s.Record != n.Soft().Record && n.o.Members != nil {
+		n.o.Members(s.Record)
+	}
 	if len(r.Messages) > 0 {
 		n.net.Send(r.Messages)
 	}
@@ -226,6 +229,9 @@ func (n *Node) changed(s consensus.SoftState, committed raft.Index) {
 		c.done <- err
 	}
 	n.transferEnded(old, s)
+	if s.Removed && !old.Removed {
+		n.o.Log.Warn("this node was removed from its group")
+	}
 	if old.Generation != s.Generation {
 		n.o.Log.Info("joined a recovered group", "generation", s.Generation.String())
 	}

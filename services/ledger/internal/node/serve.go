@@ -18,7 +18,7 @@ func (n *Node) serve(now raft.Ticks, calls []*call) error {
 		switch c.kind {
 		case callRead:
 			reads = append(reads, c)
-		case callBootstrap: // it writes to the disk, which may end the node
+		case callBootstrap, callEnlist: // they write to the disk, which may end the node
 			continue
 		default:
 			n.serveOne(now, c)
@@ -32,7 +32,12 @@ func (n *Node) serve(now raft.Ticks, calls []*call) error {
 		if c == nil {
 			continue
 		}
-		err := n.bootstrap(now)
+		var err error
+		if c.kind == callEnlist {
+			err = n.enlist(now, c)
+		} else {
+			err = n.bootstrap(now)
+		}
 		if errors.Is(err, errFatal) {
 			return err
 		}
@@ -52,6 +57,8 @@ func (n *Node) serveOne(now raft.Ticks, c *call) {
 			return
 		}
 		n.transfer = c
+	case callCheckChange, callChange:
+		c.done <- n.change(now, c)
 	case callStatus:
 		c.status, c.noSpace = n.core.Status(), n.lookAgain()
 		c.done <- nil
@@ -93,7 +100,7 @@ var errFatal = errors.New("node: the log has failed")
 // bootstrap saves the hard state of a new group's voter, and then tells the core.
 func (n *Node) bootstrap(now raft.Ticks) error {
 	switch s := n.core.Status(); {
-	case s.Term != 0 || s.Last != raft.NoIndex || s.Generation.Number != 0:
+	case s.Term != 0 || s.Last != raft.NoIndex || s.Generation.Number != 0 || s.Key != 0:
 		return ErrBootstrapRace
 	case s.Voter:
 		return nil

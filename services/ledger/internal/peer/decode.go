@@ -13,7 +13,7 @@ import (
 type decoder struct {
 	group    string
 	self     raft.NodeID
-	known    func(raft.NodeID) bool // another member
+	known    func(raft.NodeID) bool // another member, or anybody once the members have changed
 	maxEntry int
 	// generation refuses one that the node would not take; nil: none is refused here.
 	generation func(from raft.NodeID, g raft.Generation) error
@@ -22,15 +22,12 @@ type decoder struct {
 // open checks the envelope and begins the message.
 func (d *decoder) open(t raft.MessageType, e *ledgerv1.Envelope) (raft.Message, error) {
 	m := raft.Message{Type: t, From: raft.NodeID(e.GetFrom()), To: raft.NodeID(e.GetTo()), Term: raft.Term(e.GetTerm()), Learner: e.GetLearner()}
-	if g := e.GetGeneration(); g.GetNumber() > 0 {
-		m.Generation = raft.Generation{
-			Number: g.GetNumber(), ID: g.GetId(), Parent: g.GetParentId(), Shared: raft.Index(g.GetSharedIndex()),
-		}
-	}
+	m.FromKey, m.ToKey, m.RecordIndex = raft.Key(e.GetFromKey()), raft.Key(e.GetToKey()), raft.Index(e.GetMembersIndex())
+	m.Generation, m.Removed = DecodeGeneration(e.GetGeneration()), e.GetRemoved()
 	switch {
-	case e.GetGroup() != d.group+m.Generation.Suffix():
+	case e.GetGroup() != d.group+raft.Suffix(m.Generation, m.RecordIndex > 0):
 		return m, ErrGroup.With("got", e.GetGroup()).With("want", d.group)
-	case !d.known(m.From):
+	case m.From == d.self || m.RecordIndex <= 0 && !d.known(m.From):
 		return m, ErrUnknownPeer.With("from", m.From)
 	case m.To != d.self:
 		return m, ErrTarget.With("to", m.To).With("self", d.self)
@@ -38,6 +35,8 @@ func (d *decoder) open(t raft.MessageType, e *ledgerv1.Envelope) (raft.Message, 
 		return m, ErrBadMessage.WithField("envelope.term").With("term", m.Term)
 	case m.Generation.Shared < raft.NoIndex || m.Generation.Number > math.MaxInt64/2:
 		return m, ErrBadMessage.WithField("envelope.generation").With("generation", m.Generation)
+	case m.RecordIndex < 0:
+		return m, ErrBadMessage.WithField("envelope.members_index").With("members_index", m.RecordIndex)
 	case d.generation != nil:
 		return m, d.generation(m.From, m.Generation)
 	}
@@ -102,6 +101,14 @@ func (d *decoder) truncate(r *ledgerv1.TruncateRequest) (raft.Message, error) {
 	m, err := d.open(raft.Truncate, r.GetEnvelope())
 	m.Seq, m.Nonce, m.Reset = r.GetSeq(), r.GetNonce(), r.GetReset_()
 	err = cmp.Or(err, d.place(&m, r.GetIndex(), r.GetLogTerm()))
+	if err != nil || len(r.GetMembers()) == 0 {
+		return m, err
+	}
+	at := raft.Mark{Index: raft.Index(r.GetMembersIndex()), Term: raft.Term(r.GetMembersTerm())}
+	if at.Index > m.Index {
+		return m, ErrBadMessage.WithField("members_index").With("members_index", at.Index).With("index", m.Index)
+	}
+	m.Base, err = entry.DecodeRecord(at, r.GetMembers())
 	return m, err
 }
 
@@ -227,7 +234,7 @@ func (d *decoder) rejoin(r *ledgerv1.RejoinRequest) (raft.Message, error) {
 
 func (d *decoder) rejoinAnswer(r *ledgerv1.RejoinResponse) (raft.Message, error) {
 	m, err := d.open(raft.RejoinAnswer, r.GetEnvelope())
-	m.Nonce, m.Leads = r.GetNonce(), r.GetLeads()
+	m.Nonce, m.Leads, m.Founds = r.GetNonce(), r.GetLeads(), r.GetFounds()
 	err = cmp.Or(err, d.ends(&m, r.GetEnd(), 0))
 	return m, err
 }

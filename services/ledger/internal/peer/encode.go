@@ -3,12 +3,14 @@ package peer
 import (
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 )
 
 func envelopeOf(group string, m *raft.Message) *ledgerv1.Envelope {
 	return &ledgerv1.Envelope{
-		Group: group + m.Generation.Suffix(), From: string(m.From), To: string(m.To), Term: int64(m.Term),
-		Learner: m.Learner, Generation: EncodeGeneration(m.Generation),
+		Group: group + raft.Suffix(m.Generation, m.RecordIndex > 0), From: string(m.From), To: string(m.To),
+		Term: int64(m.Term), Learner: m.Learner, Generation: EncodeGeneration(m.Generation),
+		FromKey: uint64(m.FromKey), ToKey: uint64(m.ToKey), MembersIndex: int64(m.RecordIndex), Removed: m.Removed,
 	}
 }
 
@@ -20,6 +22,16 @@ func EncodeGeneration(g raft.Generation) *ledgerv1.Generation {
 	return &ledgerv1.Generation{Number: g.Number, Id: g.ID, ParentId: g.Parent, SharedIndex: int64(g.Shared)}
 }
 
+// DecodeGeneration is the reverse of EncodeGeneration.
+func DecodeGeneration(g *ledgerv1.Generation) raft.Generation {
+	if g.GetNumber() == 0 {
+		return raft.Generation{}
+	}
+	return raft.Generation{
+		Number: g.GetNumber(), ID: g.GetId(), Parent: g.GetParentId(), Shared: raft.Index(g.GetSharedIndex()),
+	}
+}
+
 // pushOf makes the wire's form of a push; entries are those of an Append.
 func pushOf(group string, m *raft.Message, entries []byte) *ledgerv1.PushRequest {
 	env := envelopeOf(group, m)
@@ -29,9 +41,13 @@ func pushOf(group string, m *raft.Message, entries []byte) *ledgerv1.PushRequest
 			Envelope: env, Seq: m.Seq, Index: int64(m.Index), LogTerm: int64(m.LogTerm),
 		}}}
 	case raft.Truncate:
-		return &ledgerv1.PushRequest{Push: &ledgerv1.PushRequest_Truncate{Truncate: &ledgerv1.TruncateRequest{
+		r := &ledgerv1.TruncateRequest{
 			Envelope: env, Seq: m.Seq, Index: int64(m.Index), LogTerm: int64(m.LogTerm), Reset_: m.Reset, Nonce: m.Nonce,
-		}}}
+		}
+		if b := m.Base; b != nil {
+			r.Members, r.MembersIndex, r.MembersTerm = entry.EncodeRecord(b), int64(b.At.Index), int64(b.At.Term)
+		}
+		return &ledgerv1.PushRequest{Push: &ledgerv1.PushRequest_Truncate{Truncate: r}}
 	case raft.Append:
 		return &ledgerv1.PushRequest{Push: &ledgerv1.PushRequest_Append{Append: &ledgerv1.PushServiceAppendRequest{
 			Envelope: env, Seq: m.Seq, Index: int64(m.Index), LogTerm: int64(m.LogTerm), Commit: int64(m.Commit), Entries: entries,
@@ -98,5 +114,7 @@ func readIndexAnswerOf(group string, m *raft.Message) *ledgerv1.ReadIndexRespons
 }
 
 func rejoinAnswerOf(group string, m *raft.Message) *ledgerv1.RejoinResponse {
-	return &ledgerv1.RejoinResponse{Envelope: envelopeOf(group, m), Nonce: m.Nonce, Leads: m.Leads, End: int64(m.End)}
+	return &ledgerv1.RejoinResponse{
+		Envelope: envelopeOf(group, m), Nonce: m.Nonce, Leads: m.Leads, Founds: m.Founds, End: int64(m.End),
+	}
 }

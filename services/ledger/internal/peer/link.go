@@ -28,6 +28,7 @@ type link struct {
 	t    *Transport
 	id   raft.NodeID
 	addr string
+	stop context.CancelFunc // ends its goroutines; nil: they were not started. Run's own
 
 	bulk, quick *grpc.ClientConn
 	pushes      chan outgoing
@@ -228,7 +229,7 @@ func (l *link) lost(m *raft.Message) {
 	if m.Type == raft.ReadIndex {
 		l.t.deliver(raft.Message{
 			Type: raft.ReadIndexAnswer, From: l.id, To: m.From, Term: m.Term, ReadID: m.ReadID, Nonce: m.Nonce, Refused: raft.NoLeader,
-			Generation: m.Generation,
+			Generation: m.Generation, FromKey: m.ToKey, ToKey: m.FromKey,
 		})
 	}
 }
@@ -302,7 +303,7 @@ type Status struct {
 
 // Status returns what is known of a peer.
 func (t *Transport) Status(id raft.NodeID) Status {
-	l := t.links[id]
+	l := t.links.all()[id]
 	if l == nil {
 		return Status{}
 	}

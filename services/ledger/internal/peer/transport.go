@@ -3,8 +3,8 @@ package peer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
-	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -31,7 +31,7 @@ type Log interface {
 type Options struct {
 	Group string
 	Self  raft.NodeID
-	// Members are the addresses of all, host:port; that of Self is not used.
+	// Members are the addresses of all, host:port, until SetMembers; that of Self is not used.
 	Members map[raft.NodeID]string
 	// Dial makes a connection; each peer gets two.
 	Dial func(addr string) (*grpc.ClientConn, error)
@@ -65,7 +65,7 @@ type Transport struct {
 	log     Log
 	inbox   Inbox
 	decoder decoder
-	links   map[raft.NodeID]*link
+	links   links
 	answers answers
 	meters  instruments
 }
@@ -73,51 +73,16 @@ type Transport struct {
 // New makes the transport between inbox and the other members. It must be closed.
 func New(o Options, log Log, inbox Inbox) (*Transport, error) {
 	o = o.withDefaults()
-	t := &Transport{o: o, log: log, inbox: inbox, links: map[raft.NodeID]*link{}}
+	t := &Transport{o: o, log: log, inbox: inbox}
+	t.links.changed = make(chan struct{}, 1)
 	t.answers.calls, t.answers.streams = map[uint64]*waiting{}, map[raft.NodeID]*pushStream{}
-	t.decoder = decoder{group: o.Group, self: o.Self, maxEntry: o.MaxEntry, known: func(id raft.NodeID) bool { return t.links[id] != nil }}
-	t.decoder.generation = o.Generation
-	for id, addr := range o.Members {
-		if id == o.Self {
-			continue
-		}
-		l, err := t.newLink(id, addr)
-		if err != nil {
-			_ = t.Close() // the error that counts is err
-			return nil, err
-		}
-		t.links[id] = l
+	t.decoder = decoder{group: o.Group, self: o.Self, maxEntry: o.MaxEntry, known: t.links.knows, generation: o.Generation}
+	if err := t.SetMembers(o.Members, false); err != nil {
+		return nil, errors.Join(err, t.Close())
 	}
 	var err error
 	t.meters, err = newInstruments(o.Meter, t)
 	return t, err
-}
-
-// Close ends the connections.
-func (t *Transport) Close() error {
-	var err error
-	for _, l := range t.links {
-		err = l.close(err)
-	}
-	return err
-}
-
-// Run sends until ctx ends.
-func (t *Transport) Run(ctx context.Context) error {
-	var children sync.WaitGroup
-	for _, l := range t.links {
-		children.Go(func() { l.push(ctx) })
-		for _, c := range []*grpc.ClientConn{l.bulk, l.quick} {
-			children.Go(func() { keepUp(ctx, c) })
-		}
-		for range workers {
-			children.Go(func() { l.work(ctx, l.control) })
-			children.Go(func() { l.work(ctx, l.reads) })
-		}
-	}
-	<-ctx.Done() // also where there is no other member
-	children.Wait()
-	return nil
 }
 
 // keepUp connects before there is anything to send, so that no vote has to wait for it.
@@ -148,20 +113,22 @@ func (t *Transport) Send(messages []raft.Message) {
 			t.to(m, func(l *link) bool { return offer(l.reads, *m) })
 		case raft.Vote, raft.PreVote, raft.Heartbeat, raft.Rejoin, raft.TakeLeadership:
 			t.to(m, func(l *link) bool { return offer(l.control, *m) })
-		default:
-			t.to(m, func(*link) bool { return t.answers.give(m) })
+		default: // it goes back with the call, so its receiver need not be a known member
+			t.count(m, t.links.all()[m.To], t.answers.give(m))
 		}
 	}
 }
 
 // to hands a message to the link that takes it there, and counts it.
 func (t *Transport) to(m *raft.Message, put func(*link) bool) {
-	l := t.links[m.To]
-	if l == nil {
-		return
+	if l := t.links.all()[m.To]; l != nil {
+		t.count(m, l, put(l))
 	}
-	ok := put(l)
-	if !ok {
+}
+
+// count counts a message that has left, or was dropped; l may be nil.
+func (t *Transport) count(m *raft.Message, l *link, ok bool) {
+	if !ok && l != nil {
 		l.dropped.Add(1)
 	}
 	t.meters.sent(m.Type, ok)

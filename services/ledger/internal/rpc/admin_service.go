@@ -14,6 +14,7 @@ import (
 
 // Operator does what operators order.
 type Operator interface {
+	Membership
 	// Status composes one Status answer.
 	Status(ctx context.Context) (*ledgerv1.StatusResponse, error)
 	// Bootstrap makes this node, or with all every member, a voter of a new group and returns those that are.
@@ -29,17 +30,18 @@ type Operator interface {
 type Admin struct {
 	ledgerv1.UnimplementedLedgerAdminServiceServer
 
-	operator  Operator
-	addresses map[raft.NodeID]string
-	o         Telemetry
+	operator Operator
+	o        Telemetry
 }
 
-// NewAdmin makes the service; addresses are those of the members.
-func NewAdmin(op Operator, addresses map[raft.NodeID]string, o Telemetry) *Admin {
-	return &Admin{operator: op, addresses: addresses, o: o}
+// NewAdmin makes the service.
+func NewAdmin(op Operator, o Telemetry) *Admin {
+	return &Admin{operator: op, o: o}
 }
 
-func (s *Admin) fail(err error) error { return s.o.Refused.Count(withLeader(err, s.addresses)) }
+func (s *Admin) fail(err error) error {
+	return s.o.Refused.Count(withLeader(err, s.operator.Record()))
+}
 
 // Status implements LedgerAdminService.
 func (s *Admin) Status(ctx context.Context, _ *ledgerv1.StatusRequest) (*ledgerv1.StatusResponse, error) {
@@ -75,8 +77,8 @@ func (s *Admin) WatchStatus(req *ledgerv1.WatchStatusRequest, stream grpc.Server
 // Bootstrap implements LedgerAdminService.
 func (s *Admin) Bootstrap(ctx context.Context, req *ledgerv1.BootstrapRequest) (*ledgerv1.BootstrapResponse, error) {
 	var want []string
-	for id := range s.addresses {
-		want = append(want, string(id))
+	for _, m := range s.operator.Record().Members {
+		want = append(want, string(m.ID))
 	}
 	slices.Sort(want)
 	got := slices.Clone(req.GetMembers())
@@ -122,12 +124,13 @@ func (s *Admin) TransferLeadership(ctx context.Context, req *ledgerv1.TransferLe
 		defer cancel()
 	}
 	target := raft.NodeID(req.GetTarget())
-	if target != "" && s.addresses[target] == "" {
+	if _, known := s.operator.Record().Member(target); target != "" && !known {
 		return nil, s.fail(errdefs.Invalid("target", "%q is no member of the group", target))
 	}
 	to, term, err := s.operator.Transfer(ctx, target)
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	return &ledgerv1.TransferLeadershipResponse{Target: string(to), Address: s.addresses[to], Term: int64(term)}, nil
+	m, _ := s.operator.Record().Member(to)
+	return &ledgerv1.TransferLeadershipResponse{Target: string(to), Address: m.Address, Term: int64(term)}, nil
 }

@@ -84,7 +84,7 @@ func (s *Ledger) AppendStream(stream appendStream) error {
 		case <-stopping:
 			stopping = nil
 			if err := stream.Send(&ledgerv1.AppendStreamResponse{
-				Sequence: answer.GetSequence(), Closing: true, Generation: s.generation(),
+				Sequence: answer.GetSequence(), Closing: true, Generation: s.generation(), MembersIndex: s.membersIndex(),
 			}); err != nil {
 				return err
 			}
@@ -119,7 +119,7 @@ func (r *streamReader) settle(ctx context.Context, p *underWay, answer *ledgerv1
 func (r *streamReader) answer(a *ledgerv1.AppendStreamResponse) error {
 	entries, bytes := r.place.Share()
 	a.CommittedIndex, a.WindowEntries, a.WindowBytes = r.s.committed(), int32(entries), bytes //nolint:gosec // bounded by the batch
-	a.Generation = r.s.generation()
+	a.Generation, a.MembersIndex = r.s.generation(), r.s.membersIndex()
 	return r.stream.Send(a)
 }
 

@@ -12,6 +12,7 @@ import (
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/idempotency"
 	"github.com/tandemlog/tandem/services/ledger/internal/peer"
@@ -29,7 +30,7 @@ type Appender interface {
 type Reader interface {
 	Read(ctx context.Context) (raft.Index, error)
 	Committed() *watermark.Mark
-	Generation() raft.Generation
+	Soft() consensus.SoftState
 }
 
 // Log is where entries are read: see entrylog.Log.
@@ -45,31 +46,33 @@ type Limits struct {
 	MaxBatchBytes   int64 // of a request's bodies
 	MaxReply        int   // bytes
 	AppendTimeout   time.Duration
+	// Leaderless is how long a tail waits for entries on a node that knows no leader.
+	Leaderless time.Duration
 }
 
 // Ledger implements LedgerService.
 type Ledger struct {
 	ledgerv1.UnimplementedLedgerServiceServer
 
-	appends   Appender
-	reads     Reader
-	log       Log
-	addresses map[raft.NodeID]string
-	limits    Limits
-	refused   *refusal.Tally
-	meters    instruments
+	appends Appender
+	reads   Reader
+	log     Log
+	limits  Limits
+	refused *refusal.Tally
+	meters  instruments
 }
 
-// NewLedger makes the service; addresses are those of the members.
-func NewLedger(a Appender, r Reader, log Log, addresses map[raft.NodeID]string, limits Limits, o Telemetry) (*Ledger, error) {
+// NewLedger makes the service.
+func NewLedger(a Appender, r Reader, log Log, limits Limits, o Telemetry) (*Ledger, error) {
 	meters, err := newInstruments(o.Meter)
-	return &Ledger{appends: a, reads: r, log: log, addresses: addresses, limits: limits, refused: o.Refused, meters: meters}, err
+	return &Ledger{appends: a, reads: r, log: log, limits: limits, refused: o.Refused, meters: meters}, err
 }
 
 // fail counts an error and adds the address of the leader that it names, and the generation.
 func (s *Ledger) fail(err error) error {
-	err = withLeader(err, s.addresses)
-	if g := s.reads.Generation(); g.Number > 0 {
+	soft := s.reads.Soft()
+	err = withLeader(err, soft.Record)
+	if g := soft.Generation; g.Number > 0 {
 		if e := errdefs.As(err); e != nil {
 			err = e.With("generation", g)
 		}
@@ -77,18 +80,21 @@ func (s *Ledger) fail(err error) error {
 	return s.refused.Count(err)
 }
 
-// generation goes into every answer.
+// generation goes into every answer. It changes only while the log is empty.
 func (s *Ledger) generation() *ledgerv1.Generation {
-	return peer.EncodeGeneration(s.reads.Generation())
+	return peer.EncodeGeneration(s.reads.Soft().Generation)
 }
 
-func withLeader(err error, addresses map[raft.NodeID]string) error {
+// membersIndex goes into every answer too.
+func (s *Ledger) membersIndex() int64 { return int64(s.reads.Soft().Record.At.Index) }
+
+func withLeader(err error, members *raft.Record) error {
 	e := errdefs.As(err)
 	if e == nil || e.Meta["leader"] == "" {
 		return err
 	}
-	if addr := addresses[raft.NodeID(e.Meta["leader"])]; addr != "" {
-		return e.With("leader_address", addr)
+	if m, _ := members.Member(raft.NodeID(e.Meta["leader"])); m.Address != "" {
+		return e.With("leader_address", m.Address)
 	}
 	return err
 }
@@ -105,7 +111,7 @@ func (s *Ledger) Append(ctx context.Context, req *ledgerv1.AppendRequest) (*ledg
 	}
 	return &ledgerv1.AppendResponse{
 		Index: int64(done.Indexes[0]), Term: int64(done.Term), Repeated: done.Repeated > 0, CommittedIndex: s.committed(),
-		Generation: s.generation(),
+		Generation: s.generation(), MembersIndex: s.membersIndex(),
 	}, nil
 }
 
@@ -121,7 +127,7 @@ func (s *Ledger) AppendBatch(ctx context.Context, req *ledgerv1.AppendBatchReque
 	}
 	return &ledgerv1.AppendBatchResponse{
 		Indexes: indexesOf(nil, done.Indexes), Term: int64(done.Term), RepeatedEntries: int32(done.Repeated), //nolint:gosec // bounded by the batch
-		CommittedIndex: s.committed(), Generation: s.generation(),
+		CommittedIndex: s.committed(), Generation: s.generation(), MembersIndex: s.membersIndex(),
 	}, nil
 }
 
@@ -230,16 +236,23 @@ func (s *Ledger) GetBounds(ctx context.Context, req *ledgerv1.GetBoundsRequest) 
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	return &ledgerv1.GetBoundsResponse{
+	b := &ledgerv1.GetBoundsResponse{
 		FirstIndex: int64(s.log.First()), CommittedIndex: int64(committed), Window: int64(s.appends.Window()),
 		MaxBodySize: int64(s.limits.MaxBody), MaxBatchEntries: int32(s.limits.MaxBatchEntries), //nolint:gosec // bounded by the config
 		MaxBatchSize: s.limits.MaxBatchBytes, AppendTimeout: durationpb.New(s.limits.AppendTimeout),
 		Generation: s.generation(),
-	}, nil
+	}
+	if r := s.reads.Soft().Record; r.At.Index > 0 {
+		b.MembersIndex, b.Members = int64(r.At.Index), EncodeMembers(r)
+	}
+	return b, nil
 }
 
 // readable returns up to where a read may look.
 func (s *Ledger) readable(ctx context.Context, c ledgerv1.Consistency) (raft.Index, error) {
+	if s.reads.Soft().Removed {
+		return raft.NoIndex, errRemoved
+	}
 	switch c {
 	case ledgerv1.Consistency_CONSISTENCY_LOCAL:
 		return raft.Index(s.committed()), nil

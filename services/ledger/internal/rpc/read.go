@@ -3,7 +3,9 @@ package rpc
 import (
 	"bytes"
 	"context"
+	"errors"
 	"math"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 	"github.com/tandemlog/tandem/services/ledger/internal/idempotency"
+	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
 
 const (
@@ -27,6 +30,8 @@ const (
 var (
 	errNotCommitted = errdefs.New(errdefs.OutOfRange, "INDEX_NOT_COMMITTED", "no entry of this index is committed")
 	errPurged       = errdefs.New(errdefs.OutOfRange, "INDEX_OUT_OF_RANGE", "the log does not reach back to this index")
+	errRemoved      = errdefs.New(errdefs.Unavailable, "MEMBER_REMOVED", "this node was removed from its group").
+			WithRemedy("ask a member of the group")
 )
 
 // Get implements LedgerService.
@@ -45,7 +50,9 @@ func (s *Ledger) Get(ctx context.Context, req *ledgerv1.GetRequest) (*ledgerv1.G
 	if err := s.read(&r); err != nil {
 		return nil, s.fail(err)
 	}
-	return &ledgerv1.GetResponse{Entry: r.out[0], CommittedIndex: int64(committed), Generation: s.generation()}, nil
+	return &ledgerv1.GetResponse{
+		Entry: r.out[0], CommittedIndex: int64(committed), Generation: s.generation(), MembersIndex: s.membersIndex(),
+	}, nil
 }
 
 // GetRange implements LedgerService.
@@ -62,7 +69,7 @@ func (s *Ledger) GetRange(ctx context.Context, req *ledgerv1.GetRangeRequest) (*
 	}
 	return &ledgerv1.GetRangeResponse{
 		Entries: r.out, NextIndex: int64(r.next), FirstIndex: int64(s.log.First()), CommittedIndex: int64(r.to),
-		Generation: s.generation(),
+		Generation: s.generation(), MembersIndex: s.membersIndex(),
 	}, nil
 }
 
@@ -85,21 +92,43 @@ func (s *Ledger) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreamingServ
 				return s.fail(err)
 			}
 			if err := stream.Send(&ledgerv1.TailResponse{
-				Entries: r.out, NextIndex: int64(r.next), CommittedIndex: int64(r.to), Generation: s.generation(),
+				Entries: r.out, NextIndex: int64(r.next), CommittedIndex: int64(r.to),
+				Generation: s.generation(), MembersIndex: s.membersIndex(),
 			}); err != nil {
 				return err
 			}
 			r.out = nil
 		}
-		mark := s.reads.Committed()
-		if err := mark.Wait(ctx, int64(r.next)); err != nil {
+		if err := s.await(ctx, r.next); err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
 			return s.fail(err)
 		}
-		r.to = raft.Index(mark.Load())
+		r.to = raft.Index(s.committed())
 	}
+}
+
+// await waits until an entry is committed. It gives up on a node that was removed, or has known no leader for longer
+// than an election takes: the group may go on without it, and the reader should ask another member.
+func (s *Ledger) await(ctx context.Context, index raft.Index) error {
+	const looks = 4
+	mark := s.reads.Committed()
+	for leaderless := 0; leaderless < looks; {
+		err := mark.WaitUntil(ctx, int64(index), time.Now().Add(s.limits.Leaderless/looks))
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return err
+		}
+		switch soft := s.reads.Soft(); {
+		case soft.Removed:
+			return errRemoved
+		case soft.Leader == "":
+			leaderless++
+		default:
+			leaderless = 0
+		}
+	}
+	return node.ErrNoLeader
 }
 
 // reading is a read under way.
@@ -175,7 +204,7 @@ func appendEntries(dst []*ledgerv1.LedgerEntry, b []byte) ([]*ledgerv1.LedgerEnt
 
 func entryOf(h *entry.Header, b []byte) *ledgerv1.LedgerEntry {
 	e := &ledgerv1.LedgerEntry{Index: int64(h.Index), Term: int64(h.Term)}
-	if h.Kind() == raft.NoOp {
+	if h.Kind() != raft.Normal {
 		e.NoOp = true
 		return e
 	}

@@ -31,13 +31,19 @@ func (a *app) ledgerCommand() *cobra.Command {
 	}
 	a.addrFlag(cmd, &a.ledgerAddr, "ledger's nodes", ledgerAddrVar, defaultLedgerAddr)
 	cmd.AddCommand(a.ledgerAppendCommand(), a.ledgerGetCommand(), a.ledgerTailCommand(), a.ledgerStatusCommand(),
-		a.ledgerTransferCommand(), a.ledgerBootstrapCommand(), a.ledgerPurgeCommand(), a.ledgerBenchCommand())
+		a.ledgerTransferCommand(), a.ledgerBootstrapCommand(), a.ledgerPurgeCommand(),
+		a.ledgerMemberCommand(), a.ledgerBenchCommand())
 	return cmd
 }
 
 // withLedger calls f with a client of --addr.
-func (a *app) withLedger(f func(*ledger.Client) error) error {
-	c, err := ledger.Dial(a.ledgerOptions(a.ledgerAddr...))
+func (a *app) withLedger(f func(*ledger.Client) error) error { return a.withLedgerAt(false, f) }
+
+// withLedgerAt is withLedger; with fixed, reads go to no other nodes than those of --addr.
+func (a *app) withLedgerAt(fixed bool, f func(*ledger.Client) error) error {
+	o := a.ledgerOptions(a.ledgerAddr...)
+	o.FixedAddresses = fixed
+	c, err := ledger.Dial(o)
 	if err != nil {
 		return wrapUsage(err)
 	}

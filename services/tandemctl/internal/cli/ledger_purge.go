@@ -14,10 +14,10 @@ func (a *app) ledgerPurgeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge --before INDEX",
 		Short: "Remove the entries before an index on all members",
-		Long: "Remove the entries before an index on all members. It cannot be undone: there is no snapshot, and a reader below the\n" +
-			"index gets an error. Only committed entries can go. Disk space is freed by whole files.\n\n" +
-			"It works with full disks and without a leader; name all nodes with --addr then. A member that is down purges when it\n" +
-			"is back. To purge by age or size, set fileReservedTime or maxLogSize in the nodes' configuration.",
+		Long: "Remove the entries before an index on all members. It cannot be undone: there is no snapshot, and a reader\n" +
+			"below the index gets an error. Only committed entries can go. Disk space is freed by whole files.\n\n" +
+			"It works with full disks and without a leader; name all nodes with --addr then. A member that is down purges\n" +
+			"when it is back. To purge by age or size, set fileReservedTime or maxLogSize in the nodes' configuration.",
 		Example: "  tandemctl ledger purge --before 100000",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -86,7 +86,7 @@ func (a *app) ledgerGetOne(ctx context.Context, f *ledgerReadFlags, text string)
 	if err != nil || index < 0 {
 		return usagef("%q is no index: a number from 0 on", text)
 	}
-	return a.withLedger(func(c *ledger.Client) error {
+	return a.withLedgerAt(f.local, func(c *ledger.Client) error {
 		e, err := c.Get(ctx, index, f.consistency())
 		if err != nil {
 			return err
@@ -99,7 +99,7 @@ func (a *app) ledgerGet(ctx context.Context, f *ledgerReadFlags) error {
 	if err := f.check(); err != nil {
 		return err
 	}
-	return a.withLedger(func(c *ledger.Client) error {
+	return a.withLedgerAt(f.local, func(c *ledger.Client) error {
 		at, err := f.begin(ctx, c)
 		if err != nil {
 			return err
@@ -148,7 +148,7 @@ func (a *app) ledgerTail(ctx context.Context, f *ledgerReadFlags) error {
 	if err := f.check(); err != nil {
 		return err
 	}
-	return a.withLedger(func(c *ledger.Client) error {
+	return a.withLedgerAt(f.local, func(c *ledger.Client) error {
 		from, err := f.begin(ctx, c)
 		if err != nil {
 			return err
@@ -184,6 +184,7 @@ type entryPrinter struct {
 	f    *ledgerReadFlags
 	rows *stream
 	n    int
+	term int64 // of the last row
 }
 
 func (a *app) entryPrinter(f *ledgerReadFlags) *entryPrinter {
@@ -213,7 +214,11 @@ func (p *entryPrinter) print(e *ledger.Entry) error {
 	}
 	if e.GetNoOp() {
 		body = "(opens the term)"
+		if p.n > 1 && e.GetTerm() == p.term {
+			body = "(changes the members)"
+		}
 	}
+	p.term = e.GetTerm()
 	p.rows.row(itoa(e.GetIndex()), itoa(e.GetTerm()), itoa(len(e.GetBody())), itoa(e.GetChannel()), client, sequence, body)
 	return nil
 }

@@ -88,10 +88,17 @@ func standing(s *ledger.NodeStatus) string {
 	if s.GetTransferee() != "" {
 		text += ", handing over to " + s.GetTransferee()
 	}
+	if isNonVoter(s, s.GetId()) {
+		text += ", non-voter"
+	}
 	if !s.GetVoter() {
 		text += ", no vote"
 	}
 	return text
+}
+
+func isNonVoter(s *ledger.NodeStatus, id string) bool {
+	return slices.ContainsFunc(s.GetMembers(), func(m *ledgerv1.Member) bool { return m.GetId() == id && !m.GetVoter() })
 }
 
 // followers is what a leader does about each other member.
@@ -99,6 +106,9 @@ func (p page) followers(s *ledger.NodeStatus) {
 	var rows [][]string
 	for _, f := range s.GetFollowers() {
 		state := strings.ToLower(ledger.PushStateName(f.GetState()))
+		if isNonVoter(s, f.GetId()) {
+			state += ", non-voter"
+		}
 		if f.GetLearner() {
 			state += ", no vote"
 		}

@@ -20,9 +20,11 @@ func (s State) String() string { return [...]string{"COMPARE", "TRUNCATE", "APPE
 
 // Dispatcher is DLedger's EntryDispatcher: one follower as its leader sees it.
 type Dispatcher struct {
-	ID    raft.NodeID
-	State State
-	Seq   uint64 // number of the exchange, so that late refusals are ignored: every change of state begins a new one
+	ID       raft.NodeID
+	Key      raft.Key
+	NonVoter bool // as the newest record has it
+	State    State
+	Seq      uint64 // number of the exchange, so that late refusals are ignored: every change of state begins a new one
 
 	probe   raft.Mark // Comparing: the entry asked for; Truncating: the last to keep
 	reset   bool      // Truncating: begin anew after probe
@@ -69,7 +71,7 @@ func (d *Dispatcher) InflightBatches() int { return len(d.inflight) }
 // Begin forgets what an earlier leadership knew.
 func (d *Dispatcher) Begin(now raft.Ticks, end raft.Mark) {
 	*d = Dispatcher{
-		ID: d.ID, Seq: d.Seq, inflight: d.inflight,
+		ID: d.ID, Key: d.Key, NonVoter: d.NonVoter, Seq: d.Seq, inflight: d.inflight,
 		Match: raft.NoIndex, Acked: raft.NoIndex, Commit: raft.NoIndex, commitSent: raft.NoIndex, LastAnswer: now, Lease: math.MinInt64,
 		ProgressAt: now, progress: raft.NoIndex,
 	}

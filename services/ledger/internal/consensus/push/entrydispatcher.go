@@ -36,13 +36,20 @@ func (d *Dispatcher) ask(v *View) {
 	if d.State == Truncating {
 		m.Type, m.Reset, m.Nonce = raft.Truncate, d.reset, d.nonce
 	}
-	v.send(d.ID, m)
+	if d.reset { // Due has seen to it that the probe is the base
+		m.Base = v.BaseRecord
+	}
+	v.send(d, m)
 }
 
 // pushEntries fills the pipeline up to its quotas.
 func (d *Dispatcher) pushEntries(v *View) {
-	for d.Next <= v.Log.Last && len(d.inflight) < v.Limits.MaxInflightBatches {
-		entries := v.Limits.MaxInflightEntries - int(d.InflightEntries)
+	end := v.Log.Last
+	if d.NonVoter { // else one that may not stand could have the longest log, and refuse every candidate
+		end = v.Committed
+	}
+	for d.Next <= end && len(d.inflight) < v.Limits.MaxInflightBatches {
+		entries := int(min(raft.Index(v.Limits.MaxInflightEntries)-d.InflightEntries, end-d.Next+1))
 		bytes := v.Limits.MaxInflightBytes - d.InflightBytes
 		if entries <= 0 || bytes <= 0 {
 			return
@@ -54,7 +61,7 @@ func (d *Dispatcher) pushEntries(v *View) {
 		last := d.Next + raft.Index(n) - 1
 		before, _ := v.Log.Term(d.Next - 1)
 		commit := min(v.Committed, last)
-		v.send(d.ID, raft.Message{
+		v.send(d, raft.Message{
 			Type: raft.Append, Index: d.Next - 1, LogTerm: before, Count: n, Bytes: size, Commit: commit, Seq: d.Seq,
 		})
 		d.inflight = append(d.inflight, batch{last: last, entries: raft.Index(n), bytes: size, sent: v.Now})
@@ -91,7 +98,7 @@ func (d *Dispatcher) pushCommit(v *View) {
 	if !ok {
 		return
 	}
-	v.send(d.ID, raft.Message{Type: raft.Commit, Index: d.Match, LogTerm: t, Commit: want, Seq: d.Seq})
+	v.send(d, raft.Message{Type: raft.Commit, Index: d.Match, LogTerm: t, Commit: want, Seq: d.Seq})
 	d.commitSent, d.commitAt = want, v.Now
 }
 

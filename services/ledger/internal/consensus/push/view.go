@@ -21,23 +21,27 @@ type Log interface {
 
 // View is the leader as its dispatchers see it, and where they put what they send.
 type View struct {
-	Self       raft.NodeID
-	Term       raft.Term
-	Generation raft.Generation
-	Now        raft.Ticks
-	Log        *raft.Lineage
-	Committed  raft.Index
-	Limits     *Limits
-	Silence    raft.Ticks   // that the lease is reckoned with
-	Store      Log          // entries up to Stable
-	Stable     raft.Index   //
-	Pending    []raft.Entry // entries behind it, which are being saved
-	Out        []raft.Message
-	Retries    uint64 // pushes that were not answered in time
+	Self        raft.NodeID
+	Term        raft.Term
+	Generation  raft.Generation
+	Key         raft.Key
+	RecordIndex raft.Index   // of the newest record
+	BaseRecord  *raft.Record // in force at the base; nil: that of the configuration
+	Now         raft.Ticks
+	Log         *raft.Lineage
+	Committed   raft.Index
+	Limits      *Limits
+	Silence     raft.Ticks   // that the lease is reckoned with
+	Store       Log          // entries up to Stable
+	Stable      raft.Index   //
+	Pending     []raft.Entry // entries behind it, which are being saved
+	Out         []raft.Message
+	Retries     uint64 // pushes that were not answered in time
 }
 
-func (v *View) send(to raft.NodeID, m raft.Message) {
-	m.From, m.To, m.Term, m.Generation = v.Self, to, v.Term, v.Generation
+func (v *View) send(to *Dispatcher, m raft.Message) {
+	m.From, m.To, m.Term, m.Generation = v.Self, to.ID, v.Term, v.Generation
+	m.FromKey, m.ToKey, m.RecordIndex = v.Key, to.Key, v.RecordIndex
 	v.Out = append(v.Out, m)
 }
 

@@ -18,12 +18,17 @@ func (g Generation) After(o Generation) bool {
 
 func (g Generation) String() string { return fmt.Sprintf("%d.%x", g.Number, g.ID) }
 
-// Suffix follows the group's name where releases that know no generations compare names; empty for the first.
-func (g Generation) Suffix() string {
-	if g.Number == 0 {
-		return ""
+// Suffix follows the group's name where releases compare names that know neither generations nor changes of members,
+// so that they refuse what they would misread. It is empty for a group that has had neither.
+func Suffix(g Generation, changed bool) string {
+	suffix := ""
+	if g.Number > 0 {
+		suffix = "#" + g.String()
 	}
-	return "#" + g.String()
+	if changed {
+		suffix += "+members"
+	}
+	return suffix
 }
 
 // Recovered returns the hard state with which the node self founds a new generation of the given id. Its log ends with

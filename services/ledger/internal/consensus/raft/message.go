@@ -42,6 +42,10 @@ type Message struct {
 	Term     Term // of the sender
 
 	Generation Generation // of the sender
+	// Keys: of a request the sender's own, and the receiver's as the sender's record has it. An answer swaps them.
+	FromKey, ToKey Key
+	RecordIndex    Index   // of the sender's newest record; 0: its members have never changed
+	Base           *Record // Truncate with Reset: the record in force at Index; nil: that of the configuration
 
 	Index   Index
 	LogTerm Term
@@ -65,6 +69,8 @@ type Message struct {
 	Force   bool
 	Reset   bool
 	Leads   bool
+	Founds  bool // with Leads: as the founder of its generation
+	Removed bool // answers: a newer record than the receiver's is committed, and does not name it
 	Learner bool // answers: the sender is no voter yet, so that nothing it says may be counted
 }
 
@@ -79,6 +85,9 @@ var answers = [lastType]MessageType{
 
 // Answer returns the type of the answer to t, 0 for none.
 func (t MessageType) Answer() MessageType { return answers[t] }
+
+// IsAnswer says that t answers a request.
+func (t MessageType) IsAnswer() bool { return t != TakeLeadership && answers[t] == 0 }
 
 // FromLeader says that only a leader of m.Term sends m.
 func (m *Message) FromLeader() bool {

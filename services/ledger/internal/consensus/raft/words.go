@@ -30,8 +30,9 @@ type Kind uint8
 
 // Kinds of entries.
 const (
-	Normal Kind = iota // a client's
-	NoOp               // opens a term; its body is empty
+	Normal  Kind = iota // a client's
+	NoOp                // opens a term; its body is empty
+	Members             // changes the members; its body is a Record
 )
 
 // Entry is one entry as the core sees it. The payload is handed through, never read and never copied; it belongs to the
@@ -42,6 +43,7 @@ type Entry struct {
 	Kind    Kind
 	Size    int // bytes in the log, header included
 	Payload []byte
+	Record  *Record // of Kind Members: what the payload says
 }
 
 // HardState is what must be durable before a promise leaves (DLedger's currterm file, and whether the node may vote).
@@ -50,6 +52,7 @@ type HardState struct {
 	Vote  NodeID // empty: none in this term
 	Voter bool   // false on a node that was wiped or added empty, until it has caught up; see doc.go
 
+	Key        Key // under which it has promised all this
 	Generation Generation
 	// Founder: this node leads Term without an election, until a quorum has its log.
 	Founder bool

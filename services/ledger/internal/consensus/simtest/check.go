@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"encoding/binary"
 	"sort"
 
@@ -16,6 +17,7 @@ type fact struct {
 
 type ballot struct {
 	voter raft.NodeID
+	key   raft.Key
 	term  raft.Term
 }
 
@@ -25,7 +27,9 @@ type check struct {
 	leaders   map[raft.Term]raft.NodeID
 	votes     map[ballot]raft.NodeID
 	facts     map[raft.Mark]fact
-	committed []raft.Mark // by index: as first published by anyone
+	committed []raft.Mark    // by index: as first published by anyone
+	records   []*raft.Record // the committed ones
+	proposed  []*raft.Record
 	reads     map[uint64]raft.Index
 	nodes     []view
 	wipes     bool
@@ -46,7 +50,7 @@ func (c *check) init(w *world) {
 	c.votes = map[ballot]raft.NodeID{}
 	c.facts = map[raft.Mark]fact{}
 	c.reads = map[uint64]raft.Index{}
-	c.nodes = make([]view, w.opts.Nodes)
+	c.nodes = make([]view, w.opts.size())
 	for i := range c.nodes {
 		c.nodes[i].published = raft.NoIndex
 	}
@@ -100,6 +104,8 @@ func (c *check) truncation(n *node, to *consensus.Truncation) {
 		c.w.fail("%s truncates to %d, below its published %d", n.id, to.Last, v.published)
 	case to.Reset && (int(to.Last) >= len(c.committed) || c.committed[to.Last].Term != to.Term):
 		c.w.fail("%s begins anew behind %d/%d, which is not committed", n.id, to.Last, to.Term)
+	case to.Reset && cmp.Or(to.Record, c.w.founders) != c.w.committedRecord(to.Last):
+		c.w.fail("%s begins anew behind %d with the record %+v", n.id, to.Last, to.Record)
 	}
 }
 
@@ -138,7 +144,7 @@ func (c *check) promise(n *node, m raft.Message) {
 		candidate = m.To
 	}
 	if candidate != "" {
-		b := ballot{voter: n.id, term: m.Term}
+		b := ballot{voter: n.id, key: n.disk.hard.Key, term: m.Term}
 		if other, ok := c.votes[b]; ok && other != candidate {
 			c.w.fail("%s votes for %s in term %d, and has voted for %s", n.id, candidate, m.Term, other)
 		}
@@ -205,6 +211,10 @@ func (c *check) publish(n *node, r consensus.Ready) {
 			c.durable(n, at)
 			c.committed = append(c.committed, at)
 			c.w.stats.Commits++
+			if e := n.disk.entry(i); e != nil && e.Record != nil && e.Record.Generation == c.w.generation.ID {
+				c.records = append(c.records, e.Record)
+				c.w.stats.Changes++
+			}
 		}
 		if int(i) > len(c.committed) {
 			c.w.fail("%s publishes %d before anyone published %d", n.id, i, len(c.committed))
@@ -224,19 +234,24 @@ func (c *check) publish(n *node, r consensus.Ready) {
 	}
 }
 
+// durable: a majority of the voters has the entry, by a record that the leader may have counted with. A follower
+// that lacks that record may publish the entry first.
 func (c *check) durable(n *node, at raft.Mark) {
 	if c.wipes {
 		return
 	}
-	have := 0
-	for _, o := range c.w.nodes {
-		if o.saved.holds(at) {
-			have++
+	for _, r := range c.w.liveRecords() {
+		have := 0
+		for _, m := range r.Members {
+			if m.Voter && c.w.node(m.ID).saved.holds(at) {
+				have++
+			}
+		}
+		if have > r.Voters()/2 {
+			return
 		}
 	}
-	if have <= len(c.w.nodes)/2 {
-		c.w.fail("%s publishes %v, which is durable on %d nodes only", n.id, at, have)
-	}
+	c.w.fail("%s publishes %v, which is durable on no majority", n.id, at)
 }
 
 func (c *check) readBegins(_ *node, id uint64) { c.reads[id] = c.top().Index }

@@ -1,7 +1,7 @@
 // Package simtest runs groups of consensus cores in one goroutine, under a seeded scheduler that loses, delays, repeats and
 // reorders messages, cuts links one way, pauses nodes, crashes them with the loss of what was not synced, wipes their
-// disks, lets syncs fail or take long, bends clocks, purges logs and moves leadership. An Operator also sets floors and
-// recovers the group.
+// disks, lets syncs fail or take long, bends clocks, purges logs and moves leadership. An Operator also sets floors,
+// recovers the group and changes its members.
 //
 //	plan (from the seed) ──▶ world ──▶ node: inbox ─▶ core ─▶ Ready ─▶ write ─▶ send ─▶ sync ─▶ send ─▶ publish
 //	                           ▲                                                  │

@@ -16,9 +16,9 @@ type network struct {
 
 func (t *network) init(w *world) {
 	t.w = w
-	t.cut = make([][]bool, w.opts.Nodes)
+	t.cut = make([][]bool, w.opts.size())
 	for i := range t.cut {
-		t.cut[i] = make([]bool, w.opts.Nodes)
+		t.cut[i] = make([]bool, w.opts.size())
 	}
 	t.usual()
 }

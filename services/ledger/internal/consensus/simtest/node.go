@@ -20,6 +20,7 @@ type disk struct {
 	log       []raft.Entry // never changed in place: a truncation copies
 	committed raft.Index
 	floor     raft.Index
+	record    *raft.Record // in force at the base
 }
 
 func (d *disk) last() raft.Index { return d.base.Index + raft.Index(len(d.log)) }
@@ -47,7 +48,7 @@ func (d *disk) holds(m raft.Mark) bool {
 
 func (d *disk) start() consensus.Start {
 	s := consensus.Start{HardState: d.hard, Base: d.base, Last: d.last(), Committed: min(d.committed, d.last())}
-	s.Floor = d.floor
+	s.Floor, s.Records = d.floor, d.records()
 	for i, e := range d.log {
 		if i == 0 || d.log[i-1].Term != e.Term {
 			s.Runs = append(s.Runs, raft.Run{First: e.Index, Term: e.Term})
@@ -100,6 +101,9 @@ type node struct {
 func newNode(w *world, i int) *node {
 	n := &node{w: w, index: i, id: raft.NodeID(fmt.Sprintf("n%d", i)), rate: 1, clockBase: w.rng.Int64N(1 << 30)}
 	n.saved = disk{hard: raft.Bootstrap(), base: raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}, committed: raft.NoIndex}
+	if i >= w.opts.Nodes {
+		n.saved.hard = raft.HardState{}
+	}
 	n.skew()
 	return n
 }
@@ -123,9 +127,7 @@ func (n *node) config() consensus.Config {
 		},
 		MaxUncommitted: 64, MaxPendingBytes: 4000, MaxEntryBytes: 400, MaxPendingReads: 8, NoOpBytes: 48,
 	}
-	for i := range n.w.opts.Nodes {
-		c.Peers = append(c.Peers, raft.NodeID(fmt.Sprintf("n%d", i)))
-	}
+	n.configure(&c)
 	if n.w.uneven && n.index%2 == 1 {
 		c.ElectionMin, c.ElectionMax, c.LeaseMargin = c.ElectionMin+electMin, c.ElectionMax+electMin, 2*c.LeaseMargin
 	}
@@ -204,6 +206,9 @@ func (n *node) pump() {
 func (n *node) do(r consensus.Ready) {
 	n.ready, n.busy = r, true
 	n.write(r)
+	if n.w.opts.Operator >= Changes {
+		n.w.check.record(n)
+	}
 	for _, m := range r.Messages {
 		n.send(m)
 	}
@@ -237,6 +242,7 @@ func (n *node) write(r consensus.Ready) {
 		if r.Truncation.Reset {
 			n.w.stats.Resets++
 			d.base, d.log = raft.Mark{Index: r.Truncation.Last, Term: r.Truncation.Term}, nil
+			d.record = r.Truncation.Record
 		} else {
 			n.w.stats.Truncations++
 			keep := r.Truncation.Last - d.base.Index
@@ -291,6 +297,9 @@ func (n *node) synced() {
 	if r.Soft != nil {
 		n.w.note("%s is %+v", n.id, *r.Soft)
 		n.w.check.soft(n, *r.Soft)
+		if n.w.opts.Operator >= Changes && n.soft.Role != r.Soft.Role && r.Soft.Role == consensus.Leader {
+			n.w.after(0, func() { n.w.hurry(n) })
+		}
 		n.soft = *r.Soft
 	}
 	n.disk.committed = r.Committed
@@ -395,6 +404,7 @@ func (n *node) purge() {
 		return
 	}
 	n.w.note("%s purges to %v", n.id, base)
+	n.disk.record = n.disk.recordAt(base.Index)
 	n.disk.log = append([]raft.Entry(nil), n.disk.log[base.Index-n.disk.base.Index:]...)
 	n.disk.base = base
 	n.saved = n.disk

@@ -17,6 +17,8 @@ const (
 	Purges
 	// Recoveries founds new generations on any node's log, while the old members go on for a while.
 	Recoveries
+	// Changes adds, promotes and removes members, with two spare nodes. It recovers less often.
+	Changes
 )
 
 // operate does what is due at one node, now and again.
@@ -24,6 +26,9 @@ func (w *world) operate() {
 	n := w.nodes[w.rng.IntN(len(w.nodes))]
 	if w.opts.Operator >= Recoveries {
 		w.recoverOrWipe(n)
+	}
+	if w.opts.Operator >= Changes && !w.calm {
+		w.changeMembers(n)
 	}
 	if n.current() && n.up && !n.paused && !n.busy {
 		switch dice := w.rng.IntN(24); {
@@ -63,6 +68,7 @@ func (n *node) purgeTo(last raft.Index) {
 	if e := d.entry(last); e != nil {
 		n.w.stats.Purges++
 		n.w.note("%s purges to %d", n.id, last)
+		d.record = d.recordAt(last)
 		d.base, d.log = raft.Mark{Index: e.Index, Term: e.Term}, slices.Clone(d.log[last-d.base.Index:])
 	}
 	d.floor = max(d.floor, floor)
@@ -75,13 +81,13 @@ func (n *node) learnPurge() {
 	}
 }
 
-// purgedToFloor says that every node has carried out the highest floor that any has saved.
+// purgedToFloor says that every member has carried out the highest floor that any has saved.
 func (w *world) purgedToFloor() bool {
 	floor := raft.Index(0)
-	for _, n := range w.nodes {
+	for _, n := range w.members() {
 		floor = max(floor, n.saved.floor)
 	}
-	return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.saved.base.Index < floor-1 })
+	return !slices.ContainsFunc(w.members(), func(n *node) bool { return n.saved.base.Index < floor-1 })
 }
 
 // withoutMinority ends all faults but keeps down as many nodes as the group can spare, the leader first. The others
@@ -90,12 +96,12 @@ func (w *world) withoutMinority() {
 	first := w.target(onLeader).index
 	for i := range w.nodes {
 		n := w.nodes[(first+i)%len(w.nodes)]
-		if n.banned = w.votersWithout(n) > len(w.nodes)/2; n.banned {
+		if n.banned = w.canSpare(n); n.banned {
 			w.note("%s stays down", n.id)
 			n.crash(0)
 		}
 	}
-	if w.votersWithout(nil) > len(w.nodes)/2 {
+	if w.canSpare(nil) {
 		w.stats.Minorities++
 		w.heal()
 		before := w.check.top()
@@ -108,15 +114,4 @@ func (w *world) withoutMinority() {
 	for _, n := range w.nodes {
 		n.banned = false
 	}
-}
-
-// votersWithout counts the voters that may run, apart from n.
-func (w *world) votersWithout(n *node) int {
-	voters := 0
-	for _, o := range w.nodes {
-		if o != n && !o.banned && o.saved.hard.Voter && o.saved.hard.Generation == w.generation {
-			voters++
-		}
-	}
-	return voters
 }

@@ -206,7 +206,7 @@ func (w *world) harm(n *node, a action) {
 }
 
 // mayWipe spares a group that could not elect a leader without the node: it would stand still for ever, as it must.
-func (w *world) mayWipe(n *node) bool { return w.votersWithout(n) > len(w.nodes)/2 }
+func (w *world) mayWipe(n *node) bool { return w.canSpare(n) }
 
 func (w *world) target(i int) *node {
 	if i != onLeader {

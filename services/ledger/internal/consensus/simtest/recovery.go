@@ -9,8 +9,12 @@ func (n *node) current() bool { return n.disk.hard.Generation == n.w.generation 
 // recoverOrWipe seldom founds a generation on the node, and sooner or later wipes one that was left out.
 func (w *world) recoverOrWipe(n *node) {
 	blank := !n.disk.hard.Voter && n.disk.hard.Term == 0 && n.disk.last() == raft.NoIndex
+	rarity := 150
+	if w.opts.Operator >= Changes {
+		rarity = 600
+	}
 	switch {
-	case n.current() && n.saved.last() != raft.NoIndex && !w.calm && w.rng.IntN(150) == 0:
+	case n.current() && n.saved.last() != raft.NoIndex && !w.calm && w.rng.IntN(rarity) == 0:
 		w.recover(n)
 	case !n.current() && !blank && (w.calm || w.rng.IntN(6) == 0):
 		n.wipe()
@@ -25,7 +29,9 @@ func (w *world) recover(n *node) {
 	shared := max(d.committed, d.base.Index)
 	w.stats.Recoveries++
 	d.hard = d.hard.Recovered(n.id, uint64(w.now), d.end().Term, shared)
+	d.record = nil
 	n.disk = *d
+	w.refound(n)
 	w.generation, w.ordered = d.hard.Generation, d.floor
 	w.note("%s is recovered: %+v end %v", n.id, d.hard, d.end())
 
@@ -41,5 +47,26 @@ func (w *world) recover(n *node) {
 				w.after(1+w.rng.Int64N(electMin), n.start)
 			}
 		})
+	}
+}
+
+// refound gives the new generation the survivor and the first others as members. Empty nodes are started with that
+// configuration now, the others when they are wiped.
+func (w *world) refound(survivor *node) {
+	if w.opts.Operator < Changes {
+		return
+	}
+	founders := []*node{survivor}
+	for _, n := range w.nodes {
+		if n != survivor && len(founders) < w.opts.Nodes {
+			founders = append(founders, n)
+		}
+	}
+	w.found(founders)
+	for _, n := range w.nodes {
+		if n.disk.last() == raft.NoIndex {
+			n.crash(0)
+			w.after(1, n.start)
+		}
 	}
 }

@@ -61,6 +61,13 @@ func TestSimulationWithRecoveries(t *testing.T) {
 	}
 }
 
+// TestSimulationWithChanges plays as many.
+func TestSimulationWithChanges(t *testing.T) {
+	if sum := play(t, simtest.Changes); min(sum.Changes, sum.Recoveries, sum.Purges, sum.Resets, sum.Minorities) == 0 {
+		t.Errorf("something was never exercised: %+v", sum)
+	}
+}
+
 // play plays seeds with an operator, on 3 and 5 nodes in turn.
 func play(t *testing.T, operator simtest.Operator) (sum simtest.Stats) {
 	t.Helper()

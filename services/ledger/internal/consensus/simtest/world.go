@@ -20,11 +20,19 @@ type Options struct {
 	Operator Operator
 }
 
+// size is the number of nodes, spares included.
+func (o Options) size() int {
+	if o.Operator >= Changes {
+		return o.Nodes + spares
+	}
+	return o.Nodes
+}
+
 // Stats says what a run exercised.
 type Stats struct {
 	Steps, Leaders, Commits, Reads, Crashes, Wipes, Rejoins, Truncations, Resets, Transfers, DiskErrors, Repeated, Refused int
 
-	Purges, Floors, Minorities, Recoveries int // with an Operator
+	Purges, Floors, Minorities, Recoveries, Changes int // with an Operator
 }
 
 // Add sums up.
@@ -47,6 +55,7 @@ func (s *Stats) Add(o Stats) {
 		{&s.Floors, &o.Floors},
 		{&s.Minorities, &o.Minorities},
 		{&s.Recoveries, &o.Recoveries},
+		{&s.Changes, &o.Changes},
 	} {
 		*p[0] += *p[1]
 	}
@@ -102,6 +111,7 @@ type world struct {
 	uneven bool // every other node waits longer before it stands for election, and promises so
 
 	generation raft.Generation // the newest
+	founders   *raft.Record    // the members of its configuration
 	healedAt   int64
 	ordered    raft.Index // highest floor that a node has accepted from the operator
 }
@@ -109,14 +119,15 @@ type world struct {
 // Run plays one seed. The result is nil when nothing was found.
 func Run(o Options) (*Failure, Stats) {
 	w := &world{opts: o, rng: rand.New(rand.NewPCG(o.Seed, uint64(o.Nodes)))}
-	plan := newPlan(w.rng, o.Nodes)
+	plan := newPlan(w.rng, o.size())
 	w.prefer = w.rng.IntN(4) == 0
 	w.uneven = w.rng.IntN(4) == 0
 	w.check.init(w)
 	w.net.init(w)
-	for i := range o.Nodes {
+	for i := range o.size() {
 		w.nodes = append(w.nodes, newNode(w, i))
 	}
+	w.found(w.nodes[:o.Nodes])
 	for _, n := range w.nodes {
 		n.start()
 		n.scheduleTick()
@@ -227,9 +238,10 @@ func (w *world) agreed() bool {
 		return false
 	}
 	s := l.core.Status()
-	for _, n := range w.nodes {
+	for _, n := range w.members() {
 		t := n.core.Status()
-		if !n.up || !n.current() || !t.Voter || t.Leader != l.id || t.Term != s.Term || t.Committed < s.Committed-64 || t.Committed < w.check.published(l) {
+		if !n.up || !n.current() || !t.Voter || t.Leader != l.id || t.Term != s.Term ||
+			t.Committed < s.Committed-64 || t.Committed < w.check.published(l) {
 			return false
 		}
 	}

@@ -56,6 +56,9 @@ func (h *Header) Kind() raft.Kind {
 	if h.Size == HeaderSize && h.Channel == NoOpChannel {
 		return raft.NoOp
 	}
+	if h.Channel == RecordChannel {
+		return raft.Members
+	}
 	return raft.Normal
 }
 
@@ -173,7 +176,13 @@ func Split(dst []raft.Entry, b []byte) ([]raft.Entry, error) {
 		if n := len(dst); n > start && (h.Index != dst[n-1].Index+1 || h.Term < dst[n-1].Term) {
 			return dst[:start], ErrCorrupt.With("field", "index").With("index", h.Index).With("after", dst[n-1].Index)
 		}
-		dst = append(dst, h.Entry(b[at:]))
+		e := h.Entry(b[at:])
+		if e.Kind == raft.Members {
+			if e.Record, err = DecodeRecord(raft.Mark{Index: h.Index, Term: h.Term}, h.Body(b[at:])); err != nil {
+				return dst[:start], err
+			}
+		}
+		dst = append(dst, e)
 		at += h.Size
 	}
 	return dst, nil

@@ -25,7 +25,8 @@ type hardJSON struct {
 	Vote  raft.NodeID `json:"vote"`
 	Voter bool        `json:"voter"`
 
-	Founder bool `json:"founder,omitempty"`
+	Founder bool     `json:"founder,omitempty"`
+	Key     raft.Key `json:"key,string,omitempty"`
 }
 
 // Remedy is what to do about a broken file.
@@ -45,6 +46,8 @@ func (p Point) Mark() raft.Mark { return raft.Mark{Index: p.Index, Term: p.Term}
 type Truncation struct {
 	Point
 	Reset bool `json:"reset,omitempty"`
+	// Records replace all others, with Reset.
+	Records []Record `json:"records,omitempty"`
 }
 
 // Session is who has the log open for writing.
@@ -64,7 +67,22 @@ type Log struct {
 	Owner      *Owner      `json:"owner,omitempty"` // nil: not known
 	// Generation is kept here, not with the promises: it must not be lost while there are entries.
 	Generation Generation `json:"generation,omitzero"`
+	// Changed: the node was added to its group, or has held a record. Owner.Members are only those that it began with.
+	Changed bool `json:"changed,omitempty"`
+	// Records are the one in force at Base and those after it. Each is saved before its entry is written, so one whose
+	// entry the log does not have is void.
+	Records []Record `json:"records,omitempty"`
 }
+
+// Record is a copy of an entry that lists the members.
+type Record struct {
+	Index raft.Index      `json:"index"`
+	Term  raft.Term       `json:"term"`
+	Body  json.RawMessage `json:"body"`
+}
+
+// suffix follows the owner's group in the file, so that releases which would misread the folder refuse it.
+func (l *Log) suffix() string { return raft.Suffix(raft.Generation(l.Generation), l.Changed) }
 
 // Generation is raft.Generation as it is saved.
 type Generation struct {
@@ -88,12 +106,14 @@ func ReadHard(fsys vfs.FS, root string) (h raft.HardState, ok bool, err error) {
 	if err == nil && ok && (j.Term < 0 || j.Vote != "" && !j.Voter || j.Founder && j.Vote == "") {
 		err = broken(hardFile).With("term", j.Term)
 	}
-	return raft.HardState{Term: j.Term, Vote: j.Vote, Voter: j.Voter, Founder: j.Founder}, ok, err
+	return raft.HardState{Term: j.Term, Vote: j.Vote, Voter: j.Voter, Founder: j.Founder, Key: j.Key}, ok, err
 }
 
 // WriteHard replaces what the node has promised, but for its generation; it is durable on return.
 func WriteHard(fsys vfs.FS, root string, h raft.HardState) error {
-	return write(fsys, root, hardFile, hardJSON{Term: h.Term, Vote: h.Vote, Voter: h.Voter, Founder: h.Founder})
+	return write(fsys, root, hardFile, hardJSON{
+		Term: h.Term, Vote: h.Vote, Voter: h.Voter, Founder: h.Founder, Key: h.Key,
+	})
 }
 
 // ReadLog returns what is known of the log; ok is false when there is no such file.
@@ -103,16 +123,16 @@ func ReadLog(fsys vfs.FS, root string) (l Log, ok bool, err error) {
 		err = broken(LogFile).With("base", l.Base.Index).With("mark", l.Mark.Index)
 	}
 	if l.Owner != nil {
-		l.Owner.Group = strings.TrimSuffix(l.Owner.Group, raft.Generation(l.Generation).Suffix())
+		l.Owner.Group = strings.TrimSuffix(l.Owner.Group, l.suffix())
 	}
 	return l, ok, err
 }
 
 // WriteLog replaces what is known of the log; it is durable on return.
 func WriteLog(fsys vfs.FS, root string, l Log) error {
-	if l.Owner != nil { // so releases that know no generations refuse the folder
+	if l.Owner != nil {
 		owner := *l.Owner
-		owner.Group += raft.Generation(l.Generation).Suffix()
+		owner.Group += l.suffix()
 		l.Owner = &owner
 	}
 	return write(fsys, root, LogFile, l)

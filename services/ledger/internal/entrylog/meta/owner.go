@@ -8,8 +8,8 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
-// Owner names the node of a log and the members of its group. Its promises hold only among these: with other members,
-// two quorums need not overlap.
+// Owner names the node of a log and the members that its group began with. Its promises hold only among
+// these: with other members, two quorums need not overlap.
 type Owner struct {
 	Group   string        `json:"group"`
 	Self    raft.NodeID   `json:"self"`
@@ -24,18 +24,18 @@ var ErrOwner = errdefs.New(errdefs.FailedPrecondition, "FOLDER_OF_ANOTHER", "the
 func ReadLogOf(fsys vfs.FS, root string, o *Owner) (Log, bool, error) {
 	l, ok, err := ReadLog(fsys, root)
 	if err == nil && o != nil && l.Owner != nil {
-		err = l.Owner.differs(o)
+		err = l.Owner.differs(o, l.Changed)
 	}
 	return l, ok, err
 }
 
-func (o *Owner) differs(is *Owner) error {
+func (o *Owner) differs(is *Owner, changed bool) error {
 	switch {
 	case o.Group != is.Group:
 		return ErrOwner.WithField("group").With("folder", o.Group).With("config", is.Group)
 	case o.Self != is.Self:
 		return ErrOwner.WithField("selfId").With("folder", o.Self).With("config", is.Self)
-	case !slices.Equal(o.Members, is.Members):
+	case !changed && !slices.Equal(o.Members, is.Members):
 		return ErrOwner.WithField("peers").With("folder", o.Members).With("config", is.Members)
 	}
 	return nil

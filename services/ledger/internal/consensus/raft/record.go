@@ -1,0 +1,48 @@
+package raft
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Key distinguishes a member from all others that had or will have its id. The members that a group or a generation
+// began with have 0.
+type Key uint64
+
+// Member is one node of a group.
+type Member struct {
+	ID      NodeID
+	Key     Key
+	Address string // where the others reach it; the core only hands it through
+	Voter   bool   // false: it copies the log, and is counted for nothing
+}
+
+// Record lists the members of a group. It is never changed: a change of members appends an entry with a new one.
+type Record struct {
+	// At is its entry. Index 0, which is always a no-op or a client's, stands for the members of the configuration.
+	At Mark
+	// Generation is the ID of the one that it is meant for. A recovered log still has the records of its parents.
+	Generation uint64
+	Members    []Member // in the order of their ids
+}
+
+func (r *Record) String() string { return fmt.Sprintf("%v at %d/%d", r.Members, r.At.Index, r.At.Term) }
+
+// Member returns the member with the id.
+func (r *Record) Member(id NodeID) (m Member, ok bool) {
+	if i := slices.IndexFunc(r.Members, func(m Member) bool { return m.ID == id }); i >= 0 {
+		return r.Members[i], true
+	}
+	return Member{}, false
+}
+
+// Voters counts the members that decide.
+func (r *Record) Voters() int {
+	n := 0
+	for _, m := range r.Members {
+		if m.Voter {
+			n++
+		}
+	}
+	return n
+}

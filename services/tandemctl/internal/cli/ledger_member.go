@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandemlog/tandem/pkg/client/ledger"
+)
+
+func (a *app) ledgerMemberCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "member",
+		Short: "List, add, promote, remove and replace members while the group serves",
+		Long: "Change the members of a group, one at a time, while it serves. A new node is started with group, selfId,\n" +
+			"listen and an empty folder: no peers, no bootstrap. It is added as a non-voter, copies the log, and is then\n" +
+			"promoted.\n\n" +
+			"After the first change the members are kept in the log, `peers` is not used any more, and releases 1 and 2\n" +
+			"cannot take part in the group or open its folders.",
+		Example: "  tandemctl ledger member list\n" +
+			"  tandemctl ledger member replace n0 n3 10.0.0.4:20911",
+		Args: a.unknownCommand,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	var yes bool
+	remove := a.memberCommand("remove ID", "n0", "Remove a member; a leader hands over first",
+		func(ctx context.Context, m *memberChanges, args []string) error { return m.remove(ctx, args[0], yes) })
+	replace := a.memberCommand("replace OLD_ID NEW_ID ADDRESS", "n0 n3 10.0.0.4:20911",
+		"Add a node, wait until it has caught up, promote it and remove another; repeat it to go on after an interruption",
+		func(ctx context.Context, m *memberChanges, args []string) error {
+			return m.replace(ctx, args[0], args[1], args[2], yes)
+		})
+	for _, c := range []*cobra.Command{remove, replace} {
+		c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	}
+	cmd.AddCommand(
+		a.memberCommand("list", "", "Show the members, their roles and how far each is",
+			func(_ context.Context, m *memberChanges, _ []string) error { return m.show() }),
+		a.memberCommand("add ID ADDRESS", "n3 10.0.0.4:20911", "Add an empty node as a non-voter; it begins to copy the log",
+			func(ctx context.Context, m *memberChanges, args []string) error {
+				return m.change(ctx, ledger.AddMember, args[0], args[1])
+			}),
+		a.memberCommand("promote ID", "n3", "Wait until a non-voter has caught up, and make it a voter",
+			func(ctx context.Context, m *memberChanges, args []string) error { return m.promote(ctx, args[0]) }),
+		remove, replace,
+		a.memberCommand("update ID ADDRESS", "n1 10.0.0.9:20911",
+			"Give the new address of a member that has moved with its folder",
+			func(ctx context.Context, m *memberChanges, args []string) error {
+				return m.change(ctx, ledger.UpdateMember, args[0], args[1])
+			}))
+	return cmd
+}
+
+// memberCommand makes a command that takes the arguments which use names, and begins with the list of members.
+func (a *app) memberCommand(
+	use, example, short string, run func(context.Context, *memberChanges, []string) error,
+) *cobra.Command {
+	words := strings.Fields(use)
+	example = strings.TrimSpace("tandemctl ledger member " + words[0] + " " + example)
+	return &cobra.Command{
+		Use: use, Short: short, Example: "  " + example, ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) != len(words)-1 {
+				return usagef("the form is `ledger member %s`: %s", use, example)
+			}
+			return a.withLedger(func(c *ledger.Client) error {
+				list, err := c.Members(cmd.Context())
+				if err != nil {
+					return err
+				}
+				return run(cmd.Context(), &memberChanges{a: a, c: c, list: list, index: list.GetMembersIndex()}, args)
+			})
+		},
+	}
+}
