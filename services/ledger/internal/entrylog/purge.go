@@ -36,7 +36,7 @@ func (l *Log) purge(last, floor raft.Index) error {
 	if needed := max(last, floor-1); needed > synced {
 		return ErrOutOfRange.With("index", needed).With("first", old.Base.Index+1).With("last", synced)
 	}
-	base, err := l.baseAt(max(last, old.Base.Index), synced)
+	base, err := l.baseAt(last, old.Base, synced)
 	if err == nil && (base != old.Base || floor > old.Floor) {
 		err = l.saveBase(base, floor)
 	}
@@ -46,14 +46,21 @@ func (l *Log) purge(last, floor raft.Index) error {
 	return l.survive(l.unlinkBefore(base))
 }
 
-// baseAt returns where the log begins without the entries up to i. That is at the next entry, not after entry i, if
-// the next one begins a file: so the file before it can go. keepMu is held.
-func (l *Log) baseAt(i, synced raft.Index) (meta.Point, error) {
-	p, err := l.point(i)
-	if err != nil || i == synced || i == raft.NoIndex || p.Pos < 0 {
-		return p, err
+// baseAt returns where the log, which begins at old, begins without the entries up to i. That is at the next entry, not
+// after entry i, if the next one begins a file: so the file before it can go. keepMu is held.
+func (l *Log) baseAt(i raft.Index, old meta.Point, synced raft.Index) (meta.Point, error) {
+	p := old
+	if i > old.Index {
+		h, err := l.header(i)
+		if err != nil {
+			return old, err
+		}
+		p = meta.Point{Index: h.Index, Term: h.Term, Pos: h.Pos + int64(h.Size)}
 	}
-	if next, ok, err := l.unit(i + 1); err == nil && ok && next.Pos > p.Pos && next.Pos%l.data.FileSize() == 0 {
+	if p.Index == synced || p.Index == raft.NoIndex || p.Pos < 0 {
+		return p, nil
+	}
+	if next, ok, err := l.unit(p.Index + 1); err == nil && ok && next.Pos > p.Pos && next.Pos%l.data.FileSize() == 0 {
 		p.Pos = next.Pos
 	}
 	return p, nil
@@ -99,8 +106,10 @@ func (l *Log) unlinkBefore(base meta.Point) error {
 		return err
 	}
 	keep := base.Index + 1
-	if i, ok := firstOf(l.data.First()); ok {
-		keep = min(keep, i)
+	if f := l.data.First(); f != nil && f.Start() < base.Pos { // else its first entry may just be written
+		if i, ok := firstOf(f); ok {
+			keep = min(keep, i)
+		}
 	}
 	return l.unlink(l.idx, int64(keep)*entry.UnitSize)
 }
@@ -140,9 +149,6 @@ func (l *Log) closeUnlinked() error {
 
 // firstOf returns the index of the entry that a data file begins with; ok is false when there is none.
 func firstOf(f *mappedfile.File) (i raft.Index, ok bool) {
-	if f == nil {
-		return raft.NoIndex, false
-	}
 	var b [entry.HeaderSize]byte
 	if _, err := f.ReadAt(b[:], 0); err != nil {
 		return raft.NoIndex, false
