@@ -235,8 +235,12 @@ func (g *group) entries(ctx context.Context) ([]string, error) {
 }
 
 func readAll(ctx context.Context, c *ledger.Client) ([]string, error) {
+	b, err := c.Bounds(ctx, ledger.Local)
+	if err != nil {
+		return nil, err
+	}
 	var lines []string
-	for next := int64(0); ; {
+	for next := b.GetFirstIndex(); ; {
 		resp, err := c.GetRange(ctx, &ledgerv1.GetRangeRequest{Index: next, Consistency: ledger.Local})
 		if err != nil || len(resp.GetEntries()) == 0 {
 			return lines, err

@@ -24,6 +24,9 @@ func turns(ctx context.Context, s *stage, _ string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if err := purgedAndChanged(ctx, d); err != nil {
+		return "", err
+	}
 	folder := filepath.Join(s.dir, "turns")
 	written, err := d.run(ctx, "write", folder, fmt.Sprint(javaEntries), "1")
 	if err != nil {
