@@ -123,7 +123,7 @@ func TestOldMajorityComesBack(t *testing.T) {
 	g[0].start()
 
 	seen := goClient(t, g[0], g[1], g[2])
-	if b, err := seen.Bounds(t.Context(), ledger.Local); err != nil || b.GetGeneration().GetSharedIndex() != shared {
+	if b, err := seen.Bounds(t.Context(), ledger.Local); err != nil || b.GetGeneration().GetSharedIndex() < shared {
 		t.Fatal(b, err)
 	}
 	g[0].end()
@@ -201,8 +201,9 @@ func TestTailsAcrossARecovery(t *testing.T) {
 	c.put([]*testNode{g[0].recover().start()}, "new")
 	next(behind, behindEnded, "new")
 	err := <-aheadEnded
-	if !errors.Is(err, ledger.ErrGenerationChanged) || errdefs.As(err).Meta["shared"] != fmt.Sprint(shared) {
-		t.Error(err)
+	known := g[0].status().GetGeneration().GetSharedIndex() // a leader that stops may see its successor's no-op
+	if !errors.Is(err, ledger.ErrGenerationChanged) || errdefs.As(err).Meta["shared"] != fmt.Sprint(known) || known < shared {
+		t.Error(known, err)
 	}
 }
 
@@ -220,24 +221,28 @@ func TestRecoverRefuses(t *testing.T) {
 	refused("no entries", "y\n", "NOTHING_TO_RECOVER")
 	s.wipe()
 	startAll(g)
-	last := newClient(t).put(g, "x").GetIndex()
-	s.awaitCommit(last)
+	put := newClient(t).put(g, "x")
+	last := put.GetIndex()
+	s = others(g, leader(t, g))[0] // a leader would hand over when it stops
+	term := s.awaitCommit(last).GetTerm()
 	refused("it runs", "y\n", "FOLDER_LOCKED")
 	s.end()
 	refused("the others run", "", "MEMBER_RUNNING", "-yes")
-	if out, err := s.tryRecover("", "-dry-run"); err != nil || !strings.Contains(out, fmt.Sprintf("term 1, index %d\n", last)) {
+	if out, err := s.tryRecover("", "-dry-run"); err != nil || !strings.Contains(out, fmt.Sprintf("term %d, index %d\n", put.GetTerm(), last)) {
 		t.Error(out, err)
 	}
-	g[1].end()
-	g[0].end()
+	for _, o := range g {
+		o.end()
+	}
 	refused("no", "n\n", "NOT_CONFIRMED")
 	refused("no answer", "", "NOT_CONFIRMED")
 	refused("a wrong flag", "y\n", "INVALID_FIELD", "-force")
 	refused("a folder", "y\n", "INVALID_FIELD", "/data")
+	group := s.cfg.Group
 	s.cfg.Group = "other"
 	refused("another group", "y\n", "FOLDER_OF_ANOTHER")
-	s.cfg.Group = g[0].cfg.Group
-	if st := s.start().status(); st.GetGeneration() != nil || st.GetTerm() != 1 || !st.GetVoter() {
+	s.cfg.Group = group
+	if st := s.start().status(); st.GetGeneration() != nil || st.GetTerm() != term || !st.GetVoter() {
 		t.Errorf("after all that: %v", st)
 	}
 }
