@@ -91,6 +91,9 @@ func (s *Server) share(
 		share, there = t.At(l.Broker)
 	}
 	if err == nil && !there {
+		err = t.Incomplete()
+	}
+	if err == nil && !there {
 		err = route.ErrNoTopic.With("topic", topic).With("broker", l.Name).
 			WithRemedy("create it there: `tandemctl topic create %s`", topic)
 	}

@@ -140,7 +140,7 @@ func (s *Server) createTopic(ctx context.Context, l *link, t route.Topic, topic 
 		queues = int32(min(asked, int64(queues)))
 	}
 	for _, other := range s.links {
-		if other != l && len(t.Shares) == 0 && other.Up() {
+		if other != l && len(t.Shares) == 0 && !other.Down() {
 			s.logFailure("CreateTopic", nil, other.EnsureTopic(ctx, topic, queues)) // its first send tries again
 		}
 	}

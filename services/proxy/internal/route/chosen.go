@@ -27,6 +27,9 @@ func (t Topic) At(b *Broker) (Share, bool) {
 	return Share{Broker: b}, false
 }
 
+// Incomplete returns why it is not known whether a further broker group has the topic, or nil.
+func (t Topic) Incomplete() error { return t.incomplete }
+
 // Current returns a topic as it is now, and never creates it.
 func (c *Cluster) Current(ctx context.Context, name string) (Topic, error) {
 	return c.find(ctx, name, current)
@@ -52,7 +55,7 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 // is known to have none.
 func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bool) ([]*client.Result, error) {
 	p := b.waiting(batch)
-	if elsewhere && !b.Up() {
+	if elsewhere && b.Down() {
 		p = b.failFast
 	}
 	_, results, err := b.put(ctx, p, queue, batch)

@@ -72,6 +72,9 @@ type Broker struct {
 // Up reports whether the group had a writable master when it was last polled.
 func (b *Broker) Up() bool { return b.found.up.Load() }
 
+// Down reports whether a poll has found that the group has no writable master. Before the first, it is not Up either.
+func (b *Broker) Down() bool { return b.found.down.Load() }
+
 // Receivable reports whether the group is up, and no receive has lately met an outage there.
 func (b *Broker) Receivable() bool {
 	at := b.silentAt.Load()

@@ -24,8 +24,8 @@ const (
 type health struct {
 	up    atomic.Bool // a storage accepts writes
 	leads atomic.Bool // a config sync node does
-	// leaderless is the opposite of leads, but false until the first poll has ended.
-	leaderless atomic.Bool
+	// These are the opposites of up and leads, but false until the first poll has ended.
+	down, leaderless atomic.Bool
 	// withoutTable counts the storages that judge puts without the topic table.
 	withoutTable atomic.Int64
 }
@@ -70,6 +70,7 @@ func (b *Broker) poll(ctx context.Context, find func(context.Context) (string, e
 
 func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 	b.poll(ctx, b.storage.FindMaster, func(master string, err error) {
+		b.found.down.Store(err != nil)
 		if b.found.up.Store(err == nil); err != nil {
 			log.Warn("the broker group has no writable master", slog.Any("error", err))
 			return

@@ -6,9 +6,11 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
@@ -102,5 +104,30 @@ func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 		expect("a")
 		backoff.Sleep(t.Context(), avoidFor)
 		expect("ab")
+	})
+}
+
+// Right after its start a proxy may have found one master and not yet the other. A route without the second broker
+// group would make clients divide the queues anew, and send a key to another queue.
+func TestAGroupThatIsNotPolledYetIsAskedForItsTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Cluster{brokers: []*Broker{{Name: "found"}, {Name: "not polled"}, {Name: "down"}}}
+		for _, b := range c.brokers {
+			b.topics.spawn = func(f func(context.Context)) { go f(t.Context()) }
+			b.topics.fetch = func(context.Context, string) (*config.Topic, error) {
+				<-time.After(time.Millisecond)
+				return &config.Topic{}, nil
+			}
+		}
+		c.brokers[0].found.up.Store(true)
+		c.brokers[2].found.down.Store(true)
+		topic, err := c.Current(t.Context(), "t")
+		if _, there := topic.At(c.brokers[1]); err != nil || !there || len(topic.Shares) != 2 {
+			t.Errorf("%d shares, %v; that of the group which is not polled: %v", len(topic.Shares), err, there)
+		}
+		if topic.Incomplete() == nil {
+			t.Error("the topic counts as complete without the group that is down")
+		}
+		<-time.After(time.Second) // its lookup ends
 	})
 }

@@ -123,7 +123,7 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 
 // at lowers what is asked of a broker group that is down while others serve.
 func (c *Cluster) at(b *Broker, f freshness) freshness {
-	if f != certain && !b.Up() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
+	if f != certain && b.Down() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
 		return instant
 	}
 	return f
