@@ -39,8 +39,8 @@ func TestMemberThatContradictsItsGroup(t *testing.T) {
 	for i := range 10 {
 		c.put(g, fmt.Sprint("only n0 ", i))
 	}
-	term := g[0].status().GetTerm()
 	halt(g[0])
+	term := g[1].status().GetTerm() // after a handover n0 may have the first entry of n1's term
 	halt(g[1])
 	g[1].fs, g[1].mem = old, old
 	g[1].start()
@@ -86,7 +86,8 @@ func TestMemberThatContradictsItsGroup(t *testing.T) {
 	}
 	health(healthpb.HealthCheckResponse_NOT_SERVING)
 
-	leads := l.status()
+	// n0 can learn it from the answer to a read, before the leader has compared their logs.
+	leads := l.await("the same", func(s *ledgerv1.StatusResponse) bool { return len(s.GetContradicts()) > 0 })
 	if !slices.Equal(leads.GetContradicts(), []string{"n0"}) || !strings.Contains(leads.GetReason(), "n0") || leads.GetRemedy() == "" {
 		t.Errorf("the leader says %v", leads)
 	}
