@@ -103,7 +103,7 @@ var mutations = []struct {
 	{"recover: acks of new voters are not asked for", 9, [][3]string{
 		{"entrydispatcher.go", "d.Reconfirm(c.leaderView())", "if !$ON { $0 }"},
 	}},
-	{"scene: a change before the own no-op is committed", 0, [][3]string{
+	{"scene: a change before the no-op of the term is committed", 0, [][3]string{
 		{"changes.go", "case c.committed < c.termStart", "$0 && !$ON"}, {"changes.go", "d.Round > 0", "($0 || $ON)"},
 	}},
 	{"members: two changes under way", 131, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
