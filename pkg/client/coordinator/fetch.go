@@ -209,7 +209,7 @@ func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage
 func (f *fetch) request(r *run, from int64, count int32) *client.GetRequest {
 	return &client.GetRequest{
 		Topic: receipt.Source(r.GetSource()).Topic(f.req.Group, f.req.Topic), QueueId: r.GetQueueId(),
-		QueueOffset: from, MaxMessages: count, MaxBytes: maxGetBytes, TagFilter: f.req.Tags,
+		QueueOffset: from, MaxMessages: count, MaxBytes: maxGetBytes, TagFilter: f.req.Tags, Group: f.req.Group,
 	}
 }
 

@@ -106,6 +106,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.UnreachedPeers = st.Unreached
 	if free, err := a.fs.FreeSpace(a.cfg.StorePathRootDir); err == nil {
 		out.DiskFree = free
+		out.DiskUsed, _ = a.fs.UsedSpace(a.cfg.StorePathRootDir) // 0 says that it is unknown
 	}
 	return out
 }

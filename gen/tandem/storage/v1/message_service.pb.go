@@ -858,7 +858,9 @@ type GetRequest struct {
 	// Tag expression: empty or `*` for all, else tags joined by `||`.
 	TagFilter string `protobuf:"bytes,6,opt,name=tag_filter,json=tagFilter,proto3" json:"tag_filter,omitempty"`
 	// Answer with `records` in place of `messages`.
-	Raw           bool `protobuf:"varint,7,opt,name=raw,proto3" json:"raw,omitempty"`
+	Raw bool `protobuf:"varint,7,opt,name=raw,proto3" json:"raw,omitempty"`
+	// The consumer group for which GetTraffic counts the messages, 255 bytes at most; empty: they are not counted.
+	Group         string `protobuf:"bytes,8,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -940,6 +942,13 @@ func (x *GetRequest) GetRaw() bool {
 		return x.Raw
 	}
 	return false
+}
+
+func (x *GetRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 type GetManyRequest struct {
@@ -2133,7 +2142,7 @@ var File_tandem_storage_v1_message_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\n" +
-	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\"\xad\x03\n" +
+	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1ftandem/storage/v1/traffic.proto\"\xad\x03\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\bqueue_id\x18\x02 \x01(\x05H\x00R\aqueueId\x88\x01\x01\x12\x12\n" +
@@ -2197,7 +2206,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0fwindow_messages\x18\x03 \x01(\x05R\x0ewindowMessages\x12!\n" +
 	"\fwindow_bytes\x18\x04 \x01(\x03R\vwindowBytes\x12>\n" +
 	"\rslave_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\fslaveTimeout\x12\x18\n" +
-	"\aclosing\x18\x06 \x01(\bR\aclosing\"\xd1\x01\n" +
+	"\aclosing\x18\x06 \x01(\bR\aclosing\"\xe7\x01\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -2207,7 +2216,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x05 \x01(\x05R\bmaxBytes\x12\x1d\n" +
 	"\n" +
 	"tag_filter\x18\x06 \x01(\tR\ttagFilter\x12\x10\n" +
-	"\x03raw\x18\a \x01(\bR\x03raw\"E\n" +
+	"\x03raw\x18\a \x01(\bR\x03raw\x12\x14\n" +
+	"\x05group\x18\b \x01(\tR\x05group\"E\n" +
 	"\x0eGetManyRequest\x123\n" +
 	"\x05reads\x18\x01 \x03(\v2\x1d.tandem.storage.v1.GetRequestR\x05reads\"K\n" +
 	"\x0fGetManyResponse\x128\n" +
@@ -2312,7 +2322,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x19GET_STATUS_NO_NEW_MESSAGE\x10\x03\x12\x1f\n" +
 	"\x1bGET_STATUS_OFFSET_TOO_SMALL\x10\x04\x12\x1e\n" +
 	"\x1aGET_STATUS_OFFSET_OVERFLOW\x10\x05\x12\x17\n" +
-	"\x13GET_STATUS_NO_QUEUE\x10\x062\xc8\a\n" +
+	"\x13GET_STATUS_NO_QUEUE\x10\x062\xa3\b\n" +
 	"\x0eMessageService\x12D\n" +
 	"\x03Put\x12\x1d.tandem.storage.v1.PutRequest\x1a\x1e.tandem.storage.v1.PutResponse\x12S\n" +
 	"\bPutBatch\x12\".tandem.storage.v1.PutBatchRequest\x1a#.tandem.storage.v1.PutBatchResponse\x12Z\n" +
@@ -2325,7 +2335,9 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\n" +
 	"ListQueues\x12$.tandem.storage.v1.ListQueuesRequest\x1a%.tandem.storage.v1.ListQueuesResponse\x12^\n" +
 	"\vWatchQueues\x12%.tandem.storage.v1.WatchQueuesRequest\x1a&.tandem.storage.v1.WatchQueuesResponse0\x01\x12_\n" +
-	"\fSearchOffset\x12&.tandem.storage.v1.SearchOffsetRequest\x1a'.tandem.storage.v1.SearchOffsetResponseB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
+	"\fSearchOffset\x12&.tandem.storage.v1.SearchOffsetRequest\x1a'.tandem.storage.v1.SearchOffsetResponse\x12Y\n" +
+	"\n" +
+	"GetTraffic\x12$.tandem.storage.v1.GetTrafficRequest\x1a%.tandem.storage.v1.GetTrafficResponseB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
 
 var (
 	file_tandem_storage_v1_message_service_proto_rawDescOnce sync.Once
@@ -2373,6 +2385,8 @@ var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(*GetByKeyResponse)(nil),     // 28: tandem.storage.v1.GetByKeyResponse
 	nil,                          // 29: tandem.storage.v1.Message.PropertiesEntry
 	(*durationpb.Duration)(nil),  // 30: google.protobuf.Duration
+	(*GetTrafficRequest)(nil),    // 31: tandem.storage.v1.GetTrafficRequest
+	(*GetTrafficResponse)(nil),   // 32: tandem.storage.v1.GetTrafficResponse
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	29, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
@@ -2410,19 +2424,21 @@ var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	20, // 32: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
 	23, // 33: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
 	25, // 34: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	5,  // 35: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	7,  // 36: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	9,  // 37: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	14, // 38: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	12, // 39: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	17, // 40: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	19, // 41: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	28, // 42: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	22, // 43: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	24, // 44: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	26, // 45: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	35, // [35:46] is the sub-list for method output_type
-	24, // [24:35] is the sub-list for method input_type
+	31, // 35: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	5,  // 36: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	7,  // 37: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	9,  // 38: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	14, // 39: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	12, // 40: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	17, // 41: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	19, // 42: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	28, // 43: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	22, // 44: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	24, // 45: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	26, // 46: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	32, // 47: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	36, // [36:48] is the sub-list for method output_type
+	24, // [24:36] is the sub-list for method input_type
 	24, // [24:24] is the sub-list for extension type_name
 	24, // [24:24] is the sub-list for extension extendee
 	0,  // [0:24] is the sub-list for field type_name
@@ -2433,6 +2449,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 	if File_tandem_storage_v1_message_service_proto != nil {
 		return
 	}
+	file_tandem_storage_v1_traffic_proto_init()
 	file_tandem_storage_v1_message_service_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[1].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[4].OneofWrappers = []any{}

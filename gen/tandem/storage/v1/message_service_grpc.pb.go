@@ -30,6 +30,7 @@ const (
 	MessageService_ListQueues_FullMethodName   = "/tandem.storage.v1.MessageService/ListQueues"
 	MessageService_WatchQueues_FullMethodName  = "/tandem.storage.v1.MessageService/WatchQueues"
 	MessageService_SearchOffset_FullMethodName = "/tandem.storage.v1.MessageService/SearchOffset"
+	MessageService_GetTraffic_FullMethodName   = "/tandem.storage.v1.MessageService/GetTraffic"
 )
 
 // MessageServiceClient is the client API for MessageService service.
@@ -67,6 +68,9 @@ type MessageServiceClient interface {
 	WatchQueues(ctx context.Context, in *WatchQueuesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchQueuesResponse], error)
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
 	SearchOffset(ctx context.Context, in *SearchOffsetRequest, opts ...grpc.CallOption) (*SearchOffsetResponse, error)
+	// GetTraffic returns what this node has counted since its start. RESOURCE_EXHAUSTED with TRAFFIC_NOT_COUNTED: more than
+	// 8,192 names have traffic of this kind, and this one is not among them.
+	GetTraffic(ctx context.Context, in *GetTrafficRequest, opts ...grpc.CallOption) (*GetTrafficResponse, error)
 }
 
 type messageServiceClient struct {
@@ -208,6 +212,16 @@ func (c *messageServiceClient) SearchOffset(ctx context.Context, in *SearchOffse
 	return out, nil
 }
 
+func (c *messageServiceClient) GetTraffic(ctx context.Context, in *GetTrafficRequest, opts ...grpc.CallOption) (*GetTrafficResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetTrafficResponse)
+	err := c.cc.Invoke(ctx, MessageService_GetTraffic_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MessageServiceServer is the server API for MessageService service.
 // All implementations must embed UnimplementedMessageServiceServer
 // for forward compatibility.
@@ -243,6 +257,9 @@ type MessageServiceServer interface {
 	WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
 	SearchOffset(context.Context, *SearchOffsetRequest) (*SearchOffsetResponse, error)
+	// GetTraffic returns what this node has counted since its start. RESOURCE_EXHAUSTED with TRAFFIC_NOT_COUNTED: more than
+	// 8,192 names have traffic of this kind, and this one is not among them.
+	GetTraffic(context.Context, *GetTrafficRequest) (*GetTrafficResponse, error)
 	mustEmbedUnimplementedMessageServiceServer()
 }
 
@@ -285,6 +302,9 @@ func (UnimplementedMessageServiceServer) WatchQueues(*WatchQueuesRequest, grpc.S
 }
 func (UnimplementedMessageServiceServer) SearchOffset(context.Context, *SearchOffsetRequest) (*SearchOffsetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SearchOffset not implemented")
+}
+func (UnimplementedMessageServiceServer) GetTraffic(context.Context, *GetTrafficRequest) (*GetTrafficResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetTraffic not implemented")
 }
 func (UnimplementedMessageServiceServer) mustEmbedUnimplementedMessageServiceServer() {}
 func (UnimplementedMessageServiceServer) testEmbeddedByValue()                        {}
@@ -480,6 +500,24 @@ func _MessageService_SearchOffset_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MessageService_GetTraffic_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetTrafficRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MessageServiceServer).GetTraffic(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MessageService_GetTraffic_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MessageServiceServer).GetTraffic(ctx, req.(*GetTrafficRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // MessageService_ServiceDesc is the grpc.ServiceDesc for MessageService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -518,6 +556,10 @@ var MessageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SearchOffset",
 			Handler:    _MessageService_SearchOffset_Handler,
+		},
+		{
+			MethodName: "GetTraffic",
+			Handler:    _MessageService_GetTraffic_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -823,7 +823,9 @@ type StatusResponse struct {
 	// Unset: the storage knows of no config sync node beside it.
 	ConfigSync *ConfigSyncStatus `protobuf:"bytes,36,opt,name=config_sync,json=configSync,proto3" json:"config_sync,omitempty"`
 	// Number of nodes in ha.peers, this one included; 0: it has no peers, or its version does not say.
-	GroupSize     int32 `protobuf:"varint,37,opt,name=group_size,json=groupSize,proto3" json:"group_size,omitempty"`
+	GroupSize int32 `protobuf:"varint,37,opt,name=group_size,json=groupSize,proto3" json:"group_size,omitempty"`
+	// Used bytes of the disk that holds the log; 0: unknown.
+	DiskUsed      int64 `protobuf:"varint,38,opt,name=disk_used,json=diskUsed,proto3" json:"disk_used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1085,6 +1087,13 @@ func (x *StatusResponse) GetConfigSync() *ConfigSyncStatus {
 func (x *StatusResponse) GetGroupSize() int32 {
 	if x != nil {
 		return x.GroupSize
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetDiskUsed() int64 {
+	if x != nil {
+		return x.DiskUsed
 	}
 	return 0
 }
@@ -2412,7 +2421,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xf2\f\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\x8f\r\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2454,7 +2463,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\vconfig_sync\x18$ \x01(\v2#.tandem.storage.v1.ConfigSyncStatusR\n" +
 	"configSync\x12\x1d\n" +
 	"\n" +
-	"group_size\x18% \x01(\x05R\tgroupSize\x1a@\n" +
+	"group_size\x18% \x01(\x05R\tgroupSize\x12\x1b\n" +
+	"\tdisk_used\x18& \x01(\x03R\bdiskUsed\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\\\n" +

@@ -5,6 +5,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -41,6 +42,9 @@ func (s *Message) get(ctx context.Context, req *storagev1.GetRequest, used int) 
 		req.GetMaxMessages(), req.GetMaxBytes())
 	if err != nil {
 		return nil, 0, err
+	}
+	if g.Group = req.GetGroup(); len(g.Group) > rocketmq.MaxGroup {
+		return nil, 0, errdefs.Invalid("group", "has %d bytes, more than %d", len(g.Group), rocketmq.MaxGroup)
 	}
 	g.HardBytes -= used
 	g.MaxBytes = min(g.MaxBytes, g.HardBytes)

@@ -47,6 +47,8 @@ type Message struct {
 
 	// Epoch returns the last epoch of the log. It is set before WatchQueues is called.
 	Epoch func() int64
+	// Traffic is set before GetTraffic is called.
+	Traffic store.Traffic
 
 	store      Store
 	dispatched func() *watermark.Mark

@@ -33,6 +33,7 @@ type Get struct {
 	// HardBytes is the most that the first message may have, bytes.
 	HardBytes int
 	Filter    record.TagFilter
+	Group     string // for which the messages are counted; empty: none
 }
 
 // GetResult is what a read found. Each record is a copy that belongs to the caller.
@@ -100,6 +101,9 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	r.Status = NoMatchedMessage
 	if len(r.Records) > 0 {
 		r.Status, r.Hints = Found, s.hints(q, &r, readable)
+		if g.Group != "" {
+			s.traffic.read(s.o.Now(), g, r.Records)
+		}
 	}
 	s.metrics.got(ctx, len(r.Records))
 	return r, nil

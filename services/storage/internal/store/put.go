@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/traffic"
 )
 
 // Status says where the bytes of a message are; the numbers are those of the proto's PutStatus.
@@ -133,16 +134,21 @@ func (s *Store) Prepare(topic string) func(context.Context) {
 	return s.topics.Prepare(topic)
 }
 
-func (s *Store) begin(ctx context.Context, m *Message, w Wait, p *Pending) error {
+func (s *Store) begin(ctx context.Context, m *Message, w Wait, p *Pending) (err error) {
 	sc := scratchPool.Get().(*scratch) //nolint:errcheck,forcetypeassert // the pool holds nothing else
 	defer putScratch(sc)
 	if err := s.draft(ctx, m, 0, sc, p); err != nil {
 		return err
 	}
 	if waiting.Asks(m.Properties) {
-		return s.beginWaiting(ctx, w, sc, p)
+		err = s.beginWaiting(ctx, w, sc, p)
+	} else {
+		err = s.appendDraft(ctx, m.Properties, w, sc, p)
 	}
-	return s.appendDraft(ctx, m.Properties, w, sc, p)
+	if p.Status == PutOK {
+		s.traffic.put(p.began, m)
+	}
+	return err
 }
 
 // beginWaiting appends a draft that may have to wait. Its light queues get it when it is delivered.
@@ -327,6 +333,7 @@ func (s *Store) append(ctx context.Context, p *Pending, b *commitlog.Batch, topi
 	p.Status, p.Offset, p.QueueOffset, p.StoreTimestamp = PutOK, a.Offset, a.QueueOffset, a.StoreTimestamp
 	p.Size, p.next = int32(len(b.Records[0])), a.Next //nolint:gosec // bounded by Limits
 	s.metrics.appended(len(b.Records), a.Next-a.Offset)
+	s.traffic.Stored.Add(p.began, len(b.Records), a.Next-a.Offset, traffic.Name{Topic: topic})
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.AddEvent("appended", trace.WithAttributes(attribute.Int64("offset", a.Offset)))
 	}

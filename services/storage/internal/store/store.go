@@ -130,6 +130,7 @@ type Store struct {
 	topics   Topics
 	guard    Guard
 	metrics  *metrics
+	traffic  Traffic
 	ids      idSource
 	since    func(time.Time) time.Duration
 
@@ -187,6 +188,6 @@ func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, gu
 	}
 	return &Store{
 		o: o, log: log, replicas: replicas, queues: queues, topics: topics, guard: guard, metrics: m,
-		ids: newIDSource(o.StoreHost, o.Now()), since: since,
+		ids: newIDSource(o.StoreHost, o.Now()), since: since, traffic: newTraffic(o.Now()),
 	}, nil
 }

@@ -1,0 +1,42 @@
+package store
+
+import (
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/storage/internal/traffic"
+)
+
+// Traffic has a table for each TrafficKind of the proto.
+type Traffic struct{ Stored, Read, SentBack *traffic.Table }
+
+// Traffic returns what the store has counted.
+func (s *Store) Traffic() Traffic { return s.traffic }
+
+func newTraffic(now time.Time) Traffic {
+	return Traffic{traffic.NewTable(now), traffic.NewTable(now), traffic.NewTable(now)}
+}
+
+func (t Traffic) read(now time.Time, g *Get, records []Record) {
+	var bytes int64
+	for i := range records {
+		bytes += int64(len(records[i].Bytes))
+	}
+	t.Read.Add(now, len(records), bytes, traffic.Name{Group: g.Group}, traffic.Name{Topic: g.Topic, Group: g.Group})
+}
+
+// put counts a message if it is one that a consumer has failed on.
+func (t Traffic) put(now time.Time, m *Message) {
+	group, failed := strings.CutPrefix(m.Topic, rocketmq.RetryPrefix)
+	if !failed {
+		group, failed = strings.CutPrefix(m.Topic, rocketmq.DeadLetterPrefix)
+	}
+	if !failed {
+		return
+	}
+	if topic, named := record.FindProperty(m.Properties, "RETRY_TOPIC"); named && len(topic) <= rocketmq.MaxTopic {
+		t.SentBack.Add(now, 1, 0, traffic.Name{Topic: string(topic), Group: group})
+	}
+}

@@ -1,0 +1,99 @@
+package traffic
+
+import (
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// MaxNames bounds the names of each kind of traffic: topics, groups and pairs of both. One takes about 1.3 KB.
+const MaxNames = 8192
+
+const (
+	// A full table drops the names that had no traffic for idleTime. It looks for them once in sweepEvery.
+	idleTime   = 10 * time.Minute
+	sweepEvery = time.Minute
+)
+
+// ErrNotCounted says that a name has no figures, but may have had traffic.
+var ErrNotCounted = errdefs.New(errdefs.ResourceExhausted, "TRAFFIC_NOT_COUNTED",
+	"more topics and groups have traffic than this node counts").WithRemedy("use the offsets of their queues")
+
+// Name says whose traffic is meant. An empty part stands for all.
+type Name struct{ Topic, Group string }
+
+// Table counts one kind of traffic. Its methods may be called concurrently.
+type Table struct {
+	began time.Time
+
+	mu      sync.Mutex // guards the following
+	all     series
+	totals  totals
+	named   map[Name]*series
+	swept   time.Time
+	refused time.Time // when a name last found no room
+}
+
+// NewTable makes a table that counts from now on.
+func NewTable(now time.Time) *Table { return &Table{began: now, named: map[Name]*series{}} }
+
+// Add counts a call once in all, and once for each name.
+func (t *Table) Add(now time.Time, messages int, bytes int64, names ...Name) {
+	c, second := Count{1, int64(messages), bytes}, now.Unix()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.all.add(second, c)
+	t.totals.turn(now)
+	t.totals.Now.add(c)
+	for _, name := range names {
+		if s := t.find(name, now); s != nil {
+			s.add(second, c)
+		}
+	}
+}
+
+// find returns the series of a name, or nil if there is no room for a new one.
+func (t *Table) find(name Name, now time.Time) *series {
+	if s := t.named[name]; s != nil {
+		return s
+	}
+	if len(t.named) >= MaxNames && now.Sub(t.swept) >= sweepEvery {
+		t.swept = now
+		idle := now.Add(-idleTime).Unix()
+		maps.DeleteFunc(t.named, func(_ Name, s *series) bool { return s.last < idle })
+	}
+	if len(t.named) >= MaxNames {
+		t.refused = now
+		return nil
+	}
+	s := &series{}
+	t.named[Name{strings.Clone(name.Topic), strings.Clone(name.Group)}] = s // they may be parts of a large buffer
+	return s
+}
+
+// Figures returns the traffic of a name. The only error is ErrNotCounted.
+func (t *Table) Figures(now time.Time, name Name) (Figures, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.named[name]
+	switch {
+	case name == Name{}:
+		s = &t.all
+	case s == nil && now.Sub(t.refused) < idleTime:
+		return Figures{}, ErrNotCounted
+	case s == nil:
+		s = &series{}
+	}
+	return s.figures(t.began, now), nil
+}
+
+// Totals returns the traffic of all names.
+func (t *Table) Totals(now time.Time) Totals {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.totals.turn(now)
+	return t.totals.Totals
+}
