@@ -207,20 +207,3 @@ func (s *Server) reply(ctx context.Context, r *request) (answer, error) {
 		"msgId": record.OffsetMessageID(host, 0), "queueId": "0", "queueOffset": "0",
 	}}, err
 }
-
-// runningInfo passes the request on to a consumer, and its answer back.
-func (s *Server) runningInfo(ctx context.Context, r *request) (answer, error) {
-	id := r.text("clientId")
-	fields := map[string]string{"consumerGroup": r.group("consumerGroup"), "clientId": id, "jstackEnable": "false"}
-	if r.Fields["jstackEnable"] == "true" && s.o.AllowAdmin { // it stops the application's threads for a moment
-		fields["jstackEnable"] = "true"
-	}
-	if r.fail(checkClientID(id)); r.err != nil {
-		return answer{}, r.err
-	}
-	a, err := s.ask(ctx, id, parcel{Command: &frame.Command{Code: r.Code, Fields: fields}})
-	if err != nil {
-		return answer{}, err
-	}
-	return answer{code: code(a.Code), remark: a.Remark, body: a.body}, nil
-}

@@ -74,8 +74,11 @@ func refuse(c code, format string, args ...any) error {
 }
 
 func errNoAdmin(instead string) error {
-	return refuse(noPermission, "this proxy serves no requests that change topics, groups or offsets; "+
-		"set its classic.allowAdmin, or use `tandemctl %s`", instead)
+	if instead != "" {
+		instead = ", or use `tandemctl " + instead + "`"
+	}
+	return refuse(noPermission, "this proxy serves no admin requests that change something; "+
+		"set its classic.allowAdmin%s", instead)
 }
 
 func remarkOf(err error) string {

@@ -39,7 +39,6 @@ type group struct {
 	views     map[*link]*view
 	locks     map[lockedQueue]heldLock
 	changed   signal // a view has come
-	delivered rate
 }
 
 // view is the last that a coordinator has sent.
@@ -344,14 +343,4 @@ func (gs *groups) locked(l *link, req *configsyncv1.LockQueuesRequest, held []*c
 	for _, q := range held {
 		g.locks[lockedQueue{l, queue{q.GetTopic(), q.GetQueueId()}}] = heldLock{req.GetClientId(), now}
 	}
-}
-
-// rateOf returns how many messages a second this proxy has given a group in the last minute.
-func (gs *groups) rateOf(name string) float64 {
-	gs.mu.Lock()
-	defer gs.mu.Unlock()
-	if g := gs.all[name]; g != nil {
-		return g.delivered.perSecond(60)
-	}
-	return 0
 }

@@ -30,23 +30,6 @@ func (s *Server) clusterInfo(_ context.Context, r *request) (answer, error) {
 	})
 }
 
-// runtimeInfo has only what the proxy measures.
-func (s *Server) runtimeInfo(_ context.Context, r *request) (answer, error) {
-	var put, got [2]float64
-	active := true
-	for _, l := range r.links() {
-		for i, seconds := range [...]int64{10, 60} {
-			put[i], got[i] = put[i]+l.stored.perSecond(seconds), got[i]+l.delivered.perSecond(seconds)
-		}
-		active = active && l.Up()
-	}
-	puts, gets := fmt.Sprintf("%.2f %.2f", put[0], put[1]), fmt.Sprintf("%.2f %.2f", got[0], got[1])
-	return jsonAnswer(object{"table": object{
-		"brokerVersionDesc": "Tandem", "brokerActive": fmt.Sprint(active), "putTps": puts,
-		"getTransferredTps": gets, "getTransferedTps": gets, // the second is the spelling of RocketMQ 4
-	}})
-}
-
 // topicList leaves out the broker groups that do not answer, as a name server does, unless none does.
 func (s *Server) topicList(ctx context.Context, _ *request) (answer, error) {
 	names := []string{}
@@ -171,7 +154,8 @@ func (s *Server) topicStats(ctx context.Context, r *request) (answer, error) {
 			return answer{}, err
 		}
 	}
-	return table.answer(""), nil
+	tps, err := meanRate(ctx, slices.Collect(maps.Keys(shares)), storedMessages, topic, "")
+	return table.answer(fmt.Sprintf(`"topicPutTps":%.2f,`, tps)), err
 }
 
 // queues returns the bounds of a topic's queues, by id.
@@ -217,9 +201,8 @@ func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 			return answer{}, err
 		}
 	}
-	// Tools ask once for each broker group and add up, so each answer has its part of the rate.
-	tps := s.groups.rateOf(group) / float64(len(s.links))
-	return table.answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)), nil
+	tps, err := meanRate(ctx, links, readMessages, topic, group)
+	return table.answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)), err
 }
 
 func (s *Server) groupsOfTopic(ctx context.Context, r *request) (answer, error) {
@@ -240,44 +223,4 @@ func (s *Server) groupsOfTopic(ctx context.Context, r *request) (answer, error) 
 	}
 	slices.Sort(names)
 	return jsonAnswer(object{"groupList": slices.Compact(names)})
-}
-
-func (s *Server) consumerConnections(ctx context.Context, r *request) (answer, error) {
-	group := r.group("consumerGroup")
-	if r.err != nil {
-		return answer{}, r.err
-	}
-	described, err := s.reachable()[0].Coordinator.Describe(ctx, group) // each coordinator has all members
-	if err != nil {
-		return answer{}, err
-	}
-	pullers := described.GetPullers()
-	if len(pullers) == 0 {
-		return answer{code: consumerNotOnline, remark: fmt.Sprintf(
-			"the consumer group[%s] not online with classic clients; see `tandemctl group members %[1]s`", group)}, nil
-	}
-	connections, subscriptions, model := []object{}, object{}, "CLUSTERING"
-	for _, p := range pullers {
-		connections = append(connections, connection(p.GetClientId(), p.GetAddress(), p.GetLanguage(), p.GetVersion()))
-		for _, sub := range p.GetSubscriptions() {
-			kind := "TAG"
-			if sub.GetSql() {
-				kind = "SQL92"
-			}
-			subscriptions[sub.GetTopic()] = object{
-				"topic": sub.GetTopic(), "subString": sub.GetExpression(), "expressionType": kind,
-			}
-		}
-	}
-	if pullers[0].GetBroadcasting() {
-		model = "BROADCASTING"
-	}
-	return jsonAnswer(object{
-		"connectionSet": connections, "subscriptionTable": subscriptions, "messageModel": model,
-		"consumeType": pullers[0].GetConsumeType(), "consumeFromWhere": pullers[0].GetConsumeFrom(),
-	})
-}
-
-func connection(id, address, language string, version int32) object {
-	return object{"clientId": id, "clientAddr": address, "language": language, "version": version}
 }

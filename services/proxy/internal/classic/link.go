@@ -22,10 +22,9 @@ type link struct {
 	host       string
 	port       uint16 // 0: that of the connection
 
-	epoch             atomic.Int64 // of its coordinator
-	commits           *commits
-	ends              ends
-	stored, delivered rate
+	epoch   atomic.Int64 // of its coordinator
+	commits *commits
+	ends    ends
 
 	used    once
 	reports chan struct{} // capacity 1: groups has some

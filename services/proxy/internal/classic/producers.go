@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
@@ -13,31 +12,62 @@ import (
 // gatherTime is how long the other proxies have to name their producers. No proxy knows how many there are.
 const gatherTime = 300 * time.Millisecond
 
-// producersHere returns the connections of a producer group at this proxy.
-func (s *Server) producersHere(group string) (connections []object) {
+// shownProducer is a connection in a producer group.
+type shownProducer struct {
+	Group    string `json:"group"`
+	ClientID string `json:"clientId"`
+	Address  string `json:"clientAddr"`
+	Language string `json:"language"`
+	Version  int32  `json:"version"`
+}
+
+// producersHere returns the connections of a producer group at this proxy; for an empty name those of all groups.
+func (s *Server) producersHere(group string) (found []shownProducer) {
 	for c, id := range s.clients.all() {
 		c.mu.Lock()
-		if p := c.producer; slices.Contains(p.groups, group) {
-			connections = append(connections, connection(id, c.remote, cmp.Or(p.language, "OTHER"), p.version))
+		p := c.producer
+		for _, name := range p.groups {
+			if group == "" || name == group {
+				found = append(found, shownProducer{name, id, c.remote, cmp.Or(p.language, "OTHER"), p.version})
+			}
 		}
 		c.mu.Unlock()
 	}
-	return connections
+	return found
 }
 
-// nameProducers answers the producerConnections of another proxy.
+// nameProducers answers the producersAnywhere of another proxy.
 func (l *link) nameProducers(question *frame.Command) {
-	connections := l.s.producersHere(question.Fields["producerGroup"])
-	if len(connections) == 0 {
+	found := l.s.producersHere(question.Fields["producerGroup"])
+	if len(found) == 0 {
 		return
 	}
 	ctx, cancel := bounded()
 	defer cancel()
-	body, err := json.Marshal(connections)
+	body, err := json.Marshal(found)
 	if err == nil {
 		err = l.pass(ctx, question.Remark, parcel{&frame.Command{Flag: frame.FlagResponse}, body})
 	}
 	l.s.logFailure("Relay", nil, err)
+}
+
+// producersAnywhere is producersHere for all proxies.
+func (s *Server) producersAnywhere(ctx context.Context, r *request, group string) ([]shownProducer, error) {
+	question := &frame.Command{Code: r.Code, Fields: map[string]string{"producerGroup": group}}
+	answers, done, err := s.askOthers(ctx, "", parcel{Command: question})
+	defer done()
+	found := s.producersHere(group)
+	for over := time.After(gatherTime); err == nil; {
+		select {
+		case a := <-answers:
+			var more []shownProducer
+			err = json.Unmarshal(a.body, &more)
+			found = append(found, more...)
+		case <-over:
+			return found, nil
+		}
+	}
+	return nil, err
 }
 
 func (s *Server) producerConnections(ctx context.Context, r *request) (answer, error) {
@@ -45,22 +75,23 @@ func (s *Server) producerConnections(ctx context.Context, r *request) (answer, e
 	if !validProducers(group) {
 		return answer{}, refuse(systemError, "%.255q is not the name of a producer group", group)
 	}
-	question := &frame.Command{Code: r.Code, Fields: map[string]string{"producerGroup": group}}
-	answers, done, err := s.askOthers(ctx, "", parcel{Command: question})
-	defer done()
-	connections := s.producersHere(group)
-	for over := time.After(gatherTime); err == nil; {
-		select {
-		case a := <-answers:
-			var more []object
-			err = json.Unmarshal(a.body, &more)
-			connections = append(connections, more...)
-		case <-over:
-			if len(connections) == 0 {
-				return answer{}, refuse(systemError, "the producer group[%s] not exist, or has sent no heartbeat yet", group)
-			}
-			return jsonAnswer(object{"connectionSet": connections})
-		}
+	found, err := s.producersAnywhere(ctx, r, group)
+	if err != nil || len(found) == 0 {
+		return answer{}, cmp.Or(err,
+			refuse(systemError, "the producer group[%s] not exist, or has sent no heartbeat yet", group))
 	}
-	return answer{}, err
+	return jsonAnswer(object{"connectionSet": found})
+}
+
+func (s *Server) allProducers(ctx context.Context, r *request) (answer, error) {
+	found, err := s.producersAnywhere(ctx, r, "")
+	if err != nil {
+		return answer{}, err
+	}
+	groups := map[string][]object{}
+	for _, p := range found {
+		groups[p.Group] = append(groups[p.Group],
+			object{"clientId": p.ClientID, "remoteIP": p.Address, "language": p.Language, "version": p.Version})
+	}
+	return jsonAnswer(object{"data": groups})
 }

@@ -154,8 +154,6 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 		return c, nil, err
 	}
 	s.core.Delivered.Add(int64(count))
-	p.link.delivered.add(count)
-	st.delivered.add(count)
 	return c, e.out, err
 }
 
@@ -191,7 +189,7 @@ func (p *pull) read(sub *subscription) (_ code, e *encoder, count int, _ error) 
 	defer done()
 	resp, err := p.link.get(ctx, &storagev1.GetRequest{
 		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: p.bytes,
-		TagFilter: sub.tags, Raw: true,
+		TagFilter: sub.tags, Raw: true, Group: countedGroup(p.group),
 	})
 	if err != nil {
 		return systemError, nil, 0, err

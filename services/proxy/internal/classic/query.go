@@ -40,32 +40,37 @@ func sentTo(stored *client.StoredMessage) string {
 	return m.GetTopic()
 }
 
-// byOffset answers with the message of an id. The id does not say which broker group of a shared port it is of.
-func (s *Server) byOffset(ctx context.Context, r *request) (answer, error) {
-	links, offset, topic := r.links(), r.offset("offset"), r.Fields["topic"]
+// recordAt returns the record of an id. The id does not say which broker group of a shared port it is of.
+func (s *Server) recordAt(ctx context.Context, r *request, offset int64) (at *link, record []byte, _ error) {
+	links, topic := r.links(), r.Fields["topic"]
 	if r.err != nil {
-		return answer{}, r.err
+		return nil, nil, r.err
 	}
-	var found *encoder
 	for _, l := range links {
 		m, err := s.messageAt(ctx, l, offset)
 		switch class := errdefs.ClassOf(err); {
 		case len(links) > 1 && (class == errdefs.InvalidArgument || class == errdefs.OutOfRange):
 		case err != nil:
-			return answer{}, err
+			return nil, nil, err
 		case len(links) > 1 && topic != "" && topic != sentTo(m):
-		case found != nil:
+		case at != nil:
 			r.link() // says what to do
-			return answer{}, r.err
+			return nil, nil, r.err
 		default:
-			found = r.conn.encoder(l)
-			found.add(viewOf(m))
+			e := r.conn.encoder(l)
+			e.add(viewOf(m))
+			at, record = l, e.out
 		}
 	}
-	if found == nil {
-		return answer{}, errdefs.Invalid("offset", "no such message starts at %d", offset)
+	if at == nil {
+		return nil, nil, errdefs.Invalid("offset", "no such message starts at %d", offset)
 	}
-	return answer{body: found.out}, nil
+	return at, record, nil
+}
+
+func (s *Server) byOffset(ctx context.Context, r *request) (answer, error) {
+	_, record, err := s.recordAt(ctx, r, r.offset("offset"))
+	return answer{body: record}, err
 }
 
 // byKey answers with the newest messages of a key or a message id.

@@ -111,7 +111,8 @@ func (s *Server) destination(
 ) (_ int32, elsewhere bool, _ error) {
 	fits := func(share route.Share) bool { return max(queueID, 0) < share.Writable }
 	t, share, err := s.share(ctx, l, topic, fits)
-	if errors.Is(err, route.ErrNoTopic) && s.o.CreateTopics && !strings.HasPrefix(topic, rocketmq.DeadLetterPrefix) {
+	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == l.Name) &&
+		!strings.HasPrefix(topic, rocketmq.DeadLetterPrefix) {
 		if err = s.createTopic(ctx, l, t, topic, queues); err == nil {
 			t, share, err = s.share(ctx, l, topic, fits)
 		}
@@ -135,6 +136,9 @@ func (s *Server) destination(
 // createTopic creates a topic at l. One that is new to all broker groups is created in the others too, or the client's
 // next route would have only the first.
 func (s *Server) createTopic(ctx context.Context, l *link, t route.Topic, topic string, asked int64) error {
+	if topic == l.Name { // see route
+		return l.EnsureTopic(ctx, topic, 1)
+	}
 	queues := s.o.Queues
 	if asked > 0 {
 		queues = int32(min(asked, int64(queues)))
@@ -159,7 +163,6 @@ func (l *link) put(ctx context.Context, queueID int32, batch route.Batch, elsewh
 	}
 	if err == nil && results[0].GetStatus() == client.StatusOK {
 		l.s.core.Sent.Add(int64(len(results)))
-		l.stored.add(len(results))
 	}
 	return results, err
 }

@@ -87,28 +87,28 @@ func toolRequests() []kind {
 		{code: 12, name: "QUERY_MESSAGE", handle: (*Server).byKey, about: "`queryMsgByKey`, `queryMsgByUniqueKey`"},
 		{code: 33, name: "VIEW_MESSAGE_BY_ID", handle: (*Server).byOffset, about: "`queryMsgById`"},
 		{code: 106, name: "GET_BROKER_CLUSTER_INFO", handle: (*Server).clusterInfo, about: "`clusterList`"},
-		{
-			code: 28, name: "GET_BROKER_RUNTIME_INFO", handle: (*Server).runtimeInfo,
-			about: "`clusterList`, `brokerStatus`; rates are those of classic clients at this proxy",
-		},
+		{code: 28, name: "GET_BROKER_RUNTIME_INFO", handle: (*Server).runtimeInfo, about: "`clusterList`, `brokerStatus`"},
+		{code: 26, name: "GET_BROKER_CONFIG", handle: (*Server).brokerConfig, about: "`getBrokerConfig`, `exportConfigs`"},
+		{code: 907, name: "GET_BROKER_HA_STATUS", handle: (*Server).haStatus, about: "`haStatus`"},
+		{code: 315, name: "VIEW_BROKER_STATS_DATA", handle: (*Server).statsData, about: "`statsAll`: rates"},
+		{code: 304, name: "GET_SYSTEM_TOPIC_LIST_FROM_NS", handle: (*Server).systemTopics, about: "the Dashboard's topics"},
+		{code: 305, name: "GET_SYSTEM_TOPIC_LIST_FROM_BROKER", handle: (*Server).systemTopics, about: "`exportMetadata`"},
 		{code: 206, name: "GET_ALL_TOPIC_LIST_FROM_NAMESERVER", handle: (*Server).topicList, about: "`topicList`"},
 		{code: 21, name: "GET_ALL_TOPIC_CONFIG", handle: (*Server).topicTable, about: "the table of topics"},
 		{code: 201, name: "GET_ALL_SUBSCRIPTIONGROUP_CONFIG", handle: (*Server).groupTable, about: "that of groups"},
 		{code: 351, name: "GET_TOPIC_CONFIG", handle: (*Server).topicConfig, about: "a topic's settings"},
 		{code: 202, name: "GET_TOPIC_STATS_INFO", handle: (*Server).topicStats, about: "`topicStatus`"},
-		{
-			code: 208, name: "GET_CONSUME_STATS", handle: (*Server).consumeStats,
-			about: "`consumerProgress`; the rate is that of classic members at this proxy",
-		},
+		{code: 208, name: "GET_CONSUME_STATS", handle: (*Server).consumeStats, about: "`consumerProgress`"},
 		{code: 300, name: "QUERY_TOPIC_CONSUME_BY_WHO", handle: (*Server).groupsOfTopic, about: "groups with offsets"},
 		{
 			code: 203, name: "GET_CONSUMER_CONNECTION_LIST", handle: (*Server).consumerConnections,
-			about: "`consumerConnection`: the classic members at all proxies",
+			about: "`consumerConnection`: the members at all proxies",
 		},
 		{
 			code: 204, name: "GET_PRODUCER_CONNECTION_LIST", handle: (*Server).producerConnections,
 			about: "`producerConnection`: the classic producers at all proxies",
 		},
+		{code: 328, name: "GET_ALL_PRODUCER_INFO", handle: (*Server).allProducers, about: "`producer`: those of all groups"},
 		{code: 307, name: "GET_CONSUMER_RUNNING_INFO", handle: (*Server).runningInfo, about: "`consumerStatus`"},
 	}
 }
@@ -118,6 +118,10 @@ func changeRequests() []kind {
 		{
 			code: 17, name: "UPDATE_AND_CREATE_TOPIC", handle: (*Server).updateTopic, changes: true,
 			about: "`updateTopic`", instead: "topic create",
+		},
+		{
+			code: 100, name: "PUT_KV_CONFIG", handle: (*Server).putSetting, changes: true,
+			about: "only for `updateTopic -o`; routes always list all queues, so it has nothing to do",
 		},
 		{
 			code: 215, name: "DELETE_TOPIC_IN_BROKER", handle: (*Server).deleteTopic, changes: true,
@@ -143,21 +147,20 @@ func changeRequests() []kind {
 			code: 222, name: "INVOKE_BROKER_TO_RESET_OFFSET", handle: (*Server).resetOffsets, changes: true,
 			about: "`resetOffsetByTime`, also while the group runs", instead: "offset reset",
 		},
+		{
+			code: 309, name: "CONSUME_MESSAGE_DIRECTLY", handle: (*Server).consumeDirectly, changes: true,
+			about: "`queryMsgById -g -d`, and the Dashboard's resend: a classic member consumes a message now",
+		},
 	}
 }
 
 func unsupportedRequests() []kind {
 	return []kind{
 		{code: 25, name: "UPDATE_BROKER_CONFIG", about: "`updateBrokerConfig`"},
-		{code: 26, name: "GET_BROKER_CONFIG", about: "`getBrokerConfig`"},
 		{code: 43, name: "GET_ALL_CONSUMER_OFFSET", about: "the table of offsets", instead: "config export"},
 		{code: 205, name: "WIPE_WRITE_PERM_OF_BROKER", about: "`wipeWritePerm`"},
-		{code: 305, name: "GET_SYSTEM_TOPIC_LIST_FROM_BROKER", about: "`exportMetadata`", instead: "config export"},
-		{code: 309, name: "CONSUME_MESSAGE_DIRECTLY", about: "resend a message to one consumer"},
-		{code: 315, name: "VIEW_BROKER_STATS_DATA", about: "`statsAll`"},
 		{code: 317, name: "GET_BROKER_CONSUME_STATS", about: "`brokerConsumeStats`", instead: "offset lag"},
 		{code: 401, name: "SET_MESSAGE_REQUEST_MODE", about: "`setConsumeMode`"},
-		{code: 907, name: "GET_BROKER_HA_STATUS", about: "`haStatus`", instead: "status"},
 		{code: 200050, name: "POP_MESSAGE", about: "POP consumption"},
 	}
 }

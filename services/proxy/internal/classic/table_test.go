@@ -53,8 +53,8 @@ func TestTheSupportPage(t *testing.T) {
 	}
 	seen := map[int32]bool{}
 	for _, k := range table() {
-		if seen[k.code] || k.changes && k.instead == "" {
-			t.Errorf("%d is listed twice, or lacks its tandemctl command", k.code)
+		if seen[k.code] {
+			t.Errorf("%d is listed twice", k.code)
 		}
 		seen[k.code] = true
 	}

@@ -1,0 +1,188 @@
+package classic
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+)
+
+// This file has what tools ask about a broker. The answers describe the master storage of the broker group.
+
+// notMeasured stands for a figure that Tandem does not have, where tools fail without a number.
+const notMeasured = "-1"
+
+// unmeasured are such figures of the runtime info: the exporter drops all of it if one is missing.
+var unmeasured = []string{
+	"sendThreadPoolQueueSize", "sendThreadPoolQueueCapacity", "sendThreadPoolQueueHeadWaitTimeMills",
+	"pullThreadPoolQueueSize", "pullThreadPoolQueueCapacity", "pullThreadPoolQueueHeadWaitTimeMills",
+	"queryThreadPoolQueueSize", "queryThreadPoolQueueCapacity", "queryThreadPoolQueueHeadWaitTimeMills",
+	"pageCacheLockTimeMills", "putMessageEntireTimeMax", "getMessageEntireTimeMax", "dispatchMaxBuffer",
+	"remainTransientStoreBufferNumbs", "startAcceptSendRequestTimeStamp", "consumeQueueDiskRatio",
+}
+
+func (l *link) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
+	master, err := l.Storage().FindMaster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	admin, err := l.Storage().Admin(master)
+	if err != nil {
+		return nil, err
+	}
+	return admin.Status(ctx)
+}
+
+// runtimeInfo has no figures at a port of several broker groups, and for a group without a master. It is no error:
+// after one, tools show none of the other groups.
+func (s *Server) runtimeInfo(ctx context.Context, r *request) (answer, error) {
+	links := r.links()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	active := !slices.ContainsFunc(links, (*link).Down)
+	table := map[string]string{
+		"brokerVersionDesc": "Tandem", "brokerVersion": itoa(int32(remoting.Version)), "putMessageDistributeTime": "null",
+	}
+	for _, name := range unmeasured {
+		table[name] = notMeasured
+	}
+	for _, name := range [...]string{"put", "getTransferred", "getTransfered", "getFound", "getMiss", "getTotal"} {
+		table[name+"Tps"] = strings.Join([]string{notMeasured, notMeasured, notMeasured}, " ")
+	}
+	if active && len(links) == 1 {
+		err := links[0].describeLog(ctx, table)
+		if err == nil {
+			err = unlessUncounted(links[0].describeTraffic(ctx, table))
+		}
+		active = err == nil
+		s.logFailure("RuntimeInfo", r.conn, err)
+	}
+	table["brokerActive"] = fmt.Sprint(active)
+	return jsonAnswer(object{"table": table})
+}
+
+func (l *link) describeLog(ctx context.Context, table map[string]string) error {
+	st, err := l.masterStatus(ctx)
+	if err != nil {
+		return err
+	}
+	marks, used, free := st.GetWatermarks(), float64(st.GetDiskUsed()), float64(st.GetDiskFree())
+	maps.Copy(table, map[string]string{
+		"brokerVersionDesc": strings.TrimSuffix("Tandem_"+strings.SplitN(st.GetVersion(), " ", 2)[0], "_"),
+		"bootTimestamp":     itoa(st.GetStartedAt().AsTime().UnixMilli()), "earliestMessageTimeStamp": notMeasured,
+		"commitLogMinOffset": itoa(marks.GetFirstOffset()), "commitLogMaxOffset": itoa(marks.GetWrittenOffset()),
+		"dispatchBehindBytes":      itoa(max(0, marks.GetWrittenOffset()-marks.GetDispatchedOffset())),
+		"remainHowManyDataToFlush": itoa(max(0, marks.GetWrittenOffset()-marks.GetFlushedOffset())) + " B",
+	})
+	if used > 0 {
+		table["commitLogDiskRatio"] = fmt.Sprintf("%.4f", used/(used+free))
+		table["commitLogDirCapacity"] = fmt.Sprintf("Total : %.3f GiB, Free : %.3f GiB.", (used+free)/(1<<30), free/(1<<30))
+	}
+	first, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: marks.GetFirstOffset()})
+	})
+	if err == nil { // an empty log has none
+		table["earliestMessageTimeStamp"] = itoa(first.GetMessage().GetStoreTimestamp())
+	}
+	return nil
+}
+
+func (l *link) describeTraffic(ctx context.Context, table map[string]string) error {
+	put, err := l.traffic(ctx, storedMessages, "", "")
+	if err != nil {
+		return err
+	}
+	got, err := l.traffic(ctx, readMessages, "", "")
+	if err != nil {
+		return err
+	}
+	rates := func(t *storagev1.GetTrafficResponse, of unit) string {
+		return fmt.Sprintf("%.2f %.2f %.2f",
+			perSecond(t.GetTenSeconds(), of), perSecond(t.GetMinute(), of), perSecond(t.GetTenMinutes(), of))
+	}
+	messages, calls, total := (*storagev1.TrafficCount).GetMessages, (*storagev1.TrafficCount).GetCalls, put.GetTotal()
+	maps.Copy(table, map[string]string{
+		"putTps": rates(put, messages), "getFoundTps": rates(got, calls), "getTotalTps": rates(got, calls),
+		"getTransferredTps": rates(got, messages), "getTransferedTps": rates(got, messages), // RocketMQ 4's spelling
+		"putMessageTimesTotal": itoa(total.GetMessages()), "putMessageSizeTotal": itoa(total.GetBytes()),
+		"putMessageAverageSize": fmt.Sprintf("%.1f", float64(total.GetBytes())/float64(max(total.GetMessages(), 1))),
+	})
+	for prefix, t := range map[string]*storagev1.GetTrafficResponse{"msgPutTotal": put, "msgGetTotal": got} {
+		table[prefix+"TodayNow"] = itoa(t.GetTotal().GetMessages())
+		table[prefix+"TodayMorning"] = itoa(t.GetTotalBeforeToday().GetMessages())
+		table[prefix+"YesterdayMorning"] = itoa(t.GetTotalBeforeYesterday().GetMessages())
+	}
+	return nil
+}
+
+// masterStatus is that of the broker group of a request.
+func (r *request) masterStatus(ctx context.Context) (*link, *client.NodeStatus, error) {
+	l := r.link()
+	if r.err != nil {
+		return nil, nil, r.err
+	}
+	st, err := l.masterStatus(ctx)
+	return l, st, err
+}
+
+// brokerConfig has those of RocketMQ's settings whose values the proxy knows.
+func (s *Server) brokerConfig(ctx context.Context, r *request) (answer, error) {
+	l, st, err := r.masterStatus(ctx)
+	if err != nil {
+		return answer{}, err
+	}
+	settings := object{
+		"brokerClusterName": s.o.ClusterName, "brokerName": l.Name, "brokerId": 0,
+		"brokerRole": strings.TrimPrefix(st.GetRole().String(), "ROLE_"), "mappedFileSizeCommitLog": st.GetFileSize(),
+		"autoCreateTopicEnable": s.o.CreateTopics, "defaultTopicQueueNums": s.o.Queues, "maxMessageSize": s.o.MaxBody,
+		"enablePropertyFilter": true, "traceOn": true, "slaveReadEnable": false,
+	}
+	a := answer{fields: map[string]string{"version": "{}"}}
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		a.body = fmt.Appendf(a.body, "%s=%v\n", name, settings[name])
+	}
+	return a, nil
+}
+
+// haStatus lists the slaves that are connected to the master.
+func (s *Server) haStatus(ctx context.Context, r *request) (answer, error) {
+	_, st, err := r.masterStatus(ctx)
+	if err != nil {
+		return answer{}, err
+	}
+	slaves := []object{}
+	for _, slave := range st.GetSlaves() {
+		if slave.GetState() != storagev1.LinkState_LINK_STATE_DISCONNECTED {
+			slaves = append(slaves, object{
+				"addr": slave.GetAddress(), "slaveAckOffset": slave.GetAckedOffset(), "diff": slave.GetLagBytes(),
+				"inSync": slave.GetInSync(), "transferFromWhere": slave.GetSentOffset(),
+				"transferredByteInSecond": -1024, // mqadmin prints KiB, so this is notMeasured
+			})
+		}
+	}
+	return jsonAnswer(object{
+		"master": true, "masterCommitLogMaxOffset": st.GetWatermarks().GetWrittenOffset(),
+		"inSyncSlaveNums": st.GetInSyncSlaves(), "haConnectionInfo": slaves,
+	})
+}
+
+// systemTopics lists the names that tools leave out of a user's topics, whether they exist or not.
+func (s *Server) systemTopics(context.Context, *request) (answer, error) {
+	names := []string{
+		rocketmq.TopicAutoCreate, rocketmq.TopicSchedule, rocketmq.TopicTransactionHalf, rocketmq.TopicTransactionOp,
+		rocketmq.TopicTransactionCheckMax, rocketmq.TopicSelfTest, rocketmq.TopicOffsetMoved, rocketmq.TopicTimer,
+		traceTopic, "BenchmarkTest", s.o.ClusterName, s.o.ClusterName + replySuffix,
+	}
+	for _, l := range s.links {
+		names = append(names, l.Name)
+	}
+	slices.Sort(names)
+	return jsonAnswer(object{"topicList": slices.Compact(names)})
+}

@@ -1,0 +1,141 @@
+package classic
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+// This file has what tools ask about the members of a group, and of them.
+
+// unknownVersion is shown by tools as HIGHER_VERSION.
+const unknownVersion = math.MaxInt16
+
+func connection(id, address, language string, version int32) object {
+	return object{"clientId": id, "clientAddr": address, "language": language, "version": version}
+}
+
+// shownSubscription has the tags too: by them tools tell a message that was consumed from one that was filtered.
+func shownSubscription(topic, expression string, sql bool) object {
+	kind, tags := "SQL92", []string{}
+	if !sql {
+		kind = "TAG"
+		for tag := range strings.SplitSeq(expression, "||") {
+			if tag = strings.TrimSpace(tag); tag != "" && tag != "*" {
+				tags = append(tags, tag)
+			}
+		}
+	}
+	return object{"topic": topic, "subString": expression, "expressionType": kind, "tagsSet": tags}
+}
+
+// describe returns the members of a group at the first coordinator that has any. Each has all classic members, and the
+// gRPC members that read a topic of its broker group.
+func (s *Server) describe(ctx context.Context, group string) (d *configsyncv1.DescribeGroupResponse, err error) {
+	for _, l := range s.reachable() {
+		if d, err = l.Coordinator.Describe(ctx, group); err != nil || len(d.GetMembers()) > 0 {
+			break
+		}
+	}
+	return d, err
+}
+
+// consumerConnections lists the classic members of a group, and without any its gRPC members.
+func (s *Server) consumerConnections(ctx context.Context, r *request) (answer, error) {
+	group := r.group("consumerGroup")
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	described, err := s.describe(ctx, group)
+	switch {
+	case err != nil:
+		return answer{}, err
+	case len(described.GetPullers()) > 0:
+		return jsonAnswer(shownPullers(described.GetPullers()))
+	case len(described.GetMembers()) > 0:
+		return jsonAnswer(shownMembers(described.GetMembers()))
+	}
+	return answer{code: consumerNotOnline, remark: fmt.Sprintf("the consumer group[%s] not online", group)}, nil
+}
+
+func shownPullers(pullers []*configsyncv1.Puller) object {
+	connections, subscriptions, model := []object{}, object{}, "CLUSTERING"
+	for _, p := range pullers {
+		connections = append(connections, connection(p.GetClientId(), p.GetAddress(), p.GetLanguage(), p.GetVersion()))
+		for _, sub := range p.GetSubscriptions() {
+			subscriptions[sub.GetTopic()] = shownSubscription(sub.GetTopic(), sub.GetExpression(), sub.GetSql())
+		}
+	}
+	if pullers[0].GetBroadcasting() {
+		model = "BROADCASTING"
+	}
+	return object{
+		"connectionSet": connections, "subscriptionTable": subscriptions, "messageModel": model,
+		"consumeType": pullers[0].GetConsumeType(), "consumeFromWhere": pullers[0].GetConsumeFrom(),
+	}
+}
+
+func shownMembers(members []*configsyncv1.GroupMember) object {
+	connections, subscriptions := []object{}, object{}
+	for _, m := range members {
+		connections = append(connections, connection(m.GetClientId(), m.GetAddress(), "OTHER", unknownVersion))
+		for _, sub := range m.GetSubscriptions() {
+			subscriptions[sub.GetTopic()] = object{"topic": sub.GetTopic(), "subString": sub.GetFilter()}
+		}
+	}
+	return object{
+		"connectionSet": connections, "subscriptionTable": subscriptions, "messageModel": "CLUSTERING",
+		"consumeType": "CONSUME_POP",
+	}
+}
+
+// askMember passes a request on to the client and group that it names, and its answer back.
+func (s *Server) askMember(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
+	id, group := r.text("clientId"), r.group("consumerGroup")
+	if r.fail(checkClientID(id)); r.err != nil {
+		return answer{}, r.err
+	}
+	if s.clients.find(id) == nil && s.isGRPCMember(ctx, group, id) { // else the tool would wait for nothing
+		return answer{}, refuse(systemError, "%.255q is a gRPC client; only classic clients answer this request", id)
+	}
+	fields["clientId"], fields["consumerGroup"] = id, group
+	a, err := s.ask(ctx, id, parcel{&frame.Command{Code: r.Code, Fields: fields}, body})
+	if err != nil {
+		return answer{}, err
+	}
+	return answer{code: code(a.Code), remark: a.Remark, body: a.body}, nil
+}
+
+func (s *Server) isGRPCMember(ctx context.Context, group, id string) bool {
+	described, err := s.describe(ctx, group)
+	member := func(m *configsyncv1.GroupMember) bool { return m.GetClientId() == id }
+	puller := func(p *configsyncv1.Puller) bool { return p.GetClientId() == id }
+	return err == nil && slices.ContainsFunc(described.GetMembers(), member) &&
+		!slices.ContainsFunc(described.GetPullers(), puller)
+}
+
+func (s *Server) runningInfo(ctx context.Context, r *request) (answer, error) {
+	stacks := r.Fields["jstackEnable"] == "true" && s.o.AllowAdmin // it stops the application's threads for a moment
+	return s.askMember(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)
+}
+
+// consumeDirectly has one member consume a stored message now. No offset changes.
+func (s *Server) consumeDirectly(ctx context.Context, r *request) (answer, error) {
+	id := r.text("msgId")
+	offset, err := strconv.ParseUint(id[max(0, len(id)-16):], 16, 63)
+	if err != nil || len(id) != 32 && len(id) != 56 { // with an address of IPv4 or IPv6
+		r.fail(errdefs.Invalid("msgId", "%.64q is no offset message id", id))
+	}
+	l, body, err := s.recordAt(ctx, r, int64(offset))
+	if err != nil {
+		return answer{}, err
+	}
+	return s.askMember(ctx, r, map[string]string{"msgId": id, "brokerName": l.Name}, body)
+}

@@ -1,0 +1,109 @@
+package classic
+
+import (
+	"context"
+	"strings"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// Rates are counted by the master storage, so they cover both protocols and all proxies.
+
+const (
+	storedMessages   = storagev1.TrafficKind_TRAFFIC_KIND_STORED
+	readMessages     = storagev1.TrafficKind_TRAFFIC_KIND_READ
+	sentBackMessages = storagev1.TrafficKind_TRAFFIC_KIND_SENT_BACK
+)
+
+// unit is one of the getters of a count.
+type unit = func(*storagev1.TrafficCount) int64
+
+func (l *link) traffic(
+	ctx context.Context, kind storagev1.TrafficKind, topic, group string,
+) (*storagev1.GetTrafficResponse, error) {
+	return read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
+		return m.GetTraffic(ctx, &storagev1.GetTrafficRequest{Kind: kind, Topic: topic, Group: group})
+	})
+}
+
+// unlessUncounted drops the errors of a storage that is too old to count, or has no room for a name.
+func unlessUncounted(err error) error {
+	if errdefs.ClassOf(err) == errdefs.Unimplemented || errdefs.ReasonOf(err) == "TRAFFIC_NOT_COUNTED" {
+		return nil
+	}
+	return err
+}
+
+func perSecond(w *storagev1.TrafficWindow, of unit) float64 {
+	return float64(of(w.GetCount())) / max(w.GetLength().AsDuration().Seconds(), 1)
+}
+
+// statistic returns what RocketMQ's name of a statistic and its key ask for.
+func (r *request) statistic() (kind storagev1.TrafficKind, topic, group string, of unit) {
+	name, key := r.text("statsName"), r.text("statsKey")
+	what, bySize := strings.CutSuffix(name, "_SIZE")
+	if of = (*storagev1.TrafficCount).GetBytes; !bySize {
+		what, of = strings.TrimSuffix(name, "_NUMS"), (*storagev1.TrafficCount).GetMessages
+	}
+	switch {
+	case what == "BROKER_PUT":
+		return storedMessages, "", "", of
+	case what == "BROKER_GET":
+		return readMessages, "", "", of
+	case what == "TOPIC_PUT":
+		return storedMessages, key, "", of
+	case what == "GROUP_GET":
+		kind = readMessages
+	case name == "SNDBCK_PUT_NUMS":
+		kind = sentBackMessages
+	default:
+		r.fail(errdefs.Invalid("statsName", "%.64q is not measured", name).
+			WithRemedy("use BROKER_PUT, BROKER_GET, TOPIC_PUT or GROUP_GET with _NUMS or _SIZE, or SNDBCK_PUT_NUMS"))
+	}
+	if topic, group, _ = strings.Cut(key, "@"); topic == "" || group == "" {
+		r.fail(errdefs.Invalid("statsKey", "%.64q is not topic@group", key))
+	}
+	return kind, topic, group, of
+}
+
+func (s *Server) statsData(ctx context.Context, r *request) (answer, error) {
+	l := r.link()
+	kind, topic, group, of := r.statistic()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	t, err := l.traffic(ctx, kind, topic, group)
+	if err != nil {
+		return answer{}, err
+	}
+	item := func(w *storagev1.TrafficWindow) object {
+		sum := of(w.GetCount())
+		return object{"sum": sum, "tps": perSecond(w, of), "avgpt": float64(sum) / float64(max(w.GetCount().GetCalls(), 1))}
+	}
+	return jsonAnswer(object{
+		"statsMinute": item(t.GetMinute()), "statsHour": item(t.GetHour()), "statsDay": item(t.GetDay()),
+	})
+}
+
+// meanRate returns the messages a second of the last minute. At a port of several broker groups it is their mean, as
+// tools ask once for each and add up.
+func meanRate(ctx context.Context, links []*link, kind storagev1.TrafficKind, topic, group string) (float64, error) {
+	sum := 0.0
+	for _, l := range links {
+		t, err := l.traffic(ctx, kind, topic, group)
+		if err = unlessUncounted(err); err != nil {
+			return 0, err
+		}
+		sum += perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages)
+	}
+	return sum / float64(len(links)), nil
+}
+
+// countedGroup returns the group for which the messages of a pull count. What tools look at is not consumed.
+func countedGroup(name string) string {
+	if name == toolsGroup {
+		return ""
+	}
+	return name
+}
