@@ -221,6 +221,12 @@ func TestSeveralBrokerGroupsForClassicClients(t *testing.T) {
 		!strings.Contains(route, r.cfg.Listen+`"},"brokerName":"broker-a"`) {
 		t.Errorf("route %s", route)
 	}
+	for name, want := range map[string]int{"DefaultCluster": 2, "broker-b": 1} { // createTopic asks for these
+		route := string(shared.call(0, 105, fields{"topic": name}, "").body)
+		if strings.Count(route, "brokerAddrs") != want || !strings.Contains(route, port) {
+			t.Errorf("the route of %s is %s", name, route)
+		}
+	}
 	shared.call(16, 310, shared.sendFields(), "to which?")
 	shared.call(14, 310, with(shared.sendFields(), "n", "broker-c"), "to none")
 	shared.call(0, 310, with(shared.sendFields(), "n", "broker-a"), "to a")

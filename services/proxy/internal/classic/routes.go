@@ -44,6 +44,8 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 		}
 		if share, there := t.At(l.Broker); there {
 			entry = share.Config
+		} else if named := s.link(name); named != nil && named != l && name != s.o.ClusterName {
+			continue
 		}
 		if entry != nil {
 			brokers = append(brokers, s.brokerData(r.conn, l))
@@ -64,12 +66,18 @@ func (s *Server) routed(ctx context.Context, name string) (t route.Topic, fallba
 	case name == s.o.ClusterName+replySuffix:
 		return t, queuesOf(1, permReadWrite), nil
 	}
-	if err := checkTopic(name); err != nil {
-		return t, nil, route.ErrNoTopic.WithMsg("%v", err)
+	if err = checkTopic(name); err != nil {
+		err = route.ErrNoTopic.WithMsg("%v", err)
+	} else {
+		t, err = s.core.Current(ctx, name)
 	}
-	t, err = s.core.Current(ctx, name)
+	missing := errors.Is(err, route.ErrNoTopic)
+	switch {
 	// A consumer asks for its retry topic before its first heartbeat creates that, and again only after 30 s.
-	if isRetry(name) && (err == nil || errors.Is(err, route.ErrNoTopic)) {
+	case isRetry(name) && (err == nil || missing && checkTopic(name) == nil):
+		return t, queuesOf(1, permReadWrite), nil
+	// RocketMQ has topics of these names, by which createTopic of the Java client finds the brokers.
+	case missing && (name == s.o.ClusterName || s.link(name) != nil):
 		return t, queuesOf(1, permReadWrite), nil
 	}
 	return t, nil, err
