@@ -55,6 +55,8 @@ classic:
   clusterName: DefaultCluster
   # let every client that reaches a port change topics, groups and offsets, as mqadmin does
   allowAdmin: false
+  # messages in the answer to a pull, at most; RocketMQ's maxTransferCountOnMessageInMemory
+  maxPullMessages: 32
 # take plain text beside TLS on the port
 allowPlainText: true
 tls:

@@ -24,6 +24,8 @@ type Classic struct {
 	Advertise   []string `yaml:"advertise"`
 	ClusterName string   `yaml:"clusterName"`
 	AllowAdmin  bool     `yaml:"allowAdmin"`
+
+	MaxPullMessages int32 `yaml:"maxPullMessages"`
 }
 
 // splitEntry splits [NAME/]host:port.
@@ -89,7 +91,7 @@ type classicPort struct {
 func newClassicFront(c *Config, env *service.Env, shared *core.Core) (*classicFront, error) {
 	o := classic.Options{
 		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin,
-		Advertise: map[string]string{}, Ports: map[string]uint16{},
+		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPulled: c.Classic.MaxPullMessages,
 		CreateTopics: c.AutoCreateTopicEnable, Queues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
 		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"),

@@ -61,6 +61,21 @@ func TestBothProtocolsShareATopic(t *testing.T) {
 }
 
 // A client that has connected anew pulls before its heartbeat names its filter, and before the group knows of it.
+func TestAPullGetsAsManyAsFromRocketMQ(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	usual, raised := r.classic(), r.twin(func(c *Config) { c.Classic.MaxPullMessages = 34 }).classic()
+	for range 35 {
+		usual.put("x")
+	}
+	usual.records(usual.begin(11, pullFields(34, long), "")())
+	for c, want := range map[*classicClient]int{usual: 32, raised: 34} {
+		if got := c.records(c.begin(11, with(pullFields(0, long), "maxMsgNums", "50"), "")()); len(got) != want {
+			t.Errorf("%d messages, want %d", len(got), want)
+		}
+	}
+}
+
 func TestAPullBeforeTheHeartbeat(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "NORMAL")

@@ -67,7 +67,7 @@ func defaultConfig() *Config {
 		DefaultTopicQueueNums: 8, AutoCreateSubscriptionGroup: true, EnableTopicMessageTypeCheck: true,
 		MaxMessageSize: 4 << 20, MaxDelayTime: 24 * time.Hour, MinInvisibleTime: 10 * time.Second,
 		LongPollingTimeout: 5 * time.Second, MaxReceives: 10000, AllowPlainText: true,
-		Classic: Classic{ClusterName: "DefaultCluster"},
+		Classic: Classic{ClusterName: "DefaultCluster", MaxPullMessages: 32},
 	}
 }
 
@@ -77,6 +77,7 @@ func (c *Config) Validate() error {
 		identity.CheckAddress("listen", c.Listen),
 		c.checkBrokers(),
 		within("defaultTopicQueueNums", c.DefaultTopicQueueNums, 1, 65535),
+		within("classic.maxPullMessages", c.Classic.MaxPullMessages, 1, 1024),
 		within("maxMessageSize", c.MaxMessageSize, 1, 256<<20),
 		within("maxDelayTime", c.MaxDelayTime, time.Second, 366*24*time.Hour),
 		within("minInvisibleTime", c.MinInvisibleTime, time.Millisecond, time.Hour),

@@ -23,6 +23,8 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"classic.clusterName": "the cluster's name in routes, as `mqadmin -c` takes it",
 	"classic.allowAdmin":  "let every client that reaches a port change topics, groups and offsets, as mqadmin does",
 
+	"classic.maxPullMessages": "messages in the answer to a pull, at most; RocketMQ's maxTransferCountOnMessageInMemory",
+
 	"allowPlainText":        "take plain text beside TLS on the port",
 	"tls.certFile":          "certificate (PEM) of the port; empty: a self-signed one is made at each start",
 	"tls.keyFile":           "its private key (PEM)",

@@ -51,7 +51,7 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	p = &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.link(), r.group("consumerGroup"), r.queue()}}
 	flags := r.int32("sysFlag")
 	p.asked, p.version = r.number("queueOffset", -1, math.MaxInt64), r.optional("subVersion", 0)
-	p.next, p.most = max(p.asked, 0), int32(min(r.number("maxMsgNums", 1, math.MaxInt32), maxPulled))
+	p.next, p.most = max(p.asked, 0), min(int32(r.number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
 	if p.bytes = maxPullBytes; r.optional("maxMsgBytes", 0) > 0 {
 		p.bytes = int32(min(r.optional("maxMsgBytes", 0), maxPullBytes))
 	}

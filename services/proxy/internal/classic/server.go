@@ -34,6 +34,7 @@ type Options struct {
 	Queues       int32
 	// AllowAdmin serves the requests that change topics, groups and offsets.
 	AllowAdmin bool
+	MaxPulled  int32 // messages in the answer to a pull
 	MaxBody    int   // bytes
 	MaxMemory  int64 // bytes that all connections may hold
 
