@@ -127,6 +127,15 @@ func silentToGo(r *request, err error) code {
 	return codeOf(err)
 }
 
+// sendBackCode is silentToGo, but lets the Go client give up a message that retention has removed. If its listener
+// never succeeded, it would else repeat that message for ever, and commit nothing behind it.
+func sendBackCode(r *request, err error) code {
+	if errdefs.ReasonOf(err) == "OFFSET_OUT_OF_RANGE" {
+		return systemError
+	}
+	return silentToGo(r, err)
+}
+
 // successWithoutOffset makes clients ask again later. After an error code the Java client 4 would begin at the start
 // or the end of the queue, as if the group were new.
 func successWithoutOffset(r *request, err error) code {

@@ -68,7 +68,7 @@ func consumerRequests() []kind {
 		{code: 31, name: "GET_MIN_OFFSET", handle: (*Server).minOffset, about: "the start of a queue"},
 		{code: 32, name: "GET_EARLIEST_MSG_STORETIME", handle: (*Server).earliestTime, about: "the time of that"},
 		{
-			code: 36, name: "CONSUMER_SEND_MSG_BACK", handle: (*Server).sendBack, failure: silentToGo,
+			code: 36, name: "CONSUMER_SEND_MSG_BACK", handle: (*Server).sendBack, failure: sendBackCode,
 			about: "retry a message later, or make it a dead letter",
 		},
 		{
