@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	_ "embed" // Applications.java
+	"embed"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,21 +19,32 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-//go:embed Applications.java
-var applicationsJava []byte
+//go:embed java
+var javaSources embed.FS
 
 const (
-	applicationsID = "applications"
+	applicationsID, classicID = "applications", "classic"
 
 	sendTopic, backlogTopic, orderedTopic = "benchmark", "backlog", "ordered"
-	backlogSize, orderedSize              = 30_000, 2400
-	// rareEvery is RARE_EVERY of Applications.java.
+	// classicTopic has a longer backlog, since the classic client would be through the other within a second.
+	classicTopic                          = "classic"
+	backlogSize, orderedSize, classicSize = 30_000, 2400, 200_000
+	// rareEvery is RARE_EVERY of Loads.java.
 	rareEvery = 1000
 )
 
-// load is a command of Applications.java. In its topic and its command, # stands for a name that no load has had on
+// javaClient is one of RocketMQ's, with the program that makes the loads by it.
+type javaClient struct{ rows, name, class string }
+
+var (
+	byGRPC    = javaClient{applicationsID, clients.Java, "GrpcLoads"}
+	byClassic = javaClient{classicID, clients.Classic, "ClassicLoads"}
+)
+
+// load is a command of Loads.java. In its topic and its command, # stands for a name that no load has had on
 // that server: a consumer group reads a backlog only once.
 type load struct {
+	client  javaClient
 	name    string
 	topic   string
 	count   int
@@ -42,22 +53,28 @@ type load struct {
 }
 
 var (
-	send1   = load{"send1", sendTopic, 2000, "send 1 normal", 3 * time.Second}
-	send64  = load{"send64", sendTopic, 15_000, "send 64 normal", 4 * time.Second}
-	backlog = load{"backlog", backlogTopic, backlogSize, "drain # * 0", 10 * time.Second}
-	tagged  = load{"tag", backlogTopic, backlogSize / rareEvery, "drain # rare 0", 3 * time.Second}
-	fifo    = load{"fifo", orderedTopic, orderedSize, "drain " + orderedTopic + "-# * 5", 5 * time.Second}
-	live    = load{"live", "#", 1000, "live #", 7 * time.Second}
+	send1   = load{byGRPC, "send1", sendTopic, 2000, "send 1 normal", 3 * time.Second}
+	send64  = load{byGRPC, "send64", sendTopic, 15_000, "send 64 normal", 4 * time.Second}
+	backlog = load{byGRPC, "backlog", backlogTopic, backlogSize, "drain # * 0", 10 * time.Second}
+	tagged  = load{byGRPC, "tag", backlogTopic, backlogSize / rareEvery, "drain # rare 0", 3 * time.Second}
+	fifo    = load{byGRPC, "fifo", orderedTopic, orderedSize, "drain " + orderedTopic + "-# * 5", 5 * time.Second}
+	live    = load{byGRPC, "live", "#", 1000, "live #", 7 * time.Second}
 
-	loads = []load{send1, send64, backlog, tagged, fifo, live}
+	classicSend1   = load{byClassic, send1.name, sendTopic, 5000, send1.command, 2 * time.Second}
+	classicSend64  = load{byClassic, send64.name, sendTopic, 50_000, send64.command, 2 * time.Second}
+	classicBacklog = load{byClassic, backlog.name, classicTopic, classicSize, backlog.command, 2 * time.Second}
+	classicLive    = load{byClassic, live.name, live.topic, live.count, live.command, 5 * time.Second}
+
+	loads = []load{send1, send64, backlog, tagged, fifo, live, classicSend1, classicSend64, classicBacklog, classicLive}
 	// fills make the backlogs that loads read.
 	fills = map[string]load{
-		backlogTopic: {topic: backlogTopic, count: backlogSize, command: "send 64 normal"},
-		orderedTopic: {topic: orderedTopic, count: orderedSize, command: "send 16 fifo"},
+		backlogTopic: {client: byGRPC, topic: backlogTopic, count: backlogSize, command: send64.command},
+		orderedTopic: {client: byGRPC, topic: orderedTopic, count: orderedSize, command: "send 16 fifo"},
+		classicTopic: {client: byClassic, topic: classicTopic, count: classicSize, command: send64.command},
 	}
 )
 
-// Servers of RocketMQ 5's protocol.
+// Servers of RocketMQ's clients.
 const (
 	toServices = "services"
 	toBroker   = "broker"
@@ -69,7 +86,12 @@ const (
 var servers = []string{toServices, toBroker, toSlave, toStub, toRocketMQ}
 
 // at names the probe of a load on a server.
-func (l load) at(server string) string { return l.name + ", " + server }
+func (l load) at(server string) string {
+	if l.client == byClassic {
+		return classicID + " " + l.name + ", " + server
+	}
+	return l.name + ", " + server
+}
 
 // servers are those on which the load says something.
 func (l load) servers() []string {
@@ -98,17 +120,20 @@ func applicationRows() (all []row) {
 		{live.at(toBroker), p50}: 0.8, {live.at(toBroker), p99}: 1,
 		{live.at(toSlave), p50}: 1.3, {live.at(toSlave), p99}: 1.5,
 		{live.at(toServices), p50}: 1.3, {live.at(toServices), p99}: 1.5,
+		{classicSend1.at(toBroker), perSecond}: 1.2, {classicSend64.at(toBroker), perSecond}: 1.2,
+		{classicBacklog.at(toBroker), perSecond}: 1.2,
+		{classicLive.at(toBroker), p50}:          1, {classicLive.at(toBroker), p99}: 1,
 	}
 	for _, l := range loads {
-		goals[figure{l.at(toBroker), cpuEach}] = 0.45
+		goals[figure{l.at(toBroker), cpuEach}] = map[javaClient]goal{byGRPC: 0.45, byClassic: 0.5}[l.client]
 		names := []string{perSecond, cpuEach}
-		if l == live {
+		if l.name == live.name {
 			names = []string{p50, p99, cpuEach}
 		}
 		for _, name := range names {
 			for _, server := range l.servers() {
 				if f := (figure{l.at(server), name}); server != toRocketMQ {
-					all = append(all, row{applicationsID, f, figure{l.at(toRocketMQ), name}, goals[f]})
+					all = append(all, row{l.client.rows, f, figure{l.at(toRocketMQ), name}, goals[f]})
 				}
 			}
 		}
@@ -116,22 +141,25 @@ func applicationRows() (all []row) {
 	return all
 }
 
-// narrow keeps, of the rows of applications and idle queues, those of some loads and servers; an empty list means all.
+// narrow keeps, of the rows of Java clients and idle queues, those of some loads and servers; an empty list means all.
 // Without RocketMQ the figures stand alone.
 func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 	var names []string
 	for _, l := range loads {
-		names = append(names, l.name)
+		if !slices.Contains(names, l.name) {
+			names = append(names, l.name)
+		}
 	}
 	someLoads, errLoads := among("-loads", loadList, names)
 	someServers, errServers := among("-servers", serverList, servers)
 	var kept []row
 	for _, r := range chosen {
-		l, server, _ := strings.Cut(r.of.probe, ", ")
-		if r.id == applicationsID && !slices.Contains(someServers, toRocketMQ) {
+		l, server, _ := strings.Cut(strings.TrimPrefix(r.of.probe, classicID+" "), ", ")
+		byJava := r.id == applicationsID || r.id == classicID
+		if byJava && !slices.Contains(someServers, toRocketMQ) {
 			r.beside, r.goal = figure{}, 0
 		}
-		if r.id != applicationsID && r.id != idleID ||
+		if !byJava && r.id != idleID ||
 			slices.Contains(someServers, server) && (r.id == idleID || slices.Contains(someLoads, l)) {
 			kept = append(kept, r)
 		}
@@ -158,20 +186,20 @@ func among(flag, list string, all []string) ([]string, error) {
 // measure measures the load on a server, which starts at its first load and then stays warm.
 func (l load) measure(server string) measurement {
 	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		if err := v.startJava(ctx); err != nil {
+		if err := v.startJava(ctx, l.client); err != nil {
 			return nil, err
 		}
-		s, err := v.site(ctx, server)
+		s, err := v.site(ctx, server, l.client)
 		if err != nil {
 			return nil, err
 		}
+		endpoint := s.endpointOf(l.client)
 		if fill, ok := fills[l.topic]; ok && !s.filled[l.topic] {
-			if _, err := fill.run(ctx, v.java, s.endpoint, ""); err != nil {
+			if _, err := fill.run(ctx, v.rig, endpoint, ""); err != nil {
 				return nil, err
 			}
 			s.filled[l.topic] = true
 		}
-		endpoint := s.endpoint
 		if server == toSlave {
 			endpoint = s.atSlave
 		}
@@ -185,13 +213,13 @@ func (l load) watch(
 ) (map[string]float64, error) {
 	s.runs++
 	return v.watchedFor(l.lasts, name, s.processes, func() (worker.Answer, error) {
-		return l.run(ctx, v.java, endpoint, runName(s.runs))
+		return l.run(ctx, v.rig, endpoint, runName(s.runs))
 	})
 }
 
-func (l load) run(ctx context.Context, java *rocketmq.Program, endpoint, fresh string) (worker.Answer, error) {
+func (l load) run(ctx context.Context, r *rig, endpoint, fresh string) (worker.Answer, error) {
 	command := strings.ReplaceAll(fmt.Sprint(l.topic, " ", l.count, " ", l.command), "#", fresh)
-	answer, _, err := java.Ask(ctx, "%s %s", endpoint, command)
+	answer, _, err := r.java[l.client].Ask(ctx, "%s %s", endpoint, command)
 	if err != nil {
 		return worker.Answer{}, err
 	}
@@ -204,27 +232,29 @@ func (l load) run(ctx context.Context, java *rocketmq.Program, endpoint, fresh s
 	return worker.Answer{Number: got}, nil
 }
 
-// startJava starts the one JVM that is the client of all servers, unless it runs.
-func (r *rig) startJava(ctx context.Context) error {
-	if r.java != nil {
+// startJava starts the one JVM that is this client of all servers, unless it runs.
+func (r *rig) startJava(ctx context.Context, client javaClient) error {
+	if r.java[client] != nil {
 		return nil
 	}
 	if err := rocketmq.Installed(); err != nil {
 		return absent{err}
 	}
-	java, err := clients.Install(ctx, clients.Java)
-	source := filepath.Join(r.disk, "Applications.java")
-	if err := errors.Join(err, os.WriteFile(source, applicationsJava, 0o600)); err != nil {
+	dir := r.onDisk()
+	installed, err := clients.Install(ctx, client.name)
+	if err := errors.Join(err, os.CopyFS(dir, javaSources)); err != nil {
 		return err
 	}
-	_, err = cluster.Output(ctx, "", "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", java.Classpath(), source)
+	dir = filepath.Join(dir, "java")
+	_, err = cluster.Output(ctx, dir, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", installed.Classpath(),
+		"Loads.java", client.class+".java")
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "java", "-Xms1g", "-Xmx1g", "-Duser.home="+r.disk, "-Drocketmq.log.level=WARN",
-		"-cp", r.disk+":"+java.Classpath(), "Applications")
-	r.java, err = rocketmq.Connect(ctx, cmd, func() error {
-		c, err := r.start("java-client", cmd)
+	cmd := exec.CommandContext(ctx, "java", "-Xms1g", "-Xmx1g", "-Duser.home="+dir, "-Drocketmq.log.level=WARN",
+		"-cp", dir+":"+installed.Classpath(), client.class)
+	r.java[client], err = rocketmq.Connect(ctx, cmd, func() error {
+		c, err := r.start(client.class, cmd)
 		r.ends = append(r.ends, c.end)
 		return err
 	})

@@ -24,7 +24,8 @@
 //	commit    commits of offsets, by call and by stream
 //	config    nine config sync nodes with 100,000 topics and 1,000,000 offsets: takes minutes, measured once
 //	idle      100,000 idle queues beside 8: see below
-//	applications   loads of RocketMQ's Java client, beside RocketMQ 5.5: see below
+//	applications   loads of RocketMQ's Java client for gRPC, beside RocketMQ 5.5: see below
+//	classic        the same with its classic Java client
 //
 // The number behind a name is how many are under way at a time: callers that each wait for their own before the next one, or
 // on a stream one sender that goes on while there are less. Bodies have 200 bytes. All runs on this machine over loopback;
@@ -39,13 +40,15 @@
 //
 // # Applications
 //
-// One JVM with the official gRPC client (Applications.java) makes these loads, on 8 queues and with bodies of 1 KiB:
+// One JVM with the official gRPC client (folder java) makes these loads, on 8 queues and with bodies of 1 KiB:
 //
 //	send1, send64   2,000 sends by one caller, 15,000 by 64; p50 and p99 are those of a send
 //	backlog         a new group consumes 30,000 messages by push; the rate counts from the first to the last, 40 s at most
 //	tag             the same for a tag that 1 in 1,000 has; rate and CPU count the messages that have it
 //	fifo            an ordered group consumes 2,400 messages of 500 message groups, with 5 ms of work for each
 //	live            1,000 sends at 200 a second; p50 and p99 are the time from the send to the listener
+//
+// In the rows classic, the classic client 5.3.3 makes send1 (5,000), send64 (50,000), backlog (200,000) and live.
 //
 // The servers have a master that waits for one slave, and asynchronous flush. CPU is that of all their processes.
 //

@@ -47,7 +47,7 @@ func idleRows() (all []row) {
 // message each. The group runs only meanwhile, so that what it does when idle does not slow down the one beside it.
 func besideIdle(queues int, server string) measurement {
 	return func(ctx context.Context, v *revision, name string) (_ map[string]float64, err error) {
-		if err := v.startJava(ctx); err != nil {
+		if err := v.startJava(ctx, live.client); err != nil {
 			return nil, err
 		}
 		s := v.sites[name]

@@ -32,7 +32,7 @@ type rig struct {
 	redis     *redis
 	rocketmq  *rocketmq.RocketMQ
 	rocket    *rocket
-	java      *rocketmq.Program    // the client of applications
+	java      map[javaClient]*rocketmq.Program
 	ends      []func()             // of what runs until the end
 	peers     string               // folder of the programs of peers/, once they are built
 	others    map[string]*replicas // by their programs
@@ -41,6 +41,7 @@ type rig struct {
 
 func newRig(ctx context.Context, s settings) (_ *rig, err error) {
 	r := &rig{settings: s, ports: spawn.NewPorts(), others: map[string]*replicas{}}
+	r.java = map[javaClient]*rocketmq.Program{}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.close())

@@ -169,7 +169,7 @@ func configRows() []row {
 // twice beside this one, and for searches, which it may lack.
 func choose(all []row, list string, revisions bool) ([]row, error) {
 	if list == "" {
-		long := []string{"config", "key", idleID, applicationsID}
+		long := []string{"config", "key", idleID, applicationsID, classicID}
 		return slices.DeleteFunc(all, func(r row) bool { return revisions && slices.Contains(long, r.id) }), nil
 	}
 	var chosen []row

@@ -141,6 +141,7 @@ func TestNarrow(t *testing.T) {
 		{"applications", "live,send1", "broker", "send1, broker; live, broker"},
 		{"applications", "tag", "", "tag, services; tag, broker; tag, rocketmq"},
 		{"applications,4", "live", "slave,rocketmq", inner64 + "; live, slave; live, rocketmq"},
+		{"classic", "live", "broker,stub", "classic live, broker; classic live, stub"},
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
 		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live`},
 		{"applications", "", "rocketmq", "no row has these -loads and -servers; add a server of Tandem's, such as services"},
@@ -160,7 +161,7 @@ func TestNarrow(t *testing.T) {
 	}
 }
 
-// TestLoadsOnTheStub compiles Applications.java, and runs each of its commands.
+// TestLoadsOnTheStub compiles the Java programs, and runs each of their commands.
 func TestLoadsOnTheStub(t *testing.T) {
 	if err := rocketmq.Installed(); err != nil {
 		t.Skip(err)
@@ -170,10 +171,12 @@ func TestLoadsOnTheStub(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.close()
-	for l, want := range map[load]string{send64: perSecond, fifo: perSecond, live: p99} {
+	for l, want := range map[load]string{
+		send64: perSecond, fifo: perSecond, live: p99, classicBacklog: perSecond, classicLive: p99,
+	} {
 		l.count = 100
 		if got, err := l.measure(toStub)(t.Context(), r.revisions[0], l.name); err != nil || got[want] <= 0 {
-			t.Errorf("%s: %v, %v", l.name, got, err)
+			t.Errorf("%s: %v, %v", l.at(toStub), got, err)
 		}
 	}
 }

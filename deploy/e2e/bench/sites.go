@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,9 +25,10 @@ const (
 	queuesOfLoad = 8
 )
 
-// site is a running server of RocketMQ 5's protocol: a master that waits for one slave, and all that they need.
+// site is a running server of RocketMQ's clients: a master that waits for one slave, and all that they need.
 type site struct {
 	endpoint, atSlave string
+	nameServer        string // of classic clients, where that is not the endpoint
 	processes         map[string]process
 	filled            map[string]bool  // the topics that have their backlog
 	runs              int              // of loads, so far
@@ -35,8 +37,15 @@ type site struct {
 
 func newSite() *site { return &site{processes: map[string]process{}, filled: map[string]bool{}} }
 
-// site returns a server, which it starts at first.
-func (v *revision) site(ctx context.Context, server string) (_ *site, err error) {
+func (s *site) endpointOf(client javaClient) string {
+	if client == byClassic {
+		return cmp.Or(s.nameServer, s.endpoint)
+	}
+	return s.endpoint
+}
+
+// site returns a server, which it starts at first. The client runs, and can find out whether it is ready.
+func (v *revision) site(ctx context.Context, server string, client javaClient) (_ *site, err error) {
 	if server == toSlave {
 		server = toBroker
 	}
@@ -48,7 +57,7 @@ func (v *revision) site(ctx context.Context, server string) (_ *site, err error)
 	case toStub:
 		err = s.startStub(ctx, v.rig)
 	case toRocketMQ:
-		err = s.startRocketMQ(ctx, v.rig)
+		err = s.startRocketMQ(ctx, v.rig, client)
 	default:
 		err = s.startTandem(ctx, v, server, v.folder())
 	}
@@ -71,6 +80,7 @@ func (r *rig) tables() (topics []*config.Topic, groups []*config.Group) {
 	}
 	topic(sendTopic, "NORMAL")
 	topic(backlogTopic, "NORMAL")
+	topic(classicTopic, "NORMAL")
 	topic(orderedTopic, "FIFO")
 	for n := range (r.warmUp + r.rounds) * (len(loads) + 1) { // the load live also runs at the slave
 		name := runName(n + 1)
@@ -93,7 +103,14 @@ func (s *site) startStub(ctx context.Context, r *rig) error {
 	go server.Serve(l) //nolint:errcheck // its client would fail
 	r.ends = append(r.ends, server.Stop)
 	s.endpoint, s.processes[toStub] = l.Addr().String(), self{}
-	s.filled[backlogTopic], s.filled[orderedTopic] = true, true
+	for topic := range fills {
+		s.filled[topic] = true
+	}
+	if l, err = new(net.ListenConfig).Listen(ctx, "tcp", spawn.Loopback(0)); err != nil {
+		return err
+	}
+	s.nameServer, r.ends = l.Addr().String(), append(r.ends, func() { _ = l.Close() })
+	go newClassicStub(s.nameServer).accept(l)
 	return nil
 }
 
@@ -135,7 +152,7 @@ func (s *site) startTandem(ctx context.Context, v *revision, server, dir string)
 
 // startRocketMQ starts a name server, the master with the proxy in its process, and a slave, which finds the master at
 // once only in this order.
-func (s *site) startRocketMQ(ctx context.Context, r *rig) error {
+func (s *site) startRocketMQ(ctx context.Context, r *rig, client javaClient) error {
 	q, err := rocketmq.ResolveProxy(ctx, r.disk, proxyVersion)
 	if err != nil {
 		return err
@@ -167,10 +184,10 @@ func (s *site) startRocketMQ(ctx context.Context, r *rig) error {
 		}
 		s.processes[c.Name] = c
 	}
-	s.endpoint = rocketmq.Endpoint(port + 1)
-	first := load{topic: sendTopic, count: 1, command: send1.command}
+	s.endpoint, s.nameServer = rocketmq.Endpoint(port+1), spawn.Loopback(port)
+	first := load{client: client, topic: sendTopic, count: 1, command: send1.command}
 	return c.await(ctx, "a confirmed message", func() (bool, error) {
-		_, err := first.run(ctx, r.java, s.endpoint, "")
+		_, err := first.run(ctx, r, s.endpointOf(client), "")
 		return err == nil, nil // the slave has yet to connect
 	})
 }

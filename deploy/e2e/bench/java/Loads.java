@@ -1,10 +1,9 @@
 import java.io.BufferedReader;
+import java.io.Closeable;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
-import java.time.Duration;
 import java.util.Arrays;
 import java.util.Collections;
-import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
@@ -14,19 +13,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
-import java.util.function.Consumer;
-import org.apache.rocketmq.client.apis.ClientConfiguration;
-import org.apache.rocketmq.client.apis.ClientException;
-import org.apache.rocketmq.client.apis.ClientServiceProvider;
-import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
-import org.apache.rocketmq.client.apis.consumer.FilterExpression;
-import org.apache.rocketmq.client.apis.consumer.PushConsumer;
-import org.apache.rocketmq.client.apis.message.MessageBuilder;
-import org.apache.rocketmq.client.apis.message.MessageView;
-import org.apache.rocketmq.client.apis.producer.Producer;
+import java.util.function.LongConsumer;
 
 /**
- * Loads by RocketMQ's official gRPC client. Commands come from standard input, one a line:
+ * Loads by one of RocketMQ's official clients. Commands come from standard input, one a line:
  *
  * <pre>
  * ENDPOINT TOPIC COUNT send CALLERS fifo|normal
@@ -36,8 +26,7 @@ import org.apache.rocketmq.client.apis.producer.Producer;
  *
  * The answer is "> ok MESSAGES PER_SECOND P50_MICROS P99_MICROS", with 0 for what a command does not measure.
  */
-public final class Applications {
-    private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+final class Loads {
     private static final ExecutorService THREADS = Executors.newCachedThreadPool();
     private static final int BODY_BYTES = 1024;
     private static final int RARE_EVERY = 1000;
@@ -45,24 +34,42 @@ public final class Applications {
     private static final long LIVE_PAUSE_NANOS = 5_000_000;
     private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(40);
 
-    private final ClientConfiguration config;
+    /** Client is one of RocketMQ's. */
+    interface Client {
+        Sender sender(String endpoint, String topic) throws Exception;
+
+        /** Starts a push consumer. Its listener gets the number with which each body begins. */
+        Closeable consumer(String endpoint, String topic, String group, String tag, LongConsumer listener)
+            throws Exception;
+    }
+
+    /** Sender is a producer for one topic. */
+    interface Sender extends Closeable {
+        /** Waits until the message is confirmed. The message group is null unless the topic is ordered. */
+        void send(byte[] body, String tag, String messageGroup) throws Exception;
+
+        CompletableFuture<?> sendAsync(byte[] body) throws Exception;
+    }
+
+    private final Client client;
+    private final String endpoint;
     private final String topic;
     private final int count;
 
-    private Applications(String endpoint, String topic, int count) {
-        this.config = ClientConfiguration.newBuilder().setEndpoints(endpoint).enableSsl(false)
-            .setRequestTimeout(Duration.ofSeconds(15)).build();
+    private Loads(Client client, String endpoint, String topic, int count) {
+        this.client = client;
+        this.endpoint = endpoint;
         this.topic = topic;
         this.count = count;
     }
 
-    public static void main(String[] args) throws Exception {
+    static void serve(Client client) throws Exception {
         System.out.println("> ok");
         var in = new BufferedReader(new InputStreamReader(System.in));
         for (String line = in.readLine(); line != null; line = in.readLine()) {
             try {
                 String[] w = line.split(" ");
-                var load = new Applications(w[0], w[1], Integer.parseInt(w[2]));
+                var load = new Loads(client, w[0], w[1], Integer.parseInt(w[2]));
                 System.out.println("> ok " + switch (w[3]) {
                     case "send" -> load.send(Integer.parseInt(w[4]), w[5].equals("fifo"));
                     case "drain" -> load.drain(w[4], w[5], Integer.parseInt(w[6]));
@@ -80,12 +87,13 @@ public final class Applications {
     private String send(int callers, boolean fifo) throws Exception {
         long[] took = new long[count];
         var next = new AtomicInteger();
-        try (Producer producer = producer()) {
+        try (Sender sender = client.sender(endpoint, topic)) {
             Callable<Void> caller = () -> {
                 for (int i = next.getAndIncrement(); i < count; i = next.getAndIncrement()) {
-                    var m = message(0).setTag((i + 1) % RARE_EVERY == 0 ? "rare" : "usual");
+                    byte[] body = body(0);
+                    String tag = (i + 1) % RARE_EVERY == 0 ? "rare" : "usual";
                     long sent = System.nanoTime();
-                    producer.send((fifo ? m.setMessageGroup("order-" + i % MESSAGE_GROUPS) : m).build());
+                    sender.send(body, tag, fifo ? "order-" + i % MESSAGE_GROUPS : null);
                     took[i] = System.nanoTime() - sent;
                 }
                 return null;
@@ -102,7 +110,7 @@ public final class Applications {
     private String drain(String group, String tag, int workMillis) throws Exception {
         var finished = new LinkedBlockingQueue<Long>();
         var all = new CompletableFuture<Void>();
-        PushConsumer consumer = consumer(group, tag, m -> {
+        Closeable consumer = client.consumer(endpoint, topic, group, tag, stamp -> {
             LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(workMillis));
             finished.add(System.nanoTime());
             if (finished.size() >= count) {
@@ -121,15 +129,15 @@ public final class Applications {
     /** Sends at a steady rate, and measures the time until the listener has each message. */
     private String live(String group) throws Exception {
         var arrivals = new LinkedBlockingQueue<Long>();
-        PushConsumer consumer = consumer(group, "*", m -> arrivals.add(System.nanoTime() - m.getBody().getLong()));
-        try (Producer producer = producer()) {
-            producer.send(message(0).build());
+        Closeable consumer = client.consumer(endpoint, topic, group, "*", sent -> arrivals.add(System.nanoTime() - sent));
+        try (Sender sender = client.sender(endpoint, topic)) {
+            sender.send(body(0), "usual", null);
             take(arrivals); // the consumer has its queues now
             var sends = new CompletableFuture<?>[count];
             long began = System.nanoTime();
             for (int i = 0; i < count; i++) {
                 LockSupport.parkNanos(began + i * LIVE_PAUSE_NANOS - System.nanoTime());
-                sends[i] = producer.sendAsync(message(System.nanoTime()).build());
+                sends[i] = sender.sendAsync(body(System.nanoTime()));
             }
             CompletableFuture.allOf(sends).get();
             long[] took = new long[count];
@@ -155,26 +163,12 @@ public final class Applications {
         return nanos[nanos.length / 2] / 1e3 + " " + nanos[nanos.length * 99 / 100] / 1e3;
     }
 
-    private MessageBuilder message(long stamp) {
-        byte[] body = ByteBuffer.allocate(BODY_BYTES).putLong(stamp).array();
-        return PROVIDER.newMessageBuilder().setTopic(topic).setBody(body);
+    private static byte[] body(long stamp) {
+        return ByteBuffer.allocate(BODY_BYTES).putLong(stamp).array();
     }
 
-    private Producer producer() throws ClientException {
-        return PROVIDER.newProducerBuilder().setClientConfiguration(config).setTopics(topic).build();
-    }
-
-    private PushConsumer consumer(String group, String tag, Consumer<MessageView> listener) throws ClientException {
-        return PROVIDER.newPushConsumerBuilder().setClientConfiguration(config).setConsumerGroup(group)
-            .setSubscriptionExpressions(Map.of(topic, new FilterExpression(tag)))
-            .setMessageListener(m -> {
-                listener.accept(m);
-                return ConsumeResult.SUCCESS;
-            }).build();
-    }
-
-    /** Closes in the background, because close waits for the end of the long polls. */
-    private static void closeLater(PushConsumer consumer) {
+    /** Closes in the background, because the gRPC client waits for the end of its long polls. */
+    private static void closeLater(Closeable consumer) {
         THREADS.submit(() -> {
             consumer.close();
             return null;

@@ -1,0 +1,59 @@
+import java.io.Closeable;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.LongConsumer;
+import org.apache.rocketmq.client.apis.ClientConfiguration;
+import org.apache.rocketmq.client.apis.ClientException;
+import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
+import org.apache.rocketmq.client.apis.consumer.FilterExpression;
+import org.apache.rocketmq.client.apis.producer.Producer;
+
+/** Makes the loads with RocketMQ 5's gRPC client. */
+public final class GrpcLoads implements Loads.Client {
+    private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+
+    public static void main(String[] args) throws Exception {
+        Loads.serve(new GrpcLoads());
+    }
+
+    private static ClientConfiguration config(String endpoint) {
+        return ClientConfiguration.newBuilder().setEndpoints(endpoint).enableSsl(false)
+            .setRequestTimeout(Duration.ofSeconds(15)).build();
+    }
+
+    @Override
+    public Loads.Sender sender(String endpoint, String topic) throws ClientException {
+        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(config(endpoint)).setTopics(topic).build();
+        return new Loads.Sender() {
+            @Override
+            public void send(byte[] body, String tag, String messageGroup) throws ClientException {
+                var m = PROVIDER.newMessageBuilder().setTopic(topic).setBody(body).setTag(tag);
+                producer.send((messageGroup == null ? m : m.setMessageGroup(messageGroup)).build());
+            }
+
+            @Override
+            public CompletableFuture<?> sendAsync(byte[] body) {
+                return producer.sendAsync(PROVIDER.newMessageBuilder().setTopic(topic).setBody(body).build());
+            }
+
+            @Override
+            public void close() throws IOException {
+                producer.close();
+            }
+        };
+    }
+
+    @Override
+    public Closeable consumer(String endpoint, String topic, String group, String tag, LongConsumer listener)
+        throws ClientException {
+        return PROVIDER.newPushConsumerBuilder().setClientConfiguration(config(endpoint)).setConsumerGroup(group)
+            .setSubscriptionExpressions(Map.of(topic, new FilterExpression(tag)))
+            .setMessageListener(m -> {
+                listener.accept(m.getBody().getLong());
+                return ConsumeResult.SUCCESS;
+            }).build();
+    }
+}
