@@ -24,6 +24,7 @@ type Reader struct {
 	pos   int
 	depth int
 	key   []byte // of an escaped key
+	value []byte // of an escaped string
 }
 
 // NewReader reads data, which must not change meanwhile.

@@ -1,6 +1,7 @@
 package fastjson
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -12,9 +13,20 @@ func (r *Reader) String() (string, error) {
 	if r.peek() != '"' {
 		return "", r.mismatch("a string")
 	}
-	var scratch []byte
-	b, err := r.str(&scratch)
+	b, err := r.str(&r.value)
 	return string(b), err
+}
+
+// Text reads a string, or another value as Raw returns it.
+func (r *Reader) Text() (string, error) {
+	switch c := r.peek(); {
+	case c == '"':
+		return r.String()
+	case '0' <= c && c <= '9':
+		digits, err := r.number()
+		return string(digits), err
+	}
+	return r.Raw()
 }
 
 // str reads a string. The result lies in the text, or in scratch where escapes had to be resolved; with a nil scratch it is
@@ -49,7 +61,7 @@ func (r *Reader) escaped(scratch *[]byte) ([]byte, error) {
 	if scratch == nil {
 		scratch = &none
 	}
-	out := (*scratch)[:0]
+	out := slices.Grow((*scratch)[:0], 256)
 	for r.pos < len(r.data) {
 		c := r.data[r.pos]
 		switch {

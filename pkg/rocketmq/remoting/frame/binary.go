@@ -1,10 +1,6 @@
 package frame
 
-import (
-	"encoding/binary"
-	"maps"
-	"slices"
-)
+import "encoding/binary"
 
 // cursor reads from the front of a header; short says that it ended early.
 type cursor struct {
@@ -57,7 +53,7 @@ func parseBinary(header []byte) (*Command, error) {
 			return nil, ErrHeader.WithMsg("an extension field is not complete")
 		}
 		if c.Fields == nil {
-			c.Fields = map[string]string{}
+			c.Fields = make(map[string]string, usualFields)
 		}
 		c.Fields[key] = value
 	}
@@ -73,7 +69,7 @@ func appendBinary(b []byte, c *Command) []byte {
 	b = appendText32(b, c.Remark)
 	at := len(b)
 	b = append(b, 0, 0, 0, 0)
-	for _, name := range slices.Sorted(maps.Keys(c.Fields)) {
+	for _, name := range c.sortedNames(make([]string, 0, usualFields)) {
 		b = binary.BigEndian.AppendUint16(b, uint16(len(name))) //nolint:gosec // see Append
 		b = append(b, name...)
 		b = appendText32(b, c.Fields[name])

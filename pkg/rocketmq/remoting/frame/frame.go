@@ -2,6 +2,7 @@ package frame
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -92,6 +93,18 @@ type Command struct {
 	Flag     int32
 	Remark   string
 	Fields   map[string]string // extFields; nil: none
+}
+
+// usualFields is room for those of a send or a pull.
+const usualFields = 14
+
+// sortedNames appends those of the fields to an empty slice, which the caller can have on its stack.
+func (c *Command) sortedNames(names []string) []string {
+	for name := range c.Fields {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
 }
 
 // Response reports whether the command answers one.

@@ -1,10 +1,7 @@
 package frame
 
 import (
-	"maps"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 )
@@ -29,12 +26,12 @@ func parseJSON(header []byte) (*Command, error) {
 		case "version":
 			return number(r, &c.Version)
 		case "language":
-			text, err := anyText(r)
+			text, err := r.Text()
 			c.Language = languageOf(text)
 			return err
 		case "remark":
 			var err error
-			c.Remark, err = anyText(r)
+			c.Remark, err = r.Text()
 			return err
 		case "extFields":
 			return c.readFields(r)
@@ -56,36 +53,27 @@ func parseJSON(header []byte) (*Command, error) {
 
 // number reads a number, or a string that is one.
 func number(r *fastjson.Reader, into *int32) error {
-	raw, err := r.Raw()
+	text, err := r.Text()
 	if err != nil {
 		return err
 	}
-	n, err := strconv.ParseInt(strings.Trim(raw, `"`), 10, 32)
+	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil {
-		return r.Shape("%.40s is no number of 32 bits", raw)
+		return r.Shape("%.40s is no number of 32 bits", text)
 	}
 	*into = int32(n)
 	return nil
 }
 
-// anyText reads a string, or another value as it stands.
-func anyText(r *fastjson.Reader) (string, error) {
-	raw, err := r.Raw()
-	if err != nil || !strings.HasPrefix(raw, `"`) {
-		return raw, err
-	}
-	return fastjson.NewReader([]byte(raw)).String()
-}
-
 func (c *Command) readFields(r *fastjson.Reader) error {
-	fields := map[string]string{}
+	fields := make(map[string]string, usualFields)
 	err := r.Object(func(key []byte) error {
 		name := string(key)
 		if r.Null() {
 			return nil
 		}
 		var err error
-		fields[name], err = anyText(r)
+		fields[name], err = r.Text()
 		return err
 	})
 	if len(fields) > 0 {
@@ -110,7 +98,7 @@ func appendJSON(b []byte, c *Command) []byte {
 	if len(c.Fields) > 0 {
 		w.Key("extFields")
 		w.Begin()
-		for _, name := range slices.Sorted(maps.Keys(c.Fields)) {
+		for _, name := range c.sortedNames(make([]string, 0, usualFields)) {
 			text(name, c.Fields[name])
 		}
 		w.End()
