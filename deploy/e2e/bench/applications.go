@@ -28,7 +28,7 @@ const (
 	sendTopic, backlogTopic, orderedTopic = "benchmark", "backlog", "ordered"
 	// classicTopic has a longer backlog, since the classic client would be through the other within a second.
 	classicTopic                          = "classic"
-	backlogSize, orderedSize, classicSize = 30_000, 2400, 200_000
+	backlogSize, orderedSize, classicSize = 30_000, 2400, 100_000
 	// rareEvery is RARE_EVERY of Loads.java.
 	rareEvery = 1000
 )

@@ -48,7 +48,7 @@
 //	fifo            an ordered group consumes 2,400 messages of 500 message groups, with 5 ms of work for each
 //	live            1,000 sends at 200 a second; p50 and p99 are the time from the send to the listener
 //
-// In the rows classic, the classic client 5.3.3 makes send1 (5,000), send64 (50,000), backlog (200,000) and live.
+// In the rows classic, the classic client 5.3.3 makes send1 (5,000), send64 (50,000), backlog (100,000) and live.
 //
 // The servers have a master that waits for one slave, and asynchronous flush. CPU is that of all their processes.
 //
