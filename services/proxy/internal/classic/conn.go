@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
@@ -41,14 +42,15 @@ const parallelReads = 8
 
 // conn is the connection of a client.
 type conn struct {
-	s      *Server
-	nc     net.Conn
-	only   *link // the broker group of its port; nil: any
-	local  netip.AddrPort
-	remote string // ip:port, or empty
-	reads  chan struct{}
-	closed chan struct{}
-	close  func()
+	s       *Server
+	nc      net.Conn
+	only    *link // the broker group of its port; nil: any
+	local   netip.AddrPort
+	remote  string // ip:port, or empty
+	reads   chan struct{}
+	closed  chan struct{}
+	close   func()
+	stalled *time.Timer // closes the connection; it runs during a write
 
 	presences map[string]*presence // by consumer group; groups.mu guards it and introduced
 	// introduced is set by the first heartbeat.
@@ -57,7 +59,7 @@ type conn struct {
 	mu       sync.Mutex // guards the following
 	held     int64      // bytes of the budget
 	running  int        // requests
-	out      []byte     // frames that the writer has not taken yet
+	out      *[]byte    // frames that the writer has not taken yet
 	unsent   int        // bytes of those, and of the ones that it has
 	writing  bool
 	progress signal // a request has ended, or bytes have left
@@ -98,6 +100,8 @@ func newConn(s *Server, nc net.Conn, only *link) *conn {
 		close(c.closed)
 		_ = nc.Close() // nothing more is owed to the client
 	})
+	c.stalled = time.AfterFunc(stallTime, c.close)
+	c.stalled.Stop()
 	return c
 }
 
@@ -181,25 +185,45 @@ func (c *conn) next(in *bufio.Reader) error {
 		r.refused = errStopping
 	}
 	if k.inOrder || k.handle == nil || r.refused != nil {
-		c.work(k, r, cost)
-	} else {
-		go c.work(k, r, cost)
+		if c.work(k, r, cost) {
+			go c.write()
+		}
+		return nil
 	}
+	go func() {
+		if grpcx.GrowStack(); c.work(k, r, cost) {
+			c.gather()
+			c.write()
+		}
+	}()
 	return nil
 }
 
 // readHeader counts a large header while it arrives. Without memory for it there is no number to answer to.
 func (c *conn) readHeader(in *bufio.Reader) (_ *frame.Command, bodySize int, _ error) {
 	maxFrame := max(frame.DefaultMaxFrame, 2*c.s.o.MaxBody)
-	if first, err := in.Peek(frame.PrefixSize); err == nil {
-		if p, err := frame.ParsePrefix(first, maxFrame); err == nil && p.Header > readBuffer/4 {
-			if !c.take(2 * p.Header) {
-				return nil, 0, errBusy
-			}
-			defer c.take(-2 * p.Header)
-		}
+	first, err := in.Peek(frame.PrefixSize)
+	if err != nil {
+		return nil, 0, err
 	}
-	return remoting.ReadHeader(in, maxFrame) // it reports the errors
+	p, err := frame.ParsePrefix(first, maxFrame)
+	if err != nil {
+		return nil, 0, err
+	}
+	if size := frame.PrefixSize + p.Header; size <= readBuffer {
+		start, err := in.Peek(size)
+		if err != nil {
+			return nil, 0, err
+		}
+		defer in.Discard(size) //nolint:errcheck // they are in the buffer
+		header, err := frame.Parse(p.Encoding, start[frame.PrefixSize:])
+		return header, p.Body, err
+	}
+	if !c.take(2 * p.Header) {
+		return nil, 0, errBusy
+	}
+	defer c.take(-2 * p.Header)
+	return remoting.ReadHeader(in, maxFrame)
 }
 
 // readBody takes memory as the bytes arrive, and returns how much. Where there is none, the request is refused.
@@ -223,9 +247,11 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 	}
 }
 
-func (c *conn) work(k *kind, r *request, cost int) {
-	c.s.handle(k, r)
-	c.finish(cost)
+// work carries a request out, and reports whether the caller must see that write runs.
+func (c *conn) work(k *kind, r *request, cost int) (mustWrite bool) {
+	defer c.finish(cost)
+	defer func() { release(r.buffer) }()
+	return c.answer(r, c.s.handle(k, r))
 }
 
 // spawn runs work of the connection that has taken memory, as it does a request. Only a request calls it.
@@ -272,76 +298,6 @@ func (c *conn) drain() {
 	c.await(c.closed, func() bool { return c.running == 0 })
 	defer time.AfterFunc(lastWriteTime, c.close).Stop()
 	c.await(c.closed, func() bool { return !c.writing })
-}
-
-func (c *conn) answer(r *request, a answer) {
-	if r.OneWay() || a.code == silence {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.queue(&frame.Command{
-		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse,
-		Remark: a.remark, Fields: a.fields,
-	}, a.body)
-}
-
-// push sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is wanted.
-func (c *conn) push(code int32, fields map[string]string, body []byte, to chan parcel) (opaque int32, sent bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.unsent >= maxBacklog || isClosed(c.closed) {
-		return 0, false
-	}
-	c.opaque++
-	header := &frame.Command{Encoding: c.encoding, Code: code, Opaque: c.opaque, Fields: fields, Flag: frame.FlagOneWay}
-	if to != nil {
-		if header.Flag = 0; c.awaited == nil {
-			c.awaited = map[int32]chan parcel{}
-		}
-		c.awaited[c.opaque] = to
-	}
-	c.queue(header, body)
-	return c.opaque, true
-}
-
-// queue needs the lock.
-func (c *conn) queue(header *frame.Command, body []byte) {
-	if isClosed(c.closed) {
-		return
-	}
-	header.Language, header.Version = frame.Java, remoting.Version // clients judge a broker's abilities by it
-	before := len(c.out)
-	c.out = append(frame.Append(slices.Grow(c.out, 256+len(body)), header, len(body)), body...)
-	c.unsent += len(c.out) - before
-	if c.count(len(c.out) - before); !c.writing {
-		c.writing = true
-		go c.write()
-	}
-}
-
-// write sends what is queued, until there is no more.
-func (c *conn) write() {
-	watchdog := time.AfterFunc(stallTime, c.close)
-	defer watchdog.Stop()
-	for out, n := []byte(nil), 0; ; out = out[n:] {
-		c.mu.Lock()
-		c.count(-n)
-		if c.unsent -= n; len(out) == 0 {
-			out, c.out = c.out, nil
-		}
-		c.writing = len(out) > 0
-		c.progress.fire()
-		c.mu.Unlock()
-		if n = min(len(out), piece); n == 0 {
-			return
-		}
-		watchdog.Reset(stallTime)
-		if _, err := c.nc.Write(out[:n]); err != nil {
-			c.close()
-			n = len(out)
-		}
-	}
 }
 
 // wake has the held pulls of the connection look again.

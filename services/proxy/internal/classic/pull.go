@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -195,7 +194,13 @@ func (p *pull) read(sub *subscription) (_ code, e *encoder, count int, _ error) 
 		return systemError, nil, 0, err
 	}
 	e = p.conn.encoder(p.link)
-	err = eachRecord(resp, e, func(v *record.View) {
+	size := 0
+	for _, raw := range resp.GetRecords() {
+		size += len(raw) + len(e.added) + 1
+	}
+	p.r.buffer = grown(p.r.buffer, size)
+	e.out = *p.r.buffer
+	err = eachRecord(resp, func(v *record.View) {
 		if matches(selector, v) {
 			e.add(v)
 			count++
@@ -207,12 +212,7 @@ func (p *pull) read(sub *subscription) (_ code, e *encoder, count int, _ error) 
 	return p.advance(resp, count), e, count, nil
 }
 
-func eachRecord(resp *storagev1.GetResponse, e *encoder, f func(*record.View)) error {
-	size := 0
-	for _, raw := range resp.GetRecords() {
-		size += len(raw) + len(e.added)
-	}
-	e.out = slices.Grow(e.out, size)
+func eachRecord(resp *storagev1.GetResponse, f func(*record.View)) error {
 	var v record.View
 	for _, raw := range resp.GetRecords() {
 		if err := record.Decode(raw, &v); err != nil {

@@ -25,7 +25,8 @@ type request struct {
 	*frame.Command
 	body    []byte
 	conn    *conn
-	refused error // why it is not carried out
+	buffer  *[]byte // for the body of its answer; see grown
+	refused error   // why it is not carried out
 	err     error
 }
 

@@ -170,12 +170,11 @@ func bounded() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(route.Untraced(context.Background()), requestTime)
 }
 
-// handle is the frame of every request: it carries it out, answers, and measures and logs the outcome.
-func (s *Server) handle(k *kind, r *request) {
+// handle is the frame of every request: it carries it out, and measures and logs the outcome.
+func (s *Server) handle(k *kind, r *request) (a answer) {
 	start := time.Now()
 	ctx, cancel := bounded()
 	defer cancel()
-	var a answer
 	var err error
 	switch {
 	case r.refused != nil:
@@ -190,12 +189,12 @@ func (s *Server) handle(k *kind, r *request) {
 	if err != nil {
 		a = answer{code: k.codeOf(r, err), remark: remarkOf(err)}
 	}
-	r.conn.answer(r, a)
 	outcome := core.Outcome{Method: k.name, Code: a.code.String()}
 	s.core.Measure(ctx, outcome, time.Since(start))
 	if err != nil && !isClosed(s.stopping) && !errors.Is(err, errQuiet) {
 		s.log(outcome, r.conn, err)
 	}
+	return a
 }
 
 // logFailure logs an error that no answer has, unless it is nil.

@@ -1,0 +1,123 @@
+package classic
+
+import (
+	"runtime"
+
+	"google.golang.org/grpc/mem"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+// headerRoom is enough for the header of a usual answer, bytes.
+const headerRoom = 384
+
+// grown returns a buffer with the bytes of b, which may be nil, and room for n more. Buffers come from gRPC's pool:
+// allocating them would be most of what a pull costs.
+func grown(b *[]byte, n int) *[]byte {
+	var have []byte
+	if b != nil {
+		have = *b
+	}
+	if b != nil && cap(have)-len(have) >= n {
+		return b
+	}
+	larger := mem.DefaultBufferPool().Get(max(len(have)+n, 2*len(have)))
+	*larger = append((*larger)[:0], have...)
+	release(b)
+	return larger
+}
+
+// release returns a buffer, which may be nil, to the pool.
+func release(b *[]byte) {
+	if b != nil {
+		mem.DefaultBufferPool().Put(b)
+	}
+}
+
+// answer queues the answer to a request, and reports whether the caller must see that write runs.
+func (c *conn) answer(r *request, a answer) (mustWrite bool) {
+	if r.OneWay() || a.code == silence {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.queue(&frame.Command{
+		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse,
+		Remark: a.remark, Fields: a.fields,
+	}, a.body)
+}
+
+// push sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is wanted.
+func (c *conn) push(code int32, fields map[string]string, body []byte, to chan parcel) (opaque int32, sent bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unsent >= maxBacklog || isClosed(c.closed) {
+		return 0, false
+	}
+	c.opaque++
+	header := &frame.Command{Encoding: c.encoding, Code: code, Opaque: c.opaque, Fields: fields, Flag: frame.FlagOneWay}
+	if to != nil {
+		if header.Flag = 0; c.awaited == nil {
+			c.awaited = map[int32]chan parcel{}
+		}
+		c.awaited[c.opaque] = to
+	}
+	if c.queue(header, body) {
+		go c.write()
+	}
+	return c.opaque, true
+}
+
+// queue needs the lock, and reports whether the caller must see that write runs.
+func (c *conn) queue(header *frame.Command, body []byte) (mustWrite bool) {
+	if isClosed(c.closed) {
+		return false
+	}
+	header.Language, header.Version = frame.Java, remoting.Version // clients judge a broker's abilities by it
+	c.out = grown(c.out, headerRoom+len(body))
+	before := len(*c.out)
+	*c.out = append(frame.Append(*c.out, header, len(body)), body...)
+	c.unsent += len(*c.out) - before
+	c.count(len(*c.out) - before)
+	mustWrite, c.writing = !c.writing, true
+	return mustWrite
+}
+
+// gather lets requests that are ready to run queue their answers first. One report of a slave confirms many sends, and
+// a write for each would cost more than the send.
+func (c *conn) gather() {
+	c.mu.Lock()
+	others := c.running > 0 && c.unsent < headerRoom
+	c.mu.Unlock()
+	if others {
+		runtime.Gosched()
+	}
+}
+
+// write sends what is queued, until there is no more.
+func (c *conn) write() {
+	var taken *[]byte
+	for out, n := []byte(nil), 0; ; out = out[n:] {
+		c.mu.Lock()
+		c.count(-n)
+		if c.unsent -= n; len(out) == 0 {
+			release(taken)
+			if taken, c.out = c.out, nil; taken != nil {
+				out = *taken
+			}
+		}
+		c.writing = len(out) > 0
+		c.progress.fire()
+		c.mu.Unlock()
+		if n = min(len(out), piece); n == 0 {
+			return
+		}
+		c.stalled.Reset(stallTime)
+		if _, err := c.nc.Write(out[:n]); err != nil {
+			c.close()
+			n = len(out)
+		}
+		c.stalled.Stop()
+	}
+}
