@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
@@ -258,4 +261,98 @@ func TestTailOnANodeWithoutALeader(t *testing.T) {
 		_, err = stream.Recv()
 	}
 	wantReason(t, "a tail", err, "NO_LEADER")
+}
+
+// TestTwoOperatorsAtOnce decide on the same list of members. One change is made, and the other is refused.
+func TestTwoOperatorsAtOnce(t *testing.T) {
+	t.Parallel()
+	all, admin := withSpares(t, 2)
+	change(admin, ledger.UpdateMember, all[0]) // all answer by then
+	list, err := admin.Members(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	reasons := make([]string, 2)
+	var operators sync.WaitGroup
+	for i, s := range all[3:] {
+		c := goClient(t, all[:3]...)
+		operators.Go(func() {
+			_, err := c.ChangeMembers(t.Context(), &ledger.Change{
+				Kind: ledger.AddMember, Id: s.cfg.SelfID, Address: s.cfg.Listen, MembersIndex: list.GetMembersIndex(),
+			})
+			reasons[i] = reason(err)
+		})
+	}
+	operators.Wait()
+	list, err = admin.Members(t.Context())
+	if len(list.GetMembers()) != 4 || strings.Join(reasons, "") != "MEMBERS_CHANGED" {
+		t.Fatalf("%q; %v, %v", reasons, list, err)
+	}
+	change(admin, ledger.AddMember, all[3+slices.Index(reasons, "MEMBERS_CHANGED")])
+}
+
+// oldRelease answers Status as releases 1 and 2 do: without members.
+type oldRelease struct {
+	ledgerv1.UnimplementedLedgerAdminServiceServer
+}
+
+func (oldRelease) Status(context.Context, *ledgerv1.StatusRequest) (*ledgerv1.StatusResponse, error) {
+	return &ledgerv1.StatusResponse{Version: "old"}, nil
+}
+
+// TestChangeBesideAnOldRelease is refused, unless it removes that member.
+func TestChangeBesideAnOldRelease(t *testing.T) {
+	t.Parallel()
+	all, admin := withSpares(t, 1)
+	all[2].end()
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", all[2].cfg.Listen)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer()
+	ledgerv1.RegisterLedgerAdminServiceServer(server, oldRelease{})
+	go func() { _ = server.Serve(ln) }()
+	defer server.Stop()
+	poll(t, "a refusal", func(context.Context) (err error) {
+		if _, err = tryChange(admin, ledger.AddMember, all[3]); reason(err) == "NO_MAJORITY" {
+			return err
+		}
+		wantReason(t, "a change", err, "OLD_RELEASE")
+		return nil
+	})
+	if st := all[3].status(); st.GetKey() != 0 || all[0].status().GetMembersIndex() != 0 {
+		t.Errorf("after the refusal: %v", st)
+	}
+	change(admin, ledger.RemoveMember, all[2])
+	change(admin, ledger.AddMember, all[3])
+}
+
+func TestNodeAloneNeedsAnAddress(t *testing.T) {
+	t.Parallel()
+	all := newGroup(t, 2, quick, func(c *Config) { c.Peers = nil })
+	all[0].cfg.Peers = []string{"n0-0.0.0.0:1"}
+	all[0].bootstrap().start()
+	admin := goClient(t, all[0])
+	_, err := tryChange(admin, ledger.AddMember, all[1].start())
+	wantReason(t, "a second member", err, "NO_ADDRESS")
+	change(admin, ledger.UpdateMember, all[0])
+	change(admin, ledger.AddMember, all[1])
+}
+
+// TestRestartsKeepARemoval: before the next checkpoint, after it, and after a purge of the removal's entry.
+func TestRestartsKeepARemoval(t *testing.T) {
+	t.Parallel()
+	all, admin := withSpares(t, 0)
+	index := change(admin, ledger.RemoveMember, all[2]).GetMembersIndex()
+	l := leader(t, all[:2])
+	purge := func() {
+		l.purgeUpTo(index)
+		l.crash()
+	}
+	for i, stop := range []func(){l.crash, l.end, purge} {
+		stop()
+		if st := l.start().status(); st.GetMembersIndex() != index || len(st.GetMembers()) != 2 {
+			t.Errorf("start %d: %v", i+1, st)
+		}
+	}
 }

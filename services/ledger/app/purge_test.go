@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -49,6 +50,16 @@ func (s *testNode) awaitFirst(first int64) *ledgerv1.StatusResponse {
 func (s *testNode) awaitCommit(index int64) *ledgerv1.StatusResponse {
 	s.t.Helper()
 	return s.await(fmt.Sprint("commit ", index), func(st *ledgerv1.StatusResponse) bool { return st.GetCommittedIndex() >= index })
+}
+
+// purgeUpTo purges at this node as soon as it has saved the entry as committed.
+func (s *testNode) purgeUpTo(last int64) {
+	s.t.Helper()
+	poll(s.t, fmt.Sprint("a purge up to ", last), func(ctx context.Context) error {
+		_, err := s.admin().Purge(ctx, &ledgerv1.PurgeRequest{Before: last + 1})
+		return err
+	})
+	s.awaitFirst(last + 1)
 }
 
 // TestPurgeByCall: the floor reaches all members, also one that was away, and outlives a loss of power, as do the keys.

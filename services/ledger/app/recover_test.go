@@ -246,3 +246,41 @@ func TestRecoverRefuses(t *testing.T) {
 		t.Errorf("after all that: %v", st)
 	}
 }
+
+// TestRecoveryForgetsTheMembers that are saved with a purged log, on a voter and on a non-voter. The old majority
+// then elects a leader, which does not win the survivor back.
+func TestRecoveryForgetsTheMembers(t *testing.T) {
+	t.Parallel()
+	for role, survivor := range map[string]int{"voter": 0, "non-voter": 3} {
+		t.Run(role, func(t *testing.T) {
+			t.Parallel()
+			all, admin := withSpares(t, 1)
+			s := all[survivor]
+			index := change(admin, ledger.AddMember, all[3]).GetMembersIndex()
+			for _, o := range all {
+				o.awaitMembers(index)
+			}
+			s.purgeUpTo(index)
+			for _, o := range all {
+				o.end()
+			}
+			s.cfg.Peers = nil
+			s.recover()
+			for _, o := range all {
+				o.start()
+			}
+			c := newClient(t)
+			old := others(all[:3], s)
+			c.put(old, "lost")
+			last := c.put([]*testNode{s}, "new").GetIndex()
+			leader(t, old).await("the refusal", func(st *ledgerv1.StatusResponse) bool {
+				return slices.ContainsFunc(st.GetFollowers(), func(f *ledgerv1.Follower) bool {
+					return f.GetLastErrorReason() == "WRONG_GENERATION"
+				})
+			})
+			if st := s.status(); len(st.GetMembers()) != 1 || st.GetLastIndex() != last || st.GetLeader() != s.cfg.SelfID {
+				t.Errorf("%v", st)
+			}
+		})
+	}
+}

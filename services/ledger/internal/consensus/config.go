@@ -25,7 +25,7 @@ type Config struct {
 	Peers []raft.NodeID // the members that the group began with; a node that is added has only itself
 	// Addresses of Peers, which go into the first record.
 	Addresses map[raft.NodeID]string
-	// Encode makes the payload of a record's entry; nil: it is too large. Without it members cannot change.
+	// Encode makes the payload of a record's entry; nil: it is too large. Only changes of members need it.
 	Encode func(*raft.Record) []byte
 	// Priority of members (DLedger's preferredLeaderIds): a leader hands over to one of a higher number that has caught up.
 	// A member that is not named has 0. The same on all members.

@@ -54,7 +54,7 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	}
 	log, ok := raft.NewLineage(s.Base, s.Runs, s.Last)
 	if !ok || s.Term < 0 || s.Committed < raft.NoIndex || s.Committed > s.Last || log.End().Term > s.Term && s.Voter ||
-		s.Founder && (!s.Voter || s.Vote != cfg.ID) {
+		s.Founding && (!s.Voter || s.Vote == "") {
 		return nil, ErrStart
 	}
 	c := &Core{cfg: cfg, store: store, now: now, incarnation: cfg.Random.Uint64()}
@@ -65,7 +65,7 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	c.out.stable, c.out.published = s.Last, raft.NoIndex
 	c.loadRecords(s.Records)
 	c.forgetRejoin()
-	c.founding = s.Founder
+	c.founding = c.isFounder()
 	c.leaderSeen = now
 	c.resetElection()
 	return c, nil
@@ -178,7 +178,7 @@ func (c *Core) Tick(now raft.Ticks) {
 	switch {
 	case c.role == Leader:
 		c.tickLeader()
-	case c.hard.Founder:
+	case c.isFounder():
 		c.found()
 	case !c.hard.Voter:
 		c.tickRejoin()
@@ -234,6 +234,7 @@ func (c *Core) Bootstrap(now raft.Ticks) {
 // batch of inputs, ticks too: retries and batches are made here.
 func (c *Core) Ready() Ready {
 	c.clock(c.now)
+	c.learnOfFounding()
 	if c.role == Leader {
 		c.serveReads()
 		c.dispatch()
@@ -274,7 +275,7 @@ func (c *Core) Advance() {
 	clear(o.promises)
 	o.pending, o.messages, o.promises, o.reads = o.pending[:0], o.messages[:0], o.promises[:0], o.reads[:0]
 	c.alarms = c.alarms[:0]
-	c.founding = c.hard.Founder
+	c.founding = c.isFounder()
 	if c.role == Leader {
 		c.advanceCommit()
 	}

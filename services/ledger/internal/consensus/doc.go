@@ -108,9 +108,13 @@
 //
 // They cannot vote before that, so the founder leads its term without an election, also after restarts, and does not
 // step down for lack of a quorum. This is safe because no other node knows a lower term of this generation, and the
-// founder appends nothing but its no-op. So a restart cannot make it write two entries under one index and term. It is
-// an ordinary member once the no-op is committed or a higher term is seen, and saves that before it takes proposals.
-// Until then a rejoin needs no intact majority, as there is none.
+// founder appends nothing but its no-op. So a restart cannot make it write two entries under one index and term. Once
+// a quorum has the no-op, the founder saves that it is an ordinary member. Only then does it commit and take proposals.
+//
+// Until then a rejoin needs no intact majority, as there is none. A member that has joined in this way does not stand
+// until it has seen that commit, or a higher term. Else the group could go on without a founder that never hears of it,
+// and that would begin the same generation a second time with members that were removed and wiped. If the founder is
+// lost for good in between, the operator recovers again; no entry was acknowledged yet.
 //
 // # Purges
 //

@@ -30,9 +30,22 @@ func (c *Core) found() {
 	c.tickLeader()
 }
 
-// endFounding makes the founder a member like the others.
+func (c *Core) isFounder() bool { return c.hard.Founding && c.hard.Vote == c.cfg.ID }
+
+// learnOfFounding lets a member stand once the founder's no-op is committed, which shows that the founder has saved the
+// end of its founding.
+func (c *Core) learnOfFounding() {
+	if !c.hard.Founding {
+		return
+	}
+	if term, _ := c.log.Term(c.committed); term == c.hard.Term {
+		c.endFounding()
+	}
+}
+
+// endFounding makes this node a member like any other.
 func (c *Core) endFounding() {
-	if c.hard.Founder {
-		c.hard.Founder, c.out.hardDirty = false, true
+	if c.hard.Founding {
+		c.hard.Founding, c.out.hardDirty = false, true
 	}
 }

@@ -25,8 +25,9 @@ type bench struct {
 }
 
 type memLog struct {
-	base raft.Mark
-	log  []raft.Entry
+	base   raft.Mark
+	record *raft.Record // in force at the base
+	log    []raft.Entry
 }
 
 func (l *memLog) last() raft.Index { return l.base.Index + raft.Index(len(l.log)) }
@@ -47,6 +48,7 @@ func testConfig(id raft.NodeID, n int) Config {
 	peers := []raft.NodeID{"a", "b", "c", "d", "e"}[:n]
 	c := DefaultConfig(id, peers, rand.NewPCG(1, uint64(id[0])))
 	c.ElectionMin, c.ElectionMax, c.Heartbeat, c.LeaseMargin, c.Retry, c.TransferTimeout = 100, 200, 20, 20, 50, 150
+	c.Encode = func(*raft.Record) []byte { return make([]byte, 100) }
 	return c
 }
 
@@ -73,6 +75,7 @@ func newBench(t *testing.T, cfg Config, hard raft.HardState, log memLog, committ
 func (b *bench) start() {
 	b.t.Helper()
 	s := Start{HardState: b.hard, Base: b.disk.base, Last: b.disk.last(), Committed: b.committed}
+	s.Records = []*raft.Record{b.disk.record}
 	for i, e := range b.disk.log {
 		if e.Record != nil {
 			s.Records = append(s.Records, e.Record)
@@ -119,7 +122,7 @@ func (b *bench) save(r Ready) {
 	}
 	if r.Truncation != nil {
 		if r.Truncation.Reset {
-			b.disk = memLog{base: raft.Mark{Index: r.Truncation.Last, Term: r.Truncation.Term}}
+			b.disk = memLog{base: raft.Mark{Index: r.Truncation.Last, Term: r.Truncation.Term}, record: r.Truncation.Record}
 		} else {
 			b.disk.log = slices.Clone(b.disk.log[:r.Truncation.Last-b.disk.base.Index])
 		}

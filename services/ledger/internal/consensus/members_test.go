@@ -10,7 +10,6 @@ import (
 func withMembers(t *testing.T, hard raft.HardState, committed raft.Index, members ...raft.Member) *bench {
 	t.Helper()
 	cfg, log := testConfig("a", 3), runs(1, 1, 1)
-	cfg.Encode = func(*raft.Record) []byte { return make([]byte, 100) }
 	log.log[1].Kind, log.log[1].Record = raft.Members, &raft.Record{At: raft.Mark{Index: 1, Term: 1}, Members: members}
 	return newBench(t, cfg, hard, log, committed)
 }
@@ -130,4 +129,34 @@ func TestSceneResetBelowAnUncommittedRecord(t *testing.T) {
 	b := withMembers(t, intact, 0, voter("a"), voter("b"))
 	b.want("reset", b.step(raft.Message{Type: raft.Truncate, From: "b", Term: 2, Index: 9, LogTerm: 2, Reset: true}), raft.OK)
 	b.want("voters", b.c.record().Voters(), 3)
+}
+
+// TestSceneLeaseOfTheRecordBefore: the answer of a removed member no longer keeps others from being elected.
+func TestSceneLeaseOfTheRecordBefore(t *testing.T) {
+	b := withMembers(t, intact, 2, voter("a"), voter("b"), voter("c"))
+	b.lead()
+	b.follows(voter("b"), 3)
+	b.pass(b.cfg.ElectionMin - b.cfg.LeaseMargin - b.cfg.Heartbeat) // b's part of the lease ends with the next one
+	b.follows(voter("c"), 3)
+	b.want("lease before", b.c.Status().UnderLease, true)
+	b.want("remove", b.change(Remove, "c", 0), nil)
+	b.want("lease after", b.c.Status().UnderLease, false)
+}
+
+// TestSceneLaterTermEndsTheFounding: whoever stood for it knew that the founder had committed.
+func TestSceneLaterTermEndsTheFounding(t *testing.T) {
+	b := newBench(t, testConfig("a", 3), raft.HardState{Term: 2, Vote: "b", Voter: true, Founding: true}, runs(1, 2), 0)
+	b.want("stands before", b.c.stands(), false)
+	b.step(raft.Message{Type: raft.Heartbeat, From: "c", Term: 3})
+	b.want("stands after", b.c.stands(), true)
+}
+
+func TestTooManyMembers(t *testing.T) {
+	members := []raft.Member{voter("a")}
+	for i := range maxPeers - 1 {
+		members = append(members, raft.Member{ID: raft.NodeID(rune('b' + i))})
+	}
+	b := withMembers(t, intact, 2, members...)
+	b.lead()
+	b.want("add", b.change(Add, "z", 7), ErrTooMany)
 }

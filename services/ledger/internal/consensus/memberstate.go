@@ -13,7 +13,7 @@ type memberState struct {
 	termStart raft.Index // leader: its no-op
 	floor     raft.Index // the entries before it are to be purged; at most committed+1
 
-	founding   bool       // the saved hard state says Founder
+	founding   bool       // the saved hard state says that this node is the founder
 	leadsSince raft.Ticks // leader
 
 	contradicts raft.NodeID // leader that has other entries than those committed here; empty: none is known

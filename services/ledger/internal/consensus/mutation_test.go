@@ -98,8 +98,15 @@ var mutations = []struct {
 		{"generation.go", "if !c.blank()", "$0 && !$ON"},
 	}},
 	{"recover: the founder takes proposals", 12, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
-	{"recover: the founder stays one", 2, [][3]string{{"generation.go", "if c.hard.Founder", "$0 && !$ON"}}},
-	{"recover: the founder leads a later term", 95, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
+	{"recover: the founder stays one", 2, [][3]string{{"generation.go", "if c.hard.Founding", "$0 && !$ON"}}},
+	{"scene: a member waits for the founder in a later term", 0, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
+	{"recover: a member stands before the founder knows", 0, [][3]string{
+		{"rejoin.go", "c.hard.Founding = c.founds", "$0 && !$ON"},
+	}},
+	{"scene: a member stands before the founder knows", 0, [][3]string{{"records.go", "!c.hard.Founding", "($0 || $ON)"}}},
+	{"recover: a floor of the old generation counts", 0, [][3]string{
+		{"generation.go", "return raft.WrongGeneration", "if $ON { c.RaiseFloor(m.Floor) }; $0"},
+	}},
 	{"recover: acks of new voters are not asked for", 9, [][3]string{
 		{"entrydispatcher.go", "d.Reconfirm(c.leaderView())", "if !$ON { $0 }"},
 	}},
@@ -160,6 +167,34 @@ var mutations = []struct {
 		{"records.go", "case d == nil && m.RecordIndex == 0 && c.record().At.Index == 0", "$0 || $ON && d == nil"},
 	}},
 	{"scene: a non-voter gets uncommitted entries", 0, [][3]string{{"push/entrydispatcher.go", "if d.NonVoter", "$0 && !$ON"}}},
+	{"scene: a lease from the record before", 0, [][3]string{
+		{"readindex.go", "type reads struct {", "$0 leased raft.Ticks;"},
+		{"readindex.go", "(*member).leaseAt))", "$0; if $ON { c.leased = max(c.leased, since); since = c.leased }"},
+	}},
+	{"scene: a late order makes a non-voter stand", 0, [][3]string{{"transfer.go", "if !c.stands()", "$0 && !$ON"}}},
+	{"scene: a wiped node takes its key before the rejoin ends", 0, [][3]string{{
+		"rejoin.go", "func (c *Core) tryRejoin() {",
+		"$0 if m, _ := c.record().Member(c.cfg.ID); $ON && m.Key != 0 && !c.hard.Voter {\n" +
+			"c.hard.Voter, c.hard.Key, c.out.hardDirty = true, m.Key, true };",
+	}}},
+	{"scene: a key is used again for a new membership", 0, [][3]string{
+		{"changes.go", "case h.Term != 0 ||", "case $ON && h.Key != 0:\n$0"},
+	}},
+	{"scene: a node stops at the removal of its namesake", 0, [][3]string{
+		{"records.go", "type records struct {", "$0 stopped bool;"},
+		{"records.go", "appendRecord(r *raft.Record) {", "$0 if $ON && r != nil { _, in := r.Member(c.cfg.ID); c.stopped = !in };"},
+		{"records.go", "case m.To != c.cfg.ID", "$0 || c.stopped"},
+	}},
+	{"scene: a contradicting member is reset", 0, [][3]string{{"entryhandler.go", `if c.contradicts != ""`, "$0 && !$ON"}}},
+	{"entrylog: a key keeps its vote after a loss of power", 0, [][3]string{
+		{"../entrylog/open.go", `lost != "" && n.hard.Voter`, "$0 && !($ON && n.hard.Key != 0)"},
+	}},
+	{"entrylog: a file goes before the base is saved", 0, [][3]string{
+		{"../entrylog/purge.go", "err = l.saveBase(base, floor)", "if $ON { l.unlinkBefore(base) }; $0"},
+	}},
+	{"entrylog: the base is saved without its record", 0, [][3]string{
+		{"../entrylog/purge.go", "recordsFrom(k.Records, base.Index)", "$0; if $ON { k.Records = nil }"},
+	}},
 }
 
 // operatorOf returns the operator that a mutation needs to be found: its name begins with what is ordered.
@@ -188,11 +223,15 @@ func TestMutations(t *testing.T) {
 			return
 		}
 	}
-	mutant := buildMutant(t)
+	mutant, ofLog := buildMutant(t, "."), buildMutant(t, "../entrylog")
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			if strings.HasPrefix(m.name, "scene:") {
-				failScene(t, mutant, m.name)
+			switch kind, _, _ := strings.Cut(m.name, ":"); kind {
+			case "scene":
+				failScript(t, mutant, "^TestScene", m.name)
+				return
+			case "entrylog":
+				failScript(t, ofLog, "^Test(AsyncLosesItsVote|CrashAtEveryStep|RecordsAtEveryCrash)", m.name)
 				return
 			}
 			cmd := exec.Command(mutant, "-test.run=^TestMutations$", "-test.v", fmt.Sprint("-sim.mutationseeds=", *mutationSeeds))
@@ -205,18 +244,20 @@ func TestMutations(t *testing.T) {
 	}
 }
 
-// failScene wants a scripted test to notice a mutation that random schedules hardly reach.
-func failScene(t *testing.T, mutant, mutation string) {
+// failScript wants one of these tests to notice a mutation that random schedules hardly reach, or not at all.
+func failScript(t *testing.T, mutant, tests, mutation string) {
 	t.Helper()
-	cmd := exec.Command(mutant, "-test.run=^TestScene")
+	cmd := exec.Command(mutant, "-test.failfast", "-test.run="+tests)
 	cmd.Env = append(os.Environ(), mutationVar+"="+mutation)
-	if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), "--- FAIL: TestScene") {
-		t.Errorf("no scene has failed: %s", out)
+	if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), "--- FAIL: Test") {
+		t.Errorf("no test has failed: %s", out)
+	} else {
+		t.Logf("%.200s", out)
 	}
 }
 
-// buildMutant builds this test with the edits of all mutations, laid over the sources by the go command.
-func buildMutant(t *testing.T) string {
+// buildMutant builds the tests of a package with the edits of all mutations, laid over the sources by the go command.
+func buildMutant(t *testing.T, pkg string) string {
 	t.Helper()
 	sources := map[string]string{"raft/mutation.go": "package raft\nimport \"os\"\nvar Mutation = os.Getenv(`" + mutationVar + "`)"}
 	for _, m := range mutations {
@@ -243,7 +284,7 @@ func buildMutant(t *testing.T) string {
 	}
 	overlay, _ := json.Marshal(map[string]any{"Replace": replace})
 	mutant := filepath.Join(dir, "mutant")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", string(overlay)), "-o", mutant)
+	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", string(overlay)), "-o", mutant, pkg)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -47,8 +47,8 @@ func TestFloorIsAboutSharedEntries(t *testing.T) {
 	}
 }
 
-// TestContradictingMemberKeepsItsLog: it neither purges nor begins anew.
-func TestContradictingMemberKeepsItsLog(t *testing.T) {
+// TestSceneContradictingMemberKeepsItsLog: it neither purges nor begins anew.
+func TestSceneContradictingMemberKeepsItsLog(t *testing.T) {
 	b := newBench(t, testConfig("a", 3), raft.HardState{Term: 1, Voter: true}, runs(1, 1, 1, 1), 3)
 	b.want("compare", b.step(raft.Message{Type: raft.Compare, From: "b", Term: 2, Index: 3, LogTerm: 2}), raft.CommittedConflict)
 	b.want("purgeable", b.c.Purgeable(), Purgeable{Limit: raft.NoIndex, Copied: raft.NoIndex, Contradicted: true})
@@ -63,4 +63,51 @@ func TestResetForAnotherIncarnation(t *testing.T) {
 	reset.Nonce = b.c.incarnation + 1
 	b.want("reset", b.step(reset), raft.TruncateStale)
 	b.want("last", b.disk.last(), raft.Index(1))
+}
+
+// purge removes the entries up to last, as the driver does.
+func (b *bench) purge(last raft.Index) {
+	base, why := b.c.Purge(b.now, last)
+	b.want("purge", why, raft.OK)
+	b.disk = memLog{base: base, record: b.c.baseRecord(), log: b.disk.log[base.Index-b.disk.base.Index:]}
+}
+
+// TestSceneSlowFollower takes half of what is written. The leader keeps what it lacks, unless a limit of size forbids
+// that: then Status shows that it begins anew again and again. It catches up once the writers pause.
+func TestSceneSlowFollower(t *testing.T) {
+	for _, limited := range []bool{false, true} {
+		c := newCluster(t, 3)
+		l := c.nodes["a"]
+		l.c.cfg.MaxBatchEntries, l.c.cfg.MaxInflightBatches = 5, 2
+		c.elect("a")
+		var link []raft.Message // to c; one is delivered in each step
+		c.drop = func(m raft.Message) bool {
+			held := m.To == "c" && m.Type == raft.Append
+			if held {
+				link = append(link, m)
+			}
+			return held
+		}
+		for step := range 500 {
+			if step < 200 {
+				l.propose(10)
+			}
+			if len(link) > 0 {
+				c.nodes["c"].step(link[0])
+				link = link[1:]
+			}
+			c.pass(5)
+			if p := l.c.Purgeable(); limited {
+				l.purge(max(p.Copied, p.Limit-100))
+			} else {
+				l.purge(p.Copied)
+			}
+		}
+		c.same()
+		s := l.c.Status()
+		l.want("first", s.First, raft.Index(2001))
+		if resets := s.Peers[1].Resets; limited && resets < 2 || !limited && resets > 0 || s.Peers[0].Resets > 0 {
+			t.Errorf("limited %t: %+v", limited, s.Peers)
+		}
+	}
 }

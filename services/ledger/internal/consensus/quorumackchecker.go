@@ -46,8 +46,10 @@ func (c *Core) advanceCommit() {
 	if i < c.termStart {
 		return
 	}
-	c.committed = max(c.committed, i)
 	c.endFounding()
+	if !c.founding { // else when that is saved: the others take the commit index as proof of it
+		c.committed = max(c.committed, i)
+	}
 }
 
 // startCount begins an election's count with this node's own vote.

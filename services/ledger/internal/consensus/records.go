@@ -92,7 +92,7 @@ func (c *Core) applyRecord() {
 // stands says whether this node may be elected: it has all that it promised, under the key of a voter.
 func (c *Core) stands() bool {
 	m, ok := c.record().Member(c.cfg.ID)
-	return ok && m.Voter && m.Key == c.hard.Key && c.hard.Voter
+	return ok && m.Voter && m.Key == c.hard.Key && c.hard.Voter && !c.hard.Founding
 }
 
 // admitMember refuses a message that is from or for the wrong node. A request of a group whose members have changed is

@@ -89,4 +89,5 @@ func (c *Core) tryRejoin() {
 		return
 	}
 	c.hard.Voter, c.hard.Vote, c.hard.Key, c.out.hardDirty = true, c.leader, self.Key, true
+	c.hard.Founding = c.founds
 }

@@ -29,7 +29,7 @@ func TestFoundWithACrashAtEveryStep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	between, founder := old, raft.HardState{Term: 4, Vote: "n0", Voter: true, Founder: true, Generation: g}
+	between, founder := old, raft.HardState{Term: 4, Vote: "n0", Voter: true, Founding: true, Generation: g}
 	between.Generation = g
 	seen := map[raft.HardState]bool{}
 	for _, fsys := range append(left, powerLoss(fsys)) {

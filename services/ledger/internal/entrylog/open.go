@@ -117,7 +117,7 @@ func (n *opening) load() error {
 	switch {
 	case hardFound && termFound && term.Term > hard.Term:
 		n.r.Java = true
-		hard.Term, hard.Vote, hard.Founder = term.Term, term.Vote, false
+		hard.Term, hard.Vote, hard.Founding = term.Term, term.Vote, false
 		if !hard.Voter {
 			hard.Vote = ""
 		}
@@ -241,7 +241,7 @@ func (n *opening) judgeVote() {
 		lost = "entries that DLedger had are gone"
 	}
 	if lost != "" && n.hard.Voter {
-		n.hard.Voter, n.hard.Vote, n.hard.Founder, n.r.NoVote = false, "", false, lost
+		n.hard.Voter, n.hard.Vote, n.hard.Founding, n.r.NoVote = false, "", false, lost
 		n.dirty = true
 	}
 }

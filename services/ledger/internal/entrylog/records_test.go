@@ -39,7 +39,7 @@ func TestRecordsAtEveryCrash(t *testing.T) {
 	purged, atBase, ofReset := recordAt(3, 1), recordAt(4, 1), recordAt(7, 2)
 	if err := errors.Join(
 		l.SaveHard(raft.HardState{Term: 3, Voter: true}), l.Append(made(0, 3, 1)), l.Append(recordEntry(purged)),
-		l.Append(recordEntry(atBase)), l.Append(recordEntry(recordAt(5, 1))), l.Sync(),
+		l.Append(recordEntry(atBase)), l.Append(recordEntry(recordAt(5, 1))), l.Sync(), l.Checkpoint(4),
 		l.Truncate(truncateTo(4, 1)), l.Append(made(5, 30, 2)), l.Append(recordEntry(recordAt(35, 2))), l.Sync(),
 		l.Purge(20, 0), l.Truncate(consensus.Truncation{Last: 99, Term: 3, Reset: true, Record: ofReset}),
 	); err != nil {

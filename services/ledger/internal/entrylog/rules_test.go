@@ -222,7 +222,7 @@ func TestTruncatedEntriesStayTruncated(t *testing.T) {
 // went down, not the process.
 func TestAsyncLosesItsVoteWithTheMachine(t *testing.T) {
 	o := options()
-	hard := raft.HardState{Term: 4, Vote: "n1", Voter: true}
+	hard := raft.HardState{Term: 4, Vote: "n1", Voter: true, Key: 7}
 	for _, c := range []struct {
 		boot  string
 		clean bool

@@ -54,8 +54,9 @@ type HardState struct {
 
 	Key        Key // under which it has promised all this
 	Generation Generation
-	// Founder: this node leads Term without an election, until a quorum has its log.
-	Founder bool
+	// Founding: Vote has founded the generation, and leads Term without an election until a quorum has its log. Any
+	// other node does not stand until it knows that this is over.
+	Founding bool
 }
 
 // Bootstrap is the hard state of a node of a brand-new group. Only an operator's explicit order may write it: a node whose

@@ -176,6 +176,11 @@ func (c *check) soft(n *node, s consensus.SoftState) {
 		c.w.fail("%s and %s both lead term %d", n.id, other, s.Term)
 	}
 	c.leaders[s.Term] = n.id
+	for _, o := range c.w.nodes {
+		if h := o.saved.hard; o != n && o.current() && h.Founding && h.Vote == o.id {
+			c.w.fail("%s leads term %d while %s could still found the generation", n.id, s.Term, o.id)
+		}
+	}
 	// Later leaders may have committed already, when this node took long to save what made it leader.
 	older := sort.Search(len(c.committed), func(i int) bool { return c.committed[i].Term >= s.Term })
 	if older > 0 && !n.disk.holds(c.committed[older-1]) {

@@ -97,17 +97,19 @@ func (w *world) canSpare(n *node) bool {
 	return !slices.ContainsFunc(w.liveRecords(), func(r *raft.Record) bool { return !w.hasMajority(r, n) })
 }
 
-// hasMajority says whether a majority of a record's voters may run and has what it promised, apart from n.
+// hasMajority says whether a majority of a record's voters may run and has what it promised, apart from n, and not all
+// of them wait for a founder.
 func (w *world) hasMajority(r *raft.Record, n *node) bool {
-	intact := 0
+	intact, leads := 0, false
 	for _, m := range r.Members {
 		o := w.node(m.ID)
 		h := o.saved.hard
 		if m.Voter && o != n && !o.banned && h.Voter && h.Key == m.Key && h.Generation == w.generation {
 			intact++
+			leads = leads || !h.Founding || h.Vote == o.id
 		}
 	}
-	return intact > r.Voters()/2
+	return leads && intact > r.Voters()/2
 }
 
 // changeMembers orders a change of n, or of another node, from all nodes that believe that they lead. Now and then it
@@ -153,7 +155,7 @@ func (w *world) change(l, n *node) {
 
 // order carries a change out as the service does.
 func (w *world) order(l, n *node, ch consensus.Change) bool {
-	if !w.survives(l, n, ch) {
+	if !w.survives(l, ch) {
 		return false
 	}
 	err := l.core.CheckChange(l.ticks(), ch)
@@ -175,8 +177,8 @@ func (w *world) order(l, n *node, ch consensus.Change) bool {
 }
 
 // survives spares the group a change that would leave it without a majority because a disk was lost a moment ago,
-// which the leader cannot know yet. It also keeps a founder that does not know yet that its generation has begun.
-func (w *world) survives(l, n *node, ch consensus.Change) bool {
+// which the leader cannot know yet.
+func (w *world) survives(l *node, ch consensus.Change) bool {
 	next := &raft.Record{}
 	for _, m := range l.core.Status().Record.Members {
 		m.Voter = m.Voter || m.ID == ch.ID && ch.Kind == consensus.Promote
@@ -184,7 +186,7 @@ func (w *world) survives(l, n *node, ch consensus.Change) bool {
 			next.Members = append(next.Members, m)
 		}
 	}
-	return w.hasMajority(next, nil) && !n.saved.hard.Founder
+	return w.hasMajority(next, nil)
 }
 
 func (w *world) enlist(n *node, ch *consensus.Change) bool {

@@ -324,7 +324,8 @@ func (n *node) crash(mode int) {
 			hard := n.saved.hard
 			n.saved = n.disk
 			n.saved.hard = hard
-			n.saved.hard.Generation = n.disk.hard.Generation // it is saved with the log
+			n.saved.hard.Generation = n.disk.hard.Generation              // it is saved with the log
+			n.saved.hard.Founding = hard.Founding && n.disk.hard.Founding // its end is saved before the entries
 			keep := n.w.rng.IntN(len(n.saved.log) + 1)
 			if first := len(n.saved.log) - len(n.ready.Entries); keep < first {
 				keep = first
@@ -332,7 +333,7 @@ func (n *node) crash(mode int) {
 			n.saved.log = n.saved.log[:keep:keep]
 			n.saved.hard.Term = max(hard.Term, n.saved.end().Term) // a log is never opened below its terms
 			if n.saved.hard.Term != hard.Term {
-				n.saved.hard.Vote, n.saved.hard.Founder = "", false
+				n.saved.hard.Vote, n.saved.hard.Founding = "", false
 			}
 		default:
 		}

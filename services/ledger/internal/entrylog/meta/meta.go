@@ -25,8 +25,8 @@ type hardJSON struct {
 	Vote  raft.NodeID `json:"vote"`
 	Voter bool        `json:"voter"`
 
-	Founder bool     `json:"founder,omitempty"`
-	Key     raft.Key `json:"key,string,omitempty"`
+	Founding bool     `json:"founding,omitempty"`
+	Key      raft.Key `json:"key,string,omitempty"`
 }
 
 // Remedy is what to do about a broken file.
@@ -103,16 +103,16 @@ func Fresh() Log {
 func ReadHard(fsys vfs.FS, root string) (h raft.HardState, ok bool, err error) {
 	var j hardJSON
 	ok, err = read(fsys, root, hardFile, &j)
-	if err == nil && ok && (j.Term < 0 || j.Vote != "" && !j.Voter || j.Founder && j.Vote == "") {
+	if err == nil && ok && (j.Term < 0 || j.Vote != "" && !j.Voter || j.Founding && j.Vote == "") {
 		err = broken(hardFile).With("term", j.Term)
 	}
-	return raft.HardState{Term: j.Term, Vote: j.Vote, Voter: j.Voter, Founder: j.Founder, Key: j.Key}, ok, err
+	return raft.HardState{Term: j.Term, Vote: j.Vote, Voter: j.Voter, Founding: j.Founding, Key: j.Key}, ok, err
 }
 
 // WriteHard replaces what the node has promised, but for its generation; it is durable on return.
 func WriteHard(fsys vfs.FS, root string, h raft.HardState) error {
 	return write(fsys, root, hardFile, hardJSON{
-		Term: h.Term, Vote: h.Vote, Voter: h.Voter, Founder: h.Founder, Key: h.Key,
+		Term: h.Term, Vote: h.Vote, Voter: h.Voter, Founding: h.Founding, Key: h.Key,
 	})
 }
 
