@@ -80,9 +80,7 @@ func (a *Appender) Stream(ctx context.Context, f func(*Sender) error) error {
 // done gets the outcome, in the order of the sequences, from the goroutine of Run: it must not call Send, Await or Flush. It may
 // be nil. The body must not be changed until then. After an error done is never called.
 func (s *Sender) Send(ctx context.Context, body []byte, done func(Outcome)) (uint64, error) {
-	ask, cancel := s.a.c.bounded(ctx)
-	bounds, err := s.a.c.limits(ask)
-	cancel()
+	bounds, err := s.a.c.limits(ctx)
 	if err != nil {
 		return 0, err
 	}

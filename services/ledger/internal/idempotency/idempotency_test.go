@@ -39,7 +39,7 @@ func TestFormatExamples(t *testing.T) {
 	for i := range key.Client {
 		key.Client[i] = byte(i)
 	}
-	b := Payload(7, []byte("hello"), &key)
+	b := appendPayload(nil, 7, []byte("hello"), &key)
 	entry.Stamp(b, 3, 1, 0, false)
 	h, err := entry.Read(b)
 	if err != nil {

@@ -24,17 +24,17 @@ type Key struct {
 // Reserved reports whether a client may not use the channel.
 func Reserved(channel int32) bool { return channel&^0xff == entry.NoOpChannel&^0xff }
 
-// Payload makes the entry of a client's body, which is copied; key may be nil.
-func Payload(channel int32, body []byte, key *Key) []byte {
-	if key == nil {
-		return entry.New(channel, body)
+// appendPayload appends to b the entry of a client's body; key may be nil.
+func appendPayload(b []byte, channel int32, body []byte, key *Key) []byte {
+	start := len(b)
+	b = append(append(b, make([]byte, entry.HeaderSize)...), body...)
+	if key != nil {
+		b = binary.BigEndian.AppendUint32(b, uint32(channel)) //nolint:gosec // the format's own type
+		b = append(b, key.Client[:]...)
+		b = binary.BigEndian.AppendUint64(b, key.Sequence)
+		channel = Channel
 	}
-	b := make([]byte, entry.HeaderSize, entry.HeaderSize+len(body)+TrailerSize)
-	b = append(b, body...)
-	b = binary.BigEndian.AppendUint32(b, uint32(channel)) //nolint:gosec // the format's own type
-	b = append(b, key.Client[:]...)
-	b = binary.BigEndian.AppendUint64(b, key.Sequence)
-	entry.Prepare(b, Channel)
+	entry.Prepare(b[start:], channel)
 	return b
 }
 

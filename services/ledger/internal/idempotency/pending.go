@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
 
@@ -75,14 +76,20 @@ func newPending(r *Request) *Pending {
 		p.keyed, p.first = true, Key{*r.Client, r.First}
 		key = &Key{*r.Client, r.First}
 	}
+	size := 0
+	for _, body := range r.Bodies {
+		size += entry.HeaderSize + len(body) + TrailerSize
+	}
+	all := make([]byte, 0, size) // one allocation for the request
 	for i, body := range r.Bodies {
-		b := Payload(r.Channel, body, key)
+		start := len(all)
+		all = appendPayload(all, r.Channel, body, key)
 		if key != nil {
 			key.Sequence++
 		}
-		p.entries[i] = raft.Entry{Size: len(b), Payload: b}
-		p.bytes += int64(len(b))
+		p.entries[i] = raft.Entry{Size: len(all) - start, Payload: all[start:]}
 	}
+	p.bytes = int64(len(all))
 	return p
 }
 
