@@ -17,7 +17,7 @@ var (
 // maxPeers bounds a group, so that quorums are counted in fixed arrays.
 const maxPeers = 15
 
-// Config of a Core. Every limit must be positive.
+// Config of a Core. Every limit but CommitDelay must be positive.
 type Config struct {
 	push.Limits
 
@@ -55,6 +55,7 @@ func DefaultConfig(id raft.NodeID, peers []raft.NodeID, random Source) Config {
 		MaxTransferLag: 1000,
 		Limits: push.Limits{
 			Retry: 1000, MaxBatchEntries: 4096, MaxBatchBytes: 128 << 10, MaxInflightEntries: 64 << 10, MaxInflightBytes: 4 << 20, MaxInflightBatches: 256,
+			CommitDelay: 2,
 		},
 		MaxUncommitted: 128 << 10, MaxPendingBytes: 16 << 20, MaxEntryBytes: 4 << 20, MaxPendingReads: 16 << 10, NoOpBytes: 48,
 	}

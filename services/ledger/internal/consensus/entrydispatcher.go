@@ -44,6 +44,7 @@ func (c *Core) leaderView() *push.View {
 // dispatch sends all followers what is due to them.
 func (c *Core) dispatch() {
 	v := c.leaderView()
+	v.Delayed = false
 	for _, d := range c.peers {
 		v.Out = c.out.messages
 		d.Due(v)
@@ -52,6 +53,9 @@ func (c *Core) dispatch() {
 		c.notePace(d)
 	}
 }
+
+// Delays says that the last Ready has held a COMMIT back, which a Ready after Config.CommitDelay sends.
+func (c *Core) Delays() bool { return c.role == Leader && c.view.Delayed }
 
 // onAnswer takes the answers to pushes and heartbeats.
 func (c *Core) onAnswer(m *raft.Message) raft.Reason {

@@ -48,6 +48,7 @@ func testConfig(id raft.NodeID, n int) Config {
 	peers := []raft.NodeID{"a", "b", "c", "d", "e"}[:n]
 	c := DefaultConfig(id, peers, rand.NewPCG(1, uint64(id[0])))
 	c.ElectionMin, c.ElectionMax, c.Heartbeat, c.LeaseMargin, c.Retry, c.TransferTimeout = 100, 200, 20, 20, 50, 150
+	c.CommitDelay = 0
 	c.Encode = func(*raft.Record) []byte { return make([]byte, 100) }
 	return c
 }

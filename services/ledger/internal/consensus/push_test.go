@@ -396,3 +396,28 @@ func TestRestartedLearnerIdleLeader(t *testing.T) {
 	c.pass(100)
 	w.want("voter after its restart", w.hard.Voter, true)
 }
+
+// TestCommitWaitsForTheNextAppend only while appends are frequent, only for CommitDelay, and not if a read needs it.
+func TestCommitWaitsForTheNextAppend(t *testing.T) {
+	c := newCluster(t, 3)
+	l, f := c.elect("a"), c.nodes["b"]
+	l.c.cfg.CommitDelay = 10
+	lagAfterAppend := func() raft.Index {
+		l.propose(1)
+		c.deliver()
+		return l.committed - f.committed
+	}
+	l.want("a single append", lagAfterAppend(), raft.Index(0))
+	for range 3 {
+		l.want("one of a series", lagAfterAppend(), raft.Index(1))
+		l.want("delays", l.c.Delays(), true)
+	}
+	f.c.Read(f.now, 1)
+	f.work()
+	c.deliver()
+	l.want("after a read", f.committed, l.committed)
+	lagAfterAppend()
+	c.pass(10)
+	l.want("after the delay", f.committed, l.committed)
+	l.want("delays", l.c.Delays(), false)
+}

@@ -133,6 +133,9 @@ func (c *Core) finish(r read, why raft.Reason) {
 		t, _ := c.log.Term(r.index)
 		a.Index, a.LogTerm = r.index, t
 		c.send(r.from, a)
+		if d := c.peer(r.from); d != nil {
+			d.Busy = false // the read waits there for the commit index
+		}
 	default:
 		c.promise(r.from, a)
 	}

@@ -357,3 +357,17 @@ func TestStopAndGoOn(t *testing.T) {
 		})
 	}
 }
+
+// TestFollowersLearnTheLastCommitOfASeries soon, though no Append carries it and no tick is due.
+func TestFollowersLearnTheLastCommitOfASeries(t *testing.T) {
+	bubble(t, 3, func(o *node.Options) { o.TickInterval = 100 * time.Millisecond }, func(t *testing.T, c *cluster) {
+		for range 3 {
+			c.put("a")
+			last := c.put("b")
+			pass(5 * time.Millisecond)
+			if got := c.follower().node.Committed().Load(); got != int64(last) {
+				t.Errorf("committed %d, want %d", got, last)
+			}
+		}
+	})
+}

@@ -35,6 +35,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) loop(ctx context.Context) error {
 	tick := time.NewTicker(n.o.TickInterval)
 	defer tick.Stop()
+	var delayed <-chan time.Time // nil: no COMMIT is held back
 	for {
 		select {
 		case <-ctx.Done():
@@ -43,9 +44,14 @@ func (n *Node) loop(ctx context.Context) error {
 			return err
 		case <-n.in.wake:
 		case <-tick.C:
+		case <-delayed:
+			delayed = nil
 		}
 		if err := n.turn(ctx); err != nil {
 			return err
+		}
+		if delayed == nil && n.core.Delays() {
+			delayed = time.After(time.Duration(n.o.Core.CommitDelay) * time.Millisecond)
 		}
 	}
 }

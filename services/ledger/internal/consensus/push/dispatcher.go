@@ -42,6 +42,9 @@ type Dispatcher struct {
 	Commit     raft.Index // as the follower said
 	commitSent raft.Index
 	commitAt   raft.Ticks
+	appendAt   raft.Ticks // of the last Append
+	// Busy: the last two Appends were less than CommitDelay apart, and no read on the follower has asked since.
+	Busy bool
 
 	LastAnswer raft.Ticks // last answer of a voter
 	answeredAt raft.Ticks // last answer to a push

@@ -11,7 +11,8 @@
 // one side. TRUNCATE removes the follower's own tail. If the leader has purged entries that the follower lacks, TRUNCATE makes it
 // start with an empty log at the leader's first entry. APPEND streams batches, limited by entries, bytes and batches in flight. A
 // batch that is not answered in time leads back to COMPARE. An ack counts for the rest of the term however late it comes, a
-// refusal only for the exchange that it belongs to (Seq).
+// refusal only for the exchange that it belongs to (Seq). While Appends are frequent, the commit index travels with the
+// next one, and a COMMIT is sent only after CommitDelay.
 //
 // What this package does not do: it counts no quorum and moves no commit index; package consensus does, with what Acked says.
 package push

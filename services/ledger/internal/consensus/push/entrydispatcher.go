@@ -69,6 +69,7 @@ func (d *Dispatcher) pushEntries(v *View) {
 		d.InflightBytes += size
 		d.Next = last + 1
 		d.commitSent, d.commitAt = max(d.commitSent, commit), v.Now
+		d.Busy, d.appendAt = v.Now-d.appendAt < v.Limits.CommitDelay, v.Now
 	}
 }
 
@@ -92,6 +93,10 @@ func (v *View) extent(first raft.Index, maxEntries int, maxBytes int64) (count i
 func (d *Dispatcher) pushCommit(v *View) {
 	want := min(v.Committed, d.Match)
 	if d.Commit >= want || d.commitSent >= want && v.Now-d.commitAt < v.Limits.Retry {
+		return
+	}
+	if d.Busy && v.Now-d.appendAt < v.Limits.CommitDelay {
+		v.Delayed = true
 		return
 	}
 	t, ok := v.Log.Term(d.Match)

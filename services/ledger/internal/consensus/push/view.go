@@ -10,6 +10,9 @@ type Limits struct {
 	MaxInflightEntries int        // not answered yet
 	MaxInflightBytes   int64      //
 	MaxInflightBatches int        //
+	// CommitDelay is how long a new commit index waits for an Append to carry it, while Appends follow each other that
+	// closely. A COMMIT and its answer cost as much as an Append of one entry. 0: it is sent at once.
+	CommitDelay raft.Ticks
 }
 
 // Log is what is asked of the entry log, which holds all entries up to the last Advance.
@@ -36,6 +39,7 @@ type View struct {
 	Stable      raft.Index   //
 	Pending     []raft.Entry // entries behind it, which are being saved
 	Out         []raft.Message
+	Delayed     bool   // a COMMIT waits for CommitDelay
 	Retries     uint64 // pushes that were not answered in time
 }
 

@@ -128,6 +128,9 @@ func (n *node) config() consensus.Config {
 		MaxUncommitted: 64, MaxPendingBytes: 4000, MaxEntryBytes: 400, MaxPendingReads: 8, NoOpBytes: 48,
 	}
 	n.configure(&c)
+	if n.w.opts.Seed%7 == 5 {
+		c.CommitDelay = 2 * tickEvery
+	}
 	if n.w.uneven && n.index%2 == 1 {
 		c.ElectionMin, c.ElectionMax, c.LeaseMargin = c.ElectionMin+electMin, c.ElectionMax+electMin, 2*c.LeaseMargin
 	}
