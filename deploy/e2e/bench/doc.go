@@ -80,7 +80,8 @@
 //
 //	Redis            a master and a replica. A connection that waits takes no further command, so each caller has its own
 //	RocketMQ         5.3.3 with inSyncReplicas=2, else it waits for no slave; its own client in a JVM of its own, all JVMs warm
-//	NATS             three servers with their defaults, files written back by the system; callers wait for each publish
+//	NATS             three servers with their defaults, files written back by the system; callers wait for each publish.
+//	                 Fast ingest is one publisher with 4 acknowledgements of 1,024 messages under way, beside a stream of 4,096
 //	hashicorp/raft   three processes with the library's defaults; the callers are in the leader's process
 //
 // The last two are programs of the module in peers/, which is built when their rows are measured. What is not installed or

@@ -106,7 +106,12 @@ func (r *rig) otherLog(ctx context.Context, program string) (*replicas, error) {
 }
 
 // replicated measures entries of 200 bytes by callers that each wait until a majority has theirs.
-func replicated(program string, callers int) measurement {
+func replicated(program string, callers int) measurement { return loadOf(program, "load", callers) }
+
+// fastIngest measures NATS' fastest way to publish, with so many under way.
+func fastIngest(under int) measurement { return loadOf("nats", "ingest", under) }
+
+func loadOf(program, command string, under int) measurement {
 	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
 		p, err := v.otherLog(ctx, program)
 		if err != nil {
@@ -117,7 +122,7 @@ func replicated(program string, callers int) measurement {
 			all[fmt.Sprint(program, i)] = helper{n}
 		}
 		return v.watched(name, all, func() (worker.Answer, error) {
-			return p.load.Do("load under=%d time=%s", callers, v.time)
+			return p.load.Do("%s under=%d time=%s", command, under, v.time)
 		})
 	}
 }

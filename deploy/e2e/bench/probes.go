@@ -67,6 +67,7 @@ const (
 	putCall1, putCall64, putCall512      = "put by call, 1", "put by call, 64", "put by call, 512"
 	addStream1, addStream64              = "append by stream, 1", "append by stream, 64"
 	addStream512                         = "append by stream, 512"
+	addStream4096, natsFast              = "append by stream, 4096", "NATS fast ingest"
 	addCall1, addCall64, addCall512      = "append by call, 1", "append by call, 64", "append by call, 512"
 	putDisk, putDiskSmall                = "put on a disk, 1 GiB files", "put on a disk, 64 MiB files"
 	addDisk                              = "append on a disk"
@@ -138,6 +139,8 @@ func probes() []probe {
 		{addCall512, appendBy(plain, 512), outside},
 		{nats512, replicated("nats", 512), besideNATS},
 		{raft512, replicated("raft", 512), besideRaft},
+		{addStream4096, appendBy("", 4096), outside},
+		{natsFast, fastIngest(4096), besideNATS},
 		{commitCall, commitEach(64), outside},
 		{commitStream1, commitBy(512, 1), outside},
 		{commits16, commitBy(512, 16), outside},

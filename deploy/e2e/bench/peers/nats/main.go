@@ -4,6 +4,7 @@
 //	serve      a server: id, dir, listen, routes (all servers' addresses among themselves, its own at the place `id`)
 //	connect    a client: makes a stream of three replicas, and finds its leader among addrs
 //	load       under, time: callers that each wait for the acknowledgement, 64 on a connection to the leader
+//	ingest     under, time: one publisher by fast ingest, with about so many messages not acknowledged
 package main
 
 import (
@@ -20,6 +21,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/synadia-io/orbit.go/jetstreamext"
 
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
@@ -35,7 +37,7 @@ const (
 
 func main() {
 	w := &process{}
-	commands := map[string]worker.Command{"serve": w.serve, "connect": w.connect, "load": w.publish}
+	commands := map[string]worker.Command{"serve": w.serve, "connect": w.connect, "load": w.publish, "ingest": w.ingest}
 	if err := worker.Run(context.Background(), os.Stdin, os.Stdout, commands); err != nil {
 		fmt.Fprintln(os.Stderr, "nats:", err)
 		os.Exit(1)
@@ -110,6 +112,7 @@ func makeStream(ctx context.Context, addrs []string) (leader int, err error) {
 	defer cancel()
 	stream, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{
 		Name: subject, Subjects: []string{subject}, Storage: jetstream.FileStorage, Replicas: replicas, MaxBytes: 1 << 30,
+		AllowBatchPublish: true,
 	})
 	if err != nil {
 		return 0, err
@@ -144,5 +147,40 @@ func (w *process) publish(ctx context.Context, args *worker.Args, a *worker.Answ
 			return err
 		}
 	})
+	return err
+}
+
+// ingest counts the messages between the warm-up and the end. As many are under way at both moments.
+func (w *process) ingest(ctx context.Context, args *worker.Args, a *worker.Answer) error {
+	const acks = 4
+	conn, err := nats.Connect("nats://" + w.leader)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	if err != nil {
+		return err
+	}
+	flow := jetstreamext.FastPublishFlowControl{Flow: uint16(args.Int("under") / acks), MaxOutstandingAcks: acks}
+	publisher, err := jetstreamext.NewFastPublisher(js, flow)
+	if err != nil {
+		return err
+	}
+	body, d, sent := make([]byte, bodySize), args.Duration("time"), 0
+	for warm := time.Now().Add(worker.WarmUp); ; {
+		if _, err := publisher.Add(subject, body); err != nil {
+			return err
+		}
+		if passed := time.Since(warm); passed > d {
+			break
+		} else if passed > 0 {
+			sent++
+		}
+	}
+	*a = worker.Rated(float64(sent), d, 0, 0)
+	delete(a.Number, "p50 us") // single messages are not acknowledged
+	delete(a.Number, "p99 us")
+	_, err = publisher.Close(ctx)
 	return err
 }
