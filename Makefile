@@ -65,6 +65,10 @@ failover-scenes: build ## Automatic failover of three and five storages, one kin
 torture-ledger: build ## Whole ledgers killed, frozen, cut off and with a full disk under load; histories checked (DURATION=10m SEED=n).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
+.PHONY: ledger-scenes
+ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded from releases 1 and 2, and takes 20 million entries into 1 GiB (SCENES=replace,upgrade1,upgrade2,purge).
+	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
+
 .PHONY: torture-proxy
 torture-proxy: build ## A full account of messages while RocketMQ's Java and Python clients work through faults, restarts and an upgrade (DURATION=10m SCENES=faults,rolling,upgrade FORM=broker).
 	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form $(FORM) -duration $(DURATION) -scenes $(SCENES)
@@ -147,7 +151,7 @@ ci: lint lint-deploy test race build ## What CI runs: lint, tests, builds, the d
 .PHONY: images
 images: ## Build the container images (needs a Docker engine).
 	@mkdir -p $(BIN)/data
-	@for s in $(SERVICES); do case $$s in storage | broker) stage=$$s ;; *) stage=service ;; esac; \
+	@for s in $(SERVICES); do case $$s in storage | ledger) stage=storage ;; broker) stage=$$s ;; *) stage=service ;; esac; \
 	  docker build -q -f deploy/docker/Dockerfile --target $$stage --build-arg SERVICE=$$s -t tandem/$$s:latest $(BIN) >/dev/null; \
 	  docker image inspect -f '{{index .RepoTags 0}} {{.Size}} bytes' tandem/$$s:latest; done
 images: build
@@ -157,8 +161,8 @@ compose-demo: ## The demo's story across ten containers (needs make images and a
 	@go run ./deploy/e2e/demo -compose deploy/compose.yaml -bin $(BIN)
 
 .PHONY: kubernetes
-kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster of its own, under RocketMQ's clients (FORM=services; root, micromamba, Docker, Java 17, Maven, pip).
-	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes $(if $(filter file,$(origin FORM)),,-form $(FORM))
+kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster of its own, under RocketMQ's clients (FORM=services SCENES=brokers,ledger; root, micromamba, Docker, Java 17, Maven, pip).
+	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes -scenes $(SCENES) $(if $(filter file,$(origin FORM)),,-form $(FORM))
 
 .PHONY: tools
 tools: $(BUF) $(LINT) $(GRPCURL) ## Install the pinned tools into .bin/.

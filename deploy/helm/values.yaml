@@ -47,6 +47,12 @@ proxy:
   drainDelay: 3s
 telemetry: {}
 
+# A ledger, beside the broker groups or, with `groups: []`, alone. It needs a bootstrap, and scaling it takes steps.
+ledger:
+  nodes: 0 # 3 to 7; 0: no ledger
+  volume: {} # over `volume`
+  config: {} # its keys, as in deploy/config
+
 # shutdownTimeout of each service.
 shutdownSeconds: 9
 # Pause of a rolling restart after each node. Keep it above the time for which the cluster's DNS caches a pod's address.
@@ -67,6 +73,9 @@ resources:
     requests: {cpu: 25m, memory: 128Mi}
     limits: {cpu: 2, memory: 512Mi}
   proxy:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {cpu: 4, memory: 1Gi}
+  ledger:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {cpu: 4, memory: 1Gi}
 

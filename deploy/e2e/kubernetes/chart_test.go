@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -55,6 +56,8 @@ func TestChartConfiguresThePrograms(t *testing.T) {
 		"--set form=services":          3,
 		three + " --set proxies=1":     4,
 		three + " --set form=services": 7,
+		"--set ledger.nodes=3,ledger.volume.size=1Ti,ledger.config.maxLogSize=900GiB":                                    2,
+		"--set ledger.nodes=7 --set-json groups=[]":                                                                      1,
 		"--set antiAffinity=required,image.registry=example.com,storage.maxMessageSize=1MiB,storage.fileReservedTime=48": 1,
 		"--set form=services,storage.brokerRole=ASYNC_MASTER,storage.maxMessageSize=2097152":                             3,
 	} {
@@ -75,7 +78,10 @@ func TestChartConfiguresThePrograms(t *testing.T) {
 				pod := o.Spec.Template
 				for _, c := range append(pod.Spec.InitContainers, pod.Spec.Containers...) {
 					checked++
-					checkConfig(t, c, pod.Metadata.Annotations["tandem/"+c.Name+".yaml"])
+					checkConfig(t, c, pod.Metadata.Annotations, 0)
+					if c.Name == "ledger" { // the last node that can be added
+						checkConfig(t, c, pod.Metadata.Annotations, 6)
+					}
 					if pod.Spec.SecurityContext["runAsNonRoot"] != true || c.SecurityContext["readOnlyRootFilesystem"] != true ||
 						c.Resources.Limits["memory"] == nil {
 						t.Errorf("%s may be root, may write to its image, or has no memory limit", c.Name)
@@ -89,13 +95,15 @@ func TestChartConfiguresThePrograms(t *testing.T) {
 	}
 }
 
-func checkConfig(t *testing.T, c container, config string) {
+func checkConfig(t *testing.T, c container, annotations map[string]string, node int) {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, c.Name+".yaml"), []byte(config), 0o600); err != nil || config == "" {
+	arguments := strings.NewReplacer("/etc/tandem", dir, "$(NODE)", strconv.Itoa(node)).Replace(strings.Join(c.Args, " "))
+	file := filepath.Base(strings.Fields(arguments)[0])
+	config := annotations["tandem/"+file]
+	if err := os.WriteFile(filepath.Join(dir, file), []byte(config), 0o600); err != nil || config == "" {
 		t.Fatalf("the file of %s, %q: %v", c.Name, config, err)
 	}
-	arguments := strings.NewReplacer("/etc/tandem", dir, "$(NODE)", "0").Replace(strings.Join(c.Args, " "))
 	cmd := exec.Command(filepath.Join(*binPath, c.Name), strings.Fields("-check-config "+arguments)...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%s: %v: %s\n%s", c.Name, err, out, config)
@@ -111,14 +119,36 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"groups[0].name=a,groups[1].name=a":         "a is listed twice",
 		"groups[0].name=a,groups[0].routed=false":   "a proxy needs at least one",
 		"groups[0].name=" + strings.Repeat("a", 50): "longer than 52",
-		"nodes=2":                          "2 nodes cannot fail over",
-		"nodes=1,storage.ha.failover=true": "needs 3 nodes or more",
-		"storage.ha.required=2":            "needs 5 nodes",
-		"form=services,proxies=0":          "needs at least 1",
-		"storage.storePathRootDir=/tmp":    "storage.storePathRootDir: the chart sets",
+		"nodes=2":                               "2 nodes cannot fail over",
+		"nodes=1,storage.ha.failover=true":      "needs 3 nodes or more",
+		"storage.ha.required=2":                 "needs 5 nodes",
+		"form=services,proxies=0":               "needs at least 1",
+		"ledger.nodes=2":                        "set 3 to 7",
+		"ledger.nodes=8":                        "/ledger/nodes",
+		"ledger.nodes=3,groups[0].name=ledger":  "give the broker group another one",
+		"ledger.nodes=3,ledger.config.selfId=a": "ledger.config.selfId: the chart sets",
+		"storage.storePathRootDir=/tmp":         "storage.storePathRootDir: the chart sets",
 	} {
 		if out, err := helm(t, "template mq", "--set "+values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: want %q, got %.300s", values, want, out)
 		}
+	}
+}
+
+// Scaling a ledger changes nothing but the number of its pods, so none restarts. By default there is no ledger.
+func TestChartScalesTheLedger(t *testing.T) {
+	three, err := helm(t, "template mq", "--set ledger.nodes=3,tls.nodeSecret=nodes --set-json groups=[]")
+	five, _ := helm(t, "template mq", "--set ledger.nodes=5,tls.nodeSecret=nodes --set-json groups=[]")
+	if err != nil || five == three || strings.Replace(five, "replicas: 5", "replicas: 3", 1) != three {
+		t.Errorf("%v\n%s\n%s", err, three, five)
+	}
+	if files := 7 + 1; strings.Count(three, "requireClientCert: true") != files { // one is that of the check
+		t.Errorf("a node has no mutual TLS:\n%s", three)
+	}
+	if out, err := helm(t, "template mq", ""); err != nil || strings.Contains(out, "ledger") {
+		t.Errorf("%v\n%s", err, out)
+	}
+	if out, err := helm(t, "template mq", "--set-json groups=[]"); err == nil || !strings.Contains(out, "at least one") {
+		t.Errorf("a release of nothing: %s", out)
 	}
 }

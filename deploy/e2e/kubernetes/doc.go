@@ -15,5 +15,8 @@
 // After each of the steps 1 to 6 every consumer group must have consumed every confirmed message, FIFO messages in
 // order. No container may restart by itself, and no rollout may stop two nodes of a group at a time.
 //
+// Before that, a release with only a ledger is scaled from three nodes to five and back, while tandemctl appends. No
+// append may fail, and after a rolling restart each entry must be there once. -scenes chooses brokers or ledger.
+//
 // The tests of this package need no cluster: they lint and render the chart for `make lint-deploy`.
 package main

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,14 +32,21 @@ type story struct {
 
 func main() {
 	form := flag.String("form", "broker", "what is installed first: broker or services")
+	scenes := flag.String("scenes", "all", "all, or some of brokers,ledger")
 	flag.Parse()
 	cluster.Main("kubernetes", func(ctx context.Context, dir string, report *cluster.Report) (err error) {
 		if *form != "broker" && *form != "services" {
 			return fmt.Errorf("-form %s: write broker or services", *form)
 		}
-		programs, err := clients.Steady(ctx, dir)
-		if err != nil {
-			return err
+		chosen := strings.Split(strings.Replace(*scenes, "all", "brokers,ledger", 1), ",")
+		if slices.ContainsFunc(chosen, func(name string) bool { return name != "brokers" && name != "ledger" }) {
+			return fmt.Errorf("-scenes %s: write all, or some of brokers,ledger", *scenes)
+		}
+		var programs map[string][]string
+		if slices.Contains(chosen, "brokers") {
+			if programs, err = clients.Steady(ctx, dir); err != nil {
+				return err
+			}
 		}
 		s := &story{Report: report, form: *form, brokerGroups: []string{"a", "b"}}
 		s.Say("starting the cluster")
@@ -47,7 +55,13 @@ func main() {
 		if err != nil {
 			return err
 		}
-		if err = s.play(ctx, dir, programs); err != nil {
+		if slices.Contains(chosen, "ledger") {
+			err = s.playLedger(ctx)
+		}
+		if err == nil && slices.Contains(chosen, "brokers") {
+			err = s.play(ctx, dir, programs)
+		}
+		if err != nil {
 			state, _ := s.run(ctx, "kubectl describe pods") // the error above says more than this one
 			err = errors.Join(err, os.WriteFile(filepath.Join(dir, "pods.txt"), []byte(state), 0o600))
 		}

@@ -111,7 +111,7 @@ listen: ":8081"
 {{- end }}
 
 {{- define "tandem.debugPort" -}}
-{{ get (dict "broker" 10913 "storage" 10913 "configsync" 10923 "proxy" 8083) .program }}
+{{ get (dict "broker" 10913 "storage" 10913 "configsync" 10923 "proxy" 8083 "ledger" 20913) .program }}
 {{- end }}
 
 {{/* Takes the root, a program and its group. Returns the program's file. */}}

@@ -73,7 +73,7 @@ name: {{ $name }}
 image: {{ list $values.image.registry "tandem" .program | compact | join "/" }}:{{ $values.image.tag }}
 imagePullPolicy: {{ empty $values.image.registry | ternary "Never" $values.image.pullPolicy }}
 args:
-  - -config=/etc/tandem/{{ $name }}.yaml
+  - -config=/etc/tandem/{{ .file | default $name }}.yaml
   {{- if .check }}
   - -check-config
   {{- end }}
@@ -87,10 +87,15 @@ env:
     valueFrom:
       fieldRef:
         fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+  {{- if eq .program "ledger" }}
+  - name: TANDEMCTL_LEDGER_ADDR
+    value: {{ include "tandem.addresses" (dict "group" .group "port" 20911) }}
+  {{- else }}
   - name: TANDEMCTL_ADDR
     value: {{ include "tandem.addresses" (dict "group" .group "port" 10911) }}
   - name: TANDEMCTL_CONFIG_ADDR
     value: {{ include "tandem.addresses" (dict "group" .group "port" 10921) }}
+  {{- end }}
   {{- end }}
   {{- range $values.pod.env }}
   - {{ toJson . }}
@@ -170,4 +175,20 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "tandem.selector" . | nindent 6 }}
+{{- end }}
+
+{{/* Takes a volume of the values. Returns the claims of a node. */}}
+{{- define "tandem.claim" -}}
+- apiVersion: v1
+  kind: PersistentVolumeClaim
+  metadata:
+    name: data
+  spec:
+    accessModes: [ReadWriteOnce]
+    {{- with .storageClass }}
+    storageClassName: {{ quote . }}
+    {{- end }}
+    resources:
+      requests:
+        storage: {{ .size }}
 {{- end }}

@@ -10,6 +10,10 @@
 {{- $pod := dict "root" . "component" "check" "files" dict }}
 {{- range $containers }}
   {{- $_ := include "tandem.config" . | set $pod.files .check }}
+{{- end }}
+{{- if .Values.ledger.nodes }}
+  {{- $containers = dict "root" . "program" "ledger" "check" "ledger" | append $containers }}
+  {{- $_ := get (include "tandem.ledgerFiles" . | fromYaml) "ledger-0" | set $pod.files "ledger" }}
 {{- end -}}
 # The new images check the new configurations and certificates before any node is stopped.
 apiVersion: v1

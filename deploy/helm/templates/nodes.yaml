@@ -42,18 +42,7 @@ spec:
       containers:
         - {{ include "tandem.container" (set $pod "program" $main) | indent 10 | trim }}
   volumeClaimTemplates:
-    - apiVersion: v1
-      kind: PersistentVolumeClaim
-      metadata:
-        name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .volume.storageClass }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .volume.size }}
+    {{- include "tandem.claim" .volume | nindent 4 }}
 ---
 {{ include "tandem.disruptionBudget" $pod }}
 {{- end }}

@@ -24,8 +24,10 @@
   {{- $_ := set $groups .name . }}
   {{- $routed = or $routed .routed }}
 {{- end }}
-{{- if not $routed }}
-  {{- fail "groups: all have `routed: false`, and a proxy needs at least one" }}
+{{- if not (or $groups .Values.ledger.nodes) }}
+  {{- fail "groups: name at least one, or set ledger.nodes" }}
+{{- else if and (not $routed) (or $groups (include "tandem.proxies" . | int)) }}
+  {{- fail "groups: none is routed, and a proxy needs at least one" }}
 {{- end }}
 {{- $proxies := include "tandem.proxies" . | int }}
 {{- if and (eq .Values.form "services") (not $proxies) }}

@@ -1,3 +1,4 @@
+{{- if .Values.groups -}}
 # The endpoint of clients: every pod that has a proxy, in either form.
 apiVersion: v1
 kind: Service
@@ -16,6 +17,7 @@ spec:
   ports:
     - {name: clients, port: {{ .Values.service.port }}, targetPort: clients}
 ---
+{{- end }}
 # The names of the nodes.
 apiVersion: v1
 kind: Service
@@ -30,3 +32,6 @@ spec:
     - {name: storage, port: 10911}
     - {name: replication, port: 10912}
     - {name: configsync, port: 10921}
+    {{- if .Values.ledger.nodes }}
+    - {name: ledger, port: 20911}
+    {{- end }}
