@@ -25,5 +25,14 @@
 // each way by itself, and tells whether its return raised the term, moved the leader or disturbed an append. It exits with 0 only
 // when everything held; otherwise the data folder is kept.
 //
-// What it does not do: it takes no power away from a disk (the simulations do), and it measures no throughput.
+// With -scenes it plays an operator's tasks instead, with the default times:
+//
+//	replace             all three nodes are replaced under a client that was given only their addresses. No append fails,
+//	                    and its tail reads each entry once
+//	upgrade1, upgrade2  under the same load, a group of that release is upgraded node by node. A change of members is
+//	                    refused until the last one is; then a member is replaced. It needs the Git history
+//	purge               -entries go through a log of -limit MiB while a follower is stopped. Files and memory stay bounded
+//	                    and the rate holds; the follower comes back by itself, and a restart is ready within 2 s
+//
+// What it does not do: it takes no power away from a disk (the simulations do), and it compares no throughput.
 package main
