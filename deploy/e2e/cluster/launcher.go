@@ -59,9 +59,9 @@ func (l *Launcher) Process(program, name string, settings ...string) *faults.Pro
 	return p
 }
 
-// Link returns a link that passes connections on to target.
-func (l *Launcher) Link(target string) (*faults.Link, error) {
-	link, err := faults.NewLink(0, target)
+// Link returns a link that passes connections on to the targets in turn.
+func (l *Launcher) Link(targets ...string) (*faults.Link, error) {
+	link, err := faults.NewLink(0, targets...)
 	if err == nil {
 		l.links = append(l.links, link)
 		l.served.Go(link.Run)

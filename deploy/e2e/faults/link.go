@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/spawn"
@@ -21,10 +22,12 @@ const (
 	ways
 )
 
-// Link passes TCP connections on to one target. What is done to it holds for all connections, also those that are open.
+// Link passes TCP connections on to its targets in turn, and passes over those that refuse. What is done to it holds
+// for all connections, also those that are open.
 type Link struct {
 	listener net.Listener
-	target   string
+	targets  []string
+	turn     atomic.Uint32
 
 	mu     sync.Mutex
 	conns  map[net.Conn]struct{}
@@ -38,12 +41,12 @@ type Link struct {
 }
 
 // NewLink listens on a port of this machine, 0 for any.
-func NewLink(port int, target string) (*Link, error) {
+func NewLink(port int, targets ...string) (*Link, error) {
 	ln, err := new(net.ListenConfig).Listen(context.Background(), "tcp", spawn.Loopback(port))
 	if err != nil {
 		return nil, err
 	}
-	l := &Link{listener: ln, target: target, conns: map[net.Conn]struct{}{}, limit: -1}
+	l := &Link{listener: ln, targets: targets, conns: map[net.Conn]struct{}{}, limit: -1}
 	for w := range l.open {
 		l.open[w] = make(chan struct{})
 		close(l.open[w])
@@ -72,7 +75,7 @@ func (l *Link) pair(from net.Conn) {
 	if !l.keep(from) {
 		return
 	}
-	to, err := (&net.Dialer{Timeout: time.Second}).DialContext(context.Background(), "tcp", l.target)
+	to, err := l.dial()
 	if err != nil {
 		return
 	}
@@ -89,6 +92,15 @@ func (l *Link) pair(from net.Conn) {
 	both.Go(func() { pass(from, to, Up) })
 	both.Go(func() { pass(to, from, Down) })
 	both.Wait()
+}
+
+func (l *Link) dial() (c net.Conn, err error) {
+	first := int(l.turn.Add(1))
+	for i := 0; i < len(l.targets) && c == nil; i++ {
+		target := l.targets[(first+i)%len(l.targets)]
+		c, err = (&net.Dialer{Timeout: time.Second}).DialContext(context.Background(), "tcp", target)
+	}
+	return c, err
 }
 
 // keep takes a connection over; false while they are refused.
