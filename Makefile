@@ -40,7 +40,7 @@ interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both direct
 FORM ?= services
 
 .PHONY: clients
-clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one FORM=broker; Java 17, Maven, pip, npm, Cargo).
+clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones and mqadmin against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one FORM=broker; Java 17, Maven, pip, npm, Cargo).
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)"
 
 ROUNDS ?= 20
@@ -70,7 +70,7 @@ ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded 
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-proxy
-torture-proxy: build ## A full account of messages while RocketMQ's Java and Python clients work through faults, restarts and an upgrade (DURATION=10m SCENES=faults,rolling,upgrade FORM=broker).
+torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, restarts and an upgrade (DURATION=10m SCENES=faults,rolling,upgrade FORM=broker).
 	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form $(FORM) -duration $(DURATION) -scenes $(SCENES)
 
 .PHONY: retention
@@ -126,6 +126,7 @@ lint: $(BUF) $(LINT) $(PYTOOLS) ## Lint protos and code; check that the protos k
 	$(LINT) fmt --diff
 	$(LINT) run ./...
 	cd deploy/e2e/clients/programs/golang && $(abspath $(LINT)) run ./... && go mod tidy -diff
+	cd deploy/e2e/clients/programs/classicgo && $(abspath $(LINT)) run ./... && go mod tidy -diff && go mod tidy -diff -modfile next.mod
 	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I deploy/e2e/clients/steady
 	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/clients/steady/steady.py
 	go mod tidy -diff
@@ -144,7 +145,7 @@ ci: lint lint-deploy test race build ## What CI runs: lint, tests, builds, the d
 	@go run ./deploy/e2e/torture -bin $(BIN) -form mixed -failover 60s -scenes all -short -noisy -parallel 4
 	@go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -scenes faults,rolling
+	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s -scenes faults,rolling
 	@go run ./deploy/e2e/interop -bin $(BIN)
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick
 

@@ -23,10 +23,18 @@ const (
 	Rust    = "rust-5.0.0"
 	Go      = "go-5.1.4"
 	// Those of the classic protocol.
-	Classic    = "classic-5.3.3"
-	ClassicOld = "classic-4.9.7"
-	Admin      = "mqadmin-5.3.3"
+	Classic       = "classic-5.3.3"
+	ClassicOld    = "classic-4.9.7"
+	ClassicVIP    = "classic-4.4.0" // sends to the port two below that of the route
+	ClassicGo     = "classic-go-2.1.2"
+	ClassicGoNext = "classic-go-2.1.3" // a commit before that release
+	Admin         = "mqadmin-5.3.3"
 )
+
+// goPrograms has the folder of each Go client's program, and its go.mod there.
+var goPrograms = map[string]struct{ dir, mod string }{
+	Go: {"golang", "go.mod"}, ClassicGo: {"classicgo", "go.mod"}, ClassicGoNext: {"classicgo", "next.mod"},
+}
 
 //go:embed programs
 var programs embed.FS
@@ -60,6 +68,9 @@ func (c *Client) Resource(prefix, scenario string) string {
 
 // recipe returns the files of the client's program, the commands that install it in c.Dir, and the one that runs it.
 func (c *Client) recipe() (files []string, steps [][]string, run []string) {
+	if _, is := goPrograms[c.Name]; is {
+		return nil, nil, []string{filepath.Join(c.Dir, "client")}
+	}
 	switch language, version, _ := strings.Cut(c.Name, "-"); language {
 	case "java":
 		files = []string{"pom.xml", "GrpcClient.java", "Suite.java"}
@@ -72,7 +83,10 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 			"-Drocketmq.log.level=WARN", "-cp", c.Classpath(), "GrpcClient",
 		}
 	case "classic":
-		return c.classicRecipe("rocketmq-client", version, "RemotingClient", "Sends")
+		if c.Name == ClassicVIP {
+			return c.classicRecipe("rocketmq-client", version, "RemotingClient", "Sends")
+		}
+		return c.classicRecipe("rocketmq-client", version, "Recent", "RemotingClient", "Sends")
 	case "mqadmin":
 		return c.classicRecipe("rocketmq-tools", version, "AdminClient")
 	case "python":
@@ -90,8 +104,6 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 		files = []string{"rust/Cargo.toml", "rust/main.rs"}
 		steps = [][]string{{"cargo", "build", "-q", "--target-dir", "target"}}
 		run = []string{filepath.Join(c.Dir, "target", "debug", "grpc_client")}
-	case "go":
-		run = []string{filepath.Join(c.Dir, "grpc_client")}
 	}
 	return files, steps, run
 }
@@ -114,12 +126,14 @@ func (c *Client) classicRecipe(
 	}
 	return files, steps, []string{
 		"java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8", "-Duser.home=.",
-		"-Drocketmq.log.level=WARN", "-Drocketmq.client.logLevel=WARN", "-cp", c.Classpath(), classes[0],
+		"-Drocketmq.log.level=WARN", "-Drocketmq.client.logLevel=WARN", "-Dparallel=8",
+		"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", // for the Netty of 4.4
+		"-cp", c.Classpath(), classes[0],
 	}
 }
 
 // IsClassic reports whether the client of a name speaks the classic protocol.
-func IsClassic(name string) bool { return name == Classic || name == ClassicOld || name == Admin }
+func IsClassic(name string) bool { return strings.HasPrefix(name, "classic-") || name == Admin }
 
 // Install returns the client of this name, installed now unless it was before. Several processes may call it at a time.
 func Install(ctx context.Context, name string) (*Client, error) {
@@ -143,20 +157,21 @@ func Install(ctx context.Context, name string) (*Client, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return nil, err
 	}
-	if name == Go {
-		return c, c.buildGo(ctx)
+	if _, is := goPrograms[name]; is {
+		return c, c.buildGo(ctx, ".", c.run[0])
 	}
 	return c, c.install(ctx, files, steps)
 }
 
-// buildGo builds the Go program in the checkout: a module of its own cannot be embedded.
-func (c *Client) buildGo(ctx context.Context) error {
+// buildGo builds a package of the Go client's program in the checkout: a module of its own cannot be embedded.
+func (c *Client) buildGo(ctx context.Context, pkg, binary string) error {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {
 		return fmt.Errorf("install %s: find the checkout: %w", c.Name, err)
 	}
-	source := filepath.Join(strings.TrimSpace(string(root)), "deploy/e2e/clients/programs/golang")
-	return c.step(ctx, []string{"go", "build", "-C", source, "-o", c.run[0]})
+	program := goPrograms[c.Name]
+	source := filepath.Join(strings.TrimSpace(string(root)), "deploy/e2e/clients/programs", program.dir)
+	return c.step(ctx, []string{"go", "build", "-C", source, "-modfile", program.mod, "-o", binary, pkg})
 }
 
 func (c *Client) step(ctx context.Context, words []string) error {

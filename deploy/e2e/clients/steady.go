@@ -4,10 +4,8 @@ import (
 	"context"
 	"embed"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 )
 
@@ -29,16 +27,29 @@ func Steady(ctx context.Context, dir string) (map[string][]string, error) {
 	if err = errors.Join(err, os.CopyFS(dir, sources)); err != nil {
 		return nil, err
 	}
-	javac := exec.CommandContext(ctx, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", java.Classpath(),
-		filepath.Join(dir, "Steady.java"))
-	if out, err := javac.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("javac: %w\n%s", err, out)
+	run, err := java.compile(ctx, dir, "Steady")
+	return map[string][]string{"python": {python.Interpreter(), "steady.py"}, "java": run}, err
+}
+
+// SteadyClassic is Steady for the applications "classic" (Java) and "classicgo", in a dir that Steady has prepared.
+func SteadyClassic(ctx context.Context, dir string) (map[string][]string, error) {
+	java, err := Install(ctx, Classic)
+	if err != nil {
+		return nil, err
 	}
-	return map[string][]string{
-		"python": {python.Interpreter(), "steady.py"},
-		"java": {
-			"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.home=.",
-			"-Drocketmq.log.level=WARN", "-cp", ".:" + java.Classpath(), "Steady",
-		},
-	}, nil
+	run, err := java.compile(ctx, dir, "Classic")
+	golang, binary := &Client{Name: ClassicGo, Dir: dir}, filepath.Join(dir, "classicgo")
+	err = errors.Join(err, golang.buildGo(ctx, "./steady", binary))
+	return map[string][]string{"classic": run, "classicgo": {binary}}, err
+}
+
+// compile compiles a class in dir with a Java client, and returns the command that runs it there.
+func (c *Client) compile(ctx context.Context, dir, class string) ([]string, error) {
+	err := c.step(ctx, []string{
+		"javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", c.Classpath(), filepath.Join(dir, class+".java"),
+	})
+	return []string{
+		"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.home=.",
+		"-Drocketmq.log.level=WARN", "-cp", ".:" + c.Classpath(), class,
+	}, err
 }

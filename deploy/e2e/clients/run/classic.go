@@ -1,25 +1,26 @@
 package main
 
 import (
-	"context"
-	"net"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// classicAddress is an address that passes the connections of classic clients to the proxies in turn.
+// vip is how far below the port of a route the Java client 4.4 sends.
+const vip = 2
+
+// classicAddress is where classic clients connect, at port and at port-vip.
 type classicAddress struct {
-	net.Listener
-	prefix string   // NAME/ where it is that of one broker group
-	ports  []string // of each proxy
+	port    int
+	prefix  string   // NAME/ where it is that of one broker group
+	targets []string // an address of each proxy; none: the only proxy listens at the port itself
 }
 
-// balanceClassic puts the proxies behind one address. With several broker groups, each has one more.
-func (s *site) balanceClassic(ctx context.Context, layout string, groups []string) error {
-	if layout != two && layout != brokers {
-		return nil
-	}
+// placeClassic gives classic clients their address, behind which two proxies take the connections in turn. With
+// several broker groups, each has one more.
+func (s *site) placeClassic(layout string, groups []string) error {
 	prefixes := []string{""}
 	for _, name := range groups {
 		if len(groups) > 1 {
@@ -27,18 +28,36 @@ func (s *site) balanceClassic(ctx context.Context, layout string, groups []strin
 		}
 	}
 	for _, prefix := range prefixes {
-		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+		first, err := s.ports.Take(vip + 1)
 		if err != nil {
 			return err
 		}
-		a, turn := &classicAddress{Listener: ln, prefix: prefix}, 0
-		for _, n := range s.proxies {
-			if a.ports = append(a.ports, n.ProxyAddr); prefix != "" {
-				a.ports[len(a.ports)-1] = s.groups[0].Addr()
-			}
+		a := classicAddress{port: first + vip, prefix: prefix}
+		if layout != one {
+			err = s.balanceClassic(&a)
 		}
-		s.classic = append(s.classic, a)
-		go balanceConnections(ctx, ln, func() string { turn++; return a.ports[turn%len(a.ports)] })
+		if s.classic = append(s.classic, a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *site) balanceClassic(a *classicAddress) error {
+	for _, n := range s.proxies {
+		target := n.ProxyAddr
+		if a.prefix != "" {
+			target = s.groups[0].Addr()
+		}
+		a.targets = append(a.targets, target)
+	}
+	for _, port := range []int{a.port, a.port - vip} {
+		link, err := faults.NewLink(port, a.targets...)
+		if err != nil {
+			return err
+		}
+		s.links = append(s.links, link)
+		go link.Run()
 	}
 	return nil
 }
@@ -48,8 +67,10 @@ func (s *site) classicSettings(i int) []string {
 	settings := []string{"classic.allowAdmin=true"}
 	var listen, advertise []string
 	for _, a := range s.classic {
-		if advertise = append(advertise, a.prefix+a.Addr().String()); a.prefix != "" {
-			listen = append(listen, a.prefix+a.ports[i])
+		if a.targets == nil {
+			listen = append(listen, spawn.Loopback(a.port), spawn.Loopback(a.port-vip))
+		} else if advertise = append(advertise, a.prefix+spawn.Loopback(a.port)); a.prefix != "" {
+			listen = append(listen, a.prefix+a.targets[i])
 		}
 	}
 	for key, values := range map[string][]string{"classic.listen=": listen, "classic.advertise=": advertise} {
@@ -60,10 +81,10 @@ func (s *site) classicSettings(i int) []string {
 	return settings
 }
 
-// address is what a client is configured with.
+// address is what a client is configured with. At a single proxy, all that can do so use its gRPC port.
 func (s *site) address(c *clients.Client) string {
-	if clients.IsClassic(c.Name) && len(s.classic) > 0 {
-		return s.classic[0].Addr().String()
+	if a := s.classic[0]; clients.IsClassic(c.Name) && (a.targets != nil || c.Name == clients.ClassicVIP) {
+		return spawn.Loopback(a.port)
 	}
 	return s.endpoint
 }

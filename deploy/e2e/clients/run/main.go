@@ -20,6 +20,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -62,13 +63,13 @@ func main() {
 	var form cluster.Form
 	cluster.FormFlag(&form)
 	if flag.Parse(); *quick {
-		*who, *where = clients.Java+",python,node,go,"+clients.Classic+",mqadmin", "two"
+		*who, *where = clients.Java+",python,node,go,"+clients.Classic+","+clients.ClassicGo+",mqadmin", "two"
 		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err,request-reply,admin"
 	}
 	cluster.Main("clients", func(ctx context.Context, dir string, report *cluster.Report) error {
 		all := []string{
 			clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go,
-			clients.Classic, clients.ClassicOld, clients.Admin,
+			clients.Classic, clients.ClassicOld, clients.ClassicVIP, clients.ClassicGo, clients.ClassicGoNext, clients.Admin,
 		}
 		names, errWho := choice(*who).of(all)
 		chosen, errOnly := choice(*only).of(scenarios)
@@ -97,9 +98,12 @@ func main() {
 	})
 }
 
+// startPause spreads the starts of the classic clients, which take most of their processor time.
+const startPause = 2 * time.Second
+
 // play runs the gRPC clients at once, and then the classic ones, against a new cluster.
 func (r *run) play(ctx context.Context, layout, dir string) error {
-	s := &site{form: r.form}
+	s := &site{form: r.form, ports: spawn.NewPorts()}
 	defer s.close()
 	if err := s.start(ctx, layout, r.bin, dir); err != nil {
 		return err
@@ -115,13 +119,18 @@ func (r *run) play(ctx context.Context, layout, dir string) error {
 	}
 	var all errgroup.Group
 	var first sync.WaitGroup // the gRPC clients, which are listed first
+	classics := 0
 	for i, c := range r.clients {
-		if !clients.IsClassic(c.Name) {
+		delay := time.Duration(classics) * startPause
+		if clients.IsClassic(c.Name) {
+			classics++
+		} else {
 			first.Add(1)
 		}
 		all.Go(func() (err error) {
 			if clients.IsClassic(c.Name) {
 				first.Wait() // more processes at once would starve the clients, whose scenarios have time limits
+				backoff.Sleep(ctx, delay)
 			} else {
 				defer first.Done()
 			}

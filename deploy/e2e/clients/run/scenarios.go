@@ -11,20 +11,26 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
-// scenarios are run four at a time, in this order: the long ones first.
+// scenarios are begun in this order, several at a time: the long ones first.
 var scenarios = []string{
 	"retry-dlq", "tx-check", "tx-rollback", "restart", "steady", "share", "send-receive", "push", "tag-filter",
 	"sql-filter", "fifo", "fifo-retry", "three-topics", "delay-time", "recall", "tx-commit", "invisible",
 	"change-invisible", "new-group", "tls", "err-topic", "err-name", "err-body", "err-delay", "err-type",
-	"batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "admin",
+	"batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "trace", "admin",
 }
 
 // classicOnly and grpcOnly are the scenarios that the other protocol has no calls for.
 var (
-	classicOnly = []string{"batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment"}
+	classicOnly = []string{"batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "trace"}
 	grpcOnly    = []string{"steady", "three-topics", "invisible", "change-invisible", "err-type"}
 	// since5 need the classic client 5.
 	since5 = []string{"delay-time", "recall", "err-delay", "assignment"}
+	// javaOnly are not in the program of the classic Go client.
+	javaOnly = []string{"send-receive", "send-kinds", "tls", "trace"}
+	// vipScenarios have all kinds of sends.
+	vipScenarios = []string{
+		"push", "batch", "send-kinds", "fifo", "delay-level", "tx-commit", "tx-check", "retry-dlq", "err-body",
+	}
 )
 
 func appliesToClassic(scenario, client, layout string) bool {
@@ -33,6 +39,10 @@ func appliesToClassic(scenario, client, layout string) bool {
 		return false
 	case client == clients.Admin || scenario == "admin":
 		return client == clients.Admin && scenario == "admin"
+	case client == clients.ClassicVIP:
+		return slices.Contains(vipScenarios, scenario)
+	case strings.HasPrefix(client, "classic-go") && slices.Contains(javaOnly, scenario):
+		return false
 	}
 	return !slices.Contains(grpcOnly, scenario) && (client == clients.Classic || !slices.Contains(since5, scenario))
 }
@@ -89,6 +99,10 @@ func (s *site) create(ctx context.Context, scenario, name string) error {
 		kind = "TRANSACTION"
 	case "three-topics":
 		topics = append(topics, name+"-b", name+"-c")
+	case "trace":
+		if !s.traces {
+			topics, s.traces = append(topics, "RMQ_SYS_TRACE_TOPIC"), true
+		}
 	case "retry-dlq":
 		group.RetryMaxTimes = new(int32(2))
 	case "err-topic", "err-name":

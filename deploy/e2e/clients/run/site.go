@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 // Layouts of a site.
@@ -34,7 +36,10 @@ type site struct {
 	proxies  []*cluster.Node
 	balancer net.Listener
 	turn     atomic.Uint32
-	classic  []*classicAddress // the first is the name server; none: that is the endpoint
+	classic  []classicAddress // the first is the name server
+	links    []*faults.Link   // the balancers of classic
+	ports    *spawn.Ports
+	traces   bool // their topic is there
 }
 
 func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
@@ -65,7 +70,7 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 		}
 	}
 	s.proxies = s.groups[0].Nodes[:proxies]
-	if err := s.balanceClassic(ctx, layout, names); err != nil {
+	if err := s.placeClassic(layout, names); err != nil {
 		return err
 	}
 	for i, n := range s.proxies {
@@ -93,9 +98,10 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 }
 
 func (s *site) close() {
-	for _, a := range s.classic {
-		_ = a.Close() // the clients have ended
+	for _, l := range s.links {
+		l.Close()
 	}
+	s.ports.Release()
 	if s.balancer != nil {
 		_ = s.balancer.Close() // the clients have ended
 	}

@@ -9,7 +9,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BiFunction;
 import java.util.function.Consumer;
 import java.util.function.Function;
-import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
+import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.MessageSelector;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyContext;
@@ -27,12 +27,16 @@ import org.apache.rocketmq.common.message.MessageExt;
 /** The classic client for Java (rocketmq-client), 4.x and 5.x. Arguments: name server, prefix, client, scenarios. */
 public class RemotingClient {
     static final AtomicInteger NUMBER = new AtomicInteger();
+    static final int TIMEOUT = 15_000;
     static String names;
 
     public static void main(String[] args) throws Exception {
+        run(args, new HashMap<>());
+    }
+
+    /** Adds the scenarios that compile with the client 4.4.0, and runs the chosen ones. */
+    static void run(String[] args, Map<String, Suite.Scenario> all) throws Exception {
         names = args[0];
-        Map<String, Suite.Scenario> all = new HashMap<>();
-        all.put("send-receive", RemotingClient::litePull);
         all.put("push", RemotingClient::push);
         all.put("tag-filter", RemotingClient::tagFilter);
         all.put("fifo", t -> orderly(t, false));
@@ -61,12 +65,32 @@ public class RemotingClient {
         all.put("err-body", Sends::tooLarge);
         all.put("sql-filter", RemotingClient::sqlFilter);
         all.put("send-kinds", Sends::kinds);
-        all.put("request-reply", Sends::requestReply);
         all.put("tls", Sends::tls);
         if (has(DefaultMQPushConsumer.class, "setClientRebalance")) {
             all.put("assignment", RemotingClient::assignment);
         }
+        warmUp();
         Suite.run(args, all);
+    }
+
+    /** The first call loads classes, which on a busy machine takes longer than the call may. */
+    static void warmUp() throws Exception {
+        DefaultMQProducer p = producer();
+        try {
+            p.send(message("no-such-topic", "one", m -> { }));
+        } catch (Exception expected) {
+            // Only the way there matters.
+        }
+        p.shutdown();
+    }
+
+    /** Names the server, and waits longer for it than the default of 3 s, as all scenarios share the machine. */
+    static void configure(ClientConfig c) {
+        c.setNamesrvAddr(names);
+        c.setInstanceName(instance());
+        if (has(ClientConfig.class, "setMqClientApiTimeout")) {
+            call(c, "setMqClientApiTimeout", TIMEOUT);
+        }
     }
 
     static boolean has(Class<?> type, String method) {
@@ -97,13 +121,18 @@ public class RemotingClient {
         throw new IllegalArgumentException(name);
     }
 
+    /** Part of a client's id, by which replies find it. Other programs run beside this one. */
+    static String instance() {
+        return ProcessHandle.current().pid() + "-" + NUMBER.incrementAndGet();
+    }
+
     static DefaultMQProducer producer() throws Exception {
         return started(new DefaultMQProducer("producers" + NUMBER.incrementAndGet()));
     }
 
     static <P extends DefaultMQProducer> P started(P p) throws Exception {
-        p.setNamesrvAddr(names);
-        p.setInstanceName("p" + NUMBER.incrementAndGet());
+        configure(p);
+        p.setSendMsgTimeout(TIMEOUT);
         p.start();
         return p;
     }
@@ -143,8 +172,7 @@ public class RemotingClient {
 
     static DefaultMQPushConsumer consumer(String topic, String group, String tags) throws Exception {
         DefaultMQPushConsumer c = new DefaultMQPushConsumer(group);
-        c.setNamesrvAddr(names);
-        c.setInstanceName("c" + NUMBER.incrementAndGet());
+        configure(c);
         c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         c.subscribe(topic, tags);
         return c;
@@ -199,34 +227,6 @@ public class RemotingClient {
         }
         p.shutdown();
         return ids;
-    }
-
-    static String litePull(String topic) throws Exception {
-        Map<String, Integer> ids = sendFull(topic, 200);
-        Suite.Tally tally = new Suite.Tally();
-        DefaultLitePullConsumer c = new DefaultLitePullConsumer(topic);
-        c.setNamesrvAddr(names);
-        c.setInstanceName("l" + NUMBER.incrementAndGet());
-        c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        c.subscribe(topic, "*");
-        c.start();
-        try {
-            long end = System.nanoTime() + 40_000_000_000L;
-            while (tally.distinct() < 200 && System.nanoTime() < end) {
-                for (MessageExt m : c.poll(1000)) {
-                    Integer i = ids.get(m.getMsgId());
-                    Suite.check(i != null && m.getTopic().equals(topic) && body(m).equals(i + " " + Suite.TEXT) && m.getTags().equals("tag" + i % 3)
-                        && m.getKeys().equals("key" + i + " all") && m.getReconsumeTimes() == 0 && m.getUserProperty("number").equals("" + i)
-                        && m.getUserProperty("text").equals(Suite.TEXT), "changed: " + m);
-                    tally.add(m.getMsgId());
-                }
-            }
-            Suite.check(c.poll(2000).isEmpty(), "more than was sent");
-        } finally {
-            c.shutdown();
-        }
-        tally.exactlyOnce(200);
-        return "200 of 200 (lite pull)";
     }
 
     static String push(String topic) throws Exception {

@@ -4,20 +4,17 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.concurrent.TimeUnit;
 import java.util.function.BiFunction;
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
-import org.apache.rocketmq.client.producer.RequestCallback;
 import org.apache.rocketmq.client.producer.SendCallback;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.client.producer.TransactionListener;
 import org.apache.rocketmq.client.producer.TransactionMQProducer;
-import org.apache.rocketmq.client.utils.MessageUtil;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 
@@ -197,48 +194,15 @@ final class Sends extends RemotingClient {
         return "50 async, 50 one-way, one compressed";
     }
 
-    static String requestReply(String topic) throws Exception {
-        DefaultMQProducer asker = producer(), replier = producer();
-        consuming(consumer(topic, topic, "*"), m -> {
-            try {
-                replier.send(MessageUtil.createReplyMessage(m, ("re: " + body(m)).getBytes(StandardCharsets.UTF_8)));
-            } catch (Exception e) {
-                e.printStackTrace();
-            }
-            return true;
-        }, () -> {
-            for (int i = 0; i < 10; i++) {
-                // The call without a callback of 5.3.3 does not wait for the reply.
-                CompletableFuture<Message> replied = new CompletableFuture<>();
-                asker.request(message(topic, "" + i, m -> { }), new RequestCallback() {
-                    @Override
-                    public void onSuccess(Message m) {
-                        if (m != null) {
-                            replied.complete(m);
-                        }
-                    }
-
-                    @Override
-                    public void onException(Throwable e) {
-                        replied.completeExceptionally(e);
-                    }
-                }, 10_000);
-                byte[] reply = replied.get(10, TimeUnit.SECONDS).getBody();
-                Suite.check(new String(reply, StandardCharsets.UTF_8).equals("re: " + i), "wrong reply to " + i);
-            }
-        });
-        asker.shutdown();
-        replier.shutdown();
-        return "10 replies";
-    }
-
     static String tls(String topic) throws Exception {
         List<String> got = new CopyOnWriteArrayList<>();
         DefaultMQProducer p = new DefaultMQProducer(topic);
         p.setUseTLS(true);
         started(p).send(message(topic, "secret", m -> { }));
         p.shutdown();
-        consuming(consumer(topic, topic, "*"), m -> got.add(body(m)), () -> Suite.await(30, List.of("secret"), () -> got));
-        return "sent with TLS, received without";
+        DefaultMQPushConsumer c = consumer(topic, topic, "*");
+        c.setUseTLS(true);
+        consuming(c, m -> got.add(body(m)), () -> Suite.await(30, List.of("secret"), () -> got));
+        return "sent and received with TLS, at the port of the plain clients";
     }
 }

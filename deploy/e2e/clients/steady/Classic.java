@@ -1,0 +1,135 @@
+import java.io.BufferedReader;
+import java.io.File;
+import java.io.FileOutputStream;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.io.UncheckedIOException;
+import java.nio.charset.StandardCharsets;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.exception.MQClientException;
+import org.apache.rocketmq.client.producer.LocalTransactionState;
+import org.apache.rocketmq.client.producer.SendResult;
+import org.apache.rocketmq.client.producer.SendStatus;
+import org.apache.rocketmq.client.producer.TransactionListener;
+import org.apache.rocketmq.client.producer.TransactionMQProducer;
+import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageExt;
+
+/** Steady.java for the classic client. The groups of the topic fifo are orderly. Its timeouts are the defaults. */
+public class Classic implements TransactionListener {
+    private static final String NAME = "classic";
+    private static final int RETRIES = 3;
+    private static FileOutputStream history;
+
+    private Classic() {}
+
+    public static void main(String[] args) throws MQClientException, IOException {
+        history = new FileOutputStream(args[1], true);
+        for (int i = 2; i < args.length; i++) {
+            String[] words = args[i].split(":");
+            consume(args[0], words[0], words[1], words[2]);
+        }
+        TransactionMQProducer producer = new TransactionMQProducer(NAME);
+        producer.setNamesrvAddr(args[0]);
+        producer.setTransactionListener(new Classic());
+        producer.setCompressMsgBodyOverHowmuch(1 << 20); // the account reads the stored bodies
+        producer.start();
+        note("started", "-", new String[] {"-", "-", "0"});
+        Map<String, ExecutorService> senders = new HashMap<>();
+        new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines().forEach(line -> {
+            String[] body = line.split(" ");
+            senders.computeIfAbsent(body[0], t -> Executors.newSingleThreadExecutor())
+                .execute(() -> send(producer, line, body));
+        });
+        Runtime.getRuntime().halt(0);
+    }
+
+    private static void consume(String address, String group, String topic, String tags) throws MQClientException {
+        DefaultMQPushConsumer c = new DefaultMQPushConsumer(group);
+        c.setNamesrvAddr(address);
+        c.setMaxReconsumeTimes(RETRIES);
+        c.subscribe(topic, tags);
+        if (topic.equals("fifo")) {
+            c.registerMessageListener((MessageListenerOrderly) (messages, context) -> work(group, messages.get(0))
+                ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT);
+        } else {
+            c.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+                context.setDelayLevelWhenNextConsume(1);
+                return work(group, messages.get(0))
+                    ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER;
+            });
+        }
+        c.start();
+    }
+
+    @Override
+    public LocalTransactionState executeLocalTransaction(Message m, Object argument) {
+        return m.getTags().equals("open") ? LocalTransactionState.UNKNOW : outcome(m);
+    }
+
+    @Override
+    public LocalTransactionState checkLocalTransaction(MessageExt m) {
+        return outcome(m);
+    }
+
+    private static LocalTransactionState outcome(Message m) {
+        return m.getTags().equals("rollback")
+            ? LocalTransactionState.ROLLBACK_MESSAGE : LocalTransactionState.COMMIT_MESSAGE;
+    }
+
+    private static void send(TransactionMQProducer producer, String line, String[] body) {
+        if (body[3].equals("mark")) {
+            note("marked", "-", body);
+            return;
+        }
+        Message m = new Message(body[0], body[3], line.getBytes(StandardCharsets.UTF_8));
+        if (body[3].equals("delayed")) {
+            m.setDelayTimeLevel(2);
+        }
+        try {
+            SendResult result = switch (body[0]) {
+                case "tx" -> producer.sendMessageInTransaction(m, null);
+                case "fifo" -> {
+                    m.getProperties().put("__SHARDINGKEY", body[1]); // the message group of gRPC
+                    yield producer.send(m, (all, x, y) -> all.get(Math.floorMod(body[1].hashCode(), all.size())), null);
+                }
+                default -> producer.send(m);
+            };
+            note(result.getSendStatus() == SendStatus.SEND_OK ? "sent" : "unsent", "-", body);
+        } catch (Exception e) {
+            System.err.println(body[1] + " " + body[2] + ": " + e);
+            note("unsent", "-", body);
+        }
+    }
+
+    private static boolean work(String group, MessageExt m) {
+        String[] body = new String(m.getBody(), StandardCharsets.UTF_8).split(" ");
+        note("began", group, body);
+        try {
+            Thread.sleep(Long.parseLong(body[4]));
+            boolean fails = body[3].equals("poison")
+                || body[3].equals("flaky") && new File("met-" + group + "-" + body[1] + "-" + body[2]).createNewFile();
+            note(fails ? "failed" : "consumed", group, body);
+            return !fails;
+        } catch (InterruptedException | IOException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    private static void note(String what, String group, String[] body) {
+        String line = String.join(" ", Long.toString(System.currentTimeMillis()), NAME, what, group, body[1], body[2]);
+        try {
+            history.write((line + "\n").getBytes(StandardCharsets.UTF_8));
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+}
