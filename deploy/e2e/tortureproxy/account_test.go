@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"testing"
+	"time"
 )
 
 func historyOf(t *testing.T, text string) *history {
@@ -26,9 +27,18 @@ func TestOrder(t *testing.T) {
 		"2 j consumed fifo fifo 2\n2 p consumed fifo fifo 1\n":                                               {1, 0},
 	} {
 		h := historyOf(t, two+text)
-		if got := [2]int{len(h.disordered(func(message) bool { return false })), len(h.overlaps)}; got != want {
+		if got := [2]int{len(h.disordered(fifo, func(story) bool { return false })), len(h.overlaps)}; got != want {
 			t.Errorf("%s%v out of order and overlaps; want %v", text, got, want)
 		}
+	}
+}
+
+func TestBackAfter(t *testing.T) {
+	h := historyOf(t, "0 j sent - a 1\n9000 j sent - a 2\n10100 j sent - a 3\n11000 p sent - b 1\n"+
+		"14000 j sent - a 4\n16000 j sent - a 5\n30000 j sent - a 6\n")
+	fault, until := time.UnixMilli(10000), time.UnixMilli(15000)
+	if j, p := h.backAfter("j", fault, until), h.backAfter("p", fault, until); j != 4*time.Second || p < time.Hour {
+		t.Errorf("back after %v and %v; want 4s and never", j, p)
 	}
 }
 

@@ -103,9 +103,9 @@ func (r *run) judge() {
 	r.None(r.scene+": missing messages, or figures that disagree", r.open)
 	r.None(r.scene+": dead letters without their own failures, stored rollbacks", wrong)
 	// A member goes on with a batch that retention has taken, beside the next one.
-	r.None(r.scene+": FIFO messages out of order", h.disordered(func(m message) bool {
-		return r.floods.Near(h.stories[inGroup{fifo.name, m}].first, 0, 20*time.Second)
-	}))
+	flooded := func(s story) bool { return r.floods.Near(s.first, 0, 20*time.Second) }
+	r.None(r.scene+": FIFO messages out of order",
+		append(h.disordered(fifo, flooded), h.disordered(classicFIFO, flooded)...))
 }
 
 // judgeOverlaps is for the scenes in which no coordinator of release 2 leads.
@@ -113,7 +113,8 @@ func (r *run) judgeOverlaps() {
 	var all []string
 	for _, o := range r.history.overlaps {
 		if !r.floods.Near(o.at, 0, 20*time.Second) {
-			all = append(all, fmt.Sprintf("%v began beside %v at %s", o.began, o.other, o.at.Format("15:04:05.0")))
+			all = append(all, fmt.Sprintf("%v began beside %v in group %s at %s",
+				o.began, o.other, o.group, o.at.Format("15:04:05.0")))
 		}
 	}
 	r.None(r.scene+": listeners of one message group at the same time", all)

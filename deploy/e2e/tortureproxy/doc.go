@@ -1,10 +1,13 @@
-// Command tortureproxy keeps a full account of messages while RocketMQ's official Java and Python clients work through
-// faults: `make torture-proxy`.
+// Command tortureproxy keeps a full account of messages while RocketMQ's official clients work through faults:
+// `make torture-proxy`.
 //
 // Two proxies stand before three storages with ha.failover and their config sync nodes. The clients reach the proxies
-// over links that can be cut and slowed. Both send normal, delayed, FIFO and transactional messages, and are members of
-// the groups in load.go. This program tells them what to send; the body of a message tells a listener what to do with
-// it: take its time, fail once, fail always, or end the process.
+// over links that can be cut and slowed. The gRPC clients for Java and Python know both proxies. In the scene faults,
+// the classic clients for Java and Go reach them behind one address. All send normal, delayed, FIFO and transactional
+// messages to the same topics, and are members of the groups in load.go.
+//
+// This program tells them what to send; the body of a message tells a listener what to do with it: take its time,
+// fail once, fail always, or end the process.
 //
 // The clients append to one file, history, a line for each event:
 //

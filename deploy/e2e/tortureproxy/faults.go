@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -35,7 +36,7 @@ type step struct {
 func (r *run) playFaults(ctx context.Context) error {
 	var spans cluster.Spans
 	var played, audited time.Duration
-	for i := 0; played < r.duration; i++ {
+	for i := max(r.skip, 0); played < r.duration; i++ {
 		began := time.Now()
 		master, err := r.Ready(ctx)
 		if err != nil {
@@ -61,6 +62,7 @@ func (r *run) playFaults(ctx context.Context) error {
 	}
 	r.Note("faults: faults; crashes of a listener", "%d; %d", len(spans), r.crashes.Load())
 	r.judgeOverlaps()
+	r.judgeClassic()
 	for _, g := range []group{push, fifo} {
 		all, of := r.repeats(g, func(m message, s story) bool {
 			return !spans.Near(r.history.sentAt[m], 2*time.Second, time.Second) && !spans.Near(s.first, 2*time.Second, time.Second)
@@ -95,22 +97,30 @@ func (r *run) faultPlan(ctx context.Context, master int) []step {
 			return nil
 		}
 	}
+	kill := func(all ...*faults.Process) func() error {
+		return func() error {
+			if slices.Contains(all, r.Nodes[master].Storage()) {
+				r.kills = append(r.kills, time.Now())
+			}
+			return end((*faults.Process).Kill, all...)()
+		}
+	}
 	stop := func(all ...*faults.Process) func() error { return func() error { return restart(all...) } }
-	kill, freeze := (*faults.Process).Kill, func(p *faults.Process) { p.Freeze(true) }
+	freeze := func(p *faults.Process) { p.Freeze(true) }
 	storage, sync, slave := r.Nodes[master].Storage(), r.Nodes[master].Sync(), r.Nodes[(master+1)%len(r.Nodes)]
 	return []step{
 		{"answers are lost, and the links are cut", links(func(l *faults.Link) { l.Hold(faults.Down) }, time.Second, true)},
-		{"kill -9 of the master and its config sync node", end(kill, storage, sync)},
+		{"kill -9 of the master and its config sync node", kill(storage, sync)},
 		{"restart of proxy 0", stop(r.proxy(0))},
 		{"planned change of the master", func() error { return r.ChangeMaster(ctx, master) }},
 		{"slow links", links(func(l *faults.Link) { l.Slow(150 * time.Millisecond) }, 2*outage, false)},
-		{"kill -9 of proxy 1", end(kill, r.proxy(1))},
-		{"kill -9 of the leading config sync node", end(kill, sync)},
+		{"kill -9 of proxy 1", kill(r.proxy(1))},
+		{"kill -9 of the leading config sync node", kill(sync)},
 		{"restart of the master", stop(storage)},
 		{"SIGSTOP of the master and its config sync node", end(freeze, storage, sync)},
 		{"restart of the leading config sync node", stop(sync)},
-		{"kill -9 of proxy 0", end(kill, r.proxy(0))},
-		{"kill -9 of the master", end(kill, storage)},
+		{"kill -9 of proxy 0", kill(r.proxy(0))},
+		{"kill -9 of the master", kill(storage)},
 		{"SIGSTOP of proxy 1", end(freeze, r.proxy(1))},
 		{"restart of a slave and its config sync node", stop(slave.Storage(), slave.Sync())},
 		{"SIGSTOP of the master", end(freeze, storage)},
@@ -139,22 +149,24 @@ func (r *run) operations(ctx context.Context) []step {
 			return err
 		}
 	}
-	reset := func(g group, back time.Duration) func() error { return func() error { return r.reset(ctx, g, back) } }
+	reset := func(g, other group, back time.Duration) func() error {
+		return func() error { return errors.Join(r.reset(ctx, g, back), r.reset(ctx, other, back)) }
+	}
 	return []step{
 		{"a message crashes its listener once", send("crash-once")},
 		{"the log is filled", func() error { return r.flood(ctx) }},
 		{"normal grows to 8 queues", resize(push.topic, 8, 8)},
-		{"simple is reset to the end", reset(simple, 0)},
+		{"simple and classic-tx are reset to the end", reset(simple, classicTx, 0)},
 		{"normal shrinks to 2 queues at once", resize(push.topic, 2, 2)},
-		{"push is reset by 5 s", reset(push, 5*time.Second)},
+		{"push and classic are reset by 5 s", reset(push, classic, 5*time.Second)},
 		{"a message crashes its listener each time", send("crash")},
 		{"tx shrinks to 1 queue", resize(tx.topic, 1, 1)},
 		{"normal grows to 6 queues", resize(push.topic, 6, 6)},
-		{"fifo is reset to the end", reset(fifo, 0)},
+		{"fifo and classic-fifo are reset to the end", reset(fifo, classicFIFO, 0)},
 		{"normal keeps 3 queues for writers", resize(push.topic, 6, 3)},
 		{"tx grows to 4 queues", resize(tx.topic, 4, 4)},
 		{"normal keeps 3 queues for readers", resize(push.topic, 3, 3)},
-		{"push is reset to the end", reset(push, 0)},
+		{"push and classic are reset to the end", reset(push, classic, 0)},
 		{"normal has 4 queues", resize(push.topic, 4, 4)},
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -24,6 +25,7 @@ type inGroup struct {
 // overlap is a listener that began while another one of the same message group ran.
 type overlap struct {
 	at           time.Time
+	group        string
 	began, other message
 }
 
@@ -36,15 +38,16 @@ type history struct {
 	sent     []message // confirmed, in order
 	sentAt   map[message]time.Time
 	stories  map[inGroup]story
-	counts   map[string]int     // by "WHAT", and by "CLIENT WHAT GROUP"
-	running  map[string]message // in the ordered group, by stream
+	counts   map[string]int         // by "WHAT", and by "CLIENT WHAT GROUP"
+	running  map[string]message     // in the ordered groups, by "GROUP STREAM"
+	sends    map[string][]time.Time // when they were confirmed, by client
 	overlaps []overlap
 }
 
 func newHistory(in io.Reader) *history {
 	return &history{
 		in: bufio.NewReader(in), sentAt: map[message]time.Time{}, stories: map[inGroup]story{},
-		counts: map[string]int{}, running: map[string]message{},
+		counts: map[string]int{}, running: map[string]message{}, sends: map[string][]time.Time{},
 	}
 }
 
@@ -73,6 +76,7 @@ func (h *history) add(line string) error {
 	switch what {
 	case "sent":
 		h.sent, h.sentAt[e.message] = append(h.sent, e.message), at
+		h.sends[client] = append(h.sends[client], at)
 	case "consumed":
 		if s.consumed++; s.consumed == 1 {
 			s.first, s.line = at, h.lines
@@ -82,26 +86,42 @@ func (h *history) add(line string) error {
 	case "parked":
 		s.parked = true
 	}
-	if h.stories[e] = s; e.group != fifo.name {
+	if h.stories[e] = s; !isOrdered(e.group) {
 		return nil
 	}
-	if other, busy := h.running[e.stream]; busy && what == "began" {
-		h.overlaps = append(h.overlaps, overlap{at, e.message, other})
+	key := e.group + " " + e.stream
+	if other, busy := h.running[key]; busy && what == "began" {
+		h.overlaps = append(h.overlaps, overlap{at, e.group, e.message, other})
 	}
-	if delete(h.running, e.stream); what == "began" {
-		h.running[e.stream] = e.message
+	if delete(h.running, key); what == "began" {
+		h.running[key] = e.message
 	}
 	return nil
 }
 
-// disordered returns the confirmed FIFO messages that were consumed after a later one of their stream. It passes over
-// those that exempt names.
-func (h *history) disordered(exempt func(message) bool) (all []string) {
+// backAfter returns how long after a fault a client's sends were confirmed again: the end of the longest pause that
+// began before until. A pause that has not ended yet lasts until now.
+func (h *history) backAfter(client string, fault, until time.Time) (back time.Duration) {
+	last, longest := fault, time.Duration(0)
+	for _, at := range append(slices.Clone(h.sends[client]), time.Now()) {
+		if pause := at.Sub(last); pause > longest && last.Before(until) {
+			longest, back = pause, at.Sub(fault)
+		}
+		if at.After(last) {
+			last = at
+		}
+	}
+	return back
+}
+
+// disordered returns the confirmed messages that an ordered group has consumed after a later one of their stream. It
+// passes over those that exempt names.
+func (h *history) disordered(g group, exempt func(story) bool) (all []string) {
 	latest := map[string]int{} // line, by stream
 	for _, m := range h.sent {
-		if s := h.stories[inGroup{fifo.name, m}]; s.consumed > 0 && !exempt(m) {
+		if s := h.stories[inGroup{g.name, m}]; s.consumed > 0 && !exempt(s) {
 			if s.line < latest[m.stream] {
-				all = append(all, fmt.Sprintf("%v in line %d of the history", m, s.line))
+				all = append(all, fmt.Sprintf("%v in group %s, line %d of the history", m, g.name, s.line))
 			}
 			latest[m.stream] = max(latest[m.stream], s.line)
 		}

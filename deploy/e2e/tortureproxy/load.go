@@ -18,7 +18,7 @@ type group struct {
 	retries     int
 }
 
-// The groups. Both clients are members of the first four. fragile has a Python process of its own, which messages
+// The groups. Both gRPC clients are members of the first four. fragile has a Python process of its own, which messages
 // crash. parking is consumed by this program: it puts every tenth message off until the load pauses.
 var (
 	push    = group{"push", "normal", 3}
@@ -29,15 +29,28 @@ var (
 	parking = group{"parking", "normal", -1}
 )
 
+// The groups of which both classic clients are members. Their programs have the same number of retries.
+var (
+	classic     = group{"classic", "normal", 3}
+	classicFIFO = group{"classic-fifo", "fifo", 3}
+	classicTx   = group{"classic-tx", "tx", 3}
+	classics    = []group{classic, classicFIFO, classicTx}
+)
+
+// isOrdered reports whether the group of a name is.
+func isOrdered(name string) bool { return name == fifo.name || name == classicFIFO.name }
+
+func (g group) filters() bool { return g == push || g == classic }
+
 // tags is the group's filter. The tag of a message is its kind.
 func (g group) tags() string {
-	if g == push {
+	if g.filters() {
 		return "good||flaky||poison||delayed||crash||crash-once"
 	}
 	return "*"
 }
 
-func (g group) passes(kind string) bool { return g != push || kind != "other" }
+func (g group) passes(kind string) bool { return !g.filters() || kind != "other" }
 
 // message names one: a stream is a client's messages to a topic, or a message group.
 type message struct {
@@ -121,12 +134,14 @@ func (l *load) draw(topic string) string {
 	return "good"
 }
 
-// run has each client send so many messages a second to each topic.
+// run has each client send so many messages a second to each topic, and a classic one a third of that.
 func (l *load) run(ctx context.Context, rate int, topics ...string) {
-	for backoff.Sleep(ctx, time.Second/time.Duration(rate)) {
+	for i := 0; backoff.Sleep(ctx, time.Second/time.Duration(rate)); i++ {
 		for _, p := range l.clients {
 			for _, topic := range topics {
-				l.order(p, topic, "")
+				if !p.classic || i%3 == 0 {
+					l.order(p, topic, "")
+				}
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,10 +19,10 @@ import (
 )
 
 type options struct {
-	bin, scenes    string
-	duration, calm time.Duration
-	rate           int
-	form           cluster.Form
+	bin, scenes          string
+	duration, calm, back time.Duration
+	rate, skip           int
+	form                 cluster.Form
 }
 
 // run is one scene. One goroutine directs it.
@@ -32,7 +33,7 @@ type run struct {
 
 	scene, dir string
 	groups     []group
-	links      [2]*faults.Link // to the proxies, which are those of nodes 0 and 1
+	links      []*faults.Link // to the proxies of nodes 0 and 1; with classic clients a third one, to both
 	load       *load
 	parker     *parker // may be nil
 	crashes    atomic.Int64
@@ -43,7 +44,8 @@ type run struct {
 	collected          int64 // up to where facts has the log
 	removedBeforeReset map[group]int64
 	floods             cluster.Spans
-	open               []string // what the last audit has left
+	kills              []time.Time // of the master
+	open               []string    // what the last audit has left
 }
 
 func main() {
@@ -52,7 +54,10 @@ func main() {
 	flag.StringVar(&o.scenes, "scenes", "all", "faults, rolling, upgrade, or several joined by commas")
 	flag.DurationVar(&o.duration, "duration", 10*time.Minute, "time of the faults; one of each takes about 4 minutes")
 	flag.DurationVar(&o.calm, "calm", 6*time.Second, "time between two faults")
-	flag.IntVar(&o.rate, "rate", 15, "sends a second of each client to each of the three topics")
+	flag.DurationVar(&o.back, "back", 6*time.Second,
+		"how soon classic producers must be back after a kill -9 of the master")
+	flag.IntVar(&o.skip, "skip", 0, "faults to leave out at the start, so that a short run has the later ones")
+	flag.IntVar(&o.rate, "rate", 15, "sends a second of each gRPC client to each of the three topics")
 	cluster.FormFlag(&o.form)
 	flag.Parse()
 	if o.scenes == "all" {
@@ -81,7 +86,7 @@ func (r *run) play(ctx context.Context) (err error) {
 	var scene func(context.Context) error
 	switch r.scene {
 	case "faults":
-		scene, r.groups, r.load.troubled = r.playFaults, append(r.groups, fragile, parking), true
+		scene, r.groups, r.load.troubled = r.playFaults, slices.Concat(r.groups, []group{fragile, parking}, classics), true
 	case "rolling":
 		scene, r.groups, r.load.work = r.playRolling, []group{fifo}, 500*time.Millisecond
 		rate, topics = 1, []string{fifo.topic}
@@ -126,7 +131,8 @@ func (r *run) await(ctx context.Context, what string, ok func() bool) (failed er
 	return errors.Join(err, failed)
 }
 
-// awaitClients waits until the group is ready, both clients send, and both consume in the groups without order.
+// awaitClients waits until the group is ready, all clients send, and the gRPC ones consume in the groups without order.
+// Classic consumers can pause for 30 s, and so meet the next fault before they have got over the last.
 func (r *run) awaitClients(ctx context.Context) error {
 	if _, err := r.Ready(ctx); err != nil {
 		return err
@@ -134,11 +140,11 @@ func (r *run) awaitClients(ctx context.Context) error {
 	h := r.history
 	h.read()
 	had, events := maps.Clone(h.counts), []string{"sent -", "consumed push", "consumed simple"}
-	if len(r.groups) == 1 {
-		events = events[:1]
-	}
 	for _, p := range r.load.clients {
-		for _, event := range events {
+		for i, event := range events {
+			if i > 0 && (p.classic || len(r.groups) == 1) {
+				break
+			}
 			what := p.name + " " + event
 			if err := r.await(ctx, "the next event "+what, func() bool { return h.counts[what] > had[what] }); err != nil {
 				return err

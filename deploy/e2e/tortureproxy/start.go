@@ -23,8 +23,9 @@ import (
 // program is a running client.
 type program struct {
 	*spawn.Process
-	name  string
-	input io.Writer
+	name    string
+	input   io.Writer
+	classic bool
 }
 
 // start starts the broker group, and then proxies and clients. They end with ctx.
@@ -45,10 +46,8 @@ func (r *run) start(ctx context.Context, l *cluster.Launcher) error {
 	if err == nil {
 		err = r.createTables(ctx)
 	}
-	for i := 0; i < len(r.links) && err == nil; i++ {
-		if err = r.AddProxy(ctx, r.Nodes[i]); err == nil {
-			r.links[i], err = r.Link(r.Nodes[i].ProxyAddr)
-		}
+	if err == nil {
+		err = r.startProxies(ctx)
 	}
 	if err == nil && slices.Contains(r.groups, parking) {
 		err = r.startParker(ctx, file)
@@ -57,6 +56,34 @@ func (r *run) start(ctx context.Context, l *cluster.Launcher) error {
 		return err
 	}
 	return r.startClients(ctx, file.Name())
+}
+
+// startProxies starts two, and the links to them. Classic clients have one address for both.
+func (r *run) startProxies(ctx context.Context) error {
+	a, b := r.Nodes[0].ProxyAddr, r.Nodes[1].ProxyAddr
+	all := [][]string{{a}, {b}}
+	if slices.Contains(r.groups, classic) {
+		all = append(all, []string{a, b})
+	}
+	var settings []string
+	for _, targets := range all {
+		link, err := r.Link(targets...)
+		if err != nil {
+			return err
+		}
+		if r.links = append(r.links, link); len(targets) > 1 {
+			settings = []string{"classic.advertise=" + link.Addr()}
+		}
+	}
+	for _, n := range r.Nodes[:2] {
+		if err := r.AddProxy(ctx, n, settings...); err != nil {
+			return err
+		}
+		if _, err := r.Ready(ctx); err != nil { // a broker is restarted for its settings
+			return err
+		}
+	}
+	return nil
 }
 
 // tail reads a file that is also appended to.
@@ -114,11 +141,7 @@ func (r *run) startClients(ctx context.Context, history string) error {
 		return err
 	}
 	arguments := func(first int, groups ...group) []string {
-		words := []string{r.links[first].Addr() + ";" + r.links[1-first].Addr(), history}
-		for _, g := range groups {
-			words = append(words, g.name+":"+g.topic+":"+g.tags())
-		}
-		return words
+		return argumentsOf(r.links[first].Addr()+";"+r.links[1-first].Addr(), history, groups)
 	}
 	shared, script := r.groups[:min(len(r.groups), 4)], programs["python"]
 	for name, words := range map[string][]string{
@@ -134,7 +157,18 @@ func (r *run) startClients(ctx context.Context, history string) error {
 	if slices.Contains(r.groups, fragile) {
 		r.background.Go(func() { r.supervise(ctx, slices.Concat(script, arguments(0, fragile))) })
 	}
+	if slices.Contains(r.groups, classic) {
+		return r.startClassic(ctx, history)
+	}
 	return nil
+}
+
+func argumentsOf(address, history string, groups []group) []string {
+	words := []string{address, history}
+	for _, g := range groups {
+		words = append(words, g.name+":"+g.topic+":"+g.tags())
+	}
+	return words
 }
 
 func (r *run) startProgram(ctx context.Context, name string, words []string) (*program, error) {
@@ -145,7 +179,7 @@ func (r *run) startProgram(ctx context.Context, name string, words []string) (*p
 		return nil, err
 	}
 	p, err := spawn.Start(name, filepath.Join(r.dir, name+".log"), cmd)
-	return &program{p, name, in}, err
+	return &program{Process: p, name: name, input: in}, err
 }
 
 // supervise starts the member of the group fragile again whenever it has ended.

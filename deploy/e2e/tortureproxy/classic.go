@@ -1,0 +1,56 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/clients"
+)
+
+// classicClients are the names of the Java and the Go application.
+var classicClients = []string{"classic", "classicgo"}
+
+func (r *run) startClassic(ctx context.Context, history string) error {
+	programs, err := clients.SteadyClassic(ctx, r.dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range classicClients {
+		p, err := r.startProgram(ctx, name, slices.Concat(programs[name], argumentsOf(r.links[2].Addr(), history, classics)))
+		if err != nil {
+			return err
+		}
+		p.classic, r.load.clients = true, append(r.load.clients, p)
+		// The Go client never unlocks a queue: if it came first, the Java client would wait a minute for its share.
+		if err := r.await(ctx, "the Java client", func() bool { return r.history.counts["started"] > 0 }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// judgeClassic adds what the account does not show of the classic clients.
+func (r *run) judgeClassic() {
+	h := r.history
+	for _, name := range classicClients {
+		var counts []int
+		for _, g := range classics {
+			counts = append(counts, h.counts[name+" consumed "+g.name])
+		}
+		r.Check("faults: consumed by the client "+name+" in its groups", counts, "some in each", slices.Min(counts) > 0)
+		var backs []time.Duration
+		for _, at := range r.kills {
+			backs = append(backs, h.backAfter(name, at, at.Add(outage)).Round(100*time.Millisecond))
+		}
+		if len(backs) > 0 {
+			r.Check("faults: the producer "+name+" is back after a kill -9 of the master", backs,
+				fmt.Sprint("<= ", r.back), slices.Max(backs) <= r.back)
+		}
+	}
+	for _, g := range classics {
+		all, of := r.repeats(g, func(message, story) bool { return true })
+		r.Note("faults: repeats, group "+g.name, "%d of %d", len(all), of)
+	}
+}
