@@ -28,8 +28,8 @@ type memberState struct {
 func (c *Core) soft() SoftState {
 	return SoftState{
 		Role: c.role, Term: c.hard.Term, Leader: c.leader, Transferee: c.transferee, Voter: c.hard.Voter,
-		Contradicts: c.contradicts, Generation: c.hard.Generation, Blank: c.blank(), Founding: c.founding,
-		Record: c.record(), Key: c.hard.Key, Removed: c.removed,
+		Contradicts: c.contradicts, Generation: c.hard.Generation, Blank: c.blank(),
+		Record: c.record(), Key: c.hard.Key, Removed: c.removed, Founding: c.founding || c.hard.Founding,
 	}
 }
 

@@ -201,6 +201,7 @@ func TestSceneFounderIsCutOff(t *testing.T) {
 	c.pass(2000)
 	for _, b := range others {
 		b.want("term", b.hard.Term, founder.hard.Term)
+		b.want("Status says why", b.c.Status().Founding, true)
 	}
 	c.drop = nil
 	c.isolate("a", false)

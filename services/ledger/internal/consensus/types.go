@@ -45,7 +45,7 @@ type SoftState struct {
 
 	Generation raft.Generation
 	Blank      bool // it holds nothing and has promised nothing, so it would join a newer generation
-	Founding   bool // it has founded its generation, and takes no requests until a quorum has its log
+	Founding   bool // its generation takes no requests until the founder knows that a quorum has its log
 }
 
 // Truncation orders the entry log to remove all entries after Last. With Reset it removes all entries, and the log continues
