@@ -62,7 +62,7 @@ func (s *story) playLedger(ctx context.Context) error {
 	}
 	s.Check("ledger: scaling leaves the founders' pods alone", after == before, "true", after == before)
 	s.Say("an upgrade restarts the ledger's nodes")
-	if err := s.helmLedger(ctx, "upgrade", 3, "--wait --set ledger.config.maxLogSize=1GiB"); err != nil {
+	if err := s.helmLedger(ctx, "upgrade", 3, "--wait --set ledger.config.maxLogSize=40GiB"); err != nil {
 		return err
 	}
 	if err := errors.Join(s.auditLedger(ctx, appended), s.checkNoRestarts(ctx)); err != nil {
