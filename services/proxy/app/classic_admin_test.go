@@ -183,3 +183,14 @@ func TestToolsSeeGRPCMembersAndAllProducers(t *testing.T) {
 		tool.call(want, 100, fields{"namespace": namespace, "key": name, "value": "broker-a:4"}, "")
 	}
 }
+
+func TestTheDashboardCanListAMixedTopic(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "MIXED").classic()
+	type topic struct{ Attributes fields }
+	listed := asked[struct{ TopicConfigTable map[string]topic }](c, 21, nil).TopicConfigTable[c.name.GetName()]
+	if own := asked[topic](c, 351, nil); listed.Attributes["message.type"] != "NORMAL" ||
+		own.Attributes["message.type"] != "MIXED" {
+		t.Errorf("the table has %v, and the topic itself %v", listed, own)
+	}
+}

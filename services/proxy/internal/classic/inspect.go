@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -53,8 +54,11 @@ func (s *Server) reachable() []*link {
 	return s.links
 }
 
+// topicTable shows the type MIXED as NORMAL. The Dashboard lists no MIXED topic, and all that clients create are such.
 func (s *Server) topicTable(ctx context.Context, r *request) (answer, error) {
-	return r.export(ctx, configsyncv1.Kind_KIND_TOPICS)
+	a, err := r.export(ctx, configsyncv1.Kind_KIND_TOPICS)
+	a.body = bytes.ReplaceAll(a.body, []byte(`"message.type":"MIXED"`), []byte(`"message.type":"NORMAL"`))
+	return a, err
 }
 
 func (s *Server) groupTable(ctx context.Context, r *request) (answer, error) {
