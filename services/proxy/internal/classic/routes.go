@@ -27,9 +27,6 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 		return answer{}, r.err
 	}
 	t, fallback, err := s.routed(ctx, name)
-	if errors.Is(err, route.ErrNoTopic) && s.link(name) != nil {
-		err = nil
-	}
 	if errors.Is(err, route.ErrNoTopic) { // producers ask before each first send to a topic
 		return answer{code: topicNotExist, remark: remarkOf(err)}, nil
 	}
@@ -39,9 +36,6 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 	var brokers, queues []object
 	for _, l := range s.links {
 		entry := fallback
-		if name == l.Name { // `clusterRT` and `sendMsgStatus` send there, which creates it
-			entry = queuesOf(1, permReadWrite)
-		}
 		if share, there := t.At(l.Broker); there {
 			entry = share.Config
 		} else if named := s.link(name); named != nil && named != l && name != s.o.ClusterName {

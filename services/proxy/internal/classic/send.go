@@ -136,7 +136,7 @@ func (s *Server) destination(
 // createTopic creates a topic at l. One that is new to all broker groups is created in the others too, or the client's
 // next route would have only the first.
 func (s *Server) createTopic(ctx context.Context, l *link, t route.Topic, topic string, asked int64) error {
-	if topic == l.Name { // see route
+	if topic == l.Name { // `clusterRT` and `sendMsgStatus` send there
 		return l.EnsureTopic(ctx, topic, 1)
 	}
 	queues := s.o.Queues
