@@ -172,11 +172,16 @@ func TestToolsSeeGRPCMembersAndAllProducers(t *testing.T) {
 	tool.says(tool.call(0, 203, nil, ""), `"clientId":"client-`+name, "CONSUME_POP")
 	tool.says(tool.call(1, 307, fields{"clientId": "client-" + name}, ""), "is a gRPC client")
 
-	producer.call(0, 34, nil, fmt.Sprintf(`{"clientID":%q,"producerDataSet":[{"groupName":%q}]}`, producer.id, name))
+	for _, c := range []*classicClient{producer, producer.classic()} { // as with a port for each broker group
+		c.call(0, 34, nil, fmt.Sprintf(`{"clientID":%q,"producerDataSet":[{"groupName":%q}]}`, producer.id, name))
+	}
 	for code, want := range map[int32]string{328: fmt.Sprintf(`%q:[{"clientId":%q`, name, producer.id), 204: producer.id} {
-		tool.eventually(code, fields{"producerGroup": name}, "", func(a reply) bool {
+		a := tool.eventually(code, fields{"producerGroup": name}, "", func(a reply) bool {
 			return strings.Contains(string(a.body), want)
 		})
+		if strings.Count(string(a.body), producer.id) != 1 {
+			t.Errorf("the client is not listed once: %s", a.body)
+		}
 	}
 
 	for namespace, want := range map[string]int32{"ORDER_TOPIC_CONFIG": 0, "other": 3, "": 1} {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
@@ -64,10 +65,19 @@ func (s *Server) producersAnywhere(ctx context.Context, r *request, group string
 			err = json.Unmarshal(a.body, &more)
 			found = append(found, more...)
 		case <-over:
-			return found, nil
+			return oncePerClient(found), nil
 		}
 	}
 	return nil, err
+}
+
+// oncePerClient is needed because a client has a connection for each port.
+func oncePerClient(found []shownProducer) []shownProducer {
+	order := func(a, b shownProducer) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ClientID, b.ClientID))
+	}
+	slices.SortFunc(found, order)
+	return slices.CompactFunc(found, func(a, b shownProducer) bool { return order(a, b) == 0 })
 }
 
 func (s *Server) producerConnections(ctx context.Context, r *request) (answer, error) {
