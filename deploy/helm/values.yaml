@@ -34,6 +34,11 @@ service:
   port: 8081
   annotations: {}
 
+# Classic clients have the Service as their name server.
+classic:
+  host: "" # at which they reach the Service, named in routes. Empty: its name in the cluster
+  allowAdmin: false # mqadmin and the Dashboard may change topics, groups and offsets
+
 # Names of Secrets.
 tls:
   nodeSecret: "" # tls.crt, tls.key and ca.crt: mutual TLS between nodes, proxies and tandemctl

@@ -110,9 +110,30 @@ func checkConfig(t *testing.T, c container, annotations map[string]string, node 
 	}
 }
 
+// Each address that a route names is a port of the Service, and stays with its group when others come and go.
+func TestChartExposesTheClassicProtocol(t *testing.T) {
+	const ab = "groups[0].name=a,groups[1].name=b"
+	portOfB := []string{"- b/:25713", "port: 25713, targetPort: classic-25713", "classic-25713, containerPort: 25713"}
+	for values, wants := range map[string][]string{
+		"form=broker": {"- mq.default.svc.cluster.local:8081", "allowAdmin: false", "clusterName: mq"},
+		"classic.host=10.0.0.1,classic.allowAdmin=true,service.port=9876": {"- 10.0.0.1:9876", "allowAdmin: true"},
+		ab:                                  portOfB,
+		ab + ",form=services":               portOfB,
+		"groups[0].name=b,groups[1].name=c": portOfB,
+	} {
+		out, err := helm(t, "template mq", "-n default --set "+values)
+		for _, want := range wants {
+			if err != nil || !strings.Contains(out, want) {
+				t.Errorf("%s: %q is missing: %v", values, want, err)
+			}
+		}
+	}
+}
+
 func TestChartRefusesWrongValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"replicas=3":                                "'replicas' not allowed",
+		"classic.host=mq:9876":                      "/classic/host",
 		"form=pods":                                 "/form",
 		"volume.size=50":                            "/volume/size",
 		"groups[0].name=Broker_A":                   "/groups/0/name",

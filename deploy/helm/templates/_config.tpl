@@ -30,6 +30,28 @@
 {{ join (printf ":%d," .port) .group.hosts }}:{{ .port }}
 {{- end }}
 
+{{/*
+The ports for classic clients by routed group, where there are several. A port follows from the group's name alone: with
+the port of another group, a client with an old route would commit its offsets there.
+*/}}
+{{- define "tandem.classicPorts" -}}
+{{- $ports := dict }}
+{{- range include "tandem.groups" . | fromYamlArray }}
+  {{- if .routed }}
+    {{- $port := mod (adler32sum .name | atoi) 9973 | add 20000 | toString }}
+    {{- if has $port (omit $ports .name | values) }}
+      {{- fail (printf "groups: %s would have the port %s of another group; choose another name" .name $port) }}
+    {{- end }}
+    {{- $_ := set $ports .name $port }}
+  {{- end }}
+{{- end }}
+{{- gt (len $ports) 1 | ternary $ports dict | toYaml }}
+{{- end }}
+
+{{- define "tandem.service" -}}
+{{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
 {{- define "tandem.nodeFiles" -}}
 certFile: /tls/node/tls.crt
 keyFile: /tls/node/tls.key
@@ -55,6 +77,17 @@ tls:
   {{- end }}
   {{- end }}
 {{- end }}
+classic:
+  clusterName: {{ .root.Values.clusterName | default .root.Release.Name | quote }}
+  allowAdmin: {{ (.root.Values.classic).allowAdmin | default false }}
+  advertise:
+    - {{ (.root.Values.classic).host | default (include "tandem.service" .root) }}:{{ .root.Values.service.port }}
+  {{- with include "tandem.classicPorts" .root | fromYaml }}
+  listen:
+    {{- range $name, $port := . }}
+    - {{ $name }}/:{{ $port }}
+    {{- end }}
+  {{- end }}
 {{- with .root.Values.storage.maxMessageSize }}
 maxMessageSize: {{ toYaml . }}
 {{- end }}

@@ -137,6 +137,9 @@ ports:
   - {name: {{ eq .program "configsync" | ternary "metrics-tables" "metrics" }}, containerPort: {{ $debug }}}
   {{- if has .program (list "broker" "proxy") }}
   - {name: clients, containerPort: 8081}
+  {{- range include "tandem.classicPorts" .root | fromYaml }}
+  - {name: classic-{{ . }}, containerPort: {{ . }}}
+  {{- end }}
   {{- end }}
 livenessProbe:
   httpGet: {path: /healthz, port: {{ $debug }}}

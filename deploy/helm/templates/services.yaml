@@ -16,6 +16,9 @@ spec:
     tandem/proxy: "true"
   ports:
     - {name: clients, port: {{ .Values.service.port }}, targetPort: clients}
+    {{- range include "tandem.classicPorts" . | fromYaml }}
+    - {name: classic-{{ . }}, port: {{ . }}, targetPort: classic-{{ . }}}
+    {{- end }}
 ---
 {{- end }}
 # The names of the nodes.
