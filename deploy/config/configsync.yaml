@@ -61,6 +61,8 @@ remoting:
   brokerAddr: ""
   # how they reach the storage's raw port
   haServerAddr: ""
+  # address at which classic clients reach the proxy; the master registers it with its topics, as a broker does; empty: none
+  proxyAddr: ""
   # name servers at which the master registers; empty: none
   nameServers: []
   # most connections of RocketMQ's

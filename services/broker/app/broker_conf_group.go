@@ -130,11 +130,11 @@ func (b *brokerConf) translatePlace(self node, place int) error {
 	if copies := b.number("inSyncReplicas", 0, math.MaxInt32); copies > 1 { // which count the master
 		b.set("storage.ha.required", copies-1, "inSyncReplicas")
 	}
-	if b.c.ConfigSync.Remoting.Listen != "" { // name servers are of use to RocketMQ's slaves only
+	if r := b.c.ConfigSync.Remoting; r.Listen != "" || r.ProxyAddr != "" {
 		b.set("configsync.remoting.nameServers", strings.ReplaceAll(b.byKey["namesrvAddr"].Value, ";", ","), "namesrvAddr")
 	} else if b.has("namesrvAddr") {
-		b.d.Note(slog.LevelInfo, "the node registers with no name server: RocketMQ 5's gRPC clients connect to its "+
-			"endpoint, and classic clients cannot connect")
+		b.d.Note(slog.LevelInfo, "the node registers with no name server: its endpoint is that of classic clients "+
+			"too; set configsync.remoting.proxyAddr to join the cluster of namesrvAddr")
 	}
 	return errors.Join(b.errs...)
 }

@@ -29,6 +29,7 @@ type Remoting struct {
 	Listen         string       `yaml:"listen"`
 	BrokerAddr     string       `yaml:"brokerAddr"`
 	HAServerAddr   string       `yaml:"haServerAddr"`
+	ProxyAddr      string       `yaml:"proxyAddr"`
 	NameServers    []string     `yaml:"nameServers"`
 	MaxConnections int          `yaml:"maxConnections"`
 	MaxFrame       service.Size `yaml:"maxFrame"`
@@ -65,9 +66,13 @@ func (c *Config) checkRemoting() error {
 	if r.MaxConnections < 1 || r.MaxConnections > 65535 {
 		return errdefs.Invalid("remoting.maxConnections", "%d is not within 1 and 65535", r.MaxConnections)
 	}
+	if r.ProxyAddr != "" {
+		return r.checkProxy()
+	}
 	if r.Listen == "" {
 		if len(r.NameServers) > 0 {
-			return errdefs.Invalid("remoting.listen", "is empty; who finds this node through remoting.nameServers asks there, 127.0.0.1:10931 for example")
+			return errdefs.Invalid("remoting.listen", "is empty; remoting.nameServers need an address").
+				WithRemedy("set it for RocketMQ's slaves, 127.0.0.1:10931 for example; or remoting.proxyAddr for clients")
 		}
 		return nil
 	}
@@ -102,6 +107,21 @@ func (c *Config) checkNameServers() error {
 	if r.HAServerAddr == "" {
 		return errdefs.Invalid("remoting.haServerAddr", "is empty; slaves that find this node need the raw address of its storage")
 	}
+	return r.checkList()
+}
+
+func (r *Remoting) checkProxy() error {
+	switch {
+	case r.Listen != "":
+		return errdefs.Invalid("remoting.proxyAddr", "is set with remoting.listen, and a name server keeps one address of a master").
+			WithRemedy("remove remoting.listen, which is for RocketMQ's slaves")
+	case len(r.NameServers) == 0:
+		return errdefs.Invalid("remoting.nameServers", "is empty; remoting.proxyAddr is registered there")
+	}
+	return cmp.Or(checkReachable("remoting.proxyAddr", r.ProxyAddr), r.checkList())
+}
+
+func (r *Remoting) checkList() error {
 	seen := map[string]bool{}
 	for i, ns := range r.NameServers {
 		field := fmt.Sprintf("remoting.nameServers[%d]", i)

@@ -88,6 +88,8 @@ func TestConfigNamesTheKey(t *testing.T) {
 		"master.tlsCaFile":            func(c *Config) { followBroker(c, Master{TLS: true, TLSCAFile: "/nowhere"}) },
 		"remoting.maxFrame":           func(c *Config) { c.Remoting.MaxFrame = 1 << 10 },
 		"remoting.maxConnections":     func(c *Config) { c.Remoting.MaxConnections = 0 },
+		"remoting.nameServers":        func(c *Config) { c.Remoting.ProxyAddr = "mq:8081" },
+		"remoting.proxyAddr":          func(c *Config) { c.Remoting.ProxyAddr, c.Remoting.NameServers = ":8081", []string{"ns:9876"} },
 		"remoting.listen":             func(c *Config) { c.Remoting.NameServers = []string{"ns:9876"} },
 		"remoting.brokerAddr":         func(c *Config) { c.Remoting = remotingAt("0.0.0.0:10931", "here:10912") },
 		"remoting.haServerAddr":       func(c *Config) { c.Remoting = remotingAt("127.0.0.1:10931", "") },

@@ -24,6 +24,7 @@ var docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"remoting.listen":         "address on which RocketMQ's slaves are answered, as is the port two below it; empty: none",
 	"remoting.brokerAddr":     "how they reach it; empty: remoting.listen",
 	"remoting.haServerAddr":   "how they reach the storage's raw port",
+	"remoting.proxyAddr":      "address at which classic clients reach the proxy; the master registers it with its topics, as a broker does; empty: none",
 	"remoting.nameServers":    "name servers at which the master registers; empty: none",
 	"remoting.maxConnections": "most connections of RocketMQ's",
 	"remoting.maxFrame":       "largest frame either way; RocketMQ takes none above 16MiB unless configured to",

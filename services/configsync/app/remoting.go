@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"net"
 
@@ -38,10 +39,11 @@ func (a *app) newMasters() error {
 	return nil
 }
 
-// openRemoting listens for RocketMQ's slaves.
+// openRemoting listens for RocketMQ's slaves, and registers with name servers.
 func (a *app) openRemoting() error {
 	c := &a.cfg.Remoting
 	if c.Listen == "" {
+		a.openRegistrar()
 		return nil
 	}
 	below, err := vip(c.Listen)
@@ -68,16 +70,22 @@ func (a *app) openRemoting() error {
 		return err
 	}
 	a.remoting = append(a.remoting, service.Actor{Name: "remoting", Run: func(ctx context.Context) error { return server.Serve(ctx, lns...) }})
+	a.openRegistrar()
+	return nil
+}
+
+func (a *app) openRegistrar() {
+	c := &a.cfg.Remoting
 	if len(c.NameServers) == 0 {
-		return nil
+		return
 	}
 	a.registrar = register.New(register.Options{
 		NameServers: c.NameServers, Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName,
-		BrokerAddr: c.BrokerAddr, HAServerAddr: c.HAServerAddr, Dial: (&net.Dialer{}).DialContext,
+		BrokerAddr: cmp.Or(c.ProxyAddr, c.BrokerAddr), Proxy: c.ProxyAddr != "",
+		HAServerAddr: c.HAServerAddr, Dial: (&net.Dialer{}).DialContext,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/register"),
 	}, a.registry, a.role)
 	a.remoting = append(a.remoting, service.Actor{Name: "name servers", Run: a.registrar.Run})
-	return nil
 }
 
 // flushed is the end of the log that is on the storage's disk.

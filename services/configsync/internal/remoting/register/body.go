@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"strconv"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -13,17 +14,19 @@ import (
 const memberTopic = "rmq_sys_SYNC_BROKER_MEMBER_"
 
 // Registration returns the fields and the body of a 103. The version is that of the topic table: of two masters a name server keeps the
-// one whose state is newer.
-func Registration(cluster, name, addr, haAddr string, v entry.Version) (fields map[string]string, body []byte) {
-	body = appendTopics(nil, name, v)
+// one whose state is newer. Clients get a route to the topics.
+func Registration(
+	cluster, name, addr, haAddr string, v entry.Version, topics ...*entry.TopicConfig,
+) (fields map[string]string, body []byte) {
+	body = appendTopics(nil, name, v, topics)
 	fields = identity(cluster, name, addr)
 	fields["haServerAddr"], fields["compressed"] = haAddr, "false"
 	fields["bodyCrc32"] = strconv.Itoa(int(crc32.ChecksumIEEE(body) & 0x7fffffff))
 	return fields, body
 }
 
-// appendTopics appends the body: the two topics that no client may read or write.
-func appendTopics(b []byte, broker string, v entry.Version) []byte {
+// appendTopics appends the body: two topics that no client may read or write, and the others.
+func appendTopics(b []byte, broker string, v entry.Version, topics []*entry.TopicConfig) []byte {
 	b = fmt.Appendf(b, `{"filterServerList":[],"topicConfigSerializeWrapper":{`+
 		`"dataVersion":{"counter":%d,"stateVersion":%d,"timestamp":%d},"topicConfigTable":`, v.Counter, v.State, v.Timestamp)
 	w := fastjson.NewWriter(b, false)
@@ -33,6 +36,13 @@ func appendTopics(b []byte, broker string, v entry.Version) []byte {
 		t.ReadQueues, t.WriteQueues, t.Perm = 1, 1, entry.PermInherit
 		w.Key(name)
 		t.Write(w)
+	}
+	for _, t := range topics {
+		// With the template of new topics in its route, clients would send those here, where they may not be created.
+		if t.Name != broker && t.Name != memberTopic+broker && t.Name != rocketmq.TopicAutoCreate {
+			w.Key(t.Name)
+			t.Write(w)
+		}
 	}
 	w.End()
 	return append(w.Bytes(), "}}"...)

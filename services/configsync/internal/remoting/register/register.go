@@ -20,6 +20,8 @@ import (
 // Tables are the node's own.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
+	// Changes grows with each change of a table.
+	Changes(k entry.Kind) *watermark.Mark
 }
 
 // Role says whether the node leads.
@@ -35,6 +37,7 @@ type Options struct {
 	NameServers              []string      // host:port
 	Cluster, BrokerName      string        // those of the slaves
 	BrokerAddr, HAServerAddr string        // as slaves reach this service and the storage's raw port
+	Proxy                    bool          // BrokerAddr is that of a proxy, as classic clients reach it
 	Interval                 time.Duration // between two registrations (30 s)
 	Timeout                  time.Duration // of one answer (6 s)
 	// MinBackoff and MaxBackoff bound the pause after a failure (1 s, 30 s).
@@ -43,6 +46,13 @@ type Options struct {
 	Log                    *slog.Logger
 	Meter                  metric.Meter
 }
+
+const (
+	// handoverTime is how long a proxy stays registered by a node that leads no more.
+	handoverTime = 30 * time.Second
+	// changePause gathers changes of the topic table.
+	changePause = 200 * time.Millisecond
+)
 
 // State is how the registration with one name server goes.
 type State struct {
@@ -60,6 +70,9 @@ type Registrar struct {
 
 	mu     sync.Mutex // guards states
 	states map[string]*State
+
+	stopped <-chan struct{} // closed at the end of Run
+	closing sync.WaitGroup  // the connections that wait for handoverTime
 }
 
 // New makes a registrar.
@@ -79,6 +92,8 @@ func New(o Options, t Tables, r Role) *Registrar {
 
 // Run registers whenever the node leads, until ctx ends; it returns nil.
 func (r *Registrar) Run(ctx context.Context) error {
+	r.stopped = ctx.Done()
+	defer r.closing.Wait()
 	for ctx.Err() == nil {
 		seen := r.role.LeadCount().Load()
 		if _, over, err := r.role.LeadingEpoch(); err == nil {
@@ -86,7 +101,7 @@ func (r *Registrar) Run(ctx context.Context) error {
 			continue
 		}
 		if err := r.role.LeadCount().Wait(ctx, seen+1); err != nil {
-			return nil //nolint:nilerr // ctx has ended
+			return nil // ctx has ended
 		}
 	}
 	return nil
@@ -132,14 +147,15 @@ func (r *Registrar) session(ctx context.Context, ns string) (registered bool, er
 	if err != nil {
 		return false, err
 	}
-	defer conn.Close() //nolint:errcheck // nothing is on its way
+	defer func() { r.close(ctx, conn) }()
 	for {
+		seen := r.tables.Changes(entry.Topics).Load()
 		if err := r.register(ctx, conn); err != nil {
 			return registered, err
 		}
 		registered = true
 		r.succeeded(ctx, ns)
-		err := conn.Idle(ctx, r.o.Interval)
+		err := r.idle(ctx, conn, seen)
 		if ctx.Err() != nil {
 			r.unregister(ctx, conn, ns)
 		}
@@ -149,12 +165,49 @@ func (r *Registrar) session(ctx context.Context, ns string) (registered bool, er
 	}
 }
 
+// idle returns nil when the next registration is due.
+func (r *Registrar) idle(ctx context.Context, conn *remoting.Conn, seen int64) error {
+	if !r.o.Proxy {
+		return conn.Idle(ctx, r.o.Interval)
+	}
+	for end := time.Now().Add(r.o.Interval); ; {
+		err := conn.Idle(ctx, changePause)
+		if err != nil || r.tables.Changes(entry.Topics).Load() != seen || !time.Now().Before(end) {
+			return err
+		}
+	}
+}
+
+// close ends a connection, and with it the registration unless another node has renewed that.
+func (r *Registrar) close(ctx context.Context, conn *remoting.Conn) {
+	if !r.o.Proxy || ctx.Err() == nil {
+		_ = conn.Close() // nothing is on its way
+		return
+	}
+	r.closing.Go(func() {
+		select {
+		case <-time.After(handoverTime):
+		case <-r.stopped:
+		}
+		_ = conn.Close() // likewise
+	})
+}
+
 // maxAnswer bounds the answers of a name server, which have next to no body.
 const maxAnswer = 1 << 20
 
 // register sends one 103.
 func (r *Registrar) register(ctx context.Context, conn *remoting.Conn) error {
-	fields, body := Registration(r.o.Cluster, r.o.BrokerName, r.o.BrokerAddr, r.o.HAServerAddr, r.tables.Snapshot(entry.Topics).Version())
+	var topics []*entry.TopicConfig
+	all := r.tables.Snapshot(entry.Topics)
+	if r.o.Proxy {
+		for e := range all.Ascend("") {
+			if t, ok := e.Value.(*entry.TopicConfig); ok {
+				topics = append(topics, t)
+			}
+		}
+	}
+	fields, body := Registration(r.o.Cluster, r.o.BrokerName, r.o.BrokerAddr, r.o.HAServerAddr, all.Version(), topics...)
 	ctx, cancel := context.WithTimeout(ctx, r.o.Timeout)
 	defer cancel()
 	_, _, err := conn.Call(ctx, remoting.RegisterBroker, fields, body)
@@ -163,7 +216,9 @@ func (r *Registrar) register(ctx context.Context, conn *remoting.Conn) error {
 
 // unregister sends a 104 after the end of ctx. Where it fails, the end of the connection says the same.
 func (r *Registrar) unregister(ctx context.Context, conn *remoting.Conn, ns string) {
-	r.left(ns)
+	if r.left(ns); r.o.Proxy {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.o.Timeout, time.Second))
 	defer cancel()
 	fields := identity(r.o.Cluster, r.o.BrokerName, r.o.BrokerAddr)

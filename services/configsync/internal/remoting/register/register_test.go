@@ -28,9 +28,12 @@ type node struct {
 	over      chan struct{} // nil: it does not lead
 	leadCount *watermark.Mark
 	topics    *table.Table
+	changes   *watermark.Mark
 }
 
-func newNode() *node { return &node{leadCount: watermark.New(0), topics: table.New(entry.Topics)} }
+func newNode() *node {
+	return &node{leadCount: watermark.New(0), topics: table.New(entry.Topics), changes: watermark.New(0)}
+}
 
 func (n *node) lead() {
 	n.mu.Lock()
@@ -56,6 +59,8 @@ func (n *node) LeadingEpoch() (int64, <-chan struct{}, error) {
 }
 
 func (n *node) LeadCount() *watermark.Mark { return n.leadCount }
+
+func (n *node) Changes(entry.Kind) *watermark.Mark { return n.changes }
 
 func (n *node) Snapshot(entry.Kind) *table.Table {
 	n.mu.Lock()
@@ -150,11 +155,16 @@ func (s *nameServer) take() []received {
 // run runs a registrar in a bubble.
 func run(t *testing.T, test func(t *testing.T, n *node, s *nameServer, r *Registrar, stop func())) {
 	t.Helper()
+	runAs(t, false, test)
+}
+
+func runAs(t *testing.T, proxy bool, test func(t *testing.T, n *node, s *nameServer, r *Registrar, stop func())) {
+	t.Helper()
 	testkit.Bubble(t, func(t *testing.T) {
 		n, s := newNode(), &nameServer{begin: time.Now()}
 		r := New(Options{
 			NameServers: []string{"ns:9876"}, Cluster: "TestCluster", BrokerName: "broker-a", BrokerAddr: "127.0.0.1:10921",
-			HAServerAddr: "127.0.0.1:10912", Dial: s.dial,
+			HAServerAddr: "127.0.0.1:10912", Dial: s.dial, Proxy: proxy,
 		}, n, n)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -298,4 +308,36 @@ func TestRegistration(t *testing.T) {
 	if n := crc32.ChecksumIEEE([]byte("123456789")) & 0x7fffffff; n != 0x4bf43926 {
 		t.Errorf("%x", n)
 	}
+}
+
+// A proxy is registered with the topics, again after each change, and until the next master has had time to do so.
+func TestRegistersAProxy(t *testing.T) {
+	runAs(t, true, func(t *testing.T, n *node, s *nameServer, _ *Registrar, _ func()) {
+		n.lead()
+		<-time.After(time.Second)
+		edit := n.Snapshot(entry.Topics).Edit(1, 1)
+		for _, name := range []string{"orders", "TBW102", "broker-a"} {
+			if err := edit.Put(entry.NewTopic(name)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.mu.Lock()
+		n.topics, _ = edit.Done()
+		n.mu.Unlock()
+		n.changes.Advance(1)
+		<-time.After(time.Second)
+		got := s.take()
+		if len(got) != 2 || !strings.Contains(got[1].body, `"orders":{`) || strings.Contains(got[1].body, "TBW102") ||
+			strings.Count(got[1].body, `"broker-a":{`) != 1 {
+			t.Fatalf("registered %v", got)
+		}
+		open := func() bool { return s.live[0].SetDeadline(time.Time{}) == nil }
+		n.step()
+		if <-time.After(handoverTime / 2); !open() {
+			t.Error("the connection is closed before the next master has registered")
+		}
+		if <-time.After(handoverTime); open() || len(s.take()) > 0 {
+			t.Error("the connection is open, or the node has taken back the registration of the next master")
+		}
+	})
 }
