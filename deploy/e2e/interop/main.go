@@ -18,7 +18,7 @@ import (
 func main() {
 	bin := flag.String("bin", "bin", "folder of the binaries (make build)")
 	only := flag.String("run", "", "scenarios to run, as in follow,shapes; empty: all")
-	all := flag.Bool("all", false, "run each scenario with all of its versions of RocketMQ, not with the first alone")
+	all := flag.Bool("all", false, "run the optional scenarios too, and each with all of its versions of RocketMQ")
 	jobs := flag.Int("jobs", 2, "scenarios side by side")
 	keep := flag.Bool("keep", false, "keep the data folder")
 	flag.Parse()

@@ -30,7 +30,8 @@ func (t *harness) rocketmq(ctx context.Context, version string) (*rocketmq.Rocke
 	if err := os.CopyFS(q.Home, peerFiles); err != nil {
 		return nil, err
 	}
-	if err := q.Compile(ctx, "peer/Client.java", "peer/Records.java", "peer/Waiting.java"); err != nil {
+	err = q.Compile(ctx, "peer/Client.java", "peer/Records.java", "peer/Waiting.java", "peer/Classic.java")
+	if err != nil {
 		return nil, err
 	}
 	t.peers[version] = q
@@ -126,14 +127,16 @@ func (s *stage) rocketClient(ctx context.Context, q *rocketmq.RocketMQ, nameServ
 	return s.program(ctx, q, "Client", nameServer)
 }
 
-// program starts a class of peer/ that takes commands.
-func (s *stage) program(ctx context.Context, q *rocketmq.RocketMQ, class, names string) (c *rocketClient, err error) {
+// program starts a class of peer/ that takes commands, with further flags of its JVM.
+func (s *stage) program(
+	ctx context.Context, q *rocketmq.RocketMQ, class, names string, flags ...string,
+) (c *rocketClient, err error) {
 	dir := filepath.Join(s.dir, "client")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
 	c = new(rocketClient)
-	cmd := q.Java(dir, small, class, names)
+	cmd := q.Java(dir, slices.Concat(small, flags), class, names)
 	c.Program, err = rocketmq.Connect(ctx, cmd, func() (err error) {
 		c.Process, err = s.start("client", cmd)
 		return err

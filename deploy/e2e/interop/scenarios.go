@@ -24,6 +24,8 @@ func scenarios() []scenario {
 		{"adopt", "5.5.0 5.4.0 5.3.3 4.9.7", adopt, "a RocketMQ slave finds a Tandem pair by a name server, has log and tables, then leads"},
 		{"gone", "4.9.7", gone, "what a put on a Tandem sync master returns while its only slave, a RocketMQ broker, stops and goes"},
 		{"routes", "5.5.0", routes, "a name server knows a Tandem pair and a broker of the same topic: clients keep to the broker"},
+		{"joined", "5.5.0 4.9.7", joined, "Tandem joins a cluster as one more broker group, and a classic client uses both"},
+		{"inplace", "5.5.0", inPlace, "a classic group's offsets, retries and dead letters move to Tandem in place, and back"},
 		{"controlled", "5.3.3", controlled, "brokers in controller mode, as master and as slave of Tandem, are refused and never count as a copy"},
 		{"shapes", "5.3.3", shapes, "Tandem has brokers' folders of other shapes for a while, then a broker shows all that is in them"},
 		{"waiting", "5.5.0 5.3.3 4.9.7", takeOver, "a broker and Tandem are killed in turn, and each delivers what waited"},
@@ -33,6 +35,9 @@ func scenarios() []scenario {
 		{"dledger", dledgerVersion, turns, "DLedger and Tandem write the folders of a ledger in turn, and each reads what the other wrote"},
 	}
 }
+
+// optional are the scenarios that are played only by name or with -all.
+var optional = []string{"joined", "inplace"}
 
 // turn is a scenario with one version.
 type turn struct {
@@ -48,7 +53,7 @@ func choose(names string, all bool) ([]turn, error) {
 		at := slices.Index(left, s.name)
 		if at >= 0 {
 			left = slices.Delete(left, at, at+1)
-		} else if names != "" {
+		} else if names != "" || !all && slices.Contains(optional, s.name) {
 			continue
 		}
 		versions := strings.Fields(s.versions)

@@ -16,7 +16,7 @@ func TestChoose(t *testing.T) {
 		}
 		versions += len(every)
 	}
-	if first, err := choose("", false); err != nil || len(first) != len(scenarios()) {
+	if first, err := choose("", false); err != nil || len(first) != len(scenarios())-len(optional) {
 		t.Errorf("by default: %d, %v", len(first), err)
 	}
 	if all, err := choose("", true); err != nil || len(all) != versions {
