@@ -1,5 +1,7 @@
 package record
 
+import "strings"
+
 // Magic numbers of the three kinds of records.
 const (
 	MagicV1    uint32 = 0xDAA320A7 // topic length in one byte
@@ -49,3 +51,10 @@ const (
 	PropertyCRC32                 = "__CRC32#"
 	PropertyTraceParent           = "traceparent" // W3C trace context; Tandem's, opaque to RocketMQ
 )
+
+// SteersPut reports whether a property would make a storage hold the copy of a message back once more, put it into
+// other queues, or confirm it early.
+func SteersPut(name string) bool {
+	return name == PropertyDelay || name == PropertyTransactionMessage || name == PropertyWait ||
+		strings.HasPrefix(name, "TIMER_") || strings.HasPrefix(name, "REAL_") || strings.HasPrefix(name, "INNER_MULTI_")
+}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -54,6 +55,8 @@ type Storage interface {
 	Watch(ctx context.Context, epoch int64, changed func(ends storage.Ends, more bool)) error
 	Log(ctx context.Context) (storage.Log, error)
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
+	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
+	Put(ctx context.Context, m *storagev1.Message, acks int32) error
 }
 
 // Options of a Coordinator.
@@ -140,6 +143,7 @@ func (c *Coordinator) runRole(ctx context.Context) error {
 		s := newSession(c, epoch, over, ctx.Done())
 		if err = s.restore(ctx); err == nil {
 			children.Go(func() { s.watch(ctx) })
+			children.Go(func() { s.forwardRetries(ctx) })
 			return s.run(ctx)
 		}
 		if !pause.Wait(ctx) {

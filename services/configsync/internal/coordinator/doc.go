@@ -7,9 +7,10 @@
 // While the node does not lead, it copies the master's snapshots.
 //
 // Pullers (pullers.go) are consumers that divide queues among themselves. The coordinator only keeps their list and
-// their locks, in memory: the proxies name both again to the next coordinator.
+// their locks, in memory: the proxies name both again to the next coordinator. When a group changes between them and
+// sharing members, its retries are copied to where the new kind reads them (leftovers.go).
 //
 // Each group has its own lock, which is never held over I/O. The session's lock is taken after a group's.
 //
-// What this package does not do: it reads and writes no message, and elects no node.
+// What this package does not do: it reads and writes no other message, and elects no node.
 package coordinator

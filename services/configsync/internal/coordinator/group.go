@@ -22,7 +22,7 @@ const (
 type group struct {
 	s        *session
 	name     string
-	starting chan struct{} // capacity 1: serializes the choice of start offsets
+	starting chan struct{} // capacity 1: serializes the choice of start offsets, and the forwarding of retries
 	awaited  []string      // the last topics that it asked for before they existed; starting guards it
 	// started has when it started in each topic, ms since 1970, where this session has seen that; starting guards it.
 	started map[string]int64

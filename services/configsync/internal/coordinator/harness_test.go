@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
@@ -68,6 +69,7 @@ type rig struct {
 	log       storage.Log
 	positions map[place][]int64
 	begins    map[place]int64
+	refused   []byte // the bodies that Put fails on
 
 	watching sync.Mutex
 	watcher  func(storage.Ends, bool)
@@ -210,6 +212,29 @@ func (r *rig) Search(_ context.Context, topic string, id int32, storeTime int64)
 		return 0, nil
 	}
 	return r.ends(math.MaxInt64).Max(topic, id), nil
+}
+
+// Get returns retries of topic T whose body is their queue offset.
+func (r *rig) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	end := r.ends(math.MaxInt64).Max(req.GetTopic(), req.GetQueueId())
+	resp := &storagev1.GetResponse{NextQueueOffset: min(end, req.GetQueueOffset()+int64(req.GetMaxMessages()))}
+	for offset := req.GetQueueOffset(); offset < resp.GetNextQueueOffset(); offset++ {
+		resp.Messages = append(resp.Messages, &storagev1.StoredMessage{QueueOffset: offset, Message: &storagev1.Message{
+			Body: []byte{byte(offset)}, Properties: map[string]string{propertyRetryTopic: "T"},
+		}})
+	}
+	return resp, nil
+}
+
+func (r *rig) Put(_ context.Context, m *storagev1.Message, _ int32) error {
+	r.mu.Lock()
+	refused := slices.Contains(r.refused, m.GetBody()[0])
+	r.mu.Unlock()
+	if refused {
+		return errChanging
+	}
+	r.put(m.GetTopic(), m.GetQueueId(), 1)
+	return nil
 }
 
 func (r *rig) Watch(ctx context.Context, _ int64, changed func(storage.Ends, bool)) error {

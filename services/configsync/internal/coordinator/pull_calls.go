@@ -113,6 +113,9 @@ func (c *Coordinator) QueryPosition(
 		return nil, err
 	}
 	topic, id, resp := req.GetQueue().GetTopic(), req.GetQueue().GetQueueId(), &configsyncv1.QueryPositionResponse{}
+	if s.handToPullers(ctx, req.GetGroup(), topic, id); ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
 	for _, q := range s.o.Tables.Offsets(topic, req.GetGroup()) {
 		if q.Queue == id {
 			if resp.ResetEpoch = q.Epoch; q.Offset != entry.NoOffset {

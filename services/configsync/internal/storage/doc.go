@@ -1,5 +1,5 @@
 // Package storage asks the node's storage: whether it is master and in which epoch (Link), where its queues begin and end, and
-// which message of a queue was stored when (Queues).
+// which message of a queue was stored when (Queues). Queues also reads and puts the retries that the coordinator copies.
 //
 // There is one promotion, that of the storage: the tables' master is where the log's master is. Link watches the storage's status;
 // its role counts until the storage has been silent for a while, so that a restart of the storage is no change of role.
@@ -13,5 +13,5 @@
 //
 // RocketMQ has broker and config in one process; this is the seam that replaces it.
 //
-// What this package does not do: it decides nothing, and writes nothing to the storage.
+// What this package does not do: it decides nothing.
 package storage

@@ -7,6 +7,8 @@ import (
 	"math"
 	"strings"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -52,10 +54,8 @@ func (s *Server) retry(
 	if limit < 0 {
 		limit = math.MaxInt64
 	}
-	// These would make the storage hold the copy back once more, put it into other queues, or confirm it early.
 	maps.DeleteFunc(m.GetProperties(), func(name, _ string) bool {
-		return name == record.PropertyTransactionMessage || name == record.PropertyWait ||
-			strings.HasPrefix(name, "TIMER_") || strings.HasPrefix(name, "REAL_") || strings.HasPrefix(name, "INNER_MULTI_")
+		return name != record.PropertyDelay && record.SteersPut(name)
 	})
 	if m.Topic = topic; exhausted(limit) {
 		m.Topic = rocketmq.DeadLetterPrefix + name
@@ -64,6 +64,7 @@ func (s *Server) retry(
 			return nil, err
 		}
 	}
+	ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{}) // the copy would get the traceparent of route.Untraced
 	results, err := l.put(ctx, 0, route.Batch{Messages: []*client.Message{m}}, false)
 	if err != nil {
 		return nil, err

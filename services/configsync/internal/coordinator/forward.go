@@ -1,0 +1,165 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+)
+
+// Bounds of the copies between two commits.
+const (
+	maxCopies    = 64
+	maxCopyBytes = 1 << 20 // the last read may add as much again, or one message
+	copyTime     = 10 * time.Second
+)
+
+const propertyRetryTopic, propertyOriginID = "RETRY_TOPIC", "ORIGIN_MESSAGE_ID"
+
+var errNotShown = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a message")
+
+// retryCopy is a message for another topic, and the queue offset of its original.
+type retryCopy struct {
+	*storagev1.Message
+	offset int64
+}
+
+// forward copies a leftover, and commits the offset after it. A message is lag in one of the two topics at any time;
+// after a crash it can be in both.
+func (s *session) forward(ctx context.Context, l leftover) (err error) {
+	// A backlog in a retry topic goes on in the next round, so that other groups need not wait for it.
+	for began := time.Now(); err == nil && len(l.spans) > 0 && (l.first || time.Since(began) < saveInterval); {
+		if s.closed.Load() {
+			return errChanging
+		}
+		err = s.forwardSome(ctx, &l)
+	}
+	return err
+}
+
+func (s *session) forwardSome(ctx context.Context, l *leftover) error {
+	ctx, cancel := context.WithTimeout(ctx, copyTime)
+	defer cancel()
+	copies, err := s.readCopies(ctx, l)
+	if err != nil && len(copies) == 0 { // else the next round meets it again
+		return err
+	}
+	at := l.at
+	if len(l.spans) > 0 {
+		at.Offset = l.spans[0].From
+	}
+	stored, err := s.putCopies(ctx, at.Group, copies)
+	if stored < len(copies) {
+		at.Offset = copies[stored].offset
+	}
+	return cmp.Or(err, s.commit(ctx, []table.Commit{at}, true))
+}
+
+// readCopies takes the next messages out of a leftover.
+func (s *session) readCopies(ctx context.Context, l *leftover) (copies []retryCopy, _ error) {
+	for count, bytes := 0, 0; len(l.spans) > 0 && count < maxCopies && bytes < maxCopyBytes; {
+		span := &l.spans[0]
+		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{
+			Topic: l.at.Topic, QueueId: l.at.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
+			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))), //nolint:gosec // at most maxCopies
+		})
+		if err == nil && resp.GetNextQueueOffset() <= span.From {
+			err = errNotShown.With("queue_offset", span.From)
+		}
+		if err != nil {
+			return copies, err
+		}
+		for _, m := range resp.GetMessages() {
+			count, bytes = count+1, bytes+int(m.GetSize())
+			if c := l.copyOf(m, span.Failures); c.GetTopic() != "" && m.GetQueueOffset() < span.To {
+				copies = append(copies, retryCopy{c, m.GetQueueOffset()})
+			}
+		}
+		if span.From = resp.GetNextQueueOffset(); span.From >= span.To {
+			l.spans = l.spans[1:]
+		}
+	}
+	return copies, nil
+}
+
+// copyOf returns a retry that is due at once.
+func (l *leftover) copyOf(stored *storagev1.StoredMessage, failures int32) *storagev1.Message {
+	const bodyFlags, most = 0x703, 1 << 20
+	m, props, origin := stored.GetMessage(), map[string]string{}, l.origin
+	maps.Copy(props, m.GetProperties())
+	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) })
+	if failures = min(failures, most); !l.first {
+		origin = cmp.Or(props[propertyRetryTopic], origin)
+		failures += min(max(stored.GetReconsumeTimes(), 0), most)
+	}
+	if origin != "" {
+		props[propertyRetryTopic] = origin
+	}
+	props[propertyOriginID] = cmp.Or(props[propertyOriginID], props[record.PropertyUniqueKey], stored.GetOffsetMessageId())
+	return &storagev1.Message{
+		Topic: l.target(origin), QueueId: new(int32(0)), Body: m.GetBody(), Properties: props, Flag: m.GetFlag(),
+		SysFlag: m.GetSysFlag() & bodyFlags, BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
+		ReconsumeTimes: failures,
+	}
+}
+
+// putCopies returns how many of the first copies are stored. The very first goes alone: if it fails each time, the
+// others are not repeated with it.
+func (s *session) putCopies(ctx context.Context, group string, copies []retryCopy) (stored int, _ error) {
+	if len(copies) == 0 {
+		return 0, nil
+	}
+	acks, err := s.copyAcks(ctx)
+	for i, c := range copies {
+		if err == nil && (i == 0 || c.GetTopic() != copies[i-1].GetTopic()) {
+			err = s.prepareTarget(ctx, group, c.GetTopic())
+		}
+	}
+	if err == nil {
+		err = s.put(ctx, copies[0].Message, acks)
+	}
+	if err != nil {
+		return 0, err
+	}
+	errs := make([]error, len(copies))
+	var puts sync.WaitGroup
+	for i := 1; i < len(copies); i++ {
+		puts.Go(func() { errs[i] = s.put(ctx, copies[i].Message, acks) })
+	}
+	puts.Wait()
+	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
+		return i, errs[i]
+	}
+	return len(copies), nil
+}
+
+// prepareTarget creates a topic, and gives the group an offset in a retry topic: only then its messages count as lag.
+func (s *session) prepareTarget(ctx context.Context, group, topic string) error {
+	err := s.ensureTopic(ctx, topic)
+	if err != nil || !strings.HasPrefix(topic, rocketmq.RetryPrefix) || len(s.o.Tables.Offsets(topic, group)) > 0 {
+		return err
+	}
+	ends, err := s.o.Storage.List(ctx, topic, 0)
+	if err != nil {
+		return unreachable(err)
+	}
+	return s.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: ends[topic][0].Min}}, true)
+}
+
+// put waits until the storage knows a topic that was just created.
+func (s *session) put(ctx context.Context, m *storagev1.Message, acks int32) error {
+	for pause := retries(); ; {
+		if err := s.o.Storage.Put(ctx, m, acks); errdefs.ReasonOf(err) != errNoTopic.Reason || !pause.Wait(ctx) {
+			return err
+		}
+	}
+}

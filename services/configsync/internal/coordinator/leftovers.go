@@ -1,0 +1,223 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// The two kinds of consumers keep retries in different places. This file finds those that the kind which has a group
+// now would not read; forward.go copies them.
+//
+//	%RETRY%group                                          ─▶ sharing members: %RETRY%group_topic
+//	%RETRY%group_topic, and the failed messages of topic  ─▶ pullers:         %RETRY%group
+
+// leftover is such retries in one queue.
+type leftover struct {
+	at    table.Commit // of the offset after them
+	spans []inflight.Span
+	// target returns the topic for the copy of a message that is a retry of origin; "": it belongs to another group.
+	target func(origin string) string
+	origin string // of a message that names none
+	first  bool   // the queue is one of origin itself
+}
+
+// failurePause is the time after which a group's retries are tried again.
+const failurePause = 10 * time.Second
+
+// forwardRetries runs until ctx ends: a retry with a delay can reach its queue hours after the group has moved.
+func (s *session) forwardRetries(ctx context.Context) {
+	failed := map[string]time.Time{}
+	for backoff.Sleep(ctx, saveInterval) {
+		maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) >= failurePause })
+		try := func(name string, find func() []leftover) {
+			if _, paused := failed[name]; !paused && len(find()) > 0 && s.forwardAll(ctx, name, find) != nil {
+				failed[name] = time.Now()
+			}
+		}
+		for name, topics := range s.pullers.retrying() {
+			try(name, func() []leftover { return s.leftBySharers(name, topics) })
+		}
+		for _, g := range s.allGroups() {
+			try(g.name, func() []leftover { return s.leftByPullers(g.name) })
+		}
+	}
+}
+
+// forwardAll forwards what find returns once no other call does so for the group. It logs a failure.
+func (s *session) forwardAll(ctx context.Context, name string, find func() []leftover) error {
+	g, err := s.use(name)
+	if err != nil {
+		return err
+	}
+	g.mu.Unlock()
+	return g.whileStarting(ctx, func() (failure error) {
+		for _, l := range find() {
+			// A copy whose offset is not committed comes twice, so a caller that gives up does not end the work.
+			if err := s.forward(context.WithoutCancel(ctx), l); err != nil {
+				failure = err
+				s.o.Log.Warn("retries cannot follow their group to the other protocol yet", slog.String("group", name),
+					slog.String("topic", l.at.Topic), slog.Int("queue_id", int(l.at.Queue)), slog.Any("error", err))
+			}
+		}
+		return failure
+	})
+}
+
+// handToPullers forwards the failed messages of a queue that a puller is about to take up. If that fails, it begins at
+// the first of them. So it does in an ordered queue.
+func (s *session) handToPullers(ctx context.Context, name, topic string, id int32) {
+	find := func() []leftover {
+		g := s.find(name)
+		if g == nil {
+			return nil
+		}
+		defer g.mu.Unlock()
+		sub, q := g.reader(topic, id)
+		if q == nil || q.source != receipt.Original {
+			return nil
+		}
+		sub.refresh()
+		spans, next := q.Failed()
+		if q.Ordered() || len(spans) == 0 {
+			return nil
+		}
+		return []leftover{{
+			at:    table.Commit{Topic: topic, Group: name, Queue: id, Offset: next, Guard: true, Epoch: q.ResetEpoch()},
+			spans: spans, origin: topic, first: true, target: func(string) string { return rocketmq.RetryPrefix + name },
+		}}
+	}
+	if len(find()) > 0 && s.pullers.retries(name) {
+		_ = s.forwardAll(ctx, name, find) // logged
+	}
+}
+
+// leftBySharers returns what the retry topics of these topics have for a group.
+func (s *session) leftBySharers(name string, topics []string) (all []leftover) {
+	for _, topic := range topics {
+		for _, source := range [...]receipt.Source{receipt.Retry, receipt.RetryV2} {
+			stored := source.Topic(name, topic)
+			if s.o.Tables.Snapshot(entry.Topics).Topic(stored) == nil {
+				continue
+			}
+			// The pullers of group a_b have the same retry topic as the sharing members of group a in topic b.
+			if s.o.Tables.Snapshot(entry.Groups).Group(name+"_"+topic) != nil && len(s.o.Tables.Offsets(stored, name)) == 0 {
+				continue
+			}
+			s.wanted.fire()
+			all = append(all, s.unread(name, stored, topic, func(origin string) string {
+				if origin != topic {
+					return ""
+				}
+				return rocketmq.RetryPrefix + name
+			})...)
+		}
+	}
+	return all
+}
+
+// leftByPullers returns what %RETRY%group has, if the group is that of its sharing members.
+func (s *session) leftByPullers(name string) []leftover {
+	stored := rocketmq.RetryPrefix + name
+	if s.now() < gatherTime || s.pullers.serve(name) || !s.hasMembers(name) {
+		return nil
+	}
+	return s.unread(name, stored, "", func(origin string) string {
+		to := receipt.Retry.Topic(name, origin)
+		switch {
+		case strings.HasSuffix(name, "_"+origin) && len(s.o.Tables.Offsets(origin, name)) == 0: // see leftBySharers
+			return ""
+		case entry.ValidateTopicName(origin) != nil || len(to) > rocketmq.MaxTopic: // no member could get it
+			to, _ = deadLetterTopic(name)
+		}
+		return to
+	})
+}
+
+// unread returns what a group has not finished in the queues of a retry topic.
+func (s *session) unread(name, stored, origin string, target func(string) string) (all []leftover) {
+	s.mu.RLock()
+	queues := maps.Clone(s.ends[stored])
+	s.mu.RUnlock()
+	for id, b := range queues {
+		at, offsets := entry.QueueOffset{Queue: id, Offset: entry.NoOffset}, s.o.Tables.Offsets(stored, name)
+		if i := slices.IndexFunc(offsets, func(q entry.QueueOffset) bool { return q.Queue == id }); i >= 0 {
+			at = offsets[i]
+		}
+		if id < 0 || id >= entry.MaxQueues || max(at.Offset, b.Min) >= b.Max {
+			continue
+		}
+		s.Account(name, stored, at, b) // the commit would hide what retention has taken
+		if spans := s.unfinished(name, stored, at, b); len(spans) > 0 {
+			all = append(all, leftover{
+				at:    table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, Guard: true, Epoch: at.Epoch},
+				spans: spans, origin: origin, target: target,
+			})
+		}
+	}
+	return all
+}
+
+func (s *session) unfinished(name, stored string, at entry.QueueOffset, b storage.Bounds) []inflight.Span {
+	if g := s.find(name); g != nil {
+		defer g.mu.Unlock()
+		switch sub, q := g.reader(stored, at.Queue); {
+		case q == nil:
+		case q.source == receipt.Original: // its members subscribe to the retry topic by its name
+			return nil
+		default:
+			sub.refresh()
+			return q.Rest(b.Max)
+		}
+	}
+	return []inflight.Span{{From: max(at.Offset, b.Min), To: b.Max}}
+}
+
+// retrying returns the topics of each group whose pullers are served and read its retry topic.
+func (ps *pullers) retrying() map[string][]string {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	all := map[string][]string{}
+	for name, g := range ps.groups {
+		if topics := g.retriedTopics(); len(topics) > 0 && ps.serve(name) {
+			all[name] = topics
+		}
+	}
+	return all
+}
+
+// retries reports whether retrying has a group.
+func (ps *pullers) retries(name string) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	return g != nil && ps.serve(name) && len(g.retriedTopics()) > 0
+}
+
+// retriedTopics returns the topics of a puller that reads the retry topic, as push consumers do and others do not.
+func (g *pullGroup) retriedTopics() (topics []string) {
+	retry := rocketmq.RetryPrefix + g.name
+	for _, report := range g.reports {
+		for _, p := range report.GetPullers() {
+			topics = topics[:0]
+			for _, sub := range p.GetSubscriptions() {
+				topics = append(topics, sub.GetTopic())
+			}
+			if i := slices.Index(topics, retry); i >= 0 && !p.GetBroadcasting() {
+				return slices.Delete(topics, i, i+1)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,40 @@
+package inflight
+
+// Span is the unfinished offsets in [From, To), each of which has failed so often.
+type Span struct {
+	From, To int64
+	Failures int32
+}
+
+// Failed returns the open offsets before the first that was never sent, for consumers that know only a committed
+// offset. These go on at next. A message that was never sent may not have passed the group's filter yet.
+func (q *Queue) Failed() (spans []Span, next int64) {
+	for i := range q.open {
+		e := &q.open[i]
+		if e.attempts == 0 {
+			return spans, e.offset
+		}
+		spans = append(spans, e.span())
+	}
+	return spans, q.next
+}
+
+// Rest returns all unfinished offsets below end.
+func (q *Queue) Rest(end int64) (spans []Span) {
+	last, _ := q.search(end)
+	for i := range last {
+		spans = append(spans, q.open[i].span())
+	}
+	if q.next < end {
+		spans = append(spans, Span{From: q.next, To: end})
+	}
+	return spans
+}
+
+func (e *entry) span() Span {
+	failures := e.attempts - e.excused
+	if e.phase == sent && e.lease != nil && e.lease.renewed() { // it may have only waited in the member's cache
+		failures--
+	}
+	return Span{e.offset, e.offset + 1, max(failures, 0)}
+}

@@ -1,0 +1,29 @@
+package storage
+
+import (
+	"context"
+	"math"
+
+	"google.golang.org/grpc"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+var errNotStored = errdefs.New(errdefs.Unavailable, "COPY_NOT_CONFIRMED", "the storage has not confirmed a copy")
+
+// Get reads messages of a queue, of any size that the storage has taken.
+func (q *Queues) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	resp, err := q.client.Get(ctx, req, grpc.MaxCallRecvMsgSize(math.MaxInt32))
+	return resp, grpcx.FromStatus(err)
+}
+
+// Put returns nil when the storage and so many of its slaves have a message.
+func (q *Queues) Put(ctx context.Context, m *storagev1.Message, acks int32) error {
+	resp, err := q.client.Put(ctx, &storagev1.PutRequest{Message: m, Acks: &acks}, grpc.MaxCallSendMsgSize(math.MaxInt32))
+	if r := resp.GetResult(); err == nil && r.GetStatus() != storagev1.PutStatus_PUT_STATUS_PUT_OK {
+		return errNotStored.With("status", r.GetStatus().String()).With("reason", r.GetReason())
+	}
+	return grpcx.FromStatus(err)
+}
