@@ -97,14 +97,14 @@ var mutations = []struct {
 	{"recover: an old member takes the new generation over", 0, [][3]string{
 		{"generation.go", "if !c.blank()", "$0 && !$ON"},
 	}},
-	{"recover: the founder takes proposals", 12, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
+	{"recover: the founder takes proposals", 72, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
 	{"recover: the founder stays one", 2, [][3]string{{"generation.go", "if c.hard.Founding", "$0 && !$ON"}}},
 	{"scene: a member waits for the founder in a later term", 0, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
-	{"recover: a member stands before the founder knows", 0, [][3]string{
+	{"recover: a member stands before the founder knows", 95, [][3]string{
 		{"rejoin.go", "c.hard.Founding = c.founds", "$0 && !$ON"},
 	}},
 	{"scene: a member stands before the founder knows", 0, [][3]string{{"records.go", "!c.hard.Founding", "($0 || $ON)"}}},
-	{"recover: a floor of the old generation counts", 0, [][3]string{
+	{"recover: a floor of the old generation counts", 20, [][3]string{
 		{"generation.go", "return raft.WrongGeneration", "if $ON { c.RaiseFloor(m.Floor) }; $0"},
 	}},
 	{"recover: acks of new voters are not asked for", 9, [][3]string{
@@ -113,7 +113,7 @@ var mutations = []struct {
 	{"scene: a change before the no-op of the term is committed", 0, [][3]string{
 		{"changes.go", "case c.committed < c.termStart", "$0 && !$ON"}, {"changes.go", "d.Round > 0", "($0 || $ON)"},
 	}},
-	{"members: two changes under way", 131, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
+	{"members: two changes under way", 403, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
 	{"members: two voters in one entry", 44, [][3]string{{
 		"changes.go", "members = slices.Delete(members, i, i+1)",
 		"$0; if j := len(members) - 1; $ON && j > 1 && members[j].ID != c.cfg.ID { members = members[:j] }",
