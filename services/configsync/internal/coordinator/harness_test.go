@@ -71,6 +71,7 @@ type rig struct {
 	begins    map[place]int64
 	refused   []byte // the bodies that Put fails on
 
+	putting  sync.Mutex // put is for one goroutine at a time
 	watching sync.Mutex
 	watcher  func(storage.Ends, bool)
 }
@@ -227,6 +228,8 @@ func (r *rig) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.GetR
 }
 
 func (r *rig) Put(_ context.Context, m *storagev1.Message, _ int32) error {
+	r.putting.Lock()
+	defer r.putting.Unlock()
 	r.mu.Lock()
 	refused := slices.Contains(r.refused, m.GetBody()[0])
 	r.mu.Unlock()
