@@ -177,7 +177,8 @@ func TestSendBack(t *testing.T) {
 	t.Parallel()
 	c := newRig(t, "NORMAL").classic().join("TAG", "*")
 	name := c.name.GetName()
-	back := fields{"offset": offsetOf(c.put("x", "UNIQ_KEY=ID")), "delayLevel": "1", "maxReconsumeTimes": "1"}
+	sent := c.put("x", "UNIQ_KEY=ID")
+	back := fields{"offset": offsetOf(sent), "delayLevel": "1", "maxReconsumeTimes": "1"}
 	c.call(1, 36, fields{"offset": back["offset"] + "1", "delayLevel": "1"}, "")
 	c.call(1, 36, with(back, "originMsgId", "OTHER"), "")
 	c.call(0, 36, with(back, "originMsgId", "ID"), "")
@@ -187,7 +188,8 @@ func TestSendBack(t *testing.T) {
 	}
 	c.call(0, 36, with(back, "offset", fmt.Sprint(v.PhysicalOffset)), "")
 	v = c.records(c.begin(11, with(pullFields(0, long), "topic", "%DLQ%"+name), "")())[0]
-	if v.ReconsumeTimes != 2 || property(v, "RETRY_TOPIC") != name || property(v, "ORIGIN_MESSAGE_ID") != "ID" {
+	if v.ReconsumeTimes != 2 || property(v, "RETRY_TOPIC") != name ||
+		property(v, "ORIGIN_MESSAGE_ID") != sent.Fields["msgId"] {
 		t.Errorf("the dead letter is %+v", v)
 	}
 	if v := c.records(c.begin(33, fields{"offset": offsetOf(c.put("x", "DELAY=99"))}, "")())[0]; property(v, "DELAY") != "18" {

@@ -89,9 +89,10 @@ func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
 	m, attempts := stored.GetMessage(), int64(min(max(stored.GetReconsumeTimes(), 0), 1<<30))
 	props := map[string]string{}
 	maps.Copy(props, m.GetProperties())
-	id := cmp.Or(props[record.PropertyUniqueKey], record.OffsetMessageID(r.conn.storeHost(l), offset))
+	id := record.OffsetMessageID(r.conn.storeHost(l), offset)
 	if !names(r.Fields["originMsgId"], stored) { // a later master has put another message there
-		return answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q", offset, id, r.Fields["originMsgId"])
+		return answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
+			offset, cmp.Or(props[record.PropertyUniqueKey], id), r.Fields["originMsgId"])
 	}
 	props[propRetryTopic] = cmp.Or(props[propRetryTopic], m.GetTopic())
 	props[propOriginID] = cmp.Or(props[propOriginID], id)
