@@ -69,13 +69,15 @@ public class RemotingClient {
         if (has(DefaultMQPushConsumer.class, "setClientRebalance")) {
             all.put("assignment", RemotingClient::assignment);
         }
-        warmUp();
+        warmUp(false);
         Suite.run(args, all);
     }
 
     /** The first call loads classes, which on a busy machine takes longer than the call may. */
-    static void warmUp() throws Exception {
-        DefaultMQProducer p = producer();
+    static void warmUp(boolean tls) throws Exception {
+        DefaultMQProducer p = new DefaultMQProducer("warm" + NUMBER.incrementAndGet());
+        p.setUseTLS(tls);
+        started(p);
         try {
             p.send(message("no-such-topic", "one", m -> { }));
         } catch (Exception expected) {

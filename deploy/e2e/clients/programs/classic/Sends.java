@@ -195,6 +195,7 @@ final class Sends extends RemotingClient {
     }
 
     static String tls(String topic) throws Exception {
+        warmUp(true); // a send waits only 3 s for a route that the client is fetching in the background
         List<String> got = new CopyOnWriteArrayList<>();
         DefaultMQProducer p = new DefaultMQProducer(topic);
         p.setUseTLS(true);
