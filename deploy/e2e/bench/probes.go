@@ -127,6 +127,19 @@ func probes() []probe {
 		{rocketSearch1, rocketSearch(1), besideRocketMQ},
 		{search64, searchBy(64), outside},
 		{rocketSearch64, rocketSearch(64), besideRocketMQ},
+	}, ledgerProbes(), []probe{
+		{commitCall, commitEach(64), outside},
+		{commitStream1, commitBy(512, 1), outside},
+		{commits16, commitBy(512, 16), outside},
+
+		{quarterScale, atScale(25_000, 12), once},
+		{fullScale, atScale(100_000, 60), once},
+	}, diskProbes(), idleProbes(), applicationProbes())
+}
+
+func ledgerProbes() []probe {
+	const plain = "yes"
+	return []probe{
 		{addStream1, appendBy("", 1), outside},
 		{addCall1, appendBy(plain, 1), outside},
 		{nats1, replicated("nats", 1), besideNATS},
@@ -141,13 +154,7 @@ func probes() []probe {
 		{raft512, replicated("raft", 512), besideRaft},
 		{addStream4096, appendBy("", 4096), outside},
 		{natsFast, fastIngest(4096), besideNATS},
-		{commitCall, commitEach(64), outside},
-		{commitStream1, commitBy(512, 1), outside},
-		{commits16, commitBy(512, 16), outside},
-
-		{quarterScale, atScale(25_000, 12), once},
-		{fullScale, atScale(100_000, 60), once},
-	}, diskProbes(), idleProbes(), applicationProbes())
+	}
 }
 
 // probesOf returns the probes that the rows need; only those of the product itself where another revision stands beside it.

@@ -32,8 +32,8 @@ func (c *Core) found() {
 
 func (c *Core) isFounder() bool { return c.hard.Founding && c.hard.Vote == c.cfg.ID }
 
-// learnOfFounding lets a member stand once the founder's no-op is committed, which shows that the founder has saved the
-// end of its founding.
+// learnOfFounding lets a member stand after the founder's no-op is committed, which shows that the founder has saved
+// the end of its founding.
 func (c *Core) learnOfFounding() {
 	if !c.hard.Founding {
 		return
