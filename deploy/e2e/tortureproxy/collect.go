@@ -1,13 +1,17 @@
 package main
 
 import (
+	"bytes"
+	"compress/zlib"
 	"context"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // collect reads what was stored since its last call, at the master.
@@ -68,7 +72,7 @@ func (r *run) collectQueue(ctx context.Context, reader *client.Reader, q *client
 // add notes messages that are the next ones of their queue.
 func (f *facts) add(all ...*client.StoredMessage) {
 	for _, m := range all {
-		id, at := identify(m.GetMessage().GetBody()), place{m.GetMessage().GetTopic(), m.GetMessage().GetQueueId()}
+		id, at := identify(unpacked(m.GetMessage())), place{m.GetMessage().GetTopic(), m.GetMessage().GetQueueId()}
 		if m.GetQueueOffset() != f.ends[at] {
 			continue
 		}
@@ -79,4 +83,17 @@ func (f *facts) add(all ...*client.StoredMessage) {
 		}
 		f.ends[at]++
 	}
+}
+
+// unpacked returns a body as it was sent. An orderly consumer of the classic Java client compresses a large one that
+// it gives up, whatever the application's producers do.
+func unpacked(m *client.Message) []byte {
+	if m.GetSysFlag()&record.SysFlagCompressed != 0 {
+		if r, err := zlib.NewReader(bytes.NewReader(m.GetBody())); err == nil {
+			if body, err := io.ReadAll(r); err == nil {
+				return body
+			}
+		}
+	}
+	return m.GetBody()
 }
