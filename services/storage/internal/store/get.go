@@ -129,6 +129,9 @@ func (s *Store) mayLag(g *Get, queued int64) bool {
 func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResult) error {
 	var units [64]queue.Unit
 	used := 0
+	if g.Filter.All() && r.Next < r.Max { // a Record is large, and growing the list would copy each several times
+		r.Records = make([]Record, 0, min(r.Max-r.Next, int64(g.MaxMessages), 128))
+	}
 	for scanned := 0; scanned < maxScan && r.Next < r.Max && ctx.Err() == nil; {
 		want := min(int64(len(units)), r.Max-r.Next)
 		n, err := q.Read(r.Next, units[:want])
@@ -156,7 +159,7 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 				return fmtQueue(err, q, r.Next)
 			}
 			r.Next++
-			if tag, _ := rec.View.Property(record.PropertyTags); !g.Filter.Match(tag) {
+			if !passes(g.Filter, &rec.View) {
 				continue // another tag of the same hash
 			}
 			if record.IsLight(g.Topic) { // consumers go on, and commit, by the place that a message states
@@ -167,6 +170,14 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 		}
 	}
 	return ctx.Err()
+}
+
+func passes(f record.TagFilter, v *record.View) bool {
+	if f.All() {
+		return true
+	}
+	tag, _ := v.Property(record.PropertyTags)
+	return f.Match(tag)
 }
 
 func fmtQueue(err error, q *queue.Queue, at int64) error {
