@@ -24,6 +24,7 @@ type Release struct {
 var all = []Release{
 	{1, "495fd2d"},
 	{2, "a6b26c9"},
+	{3, "49120c69"},
 }
 
 // Name is what the files and folders of the release are called: release1.
