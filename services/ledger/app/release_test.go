@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 )
@@ -80,4 +81,53 @@ func openReleasedFolders(t *testing.T, r release.Release) {
 		t.Errorf("entry %d, appended again with its key: %v, %v", keyed.GetIndex(), again, err)
 	}
 	newClient(t).put(g, "one more")
+}
+
+// TestReleasedMembersAndPurge opens the folders of a group that has removed all its founders, and has purged the
+// entries of its first changes: n0 is as its removal left it, n3 is the only voter, and n4 a non-voter. Nothing listens
+// at the addresses in their log, so the group goes on as after a move.
+func TestReleasedMembersAndPurge(t *testing.T) {
+	t.Parallel()
+	release.Each(t, 3, func(t *testing.T, r release.Release) {
+		dir := filepath.Join(r.Folders(t, "ledger"), "changed")
+		entries := release.Stored[ledgerv1.LedgerEntry](t, r, "ledger", "changed-entry")
+		nodes := map[string]*testNode{}
+		for _, want := range release.Stored[ledgerv1.StatusResponse](t, r, "ledger", "changed-member") {
+			s := newGroup(t, 1, briefStop, func(c *Config) {
+				c.Group, c.SelfID, c.Peers = r.Name(), want.GetId(), nil
+				c.MappedFileSizeForEntryData, c.MappedFileSizeForEntryIndex = 0, 0
+				c.MaxBodySize, c.MaxBatchSize = 1<<10, 2<<10
+			})[0].onDisk()
+			s.cfg.StorePath, nodes[want.GetId()] = filepath.Join(dir, want.GetId()), s
+			st := s.start().status()
+			have := &ledgerv1.StatusResponse{
+				Id: st.GetId(), Key: st.GetKey(), FirstIndex: st.GetFirstIndex(), Floor: st.GetFloor(),
+				Members: st.GetMembers(), MembersIndex: st.GetMembersIndex(),
+			}
+			release.Same(t, "members", []*ledgerv1.StatusResponse{have}, []*ledgerv1.StatusResponse{want})
+		}
+		read := func(s *testNode, from int64) ([]*ledgerv1.LedgerEntry, error) {
+			got, err := s.ledger().GetRange(t.Context(), &ledgerv1.GetRangeRequest{
+				Index: from, MaxEntries: int32(len(entries)), Consistency: ledgerv1.Consistency_CONSISTENCY_LOCAL,
+			})
+			return got.GetEntries(), err
+		}
+		nodes["n0"].end()
+		g, first := []*testNode{nodes["n3"], nodes["n4"]}, entries[0].GetIndex()
+		c := goClient(t, leader(t, g[:1]))
+		for _, s := range g {
+			change(c, ledger.UpdateMember, s)
+		}
+		last := newClient(t).put(g, "one more").GetIndex()
+		for _, s := range g {
+			s.awaitCommit(last)
+			have, err := read(s, first)
+			if err != nil {
+				t.Fatal(err)
+			}
+			release.Same(t, "entries of "+s.cfg.SelfID, have, entries)
+			_, err = read(s, first-1)
+			wantReason(t, "a read of a purged entry", err, "INDEX_OUT_OF_RANGE")
+		}
+	})
 }
