@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/tandemlog/tandem/pkg/testkit/release"
 )
 
 // composed are the metrics whose names are not written out in the source.
@@ -27,7 +29,8 @@ func composed() []string {
 }
 
 // TestTheManualListsEachMetric compares the list with the instruments that the source makes, many of which a running
-// node shows only after a rare event. `make monitoring` compares it with what nodes show.
+// node shows only after a rare event. `make monitoring` compares it with what nodes show. No metric of a release
+// may be missing.
 func TestTheManualListsEachMetric(t *testing.T) {
 	made := composed()
 	for _, root := range []string{"pkg", "services"} {
@@ -41,6 +44,7 @@ func TestTheManualListsEachMetric(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	release.Keep(t, "metrics", "", made)
 	listed := must(listedMetrics(deploy))
 	for _, name := range made {
 		if !listed[name] {

@@ -8,15 +8,21 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// TestAPI compares what other modules can import, as the compiler sees it: pkg/client, the packages below it, and what these hand out
-// of others.
+// public matches the objects that programs use: all of pkg/client and the packages below it, what these hand out of
+// others, and what makes credentials and tells why they were refused.
+var public = regexp.MustCompile(`^pkg/(client[./]|(errdefs|grpcx)\.|rights\.(Err|Keys$)|` +
+	`grpcx/authz\.(Account|Root|ReadKeys|ErrOff|ErrQuota)$)`)
+
+// TestAPI compares what other modules can import, as the compiler sees it.
 func TestAPI(t *testing.T) {
 	const module = "github.com/tandemlog/tandem/"
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", module+"pkg/client/...").Output()
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}",
+		module+"pkg/client/...", module+"pkg/grpcx/authz").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,15 +36,15 @@ func TestAPI(t *testing.T) {
 	var have []string
 	for path := range compiled {
 		name := strings.TrimPrefix(path, module)
-		if strings.Contains(name, "/internal/") || name != "pkg/errdefs" && name != "pkg/grpcx" && !strings.HasPrefix(name, "pkg/client") {
+		if strings.Contains(name, "/internal/") || !strings.HasPrefix(name, "pkg/") {
 			continue
 		}
 		pkg, err := imports.Import(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, name := range pkg.Scope().Names() {
-			if obj := pkg.Scope().Lookup(name); obj.Exported() {
+		for _, member := range pkg.Scope().Names() {
+			if obj := pkg.Scope().Lookup(member); obj.Exported() && public.MatchString(name+"."+member) {
 				have = append(have, api.object(obj)...)
 			}
 		}

@@ -44,11 +44,13 @@ func KeepService(t *testing.T, name, variable string, cfg any) {
 	words := strings.NewReplacer("EMPTY", t.TempDir(), "BUSY", busy.Addr().String())
 	for _, args := range []string{
 		"-version", "-check-config", "-nonsense", "nonsense", "-set nonsense=1", "-set telemetry.debugListen=BUSY", "-health -set listen=BUSY",
-		"check -h", "check -nonsense", "check EMPTY",
+		"check -h", "check -nonsense", "check EMPTY", "check-tables -h", "check-tables EMPTY",
 	} {
 		_, err := servicetest.Run(t, variable, strings.Fields(words.Replace(args))...)
 		have = append(have, fmt.Sprintf("exit %d of %s", exitCode(err), args))
 	}
+	have = append(have, fmt.Sprintf("exit %d of a command that could not do its work", service.ExitUndone),
+		fmt.Sprintf("exit %d of a second signal", service.ExitKilled))
 	Keep(t, name, "exit ", have)
 }
 

@@ -1,9 +1,15 @@
 package release
 
 import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // TestVariables: OpenTelemetry's own variables name a collector. Those of Tandem are in the lists of the programs.
@@ -17,5 +23,24 @@ func TestVariables(t *testing.T) {
 			}
 		})
 	}
-	Keep(t, "variables", "", have)
+	Keep(t, "variables", "", append(have, variablesInSources(t)...))
+}
+
+// variablesInSources returns those that package telemetry names. Its own tests check what they do.
+func variablesInSources(t *testing.T) (names []string) {
+	files, err := filepath.Glob(filepath.Join(testkit.ModuleRoot(t), "pkg", "telemetry", "*.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	literal := regexp.MustCompile(`"(OTEL_[A-Z_*]+)"`)
+	for _, file := range slices.DeleteFunc(files, func(f string) bool { return strings.HasSuffix(f, "_test.go") }) {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range literal.FindAllStringSubmatch(string(source), -1) {
+			names = append(names, strings.Replace(m[1], "*", "TRACES", 1), strings.Replace(m[1], "*", "METRICS", 1))
+		}
+	}
+	return names
 }

@@ -22,6 +22,9 @@ func TestReleasedNames(t *testing.T) {
 	var walk func(*cobra.Command)
 	walk = func(c *cobra.Command) {
 		have = append(have, "command "+c.CommandPath())
+		for _, alias := range c.Aliases {
+			have = append(have, fmt.Sprintf("command %s is also %s", c.CommandPath(), alias))
+		}
 		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			have = append(have, fmt.Sprintf("flag %s --%s %s = %q", c.CommandPath(), f.Name, f.Value.Type(), f.DefValue))
 			if f.Shorthand != "" {
@@ -33,6 +36,10 @@ func TestReleasedNames(t *testing.T) {
 		}
 	}
 	walk(a.root())
+	for _, args := range []string{"context list", "status --addr 127.0.0.1:1"} { // these read variables as they run
+		(&app{in: a.in, out: a.out, errOut: a.errOut, env: a.env}).run(t.Context(), strings.Fields(args))
+	}
+	have = append(have, fmt.Sprintf("exit %d of a second signal", exitInterrupted))
 	for _, args := range []string{"--help", "--version", "nonsense", "status --nonsense", "status --addr 127.0.0.1:1"} {
 		have = append(have, fmt.Sprintf("exit %d of %s", ctl(t, "", "", strings.Fields(args)...).code, args))
 	}
