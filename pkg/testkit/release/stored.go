@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
-// Folders unpacks what the release's storages or ledgers wrote, and returns the folder that has one for each node.
+// Folders unpacks what the release's storages, ledgers or broker wrote, and returns the folder that has it.
 func (r Release) Folders(t *testing.T, service string) string {
 	t.Helper()
 	return testkit.Golden(t, r.Name()+"-"+service)

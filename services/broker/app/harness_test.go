@@ -122,8 +122,10 @@ type child struct {
 func start(t *testing.T, dir string, args ...string) *child {
 	t.Helper()
 	c := &child{t: t, log: &servicetest.Record{}, endpoint: servicetest.FreeAddr(t)}
-	c.cmd = servicetest.Command(childVar, append(args, "-set", "proxy.listen="+c.endpoint,
-		"-set", "storage.mappedFileSizeCommitLog=8MiB", "-set", "storage.mappedFileSizeConsumeQueue=2000")...)
+	c.cmd = servicetest.Command(childVar, append([]string{
+		"-set", "proxy.listen=" + c.endpoint,
+		"-set", "storage.mappedFileSizeCommitLog=8MiB", "-set", "storage.mappedFileSizeConsumeQueue=2000",
+	}, args...)...)
 	c.cmd.Dir, c.cmd.Stdout, c.cmd.Stderr = dir, c.log, c.log
 	c.cmd.Env = append(c.cmd.Env, "GOMEMLIMIT=1GiB")
 	servicetest.Fork(t, c.cmd)
