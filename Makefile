@@ -78,7 +78,7 @@ torture-ledger: build ## Whole ledgers killed, frozen, cut off and with a full d
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: ledger-scenes
-ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded from releases 1 and 2, and takes 20 million entries into 1 GiB (SCENES=replace,upgrade1,upgrade2,purge).
+ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded from releases 1 and 2, and takes 20 million entries into 1 GiB (SCENES=replace,upgrade1,upgrade2,purge; only by name: upgrade3).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-proxy

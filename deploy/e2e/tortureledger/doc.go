@@ -31,6 +31,7 @@
 //	                    and its tail reads each entry once
 //	upgrade1, upgrade2  under the same load, a group of that release is upgraded node by node. A change of members is
 //	                    refused until the last one is; then a member is replaced. It needs the Git history
+//	upgrade3            the same from release 3, which refuses no change. It is played only by name
 //	purge               -entries go through a log of -limit MiB while a follower is stopped. Files and memory stay bounded
 //	                    and the rate holds; the follower comes back by itself, and a restart is ready within 2 s
 //

@@ -21,6 +21,8 @@ type scene struct {
 	client *ledger.Client // was given the founders only
 }
 
+const sceneNames = "replace,upgrade1,upgrade2,upgrade3,purge"
+
 // playScenes plays those of a list such as replace,purge.
 func playScenes(ctx context.Context, r *rounds.Run, list string, size purgeSize) error {
 	type play struct {
@@ -29,17 +31,19 @@ func playScenes(ctx context.Context, r *rounds.Run, list string, size purgeSize)
 	}
 	all := []play{
 		{"replace", (*scene).replaceAll},
-		{"upgrade1", func(s *scene, ctx context.Context) error { return s.upgrade(ctx, "495fd2d") }},
-		{"upgrade2", func(s *scene, ctx context.Context) error { return s.upgrade(ctx, "a6b26c9") }},
+		{"upgrade1", func(s *scene, ctx context.Context) error { return s.upgrade(ctx, "495fd2d", true) }},
+		{"upgrade2", func(s *scene, ctx context.Context) error { return s.upgrade(ctx, "a6b26c9", true) }},
 		{"purge", func(s *scene, ctx context.Context) error { return s.purge(ctx, size) }},
 	}
 	chosen := all
+	all = append(all, // only by name
+		play{"upgrade3", func(s *scene, ctx context.Context) error { return s.upgrade(ctx, "49120c69", false) }})
 	if list != "all" {
 		chosen = nil
 		for name := range strings.SplitSeq(list, ",") {
 			i := slices.IndexFunc(all, func(p play) bool { return p.name == name })
 			if i < 0 {
-				return fmt.Errorf("-scenes: there is no %q; write all, or some of replace,upgrade1,upgrade2,purge", name)
+				return fmt.Errorf("-scenes: there is no %q; write all, or some of %s", name, sceneNames)
 			}
 			chosen = append(chosen, all[i])
 		}
@@ -142,9 +146,9 @@ func (s *scene) replaceAll(ctx context.Context) error {
 	return s.underClients(ctx, copies, s.replace)
 }
 
-// upgrade takes a group of an old release to this one, node by node and on the same folders. Members cannot change
-// until the last one is upgraded.
-func (s *scene) upgrade(ctx context.Context, commit string) error {
+// upgrade takes a group of an old release to this one, node by node and on the same folders. If the release has
+// fixed members, they cannot change until the last one is upgraded.
+func (s *scene) upgrade(ctx context.Context, commit string, fixedMembers bool) error {
 	old, err := cluster.BuildCommit(ctx, filepath.Join(s.Dir, commit), commit, "ledger")
 	if err == nil {
 		err = s.found(ctx, old)
@@ -160,18 +164,14 @@ func (s *scene) upgrade(ctx context.Context, commit string) error {
 		if i == copies {
 			return s.replace(ctx, 0)
 		}
-		if i > 0 { // an old leader does not know the call at all
-			err := s.Await(ctx, "n0 as the leader", func() bool { return s.tandemctl(ctx, "transfer", "n0") == nil })
-			if err != nil {
+		if fixedMembers {
+			if err := s.refusesChange(ctx, extra, i); err != nil {
 				return err
 			}
-		}
-		_, err := s.client.ChangeMembers(ctx, &ledger.Change{Kind: ledger.AddMember, Id: extra.Name, Address: extra.Addr})
-		if !errors.Is(err, ledger.ErrOldRelease) || status(ctx, extra).GetKey() != 0 {
-			return errors.Join(fmt.Errorf("a change beside %d old nodes must be refused with OLD_RELEASE", copies-i), err)
+			fmt.Printf("a change is refused while %d of the nodes run %s\n", copies-i, commit)
 		}
 		n := s.nodes[i]
-		fmt.Printf("a change is refused while %d of the nodes run %s; %s is upgraded\n", copies-i, commit, n.Name)
+		fmt.Printf("%s is upgraded from %s\n", n.Name, commit)
 		if err := n.Terminate(s.Patience); err != nil {
 			return err
 		}
@@ -181,4 +181,19 @@ func (s *scene) upgrade(ctx context.Context, commit string) error {
 		}
 		return s.awaitReady(ctx, n)
 	})
+}
+
+// refusesChange checks that extra cannot be added while only so many nodes are upgraded.
+func (s *scene) refusesChange(ctx context.Context, extra *cluster.Member, upgraded int) error {
+	if upgraded > 0 { // an old leader does not know the call at all
+		err := s.Await(ctx, "n0 as the leader", func() bool { return s.tandemctl(ctx, "transfer", "n0") == nil })
+		if err != nil {
+			return err
+		}
+	}
+	_, err := s.client.ChangeMembers(ctx, &ledger.Change{Kind: ledger.AddMember, Id: extra.Name, Address: extra.Addr})
+	if !errors.Is(err, ledger.ErrOldRelease) || status(ctx, extra).GetKey() != 0 {
+		return errors.Join(fmt.Errorf("a change beside %d old nodes must be refused with OLD_RELEASE", copies-upgraded), err)
+	}
+	return nil
 }
