@@ -4,7 +4,9 @@
 // The lists in testdata/releaseN have the names that release N added, and do not change. Tests compare them with what
 // the code has now: more is fine, a line that is gone is an error.
 //
-//	api        exported API of pkg/client and of the packages below it
+//	api        exported API of pkg/client and of the packages below it, and what their callers need of others
+//	chart      values of the Helm chart: defaults, types and choices
+//	metrics    names of all metrics that the sources make, also of rare ones; the test is in deploy/e2e/monitoring
 //	reasons    reasons of errors
 //	variables  environment variables of OpenTelemetry that count
 //	NAME       of a program: commands, flags, keys with variable, type and default, exit codes, metrics with labels
@@ -12,9 +14,12 @@
 // To add a release, at its commit:
 //
 //  1. Add its row to the table in release.go.
-//  2. Run `TANDEM_RECORD_RELEASE=1 make test`, which writes its lists. Remove the lines that are no promise to users.
+//  2. Run `make test` and `go test ./deploy/e2e/monitoring` with TANDEM_RECORD_RELEASE=1, which writes its lists.
+//     Remove the lines that are no promise to users, and the metrics that a test shows only now and then.
 //  3. Run `buf build --exclude-source-info -o proto/releaseN.binpb`. `make lint` compares the protos with each image.
-//  4. Let its binaries write the folders that the tests in services/*/release_test.go describe. Pack them as
-//     services/{storage,ledger}/app/testdata/golden/releaseN-SERVICE.tar.gz, beside a text for Stored, and export its
-//     tables to services/configsync/app/testdata/releaseN.
+//  4. Let its binaries write the folders that the tests in services/*/app/release_test.go describe. Pack them as
+//     services/{storage,ledger,broker}/app/testdata/golden/releaseN-SERVICE.tar.gz, beside a text for Stored, and
+//     export its tables to services/configsync/app/testdata/releaseN. A ledger whose members change keeps their
+//     addresses, which the test's nodes dial: give it the ports 1 to 5 of loopback, in a network namespace.
+//  5. Add it to the scenes in deploy/e2e/tortureledger, and to README.md, CONTRIBUTING.md and UPGRADE.md.
 package release
