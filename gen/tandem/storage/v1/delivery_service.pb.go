@@ -622,6 +622,175 @@ func (x *RelayChecksResponse) GetCheck() *CheckTransactionsResponse {
 	return nil
 }
 
+type ListRetriesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this consumer group; empty: all.
+	Group         string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRetriesRequest) Reset() {
+	*x = ListRetriesRequest{}
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRetriesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRetriesRequest) ProtoMessage() {}
+
+func (x *ListRetriesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRetriesRequest.ProtoReflect.Descriptor instead.
+func (*ListRetriesRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ListRetriesRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+type ListRetriesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By group; one without waiting retries is left out.
+	Groups        []*GroupRetries `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRetriesResponse) Reset() {
+	*x = ListRetriesResponse{}
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRetriesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRetriesResponse) ProtoMessage() {}
+
+func (x *ListRetriesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRetriesResponse.ProtoReflect.Descriptor instead.
+func (*ListRetriesResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ListRetriesResponse) GetGroups() []*GroupRetries {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+// GroupRetries are the retries of a consumer group that wait for their delay level.
+type GroupRetries struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Group    string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Messages int64                  `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
+	// When the next one is due, milliseconds since 1970.
+	NextDueTimestamp int64 `protobuf:"varint,3,opt,name=next_due_timestamp,json=nextDueTimestamp,proto3" json:"next_due_timestamp,omitempty"`
+	// The one that has waited longest, and when it is due.
+	Oldest             *MessageHead `protobuf:"bytes,4,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	OldestDueTimestamp int64        `protobuf:"varint,5,opt,name=oldest_due_timestamp,json=oldestDueTimestamp,proto3" json:"oldest_due_timestamp,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *GroupRetries) Reset() {
+	*x = GroupRetries{}
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupRetries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupRetries) ProtoMessage() {}
+
+func (x *GroupRetries) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupRetries.ProtoReflect.Descriptor instead.
+func (*GroupRetries) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *GroupRetries) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *GroupRetries) GetMessages() int64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *GroupRetries) GetNextDueTimestamp() int64 {
+	if x != nil {
+		return x.NextDueTimestamp
+	}
+	return 0
+}
+
+func (x *GroupRetries) GetOldest() *MessageHead {
+	if x != nil {
+		return x.Oldest
+	}
+	return nil
+}
+
+func (x *GroupRetries) GetOldestDueTimestamp() int64 {
+	if x != nil {
+		return x.OldestDueTimestamp
+	}
+	return 0
+}
+
 // DeliveryStatus says what waits in the log of a node.
 type DeliveryStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -642,7 +811,7 @@ type DeliveryStatus struct {
 
 func (x *DeliveryStatus) Reset() {
 	*x = DeliveryStatus{}
-	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -654,7 +823,7 @@ func (x *DeliveryStatus) String() string {
 func (*DeliveryStatus) ProtoMessage() {}
 
 func (x *DeliveryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_delivery_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -667,7 +836,7 @@ func (x *DeliveryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryStatus.ProtoReflect.Descriptor instead.
 func (*DeliveryStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_delivery_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeliveryStatus) GetDelivering() bool {
@@ -716,7 +885,7 @@ var File_tandem_storage_v1_delivery_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\n" +
-	"(tandem/storage/v1/delivery_service.proto\x12\x11tandem.storage.v1\x1a\x1btandem/authz/v1/right.proto\x1a'tandem/storage/v1/message_service.proto\"J\n" +
+	"(tandem/storage/v1/delivery_service.proto\x12\x11tandem.storage.v1\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/head.proto\x1a'tandem/storage/v1/message_service.proto\"J\n" +
 	"\rRecallRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12#\n" +
 	"\rrecall_handle\x18\x02 \x01(\tR\frecallHandle\"/\n" +
@@ -752,7 +921,17 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\x13RelayChecksResponse\x12\x1f\n" +
 	"\vproducer_id\x18\x01 \x01(\tR\n" +
 	"producerId\x12B\n" +
-	"\x05check\x18\x02 \x01(\v2,.tandem.storage.v1.CheckTransactionsResponseR\x05check\"\xee\x01\n" +
+	"\x05check\x18\x02 \x01(\v2,.tandem.storage.v1.CheckTransactionsResponseR\x05check\"*\n" +
+	"\x12ListRetriesRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"N\n" +
+	"\x13ListRetriesResponse\x127\n" +
+	"\x06groups\x18\x01 \x03(\v2\x1f.tandem.storage.v1.GroupRetriesR\x06groups\"\xd8\x01\n" +
+	"\fGroupRetries\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1a\n" +
+	"\bmessages\x18\x02 \x01(\x03R\bmessages\x12,\n" +
+	"\x12next_due_timestamp\x18\x03 \x01(\x03R\x10nextDueTimestamp\x126\n" +
+	"\x06oldest\x18\x04 \x01(\v2\x1e.tandem.storage.v1.MessageHeadR\x06oldest\x120\n" +
+	"\x14oldest_due_timestamp\x18\x05 \x01(\x03R\x12oldestDueTimestamp\"\xee\x01\n" +
 	"\x0eDeliveryStatus\x12\x1e\n" +
 	"\n" +
 	"delivering\x18\x01 \x01(\bR\n" +
@@ -765,12 +944,13 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\x12TransactionOutcome\x12#\n" +
 	"\x1fTRANSACTION_OUTCOME_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aTRANSACTION_OUTCOME_COMMIT\x10\x01\x12 \n" +
-	"\x1cTRANSACTION_OUTCOME_ROLLBACK\x10\x022\x9a\x04\n" +
+	"\x1cTRANSACTION_OUTCOME_ROLLBACK\x10\x022\x89\x05\n" +
 	"\x0fDeliveryService\x12d\n" +
 	"\x06Recall\x12 .tandem.storage.v1.RecallRequest\x1a!.tandem.storage.v1.RecallResponse\"\x15\x92\xf5\x18\x11Pub Topic:{topic}\x12\x93\x01\n" +
 	"\x0eEndTransaction\x12(.tandem.storage.v1.EndTransactionRequest\x1a).tandem.storage.v1.EndTransactionResponse\",\x92\xf5\x18(handler: Pub on the half message's topic\x12\x9d\x01\n" +
 	"\x11CheckTransactions\x12+.tandem.storage.v1.CheckTransactionsRequest\x1a,.tandem.storage.v1.CheckTransactionsResponse\"+\x92\xf5\x18'handler: Pub on the topic of each check0\x01\x12k\n" +
-	"\vRelayChecks\x12%.tandem.storage.v1.RelayChecksRequest\x1a&.tandem.storage.v1.RelayChecksResponse\"\t\x92\xf5\x18\x05super(\x010\x01B=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
+	"\vRelayChecks\x12%.tandem.storage.v1.RelayChecksRequest\x1a&.tandem.storage.v1.RelayChecksResponse\"\t\x92\xf5\x18\x05super(\x010\x01\x12m\n" +
+	"\vListRetries\x12%.tandem.storage.v1.ListRetriesRequest\x1a&.tandem.storage.v1.ListRetriesResponse\"\x0f\x92\xf5\x18\vGet ClusterB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
 
 var (
 	file_tandem_storage_v1_delivery_service_proto_rawDescOnce sync.Once
@@ -785,7 +965,7 @@ func file_tandem_storage_v1_delivery_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_delivery_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_storage_v1_delivery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_tandem_storage_v1_delivery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_tandem_storage_v1_delivery_service_proto_goTypes = []any{
 	(TransactionOutcome)(0),           // 0: tandem.storage.v1.TransactionOutcome
 	(*RecallRequest)(nil),             // 1: tandem.storage.v1.RecallRequest
@@ -797,27 +977,35 @@ var file_tandem_storage_v1_delivery_service_proto_goTypes = []any{
 	(*RelayChecksRequest)(nil),        // 7: tandem.storage.v1.RelayChecksRequest
 	(*LiveProducer)(nil),              // 8: tandem.storage.v1.LiveProducer
 	(*RelayChecksResponse)(nil),       // 9: tandem.storage.v1.RelayChecksResponse
-	(*DeliveryStatus)(nil),            // 10: tandem.storage.v1.DeliveryStatus
-	(*StoredMessage)(nil),             // 11: tandem.storage.v1.StoredMessage
+	(*ListRetriesRequest)(nil),        // 10: tandem.storage.v1.ListRetriesRequest
+	(*ListRetriesResponse)(nil),       // 11: tandem.storage.v1.ListRetriesResponse
+	(*GroupRetries)(nil),              // 12: tandem.storage.v1.GroupRetries
+	(*DeliveryStatus)(nil),            // 13: tandem.storage.v1.DeliveryStatus
+	(*StoredMessage)(nil),             // 14: tandem.storage.v1.StoredMessage
+	(*MessageHead)(nil),               // 15: tandem.storage.v1.MessageHead
 }
 var file_tandem_storage_v1_delivery_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.storage.v1.EndTransactionRequest.outcome:type_name -> tandem.storage.v1.TransactionOutcome
-	11, // 1: tandem.storage.v1.CheckTransactionsResponse.message:type_name -> tandem.storage.v1.StoredMessage
+	14, // 1: tandem.storage.v1.CheckTransactionsResponse.message:type_name -> tandem.storage.v1.StoredMessage
 	8,  // 2: tandem.storage.v1.RelayChecksRequest.live:type_name -> tandem.storage.v1.LiveProducer
 	6,  // 3: tandem.storage.v1.RelayChecksResponse.check:type_name -> tandem.storage.v1.CheckTransactionsResponse
-	1,  // 4: tandem.storage.v1.DeliveryService.Recall:input_type -> tandem.storage.v1.RecallRequest
-	3,  // 5: tandem.storage.v1.DeliveryService.EndTransaction:input_type -> tandem.storage.v1.EndTransactionRequest
-	5,  // 6: tandem.storage.v1.DeliveryService.CheckTransactions:input_type -> tandem.storage.v1.CheckTransactionsRequest
-	7,  // 7: tandem.storage.v1.DeliveryService.RelayChecks:input_type -> tandem.storage.v1.RelayChecksRequest
-	2,  // 8: tandem.storage.v1.DeliveryService.Recall:output_type -> tandem.storage.v1.RecallResponse
-	4,  // 9: tandem.storage.v1.DeliveryService.EndTransaction:output_type -> tandem.storage.v1.EndTransactionResponse
-	6,  // 10: tandem.storage.v1.DeliveryService.CheckTransactions:output_type -> tandem.storage.v1.CheckTransactionsResponse
-	9,  // 11: tandem.storage.v1.DeliveryService.RelayChecks:output_type -> tandem.storage.v1.RelayChecksResponse
-	8,  // [8:12] is the sub-list for method output_type
-	4,  // [4:8] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	12, // 4: tandem.storage.v1.ListRetriesResponse.groups:type_name -> tandem.storage.v1.GroupRetries
+	15, // 5: tandem.storage.v1.GroupRetries.oldest:type_name -> tandem.storage.v1.MessageHead
+	1,  // 6: tandem.storage.v1.DeliveryService.Recall:input_type -> tandem.storage.v1.RecallRequest
+	3,  // 7: tandem.storage.v1.DeliveryService.EndTransaction:input_type -> tandem.storage.v1.EndTransactionRequest
+	5,  // 8: tandem.storage.v1.DeliveryService.CheckTransactions:input_type -> tandem.storage.v1.CheckTransactionsRequest
+	7,  // 9: tandem.storage.v1.DeliveryService.RelayChecks:input_type -> tandem.storage.v1.RelayChecksRequest
+	10, // 10: tandem.storage.v1.DeliveryService.ListRetries:input_type -> tandem.storage.v1.ListRetriesRequest
+	2,  // 11: tandem.storage.v1.DeliveryService.Recall:output_type -> tandem.storage.v1.RecallResponse
+	4,  // 12: tandem.storage.v1.DeliveryService.EndTransaction:output_type -> tandem.storage.v1.EndTransactionResponse
+	6,  // 13: tandem.storage.v1.DeliveryService.CheckTransactions:output_type -> tandem.storage.v1.CheckTransactionsResponse
+	9,  // 14: tandem.storage.v1.DeliveryService.RelayChecks:output_type -> tandem.storage.v1.RelayChecksResponse
+	11, // 15: tandem.storage.v1.DeliveryService.ListRetries:output_type -> tandem.storage.v1.ListRetriesResponse
+	11, // [11:16] is the sub-list for method output_type
+	6,  // [6:11] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_delivery_service_proto_init() }
@@ -825,6 +1013,7 @@ func file_tandem_storage_v1_delivery_service_proto_init() {
 	if File_tandem_storage_v1_delivery_service_proto != nil {
 		return
 	}
+	file_tandem_storage_v1_head_proto_init()
 	file_tandem_storage_v1_message_service_proto_init()
 	file_tandem_storage_v1_delivery_service_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tandem_storage_v1_delivery_service_proto_msgTypes[6].OneofWrappers = []any{
@@ -838,7 +1027,7 @@ func file_tandem_storage_v1_delivery_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_delivery_service_proto_rawDesc), len(file_tandem_storage_v1_delivery_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	DeliveryService_EndTransaction_FullMethodName    = "/tandem.storage.v1.DeliveryService/EndTransaction"
 	DeliveryService_CheckTransactions_FullMethodName = "/tandem.storage.v1.DeliveryService/CheckTransactions"
 	DeliveryService_RelayChecks_FullMethodName       = "/tandem.storage.v1.DeliveryService/RelayChecks"
+	DeliveryService_ListRetries_FullMethodName       = "/tandem.storage.v1.DeliveryService/ListRetries"
 )
 
 // DeliveryServiceClient is the client API for DeliveryService service.
@@ -50,6 +51,9 @@ type DeliveryServiceClient interface {
 	// they come and go, and reports for each check, in their order, whether it has reached its producer. Only then does
 	// the check count.
 	RelayChecks(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayChecksRequest, RelayChecksResponse], error)
+	// ListRetries counts the retries of classic consumers that wait for their delay level: the delayed messages that go to
+	// a topic %RETRY%group. Every node answers. UNAVAILABLE with INDEX_BEHIND while it builds its index of waiting messages.
+	ListRetries(ctx context.Context, in *ListRetriesRequest, opts ...grpc.CallOption) (*ListRetriesResponse, error)
 }
 
 type deliveryServiceClient struct {
@@ -112,6 +116,16 @@ func (c *deliveryServiceClient) RelayChecks(ctx context.Context, opts ...grpc.Ca
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type DeliveryService_RelayChecksClient = grpc.BidiStreamingClient[RelayChecksRequest, RelayChecksResponse]
 
+func (c *deliveryServiceClient) ListRetries(ctx context.Context, in *ListRetriesRequest, opts ...grpc.CallOption) (*ListRetriesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRetriesResponse)
+	err := c.cc.Invoke(ctx, DeliveryService_ListRetries_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DeliveryServiceServer is the server API for DeliveryService service.
 // All implementations must embed UnimplementedDeliveryServiceServer
 // for forward compatibility.
@@ -137,6 +151,9 @@ type DeliveryServiceServer interface {
 	// they come and go, and reports for each check, in their order, whether it has reached its producer. Only then does
 	// the check count.
 	RelayChecks(grpc.BidiStreamingServer[RelayChecksRequest, RelayChecksResponse]) error
+	// ListRetries counts the retries of classic consumers that wait for their delay level: the delayed messages that go to
+	// a topic %RETRY%group. Every node answers. UNAVAILABLE with INDEX_BEHIND while it builds its index of waiting messages.
+	ListRetries(context.Context, *ListRetriesRequest) (*ListRetriesResponse, error)
 	mustEmbedUnimplementedDeliveryServiceServer()
 }
 
@@ -158,6 +175,9 @@ func (UnimplementedDeliveryServiceServer) CheckTransactions(*CheckTransactionsRe
 }
 func (UnimplementedDeliveryServiceServer) RelayChecks(grpc.BidiStreamingServer[RelayChecksRequest, RelayChecksResponse]) error {
 	return status.Error(codes.Unimplemented, "method RelayChecks not implemented")
+}
+func (UnimplementedDeliveryServiceServer) ListRetries(context.Context, *ListRetriesRequest) (*ListRetriesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListRetries not implemented")
 }
 func (UnimplementedDeliveryServiceServer) mustEmbedUnimplementedDeliveryServiceServer() {}
 func (UnimplementedDeliveryServiceServer) testEmbeddedByValue()                         {}
@@ -234,6 +254,24 @@ func _DeliveryService_RelayChecks_Handler(srv interface{}, stream grpc.ServerStr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type DeliveryService_RelayChecksServer = grpc.BidiStreamingServer[RelayChecksRequest, RelayChecksResponse]
 
+func _DeliveryService_ListRetries_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRetriesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeliveryServiceServer).ListRetries(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DeliveryService_ListRetries_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeliveryServiceServer).ListRetries(ctx, req.(*ListRetriesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // DeliveryService_ServiceDesc is the grpc.ServiceDesc for DeliveryService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -248,6 +286,10 @@ var DeliveryService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "EndTransaction",
 			Handler:    _DeliveryService_EndTransaction_Handler,
+		},
+		{
+			MethodName: "ListRetries",
+			Handler:    _DeliveryService_ListRetries_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -80,6 +80,21 @@ func (s *Delivery) CheckTransactions(
 		})
 }
 
+// ListRetries implements DeliveryService.
+func (s *Delivery) ListRetries(
+	ctx context.Context, req *storagev1.ListRetriesRequest,
+) (*storagev1.ListRetriesResponse, error) {
+	all, err := s.Service.Retries(ctx, req.GetGroup())
+	resp := &storagev1.ListRetriesResponse{}
+	for _, r := range all {
+		resp.Groups = append(resp.Groups, &storagev1.GroupRetries{
+			Group: r.Group, Messages: r.Messages, NextDueTimestamp: r.NextDue,
+			Oldest: headOf(r.Oldest), OldestDueTimestamp: r.OldestDue,
+		})
+	}
+	return resp, err
+}
+
 // RelayChecks implements DeliveryService.
 func (s *Delivery) RelayChecks(stream storagev1.DeliveryService_RelayChecksServer) error {
 	listen := func(r *delivery.Relay) error { // ends with the stream, which ends when the handler has returned

@@ -6,6 +6,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
 const maxHeads = 1024
@@ -35,9 +36,13 @@ func (s *Message) GetHeads(ctx context.Context, req *storagev1.GetHeadsRequest) 
 		if err != nil {
 			return nil, err
 		}
-		resp.Heads = append(resp.Heads, &storagev1.MessageHead{
-			StoreTimestamp: h.StoreTimestamp, MessageId: h.MessageID, Tag: h.Tag, ReconsumeTimes: h.ReconsumeTimes,
-		})
+		resp.Heads = append(resp.Heads, headOf(h))
 	}
 	return resp, nil
+}
+
+func headOf(h store.Head) *storagev1.MessageHead {
+	return &storagev1.MessageHead{
+		StoreTimestamp: h.StoreTimestamp, MessageId: h.MessageID, Tag: h.Tag, ReconsumeTimes: h.ReconsumeTimes,
+	}
 }

@@ -10,7 +10,8 @@
 // So all nodes with the same log agree, and no progress can be ahead of a log or behind it. FORMAT.md has the rules.
 //
 // Each waiting record has an entry in a file, at the place of its queue offset. Memory holds one page for 256 entries:
-// a bit for each, and the time at which the first is due. A heap of pages takes the place of a timer wheel.
+// a bit for each, and the time at which the first is due. A heap of pages takes the place of a timer wheel. The
+// retries of classic consumers are also kept by consumer group.
 //
 // RocketMQ's names: HookUtils, TimerLog, TimerWheel, TransactionalMessageBridge.
 //

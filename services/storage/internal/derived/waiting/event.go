@@ -24,7 +24,8 @@ type event struct {
 	Entry
 	at     int64
 	action action
-	marks  bool // what it closes is committed, or recalled
+	marks  bool   // what it closes is committed, or recalled
+	group  string // of which the entry that it opens is a retry
 }
 
 // events appends what a record does.
@@ -33,28 +34,28 @@ func (r Rules) events(dst []event, v *record.View) []event {
 	e, waits := r.EntryOf(v)
 	recall := waits && e.Queue == Timers && has(v, propRecall)
 	if recall {
-		dst = append(dst, event{e, at, passes, false})
+		dst = append(dst, event{e, at, passes, false, ""})
 	} else if waits {
-		dst = append(dst, event{e, at, opens, false})
+		dst = append(dst, event{e, at, opens, false, retryGroup(e.Queue, v)})
 	}
 	claim := func(kind Queue) []event {
-		return append(dst, event{Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, claims, false})
+		return append(dst, event{Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, claims, false, ""})
 	}
 	switch ref, linked := linkOf(v); {
 	case string(v.Topic) == rocketmq.TopicTransactionCheckMax:
 		topic, _ := v.Property(propRealTopic)
-		return append(dst, event{Entry{Key: keyOf(Halves, topic, v)}, at, ends, false})
+		return append(dst, event{Entry{Key: keyOf(Halves, topic, v)}, at, ends, false, ""})
 	case linked:
-		return append(dst, event{Entry{Ref: ref}, at, closes, recall})
+		return append(dst, event{Entry{Ref: ref}, at, closes, recall, ""})
 	case waits:
 		if recall || e.Queue == Timers && has(v, propRolls) {
-			return append(dst, event{e, at, claims, recall})
+			return append(dst, event{e, at, claims, recall, ""})
 		}
 		return dst
 	case string(v.Topic) == rocketmq.TopicTransactionOp:
 		return opEvents(dst, v)
 	case record.Transaction(v.SysFlag) == record.TransactionCommit:
-		dst = append(dst, event{Entry{Key: keyOf(Halves, v.Topic, v)}, at, ends, true})
+		dst = append(dst, event{Entry{Key: keyOf(Halves, v.Topic, v)}, at, ends, true, ""})
 	}
 	if bytes.Contains(v.Properties, []byte(propSlot)) {
 		dst = claim(Timers)
@@ -75,7 +76,7 @@ func Concerns(v *record.View) bool { return len(Rules{}.events(nil, v)) > 0 }
 func opEvents(dst []event, v *record.View) []event {
 	for text := range bytes.SplitSeq(v.Body, []byte(",")) {
 		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil && n >= 0 && v.QueueID == 0 {
-			dst = append(dst, event{Entry{Ref: Ref{Halves, n}}, v.PhysicalOffset, endsAt, false})
+			dst = append(dst, event{Entry{Ref: Ref{Halves, n}}, v.PhysicalOffset, endsAt, false, ""})
 		}
 	}
 	return dst

@@ -82,7 +82,9 @@ func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err err
 		}
 	}
 	if t != nil {
-		_, err = t.dropBefore(log.FirstOffset())
+		if _, err = t.dropBefore(log.FirstOffset()); err == nil && t.unlisted {
+			err = t.findRetries(log)
+		}
 		if err = cmp.Or(err, t.Each(Halves, func(e Entry) bool { t.halves.add(e); return true })); vfs.IsScarce(err) {
 			return 0, err
 		}

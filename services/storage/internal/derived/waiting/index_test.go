@@ -1,9 +1,12 @@
 package waiting
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -83,8 +86,10 @@ func (w *world) append(d record.Draft) {
 	}
 }
 
-func (w *world) put(properties string) {
-	d := record.Draft{Topic: "T", Body: []byte("x"), BornTimestamp: w.now}
+func (w *world) put(properties string) { w.putTo("T", properties) }
+
+func (w *world) putTo(topic, properties string) {
+	d := record.Draft{Topic: topic, Body: []byte("x"), BornTimestamp: w.now}
 	d.Properties = []byte(strings.NewReplacer("=", "\x01", " ", "\x02").Replace(fmt.Sprint(properties, " UNIQ_KEY=", w.now)))
 	_, err := w.rules.Divert(&d, w.now, record.Limits{})
 	w.must(err)
@@ -98,7 +103,7 @@ func (w *world) write(steps int) {
 			w.closeOne()
 			continue
 		}
-		w.put([]string{
+		w.putTo([]string{"T", "%RETRY%a", "%RETRY%b"}[w.rand.IntN(3)], []string{
 			"DELAY=0", "DELAY=1", "DELAY=2", "TRAN_MSG=true PGROUP=g", fmt.Sprint("TIMER_DELAY_MS=", w.rand.IntN(20_000)),
 		}[w.rand.IntN(5)])
 	}
@@ -187,6 +192,34 @@ func (w *world) verify() {
 		if next := t.Next(e.Queue.task()); next > e.Due {
 			w.t.Fatalf("next at %d, but %+v", next, e)
 		}
+	}
+	w.verifyRetries()
+}
+
+// verifyRetries compares the retries of the groups a and b with what waits.
+func (w *world) verifyRetries() {
+	w.t.Helper()
+	var want []GroupRetries
+	for _, group := range []string{"a", "b"} {
+		first := len(want)
+		for q := Levels; q < Levels+2; q++ {
+			list := GroupRetries{Group: group}
+			for _, e := range slices.Backward(w.open) {
+				if r := (Record{e, &record.View{}}); e.Queue == q && record.Decode(w.log[e.Offset:], r.View) == nil &&
+					r.Topic() == rocketmq.RetryPrefix+group {
+					list.Messages, list.First, list.Due = list.Messages+1, e.Ref, e.Due
+				}
+			}
+			if list.Messages > 0 {
+				want = append(want, list)
+			}
+		}
+		if got, err := w.index.Table().GroupRetries(group); err != nil || !slices.Equal(got, want[first:]) {
+			w.t.Fatalf("retries of %s: %v, %v; want %v", group, got, err, want[first:])
+		}
+	}
+	if got, err := w.index.Table().GroupRetries(""); err != nil || !slices.Equal(got, want) {
+		w.t.Fatalf("retries: %v, %v; want %v", got, err, want)
 	}
 }
 
@@ -282,6 +315,27 @@ func TestAStartReadsOnlyTheLogAfterTheSnapshot(t *testing.T) {
 	if pos, err := w.index.Resume(t.Context(), derived.Records{Viewer: w, End: w.end}); pos != w.end() || err != nil {
 		t.Errorf("resumes at %d of %d: %v", pos, w.end(), err)
 	}
+}
+
+func TestASnapshotOfRelease3GetsItsRetriesFromTheLog(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	w.write(300)
+	w.verify()
+	table := w.index.Table()
+	w.must(w.index.Flush())
+	name := w.index.files.dir + "/" + snapshotNames[0]
+	b, err := durable.ReadFile(w.fs, name)
+	w.must(err)
+	b = bytes.Replace(b[:len(b)-crc32.Size], table.groups.appendTo(nil), nil, 1)
+	binary.BigEndian.PutUint32(b, magicWithoutGroups)
+	w.must(durable.WriteFile(w.fs, name, binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))))
+
+	w.start(w.fs)
+	if w.pos, err = w.index.Resume(t.Context(), derived.Records{Viewer: w, End: w.end}); w.pos != w.end() || err != nil {
+		t.Fatalf("resumes at %d of %d: %v", w.pos, w.end(), err)
+	}
+	w.verify()
 }
 
 func TestDueReturnsEachRecordInTimeAndInTheOrderOfSeconds(t *testing.T) {

@@ -9,7 +9,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-const snapshotMagic = 0x54574931 // "TWI1"
+const (
+	snapshotMagic = 0x54574932 // "TWI2"
+	// magicWithoutGroups is that of releases 2 and 3, whose snapshots do not list the retries of consumer groups.
+	magicWithoutGroups = 0x54574931 // "TWI1"
+)
 
 // snapshotNames are written in turn: the older snapshot serves when the log has lost its end.
 var snapshotNames = [2]string{"snapshot-a", "snapshot-b"}
@@ -44,8 +48,9 @@ func (t *Table) snapshot(at anchor) (b []byte, files map[string]bool) {
 			pages = append(pages, p.savedPage)
 		}
 	}
+	retries := t.groups.appendTo(nil)
 	t.mu.Unlock()
-	for _, part := range append(parts, pages) {
+	for _, part := range append(parts, retries, pages) {
 		b, _ = binary.Append(b, binary.BigEndian, part) // fails only for types without a fixed size
 	}
 	files = map[string]bool{}
@@ -63,7 +68,7 @@ func loadSnapshot(files entryFiles, b []byte) (*Table, anchor) {
 	}
 	r := bytes.NewReader(b[:n])
 	var head snapshotHead
-	if binary.Read(r, binary.BigEndian, &head) != nil || head.Magic != snapshotMagic {
+	if binary.Read(r, binary.BigEndian, &head) != nil || head.Magic != snapshotMagic && head.Magic != magicWithoutGroups {
 		return nil, anchor{}
 	}
 	files.salt = head.Salt
@@ -75,6 +80,9 @@ func loadSnapshot(files entryFiles, b []byte) (*Table, anchor) {
 			return nil, anchor{}
 		}
 		t.lists[l.last.Queue] = l
+	}
+	if t.unlisted = head.Magic == magicWithoutGroups; !t.unlisted && t.groups.read(r) != nil {
+		return nil, anchor{}
 	}
 	for r.Len() > 0 {
 		p := &page{}

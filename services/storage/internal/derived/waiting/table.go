@@ -29,6 +29,9 @@ type Table struct {
 	claims  [Levels + 1]map[uint64][]claim // by kind and key
 	retries map[Ref]Retry
 	halves  transactions
+	groups  groupRetries
+	// unlisted says that the table was loaded from a snapshot without groups: see findRetries.
+	unlisted bool
 	progress
 }
 
@@ -59,6 +62,7 @@ func newTable(files entryFiles) *Table {
 	return &Table{
 		files: files, lists: map[Queue]*pageList{}, retries: map[Ref]Retry{},
 		halves: transactions{map[int64]uint64{}, map[uint64][]int64{}},
+		groups: groupRetries{map[string]map[Queue]*retryList{}, map[Ref]*retryList{}},
 	}
 }
 
@@ -95,6 +99,7 @@ func (t *Table) apply(e event) {
 		}
 		if t.lists[e.Queue].last = e.Entry; e.action == opens {
 			t.add(e.Entry)
+			t.groups.add(e.group, e.Ref, e.Due)
 		}
 	case closes:
 		t.LastClose[kind] = e.at + 1
@@ -152,6 +157,7 @@ func (t *Table) close(r Ref, by claim) {
 	p.ClosedAt = by.at
 	t.open[r.Queue.Kind()]--
 	delete(t.retries, r)
+	t.groups.remove(r)
 	if r.Queue == Halves {
 		t.halves.remove(r.QueueOffset)
 	}
