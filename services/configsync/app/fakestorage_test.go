@@ -22,6 +22,7 @@ type queueEnds struct{ min, max, before int64 }
 type fakeStorage struct {
 	storagev1.UnimplementedStorageAdminServiceServer
 	storagev1.UnimplementedMessageServiceServer
+	storagev1.UnimplementedDeliveryServiceServer
 
 	id   int64
 	addr string
@@ -32,6 +33,8 @@ type fakeStorage struct {
 	queues  map[string]queueEnds // by topic/queue
 	changed chan struct{}
 	lists   int // ListQueues calls
+	// retries answers ListRetries; nil: the storage is of release 3.
+	retries func() (*storagev1.ListRetriesResponse, error)
 
 	upstream *storagev1.UpstreamStatus
 	watcher  string // the address that the last watch has named
@@ -53,6 +56,7 @@ func newFakeStorage(t testing.TB, id int64) *fakeStorage {
 	}
 	storagev1.RegisterStorageAdminServiceServer(server, f)
 	storagev1.RegisterMessageServiceServer(server, f)
+	storagev1.RegisterDeliveryServiceServer(server, f)
 	var lc net.ListenConfig
 	ln, err := lc.Listen(t.Context(), "tcp", f.addr)
 	if err != nil {
@@ -154,6 +158,15 @@ func (f *fakeStorage) ListQueues(_ context.Context, req *storagev1.ListQueuesReq
 	}
 	f.hidden = 0 // its slaves have caught up by the next call
 	return resp, nil
+}
+
+func (f *fakeStorage) ListRetries(ctx context.Context, req *storagev1.ListRetriesRequest) (*storagev1.ListRetriesResponse, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.retries == nil {
+		return f.UnimplementedDeliveryServiceServer.ListRetries(ctx, req)
+	}
+	return f.retries()
 }
 
 func (f *fakeStorage) SearchOffset(_ context.Context, req *storagev1.SearchOffsetRequest) (*storagev1.SearchOffsetResponse, error) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 )
 
@@ -74,6 +76,47 @@ func TestLagOfHiddenQueues(t *testing.T) {
 	m.expect("lag", m.lags(&configsyncv1.ListLagRequest{IncludeUncommitted: true}),
 		"TopicA@GroupA/0 at 90: 10", "TopicA@GroupA/1 at -1: 95")
 	m.expect("hidden", m.measured("tandem_consumer_hidden_messages"), `{consumer_group="GroupA",topic="TopicA"} 95`)
+}
+
+// TestRetriesOfClassicConsumersAreLag: while they wait and when they are due, with and without an offset in their topic.
+func TestRetriesOfClassicConsumersAreLag(t *testing.T) {
+	t.Parallel()
+	m, st := led(t)
+	m.createGroups("due", "idle", "new", "old")
+	m.create("%RETRY%due", "%RETRY%idle", "%RETRY%new", "%RETRY%old", "%RETRY%old_shared")
+	for _, topic := range []string{"%RETRY%due", "%RETRY%old", "%RETRY%old_shared"} {
+		st.set(topic, 0, queueEnds{0, 3, 3})
+	}
+	m.commit("%RETRY%old", "old", 2)
+	m.commit(topicA, "old", 100)
+	answer := func(resp *storagev1.ListRetriesResponse, err error) {
+		st.mu.Lock()
+		defer st.mu.Unlock()
+		st.retries = func() (*storagev1.ListRetriesResponse, error) { return resp, err }
+	}
+	queued := []string{"%RETRY%due@due/0 at -1: 3", "%RETRY%old@old/0 at 2: 1"}
+	all := func(size int32) []string {
+		return m.lags(&configsyncv1.ListLagRequest{TopicPrefix: "%", IncludeUncommitted: true, PageSize: size})
+	}
+	m.expect("with a storage of release 3", all(0), queued...)
+
+	answer(&storagev1.ListRetriesResponse{Groups: []*storagev1.GroupRetries{
+		{Group: "new", Messages: 20}, {Group: "old", Messages: 7},
+	}}, nil)
+	for size := range int32(3) {
+		m.expect("lag", all(size), queued[0], "%RETRY%new@new/0 at -1: 20", "%RETRY%old@old/0 at 2: 8")
+	}
+	m.expect("one group", m.lags(&configsyncv1.ListLagRequest{Group: "new", IncludeUncommitted: true}), "%RETRY%new@new/0 at -1: 20")
+	m.expect("offsets", m.lags(&configsyncv1.ListLagRequest{TopicPrefix: "%"}), "%RETRY%old@old/0 at 2: 8")
+	m.expect("metric", m.measured("tandem_consumer_lag_messages"), `{consumer_group="due",topic="%RETRY%due"} 3`,
+		`{consumer_group="new",topic="%RETRY%new"} 20`, `{consumer_group="old",topic="%RETRY%old"} 8`,
+		`{consumer_group="old",topic="TopicA"} 95`)
+
+	answer(nil, errdefs.New(errdefs.Unavailable, "INDEX_BEHIND", "the index is being built"))
+	resp, err := m.offsets().ListLag(t.Context(), &configsyncv1.ListLagRequest{Group: "old"})
+	if l := resp.GetLags(); err != nil || len(l) != 2 || l[0].GetLag() != 1 || !l[0].GetRetries().GetUnknown() {
+		t.Errorf("while the storage cannot count: %v, %v", l, err)
+	}
 }
 
 // TestRemovedMessagesStayCounted: a consumer that commits by itself passes over them before anybody has looked.

@@ -932,7 +932,8 @@ type ListLagRequest struct {
 	// next_page_token of the answer before.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// What a consumer would still read: also queues of the storage in which a group has no offset, while it has one in another queue of
-	// the topic. Left out are hidden queues without lag or removed messages, and groups that were deleted.
+	// the topic. Left out are hidden queues without lag or removed messages, and groups that were deleted. A group's topic
+	// %RETRY%group is listed without any offset too, if retries lie in it or wait for it.
 	IncludeUncommitted bool `protobuf:"varint,5,opt,name=include_uncommitted,json=includeUncommitted,proto3" json:"include_uncommitted,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -1019,7 +1020,9 @@ type Lag struct {
 	// Messages that retention has removed before the group finished them, since the last reset of the queue's offset.
 	Removed int64 `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The topic's read_queues or perm keep consumers from this queue.
-	Hidden        bool `protobuf:"varint,9,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	Hidden bool `protobuf:"varint,9,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	// In queue 0 of the group's topic %RETRY%group: the part of `lag` that is not in the queue yet.
+	Retries       *WaitingRetries `protobuf:"bytes,10,opt,name=retries,proto3" json:"retries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1117,6 +1120,109 @@ func (x *Lag) GetHidden() bool {
 	return false
 }
 
+func (x *Lag) GetRetries() *WaitingRetries {
+	if x != nil {
+		return x.Retries
+	}
+	return nil
+}
+
+// WaitingRetries are messages that classic consumers have failed on, and that wait for their delay.
+type WaitingRetries struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Messages int64                  `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
+	// When the next one is due.
+	NextDue *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=next_due,json=nextDue,proto3" json:"next_due,omitempty"`
+	// The one that has waited longest: its UNIQ_KEY, the deliveries that have failed, the last of them, and the next one.
+	OldestMessageId string                 `protobuf:"bytes,3,opt,name=oldest_message_id,json=oldestMessageId,proto3" json:"oldest_message_id,omitempty"`
+	OldestFailures  int32                  `protobuf:"varint,4,opt,name=oldest_failures,json=oldestFailures,proto3" json:"oldest_failures,omitempty"`
+	OldestStored    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=oldest_stored,json=oldestStored,proto3" json:"oldest_stored,omitempty"`
+	OldestDue       *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=oldest_due,json=oldestDue,proto3" json:"oldest_due,omitempty"`
+	// The storage cannot count them now, as while it builds its index of waiting messages. The lag lacks them.
+	Unknown       bool `protobuf:"varint,7,opt,name=unknown,proto3" json:"unknown,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingRetries) Reset() {
+	*x = WaitingRetries{}
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingRetries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingRetries) ProtoMessage() {}
+
+func (x *WaitingRetries) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingRetries.ProtoReflect.Descriptor instead.
+func (*WaitingRetries) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *WaitingRetries) GetMessages() int64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *WaitingRetries) GetNextDue() *timestamppb.Timestamp {
+	if x != nil {
+		return x.NextDue
+	}
+	return nil
+}
+
+func (x *WaitingRetries) GetOldestMessageId() string {
+	if x != nil {
+		return x.OldestMessageId
+	}
+	return ""
+}
+
+func (x *WaitingRetries) GetOldestFailures() int32 {
+	if x != nil {
+		return x.OldestFailures
+	}
+	return 0
+}
+
+func (x *WaitingRetries) GetOldestStored() *timestamppb.Timestamp {
+	if x != nil {
+		return x.OldestStored
+	}
+	return nil
+}
+
+func (x *WaitingRetries) GetOldestDue() *timestamppb.Timestamp {
+	if x != nil {
+		return x.OldestDue
+	}
+	return nil
+}
+
+func (x *WaitingRetries) GetUnknown() bool {
+	if x != nil {
+		return x.Unknown
+	}
+	return false
+}
+
 type ListLagResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lags          []*Lag                 `protobuf:"bytes,1,rep,name=lags,proto3" json:"lags,omitempty"`
@@ -1127,7 +1233,7 @@ type ListLagResponse struct {
 
 func (x *ListLagResponse) Reset() {
 	*x = ListLagResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1139,7 +1245,7 @@ func (x *ListLagResponse) String() string {
 func (*ListLagResponse) ProtoMessage() {}
 
 func (x *ListLagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1152,7 +1258,7 @@ func (x *ListLagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLagResponse.ProtoReflect.Descriptor instead.
 func (*ListLagResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListLagResponse) GetLags() []*Lag {
@@ -1183,7 +1289,7 @@ type DelayOffset struct {
 
 func (x *DelayOffset) Reset() {
 	*x = DelayOffset{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1301,7 @@ func (x *DelayOffset) String() string {
 func (*DelayOffset) ProtoMessage() {}
 
 func (x *DelayOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1314,7 @@ func (x *DelayOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayOffset.ProtoReflect.Descriptor instead.
 func (*DelayOffset) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DelayOffset) GetLevel() int32 {
@@ -1241,7 +1347,7 @@ type CommitDelayRequest struct {
 
 func (x *CommitDelayRequest) Reset() {
 	*x = CommitDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1359,7 @@ func (x *CommitDelayRequest) String() string {
 func (*CommitDelayRequest) ProtoMessage() {}
 
 func (x *CommitDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1372,7 @@ func (x *CommitDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitDelayRequest.ProtoReflect.Descriptor instead.
 func (*CommitDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CommitDelayRequest) GetOffsets() []*DelayOffset {
@@ -1286,7 +1392,7 @@ type CommitDelayResponse struct {
 
 func (x *CommitDelayResponse) Reset() {
 	*x = CommitDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1404,7 @@ func (x *CommitDelayResponse) String() string {
 func (*CommitDelayResponse) ProtoMessage() {}
 
 func (x *CommitDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1417,7 @@ func (x *CommitDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitDelayResponse.ProtoReflect.Descriptor instead.
 func (*CommitDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CommitDelayResponse) GetOffsets() []int64 {
@@ -1329,7 +1435,7 @@ type QueryDelayRequest struct {
 
 func (x *QueryDelayRequest) Reset() {
 	*x = QueryDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1447,7 @@ func (x *QueryDelayRequest) String() string {
 func (*QueryDelayRequest) ProtoMessage() {}
 
 func (x *QueryDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1460,7 @@ func (x *QueryDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelayRequest.ProtoReflect.Descriptor instead.
 func (*QueryDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{21}
 }
 
 type QueryDelayResponse struct {
@@ -1367,7 +1473,7 @@ type QueryDelayResponse struct {
 
 func (x *QueryDelayResponse) Reset() {
 	*x = QueryDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1485,7 @@ func (x *QueryDelayResponse) String() string {
 func (*QueryDelayResponse) ProtoMessage() {}
 
 func (x *QueryDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1498,7 @@ func (x *QueryDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelayResponse.ProtoReflect.Descriptor instead.
 func (*QueryDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *QueryDelayResponse) GetOffsets() []*DelayOffset {
@@ -1412,7 +1518,7 @@ type ResetDelayRequest struct {
 
 func (x *ResetDelayRequest) Reset() {
 	*x = ResetDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1530,7 @@ func (x *ResetDelayRequest) String() string {
 func (*ResetDelayRequest) ProtoMessage() {}
 
 func (x *ResetDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1543,7 @@ func (x *ResetDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayRequest.ProtoReflect.Descriptor instead.
 func (*ResetDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ResetDelayRequest) GetLevel() int32 {
@@ -1464,7 +1570,7 @@ type ResetDelayResponse struct {
 
 func (x *ResetDelayResponse) Reset() {
 	*x = ResetDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1582,7 @@ func (x *ResetDelayResponse) String() string {
 func (*ResetDelayResponse) ProtoMessage() {}
 
 func (x *ResetDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1595,7 @@ func (x *ResetDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayResponse.ProtoReflect.Descriptor instead.
 func (*ResetDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ResetDelayResponse) GetOldOffset() int64 {
@@ -1572,7 +1678,7 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12/\n" +
-	"\x13include_uncommitted\x18\x05 \x01(\bR\x12includeUncommitted\"\xe6\x01\n" +
+	"\x13include_uncommitted\x18\x05 \x01(\bR\x12includeUncommitted\"\xa6\x02\n" +
 	"\x03Lag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
@@ -1584,7 +1690,18 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"max_offset\x18\x06 \x01(\x03R\tmaxOffset\x12\x10\n" +
 	"\x03lag\x18\a \x01(\x03R\x03lag\x12\x18\n" +
 	"\aremoved\x18\b \x01(\x03R\aremoved\x12\x16\n" +
-	"\x06hidden\x18\t \x01(\bR\x06hidden\"h\n" +
+	"\x06hidden\x18\t \x01(\bR\x06hidden\x12>\n" +
+	"\aretries\x18\n" +
+	" \x01(\v2$.tandem.configsync.v1.WaitingRetriesR\aretries\"\xce\x02\n" +
+	"\x0eWaitingRetries\x12\x1a\n" +
+	"\bmessages\x18\x01 \x01(\x03R\bmessages\x125\n" +
+	"\bnext_due\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\anextDue\x12*\n" +
+	"\x11oldest_message_id\x18\x03 \x01(\tR\x0foldestMessageId\x12'\n" +
+	"\x0foldest_failures\x18\x04 \x01(\x05R\x0eoldestFailures\x12?\n" +
+	"\roldest_stored\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\foldestStored\x129\n" +
+	"\n" +
+	"oldest_due\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\toldestDue\x12\x18\n" +
+	"\aunknown\x18\a \x01(\bR\aunknown\"h\n" +
 	"\x0fListLagResponse\x12-\n" +
 	"\x04lags\x18\x01 \x03(\v2\x19.tandem.configsync.v1.LagR\x04lags\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\\\n" +
@@ -1631,7 +1748,7 @@ func file_tandem_configsync_v1_offset_service_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_offset_service_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_tandem_configsync_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_tandem_configsync_v1_offset_service_proto_goTypes = []any{
 	(*ConsumerOffset)(nil),        // 0: tandem.configsync.v1.ConsumerOffset
 	(*CommitRequest)(nil),         // 1: tandem.configsync.v1.CommitRequest
@@ -1649,15 +1766,16 @@ var file_tandem_configsync_v1_offset_service_proto_goTypes = []any{
 	(*ResetOffset)(nil),           // 13: tandem.configsync.v1.ResetOffset
 	(*ListLagRequest)(nil),        // 14: tandem.configsync.v1.ListLagRequest
 	(*Lag)(nil),                   // 15: tandem.configsync.v1.Lag
-	(*ListLagResponse)(nil),       // 16: tandem.configsync.v1.ListLagResponse
-	(*DelayOffset)(nil),           // 17: tandem.configsync.v1.DelayOffset
-	(*CommitDelayRequest)(nil),    // 18: tandem.configsync.v1.CommitDelayRequest
-	(*CommitDelayResponse)(nil),   // 19: tandem.configsync.v1.CommitDelayResponse
-	(*QueryDelayRequest)(nil),     // 20: tandem.configsync.v1.QueryDelayRequest
-	(*QueryDelayResponse)(nil),    // 21: tandem.configsync.v1.QueryDelayResponse
-	(*ResetDelayRequest)(nil),     // 22: tandem.configsync.v1.ResetDelayRequest
-	(*ResetDelayResponse)(nil),    // 23: tandem.configsync.v1.ResetDelayResponse
-	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
+	(*WaitingRetries)(nil),        // 16: tandem.configsync.v1.WaitingRetries
+	(*ListLagResponse)(nil),       // 17: tandem.configsync.v1.ListLagResponse
+	(*DelayOffset)(nil),           // 18: tandem.configsync.v1.DelayOffset
+	(*CommitDelayRequest)(nil),    // 19: tandem.configsync.v1.CommitDelayRequest
+	(*CommitDelayResponse)(nil),   // 20: tandem.configsync.v1.CommitDelayResponse
+	(*QueryDelayRequest)(nil),     // 21: tandem.configsync.v1.QueryDelayRequest
+	(*QueryDelayResponse)(nil),    // 22: tandem.configsync.v1.QueryDelayResponse
+	(*ResetDelayRequest)(nil),     // 23: tandem.configsync.v1.ResetDelayRequest
+	(*ResetDelayResponse)(nil),    // 24: tandem.configsync.v1.ResetDelayResponse
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
 }
 var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.configsync.v1.CommitRequest.offset:type_name -> tandem.configsync.v1.ConsumerOffset
@@ -1667,34 +1785,38 @@ var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 4: tandem.configsync.v1.CommitFailure.offset:type_name -> tandem.configsync.v1.ConsumerOffset
 	10, // 5: tandem.configsync.v1.QueryResponse.offsets:type_name -> tandem.configsync.v1.QueryOffset
 	10, // 6: tandem.configsync.v1.QueryResponse.starts:type_name -> tandem.configsync.v1.QueryOffset
-	24, // 7: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
+	25, // 7: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
 	13, // 8: tandem.configsync.v1.ResetResponse.offsets:type_name -> tandem.configsync.v1.ResetOffset
-	15, // 9: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
-	17, // 10: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	17, // 11: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	1,  // 12: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
-	3,  // 13: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
-	5,  // 14: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
-	8,  // 15: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
-	11, // 16: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
-	14, // 17: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
-	18, // 18: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
-	20, // 19: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
-	22, // 20: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
-	2,  // 21: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
-	4,  // 22: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
-	6,  // 23: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
-	9,  // 24: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
-	12, // 25: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
-	16, // 26: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
-	19, // 27: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
-	21, // 28: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
-	23, // 29: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
-	21, // [21:30] is the sub-list for method output_type
-	12, // [12:21] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	16, // 9: tandem.configsync.v1.Lag.retries:type_name -> tandem.configsync.v1.WaitingRetries
+	25, // 10: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
+	25, // 11: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
+	25, // 12: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
+	15, // 13: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
+	18, // 14: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	18, // 15: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	1,  // 16: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
+	3,  // 17: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
+	5,  // 18: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
+	8,  // 19: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
+	11, // 20: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
+	14, // 21: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
+	19, // 22: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
+	21, // 23: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
+	23, // 24: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
+	2,  // 25: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
+	4,  // 26: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
+	6,  // 27: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
+	9,  // 28: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
+	12, // 29: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
+	17, // 30: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
+	20, // 31: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
+	22, // 32: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
+	24, // 33: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
+	25, // [25:34] is the sub-list for method output_type
+	16, // [16:25] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_offset_service_proto_init() }
@@ -1716,7 +1838,7 @@ func file_tandem_configsync_v1_offset_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_offset_service_proto_rawDesc), len(file_tandem_configsync_v1_offset_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

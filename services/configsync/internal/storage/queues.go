@@ -27,8 +27,9 @@ func (e Ends) Max(topic string, queue int32) int64 { return e[topic][queue].Max 
 
 // Queues asks a storage for its queues and keeps their ends. Safe for concurrent use.
 type Queues struct {
-	client storagev1.MessageServiceClient
-	admin  storagev1.StorageAdminServiceClient
+	client   storagev1.MessageServiceClient
+	admin    storagev1.StorageAdminServiceClient
+	delivery storagev1.DeliveryServiceClient
 
 	mu         sync.Mutex
 	generation int64 // grows with Forget: answers from before are not kept
@@ -48,7 +49,8 @@ type lookup struct {
 func NewQueues(conn grpc.ClientConnInterface) *Queues {
 	return &Queues{
 		client: storagev1.NewMessageServiceClient(conn), admin: storagev1.NewStorageAdminServiceClient(conn),
-		ends: Ends{}, looked: map[string]time.Time{}, running: map[string]*lookup{},
+		delivery: storagev1.NewDeliveryServiceClient(conn),
+		ends:     Ends{}, looked: map[string]time.Time{}, running: map[string]*lookup{},
 	}
 }
 

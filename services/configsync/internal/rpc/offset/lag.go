@@ -3,6 +3,7 @@ package offset
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,8 +40,8 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	}
 	resp := &configsyncv1.ListLagResponse{}
 	bytes := 0
-	ends := storage.NewTopicEnds(s.queues)
-	for at, queues := range s.tables.AllOffsets(max(key, req.GetTopicPrefix())) {
+	ends, retries := storage.NewTopicEnds(s.queues), &retryCounts{queues: s.queues, group: req.GetGroup()}
+	for at, queues := range s.withRetryTopics(max(key, req.GetTopicPrefix()), req.GetGroup()) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
 			break
@@ -49,11 +50,12 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 			!who.May(authz.See, rights.Group(group)) || !who.May(authz.See, rights.Topic(topic)) {
 			continue
 		}
+		waiting := retries.of(ctx, topic, group)
 		bounds, err := ends.Of(ctx, topic)
 		if err != nil {
 			return nil, err
 		}
-		for _, l := range s.lags(group, topic, queues, bounds, req.GetIncludeUncommitted()) {
+		for _, l := range s.lags(group, topic, queues, bounds, waiting, req.GetIncludeUncommitted()) {
 			if at == key && l.GetQueueId() <= queue {
 				continue
 			}
@@ -62,7 +64,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 				resp.NextPageToken = paging.Token(strconv.Itoa(int(last.GetQueueId())) + " " + entry.OffsetKey(last.GetTopic(), last.GetGroup()))
 				return resp, nil
 			}
-			bytes += len(at) + lagSize
+			bytes += len(at) + len(l.GetRetries().GetOldestMessageId()) + lagSize
 			resp.Lags = append(resp.Lags, l)
 		}
 	}
@@ -70,7 +72,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 }
 
 // lagSize is what a Lag takes beside its names, at most.
-const lagSize = 80
+const lagSize = 150
 
 func parseLagToken(token string) (key string, queue int32, err error) {
 	raw, err := paging.Parse(token)
@@ -88,12 +90,19 @@ func parseLagToken(token string) (key string, queue int32, err error) {
 // lags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows
 // them. A queue that the storage does not have yet is an empty one. With toRead the list is what consumers have before
 // them: it also has the queues without an offset, and lacks deleted groups and hidden queues that are of no concern.
+// The retries that wait for the topic, which may be nil, count for its queue 0.
 func (s *Service) lags(
-	group, topic string, offsets *entry.Offsets, bounds map[int32]storage.Bounds, toRead bool,
+	group, topic string, offsets *entry.Offsets, bounds map[int32]storage.Bounds, waiting *configsyncv1.WaitingRetries,
+	toRead bool,
 ) (all []*configsyncv1.Lag) {
 	deleted, config := s.deletions.Deleted(group), s.delays.Snapshot(entry.Topics).Topic(topic)
-	if toRead && (deleted || !committed(offsets)) {
+	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
+	if toRead && (deleted || !committed(offsets) && !hasRetries) {
 		return nil
+	}
+	if _, stored := bounds[0]; waiting != nil && !stored {
+		bounds = maps.Clone(bounds)
+		bounds[0] = storage.Bounds{}
 	}
 	add := func(at entry.QueueOffset) {
 		b := bounds[at.Queue]
@@ -105,6 +114,9 @@ func (s *Service) lags(
 			l.MinOffset, l.MaxOffset, l.Lag = -1, -1, -1
 		} else if !deleted {
 			l.Lag, l.Removed = s.Coordinator.Account(group, topic, at, b)
+		}
+		if at.Queue == 0 && waiting != nil && !deleted {
+			l.Lag, l.Retries = l.GetLag()+waiting.GetMessages(), waiting
 		}
 		if !toRead || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {
 			all = append(all, l)

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -89,7 +90,7 @@ type topicLag struct {
 	messages     [figures]int64
 	ends         int64              // the sum of those of the queues
 	floors       []storage.Position // the oldest unfinished message of each queue with lag
-	oldest       int64              // when the oldest of these was stored, ms since 1970; 0: unknown
+	oldest       int64              // when the oldest of these or of the waiting retries was stored, ms; 0: unknown
 }
 
 func (l topicLag) attributes() metric.MeasurementOption {
@@ -101,29 +102,41 @@ func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds) ([]top
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var all []topicLag
-	for at, offsets := range s.tables.AllOffsets("") {
+	retries := &retryCounts{queues: s.queues}
+	for at, offsets := range s.withRetryTopics("", "") {
 		topic, group, _ := entry.SplitOffsetKey(at)
-		if !committed(offsets) || deletion.IsMark(topic, group) || s.deletions.Deleted(group) {
+		if !committed(offsets) && !isRetryTopic(topic, group) || deletion.IsMark(topic, group) ||
+			s.deletions.Deleted(group) {
 			continue
 		}
+		waiting := retries.of(ctx, topic, group)
 		bounds, err := ends.Of(ctx, topic)
 		if err != nil {
 			return nil, err
 		}
-		sum := topicLag{group: group, topic: topic}
-		for _, l := range s.lags(group, topic, offsets, bounds, true) {
-			sum.messages[left] += l.GetLag()
-			if sum.ends += l.GetMaxOffset(); l.GetLag() > 0 {
-				sum.floors = append(sum.floors,
-					storage.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
-			}
-			if sum.messages[removed] += l.GetRemoved(); l.GetHidden() {
-				sum.messages[hidden] += l.GetLag()
-			}
+		if lags := s.lags(group, topic, offsets, bounds, waiting, true); len(lags) > 0 || committed(offsets) {
+			all = append(all, sumLags(group, topic, lags))
 		}
-		all = append(all, sum)
 	}
 	return all, nil
+}
+
+func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
+	sum := topicLag{group: group, topic: topic}
+	for _, l := range lags {
+		sum.messages[left] += l.GetLag()
+		if sum.ends += l.GetMaxOffset(); l.GetLag() > l.GetRetries().GetMessages() {
+			sum.floors = append(sum.floors,
+				storage.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
+		}
+		if stored := l.GetRetries().GetOldestStored(); stored != nil {
+			sum.oldest = stored.AsTime().UnixMilli()
+		}
+		if sum.messages[removed] += l.GetRemoved(); l.GetHidden() {
+			sum.messages[hidden] += l.GetLag()
+		}
+	}
+	return sum
 }
 
 // Run looks at all groups after retention has removed messages, so that their losses are logged without a call or a

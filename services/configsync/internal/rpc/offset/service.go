@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
@@ -54,6 +55,7 @@ type Queues interface {
 	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 	StoreTimes(ctx context.Context, positions []storage.Position) ([]int64, error)
+	Retries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
 }
 
 // Coordinator is the coordinator of groups that share queues.

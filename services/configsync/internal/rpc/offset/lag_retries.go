@@ -1,0 +1,105 @@
+package offset
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// This file adds the retries of classic consumers to the lag. They wait among the storage's delayed messages, and
+// then lie in the topic %RETRY%group, in which a consumer may commit its first offset much later.
+
+// countTimeout leaves a scrape the time for the queues while the storage builds its index of waiting messages.
+const countTimeout = measureTimeout / 2
+
+func isRetryTopic(topic, group string) bool {
+	name, ok := strings.CutPrefix(topic, rocketmq.RetryPrefix)
+	return ok && name == group
+}
+
+// withRetryTopics is AllOffsets, with empty offsets for the retry topic of a group, or of each for "", that has none.
+func (s *Service) withRetryTopics(from, group string) iter.Seq2[string, *entry.Offsets] {
+	var keys []string
+	groups := s.delays.Snapshot(entry.Groups)
+	for e := range s.delays.Snapshot(entry.Topics).Prefix(rocketmq.RetryPrefix+group, "") {
+		name := strings.TrimPrefix(e.Key, rocketmq.RetryPrefix)
+		if group != "" && name != group {
+			break
+		}
+		// The retry topics of sharing members begin alike, but do not end with the name of a group.
+		if key := entry.OffsetKey(e.Key, name); key >= from && groups.Group(name) != nil {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return func(yield func(string, *entry.Offsets) bool) {
+		keys, none := keys, entry.NewOffsets()
+		for key, offsets := range s.tables.AllOffsets(from) {
+			for ; len(keys) > 0 && keys[0] <= key; keys = keys[1:] {
+				if keys[0] < key && !yield(keys[0], none) {
+					return
+				}
+			}
+			if !yield(key, offsets) {
+				return
+			}
+		}
+		for _, key := range keys {
+			if !yield(key, none) {
+				return
+			}
+		}
+	}
+}
+
+// retryCounts asks the storage for the waiting retries, once at most. It serves one call or one scrape.
+type retryCounts struct {
+	queues  Queues // nil: no storage
+	group   string // "": all
+	asked   bool
+	byGroup map[string]*storagev1.GroupRetries
+	err     error
+}
+
+// of returns the retries that wait for a topic of a group; nil if there are none. It is called before the ends of the
+// topic are read: a retry that becomes due meanwhile is then counted twice, and not left out.
+func (c *retryCounts) of(ctx context.Context, topic, group string) *configsyncv1.WaitingRetries {
+	if c.queues == nil || !isRetryTopic(topic, group) {
+		return nil
+	}
+	if !c.asked {
+		ctx, cancel := context.WithTimeout(ctx, countTimeout)
+		defer cancel()
+		c.byGroup, c.err = c.queues.Retries(ctx, c.group)
+		c.asked = true
+	}
+	if c.err != nil {
+		return &configsyncv1.WaitingRetries{Unknown: true}
+	}
+	r := c.byGroup[group]
+	if r == nil {
+		return nil
+	}
+	return &configsyncv1.WaitingRetries{
+		Messages: r.GetMessages(), NextDue: stamp(r.GetNextDueTimestamp()),
+		OldestMessageId: r.GetOldest().GetMessageId(), OldestFailures: r.GetOldest().GetReconsumeTimes(),
+		OldestStored: stamp(r.GetOldest().GetStoreTimestamp()), OldestDue: stamp(r.GetOldestDueTimestamp()),
+	}
+}
+
+// stamp converts ms since 1970; 0 is no time.
+func stamp(ms int64) *timestamppb.Timestamp {
+	if ms == 0 {
+		return nil
+	}
+	return timestamppb.New(time.UnixMilli(ms))
+}

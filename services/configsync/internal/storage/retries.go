@@ -1,0 +1,27 @@
+package storage
+
+import (
+	"context"
+	"math"
+
+	"google.golang.org/grpc"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+// Retries returns, by consumer group, the retries of classic consumers that wait for their delay. It asks for one
+// group, or for all with "". A storage of release 3 does not count them, and has none.
+func (q *Queues) Retries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error) {
+	resp, err := q.delivery.ListRetries(ctx, &storagev1.ListRetriesRequest{Group: group},
+		grpc.MaxCallRecvMsgSize(math.MaxInt32))
+	if err = grpcx.FromStatus(err); err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented {
+		return nil, err
+	}
+	byGroup := map[string]*storagev1.GroupRetries{}
+	for _, r := range resp.GetGroups() {
+		byGroup[r.GetGroup()] = r
+	}
+	return byGroup, nil
+}
