@@ -149,6 +149,10 @@ type backlog struct {
 	left map[string]map[string]int64
 }
 
+var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
+	"the storage cannot count the waiting retries now, so the lag may lack them").
+	WithRemedy("try again when `tandemctl status` no longer says that its index of waiting messages is behind")
+
 // readBacklog reads the backlog of a topic, or of all for "".
 func readBacklog(ctx context.Context, b *Broker, topic string) (backlog, error) {
 	l := backlog{held: map[string]int64{}, left: map[string]map[string]int64{}}
@@ -157,12 +161,17 @@ func readBacklog(ctx context.Context, b *Broker, topic string) (backlog, error) 
 		return l, err
 	}
 	err = tables.Offsets().LagOfAllQueues(ctx, "", topic, func(row *config.Lag) error {
-		if topic == "" || row.GetTopic() == topic { // it was asked for as a prefix
-			if l.left[row.GetTopic()] == nil {
-				l.left[row.GetTopic()] = map[string]int64{}
-			}
-			l.left[row.GetTopic()][row.GetGroup()] += max(row.GetLag(), 0)
+		if topic != "" && row.GetTopic() != topic { // it was asked for as a prefix
+			return nil
 		}
+		if row.GetRetries().GetUnknown() {
+			return errRetriesUnknown
+		}
+		if l.left[row.GetTopic()] == nil {
+			l.left[row.GetTopic()] = map[string]int64{}
+		}
+		l.left[row.GetTopic()][row.GetGroup()] += max(row.GetLag(), 0)
+		l.held[row.GetTopic()] += row.GetRetries().GetMessages()
 		return nil
 	})
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/nearest"
@@ -20,12 +22,15 @@ var ErrNoSuchGroup = errdefs.New(errdefs.NotFound, "NO_SUCH_GROUP", "there is no
 type GroupDescription struct {
 	Group string    `json:"group"`
 	At    time.Time `json:"at"`
-	// Members are the first 1,000 of each broker group, by client id.
+	// Members are the first 1,000 of each broker group, by client id. Classic consumers with the same client id are
+	// listed each, by address.
 	Members     []GroupMember `json:"members"`
 	MemberCount int           `json:"memberCount"`
 	// Queues are those of its topics and retry topics, by topic, broker group and queue.
 	Queues []GroupQueue `json:"queues"`
 	Lag    int64        `json:"lag"`
+	// WaitingRetries is the part of Lag that classic consumers have failed on, and that waits for its delay.
+	WaitingRetries int64 `json:"waitingRetries"`
 	// Oldest is when the oldest message of the lag was stored; zero without lag.
 	Oldest time.Time `json:"oldest,omitzero"`
 	// Filtered counts what the filters of sharing members have dropped. That of classic consumers is not counted.
@@ -47,6 +52,21 @@ func age(now, of time.Time) time.Duration {
 		return 0
 	}
 	return max(0, now.Sub(of))
+}
+
+// earlier returns the earlier one of two times; zero is none.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func timeOf(t *timestamppb.Timestamp) time.Time {
+	if t == nil {
+		return time.Time{}
+	}
+	return t.AsTime()
 }
 
 // GroupMember is a consumer.
@@ -75,6 +95,8 @@ type GroupQueue struct {
 	Lag     int64  `json:"lag"`
 	// InFlight is the part of Lag that was handed out.
 	InFlight int32 `json:"inFlight"`
+	// WaitingRetries is the part of Lag that is not in the queue yet: retries that wait for their delay.
+	WaitingRetries int64 `json:"waitingRetries,omitempty"`
 	// Ordered says that later messages wait for the oldest one.
 	Ordered bool `json:"ordered"`
 	// Hidden says that the topic's settings keep consumers from the queue.
@@ -89,9 +111,13 @@ type GroupQueue struct {
 	locked bool // by a classic consumer
 }
 
+// queued returns the part of the lag that consumers could get now.
+func (q *GroupQueue) queued() int64 { return q.Lag - q.WaitingRetries }
+
 // Unfinished is a message that a consumer group has left.
 type Unfinished struct {
-	ID          string    `json:"id"`
+	ID string `json:"id"`
+	// QueueOffset is -1 for a retry that waits for its delay.
 	QueueOffset int64     `json:"queueOffset"`
 	Stored      time.Time `json:"stored,omitzero"`
 	Progress
@@ -151,11 +177,11 @@ func (c *Cluster) noSuchGroup(ctx context.Context, group string) error {
 func (d *GroupDescription) add(p *groupPart) {
 	d.Queues, d.Removed = append(d.Queues, p.queues...), d.Removed+p.removed
 	for _, q := range p.queues {
-		if d.Lag += q.Lag; q.Oldest != nil && !q.Oldest.Stored.IsZero() &&
-			(d.Oldest.IsZero() || q.Oldest.Stored.Before(d.Oldest)) {
-			d.Oldest = q.Oldest.Stored
+		if d.Lag, d.WaitingRetries = d.Lag+q.Lag, d.WaitingRetries+q.WaitingRetries; q.Oldest != nil {
+			d.Oldest = earlier(d.Oldest, q.Oldest.Stored)
 		}
 	}
+	d.Oldest = earlier(d.Oldest, timeOf(p.retries.GetOldestStored()))
 	for _, t := range p.GetTallies() {
 		d.Filtered += t.GetFiltered()
 	}
@@ -163,17 +189,20 @@ func (d *GroupDescription) add(p *groupPart) {
 		d.DeadLetters, d.Resent = d.DeadLetters+q.GetWaiting(), d.Resent+q.GetEnd()-q.GetBegin()-q.GetWaiting()
 	}
 	d.MemberCount = max(d.MemberCount, int(p.GetMemberCount()))
+	listed := map[string]int{}
 	for _, m := range p.GetMembers() {
-		d.addMember(m, p.at)
+		d.addMember(m, p.at, listed[m.GetClientId()])
+		listed[m.GetClientId()]++
 	}
 }
 
-// addMember joins what the broker groups know of a member.
-func (d *GroupDescription) addMember(m *configsyncv1.GroupMember, at time.Time) {
-	i, known := slices.BinarySearchFunc(d.Members, m.GetClientId(), func(x GroupMember, id string) int {
+// addMember joins what the broker groups know of a member. nth counts the members with its id that the same broker group
+// has listed before. Addresses do not tell members apart: a client can have another one towards each broker group.
+func (d *GroupDescription) addMember(m *configsyncv1.GroupMember, at time.Time, nth int) {
+	i, _ := slices.BinarySearchFunc(d.Members, m.GetClientId(), func(x GroupMember, id string) int {
 		return strings.Compare(x.ClientID, id)
 	})
-	if !known {
+	if i += nth; i == len(d.Members) || d.Members[i].ClientID != m.GetClientId() {
 		d.Members = slices.Insert(d.Members, i, GroupMember{ClientID: m.GetClientId(), Subscriptions: []Subscription{}})
 	}
 	x := &d.Members[i]

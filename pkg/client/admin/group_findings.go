@@ -41,6 +41,9 @@ const (
 	FindingDeadLetters   = "DEAD_LETTERS"
 	FindingRemoved       = "MESSAGES_REMOVED"
 	FindingBehind        = "BEHIND"
+	FindingRetries       = "RETRIES_WAITING"
+	FindingSameID        = "SAME_CLIENT_ID"
+	FindingTopicsDiffer  = "TOPICS_DIFFER"
 )
 
 const (
@@ -73,14 +76,15 @@ func examineGroup(d *GroupDescription, parts []In[*groupPart]) []Finding {
 	e.settings()
 	e.members()
 	e.kinds()
+	e.clientIDs()
+	e.topics()
 	e.subscriptions()
 	e.filters()
 	e.queues()
-	if e.LagAge() >= behindAfter && !slices.ContainsFunc(e.found, func(f Finding) bool { return !f.Notice }) {
-		e.add(FindingBehind, fmt.Sprintf("the oldest of %s has waited %s, and no single message is known to be the cause",
-			messages(e.Lag), human.Duration(e.LagAge())),
-			"describe it again: if the oldest message stays, its consumer hangs; if the lag grows, add members or queues")
+	if !slices.ContainsFunc(e.found, func(f Finding) bool { return !f.Notice }) {
+		e.behind()
 	}
+	e.retries()
 	e.losses()
 	seen := map[string]int{}
 	for i := range e.found {
@@ -192,7 +196,6 @@ func (e *examination) filtersByTopic() map[string][]string {
 }
 
 func (e *examination) subscriptions() {
-	const listed = 32 // of a member
 	filters, lags := e.filtersByTopic(), map[string]int64{}
 	for _, topic := range slices.Sorted(maps.Keys(filters)) {
 		if all := filters[topic]; len(all) > 1 {
@@ -200,9 +203,7 @@ func (e *examination) subscriptions() {
 				topic, quoted(all)), "give all members the same filter, or each filter a group of its own")
 		}
 	}
-	if len(e.Members) == 0 || slices.ContainsFunc(e.Members, func(m GroupMember) bool {
-		return len(m.Subscriptions) == 0 || len(m.Subscriptions) >= listed
-	}) {
+	if len(e.Members) == 0 || slices.ContainsFunc(e.Members, func(m GroupMember) bool { return !m.subscriptionsKnown() }) {
 		return
 	}
 	for _, q := range e.Queues {

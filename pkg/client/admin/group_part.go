@@ -33,6 +33,7 @@ type groupPart struct {
 
 	queues   []GroupQueue
 	removed  int64
+	retries  *configsyncv1.WaitingRetries // nil: none wait
 	lastDead *client.Head
 	tags     map[string]map[string]int // of the last messages, by filtered topic
 	delayed  []Unfinished              // retries of classic consumers that have failed again
@@ -111,6 +112,7 @@ func (p *groupPart) joinQueues() {
 	for _, l := range lags {
 		key := queueKey{l.GetTopic(), l.GetQueueId()}
 		p.queues, p.removed = append(p.queues, p.queue(l, shared[key], locks[key])), p.removed+l.GetRemoved()
+		p.retries = cmp.Or(l.GetRetries(), p.retries)
 	}
 }
 
@@ -118,9 +120,13 @@ func (p *groupPart) joinQueues() {
 func (p *groupPart) queue(l *config.Lag, shared *configsyncv1.GroupQueue, lock *configsyncv1.LockedQueue) GroupQueue {
 	q := GroupQueue{
 		Broker: p.broker, Topic: l.GetTopic(), QueueID: l.GetQueueId(), Lag: max(l.GetLag(), 0), Hidden: l.GetHidden(),
-		Ordered: shared.GetOrdered() || lock != nil, locked: lock != nil,
+		Ordered: shared.GetOrdered() || lock != nil, locked: lock != nil, WaitingRetries: l.GetRetries().GetMessages(),
 	}
 	if q.Lag == 0 {
+		return q
+	}
+	if q.queued() == 0 {
+		q.Oldest = oldestRetry(l.GetRetries())
 		return q
 	}
 	unfinished := func(m *configsyncv1.MessageProgress) *Unfinished {
@@ -139,6 +145,14 @@ func (p *groupPart) queue(l *config.Lag, shared *configsyncv1.GroupQueue, lock *
 		q.Stalled = p.at.Add(-stalled)
 	}
 	return q
+}
+
+func oldestRetry(r *configsyncv1.WaitingRetries) *Unfinished {
+	n := r.GetOldestFailures()
+	return &Unfinished{
+		ID: r.GetOldestMessageId(), QueueOffset: -1, Stored: timeOf(r.GetOldestStored()),
+		Progress: Progress{State: StatePostponed, Attempts: n, Failures: n, Next: timeOf(r.GetOldestDue())},
+	}
 }
 
 // headReads gathers the messages whose heads are needed, so that few calls read them all.
@@ -170,7 +184,7 @@ func (p *groupPart) readHeads(ctx context.Context, r *client.Reader) error {
 	for i := range p.queues {
 		q := &p.queues[i]
 		for _, u := range [...]*Unfinished{q.Oldest, q.MostFailed} {
-			if u != nil {
+			if u != nil && q.queued() > 0 {
 				h.want(q.Topic, q.QueueID, u.QueueOffset, func(head *client.Head) { q.identify(u, head) })
 			}
 		}
@@ -226,8 +240,8 @@ func (p *groupPart) filteredTopics() (topics []string) {
 	return topics[:min(len(topics), most)]
 }
 
-// followRetries finds those of the last retries, by id with their attempts, that have failed once more. Such a message
-// waits for its delay, outside of any lag. This only adds to the diagnosis, so a read that is refused is no failure.
+// followRetries finds those of the last retries, by id with their attempts, that have failed once more. The lag names
+// only the oldest one that waits. This only adds to the diagnosis, so a read that is refused is no failure.
 func (p *groupPart) followRetries(ctx context.Context, r *client.Reader, retries map[string]int32) {
 	if len(retries) == 0 {
 		return

@@ -42,6 +42,51 @@ func (e *examination) queues() {
 	}
 }
 
+// retries names the messages that classic consumers have failed on, and that wait for their delay.
+func (e *examination) retries() {
+	var next time.Time
+	var oldest *Unfinished
+	for _, p := range e.parts {
+		r := p.Value.retries
+		if r.GetUnknown() {
+			e.keep(Finding{FindingRetries, "in " + p.Broker + ", " + errRetriesUnknown.Msg, errRetriesUnknown.Remedy, true})
+		}
+		if u := oldestRetry(r); r.GetMessages() > 0 && (oldest == nil || u.Stored.Before(oldest.Stored)) {
+			oldest = u
+		}
+		next = earlier(next, timeOf(r.GetNextDue()))
+	}
+	if oldest == nil {
+		return
+	}
+	text := "1 retry waits for its delay"
+	if e.WaitingRetries > 1 {
+		text = fmt.Sprintf("%d retries wait for their delay", e.WaitingRetries)
+	}
+	due := "is due"
+	if next.After(e.At) {
+		due = "comes in " + human.Duration(next.Sub(e.At))
+	}
+	e.add(FindingRetries, fmt.Sprintf("%s after a consumer has failed; the next one %s. The oldest is message %s, with %s",
+		text, due, shownID(oldest.ID), human.Plural(int(oldest.Failures), "failure")),
+		look(oldest)+", and mend the consumer. Retries come by themselves; after the last one a message is a dead letter")
+}
+
+// behind names an old lag. Retries that wait for their delay are none: more members would not get them sooner.
+func (e *examination) behind() {
+	var oldest time.Time
+	for _, q := range e.Queues {
+		if q.Oldest != nil && q.queued() > 0 {
+			oldest = earlier(oldest, q.Oldest.Stored)
+		}
+	}
+	if waited := age(e.At, oldest); waited >= behindAfter {
+		e.add(FindingBehind, fmt.Sprintf("the oldest of %s has waited %s, and no single message is known to be the cause",
+			messages(e.Lag-e.WaitingRetries), human.Duration(waited)),
+			"describe it again: if the oldest message stays, its consumer hangs; if the lag grows, add members or queues")
+	}
+}
+
 func poisonous(u *Unfinished) bool {
 	return u.Failures >= poisonFailures || u.Attempts > poisonFailures
 }
@@ -49,7 +94,7 @@ func poisonous(u *Unfinished) bool {
 // blocks reports whether later messages wait for the oldest one of a queue, and for longer than it should take.
 func (e *examination) blocks(q GroupQueue) bool {
 	switch u, stalled := q.Oldest, age(e.At, q.Stalled); {
-	case !q.Ordered || q.Lag < 2:
+	case !q.Ordered || q.queued() < 2:
 		return false
 	case q.locked:
 		return stalled >= lockedAfter
@@ -83,7 +128,7 @@ func (e *examination) blocked(q GroupQueue) {
 		skip += " --broker " + q.Broker
 	}
 	e.add(FindingBlocked, fmt.Sprintf("the ordered %s is stuck at message %s%s, with %s behind it: %s",
-		e.place(q), shownID(u.ID), since, messages(q.Lag-1), doing),
+		e.place(q), shownID(u.ID), since, messages(q.queued()-1), doing),
 		look(u)+", and mend or restart the consumer; or skip it for good: `tandemctl "+skip+"`")
 }
 

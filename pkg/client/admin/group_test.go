@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -22,6 +23,20 @@ func TestFindingsOfAGroup(t *testing.T) {
 	stalled := func(p *groupPart, d time.Duration) *GroupQueue {
 		p.queues[0].Stalled = now.Add(-d)
 		return &p.queues[0]
+	}
+	classic := func(p *groupPart, members ...*configsyncv1.GroupMember) {
+		p.Members = members
+		for _, m := range members {
+			m.Protocol = configsyncv1.MemberProtocol_MEMBER_PROTOCOL_CLASSIC
+			p.Pullers = append(p.Pullers, &configsyncv1.Puller{ClientId: m.GetClientId()})
+		}
+	}
+	retrying := func(p *groupPart, failures int32) {
+		p.retries = &configsyncv1.WaitingRetries{
+			Messages: 5, OldestFailures: failures, OldestStored: timestamppb.New(now.Add(-time.Hour)),
+		}
+		lock := &configsyncv1.LockedQueue{Stalled: durationpb.New(time.Hour)} // an orderly consumer locks this queue too
+		p.queues = append(p.queues, p.queue(&configsyncv1.Lag{Topic: "%RETRY%G", Lag: 5, Retries: p.retries}, nil, lock))
 	}
 	for name, tc := range map[string]struct {
 		change func(*groupPart)
@@ -65,6 +80,27 @@ func TestFindingsOfAGroup(t *testing.T) {
 		"SQL92 that drops all": {func(p *groupPart) {
 			p.Tallies = []*configsyncv1.GroupTally{{Topic: "T", Filter: "price > 3", Missed: 9}}
 		}, FindingNoMatch},
+		"retries that wait":              {func(p *groupPart) { retrying(p, 1) }, FindingRetries},
+		"retries that have failed again": {func(p *groupPart) { retrying(p, 2) }, FindingPoison + " " + FindingRetries},
+		"retries beside an old lag": {func(p *groupPart) {
+			p.queues[0].Oldest.Stored = now.Add(-time.Hour)
+			retrying(p, 1)
+		}, FindingBehind + " " + FindingRetries},
+		"retries that are not counted": {func(p *groupPart) { p.retries = &configsyncv1.WaitingRetries{Unknown: true} }, "note " + FindingRetries},
+		"one client id twice":          {func(p *groupPart) { classic(p, reading("a", "T", ""), reading("a", "T", "")) }, FindingSameID},
+		"classic members with other topics": {func(p *groupPart) {
+			classic(p, reading("a", "T", ""), reading("b", "U", ""))
+		}, FindingTopicsDiffer + " " + FindingTopicsDiffer},
+		"one of them names its retry topic": {func(p *groupPart) {
+			classic(p, reading("a", "T", ""), reading("b", "T", ""))
+			p.Members[0].Subscriptions = append(p.Members[0].Subscriptions, &coordinator.Subscription{Topic: "%RETRY%G"})
+		}, ""},
+		"classic members with other filters": {func(p *groupPart) { classic(p, reading("a", "T", ""), reading("b", "T", "paid")) }, FindingFiltersDiffer},
+		"broadcasting members with other topics": {func(p *groupPart) {
+			classic(p, reading("a", "T", ""), reading("b", "U", ""))
+			p.Pullers[0].Broadcasting, p.Pullers[1].Broadcasting = true, true
+		}, ""},
+		"sharing members with other topics": {func(p *groupPart) { p.Members = append(p.Members, reading("b", "U", "")) }, ""},
 		"many alike": {func(p *groupPart) {
 			p.queues[0].Oldest.Failures = 2
 			p.queues = slices.Repeat(p.queues, 16)
@@ -89,6 +125,22 @@ func TestFindingsOfAGroup(t *testing.T) {
 		if !slices.Equal(got, strings.Fields(tc.want)) {
 			t.Errorf("%s: %v, want %s", name, got, tc.want)
 		}
+	}
+}
+
+func TestAMemberOfTwoBrokerGroupsIsOne(t *testing.T) {
+	d := &GroupDescription{}
+	for _, network := range []string{"10.0.", "10.1."} {
+		d.add(&groupPart{Description: &coordinator.Description{Members: []*configsyncv1.GroupMember{
+			{ClientId: "a", Address: network + "0.1"}, {ClientId: "a", Address: network + "0.2"}, {ClientId: "b", Address: network + "0.3"},
+		}}})
+	}
+	var got []string
+	for _, m := range d.Members {
+		got = append(got, m.ClientID+" "+m.Address)
+	}
+	if want := []string{"a 10.0.0.1", "a 10.0.0.2", "b 10.0.0.3"}; !slices.Equal(got, want) {
+		t.Errorf("members %q, want %q", got, want)
 	}
 }
 

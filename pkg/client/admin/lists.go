@@ -68,6 +68,10 @@ type LagSum struct {
 	Removed int64 `json:"removed,string,omitempty"`
 	// Hidden counts those of Lag that lie in queues which consumers may not read.
 	Hidden int64 `json:"hidden,string,omitempty"`
+	// WaitingRetries counts those of Lag that classic consumers have failed on, and that wait for their delay.
+	WaitingRetries int64 `json:"waitingRetries,string,omitempty"`
+	// RetriesUnknown says that the storage cannot count them now, so that Lag lacks them.
+	RetriesUnknown bool `json:"retriesUnknown,omitempty"`
 }
 
 // SumLag adds up the rows of Lag by topic, consumer group and broker group.
@@ -84,6 +88,8 @@ func SumLag(rows []In[*config.Lag]) (sums []In[LagSum]) {
 			continue
 		}
 		sum.Lag, sum.Most = sum.Lag+l.GetLag(), max(sum.Most, l.GetLag())
+		sum.WaitingRetries += l.GetRetries().GetMessages()
+		sum.RetriesUnknown = sum.RetriesUnknown || l.GetRetries().GetUnknown()
 		if sum.Removed += removedUnread(l); l.GetHidden() {
 			sum.Hidden += l.GetLag()
 		}

@@ -56,8 +56,8 @@ func (a *app) showGroup(d *admin.GroupDescription, brokers, all, complete bool) 
 		lag = "a lag of " + human.Plural(int(d.Lag), "message") + ", the oldest stored " + human.Ago(d.At, d.Oldest)
 	}
 	sayf(a.out, "group %s: %s, %s\n", d.Group, human.Plural(d.MemberCount, "member"), lag)
-	sayf(a.out, "filtered: %d, dead letters: %d, resent: %d, removed by retention: %d\n",
-		d.Filtered, d.DeadLetters, d.Resent, d.Removed)
+	sayf(a.out, "filtered: %d, dead letters: %d, resent: %d, removed by retention: %d, waiting retries: %d\n",
+		d.Filtered, d.DeadLetters, d.Resent, d.Removed, d.WaitingRetries)
 	a.showGroupMembers(d, all)
 	a.showGroupQueues(d, brokers, all)
 	say(a.out)

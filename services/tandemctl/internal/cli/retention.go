@@ -20,6 +20,14 @@ func (a *app) unread(c *admin.Cluster, sums []admin.In[admin.LagSum]) {
 			sayf(a.errOut, "! retention has removed %s of %s%s before group %s read them; LAG does not count them\n",
 				human.Plural(int(s.Removed), "message"), s.Topic, in(c, sum.Broker), s.Group)
 		}
+		if s.WaitingRetries > 0 && !a.json() {
+			sayf(a.errOut, "note: the lag of group %s%s includes %s whose retry is not due yet; "+
+				"see `tandemctl group describe %[1]s`\n", s.Group, in(c, sum.Broker), human.Plural(int(s.WaitingRetries), "message"))
+		}
+		if s.RetriesUnknown && !a.json() {
+			sayf(a.errOut, "! the storage%s cannot count the waiting retries of group %s now, and LAG lacks them; "+
+				"see `tandemctl status`\n", in(c, sum.Broker), s.Group)
+		}
 		if s.Hidden > 0 && !a.json() {
 			sayf(a.errOut, "! group %s cannot reach %s in queues that %s hides from readers%s; "+
 				"show them with `tandemctl topic update %[3]s --read-queues N --perm rw`\n",

@@ -28,6 +28,7 @@ func TestStuckGroups(t *testing.T) {
 		s.scene("tag", misspeltTag)
 		s.scene("poison", poisonMessage)
 		s.scene("idle", idleGroup)
+		s.scene("retries", waitingRetries)
 	})
 	t.Run("details", func(t *testing.T) {
 		t.Parallel()
@@ -41,8 +42,13 @@ func TestStuckGroups(t *testing.T) {
 	t.Run("failover", func(t *testing.T) {
 		t.Parallel()
 		// With a short timeout, a busy machine would change the master before the test does.
-		resendOverAFailover(newStage(t, bin, []int{3}, "ha.masterRole=SYNC_MASTER", "ha.required=1", "ha.failover=true",
-			"ha.failoverTimeout=6s", "messageIndexEnable=false"))
+		s := newStage(t, bin, []int{3}, "ha.masterRole=SYNC_MASTER", "ha.required=1", "ha.failover=true",
+			"ha.failoverTimeout=6s", "messageIndexEnable=false")
+		s.run("group create fulfil", exitOK)
+		s.topic("%RETRY%fulfil")
+		s.put(0, retryOf("%RETRY%fulfil", "14"))
+		resendOverAFailover(s)
+		s.soon("group describe fulfil", "a lag of 1 message", "1 retry waits for its delay")
 	})
 }
 
@@ -70,6 +76,28 @@ func stuckQueue(s *stage) {
 	if got := s.take(1, 1, r)[0]; got.GetQueueOffset() != 1 {
 		s.t.Errorf("after the remedy it gets %v", got)
 	}
+}
+
+// retryOf is what the proxy stores after the first failure of a classic consumer. The level 14 is 10 minutes.
+func retryOf(topic, level string) *client.Message {
+	return &client.Message{Topic: topic, Body: []byte("x"), ReconsumeTimes: 1, Properties: map[string]string{"DELAY": level}}
+}
+
+func waitingRetries(s *stage) {
+	s.run("group create fulfil", exitOK)
+	s.topic("%RETRY%fulfil")
+	s.topic("reminders")
+	retry := func(topic, level string) string { return s.put(1, retryOf(topic, level)) }
+	retry("reminders", "14")
+	id := retry("%RETRY%fulfil", "14")
+	retry("%RETRY%fulfil", "15")
+	s.soon("offset lag --group fulfil", "broker-b %RETRY%fulfil fulfil 1 2 2", "includes 2 messages whose retry is not due yet")
+	s.run("group describe fulfil", exitOK, "a lag of 2 messages", "waiting retries: 2", id+" retry later 1 - in",
+		"RETRIES_WAITING: 2 retries wait for their delay", "The oldest is message "+id+", with 1 failure")
+	s.metric(1, "lag_messages", "fulfil", "2")
+	s.metric(1, "lag_age_seconds", "fulfil", "[1-9][0-9]*")
+	due := retry("%RETRY%fulfil", "1")
+	s.soon("group describe fulfil", "a lag of 3 messages", "waiting retries: 2", due+" waiting")
 }
 
 func misspeltTag(s *stage) {

@@ -233,7 +233,7 @@ func (t *tables) sumLags(last *tables, topics, groups subjects) {
 		finished := make(map[queue]int64, len(rows))
 		for _, l := range last.lagRows.rows[broker] {
 			if l.GetLag() >= 0 {
-				finished[queue{l.GetGroup(), l.GetTopic(), l.GetQueueId()}] = l.GetMaxOffset() - l.GetLag()
+				finished[queue{l.GetGroup(), l.GetTopic(), l.GetQueueId()}] = finishedOf(l)
 			}
 		}
 		seconds := t.lagRows.seconds(last.lagRows, broker)
@@ -247,10 +247,15 @@ func (t *tables) sumLags(last *tables, topics, groups subjects) {
 				topic.Lag += l.GetLag()
 			}
 			if before, ok := finished[queue{l.GetGroup(), l.GetTopic(), l.GetQueueId()}]; ok && seconds > 0 {
-				s.Rate += float64(max(0, l.GetMaxOffset()-l.GetLag()-before)) / seconds
+				s.Rate += float64(max(0, finishedOf(l)-before)) / seconds
 			}
 		}
 	}
+}
+
+// finishedOf returns how many messages of its queue a group has finished. Waiting retries are not in the queue yet.
+func finishedOf(l *config.Lag) int64 {
+	return l.GetMaxOffset() - l.GetLag() + l.GetRetries().GetMessages()
 }
 
 func (all subjects) sorted() []*subject {
