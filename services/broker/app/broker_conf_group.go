@@ -22,7 +22,37 @@ func (b *brokerConf) role() string {
 	if role != "" && !nearest.Fold(&role, asyncMaster, syncMaster, slave) {
 		b.fail("brokerRole", errdefs.Invalid("", "%q is none of %s, %s, %s", role, asyncMaster, syncMaster, slave))
 	}
+	if role == syncMaster && b.waitsForNoSlave() {
+		return asyncMaster
+	}
 	return role
+}
+
+// waitsForNoSlave reports whether the file says inSyncReplicas=1. That one copy is the master's, so RocketMQ 5 answers
+// a send without waiting for any slave, whatever the role says. The broker's own keys about waiting count more.
+func (b *brokerConf) waitsForNoSlave() bool {
+	copies, _ := strconv.Atoi(b.byKey["inSyncReplicas"].Value) // translatePlace reports a wrong number
+	ha := b.c.Storage.HA
+	return copies == 1 && !b.d.IsSet("storage.ha.required") && !ha.Failover && !ha.RefuseWithoutReplicas &&
+		!strings.EqualFold(b.c.Storage.BrokerRole, syncMaster)
+}
+
+// translateCopies takes inSyncReplicas.
+func (b *brokerConf) translateCopies() {
+	const key = "inSyncReplicas"
+	if copies := b.number(key, 0, math.MaxInt32); copies > 1 { // which count the master
+		b.set("storage.ha.required", copies-1, key)
+	}
+	if !b.waitsForNoSlave() {
+		return
+	}
+	if b.is("brokerRole", syncMaster) || strings.EqualFold(b.c.Storage.HA.MasterRole, syncMaster) ||
+		len(b.c.Nodes) >= failoverMinimum && !b.is("brokerRole", asyncMaster) {
+		b.d.Note(slog.LevelWarn, "%s=1 counts only the master, so it is an %s: it waits for no slave, and the loss of "+
+			"its disk loses messages; write %[1]s=2 to wait for one", key, asyncMaster)
+	}
+	b.used[key] = true
+	b.d.Set("storage.ha.masterRole", asyncMaster, b.byKey[key].Source)
 }
 
 // translateSingle takes the address and the role of a node whose file lists no group.
@@ -109,7 +139,8 @@ func (b *brokerConf) translateMember(self node, place int) {
 	if b.number("inSyncReplicas", 0, math.MaxInt32) > 1 {
 		b.set("storage.ha.masterRole", syncMaster, "inSyncReplicas")
 	}
-	if !b.d.IsSet("storage.ha.masterRole") { // a guess could turn failover on below an async master
+	// A guess could turn failover on below an async master.
+	if !b.d.IsSet("storage.ha.masterRole") && !b.waitsForNoSlave() {
 		b.fail("brokerRole", errdefs.Invalid("", "%s does not say what this node is when it becomes master", slave).
 			WithRemedy("add the master's role: storage.ha.masterRole=%s or %s", syncMaster, asyncMaster))
 	}
@@ -127,9 +158,7 @@ func (b *brokerConf) translatePlace(self node, place int) error {
 	haPort := cmp.Or(int(b.number("haListenPort", 0, math.MaxUint16)), self.port+toReplication)
 	b.set("storage.haListen", node{host: self.listenOn, port: haPort}.address(0), "haListenPort")
 	b.set("storage.haAdvertise", node{host: b.byKey["brokerIP2"].Value, port: haPort}.address(0), "brokerIP2")
-	if copies := b.number("inSyncReplicas", 0, math.MaxInt32); copies > 1 { // which count the master
-		b.set("storage.ha.required", copies-1, "inSyncReplicas")
-	}
+	b.translateCopies()
 	if r := b.c.ConfigSync.Remoting; r.Listen != "" || r.ProxyAddr != "" {
 		b.set("configsync.remoting.nameServers", strings.ReplaceAll(b.byKey["namesrvAddr"].Value, ";", ","), "namesrvAddr")
 	} else if b.has("namesrvAddr") {

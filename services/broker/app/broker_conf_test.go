@@ -55,6 +55,25 @@ func TestBrokerConfOfAGroup(t *testing.T) {
 	load(t, "broker.conf", shared, "node=mq-0").has(t, "storage.brokerId=0", "storage.brokerRole=SYNC_MASTER")
 }
 
+func TestOneInSyncReplicaWaitsForNoSlave(t *testing.T) {
+	const one, async, sync = "inSyncReplicas=1\n", "storage.ha.masterRole=ASYNC_MASTER", "storage.ha.masterRole=SYNC_MASTER"
+	const master, pair, three = "brokerRole=SYNC_MASTER\n", "nodes=mq-0,mq-1\n", "nodes=mq-0,mq-1,mq-2\n"
+	for text, want := range map[string][]string{
+		one + master:                    {async, "storage.brokerRole=ASYNC_MASTER"},
+		one + master + pair:             {async, "storage.brokerRole=SLAVE"},
+		one + pair + "brokerRole=SLAVE": {async, "storage.brokerRole=SLAVE"},
+		one + master + three:            {async, "storage.ha.failover=false"},
+		master + pair:                   {sync},
+		one + master + pair + "storage.ha.required=1":     {sync},
+		one + master + three + "storage.ha.failover=true": {sync, "storage.ha.failover=true"},
+	} {
+		t.Run(text, func(t *testing.T) { load(t, "broker.conf", text).has(t, want...) })
+	}
+	if l := load(t, "broker.conf", one+master); !strings.Contains(l.notes, "waits for no slave") || strings.Contains(l.notes, "sends fail") {
+		t.Errorf("notes:\n%s", l.notes)
+	}
+}
+
 func TestBrokerConfThatCannotBeHonoured(t *testing.T) {
 	for _, tc := range []struct{ text, key, says string }{
 		{"aclEnable=true", "aclEnable", "replace it by rights.mode=enforce"},

@@ -108,7 +108,7 @@ func foreign() map[string]string {
 		"haListenPort":    "write storage.haListen, as HOST:PORT",
 		"brokerIP2":       "write storage.haAdvertise, as HOST:PORT",
 		"haMasterAddress": "list the group in nodes; for a RocketMQ master write storage.master and configsync.master",
-		"inSyncReplicas":  "write storage.ha.required, the number of slaves without the master",
+		"inSyncReplicas":  "write storage.ha.required, the number of slaves without the master; for 0, ASYNC_MASTER",
 		"namesrvAddr":     "leave it out: the proxy's endpoint is the name server of classic clients",
 		"grpcServerPort":  "write proxy.listen, as HOST:PORT",
 

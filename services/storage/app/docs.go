@@ -112,7 +112,7 @@ var rocketMQ = map[string]string{ //nolint:gochecknoglobals // a table
 	"listenPort":                  "write listen: HOST:PORT, the address of gRPC",
 	"haListenPort":                "write haListen: HOST:PORT",
 	"haMasterAddress":             "write master: {address: HOST:PORT, legacy: true}, the raw (HA) address of the RocketMQ master",
-	"inSyncReplicas":              "write ha: {required: N}, the number of slaves without the master",
+	"inSyncReplicas":              "write ha: {required: N}, the number of slaves without the master; for 0, ASYNC_MASTER",
 	"brokerIP2":                   "write haAdvertise: HOST:PORT",
 	"autoCreateSubscriptionGroup": "leave it out: groups are kept by the config sync service",
 }
