@@ -7,8 +7,8 @@ import "strings"
 func To(word string, candidates []string) string {
 	best, bestScore := "", 1<<30
 	for _, c := range candidates {
-		score := distance(word, c)
-		if tail := distance(lastPart(word), lastPart(c)) + 1; tail < score {
+		score := Distance(word, c)
+		if tail := Distance(lastPart(word), lastPart(c)) + 1; tail < score {
 			score = tail
 		}
 		if score < bestScore {
@@ -27,8 +27,9 @@ func To(word string, candidates []string) string {
 
 func lastPart(s string) string { return s[strings.LastIndexByte(s, '.')+1:] }
 
-// distance is the number of insertions, deletions, replacements and swaps of neighbours between a and b, whatever their case.
-func distance(a, b string) int {
+// Distance is the number of insertions, deletions, replacements and swaps of neighbours between a and b, whatever
+// their case.
+func Distance(a, b string) int {
 	a, b = strings.ToLower(a), strings.ToLower(b)
 	before, prev, cur := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range prev {

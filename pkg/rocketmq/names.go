@@ -32,6 +32,9 @@ const (
 	DeadLetterPrefix         = "%DLQ%"                    // before a group's name
 )
 
+// SystemGroupPrefix begins the names of the consumer groups of RocketMQ's own programs, and of Tandem's.
+const SystemGroupPrefix = "CID_RMQ_SYS_"
+
 // Lengths of the longest names, bytes.
 const (
 	MaxTopic = 127

@@ -196,8 +196,8 @@ func (d *GroupDescription) add(p *groupPart) {
 	}
 }
 
-// addMember joins what the broker groups know of a member. nth counts the members with its id that the same broker group
-// has listed before. Addresses do not tell members apart: a client can have another one towards each broker group.
+// addMember joins what the broker groups know of a member. nth counts the members with its id that the same broker
+// group has listed before. Addresses do not tell members apart: a client can have another one in each broker group.
 func (d *GroupDescription) addMember(m *configsyncv1.GroupMember, at time.Time, nth int) {
 	i, _ := slices.BinarySearchFunc(d.Members, m.GetClientId(), func(x GroupMember, id string) int {
 		return strings.Compare(x.ClientID, id)

@@ -46,7 +46,7 @@ func (e *examination) clientIDs() {
 }
 
 // topics finds topics that only some classic members subscribe to. The queues of each topic are divided among all
-// members, so nobody reads those of the others. Sharing members take what they ask for, and may differ.
+// members, so the shares of the others are not read. Sharing members take what they ask for.
 func (e *examination) topics() {
 	members := slices.DeleteFunc(e.dividing(), func(m GroupMember) bool { return !m.subscriptionsKnown() })
 	readers := map[string]int{}
@@ -65,8 +65,8 @@ func (e *examination) topics() {
 				others = append(others, m.ClientID)
 			}
 		}
-		e.add(FindingTopicsDiffer, fmt.Sprintf("%d of %d members do not subscribe to %s, so nobody reads their share of "+
-			"its queues: %s", len(others), len(members), topic, quoted(others)),
+		e.add(FindingTopicsDiffer, fmt.Sprintf("%d of %d members do not subscribe to %s, so their share of its queues "+
+			"is not read: %s", len(others), len(members), topic, quoted(others)),
 			"subscribe all members to the same topics, or give each set of topics a group of its own")
 	}
 }

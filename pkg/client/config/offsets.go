@@ -86,6 +86,12 @@ func (o *Offsets) ResetWithPeers(ctx context.Context, req *ResetRequest) ([]*Res
 	return resp.GetOffsets(), resp.GetUnconfirmedPeers(), err
 }
 
+// Remove removes all offsets of a group, so that it begins as a new one. Nodes of release 3 answer Unimplemented.
+func (o *Offsets) Remove(ctx context.Context, group string) error {
+	_, err := o.again.RemoveOffsets(ctx, &configsyncv1.RemoveOffsetsRequest{Group: group})
+	return err
+}
+
 // Lag calls f with where a group, or all for "", stands in each queue of the topics that begin with a prefix.
 func (o *Offsets) Lag(ctx context.Context, group, topicPrefix string, f func(*Lag) error) error {
 	return o.lag(ctx, &configsyncv1.ListLagRequest{Group: group, TopicPrefix: topicPrefix}, f)

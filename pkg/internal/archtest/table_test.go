@@ -140,7 +140,7 @@ func table() map[string]string {
 		"services/configsync/internal/remoting/follow":   "progress rocketmq/remoting table table/entry table/jsonfile backoff",
 		"services/configsync/internal/remoting/serve":    "rocketmq/remoting rocketmq/remoting/frame table table/entry table/jsonfile backoff",
 		"services/configsync/internal/remoting/register": "rocketmq rocketmq/remoting rocketmq/remoting/frame table table/entry rocketmq/fastjson watermark backoff",
-		"services/configsync/internal/rpc":               "grpcx/authz rights own rocketmq/fastjson grpcx gen watermark",
+		"services/configsync/internal/rpc":               "grpcx/authz rights own nearest rocketmq rocketmq/fastjson grpcx gen watermark",
 		"services/configsync/internal/rpc/offset":        "grpcx/authz rights deletion registry storage table table/entry rpc/paging gen rocketmq backoff",
 		"services/configsync/internal/rpc/paging":        "",
 		"services/configsync/internal/benchmark":         "lineage testkit/worker registry rpc table table/chunk table/entry table/jsonfile wire grpcx gen vfs",

@@ -88,6 +88,7 @@ func (g *guarded) table() *rightstest.Table {
 				Needs: seeGroup, Request: &configsyncv1.ListSubscriptionGroupsRequest{}, Lists: "shop",
 			},
 			"SubscriptionGroupService.DeleteSubscriptionGroup": {Name: "spare"},
+			"OffsetService.RemoveOffsets":                      {Name: "spare"},
 			"OffsetService.CommitStream":                       {Needs: sub, Request: &configsyncv1.CommitStreamRequest{Sequence: 1, Offsets: []*config.Offset{offset}}},
 			"OffsetService.ListLag":                            {Needs: slices.Concat(seeGroup, seeTopic), Request: &configsyncv1.ListLagRequest{}, Lists: "shop"},
 			"CoordinatorService.Skip":                          {Needs: sub, Request: &configsyncv1.SkipRequest{Handle: handle}},

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 )
 
@@ -156,6 +158,48 @@ func TestADeletedGroupHasNoLag(t *testing.T) {
 	m.expect("metric", m.measured("tandem_consumer_lag_messages"), `{consumer_group="Unlisted",topic="TopicA"} 96`)
 	m.commit(topicA, groupA, 91)
 	m.expect("used again", m.lags(&configsyncv1.ListLagRequest{Group: groupA}), "TopicA@GroupA/0 at 91: 9")
+}
+
+// TestOnlyChangedSettingsMustHaveAnEffect: an imported entry may have others, and stays changeable.
+func TestOnlyChangedSettingsMustHaveAnEffect(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t)
+	if _, err := m.importText(configsyncv1.Kind_KIND_TOPICS, configsyncv1.ImportMode_IMPORT_MODE_MERGE,
+		`{"topicConfigTable":{"old":{"topicName":"old","attributes":{"cleanup.policy":"COMPACTION"}}}}`); err != nil {
+		t.Fatal(err)
+	}
+	type attributes = map[string]string
+	topic := func(name string, a attributes) error {
+		_, err := m.topics().UpdateTopic(t.Context(),
+			&configsyncv1.UpdateTopicRequest{Topic: &configsyncv1.Topic{Name: name, Attributes: a}, AllowMissing: true})
+		return err
+	}
+	group := func(a attributes, policy string) error {
+		_, err := m.groups().UpdateSubscriptionGroup(t.Context(), &configsyncv1.UpdateSubscriptionGroupRequest{
+			Group: &configsyncv1.SubscriptionGroup{Name: groupA, Attributes: a, RetryPolicyJson: policy}, AllowMissing: true,
+		})
+		return err
+	}
+	if err := errors.Join(topic("old", attributes{"cleanup.policy": "COMPACTION", "message.type": "fifo", "owner.type": "x"}),
+		group(attributes{"consume.from": "latest"}, `{"type":"EXPONENTIAL"}`)); err != nil {
+		t.Error(err)
+	}
+	for says, err := range map[string]error{
+		"compaction":         topic("new", attributes{"cleanup.policy": "COMPACTION"}),
+		"SimpleCQ":           topic("old", attributes{"queue.type": "BatchCQ"}),
+		"FIFO":               topic("new", attributes{"message.type": "NONSENSE"}),
+		"fileReservedTime":   topic("new", attributes{"reserve.time": "3600"}),
+		"mean message.type":  topic("new", attributes{"+message.type": "FIFO"}),
+		"earliest or latest": group(attributes{"consume.from": "last"}, ""),
+		"lite topics":        group(attributes{"lite.bind.topic": "t"}, ""),
+		"EXPONENTIAL":        group(nil, `{"type":"LINEAR"}`),
+		"no retry policy":    group(nil, `{"customizedRetryPolicy":{"next":["1s"]}}`),
+	} {
+		if e := errdefs.As(grpcx.FromStatus(err)); e == nil || e.Class != errdefs.InvalidArgument || !strings.Contains(e.Error(), says) {
+			t.Errorf("%v, want a refusal with %q", err, says)
+		}
+	}
+	m.expect("topics", m.names(), "old")
 }
 
 // TestAnImportBringsNoDeletions: what was deleted in another broker group says nothing about the messages of this one.

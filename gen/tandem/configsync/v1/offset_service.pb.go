@@ -921,6 +921,86 @@ func (x *ResetOffset) GetNewOffset() int64 {
 	return 0
 }
 
+type RemoveOffsetsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveOffsetsRequest) Reset() {
+	*x = RemoveOffsetsRequest{}
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveOffsetsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveOffsetsRequest) ProtoMessage() {}
+
+func (x *RemoveOffsetsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveOffsetsRequest.ProtoReflect.Descriptor instead.
+func (*RemoveOffsetsRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RemoveOffsetsRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+type RemoveOffsetsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveOffsetsResponse) Reset() {
+	*x = RemoveOffsetsResponse{}
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveOffsetsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveOffsetsResponse) ProtoMessage() {}
+
+func (x *RemoveOffsetsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveOffsetsResponse.ProtoReflect.Descriptor instead.
+func (*RemoveOffsetsResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{15}
+}
+
 type ListLagRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only this group; empty: all.
@@ -941,7 +1021,7 @@ type ListLagRequest struct {
 
 func (x *ListLagRequest) Reset() {
 	*x = ListLagRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -953,7 +1033,7 @@ func (x *ListLagRequest) String() string {
 func (*ListLagRequest) ProtoMessage() {}
 
 func (x *ListLagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -966,7 +1046,7 @@ func (x *ListLagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLagRequest.ProtoReflect.Descriptor instead.
 func (*ListLagRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListLagRequest) GetGroup() string {
@@ -1029,7 +1109,7 @@ type Lag struct {
 
 func (x *Lag) Reset() {
 	*x = Lag{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1041,7 +1121,7 @@ func (x *Lag) String() string {
 func (*Lag) ProtoMessage() {}
 
 func (x *Lag) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1054,7 +1134,7 @@ func (x *Lag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lag.ProtoReflect.Descriptor instead.
 func (*Lag) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Lag) GetGroup() string {
@@ -1146,7 +1226,7 @@ type WaitingRetries struct {
 
 func (x *WaitingRetries) Reset() {
 	*x = WaitingRetries{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1238,7 @@ func (x *WaitingRetries) String() string {
 func (*WaitingRetries) ProtoMessage() {}
 
 func (x *WaitingRetries) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1251,7 @@ func (x *WaitingRetries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingRetries.ProtoReflect.Descriptor instead.
 func (*WaitingRetries) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WaitingRetries) GetMessages() int64 {
@@ -1233,7 +1313,7 @@ type ListLagResponse struct {
 
 func (x *ListLagResponse) Reset() {
 	*x = ListLagResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1325,7 @@ func (x *ListLagResponse) String() string {
 func (*ListLagResponse) ProtoMessage() {}
 
 func (x *ListLagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1338,7 @@ func (x *ListLagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLagResponse.ProtoReflect.Descriptor instead.
 func (*ListLagResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListLagResponse) GetLags() []*Lag {
@@ -1289,7 +1369,7 @@ type DelayOffset struct {
 
 func (x *DelayOffset) Reset() {
 	*x = DelayOffset{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1381,7 @@ func (x *DelayOffset) String() string {
 func (*DelayOffset) ProtoMessage() {}
 
 func (x *DelayOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1394,7 @@ func (x *DelayOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayOffset.ProtoReflect.Descriptor instead.
 func (*DelayOffset) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DelayOffset) GetLevel() int32 {
@@ -1347,7 +1427,7 @@ type CommitDelayRequest struct {
 
 func (x *CommitDelayRequest) Reset() {
 	*x = CommitDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1439,7 @@ func (x *CommitDelayRequest) String() string {
 func (*CommitDelayRequest) ProtoMessage() {}
 
 func (x *CommitDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1452,7 @@ func (x *CommitDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitDelayRequest.ProtoReflect.Descriptor instead.
 func (*CommitDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CommitDelayRequest) GetOffsets() []*DelayOffset {
@@ -1392,7 +1472,7 @@ type CommitDelayResponse struct {
 
 func (x *CommitDelayResponse) Reset() {
 	*x = CommitDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1484,7 @@ func (x *CommitDelayResponse) String() string {
 func (*CommitDelayResponse) ProtoMessage() {}
 
 func (x *CommitDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1497,7 @@ func (x *CommitDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitDelayResponse.ProtoReflect.Descriptor instead.
 func (*CommitDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CommitDelayResponse) GetOffsets() []int64 {
@@ -1435,7 +1515,7 @@ type QueryDelayRequest struct {
 
 func (x *QueryDelayRequest) Reset() {
 	*x = QueryDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1527,7 @@ func (x *QueryDelayRequest) String() string {
 func (*QueryDelayRequest) ProtoMessage() {}
 
 func (x *QueryDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1540,7 @@ func (x *QueryDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelayRequest.ProtoReflect.Descriptor instead.
 func (*QueryDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{23}
 }
 
 type QueryDelayResponse struct {
@@ -1473,7 +1553,7 @@ type QueryDelayResponse struct {
 
 func (x *QueryDelayResponse) Reset() {
 	*x = QueryDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1565,7 @@ func (x *QueryDelayResponse) String() string {
 func (*QueryDelayResponse) ProtoMessage() {}
 
 func (x *QueryDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1578,7 @@ func (x *QueryDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelayResponse.ProtoReflect.Descriptor instead.
 func (*QueryDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *QueryDelayResponse) GetOffsets() []*DelayOffset {
@@ -1518,7 +1598,7 @@ type ResetDelayRequest struct {
 
 func (x *ResetDelayRequest) Reset() {
 	*x = ResetDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1610,7 @@ func (x *ResetDelayRequest) String() string {
 func (*ResetDelayRequest) ProtoMessage() {}
 
 func (x *ResetDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1623,7 @@ func (x *ResetDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayRequest.ProtoReflect.Descriptor instead.
 func (*ResetDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResetDelayRequest) GetLevel() int32 {
@@ -1570,7 +1650,7 @@ type ResetDelayResponse struct {
 
 func (x *ResetDelayResponse) Reset() {
 	*x = ResetDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1662,7 @@ func (x *ResetDelayResponse) String() string {
 func (*ResetDelayResponse) ProtoMessage() {}
 
 func (x *ResetDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1675,7 @@ func (x *ResetDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayResponse.ProtoReflect.Descriptor instead.
 func (*ResetDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ResetDelayResponse) GetOldOffset() int64 {
@@ -1671,7 +1751,10 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\n" +
 	"old_offset\x18\x02 \x01(\x03R\toldOffset\x12\x1d\n" +
 	"\n" +
-	"new_offset\x18\x03 \x01(\x03R\tnewOffset\"\xb6\x01\n" +
+	"new_offset\x18\x03 \x01(\x03R\tnewOffset\",\n" +
+	"\x14RemoveOffsetsRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"\x17\n" +
+	"\x15RemoveOffsetsResponse\"\xb6\x01\n" +
 	"\x0eListLagRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12!\n" +
 	"\ftopic_prefix\x18\x02 \x01(\tR\vtopicPrefix\x12\x1b\n" +
@@ -1722,13 +1805,15 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\"3\n" +
 	"\x12ResetDelayResponse\x12\x1d\n" +
 	"\n" +
-	"old_offset\x18\x01 \x01(\x03R\toldOffset2\xbb\t\n" +
+	"old_offset\x18\x01 \x01(\x03R\toldOffset2\xc0\n" +
+	"\n" +
 	"\rOffsetService\x12\x8b\x01\n" +
 	"\x06Commit\x12#.tandem.configsync.v1.CommitRequest\x1a$.tandem.configsync.v1.CommitResponse\"6\x92\xf5\x182Sub Group:{offset.group}; Sub Topic:{offset.topic}\x12\x9c\x01\n" +
 	"\vCommitBatch\x12(.tandem.configsync.v1.CommitBatchRequest\x1a).tandem.configsync.v1.CommitBatchResponse\"8\x92\xf5\x184Sub Group:{offsets.group}; Sub Topic:{offsets.topic}\x12\xa5\x01\n" +
 	"\fCommitStream\x12).tandem.configsync.v1.CommitStreamRequest\x1a*.tandem.configsync.v1.CommitStreamResponse\":\x92\xf5\x186handler: Sub on the group and the topic of each offset(\x010\x01\x12z\n" +
 	"\x05Query\x12\".tandem.configsync.v1.QueryRequest\x1a#.tandem.configsync.v1.QueryResponse\"(\x92\xf5\x18$See Group:{group}; See Topic:{topic}\x12\x80\x01\n" +
-	"\x05Reset\x12\".tandem.configsync.v1.ResetRequest\x1a#.tandem.configsync.v1.ResetResponse\".\x92\xf5\x18*Update Group:{group}; Update Topic:{topic}\x12\x80\x01\n" +
+	"\x05Reset\x12\".tandem.configsync.v1.ResetRequest\x1a#.tandem.configsync.v1.ResetResponse\".\x92\xf5\x18*Update Group:{group}; Update Topic:{topic}\x12\x82\x01\n" +
+	"\rRemoveOffsets\x12*.tandem.configsync.v1.RemoveOffsetsRequest\x1a+.tandem.configsync.v1.RemoveOffsetsResponse\"\x18\x92\xf5\x18\x14Delete Group:{group}\x12\x80\x01\n" +
 	"\aListLag\x12$.tandem.configsync.v1.ListLagRequest\x1a%.tandem.configsync.v1.ListLagResponse\"(\x92\xf5\x18$handler: See on each group and topic\x12l\n" +
 	"\vCommitDelay\x12(.tandem.configsync.v1.CommitDelayRequest\x1a).tandem.configsync.v1.CommitDelayResponse\"\b\x92\xf5\x18\x04node\x12p\n" +
 	"\n" +
@@ -1748,7 +1833,7 @@ func file_tandem_configsync_v1_offset_service_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_offset_service_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_tandem_configsync_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_tandem_configsync_v1_offset_service_proto_goTypes = []any{
 	(*ConsumerOffset)(nil),        // 0: tandem.configsync.v1.ConsumerOffset
 	(*CommitRequest)(nil),         // 1: tandem.configsync.v1.CommitRequest
@@ -1764,18 +1849,20 @@ var file_tandem_configsync_v1_offset_service_proto_goTypes = []any{
 	(*ResetRequest)(nil),          // 11: tandem.configsync.v1.ResetRequest
 	(*ResetResponse)(nil),         // 12: tandem.configsync.v1.ResetResponse
 	(*ResetOffset)(nil),           // 13: tandem.configsync.v1.ResetOffset
-	(*ListLagRequest)(nil),        // 14: tandem.configsync.v1.ListLagRequest
-	(*Lag)(nil),                   // 15: tandem.configsync.v1.Lag
-	(*WaitingRetries)(nil),        // 16: tandem.configsync.v1.WaitingRetries
-	(*ListLagResponse)(nil),       // 17: tandem.configsync.v1.ListLagResponse
-	(*DelayOffset)(nil),           // 18: tandem.configsync.v1.DelayOffset
-	(*CommitDelayRequest)(nil),    // 19: tandem.configsync.v1.CommitDelayRequest
-	(*CommitDelayResponse)(nil),   // 20: tandem.configsync.v1.CommitDelayResponse
-	(*QueryDelayRequest)(nil),     // 21: tandem.configsync.v1.QueryDelayRequest
-	(*QueryDelayResponse)(nil),    // 22: tandem.configsync.v1.QueryDelayResponse
-	(*ResetDelayRequest)(nil),     // 23: tandem.configsync.v1.ResetDelayRequest
-	(*ResetDelayResponse)(nil),    // 24: tandem.configsync.v1.ResetDelayResponse
-	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(*RemoveOffsetsRequest)(nil),  // 14: tandem.configsync.v1.RemoveOffsetsRequest
+	(*RemoveOffsetsResponse)(nil), // 15: tandem.configsync.v1.RemoveOffsetsResponse
+	(*ListLagRequest)(nil),        // 16: tandem.configsync.v1.ListLagRequest
+	(*Lag)(nil),                   // 17: tandem.configsync.v1.Lag
+	(*WaitingRetries)(nil),        // 18: tandem.configsync.v1.WaitingRetries
+	(*ListLagResponse)(nil),       // 19: tandem.configsync.v1.ListLagResponse
+	(*DelayOffset)(nil),           // 20: tandem.configsync.v1.DelayOffset
+	(*CommitDelayRequest)(nil),    // 21: tandem.configsync.v1.CommitDelayRequest
+	(*CommitDelayResponse)(nil),   // 22: tandem.configsync.v1.CommitDelayResponse
+	(*QueryDelayRequest)(nil),     // 23: tandem.configsync.v1.QueryDelayRequest
+	(*QueryDelayResponse)(nil),    // 24: tandem.configsync.v1.QueryDelayResponse
+	(*ResetDelayRequest)(nil),     // 25: tandem.configsync.v1.ResetDelayRequest
+	(*ResetDelayResponse)(nil),    // 26: tandem.configsync.v1.ResetDelayResponse
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
 }
 var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.configsync.v1.CommitRequest.offset:type_name -> tandem.configsync.v1.ConsumerOffset
@@ -1785,35 +1872,37 @@ var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 4: tandem.configsync.v1.CommitFailure.offset:type_name -> tandem.configsync.v1.ConsumerOffset
 	10, // 5: tandem.configsync.v1.QueryResponse.offsets:type_name -> tandem.configsync.v1.QueryOffset
 	10, // 6: tandem.configsync.v1.QueryResponse.starts:type_name -> tandem.configsync.v1.QueryOffset
-	25, // 7: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
+	27, // 7: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
 	13, // 8: tandem.configsync.v1.ResetResponse.offsets:type_name -> tandem.configsync.v1.ResetOffset
-	16, // 9: tandem.configsync.v1.Lag.retries:type_name -> tandem.configsync.v1.WaitingRetries
-	25, // 10: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
-	25, // 11: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
-	25, // 12: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
-	15, // 13: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
-	18, // 14: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	18, // 15: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	18, // 9: tandem.configsync.v1.Lag.retries:type_name -> tandem.configsync.v1.WaitingRetries
+	27, // 10: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
+	27, // 11: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
+	27, // 12: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
+	17, // 13: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
+	20, // 14: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	20, // 15: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
 	1,  // 16: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
 	3,  // 17: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
 	5,  // 18: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
 	8,  // 19: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
 	11, // 20: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
-	14, // 21: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
-	19, // 22: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
-	21, // 23: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
-	23, // 24: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
-	2,  // 25: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
-	4,  // 26: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
-	6,  // 27: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
-	9,  // 28: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
-	12, // 29: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
-	17, // 30: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
-	20, // 31: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
-	22, // 32: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
-	24, // 33: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
-	25, // [25:34] is the sub-list for method output_type
-	16, // [16:25] is the sub-list for method input_type
+	14, // 21: tandem.configsync.v1.OffsetService.RemoveOffsets:input_type -> tandem.configsync.v1.RemoveOffsetsRequest
+	16, // 22: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
+	21, // 23: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
+	23, // 24: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
+	25, // 25: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
+	2,  // 26: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
+	4,  // 27: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
+	6,  // 28: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
+	9,  // 29: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
+	12, // 30: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
+	15, // 31: tandem.configsync.v1.OffsetService.RemoveOffsets:output_type -> tandem.configsync.v1.RemoveOffsetsResponse
+	19, // 32: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
+	22, // 33: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
+	24, // 34: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
+	26, // 35: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
+	26, // [26:36] is the sub-list for method output_type
+	16, // [16:26] is the sub-list for method input_type
 	16, // [16:16] is the sub-list for extension type_name
 	16, // [16:16] is the sub-list for extension extendee
 	0,  // [0:16] is the sub-list for field type_name
@@ -1838,7 +1927,7 @@ func file_tandem_configsync_v1_offset_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_offset_service_proto_rawDesc), len(file_tandem_configsync_v1_offset_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

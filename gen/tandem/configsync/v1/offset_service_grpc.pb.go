@@ -19,15 +19,16 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	OffsetService_Commit_FullMethodName       = "/tandem.configsync.v1.OffsetService/Commit"
-	OffsetService_CommitBatch_FullMethodName  = "/tandem.configsync.v1.OffsetService/CommitBatch"
-	OffsetService_CommitStream_FullMethodName = "/tandem.configsync.v1.OffsetService/CommitStream"
-	OffsetService_Query_FullMethodName        = "/tandem.configsync.v1.OffsetService/Query"
-	OffsetService_Reset_FullMethodName        = "/tandem.configsync.v1.OffsetService/Reset"
-	OffsetService_ListLag_FullMethodName      = "/tandem.configsync.v1.OffsetService/ListLag"
-	OffsetService_CommitDelay_FullMethodName  = "/tandem.configsync.v1.OffsetService/CommitDelay"
-	OffsetService_QueryDelay_FullMethodName   = "/tandem.configsync.v1.OffsetService/QueryDelay"
-	OffsetService_ResetDelay_FullMethodName   = "/tandem.configsync.v1.OffsetService/ResetDelay"
+	OffsetService_Commit_FullMethodName        = "/tandem.configsync.v1.OffsetService/Commit"
+	OffsetService_CommitBatch_FullMethodName   = "/tandem.configsync.v1.OffsetService/CommitBatch"
+	OffsetService_CommitStream_FullMethodName  = "/tandem.configsync.v1.OffsetService/CommitStream"
+	OffsetService_Query_FullMethodName         = "/tandem.configsync.v1.OffsetService/Query"
+	OffsetService_Reset_FullMethodName         = "/tandem.configsync.v1.OffsetService/Reset"
+	OffsetService_RemoveOffsets_FullMethodName = "/tandem.configsync.v1.OffsetService/RemoveOffsets"
+	OffsetService_ListLag_FullMethodName       = "/tandem.configsync.v1.OffsetService/ListLag"
+	OffsetService_CommitDelay_FullMethodName   = "/tandem.configsync.v1.OffsetService/CommitDelay"
+	OffsetService_QueryDelay_FullMethodName    = "/tandem.configsync.v1.OffsetService/QueryDelay"
+	OffsetService_ResetDelay_FullMethodName    = "/tandem.configsync.v1.OffsetService/ResetDelay"
 )
 
 // OffsetServiceClient is the client API for OffsetService service.
@@ -50,6 +51,9 @@ type OffsetServiceClient interface {
 	// Reset sets offsets of a group in a topic, backwards too, and raises their reset epoch; durable when answered.
 	// A later commit with a higher offset and without a reset_epoch undoes it.
 	Reset(ctx context.Context, in *ResetRequest, opts ...grpc.CallOption) (*ResetResponse, error)
+	// RemoveOffsets removes all offsets of a group, so that it begins as a new one; durable when answered. Consumers that
+	// still run commit new ones.
+	RemoveOffsets(ctx context.Context, in *RemoveOffsetsRequest, opts ...grpc.CallOption) (*RemoveOffsetsResponse, error)
 	// ListLag lists the offset of groups in each queue, as Query, and how much is behind it, by topic, group and queue. A page may
 	// have fewer queues than were asked for; only one without a next_page_token is the last.
 	ListLag(ctx context.Context, in *ListLagRequest, opts ...grpc.CallOption) (*ListLagResponse, error)
@@ -122,6 +126,16 @@ func (c *offsetServiceClient) Reset(ctx context.Context, in *ResetRequest, opts 
 	return out, nil
 }
 
+func (c *offsetServiceClient) RemoveOffsets(ctx context.Context, in *RemoveOffsetsRequest, opts ...grpc.CallOption) (*RemoveOffsetsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveOffsetsResponse)
+	err := c.cc.Invoke(ctx, OffsetService_RemoveOffsets_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *offsetServiceClient) ListLag(ctx context.Context, in *ListLagRequest, opts ...grpc.CallOption) (*ListLagResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListLagResponse)
@@ -182,6 +196,9 @@ type OffsetServiceServer interface {
 	// Reset sets offsets of a group in a topic, backwards too, and raises their reset epoch; durable when answered.
 	// A later commit with a higher offset and without a reset_epoch undoes it.
 	Reset(context.Context, *ResetRequest) (*ResetResponse, error)
+	// RemoveOffsets removes all offsets of a group, so that it begins as a new one; durable when answered. Consumers that
+	// still run commit new ones.
+	RemoveOffsets(context.Context, *RemoveOffsetsRequest) (*RemoveOffsetsResponse, error)
 	// ListLag lists the offset of groups in each queue, as Query, and how much is behind it, by topic, group and queue. A page may
 	// have fewer queues than were asked for; only one without a next_page_token is the last.
 	ListLag(context.Context, *ListLagRequest) (*ListLagResponse, error)
@@ -215,6 +232,9 @@ func (UnimplementedOffsetServiceServer) Query(context.Context, *QueryRequest) (*
 }
 func (UnimplementedOffsetServiceServer) Reset(context.Context, *ResetRequest) (*ResetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Reset not implemented")
+}
+func (UnimplementedOffsetServiceServer) RemoveOffsets(context.Context, *RemoveOffsetsRequest) (*RemoveOffsetsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveOffsets not implemented")
 }
 func (UnimplementedOffsetServiceServer) ListLag(context.Context, *ListLagRequest) (*ListLagResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListLag not implemented")
@@ -328,6 +348,24 @@ func _OffsetService_Reset_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _OffsetService_RemoveOffsets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveOffsetsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OffsetServiceServer).RemoveOffsets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: OffsetService_RemoveOffsets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OffsetServiceServer).RemoveOffsets(ctx, req.(*RemoveOffsetsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _OffsetService_ListLag_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListLagRequest)
 	if err := dec(in); err != nil {
@@ -422,6 +460,10 @@ var OffsetService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Reset",
 			Handler:    _OffsetService_Reset_Handler,
+		},
+		{
+			MethodName: "RemoveOffsets",
+			Handler:    _OffsetService_RemoveOffsets_Handler,
 		},
 		{
 			MethodName: "ListLag",

@@ -157,6 +157,22 @@ func (c *Coordinator) Committed(name string) {
 	}
 }
 
+// Forget drops the subscriptions of a group in which no member waits. They begin again at the committed offsets.
+func (c *Coordinator) Forget(name string) {
+	s := c.session.Load()
+	if s == nil {
+		return
+	}
+	if g := s.find(name); g != nil {
+		defer g.mu.Unlock()
+		for _, sub := range g.topics {
+			if sub.waiters.Len() == 0 {
+				sub.drop()
+			}
+		}
+	}
+}
+
 // Mixed returns the groups that have both members and consumers that commit offsets by themselves, sorted.
 func (c *Coordinator) Mixed() []string {
 	if s := c.session.Load(); s != nil {

@@ -2,11 +2,11 @@ package rpc
 
 import (
 	"context"
-	"maps"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -58,14 +58,19 @@ var groupFields = []field[*groupConfig, *wireGroup]{ //nolint:gochecknoglobals /
 	plain("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
 	plain("consume_timeout_minutes",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeTimeoutMinutes = g.GetConsumeTimeoutMinutes() }),
-	plain("attributes", func(c *groupConfig, g *wireGroup) { c.Attributes = maps.Clone(g.GetAttributes()) }),
+	{"attributes", func(c *groupConfig, g *wireGroup) error {
+		return setAttributes(&c.Attributes, g.GetAttributes(), rocketmq.GroupAttributes())
+	}},
 	{"retry_policy_json", func(c *groupConfig, g *wireGroup) error {
 		policy, err := compactObject(g.GetRetryPolicyJson())
 		if err != nil {
 			return errdefs.Invalid("retry_policy_json", "is no JSON object: %v", err)
 		}
+		if policy == c.RetryPolicy {
+			return nil
+		}
 		c.RetryPolicy = policy
-		return nil
+		return checkRetryPolicy(policy)
 	}},
 }
 

@@ -2,11 +2,11 @@ package rpc
 
 import (
 	"context"
-	"maps"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -57,7 +57,9 @@ var topicFields = []field[*topicConfig, *wireTopic]{ //nolint:gochecknoglobals /
 	}},
 	plain("sys_flag", func(c *topicConfig, t *wireTopic) { c.SysFlag = t.GetSysFlag() }),
 	plain("order", func(c *topicConfig, t *wireTopic) { c.Order = t.GetOrder() }),
-	plain("attributes", func(c *topicConfig, t *wireTopic) { c.Attributes = maps.Clone(t.GetAttributes()) }),
+	{"attributes", func(c *topicConfig, t *wireTopic) error {
+		return setAttributes(&c.Attributes, t.GetAttributes(), rocketmq.TopicAttributes())
+	}},
 }
 
 // CreateTopic implements TopicService.

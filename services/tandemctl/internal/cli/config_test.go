@@ -23,7 +23,8 @@ func TestTopic(t *testing.T) {
 	g.Lead(1)
 	configCtl(t, g, "", "topic", "list").want(t, exitOK, "", "no topics; `tandemctl topic create demo` makes one\n")
 	configCtl(t, g, "", "topic", "create", "orders", "--queues", "8", "--perm", "r", "--attribute", "b=2", "--attribute", "a=1").want(t, exitOK,
-		"TOPIC   READ QUEUES  WRITE QUEUES  PERM  FILTER       ORDER  ATTRIBUTES\norders  8            8             r     UNSPECIFIED  no     a=1 b=2\n", "")
+		"TOPIC   READ QUEUES  WRITE QUEUES  PERM  FILTER       ORDER  ATTRIBUTES\norders  8            8             r     UNSPECIFIED  no     a=1 b=2\n",
+		"  -> kept for RocketMQ, nothing in Tandem obeys it: --attribute b, --attribute a\n")
 	configCtl(t, g, "", "topic", "create", "orders").want(t, exitFailed, "",
 		"tandemctl: there is one of that name (address=ADDR)\n  -> change it with `update`\n", g.Nodes[1].Addr())
 	configCtl(t, g, "", "topic", "update", "orders", "--read-queues", "4", "--order", "--perm", "-", "--filter-type", "multi_tag").want(t, exitOK,
@@ -93,7 +94,7 @@ func TestGroup(t *testing.T) {
 		header+"billing  yes       no         yes      0             5        0m       0       -\n", "")
 	configCtl(t, g, "", "group", "update", "billing", "--consume-enable=false", "--orderly=false", "--consume-timeout", "3", "--attribute", "a=b").want(t, exitOK,
 		header+"billing  no        no         no       0             5        3m       0       a=b\n",
-		"")
+		"  -> kept for RocketMQ, nothing in Tandem obeys it: --attribute a\n")
 	configCtl(t, g, "", "group", "get", "billing").want(t, exitOK, header+"billing  no        no         no       0             5        3m       0       a=b\n", "")
 	configCtl(t, g, "", "group", "update", "other", "--create", "--retry-queues", "2", "--from-min=false", "--broadcast", "--notify", "--broker-id", "1",
 		"--slow-broker-id", "2", "--sys-flag", "1", "--retry-policy", "{}")

@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 func (a *app) groupCommand() *cobra.Command {
@@ -24,7 +26,7 @@ func (a *app) groupCommand() *cobra.Command {
 		header: []string{"GROUP", "CONSUMES", "BROADCAST", "ORDERLY", "RETRY QUEUES", "RETRIES", "TIMEOUT", "BROKER", "ATTRIBUTES"},
 		row:    groupRow,
 		changed: func(cmd *cobra.Command, _ *admin.Cluster, _ []admin.In[admin.Change[*config.Group]]) {
-			a.adviseKept(cmd, groupKept)
+			a.adviseKept(cmd, groupKept, rocketmq.GroupAttributes())
 		},
 		question: func(g *config.Group) string { return "Delete the group " + g.GetName() + "?" },
 	}
@@ -80,12 +82,18 @@ const groupObeys = "Tandem's consumers get nothing while --consume-enable is fal
 // groupKept are the flags of settings that nothing in Tandem obeys.
 const groupKept = "from-min broadcast notify retry-queues sys-flag broker-id slow-broker-id"
 
-// adviseKept says which of the flags, one word each, were given.
-func (a *app) adviseKept(cmd *cobra.Command, flags string) {
+// adviseKept says which of the flags, one word each, were given, and which attributes that are not known.
+func (a *app) adviseKept(cmd *cobra.Command, flags string, known rocketmq.Attributes) {
 	var kept []string
 	for flag := range strings.FieldsSeq(flags) {
 		if cmd.Flags().Changed(flag) {
 			kept = append(kept, "--"+flag)
+		}
+	}
+	attributes, _ := cmd.Flags().GetStringArray("attribute") // both kinds of entries have the flag
+	for _, pair := range attributes {
+		if name, _, _ := strings.Cut(pair, "="); !slices.Contains(known.Names(), name) {
+			kept = append(kept, "--attribute "+name)
 		}
 	}
 	if len(kept) > 0 {

@@ -22,7 +22,8 @@ func (a *app) unread(c *admin.Cluster, sums []admin.In[admin.LagSum]) {
 		}
 		if s.WaitingRetries > 0 && !a.json() {
 			sayf(a.errOut, "note: the lag of group %s%s includes %s whose retry is not due yet; "+
-				"see `tandemctl group describe %[1]s`\n", s.Group, in(c, sum.Broker), human.Plural(int(s.WaitingRetries), "message"))
+				"see `tandemctl group describe %[1]s`\n",
+				s.Group, in(c, sum.Broker), human.Plural(int(s.WaitingRetries), "message"))
 		}
 		if s.RetriesUnknown && !a.json() {
 			sayf(a.errOut, "! the storage%s cannot count the waiting retries of group %s now, and LAG lacks them; "+

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // adviceTime bounds the calls that only serve advice. Their failures are not reported.
@@ -32,7 +33,7 @@ func changesQueues(cmd *cobra.Command) bool {
 // adviseOnTopic advises on a topic as it is now.
 func (a *app) adviseOnTopic(cmd *cobra.Command, c *admin.Cluster, changes []admin.In[admin.Change[*config.Topic]]) {
 	t := changes[0].Value.After
-	a.adviseKept(cmd, "filter-type sys-flag order")
+	a.adviseKept(cmd, "filter-type sys-flag order", rocketmq.TopicAttributes())
 	if kind := t.GetAttributes()["message.type"]; cmd.Flags().Changed("attribute") && kind != "" && kind != "NORMAL" {
 		a.advise("message.type=" + kind + " holds for clients of the proxy; other puts are not refused for it")
 	}

@@ -3,7 +3,6 @@ package offset
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -100,9 +99,8 @@ func (s *Service) lags(
 	if toRead && (deleted || !committed(offsets) && !hasRetries) {
 		return nil
 	}
-	if _, stored := bounds[0]; waiting != nil && !stored {
-		bounds = maps.Clone(bounds)
-		bounds[0] = storage.Bounds{}
+	if hasRetries {
+		bounds = s.retryBounds(topic, offsets, bounds)
 	}
 	add := func(at entry.QueueOffset) {
 		b := bounds[at.Queue]
@@ -117,6 +115,9 @@ func (s *Service) lags(
 		}
 		if at.Queue == 0 && waiting != nil && !deleted {
 			l.Lag, l.Retries = l.GetLag()+waiting.GetMessages(), waiting
+		}
+		if l.GetLag() == 0 && l.GetRetries() == nil && !committed(offsets) {
+			return
 		}
 		if !toRead || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {
 			all = append(all, l)

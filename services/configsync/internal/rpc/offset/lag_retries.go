@@ -3,6 +3,7 @@ package offset
 import (
 	"context"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -59,6 +61,23 @@ func (s *Service) withRetryTopics(from, group string) iter.Seq2[string, *entry.O
 			}
 		}
 	}
+}
+
+// retryBounds returns the queues of a retry topic as its group has them before it. Queue 0 is always among them, and a
+// group without offsets begins after the messages that the topic had when it was deleted.
+func (s *Service) retryBounds(
+	topic string, offsets *entry.Offsets, stored map[int32]storage.Bounds,
+) map[int32]storage.Bounds {
+	bounds := map[int32]storage.Bounds{0: {}}
+	if maps.Copy(bounds, stored); committed(offsets) {
+		return bounds
+	}
+	for _, start := range s.deletions.Starts(topic) {
+		if b, ok := bounds[start.Queue]; ok {
+			bounds[start.Queue] = storage.Bounds{Min: min(max(b.Min, start.Offset), b.Max), Max: b.Max}
+		}
+	}
+	return bounds
 }
 
 // retryCounts asks the storage for the waiting retries, once at most. It serves one call or one scrape.

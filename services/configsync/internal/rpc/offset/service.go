@@ -66,6 +66,8 @@ type Coordinator interface {
 	WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
 	// Account returns the messages that a group has left in a queue, and those that retention has taken from it.
 	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
+	// Forget drops what it knows of where a group stands.
+	Forget(group string)
 	// Activity returns a group's members, and the retries and filtered messages of those that share queues.
 	Activity(group string) (members, retries, filtered int64)
 	DeadLetterQueues(ctx context.Context, ends *storage.TopicEnds) ([]*configsyncv1.DeadLetterQueue, error)

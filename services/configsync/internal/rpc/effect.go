@@ -1,0 +1,64 @@
+package rpc
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/nearest"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// This file refuses settings that would not have their effect. Only what a call changes is checked: a table from
+// RocketMQ, an import or an earlier release may have such settings, and its entries must stay changeable.
+
+// setAttributes replaces the attributes of an entry. Unknown names are kept as notes, unless they look misspelt.
+func setAttributes(have *map[string]string, next map[string]string, known rocketmq.Attributes) error {
+	for _, name := range slices.Sorted(maps.Keys(next)) {
+		if before, had := (*have)[name]; had && before == next[name] {
+			continue
+		}
+		if meant := misspelt(name, known.Names()); meant != "" {
+			return errdefs.Invalid("attributes", "%.64q is no attribute", name).WithRemedy("did you mean %s?", meant)
+		}
+		if err := known.Check(name, next[name]); err != nil {
+			return err
+		}
+	}
+	*have = maps.Clone(next)
+	return nil
+}
+
+// misspelt returns the known name from which a name differs by a slip, such as the plus sign of mqadmin.
+func misspelt(name string, known []string) string {
+	const slips = 2
+	if slices.Contains(known, name) {
+		return ""
+	}
+	for _, k := range known {
+		if max(len(name)-len(k), len(k)-len(name)) <= slips && nearest.Distance(name, k) <= slips {
+			return k
+		}
+	}
+	return ""
+}
+
+// checkRetryPolicy refuses a groupRetryPolicy in whose place consumers would get the default one.
+func checkRetryPolicy(text string) error {
+	if text == "" {
+		return nil
+	}
+	var policy struct {
+		Type                   string
+		CustomizedRetryPolicy  struct{ Next []float64 }
+		ExponentialRetryPolicy struct{ Initial, Max, Multiplier float64 }
+	}
+	if err := json.Unmarshal([]byte(text), &policy); err != nil {
+		return errdefs.Invalid("retry_policy_json", "is no retry policy: %v", err)
+	}
+	if policy.Type != "" && policy.Type != "CUSTOMIZED" && policy.Type != "EXPONENTIAL" {
+		return errdefs.Invalid("retry_policy_json", "the type %.40q is neither CUSTOMIZED nor EXPONENTIAL", policy.Type)
+	}
+	return nil
+}
