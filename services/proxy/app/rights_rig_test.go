@@ -60,7 +60,7 @@ func (c login) sign(f fields, body string) {
 }
 
 // startSecured starts one node that enforces rights.
-func startSecured(dir string, form cluster.Form) (*cluster.Cluster, error) {
+func startSecured(dir string, form cluster.Form, settings ...string) (*cluster.Cluster, error) {
 	if out, err := binaries(); err != nil {
 		return nil, fmt.Errorf("%w: %s", err, out)
 	}
@@ -69,8 +69,9 @@ func startSecured(dir string, form cluster.Form) (*cluster.Cluster, error) {
 	if err := l.Secure(cluster.Security{Rights: authz.Enforce}); err != nil {
 		return nil, err
 	}
-	return l.Start(context.Background(), 1, "autoCreateTopicEnable=false", "mappedFileSizeCommitLog=16MiB",
-		"transactionCheckInterval=1s")
+	return l.Start(context.Background(), 1, append([]string{
+		"autoCreateTopicEnable=false", "mappedFileSizeCommitLog=16MiB", "transactionCheckInterval=1s",
+	}, settings...)...)
 }
 
 // secured is shared for the tests of rights.

@@ -270,6 +270,7 @@ func classicRows(setup *classicClient) map[int32]*row {
 	add(0, fields{"consumerGroup": group}, "", needs{getGroup + "-classic"}, 208, 203)
 	add(1, nil, "", needs{getGroup}, 307) // these two name no member
 	add(1, fields{"msgId": stored.Fields["msgId"]}, "", needs{"Update Group:$", getTopic}, 309)
+	add(1, fields{"msgId": stored.Fields["msgId"]}, "", needs{"Update Topic:$"}, 323) // it is no transaction
 	add(0, fields{"topic": "$-new", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6", "topicFilterType": "SINGLE_TAG"},
 		"", needs{"Create Topic:$-new"}, 17)
 	add(0, fields{"namespace": "ORDER_TOPIC_CONFIG"}, "", nil, 100, 102)
@@ -280,7 +281,7 @@ func classicRows(setup *classicClient) map[int32]*row {
 	user := `{"password":"p","policies":[{"entries":[{"resource":"Topic:x","actions":["Pub"],"decision":"Allow"}]}]}`
 	add(0, fields{"username": "$-user"}, user, needs{"Super"}, 3001, 3002, 3003, 3004, 3005)
 	add(0, fields{"subject": "User:" + setup.may().account.key}, user, needs{"Super"}, 3006, 3007, 3008, 3009, 3010)
-	for _, code := range []int32{33, 36, 37, 309} {
+	for _, code := range []int32{33, 36, 37, 309, 323} {
 		rows[code].hidesName = true
 	}
 	return rows

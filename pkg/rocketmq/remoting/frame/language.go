@@ -2,12 +2,13 @@ package frame
 
 import "fmt"
 
-// Language is what a peer is written in. Nothing depends on it.
+// Language is what a peer is written in.
 type Language uint8
 
 // Languages that this package names itself; the others are in languages.
 const (
 	Java  Language = 0
+	CPP   Language = 1
 	Other Language = 7
 	Go    Language = 9
 )

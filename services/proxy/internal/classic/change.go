@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -49,13 +51,17 @@ func (r *request) createdIfMissing(err error, on rights.Resource) error {
 	return err
 }
 
-// changeAttributes returns attributes after changes as tools write them: +name sets one, and -name removes it.
-func changeAttributes(before, changes map[string]string) (map[string]string, error) {
+// changeAttributes returns attributes after changes as tools write them: +name sets one, and -name removes it. As
+// RocketMQ does, it refuses to set one that is not known.
+func changeAttributes(before, changes map[string]string, known rocketmq.Attributes) (map[string]string, error) {
 	after := map[string]string{}
 	maps.Copy(after, before)
 	for change, value := range changes {
 		switch {
 		case len(change) > 1 && change[0] == '+':
+			if err := checkAttribute(before, change[1:], value, known); err != nil {
+				return nil, err
+			}
 			after[change[1:]] = value
 		case len(change) > 1 && change[0] == '-':
 			delete(after, change[1:])
@@ -64,6 +70,16 @@ func changeAttributes(before, changes map[string]string) (map[string]string, err
 		}
 	}
 	return after, nil
+}
+
+func checkAttribute(before map[string]string, name, value string, known rocketmq.Attributes) error {
+	if old, had := before[name]; had && old == value {
+		return nil
+	}
+	if _, ok := known[name]; !ok {
+		return errdefs.Invalid("attributes", "%.64q is no attribute that Tandem knows", name)
+	}
+	return known.Check(name, value) // config sync of release 3 does not
 }
 
 func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
@@ -83,7 +99,7 @@ func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
 	return r.each(func(l *link) error {
 		before, err := l.Tables().Topics().Get(ctx, t.GetName())
 		if err = r.createdIfMissing(err, rights.Topic(t.GetName())); err == nil {
-			t.Attributes, err = changeAttributes(before.GetAttributes(), changes)
+			t.Attributes, err = changeAttributes(before.GetAttributes(), changes, rocketmq.TopicAttributes())
 		}
 		if err == nil {
 			_, err = l.Tables().Topics().Update(ctx, t, fields, true, config.Condition{Etag: before.GetEtag()})
@@ -95,6 +111,24 @@ func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
 func (s *Server) deleteTopic(ctx context.Context, r *request) (answer, error) {
 	name := r.topic("topic")
 	return r.each(func(l *link) error { return unlessMissing(l.Tables().Topics().Delete(ctx, name, config.Condition{})) })
+}
+
+// deleteRoute succeeds once no broker group has the topic: routes follow the tables.
+func (s *Server) deleteRoute(ctx context.Context, r *request) (answer, error) {
+	name := r.topic("topic")
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	for _, l := range s.links {
+		_, err := l.Tables().Topics().Get(ctx, name)
+		if err == nil {
+			err = refuse(systemError, "the topic %s keeps its route while %s has it; delete it there", name, l.Name)
+		}
+		if err = unlessMissing(err); err != nil {
+			return answer{}, err
+		}
+	}
+	return answer{}, nil
 }
 
 // deleteNothing is for what only a name server of RocketMQ keeps of a topic.
@@ -115,6 +149,8 @@ type groupData struct {
 	ConsumeEnable, ConsumeFromMinEnable, ConsumeBroadcastEnable *bool
 	NotifyConsumerIdsChangedEnable, ConsumeMessageOrderly       *bool
 	RetryQueueNums, RetryMaxTimes, ConsumeTimeoutMinute         *int32
+	GroupSysFlag                                                *int32
+	BrokerID, WhichBrokerWhenConsumeSlowly                      *int64
 	GroupRetryPolicy                                            json.RawMessage
 	Attributes                                                  map[string]string
 }
@@ -126,7 +162,7 @@ func (d *groupData) group() (g *config.Group, fields []string) {
 		ConsumeBroadcastEnable: d.ConsumeBroadcastEnable, NotifyConsumerIdsChangedEnable: d.NotifyConsumerIdsChangedEnable,
 		ConsumeMessageOrderly: d.ConsumeMessageOrderly != nil && *d.ConsumeMessageOrderly,
 		RetryQueues:           d.RetryQueueNums, RetryMaxTimes: d.RetryMaxTimes, ConsumeTimeoutMinutes: d.ConsumeTimeoutMinute,
-		RetryPolicyJson: string(d.GroupRetryPolicy),
+		RetryPolicyJson: string(d.GroupRetryPolicy), WhichBrokerWhenConsumeSlowly: d.WhichBrokerWhenConsumeSlowly,
 	}
 	for name, sent := range map[string]bool{
 		"consume_enable": d.ConsumeEnable != nil, "consume_from_min_enable": d.ConsumeFromMinEnable != nil,
@@ -134,12 +170,36 @@ func (d *groupData) group() (g *config.Group, fields []string) {
 		"notify_consumer_ids_changed_enable": d.NotifyConsumerIdsChangedEnable != nil, "attributes": true,
 		"consume_message_orderly": d.ConsumeMessageOrderly != nil, "retry_max_times": d.RetryMaxTimes != nil,
 		"consume_timeout_minutes": d.ConsumeTimeoutMinute != nil, "retry_policy_json": d.GroupRetryPolicy != nil,
+		"which_broker_when_consume_slowly": d.WhichBrokerWhenConsumeSlowly != nil,
 	} {
 		if sent {
 			fields = append(fields, name)
 		}
 	}
 	return g, fields
+}
+
+// checkEffect refuses the settings that Tandem does not obey, unless they have their default or stay as they are.
+func (d *groupData) checkEffect(before *config.Group) error {
+	const noEffect = "would have no effect: "
+	switch {
+	case changed(d.RetryQueueNums, 1, before.GetRetryQueues(), before != nil):
+		return errdefs.Invalid("retryQueueNums", noEffect+"retries go to one queue").
+			WithRemedy("leave it at 1; retryMaxTimes limits the retries")
+	case changed(d.NotifyConsumerIdsChangedEnable, true, before.GetNotifyConsumerIdsChangedEnable(), before != nil):
+		return errdefs.Invalid("notifyConsumerIdsChangedEnable", noEffect+"members are always notified").
+			WithRemedy("leave it true")
+	case changed(d.BrokerID, 0, before.GetBrokerId(), before != nil):
+		return errdefs.Invalid("brokerId", noEffect+"the proxy chooses the node to read from").WithRemedy("leave it at 0")
+	case changed(d.GroupSysFlag, 0, before.GetGroupSysFlag(), before != nil):
+		return errdefs.Invalid("groupSysFlag", noEffect+"no such flag is known").WithRemedy("leave it at 0")
+	}
+	return nil
+}
+
+// changed reports whether a tool has sent another value than the default, and than the one that a group has.
+func changed[T comparable](sent *T, standard, has T, exists bool) bool {
+	return sent != nil && *sent != standard && (!exists || *sent != has)
 }
 
 func (s *Server) updateGroup(ctx context.Context, r *request) (answer, error) {
@@ -150,9 +210,9 @@ func (s *Server) updateGroup(ctx context.Context, r *request) (answer, error) {
 	return r.each(func(l *link) error {
 		before, err := l.Tables().Groups().Get(ctx, g.GetName())
 		if err = r.createdIfMissing(err, rights.Group(g.GetName())); err == nil {
-			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes)
+			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes, rocketmq.GroupAttributes())
 		}
-		if err == nil {
+		if err = cmp.Or(err, data.checkEffect(before)); err == nil {
 			_, err = l.Tables().Groups().Update(ctx, g, fields, true, config.Condition{Etag: before.GetEtag()})
 		}
 		return err
@@ -160,13 +220,23 @@ func (s *Server) updateGroup(ctx context.Context, r *request) (answer, error) {
 }
 
 func (s *Server) deleteGroup(ctx context.Context, r *request) (answer, error) {
-	name := r.group("groupName")
-	return r.each(func(l *link) error { return unlessMissing(l.Tables().Groups().Delete(ctx, name, config.Condition{})) })
+	name, withOffsets := r.group("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
+	return r.each(func(l *link) error {
+		if withOffsets {
+			err := l.Tables().Offsets().Remove(ctx, name)
+			if errdefs.ClassOf(err) == errdefs.Unimplemented {
+				return refuse(notSupported, "config sync of %s cannot remove offsets; upgrade it, or keep them", l.Name)
+			} else if err != nil {
+				return err
+			}
+		}
+		return unlessMissing(l.Tables().Groups().Delete(ctx, name, config.Condition{}))
+	})
 }
 
 // resetOffsets moves a group in a topic. Running members follow when they next commit, see cursor.
 func (s *Server) resetOffsets(ctx context.Context, r *request) (answer, error) {
-	req := &config.ResetRequest{Group: r.group("group"), Topic: r.topic("topic")}
+	req := &config.ResetRequest{Group: r.group("group"), Topic: r.readTopic("topic")}
 	id, offset := r.optional("queueId", -1), r.optional("offset", -1)
 	switch at := r.number("timestamp", -1, math.MaxInt64); {
 	case id >= 0 && offset >= 0:

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
@@ -132,14 +131,9 @@ func (s *Server) runningInfo(ctx context.Context, r *request) (answer, error) {
 
 // consumeDirectly has one member consume a stored message now. No offset changes.
 func (s *Server) consumeDirectly(ctx context.Context, r *request) (answer, error) {
-	id := r.text("msgId")
-	offset, err := strconv.ParseUint(id[max(0, len(id)-16):], 16, 63)
-	if err != nil || len(id) != 32 && len(id) != 56 { // with an address of IPv4 or IPv6
-		r.fail(errdefs.Invalid("msgId", "%.64q is no offset message id", id))
-	}
-	l, body, err := s.recordAt(ctx, r, int64(offset))
+	l, body, err := s.recordAt(ctx, r, r.offsetOfID("msgId"))
 	if err != nil {
 		return answer{}, err
 	}
-	return s.askMember(ctx, r, map[string]string{"msgId": id, "brokerName": l.Name}, body)
+	return s.askMember(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": l.Name}, body)
 }

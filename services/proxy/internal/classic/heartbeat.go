@@ -93,7 +93,7 @@ func (r *request) member(id string, c consumerData) *member {
 	}
 	slices.SortFunc(c.Subscriptions, func(a, b subscriptionData) int { return cmp.Compare(a.Topic, b.Topic) })
 	for _, data := range c.Subscriptions {
-		if checkTopic(data.Topic) != nil {
+		if checkReadTopic(data.Topic) != nil {
 			continue
 		}
 		sub := newSubscription(data.SubString, data.ExpressionType)

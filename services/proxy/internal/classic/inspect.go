@@ -217,37 +217,6 @@ func (l *link) queues(ctx context.Context, topic string) (map[int32]bounds, erro
 	}
 }
 
-// consumeStats gives a group's offsets. Tools take the lag as the difference from the end, so the group's offset is
-// shown as the end less its lag: that is also right for gRPC consumers, and after retention.
-func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
-	links, group, topic := r.links(), r.group("consumerGroup"), r.Fields["topic"]
-	if r.err != nil {
-		return answer{}, r.err
-	}
-	var table byQueue
-	timed := 0
-	for _, l := range links {
-		err := l.Tables().Offsets().LagOfAllQueues(ctx, group, topic, func(lag *config.Lag) (err error) {
-			if topic != "" && lag.GetTopic() != topic || !r.sees(rights.Topic(lag.GetTopic())) {
-				return nil
-			}
-			offset, last := lag.GetMaxOffset()-lag.GetLag(), int64(0)
-			if timed++; timed <= maxTimed {
-				last, err = l.storeTime(ctx, queue{lag.GetTopic(), lag.GetQueueId()}, offset-1)
-			}
-			table.add(messageQueue{l.Name, lag.GetQueueId(), lag.GetTopic()}, object{
-				"brokerOffset": lag.GetMaxOffset(), "consumerOffset": offset, "pullOffset": offset, "lastTimestamp": last,
-			})
-			return err
-		})
-		if err != nil {
-			return answer{}, err
-		}
-	}
-	tps, err := meanRate(ctx, links, readMessages, topic, group)
-	return table.answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)), err
-}
-
 func (s *Server) groupsOfTopic(ctx context.Context, r *request) (answer, error) {
 	topic, names := r.text("topic"), []string{}
 	if r.err != nil {

@@ -91,6 +91,8 @@ type encoder struct {
 	added []byte
 	props []byte
 	out   []byte
+	// onlyIPv4 is for the C++ library, whose release 1 reads every host as four bytes and crashes at a longer one.
+	onlyIPv4 bool
 }
 
 func (c *conn) encoder(l *link) *encoder {
@@ -111,11 +113,14 @@ func (e *encoder) add(v *record.View) {
 	} else {
 		e.props = append(e.props[:0], v.Properties...)
 	}
-	at := len(e.out)
+	at, born := len(e.out), v.BornHost
+	if e.onlyIPv4 && !born.Addr().Unmap().Is4() {
+		born = netip.AddrPortFrom(netip.IPv4Unspecified(), born.Port())
+	}
 	body, sysFlag := readable(v.Body, v.SysFlag)
 	e.out = record.Append(e.out, &record.Draft{
 		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.props,
-		BornTimestamp: v.BornTimestamp, BornHost: v.BornHost, StoreHost: e.host, ReconsumeTimes: v.ReconsumeTimes,
+		BornTimestamp: v.BornTimestamp, BornHost: born, StoreHost: e.host, ReconsumeTimes: v.ReconsumeTimes,
 		PreparedTransactionOffset: v.PreparedTransactionOffset,
 	}, false)
 	record.Stamp(e.out[at:], v.QueueOffset, v.PhysicalOffset, v.StoreTimestamp)

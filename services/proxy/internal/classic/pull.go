@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -213,10 +215,11 @@ func (p *pull) read(sub *subscription) (_ code, e *encoder, count int, _ error) 
 		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: p.bytes,
 		TagFilter: sub.tags, Raw: true, Group: countedGroup(p.group),
 	})
-	if err != nil {
+	if err = cmp.Or(err, p.r.checkDropped(p.queue, resp)); err != nil {
 		return systemError, nil, 0, err
 	}
 	e = p.conn.encoder(p.link)
+	e.onlyIPv4 = p.r.Language == frame.CPP
 	size := 0
 	for _, raw := range resp.GetRecords() {
 		size += len(raw) + len(e.added) + 1

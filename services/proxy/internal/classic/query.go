@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strconv"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -41,6 +42,16 @@ func (r *request) messageAt(
 		err = refuse(noPermission, "the topic %s may not be read", topic)
 	}
 	return stored, err
+}
+
+// offsetOfID reads a field with an offset message id.
+func (r *request) offsetOfID(name string) int64 {
+	id := r.text(name)
+	offset, err := strconv.ParseUint(id[max(0, len(id)-16):], 16, 63)
+	if err != nil || len(id) != 32 && len(id) != 56 { // with an address of IPv4 or IPv6
+		r.fail(errdefs.Invalid(name, "%.64q is no offset message id", id))
+	}
+	return int64(offset)
 }
 
 func sentTo(stored *client.StoredMessage) string {

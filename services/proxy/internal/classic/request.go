@@ -88,8 +88,14 @@ func (r *request) group(name string) string {
 	return r.Fields[name]
 }
 
+// readTopic is topic for a request that reads, or moves a reader.
+func (r *request) readTopic(name string) string {
+	r.fail(checkReadTopic(r.Fields[name]))
+	return r.Fields[name]
+}
+
 func (r *request) queue() queue {
-	return queue{r.topic("topic"), int32(r.number("queueId", 0, maxQueueID))}
+	return queue{r.readTopic("topic"), int32(r.number("queueId", 0, maxQueueID))}
 }
 
 // decode reads a body of JSON.
@@ -113,6 +119,14 @@ func checkTopic(name string) error {
 		return core.ErrTopicName.WithMsg("the topic %s lacks the name of its group", name)
 	}
 	return core.CheckTopic(name)
+}
+
+// checkReadTopic also takes the topic of dropped transactions, to which only the storage writes.
+func checkReadTopic(name string) error {
+	if name == rocketmq.TopicTransactionCheckMax {
+		return nil
+	}
+	return checkTopic(name)
 }
 
 func checkClientID(id string) error {

@@ -161,7 +161,7 @@ func (r *request) need(anyOf rights.Action, on rights.Resource) error {
 
 func (r *request) needTopic(anyOf rights.Action, name string) error {
 	if err := r.need(access.OfTopic(anyOf, name)); err != nil {
-		return access.OrInvalid(err, checkTopic(name))
+		return access.OrInvalid(err, checkReadTopic(name))
 	}
 	return nil
 }
@@ -226,7 +226,7 @@ func (r *request) checkRoute() error {
 	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
 		r.conn.noteDeniedRoute()
 	}
-	return access.OrInvalid(err, checkTopic(name))
+	return access.OrInvalid(err, checkReadTopic(name))
 }
 
 // sees reports whether a list shows a name to the caller.

@@ -74,7 +74,7 @@ func (s *Server) routed(ctx context.Context, name string) (t route.Topic, fallba
 	case name == s.o.ClusterName+replySuffix:
 		return t, queuesOf(1, permReadWrite), nil
 	}
-	if err = checkTopic(name); err != nil {
+	if err = checkReadTopic(name); err != nil {
 		err = route.ErrNoTopic.WithMsg("%v", err)
 	} else {
 		t, err = s.core.Current(ctx, name)

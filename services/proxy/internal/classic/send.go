@@ -48,7 +48,7 @@ func (r *request) messages() (messages []*client.Message) {
 			WithRemedy("split or compress it, or raise maxMessageSize"))
 		return nil
 	}
-	if r.Code == sendBatch || r.Fields[n.batch] == "true" {
+	if r.Code == sendBatch || r.Fields[n.batch] == "true" || r.Fields[n.batch] == "1" { // the C++ library writes 1
 		messages, err = parseBatch(r.body)
 	} else {
 		messages = []*client.Message{{Body: r.body, Flag: r.int32(n.flag)}}

@@ -22,6 +22,7 @@ type kind struct {
 	changes bool
 	about   string // for the page
 	instead string // the command of tandemctl that does the same
+	lacks   string // the feature for which it is not supported
 }
 
 // Codes of requests that the code names.
@@ -212,7 +213,7 @@ func toolRequests() []kind {
 		},
 		{
 			code: 208, name: "GET_CONSUME_STATS", handle: (*Server).consumeStats,
-			right: onGroup(authz.See, "consumerGroup").and(filtered), about: "`consumerProgress`",
+			right: onGroup(authz.See, "consumerGroup").and(filtered), about: "`consumerProgress`, and connectors",
 		},
 		{
 			code: 300, name: "QUERY_TOPIC_CONSUME_BY_WHO", handle: (*Server).groupsOfTopic,
@@ -257,9 +258,9 @@ func changeRequests() []kind {
 			about: "`deleteTopic`", instead: "topic delete",
 		},
 		{
-			code: 216, name: "DELETE_TOPIC_IN_NAMESRV", handle: (*Server).deleteNothing, changes: true,
+			code: 216, name: "DELETE_TOPIC_IN_NAMESRV", handle: (*Server).deleteRoute, changes: true,
 			right: onTopic(rights.Delete),
-			about: "`deleteTopic`; routes follow the tables, so it has nothing to do", instead: "topic delete",
+			about: "`deleteTopic`; refused while a broker group has the topic", instead: "topic delete",
 		},
 		{
 			code: 102, name: "DELETE_KV_CONFIG", handle: (*Server).deleteNothing, changes: true,
@@ -274,7 +275,7 @@ func changeRequests() []kind {
 		{
 			code: 207, name: "DELETE_SUBSCRIPTIONGROUP", handle: (*Server).deleteGroup, changes: true,
 			right: onGroup(rights.Delete, "groupName"),
-			about: "`deleteSubGroup`; its offsets stay", instead: "group delete",
+			about: "`deleteSubGroup`; its offsets stay without `-r true`", instead: "group delete",
 		},
 		{
 			code: 222, name: "INVOKE_BROKER_TO_RESET_OFFSET", handle: (*Server).resetOffsets, changes: true,
@@ -285,6 +286,11 @@ func changeRequests() []kind {
 			code: 309, name: "CONSUME_MESSAGE_DIRECTLY", handle: (*Server).consumeDirectly, changes: true,
 			right: onGroup(rights.Update, "consumerGroup").and("Sub or Get on the message's topic"),
 			about: "`queryMsgById -g -d`, and the Dashboard's resend: a classic member consumes a message now",
+		},
+		{
+			code: 323, name: "RESUME_CHECK_HALF_MESSAGE", handle: (*Server).resumeCheck, changes: true,
+			right: anAccount.and("Update on the message's topic"),
+			about: "a transaction that was given up is checked again",
 		},
 	}
 }
@@ -318,7 +324,18 @@ func unsupportedRequests() []kind {
 		},
 		{code: 401, name: "SET_MESSAGE_REQUEST_MODE", about: "`setConsumeMode`", right: anAccount},
 		{code: 200050, name: "POP_MESSAGE", about: "POP consumption", right: anAccount},
+		lacking("static topics", 513, "UPDATE_AND_CREATE_STATIC_TOPIC"),
+		lacking(liteTopics, 200074, "GET_BROKER_LITE_INFO"), lacking(liteTopics, 200075, "GET_PARENT_TOPIC_INFO"),
+		lacking(liteTopics, 200076, "GET_LITE_TOPIC_INFO"), lacking(liteTopics, 200077, "GET_LITE_CLIENT_INFO"),
+		lacking(liteTopics, 200078, "GET_LITE_GROUP_INFO"), lacking(liteTopics, 200079, "TRIGGER_LITE_DISPATCH"),
 	}
+}
+
+const liteTopics = "lite topics"
+
+// lacking is a request for a feature that Tandem does not have.
+func lacking(feature string, code int32, name string) kind {
+	return kind{code: code, name: name, about: feature, lacks: feature, right: anAccount}
 }
 
 // unknown stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
@@ -332,6 +349,9 @@ func (s *Server) kindOf(code int32) *kind {
 }
 
 func (k *kind) notSupported(code int32) error {
+	if k.lacks != "" {
+		return refuse(notSupported, "request type %d not supported: Tandem has no %s", code, k.lacks)
+	}
 	if k.instead != "" {
 		return refuse(notSupported, "request type %d not supported; use `tandemctl %s`", code, k.instead)
 	}

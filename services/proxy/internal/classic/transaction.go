@@ -4,13 +4,17 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"maps"
 	"slices"
+	"strconv"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -70,6 +74,7 @@ func (c *conn) check(from *route.Broker, check *client.Check) bool {
 	half, l := check.GetMessage(), c.s.link(from.Name)
 	c.mu.Lock()
 	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducers])
+	language := c.producer.language
 	c.mu.Unlock()
 	if !has { // the client would ignore it, and the check would count
 		return false
@@ -78,6 +83,7 @@ func (c *conn) check(from *route.Broker, check *client.Check) bool {
 		return false
 	}
 	e, id := c.encoder(l), half.GetMessage().GetProperties()[record.PropertyUniqueKey]
+	e.onlyIPv4 = language == frame.CPP.String()
 	e.add(viewOf(half))
 	_, sent := c.push(checkTransaction, map[string]string{
 		"tranStateTableOffset": itoa(half.GetQueueOffset()), "commitLogOffset": itoa(half.GetOffset()),
@@ -113,4 +119,56 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 		}
 	}
 	return answer{}, l.Producer.EndTransactionAt(ctx, group, offset, id, decision)
+}
+
+// resumeCheck puts a transaction that was given up as a new half message, about which its producer group is asked.
+func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
+	l, offset := r.link(), r.offsetOfID("msgId")
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	stored, err := r.messageAt(ctx, l, offset, rights.Update)
+	if err != nil {
+		return answer{}, err
+	}
+	m, topic := stored.GetMessage(), sentTo(stored)
+	if m.GetTopic() != rocketmq.TopicTransactionCheckMax {
+		return answer{}, errdefs.Invalid("msgId", "names no transaction that was given up").
+			WithRemedy("use the offset message id of a message of %s", rocketmq.TopicTransactionCheckMax)
+	}
+	r.changed = append(r.changed, rights.Topic(topic).String())
+	props := maps.Clone(m.GetProperties())
+	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // else queue 0
+	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
+	props[record.PropertyTransactionMessage] = "true"
+	_, share, err := s.share(ctx, l, topic, func(route.Share) bool { return true })
+	if err != nil {
+		return answer{}, err
+	}
+	results, err := l.put(ctx, int32(queueID)%max(share.Writable, 1), route.Batch{Messages: []*client.Message{{
+		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
+		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
+	}}}, false)
+	if err == nil && results[0].GetStatus() != client.StatusOK {
+		err = putError(results[0])
+	}
+	return answer{}, err
+}
+
+// checkDropped checks the right to the topics to which dropped transactions were sent. A rule on Topic:* covers their
+// common topic, and must not show the messages of a topic that another rule denies.
+func (r *request) checkDropped(q queue, resp *storagev1.GetResponse) (denial error) {
+	if q.topic != rocketmq.TopicTransactionCheckMax || r.who.Unrestricted() {
+		return nil
+	}
+	anyOf := rights.Sub
+	if r.Fields["consumerGroup"] == toolsGroup {
+		anyOf = subOrGet
+	}
+	err := eachRecord(resp, func(v *record.View) {
+		if topic, _ := v.Property("REAL_TOPIC"); denial == nil {
+			denial = r.needFound(anyOf, string(topic), v.PhysicalOffset)
+		}
+	})
+	return cmp.Or(err, denial)
 }

@@ -49,19 +49,33 @@ func CheckTopic(name string) error {
 	return nil
 }
 
-// CheckGroup is CheckTopic for a consumer group.
+// CheckGroup is CheckTopic for a consumer group. It takes the system groups of RocketMQ's programs, such as the
+// replicator, but not those whose offsets are the progress of the broker itself.
 func CheckGroup(name string) error {
-	if strings.HasPrefix(name, "CID_RMQ_SYS_") {
-		return ErrGroupName.WithMsg("%.120q is a system group; use another name", name)
+	if rest, system := strings.CutPrefix(name, rocketmq.SystemGroupPrefix); system &&
+		(rest == "TRANS" || name == rocketmq.ReviveGroup || strings.HasPrefix(rest, "TANDEM_")) {
+		return errSystemGroup(name)
 	}
 	return checkName(ErrGroupName, "consumer group", name, maxGroupName)
+}
+
+// CheckSharingGroup is CheckGroup for gRPC clients, which RocketMQ lets use no system group.
+func CheckSharingGroup(name string) error {
+	if strings.HasPrefix(name, rocketmq.SystemGroupPrefix) {
+		return errSystemGroup(name)
+	}
+	return CheckGroup(name)
+}
+
+func errSystemGroup(name string) error {
+	return ErrGroupName.WithMsg("%.120q is a system group; use another name", name)
 }
 
 // Subscription is a consumer group and a topic that it reads.
 type Subscription struct{ Group, Topic string }
 
 // Check checks both names.
-func (s Subscription) Check() error { return cmp.Or(CheckTopic(s.Topic), CheckGroup(s.Group)) }
+func (s Subscription) Check() error { return cmp.Or(CheckTopic(s.Topic), CheckSharingGroup(s.Group)) }
 
 // Accepts reports whether a topic takes messages of a type, such as NORMAL.
 func (c *Core) Accepts(t route.Topic, kind string) bool {

@@ -18,7 +18,7 @@ func (s *Server) asMember(
 		if group == "" {
 			return nil
 		}
-		err := core.CheckGroup(group)
+		err := core.CheckSharingGroup(group)
 		if err == nil {
 			s.logFailure(ctx, method, s.core.Everywhere(ctx, f))
 		}

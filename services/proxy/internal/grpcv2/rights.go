@@ -115,7 +115,7 @@ func checkTopic(who access.Caller, action rights.Action, topic *v2.Resource) err
 
 func checkGroup(who access.Caller, group *v2.Resource) error {
 	if err := who.Check(rights.Sub, rights.Group(group.GetName())); err != nil {
-		return access.OrInvalid(err, core.CheckGroup(group.GetName()))
+		return access.OrInvalid(err, core.CheckSharingGroup(group.GetName()))
 	}
 	return nil
 }

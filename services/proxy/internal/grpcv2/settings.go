@@ -69,7 +69,7 @@ func (p *session) may(action rights.Action, on rights.Resource) bool {
 // join puts a consumer into its group, and returns the group's settings; nil: the defaults.
 func (s *Server) join(ctx context.Context, p *session, sub *v2.Subscription) (*config.Group, error) {
 	name := sub.GetGroup().GetName()
-	if err := core.CheckGroup(name); err != nil {
+	if err := core.CheckSharingGroup(name); err != nil {
 		return nil, errdefs.Invalid("settings.subscription.group", "%v", err)
 	}
 	if !p.may(rights.Sub, rights.Group(name)) {

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -104,6 +107,9 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 		if err != nil {
 			t.incomplete = errdefs.As(err).With("broker", b.Name)
 		}
+		if name == rocketmq.TopicTransactionCheckMax { // the storage writes to it without an entry in the table
+			e = &config.Topic{Name: name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
+		}
 		if e == nil {
 			continue
 		}
@@ -123,6 +129,8 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 		return c.find(ctx, name, certain)
 	case t.incomplete != nil:
 		return t, t.incomplete
+	case strings.HasPrefix(name, "%LMQ%"):
+		return t, ErrNoTopic.WithMsg("the proxy serves no light queues, and so not RocketMQ's MQTT").With("topic", name)
 	case strings.HasPrefix(name, rocketmq.DeadLetterPrefix):
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("it is created with the first dead letter, or by `tandemctl topic create %s --queues 1`", name)
@@ -167,7 +175,7 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 			}
 		}
 	}
-	if unknown != nil || c.o.CreateGroups {
+	if unknown != nil || c.o.CreateGroups || strings.HasPrefix(name, rocketmq.SystemGroupPrefix) { // as RocketMQ does
 		return nil, unknown
 	}
 	return nil, ErrNoGroup.With("group", name).
@@ -187,8 +195,25 @@ func (c *Cluster) GroupAt(ctx context.Context, b *Broker, name string) (*config.
 	if g, err = c.Group(ctx, name); err != nil {
 		return nil, err
 	}
-	if _, err := b.tables.Groups().Create(ctx, cmp.Or(g, &config.Group{Name: name}), nil); !created(err) {
+	_, err = b.tables.Groups().Create(ctx, cmp.Or(g, &config.Group{Name: name}), nil)
+	if e := errdefs.As(err); g != nil && e != nil && e.Class == errdefs.InvalidArgument {
+		_, err = b.tables.Groups().Create(ctx, withoutRefused(g, e.Field), nil)
+	}
+	if !created(err) {
 		return nil, err
 	}
 	return b.groups.get(ctx, name, certain)
+}
+
+// withoutRefused returns a group without the stored settings that have no effect, and that a new entry may not have.
+func withoutRefused(g *config.Group, field string) *config.Group {
+	g, known := proto.CloneOf(g), rocketmq.GroupAttributes()
+	maps.DeleteFunc(g.GetAttributes(), func(name, value string) bool {
+		_, obeyed := known[name]
+		return !obeyed || known.Check(name, value) != nil
+	})
+	if strings.HasSuffix(field, "retry_policy_json") {
+		g.RetryPolicyJson = ""
+	}
+	return g
 }
