@@ -28,6 +28,9 @@ const (
 	passthrough = "passthrough:///" // in front of host:port, a target that gRPC does not resolve
 )
 
+// StandInHeader marks the calls of a consumer that a slave's config sync node may serve in place of a master.
+const StandInHeader = "x-tandem-stand-in"
+
 // ClientOptions are the settings of a Dialer. The zero value works: plain text, defaults, no telemetry.
 type ClientOptions struct {
 	TLS        TLS

@@ -408,6 +408,7 @@ func (a *app) openServer() error {
 	messages := rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
 	messages.Traffic = a.store.Traffic()
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
+	messages.EpochID = a.role.EpochID
 	storagev1.RegisterMessageServiceServer(a.server, messages)
 	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})
 	repairer, err := a.newRepairer()

@@ -102,6 +102,9 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
 	out.GroupSize = int32(len(a.cfg.HA.Peers))
 	out.UnreachedPeers = st.Unreached
+	if s := st.Succession; st.Writable && s != nil {
+		out.Succession = &storagev1.Succession{PreviousEpoch: s.Previous, Complete: s.Complete, SameNode: s.SameNode}
+	}
 	if free, err := a.fs.FreeSpace(a.cfg.StorePathRootDir); err == nil {
 		out.DiskFree = free
 		out.DiskUsed, _ = a.fs.UsedSpace(a.cfg.StorePathRootDir) // 0 says that it is unknown

@@ -328,6 +328,8 @@ type StatusResponse struct {
 	// Groups that have both members which share queues and consumers which commit offsets themselves; 100 at most.
 	// Both kinds get the same messages.
 	MixedGroups []string `protobuf:"bytes,19,rep,name=mixed_groups,json=mixedGroups,proto3" json:"mixed_groups,omitempty"`
+	// Unset: the node does not serve consumers in place of a master.
+	StandIn *StandIn `protobuf:"bytes,20,opt,name=stand_in,json=standIn,proto3" json:"stand_in,omitempty"`
 	// How this process checks its callers.
 	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -493,6 +495,13 @@ func (x *StatusResponse) GetVersion() string {
 func (x *StatusResponse) GetMixedGroups() []string {
 	if x != nil {
 		return x.MixedGroups
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetStandIn() *StandIn {
+	if x != nil {
+		return x.StandIn
 	}
 	return nil
 }
@@ -1193,7 +1202,7 @@ var File_tandem_configsync_v1_config_admin_service_proto protoreflect.FileDescri
 
 const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\x0f\n" +
+	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a tandem/configsync/v1/table.proto\"\x0f\n" +
 	"\rStatusRequest\"\xa3\x05\n" +
 	"\n" +
 	"KindStatus\x12.\n" +
@@ -1214,7 +1223,7 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xb5\x05\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xef\x05\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1237,7 +1246,8 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12\x18\n" +
 	"\aversion\x18\x12 \x01(\tR\aversion\x12!\n" +
-	"\fmixed_groups\x18\x13 \x03(\tR\vmixedGroups\x124\n" +
+	"\fmixed_groups\x18\x13 \x03(\tR\vmixedGroups\x128\n" +
+	"\bstand_in\x18\x14 \x01(\v2\x1d.tandem.configsync.v1.StandInR\astandIn\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\"\r\n" +
 	"\vSyncRequest\"F\n" +
 	"\fSyncResponse\x126\n" +
@@ -1341,7 +1351,8 @@ var file_tandem_configsync_v1_config_admin_service_proto_goTypes = []any{
 	(Kind)(0),                     // 18: tandem.configsync.v1.Kind
 	(*TableVersion)(nil),          // 19: tandem.configsync.v1.TableVersion
 	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-	(*v1.GuardStatus)(nil),        // 21: tandem.authz.v1.GuardStatus
+	(*StandIn)(nil),               // 21: tandem.configsync.v1.StandIn
+	(*v1.GuardStatus)(nil),        // 22: tandem.authz.v1.GuardStatus
 }
 var file_tandem_configsync_v1_config_admin_service_proto_depIdxs = []int32{
 	18, // 0: tandem.configsync.v1.KindStatus.kind:type_name -> tandem.configsync.v1.Kind
@@ -1354,36 +1365,37 @@ var file_tandem_configsync_v1_config_admin_service_proto_depIdxs = []int32{
 	20, // 7: tandem.configsync.v1.KindStatus.saved_at:type_name -> google.protobuf.Timestamp
 	3,  // 8: tandem.configsync.v1.StatusResponse.kinds:type_name -> tandem.configsync.v1.KindStatus
 	20, // 9: tandem.configsync.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	21, // 10: tandem.configsync.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	3,  // 11: tandem.configsync.v1.SyncResponse.kinds:type_name -> tandem.configsync.v1.KindStatus
-	18, // 12: tandem.configsync.v1.ExportRequest.kinds:type_name -> tandem.configsync.v1.Kind
-	18, // 13: tandem.configsync.v1.ExportResponse.kind:type_name -> tandem.configsync.v1.Kind
-	1,  // 14: tandem.configsync.v1.ImportRequest.mode:type_name -> tandem.configsync.v1.ImportMode
-	18, // 15: tandem.configsync.v1.ImportRequest.kind:type_name -> tandem.configsync.v1.Kind
-	11, // 16: tandem.configsync.v1.ImportResponse.results:type_name -> tandem.configsync.v1.ImportResult
-	18, // 17: tandem.configsync.v1.ImportResult.kind:type_name -> tandem.configsync.v1.Kind
-	18, // 18: tandem.configsync.v1.DiffRequest.kinds:type_name -> tandem.configsync.v1.Kind
-	14, // 19: tandem.configsync.v1.DiffResponse.differences:type_name -> tandem.configsync.v1.Difference
-	15, // 20: tandem.configsync.v1.DiffResponse.summaries:type_name -> tandem.configsync.v1.DiffSummary
-	18, // 21: tandem.configsync.v1.Difference.kind:type_name -> tandem.configsync.v1.Kind
-	18, // 22: tandem.configsync.v1.DiffSummary.kind:type_name -> tandem.configsync.v1.Kind
-	19, // 23: tandem.configsync.v1.DiffSummary.here:type_name -> tandem.configsync.v1.TableVersion
-	19, // 24: tandem.configsync.v1.DiffSummary.there:type_name -> tandem.configsync.v1.TableVersion
-	2,  // 25: tandem.configsync.v1.ConfigAdminService.Status:input_type -> tandem.configsync.v1.StatusRequest
-	5,  // 26: tandem.configsync.v1.ConfigAdminService.Sync:input_type -> tandem.configsync.v1.SyncRequest
-	7,  // 27: tandem.configsync.v1.ConfigAdminService.Export:input_type -> tandem.configsync.v1.ExportRequest
-	9,  // 28: tandem.configsync.v1.ConfigAdminService.Import:input_type -> tandem.configsync.v1.ImportRequest
-	12, // 29: tandem.configsync.v1.ConfigAdminService.Diff:input_type -> tandem.configsync.v1.DiffRequest
-	4,  // 30: tandem.configsync.v1.ConfigAdminService.Status:output_type -> tandem.configsync.v1.StatusResponse
-	6,  // 31: tandem.configsync.v1.ConfigAdminService.Sync:output_type -> tandem.configsync.v1.SyncResponse
-	8,  // 32: tandem.configsync.v1.ConfigAdminService.Export:output_type -> tandem.configsync.v1.ExportResponse
-	10, // 33: tandem.configsync.v1.ConfigAdminService.Import:output_type -> tandem.configsync.v1.ImportResponse
-	13, // 34: tandem.configsync.v1.ConfigAdminService.Diff:output_type -> tandem.configsync.v1.DiffResponse
-	30, // [30:35] is the sub-list for method output_type
-	25, // [25:30] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	21, // 10: tandem.configsync.v1.StatusResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
+	22, // 11: tandem.configsync.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
+	3,  // 12: tandem.configsync.v1.SyncResponse.kinds:type_name -> tandem.configsync.v1.KindStatus
+	18, // 13: tandem.configsync.v1.ExportRequest.kinds:type_name -> tandem.configsync.v1.Kind
+	18, // 14: tandem.configsync.v1.ExportResponse.kind:type_name -> tandem.configsync.v1.Kind
+	1,  // 15: tandem.configsync.v1.ImportRequest.mode:type_name -> tandem.configsync.v1.ImportMode
+	18, // 16: tandem.configsync.v1.ImportRequest.kind:type_name -> tandem.configsync.v1.Kind
+	11, // 17: tandem.configsync.v1.ImportResponse.results:type_name -> tandem.configsync.v1.ImportResult
+	18, // 18: tandem.configsync.v1.ImportResult.kind:type_name -> tandem.configsync.v1.Kind
+	18, // 19: tandem.configsync.v1.DiffRequest.kinds:type_name -> tandem.configsync.v1.Kind
+	14, // 20: tandem.configsync.v1.DiffResponse.differences:type_name -> tandem.configsync.v1.Difference
+	15, // 21: tandem.configsync.v1.DiffResponse.summaries:type_name -> tandem.configsync.v1.DiffSummary
+	18, // 22: tandem.configsync.v1.Difference.kind:type_name -> tandem.configsync.v1.Kind
+	18, // 23: tandem.configsync.v1.DiffSummary.kind:type_name -> tandem.configsync.v1.Kind
+	19, // 24: tandem.configsync.v1.DiffSummary.here:type_name -> tandem.configsync.v1.TableVersion
+	19, // 25: tandem.configsync.v1.DiffSummary.there:type_name -> tandem.configsync.v1.TableVersion
+	2,  // 26: tandem.configsync.v1.ConfigAdminService.Status:input_type -> tandem.configsync.v1.StatusRequest
+	5,  // 27: tandem.configsync.v1.ConfigAdminService.Sync:input_type -> tandem.configsync.v1.SyncRequest
+	7,  // 28: tandem.configsync.v1.ConfigAdminService.Export:input_type -> tandem.configsync.v1.ExportRequest
+	9,  // 29: tandem.configsync.v1.ConfigAdminService.Import:input_type -> tandem.configsync.v1.ImportRequest
+	12, // 30: tandem.configsync.v1.ConfigAdminService.Diff:input_type -> tandem.configsync.v1.DiffRequest
+	4,  // 31: tandem.configsync.v1.ConfigAdminService.Status:output_type -> tandem.configsync.v1.StatusResponse
+	6,  // 32: tandem.configsync.v1.ConfigAdminService.Sync:output_type -> tandem.configsync.v1.SyncResponse
+	8,  // 33: tandem.configsync.v1.ConfigAdminService.Export:output_type -> tandem.configsync.v1.ExportResponse
+	10, // 34: tandem.configsync.v1.ConfigAdminService.Import:output_type -> tandem.configsync.v1.ImportResponse
+	13, // 35: tandem.configsync.v1.ConfigAdminService.Diff:output_type -> tandem.configsync.v1.DiffResponse
+	31, // [31:36] is the sub-list for method output_type
+	26, // [26:31] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_config_admin_service_proto_init() }
@@ -1391,6 +1403,7 @@ func file_tandem_configsync_v1_config_admin_service_proto_init() {
 	if File_tandem_configsync_v1_config_admin_service_proto != nil {
 		return
 	}
+	file_tandem_configsync_v1_stand_in_proto_init()
 	file_tandem_configsync_v1_table_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -661,7 +661,9 @@ type LeaseResponse struct {
 	// The runs are those of an earlier request with the same attempt id.
 	Repeated bool `protobuf:"varint,8,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// The coordinator knows Transit; release 2 ignores it.
-	KnowsTransit  bool `protobuf:"varint,9,opt,name=knows_transit,json=knowsTransit,proto3" json:"knows_transit,omitempty"`
+	KnowsTransit bool `protobuf:"varint,9,opt,name=knows_transit,json=knowsTransit,proto3" json:"knows_transit,omitempty"`
+	// See Serving.
+	StandIn       *int64 `protobuf:"varint,10,opt,name=stand_in,json=standIn,proto3,oneof" json:"stand_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -757,6 +759,13 @@ func (x *LeaseResponse) GetKnowsTransit() bool {
 		return x.KnowsTransit
 	}
 	return false
+}
+
+func (x *LeaseResponse) GetStandIn() int64 {
+	if x != nil && x.StandIn != nil {
+		return *x.StandIn
+	}
+	return 0
 }
 
 type SkipRequest struct {
@@ -1085,7 +1094,9 @@ type PrepareCopyRequest struct {
 	// Receipt handle of a message to copy.
 	Handle string `protobuf:"bytes,1,opt,name=handle,proto3" json:"handle,omitempty"`
 	// For the retry topic, not the dead letter topic.
-	Retry         bool `protobuf:"varint,2,opt,name=retry,proto3" json:"retry,omitempty"`
+	Retry bool `protobuf:"varint,2,opt,name=retry,proto3" json:"retry,omitempty"`
+	// The caller knows ConfirmCopy, so a master whose slaves are down may answer.
+	MayConfirm    bool `protobuf:"varint,3,opt,name=may_confirm,json=mayConfirm,proto3" json:"may_confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1134,6 +1145,13 @@ func (x *PrepareCopyRequest) GetRetry() bool {
 	return false
 }
 
+func (x *PrepareCopyRequest) GetMayConfirm() bool {
+	if x != nil {
+		return x.MayConfirm
+	}
+	return false
+}
+
 type PrepareCopyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1142,7 +1160,9 @@ type PrepareCopyResponse struct {
 	// The message is finished, or this delivery may no longer finish it: no copy is put. The other fields are unset.
 	Finished bool `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"`
 	// The copy goes to the master of this epoch, or a later one.
-	Epoch         int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// ConfirmCopy must follow the put.
+	Confirm       bool `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1205,6 +1225,120 @@ func (x *PrepareCopyResponse) GetEpoch() int64 {
 	return 0
 }
 
+func (x *PrepareCopyResponse) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+type ConfirmCopyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The topic of the original, also if that lies in a retry topic.
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The end of the copy in the log, bytes.
+	CopyEnd       int64 `protobuf:"varint,3,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmCopyRequest) Reset() {
+	*x = ConfirmCopyRequest{}
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmCopyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmCopyRequest) ProtoMessage() {}
+
+func (x *ConfirmCopyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmCopyRequest.ProtoReflect.Descriptor instead.
+func (*ConfirmCopyRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ConfirmCopyRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *ConfirmCopyRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *ConfirmCopyRequest) GetCopyEnd() int64 {
+	if x != nil {
+		return x.CopyEnd
+	}
+	return 0
+}
+
+type ConfirmCopyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// No slave has the copy yet.
+	Held          bool `protobuf:"varint,1,opt,name=held,proto3" json:"held,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmCopyResponse) Reset() {
+	*x = ConfirmCopyResponse{}
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmCopyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmCopyResponse) ProtoMessage() {}
+
+func (x *ConfirmCopyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmCopyResponse.ProtoReflect.Descriptor instead.
+func (*ConfirmCopyResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ConfirmCopyResponse) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
 type Subscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1217,7 +1351,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1363,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1376,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Subscription) GetTopic() string {
@@ -1284,7 +1418,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1430,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1443,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HeartbeatRequest) GetGroup() string {
@@ -1362,7 +1496,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1508,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1521,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{14}
 }
 
 type AlignStartRequest struct {
@@ -1402,7 +1536,7 @@ type AlignStartRequest struct {
 
 func (x *AlignStartRequest) Reset() {
 	*x = AlignStartRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1414,7 +1548,7 @@ func (x *AlignStartRequest) String() string {
 func (*AlignStartRequest) ProtoMessage() {}
 
 func (x *AlignStartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1427,7 +1561,7 @@ func (x *AlignStartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlignStartRequest.ProtoReflect.Descriptor instead.
 func (*AlignStartRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AlignStartRequest) GetGroup() string {
@@ -1461,7 +1595,7 @@ type AlignStartResponse struct {
 
 func (x *AlignStartResponse) Reset() {
 	*x = AlignStartResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1607,7 @@ func (x *AlignStartResponse) String() string {
 func (*AlignStartResponse) ProtoMessage() {}
 
 func (x *AlignStartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1620,7 @@ func (x *AlignStartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlignStartResponse.ProtoReflect.Descriptor instead.
 func (*AlignStartResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AlignStartResponse) GetStartTimestamp() int64 {
@@ -1506,7 +1640,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1652,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1665,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LeaveRequest) GetGroup() string {
@@ -1556,7 +1690,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1702,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1715,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{18}
 }
 
 type DescribeGroupRequest struct {
@@ -1593,7 +1727,7 @@ type DescribeGroupRequest struct {
 
 func (x *DescribeGroupRequest) Reset() {
 	*x = DescribeGroupRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1739,7 @@ func (x *DescribeGroupRequest) String() string {
 func (*DescribeGroupRequest) ProtoMessage() {}
 
 func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1752,7 @@ func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DescribeGroupRequest) GetGroup() string {
@@ -1645,7 +1779,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1791,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1804,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GroupMember) GetClientId() string {
@@ -1743,7 +1877,7 @@ type GroupQueue struct {
 
 func (x *GroupQueue) Reset() {
 	*x = GroupQueue{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1755,7 +1889,7 @@ func (x *GroupQueue) String() string {
 func (*GroupQueue) ProtoMessage() {}
 
 func (x *GroupQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1768,7 +1902,7 @@ func (x *GroupQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupQueue.ProtoReflect.Descriptor instead.
 func (*GroupQueue) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GroupQueue) GetTopic() string {
@@ -1880,13 +2014,15 @@ type DescribeGroupResponse struct {
 	SinceCommit *durationpb.Duration `protobuf:"bytes,8,opt,name=since_commit,json=sinceCommit,proto3" json:"since_commit,omitempty"`
 	// With both pullers and sharing members: the pullers get the messages, else the others.
 	PullersServed bool `protobuf:"varint,9,opt,name=pullers_served,json=pullersServed,proto3" json:"pullers_served,omitempty"`
+	// Set by a slave that answers in place of a master.
+	StandIn       *StandIn `protobuf:"bytes,20,opt,name=stand_in,json=standIn,proto3" json:"stand_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeGroupResponse) Reset() {
 	*x = DescribeGroupResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +2034,7 @@ func (x *DescribeGroupResponse) String() string {
 func (*DescribeGroupResponse) ProtoMessage() {}
 
 func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +2047,7 @@ func (x *DescribeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DescribeGroupResponse) GetMembers() []*GroupMember {
@@ -1977,6 +2113,13 @@ func (x *DescribeGroupResponse) GetPullersServed() bool {
 	return false
 }
 
+func (x *DescribeGroupResponse) GetStandIn() *StandIn {
+	if x != nil {
+		return x.StandIn
+	}
+	return nil
+}
+
 type FetchSnapshotRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Cluster    string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -1994,7 +2137,7 @@ type FetchSnapshotRequest struct {
 
 func (x *FetchSnapshotRequest) Reset() {
 	*x = FetchSnapshotRequest{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2149,7 @@ func (x *FetchSnapshotRequest) String() string {
 func (*FetchSnapshotRequest) ProtoMessage() {}
 
 func (x *FetchSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,7 +2162,7 @@ func (x *FetchSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*FetchSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FetchSnapshotRequest) GetCluster() string {
@@ -2074,7 +2217,7 @@ type FetchSnapshotResponse struct {
 
 func (x *FetchSnapshotResponse) Reset() {
 	*x = FetchSnapshotResponse{}
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2229,7 @@ func (x *FetchSnapshotResponse) String() string {
 func (*FetchSnapshotResponse) ProtoMessage() {}
 
 func (x *FetchSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2242,7 @@ func (x *FetchSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*FetchSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FetchSnapshotResponse) GetPiece() []byte {
@@ -2113,7 +2256,7 @@ var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescrip
 
 const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\"\xec\x03\n" +
+	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\"\xec\x03\n" +
 	"\fLeaseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2144,7 +2287,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\bdelivery\x18\b \x01(\x06R\bdelivery\x12\x19\n" +
 	"\bscan_end\x18\t \x01(\x03R\ascanEnd\x12\x18\n" +
 	"\aexcused\x18\n" +
-	" \x01(\x05R\aexcused\"\xbe\x02\n" +
+	" \x01(\x05R\aexcused\"\xeb\x02\n" +
 	"\rLeaseResponse\x123\n" +
 	"\x04runs\x18\x01 \x03(\v2\x1f.tandem.configsync.v1.LeasedRunR\x04runs\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2155,7 +2298,10 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\aordered\x18\x06 \x01(\bR\aordered\x121\n" +
 	"\x06waited\x18\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12\x1a\n" +
 	"\brepeated\x18\b \x01(\bR\brepeated\x12#\n" +
-	"\rknows_transit\x18\t \x01(\bR\fknowsTransit\"Q\n" +
+	"\rknows_transit\x18\t \x01(\bR\fknowsTransit\x12\x1e\n" +
+	"\bstand_in\x18\n" +
+	" \x01(\x03H\x00R\astandIn\x88\x01\x01B\v\n" +
+	"\t_stand_in\"Q\n" +
 	"\vSkipRequest\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12\x18\n" +
@@ -2180,15 +2326,24 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x06denied\x18\x04 \x03(\x05R\x06denied\x1a:\n" +
 	"\fRefusedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"B\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
 	"\x12PrepareCopyRequest\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x14\n" +
-	"\x05retry\x18\x02 \x01(\bR\x05retry\"q\n" +
+	"\x05retry\x18\x02 \x01(\bR\x05retry\x12\x1f\n" +
+	"\vmay_confirm\x18\x03 \x01(\bR\n" +
+	"mayConfirm\"\x8b\x01\n" +
 	"\x13PrepareCopyResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04acks\x18\x02 \x01(\x05R\x04acks\x12\x1a\n" +
 	"\bfinished\x18\x03 \x01(\bR\bfinished\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\"w\n" +
+	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x18\n" +
+	"\aconfirm\x18\x05 \x01(\bR\aconfirm\"[\n" +
+	"\x12ConfirmCopyRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
+	"\bcopy_end\x18\x03 \x01(\x03R\acopyEnd\")\n" +
+	"\x13ConfirmCopyResponse\x12\x12\n" +
+	"\x04held\x18\x01 \x01(\bR\x04held\"w\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x129\n" +
@@ -2238,7 +2393,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x06oldest\x18\v \x01(\v2%.tandem.configsync.v1.MessageProgressR\x06oldest\x12F\n" +
 	"\vmost_failed\x18\f \x01(\v2%.tandem.configsync.v1.MessageProgressR\n" +
 	"mostFailed\x123\n" +
-	"\astalled\x18\r \x01(\v2\x19.google.protobuf.DurationR\astalled\"\xe8\x03\n" +
+	"\astalled\x18\r \x01(\v2\x19.google.protobuf.DurationR\astalled\"\xa2\x04\n" +
 	"\x15DescribeGroupResponse\x12;\n" +
 	"\amembers\x18\x01 \x03(\v2!.tandem.configsync.v1.GroupMemberR\amembers\x12!\n" +
 	"\fmember_count\x18\x02 \x01(\x05R\vmemberCount\x128\n" +
@@ -2248,7 +2403,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\rlocked_queues\x18\x06 \x03(\v2!.tandem.configsync.v1.LockedQueueR\flockedQueues\x12:\n" +
 	"\atallies\x18\a \x03(\v2 .tandem.configsync.v1.GroupTallyR\atallies\x12<\n" +
 	"\fsince_commit\x18\b \x01(\v2\x19.google.protobuf.DurationR\vsinceCommit\x12%\n" +
-	"\x0epullers_served\x18\t \x01(\bR\rpullersServed\"\xad\x01\n" +
+	"\x0epullers_served\x18\t \x01(\bR\rpullersServed\x128\n" +
+	"\bstand_in\x18\x14 \x01(\v2\x1d.tandem.configsync.v1.StandInR\astandIn\"\xad\x01\n" +
 	"\x14FetchSnapshotRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2289,12 +2445,13 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x1bMEMBER_PROTOCOL_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_PROTOCOL_GO\x10\x01\x12\x18\n" +
 	"\x14MEMBER_PROTOCOL_GRPC\x10\x02\x12\x1b\n" +
-	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\x8d\x10\n" +
+	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\x9c\x11\n" +
 	"\x12CoordinatorService\x12|\n" +
 	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}0\x01\x12\x88\x01\n" +
 	"\x04Skip\x12!.tandem.configsync.v1.SkipRequest\x1a\".tandem.configsync.v1.SkipResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8f\x01\n" +
 	"\x06Settle\x12#.tandem.configsync.v1.SettleRequest\x1a$.tandem.configsync.v1.SettleResponse\":\x92\xf5\x186handler: Sub on the group and the topic in each handle\x12\x9d\x01\n" +
-	"\vPrepareCopy\x12(.tandem.configsync.v1.PrepareCopyRequest\x1a).tandem.configsync.v1.PrepareCopyResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x94\x01\n" +
+	"\vPrepareCopy\x12(.tandem.configsync.v1.PrepareCopyRequest\x1a).tandem.configsync.v1.PrepareCopyResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8c\x01\n" +
+	"\vConfirmCopy\x12(.tandem.configsync.v1.ConfirmCopyRequest\x1a).tandem.configsync.v1.ConfirmCopyResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x94\x01\n" +
 	"\tHeartbeat\x12&.tandem.configsync.v1.HeartbeatRequest\x1a'.tandem.configsync.v1.HeartbeatResponse\"6\x92\xf5\x182Sub Group:{group}; Sub Topic:{subscriptions.topic}\x12\x89\x01\n" +
 	"\n" +
 	"AlignStart\x12'.tandem.configsync.v1.AlignStartRequest\x1a(.tandem.configsync.v1.AlignStartResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12g\n" +
@@ -2322,7 +2479,7 @@ func file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_coordinator_service_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_tandem_configsync_v1_coordinator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_tandem_configsync_v1_coordinator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(StartPosition)(0),                   // 0: tandem.configsync.v1.StartPosition
 	(LeaseAction)(0),                     // 1: tandem.configsync.v1.LeaseAction
@@ -2340,102 +2497,108 @@ var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(*SettleResponse)(nil),               // 13: tandem.configsync.v1.SettleResponse
 	(*PrepareCopyRequest)(nil),           // 14: tandem.configsync.v1.PrepareCopyRequest
 	(*PrepareCopyResponse)(nil),          // 15: tandem.configsync.v1.PrepareCopyResponse
-	(*Subscription)(nil),                 // 16: tandem.configsync.v1.Subscription
-	(*HeartbeatRequest)(nil),             // 17: tandem.configsync.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),            // 18: tandem.configsync.v1.HeartbeatResponse
-	(*AlignStartRequest)(nil),            // 19: tandem.configsync.v1.AlignStartRequest
-	(*AlignStartResponse)(nil),           // 20: tandem.configsync.v1.AlignStartResponse
-	(*LeaveRequest)(nil),                 // 21: tandem.configsync.v1.LeaveRequest
-	(*LeaveResponse)(nil),                // 22: tandem.configsync.v1.LeaveResponse
-	(*DescribeGroupRequest)(nil),         // 23: tandem.configsync.v1.DescribeGroupRequest
-	(*GroupMember)(nil),                  // 24: tandem.configsync.v1.GroupMember
-	(*GroupQueue)(nil),                   // 25: tandem.configsync.v1.GroupQueue
-	(*DescribeGroupResponse)(nil),        // 26: tandem.configsync.v1.DescribeGroupResponse
-	(*FetchSnapshotRequest)(nil),         // 27: tandem.configsync.v1.FetchSnapshotRequest
-	(*FetchSnapshotResponse)(nil),        // 28: tandem.configsync.v1.FetchSnapshotResponse
-	nil,                                  // 29: tandem.configsync.v1.SettleResponse.RefusedEntry
-	(*durationpb.Duration)(nil),          // 30: google.protobuf.Duration
-	(*MessageProgress)(nil),              // 31: tandem.configsync.v1.MessageProgress
-	(*Puller)(nil),                       // 32: tandem.configsync.v1.Puller
-	(*LockedQueue)(nil),                  // 33: tandem.configsync.v1.LockedQueue
-	(*GroupTally)(nil),                   // 34: tandem.configsync.v1.GroupTally
-	(*GetProgressRequest)(nil),           // 35: tandem.configsync.v1.GetProgressRequest
-	(*ListDeadLetterQueuesRequest)(nil),  // 36: tandem.configsync.v1.ListDeadLetterQueuesRequest
-	(*ResendDeadLettersRequest)(nil),     // 37: tandem.configsync.v1.ResendDeadLettersRequest
-	(*RelayPullersRequest)(nil),          // 38: tandem.configsync.v1.RelayPullersRequest
-	(*LockQueuesRequest)(nil),            // 39: tandem.configsync.v1.LockQueuesRequest
-	(*QueryPositionRequest)(nil),         // 40: tandem.configsync.v1.QueryPositionRequest
-	(*GetProgressResponse)(nil),          // 41: tandem.configsync.v1.GetProgressResponse
-	(*ListDeadLetterQueuesResponse)(nil), // 42: tandem.configsync.v1.ListDeadLetterQueuesResponse
-	(*ResendDeadLettersResponse)(nil),    // 43: tandem.configsync.v1.ResendDeadLettersResponse
-	(*RelayPullersResponse)(nil),         // 44: tandem.configsync.v1.RelayPullersResponse
-	(*LockQueuesResponse)(nil),           // 45: tandem.configsync.v1.LockQueuesResponse
-	(*QueryPositionResponse)(nil),        // 46: tandem.configsync.v1.QueryPositionResponse
+	(*ConfirmCopyRequest)(nil),           // 16: tandem.configsync.v1.ConfirmCopyRequest
+	(*ConfirmCopyResponse)(nil),          // 17: tandem.configsync.v1.ConfirmCopyResponse
+	(*Subscription)(nil),                 // 18: tandem.configsync.v1.Subscription
+	(*HeartbeatRequest)(nil),             // 19: tandem.configsync.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),            // 20: tandem.configsync.v1.HeartbeatResponse
+	(*AlignStartRequest)(nil),            // 21: tandem.configsync.v1.AlignStartRequest
+	(*AlignStartResponse)(nil),           // 22: tandem.configsync.v1.AlignStartResponse
+	(*LeaveRequest)(nil),                 // 23: tandem.configsync.v1.LeaveRequest
+	(*LeaveResponse)(nil),                // 24: tandem.configsync.v1.LeaveResponse
+	(*DescribeGroupRequest)(nil),         // 25: tandem.configsync.v1.DescribeGroupRequest
+	(*GroupMember)(nil),                  // 26: tandem.configsync.v1.GroupMember
+	(*GroupQueue)(nil),                   // 27: tandem.configsync.v1.GroupQueue
+	(*DescribeGroupResponse)(nil),        // 28: tandem.configsync.v1.DescribeGroupResponse
+	(*FetchSnapshotRequest)(nil),         // 29: tandem.configsync.v1.FetchSnapshotRequest
+	(*FetchSnapshotResponse)(nil),        // 30: tandem.configsync.v1.FetchSnapshotResponse
+	nil,                                  // 31: tandem.configsync.v1.SettleResponse.RefusedEntry
+	(*durationpb.Duration)(nil),          // 32: google.protobuf.Duration
+	(*MessageProgress)(nil),              // 33: tandem.configsync.v1.MessageProgress
+	(*Puller)(nil),                       // 34: tandem.configsync.v1.Puller
+	(*LockedQueue)(nil),                  // 35: tandem.configsync.v1.LockedQueue
+	(*GroupTally)(nil),                   // 36: tandem.configsync.v1.GroupTally
+	(*StandIn)(nil),                      // 37: tandem.configsync.v1.StandIn
+	(*GetProgressRequest)(nil),           // 38: tandem.configsync.v1.GetProgressRequest
+	(*ListDeadLetterQueuesRequest)(nil),  // 39: tandem.configsync.v1.ListDeadLetterQueuesRequest
+	(*ResendDeadLettersRequest)(nil),     // 40: tandem.configsync.v1.ResendDeadLettersRequest
+	(*RelayPullersRequest)(nil),          // 41: tandem.configsync.v1.RelayPullersRequest
+	(*LockQueuesRequest)(nil),            // 42: tandem.configsync.v1.LockQueuesRequest
+	(*QueryPositionRequest)(nil),         // 43: tandem.configsync.v1.QueryPositionRequest
+	(*GetProgressResponse)(nil),          // 44: tandem.configsync.v1.GetProgressResponse
+	(*ListDeadLetterQueuesResponse)(nil), // 45: tandem.configsync.v1.ListDeadLetterQueuesResponse
+	(*ResendDeadLettersResponse)(nil),    // 46: tandem.configsync.v1.ResendDeadLettersResponse
+	(*RelayPullersResponse)(nil),         // 47: tandem.configsync.v1.RelayPullersResponse
+	(*LockQueuesResponse)(nil),           // 48: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionResponse)(nil),        // 49: tandem.configsync.v1.QueryPositionResponse
 }
 var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
-	30, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
-	30, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
+	32, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
+	32, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
 	0,  // 2: tandem.configsync.v1.LeaseRequest.start:type_name -> tandem.configsync.v1.StartPosition
 	1,  // 3: tandem.configsync.v1.LeasedRun.action:type_name -> tandem.configsync.v1.LeaseAction
 	7,  // 4: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
-	30, // 5: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
+	32, // 5: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
 	2,  // 6: tandem.configsync.v1.Settlement.outcome:type_name -> tandem.configsync.v1.Outcome
-	30, // 7: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
+	32, // 7: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
 	3,  // 8: tandem.configsync.v1.Settlement.transit:type_name -> tandem.configsync.v1.Transit
 	6,  // 9: tandem.configsync.v1.Settlement.terms:type_name -> tandem.configsync.v1.LeaseRequest
 	11, // 10: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
 	4,  // 11: tandem.configsync.v1.SettleRequest.replay:type_name -> tandem.configsync.v1.Replay
-	29, // 12: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
+	31, // 12: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
 	0,  // 13: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
-	16, // 14: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	18, // 14: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
 	5,  // 15: tandem.configsync.v1.HeartbeatRequest.protocol:type_name -> tandem.configsync.v1.MemberProtocol
-	16, // 16: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	30, // 17: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
+	18, // 16: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	32, // 17: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
 	5,  // 18: tandem.configsync.v1.GroupMember.protocol:type_name -> tandem.configsync.v1.MemberProtocol
-	31, // 19: tandem.configsync.v1.GroupQueue.oldest:type_name -> tandem.configsync.v1.MessageProgress
-	31, // 20: tandem.configsync.v1.GroupQueue.most_failed:type_name -> tandem.configsync.v1.MessageProgress
-	30, // 21: tandem.configsync.v1.GroupQueue.stalled:type_name -> google.protobuf.Duration
-	24, // 22: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
-	25, // 23: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
-	32, // 24: tandem.configsync.v1.DescribeGroupResponse.pullers:type_name -> tandem.configsync.v1.Puller
-	33, // 25: tandem.configsync.v1.DescribeGroupResponse.locked_queues:type_name -> tandem.configsync.v1.LockedQueue
-	34, // 26: tandem.configsync.v1.DescribeGroupResponse.tallies:type_name -> tandem.configsync.v1.GroupTally
-	30, // 27: tandem.configsync.v1.DescribeGroupResponse.since_commit:type_name -> google.protobuf.Duration
-	6,  // 28: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
-	9,  // 29: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
-	12, // 30: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
-	14, // 31: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
-	17, // 32: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
-	19, // 33: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
-	21, // 34: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
-	23, // 35: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	35, // 36: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
-	36, // 37: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
-	37, // 38: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
-	38, // 39: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
-	39, // 40: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
-	40, // 41: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
-	27, // 42: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	8,  // 43: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	10, // 44: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	13, // 45: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	15, // 46: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	18, // 47: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	20, // 48: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
-	22, // 49: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	26, // 50: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	41, // 51: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
-	42, // 52: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
-	43, // 53: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
-	44, // 54: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
-	45, // 55: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
-	46, // 56: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
-	28, // 57: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	43, // [43:58] is the sub-list for method output_type
-	28, // [28:43] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	33, // 19: tandem.configsync.v1.GroupQueue.oldest:type_name -> tandem.configsync.v1.MessageProgress
+	33, // 20: tandem.configsync.v1.GroupQueue.most_failed:type_name -> tandem.configsync.v1.MessageProgress
+	32, // 21: tandem.configsync.v1.GroupQueue.stalled:type_name -> google.protobuf.Duration
+	26, // 22: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
+	27, // 23: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
+	34, // 24: tandem.configsync.v1.DescribeGroupResponse.pullers:type_name -> tandem.configsync.v1.Puller
+	35, // 25: tandem.configsync.v1.DescribeGroupResponse.locked_queues:type_name -> tandem.configsync.v1.LockedQueue
+	36, // 26: tandem.configsync.v1.DescribeGroupResponse.tallies:type_name -> tandem.configsync.v1.GroupTally
+	32, // 27: tandem.configsync.v1.DescribeGroupResponse.since_commit:type_name -> google.protobuf.Duration
+	37, // 28: tandem.configsync.v1.DescribeGroupResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
+	6,  // 29: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
+	9,  // 30: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
+	12, // 31: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
+	14, // 32: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
+	16, // 33: tandem.configsync.v1.CoordinatorService.ConfirmCopy:input_type -> tandem.configsync.v1.ConfirmCopyRequest
+	19, // 34: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
+	21, // 35: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
+	23, // 36: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
+	25, // 37: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
+	38, // 38: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
+	39, // 39: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
+	40, // 40: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
+	41, // 41: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
+	42, // 42: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
+	43, // 43: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
+	29, // 44: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
+	8,  // 45: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	10, // 46: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	13, // 47: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	15, // 48: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	17, // 49: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
+	20, // 50: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	22, // 51: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
+	24, // 52: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	28, // 53: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	44, // 54: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
+	45, // 55: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
+	46, // 56: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
+	47, // 57: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
+	48, // 58: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
+	49, // 59: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
+	30, // 60: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	45, // [45:61] is the sub-list for method output_type
+	29, // [29:45] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_coordinator_service_proto_init() }
@@ -2446,16 +2609,18 @@ func file_tandem_configsync_v1_coordinator_service_proto_init() {
 	file_tandem_configsync_v1_dead_letter_proto_init()
 	file_tandem_configsync_v1_progress_proto_init()
 	file_tandem_configsync_v1_puller_proto_init()
+	file_tandem_configsync_v1_stand_in_proto_init()
 	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[0].OneofWrappers = []any{}
-	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[13].OneofWrappers = []any{}
-	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[14].OneofWrappers = []any{}
+	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[2].OneofWrappers = []any{}
+	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[15].OneofWrappers = []any{}
+	file_tandem_configsync_v1_coordinator_service_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_coordinator_service_proto_rawDesc), len(file_tandem_configsync_v1_coordinator_service_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   24,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

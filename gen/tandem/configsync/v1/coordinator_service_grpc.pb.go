@@ -23,6 +23,7 @@ const (
 	CoordinatorService_Skip_FullMethodName                 = "/tandem.configsync.v1.CoordinatorService/Skip"
 	CoordinatorService_Settle_FullMethodName               = "/tandem.configsync.v1.CoordinatorService/Settle"
 	CoordinatorService_PrepareCopy_FullMethodName          = "/tandem.configsync.v1.CoordinatorService/PrepareCopy"
+	CoordinatorService_ConfirmCopy_FullMethodName          = "/tandem.configsync.v1.CoordinatorService/ConfirmCopy"
 	CoordinatorService_Heartbeat_FullMethodName            = "/tandem.configsync.v1.CoordinatorService/Heartbeat"
 	CoordinatorService_AlignStart_FullMethodName           = "/tandem.configsync.v1.CoordinatorService/AlignStart"
 	CoordinatorService_Leave_FullMethodName                = "/tandem.configsync.v1.CoordinatorService/Leave"
@@ -42,7 +43,8 @@ const (
 //
 // CoordinatorService shares the messages of a topic among the members of a consumer group. It deals in queue offsets;
 // callers read the messages at the storage (pkg/client/coordinator does both). All calls but FetchSnapshot are for the
-// master (else NOT_MASTER), and all may be repeated.
+// master (else NOT_MASTER), and all may be repeated. A slave whose Status has stand_in also serves the calls of consumers
+// that have the header x-tandem-stand-in, but no ordered queue, lock or copy.
 type CoordinatorServiceClient interface {
 	// Lease waits for messages that no member holds, and answers once. A lease ends after 10 s at most, unless Settle
 	// reports that its message was sent.
@@ -54,6 +56,10 @@ type CoordinatorServiceClient interface {
 	// PrepareCopy creates a group's dead letter or retry topic where it is missing, and says how to put to it.
 	// UNAVAILABLE with COPY_NOT_CONFIRMED while too few slaves are in sync.
 	PrepareCopy(ctx context.Context, in *PrepareCopyRequest, opts ...grpc.CallOption) (*PrepareCopyResponse, error)
+	// ConfirmCopy comes between the put of a retry or a dead letter that no slave has confirmed, and the report or commit
+	// that finishes the original. Unless a slave has the copy by now, another node that becomes master without it will
+	// deliver the original again. UNAVAILABLE with COPY_NOT_CONFIRMED: the copy is not readable, and may never be.
+	ConfirmCopy(ctx context.Context, in *ConfirmCopyRequest, opts ...grpc.CallOption) (*ConfirmCopyResponse, error)
 	// Heartbeat keeps a member in its group and prolongs its renewed leases. It fixes where the group starts in a topic
 	// that is new to it.
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatResponse, error)
@@ -76,9 +82,9 @@ type CoordinatorServiceClient interface {
 	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 40 s.
 	RelayPullers(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayPullersRequest, RelayPullersResponse], error)
 	// LockQueues gives a puller those of the queues that no other one of its group has, for 60 s, or takes them back.
-	// FAILED_PRECONDITION with LOCKS_UNKNOWN in the first seconds of a coordinator.
+	// FAILED_PRECONDITION with LOCKS_UNKNOWN while a client of an earlier coordinator may hold the lock.
 	LockQueues(ctx context.Context, in *LockQueuesRequest, opts ...grpc.CallOption) (*LockQueuesResponse, error)
-	// QueryPosition says where a puller begins in a queue.
+	// QueryPosition says where a puller begins in a queue, or whether it may go on where it is.
 	QueryPosition(ctx context.Context, in *QueryPositionRequest, opts ...grpc.CallOption) (*QueryPositionResponse, error)
 	// FetchSnapshot sends this node's snapshot in pieces, if it is newer than the caller's. It is for peers.
 	FetchSnapshot(ctx context.Context, in *FetchSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchSnapshotResponse], error)
@@ -135,6 +141,16 @@ func (c *coordinatorServiceClient) PrepareCopy(ctx context.Context, in *PrepareC
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PrepareCopyResponse)
 	err := c.cc.Invoke(ctx, CoordinatorService_PrepareCopy_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *coordinatorServiceClient) ConfirmCopy(ctx context.Context, in *ConfirmCopyRequest, opts ...grpc.CallOption) (*ConfirmCopyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfirmCopyResponse)
+	err := c.cc.Invoke(ctx, CoordinatorService_ConfirmCopy_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +285,8 @@ type CoordinatorService_FetchSnapshotClient = grpc.ServerStreamingClient[FetchSn
 //
 // CoordinatorService shares the messages of a topic among the members of a consumer group. It deals in queue offsets;
 // callers read the messages at the storage (pkg/client/coordinator does both). All calls but FetchSnapshot are for the
-// master (else NOT_MASTER), and all may be repeated.
+// master (else NOT_MASTER), and all may be repeated. A slave whose Status has stand_in also serves the calls of consumers
+// that have the header x-tandem-stand-in, but no ordered queue, lock or copy.
 type CoordinatorServiceServer interface {
 	// Lease waits for messages that no member holds, and answers once. A lease ends after 10 s at most, unless Settle
 	// reports that its message was sent.
@@ -281,6 +298,10 @@ type CoordinatorServiceServer interface {
 	// PrepareCopy creates a group's dead letter or retry topic where it is missing, and says how to put to it.
 	// UNAVAILABLE with COPY_NOT_CONFIRMED while too few slaves are in sync.
 	PrepareCopy(context.Context, *PrepareCopyRequest) (*PrepareCopyResponse, error)
+	// ConfirmCopy comes between the put of a retry or a dead letter that no slave has confirmed, and the report or commit
+	// that finishes the original. Unless a slave has the copy by now, another node that becomes master without it will
+	// deliver the original again. UNAVAILABLE with COPY_NOT_CONFIRMED: the copy is not readable, and may never be.
+	ConfirmCopy(context.Context, *ConfirmCopyRequest) (*ConfirmCopyResponse, error)
 	// Heartbeat keeps a member in its group and prolongs its renewed leases. It fixes where the group starts in a topic
 	// that is new to it.
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error)
@@ -303,9 +324,9 @@ type CoordinatorServiceServer interface {
 	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 40 s.
 	RelayPullers(grpc.BidiStreamingServer[RelayPullersRequest, RelayPullersResponse]) error
 	// LockQueues gives a puller those of the queues that no other one of its group has, for 60 s, or takes them back.
-	// FAILED_PRECONDITION with LOCKS_UNKNOWN in the first seconds of a coordinator.
+	// FAILED_PRECONDITION with LOCKS_UNKNOWN while a client of an earlier coordinator may hold the lock.
 	LockQueues(context.Context, *LockQueuesRequest) (*LockQueuesResponse, error)
-	// QueryPosition says where a puller begins in a queue.
+	// QueryPosition says where a puller begins in a queue, or whether it may go on where it is.
 	QueryPosition(context.Context, *QueryPositionRequest) (*QueryPositionResponse, error)
 	// FetchSnapshot sends this node's snapshot in pieces, if it is newer than the caller's. It is for peers.
 	FetchSnapshot(*FetchSnapshotRequest, grpc.ServerStreamingServer[FetchSnapshotResponse]) error
@@ -330,6 +351,9 @@ func (UnimplementedCoordinatorServiceServer) Settle(context.Context, *SettleRequ
 }
 func (UnimplementedCoordinatorServiceServer) PrepareCopy(context.Context, *PrepareCopyRequest) (*PrepareCopyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PrepareCopy not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) ConfirmCopy(context.Context, *ConfirmCopyRequest) (*ConfirmCopyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmCopy not implemented")
 }
 func (UnimplementedCoordinatorServiceServer) Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Heartbeat not implemented")
@@ -446,6 +470,24 @@ func _CoordinatorService_PrepareCopy_Handler(srv interface{}, ctx context.Contex
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(CoordinatorServiceServer).PrepareCopy(ctx, req.(*PrepareCopyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CoordinatorService_ConfirmCopy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfirmCopyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServiceServer).ConfirmCopy(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinatorService_ConfirmCopy_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServiceServer).ConfirmCopy(ctx, req.(*ConfirmCopyRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -648,6 +690,10 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PrepareCopy",
 			Handler:    _CoordinatorService_PrepareCopy_Handler,
+		},
+		{
+			MethodName: "ConfirmCopy",
+			Handler:    _CoordinatorService_ConfirmCopy_Handler,
 		},
 		{
 			MethodName: "Heartbeat",

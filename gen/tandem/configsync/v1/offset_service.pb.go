@@ -205,7 +205,12 @@ type CommitBatchRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Offsets []*ConsumerOffset      `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	// Answer when the offsets are on this node's disk.
-	Durable       bool `protobuf:"varint,2,opt,name=durable,proto3" json:"durable,omitempty"`
+	Durable bool `protobuf:"varint,2,opt,name=durable,proto3" json:"durable,omitempty"`
+	// For pullers: the coordinator that has checked their positions (Serving). Another one refuses the call with
+	// ABORTED and COORDINATOR_CHANGED. With this field a slave that stands in takes commits too.
+	Session uint64 `protobuf:"fixed64,3,opt,name=session,proto3" json:"session,omitempty"`
+	// An offset below the present one is taken too, as a reset.
+	Lower         bool `protobuf:"varint,4,opt,name=lower,proto3" json:"lower,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,10 +259,26 @@ func (x *CommitBatchRequest) GetDurable() bool {
 	return false
 }
 
+func (x *CommitBatchRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *CommitBatchRequest) GetLower() bool {
+	if x != nil {
+		return x.Lower
+	}
+	return false
+}
+
 type CommitBatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The offsets that hold now, in the order of the request.
-	Offsets       []int64 `protobuf:"varint,1,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	Offsets []int64 `protobuf:"varint,1,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	// The reset epoch of the offsets that the call has lowered; 0: there are none.
+	ResetEpoch    uint32 `protobuf:"varint,2,opt,name=reset_epoch,json=resetEpoch,proto3" json:"reset_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -297,6 +318,13 @@ func (x *CommitBatchResponse) GetOffsets() []int64 {
 		return x.Offsets
 	}
 	return nil
+}
+
+func (x *CommitBatchResponse) GetResetEpoch() uint32 {
+	if x != nil {
+		return x.ResetEpoch
+	}
+	return 0
 }
 
 type CommitStreamRequest struct {
@@ -1702,12 +1730,16 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x06offset\x18\x01 \x01(\v2$.tandem.configsync.v1.ConsumerOffsetR\x06offset\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\bR\adurable\"(\n" +
 	"\x0eCommitResponse\x12\x16\n" +
-	"\x06offset\x18\x01 \x01(\x03R\x06offset\"n\n" +
+	"\x06offset\x18\x01 \x01(\x03R\x06offset\"\x9e\x01\n" +
 	"\x12CommitBatchRequest\x12>\n" +
 	"\aoffsets\x18\x01 \x03(\v2$.tandem.configsync.v1.ConsumerOffsetR\aoffsets\x12\x18\n" +
-	"\adurable\x18\x02 \x01(\bR\adurable\"/\n" +
+	"\adurable\x18\x02 \x01(\bR\adurable\x12\x18\n" +
+	"\asession\x18\x03 \x01(\x06R\asession\x12\x14\n" +
+	"\x05lower\x18\x04 \x01(\bR\x05lower\"P\n" +
 	"\x13CommitBatchResponse\x12\x18\n" +
-	"\aoffsets\x18\x01 \x03(\x03R\aoffsets\"q\n" +
+	"\aoffsets\x18\x01 \x03(\x03R\aoffsets\x12\x1f\n" +
+	"\vreset_epoch\x18\x02 \x01(\rR\n" +
+	"resetEpoch\"q\n" +
 	"\x13CommitStreamRequest\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12>\n" +
 	"\aoffsets\x18\x02 \x03(\v2$.tandem.configsync.v1.ConsumerOffsetR\aoffsets\"s\n" +

@@ -35,7 +35,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// OffsetService keeps the offsets of consumer groups and of the delay schedule. An offset never goes back but by Reset. Commits are for
+// OffsetService keeps the offsets of consumer groups and of the delay schedule. An offset goes back only by a reset. Commits are for
 // the master (else NOT_MASTER); they are gathered in memory and saved every flushConsumerOffsetInterval (5 s) and at
 // shutdown: what a crash of the master may lose are the commits since then, unless a commit asks to be durable. Queries are answered by every node.
 type OffsetServiceClient interface {
@@ -180,7 +180,7 @@ func (c *offsetServiceClient) ResetDelay(ctx context.Context, in *ResetDelayRequ
 // All implementations must embed UnimplementedOffsetServiceServer
 // for forward compatibility.
 //
-// OffsetService keeps the offsets of consumer groups and of the delay schedule. An offset never goes back but by Reset. Commits are for
+// OffsetService keeps the offsets of consumer groups and of the delay schedule. An offset goes back only by a reset. Commits are for
 // the master (else NOT_MASTER); they are gathered in memory and saved every flushConsumerOffsetInterval (5 s) and at
 // shutdown: what a crash of the master may lose are the commits since then, unless a commit asks to be durable. Queries are answered by every node.
 type OffsetServiceServer interface {

@@ -22,6 +22,116 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// PullerKind says who chooses a puller's position. Only that one may want older messages than the group does.
+type PullerKind int32
+
+const (
+	// Its application may seek.
+	PullerKind_PULLER_KIND_UNSPECIFIED PullerKind = 0
+	// It always goes on from the group's offset.
+	PullerKind_PULLER_KIND_PUSH PullerKind = 1
+	// Its application names the offset of each pull.
+	PullerKind_PULLER_KIND_PLAIN PullerKind = 2
+)
+
+// Enum value maps for PullerKind.
+var (
+	PullerKind_name = map[int32]string{
+		0: "PULLER_KIND_UNSPECIFIED",
+		1: "PULLER_KIND_PUSH",
+		2: "PULLER_KIND_PLAIN",
+	}
+	PullerKind_value = map[string]int32{
+		"PULLER_KIND_UNSPECIFIED": 0,
+		"PULLER_KIND_PUSH":        1,
+		"PULLER_KIND_PLAIN":       2,
+	}
+)
+
+func (x PullerKind) Enum() *PullerKind {
+	p := new(PullerKind)
+	*p = x
+	return p
+}
+
+func (x PullerKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PullerKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_configsync_v1_puller_proto_enumTypes[0].Descriptor()
+}
+
+func (PullerKind) Type() protoreflect.EnumType {
+	return &file_tandem_configsync_v1_puller_proto_enumTypes[0]
+}
+
+func (x PullerKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PullerKind.Descriptor instead.
+func (PullerKind) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{0}
+}
+
+// Verdict is what a puller must do.
+type Verdict int32
+
+const (
+	// Go on.
+	Verdict_VERDICT_UNSPECIFIED Verdict = 0
+	// Drop what it holds, and go on at the group's offset.
+	Verdict_VERDICT_MOVE Verdict = 1
+	// Keep what it holds, and read on at rewind_to: other messages have the offsets from there on.
+	Verdict_VERDICT_REWIND Verdict = 2
+	// Wait for a master.
+	Verdict_VERDICT_WAIT Verdict = 3
+)
+
+// Enum value maps for Verdict.
+var (
+	Verdict_name = map[int32]string{
+		0: "VERDICT_UNSPECIFIED",
+		1: "VERDICT_MOVE",
+		2: "VERDICT_REWIND",
+		3: "VERDICT_WAIT",
+	}
+	Verdict_value = map[string]int32{
+		"VERDICT_UNSPECIFIED": 0,
+		"VERDICT_MOVE":        1,
+		"VERDICT_REWIND":      2,
+		"VERDICT_WAIT":        3,
+	}
+)
+
+func (x Verdict) Enum() *Verdict {
+	p := new(Verdict)
+	*p = x
+	return p
+}
+
+func (x Verdict) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Verdict) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_configsync_v1_puller_proto_enumTypes[1].Descriptor()
+}
+
+func (Verdict) Type() protoreflect.EnumType {
+	return &file_tandem_configsync_v1_puller_proto_enumTypes[1]
+}
+
+func (x Verdict) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Verdict.Descriptor instead.
+func (Verdict) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{1}
+}
+
 // Puller is a consumer that reads queues and commits offsets by itself, as RocketMQ's classic clients do. The pullers
 // of a group divide its queues among themselves, so each needs the same list of all.
 type Puller struct {
@@ -39,6 +149,8 @@ type Puller struct {
 	ConsumeFrom string `protobuf:"bytes,7,opt,name=consume_from,json=consumeFrom,proto3" json:"consume_from,omitempty"`
 	// The first 32.
 	Subscriptions []*PullerSubscription `protobuf:"bytes,8,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	// This connection of the client is for another broker group. Two other ones with one client id are two processes.
+	Elsewhere     bool `protobuf:"varint,9,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -127,6 +239,13 @@ func (x *Puller) GetSubscriptions() []*PullerSubscription {
 		return x.Subscriptions
 	}
 	return nil
+}
+
+func (x *Puller) GetElsewhere() bool {
+	if x != nil {
+		return x.Elsewhere
+	}
+	return false
 }
 
 type PullerSubscription struct {
@@ -244,10 +363,12 @@ func (x *TopicQueue) GetQueueId() int32 {
 
 // QueueLock is a lock that an earlier coordinator has given.
 type QueueLock struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClientId      string                 `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	Queue         *TopicQueue            `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Age           *durationpb.Duration   `protobuf:"bytes,3,opt,name=age,proto3" json:"age,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	ClientId string                 `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	Queue    *TopicQueue            `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Age      *durationpb.Duration   `protobuf:"bytes,3,opt,name=age,proto3" json:"age,omitempty"`
+	// See LockQueuesRequest.
+	Address       string `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -301,6 +422,13 @@ func (x *QueueLock) GetAge() *durationpb.Duration {
 		return x.Age
 	}
 	return nil
+}
+
+func (x *QueueLock) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
 }
 
 // PullerReport is all that a proxy has of a group. It replaces the one before.
@@ -409,7 +537,9 @@ type PullerView struct {
 	// No puller can be missing from the list.
 	Certain bool `protobuf:"varint,3,opt,name=certain,proto3" json:"certain,omitempty"`
 	// The group has sharing members that came first: the pullers must get nothing.
-	Excluded      bool `protobuf:"varint,4,opt,name=excluded,proto3" json:"excluded,omitempty"`
+	Excluded bool `protobuf:"varint,4,opt,name=excluded,proto3" json:"excluded,omitempty"`
+	// Changes when an offset of the group was reset: the positions of its pullers must be checked again.
+	ResetEpoch    uint32 `protobuf:"varint,5,opt,name=reset_epoch,json=resetEpoch,proto3" json:"reset_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -470,6 +600,13 @@ func (x *PullerView) GetExcluded() bool {
 		return x.Excluded
 	}
 	return false
+}
+
+func (x *PullerView) GetResetEpoch() uint32 {
+	if x != nil {
+		return x.ResetEpoch
+	}
+	return 0
 }
 
 // ClientNote is for the proxy that has a client. It is passed to all other proxies, and may be lost.
@@ -614,7 +751,9 @@ type RelayPullersResponse struct {
 	//	*RelayPullersResponse_Epoch
 	//	*RelayPullersResponse_View
 	//	*RelayPullersResponse_Note
-	News          isRelayPullersResponse_News `protobuf_oneof:"news"`
+	News isRelayPullersResponse_News `protobuf_oneof:"news"`
+	// In the first response.
+	Serving       *Serving `protobuf:"bytes,4,opt,name=serving,proto3" json:"serving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -683,6 +822,13 @@ func (x *RelayPullersResponse) GetNote() *ClientNote {
 	return nil
 }
 
+func (x *RelayPullersResponse) GetServing() *Serving {
+	if x != nil {
+		return x.Serving
+	}
+	return nil
+}
+
 type isRelayPullersResponse_News interface {
 	isRelayPullersResponse_News()
 }
@@ -706,20 +852,95 @@ func (*RelayPullersResponse_View) isRelayPullersResponse_News() {}
 
 func (*RelayPullersResponse_Note) isRelayPullersResponse_News() {}
 
+// Serving names a coordinator, and the log in which its offsets count.
+type Serving struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A random number that it has until it stops.
+	Session uint64 `protobuf:"fixed64,1,opt,name=session,proto3" json:"session,omitempty"`
+	Epoch   int64  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	EpochId uint64 `protobuf:"fixed64,3,opt,name=epoch_id,json=epochId,proto3" json:"epoch_id,omitempty"`
+	// It stands in for a master: messages are read at the storage with this node id.
+	StandIn       *int64 `protobuf:"varint,4,opt,name=stand_in,json=standIn,proto3,oneof" json:"stand_in,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Serving) Reset() {
+	*x = Serving{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Serving) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Serving) ProtoMessage() {}
+
+func (x *Serving) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Serving.ProtoReflect.Descriptor instead.
+func (*Serving) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Serving) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *Serving) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Serving) GetEpochId() uint64 {
+	if x != nil {
+		return x.EpochId
+	}
+	return 0
+}
+
+func (x *Serving) GetStandIn() int64 {
+	if x != nil && x.StandIn != nil {
+		return *x.StandIn
+	}
+	return 0
+}
+
 type LockQueuesRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Group    string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	ClientId string                 `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// 65,536 at most.
-	Queues        []*TopicQueue `protobuf:"bytes,3,rep,name=queues,proto3" json:"queues,omitempty"`
-	Unlock        bool          `protobuf:"varint,4,opt,name=unlock,proto3" json:"unlock,omitempty"`
+	Queues []*TopicQueue `protobuf:"bytes,3,rep,name=queues,proto3" json:"queues,omitempty"`
+	Unlock bool          `protobuf:"varint,4,opt,name=unlock,proto3" json:"unlock,omitempty"`
+	// The client is working on these queues, so an earlier coordinator has given it their locks.
+	Renewal bool `protobuf:"varint,5,opt,name=renewal,proto3" json:"renewal,omitempty"`
+	// That of the client's connection, as in Puller. It tells two processes with one client id apart.
+	Address       string `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LockQueuesRequest) Reset() {
 	*x = LockQueuesRequest{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -731,7 +952,7 @@ func (x *LockQueuesRequest) String() string {
 func (*LockQueuesRequest) ProtoMessage() {}
 
 func (x *LockQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -744,7 +965,7 @@ func (x *LockQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockQueuesRequest.ProtoReflect.Descriptor instead.
 func (*LockQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{9}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LockQueuesRequest) GetGroup() string {
@@ -775,6 +996,20 @@ func (x *LockQueuesRequest) GetUnlock() bool {
 	return false
 }
 
+func (x *LockQueuesRequest) GetRenewal() bool {
+	if x != nil {
+		return x.Renewal
+	}
+	return false
+}
+
+func (x *LockQueuesRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
 type LockQueuesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Those of the queues that the client holds now.
@@ -785,7 +1020,7 @@ type LockQueuesResponse struct {
 
 func (x *LockQueuesResponse) Reset() {
 	*x = LockQueuesResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +1032,7 @@ func (x *LockQueuesResponse) String() string {
 func (*LockQueuesResponse) ProtoMessage() {}
 
 func (x *LockQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +1045,7 @@ func (x *LockQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockQueuesResponse.ProtoReflect.Descriptor instead.
 func (*LockQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{10}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LockQueuesResponse) GetHeld() []*TopicQueue {
@@ -821,16 +1056,18 @@ func (x *LockQueuesResponse) GetHeld() []*TopicQueue {
 }
 
 type QueryPositionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	Queue         *TopicQueue            `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Queue *TopicQueue            `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Where a puller is; the answer then has a verdict, and nothing about a first offset.
+	Claim         *PositionClaim `protobuf:"bytes,3,opt,name=claim,proto3" json:"claim,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueryPositionRequest) Reset() {
 	*x = QueryPositionRequest{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -842,7 +1079,7 @@ func (x *QueryPositionRequest) String() string {
 func (*QueryPositionRequest) ProtoMessage() {}
 
 func (x *QueryPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -855,7 +1092,7 @@ func (x *QueryPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryPositionRequest.ProtoReflect.Descriptor instead.
 func (*QueryPositionRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{11}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *QueryPositionRequest) GetGroup() string {
@@ -872,6 +1109,220 @@ func (x *QueryPositionRequest) GetQueue() *TopicQueue {
 	return nil
 }
 
+func (x *QueryPositionRequest) GetClaim() *PositionClaim {
+	if x != nil {
+		return x.Claim
+	}
+	return nil
+}
+
+// PositionClaim is where a puller is in a queue, and what is known of how it got there.
+type PositionClaim struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its lowest unfinished offset, and the offset that it reads next.
+	Committed int64 `protobuf:"varint,1,opt,name=committed,proto3" json:"committed,omitempty"`
+	Next      int64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	// What a coordinator has last answered about this puller in this queue; unset: it comes from another connection.
+	Basis *PositionBasis `protobuf:"bytes,3,opt,name=basis,proto3" json:"basis,omitempty"`
+	// It has just looked this position up in the present log, as for a seek.
+	Chosen bool       `protobuf:"varint,4,opt,name=chosen,proto3" json:"chosen,omitempty"`
+	Kind   PullerKind `protobuf:"varint,5,opt,name=kind,proto3,enum=tandem.configsync.v1.PullerKind" json:"kind,omitempty"`
+	// The client id of a puller that broadcasts.
+	Broadcaster string `protobuf:"bytes,6,opt,name=broadcaster,proto3" json:"broadcaster,omitempty"`
+	// The end in the log of the last retry or dead letter of its client that no slave has confirmed, bytes.
+	CopyEnd int64 `protobuf:"varint,7,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
+	// It has found no offset, and begins here. If the group is new to the topic, this decides all its queues.
+	Start         *GroupStart `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PositionClaim) Reset() {
+	*x = PositionClaim{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PositionClaim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PositionClaim) ProtoMessage() {}
+
+func (x *PositionClaim) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PositionClaim.ProtoReflect.Descriptor instead.
+func (*PositionClaim) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PositionClaim) GetCommitted() int64 {
+	if x != nil {
+		return x.Committed
+	}
+	return 0
+}
+
+func (x *PositionClaim) GetNext() int64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *PositionClaim) GetBasis() *PositionBasis {
+	if x != nil {
+		return x.Basis
+	}
+	return nil
+}
+
+func (x *PositionClaim) GetChosen() bool {
+	if x != nil {
+		return x.Chosen
+	}
+	return false
+}
+
+func (x *PositionClaim) GetKind() PullerKind {
+	if x != nil {
+		return x.Kind
+	}
+	return PullerKind_PULLER_KIND_UNSPECIFIED
+}
+
+func (x *PositionClaim) GetBroadcaster() string {
+	if x != nil {
+		return x.Broadcaster
+	}
+	return ""
+}
+
+func (x *PositionClaim) GetCopyEnd() int64 {
+	if x != nil {
+		return x.CopyEnd
+	}
+	return 0
+}
+
+func (x *PositionClaim) GetStart() *GroupStart {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+// PositionBasis is the state in which a position was right.
+type PositionBasis struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Changes whenever the log may have lost messages that were readable.
+	History       uint64 `protobuf:"fixed64,1,opt,name=history,proto3" json:"history,omitempty"`
+	ResetEpoch    uint32 `protobuf:"varint,2,opt,name=reset_epoch,json=resetEpoch,proto3" json:"reset_epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PositionBasis) Reset() {
+	*x = PositionBasis{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PositionBasis) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PositionBasis) ProtoMessage() {}
+
+func (x *PositionBasis) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PositionBasis.ProtoReflect.Descriptor instead.
+func (*PositionBasis) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PositionBasis) GetHistory() uint64 {
+	if x != nil {
+		return x.History
+	}
+	return 0
+}
+
+func (x *PositionBasis) GetResetEpoch() uint32 {
+	if x != nil {
+		return x.ResetEpoch
+	}
+	return 0
+}
+
+// GroupStart says where a new group begins.
+type GroupStart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At the first message that was stored at or after this time, ms since 1970; unset: as START_POSITION_UNSPECIFIED.
+	Timestamp     *int64 `protobuf:"varint,1,opt,name=timestamp,proto3,oneof" json:"timestamp,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupStart) Reset() {
+	*x = GroupStart{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupStart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupStart) ProtoMessage() {}
+
+func (x *GroupStart) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupStart.ProtoReflect.Descriptor instead.
+func (*GroupStart) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *GroupStart) GetTimestamp() int64 {
+	if x != nil && x.Timestamp != nil {
+		return *x.Timestamp
+	}
+	return 0
+}
+
 type QueryPositionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The group's offset; unset: it has none.
@@ -882,13 +1333,20 @@ type QueryPositionResponse struct {
 	// there by START_POSITION_UNSPECIFIED.
 	FirstOffset   int64 `protobuf:"varint,3,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
 	BeginsAtFirst bool  `protobuf:"varint,4,opt,name=begins_at_first,json=beginsAtFirst,proto3" json:"begins_at_first,omitempty"`
+	// Without an offset: the group is not new to the topic, or a stand-in cannot know. Every puller begins at first_offset.
+	Started bool     `protobuf:"varint,5,opt,name=started,proto3" json:"started,omitempty"`
+	Serving *Serving `protobuf:"bytes,6,opt,name=serving,proto3" json:"serving,omitempty"`
+	// See PositionBasis.
+	History       uint64  `protobuf:"fixed64,7,opt,name=history,proto3" json:"history,omitempty"`
+	Verdict       Verdict `protobuf:"varint,8,opt,name=verdict,proto3,enum=tandem.configsync.v1.Verdict" json:"verdict,omitempty"`
+	RewindTo      int64   `protobuf:"varint,9,opt,name=rewind_to,json=rewindTo,proto3" json:"rewind_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueryPositionResponse) Reset() {
 	*x = QueryPositionResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +1358,7 @@ func (x *QueryPositionResponse) String() string {
 func (*QueryPositionResponse) ProtoMessage() {}
 
 func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +1371,7 @@ func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryPositionResponse.ProtoReflect.Descriptor instead.
 func (*QueryPositionResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{12}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *QueryPositionResponse) GetOffset() int64 {
@@ -944,11 +1402,46 @@ func (x *QueryPositionResponse) GetBeginsAtFirst() bool {
 	return false
 }
 
+func (x *QueryPositionResponse) GetStarted() bool {
+	if x != nil {
+		return x.Started
+	}
+	return false
+}
+
+func (x *QueryPositionResponse) GetServing() *Serving {
+	if x != nil {
+		return x.Serving
+	}
+	return nil
+}
+
+func (x *QueryPositionResponse) GetHistory() uint64 {
+	if x != nil {
+		return x.History
+	}
+	return 0
+}
+
+func (x *QueryPositionResponse) GetVerdict() Verdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return Verdict_VERDICT_UNSPECIFIED
+}
+
+func (x *QueryPositionResponse) GetRewindTo() int64 {
+	if x != nil {
+		return x.RewindTo
+	}
+	return 0
+}
+
 var File_tandem_configsync_v1_puller_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\n" +
-	"!tandem/configsync/v1/puller.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\"\xaf\x02\n" +
+	"!tandem/configsync/v1/puller.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\"\xcd\x02\n" +
 	"\x06Puller\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\"\n" +
 	"\fbroadcasting\x18\x02 \x01(\bR\fbroadcasting\x12\x18\n" +
@@ -957,7 +1450,8 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\aversion\x18\x05 \x01(\x05R\aversion\x12!\n" +
 	"\fconsume_type\x18\x06 \x01(\tR\vconsumeType\x12!\n" +
 	"\fconsume_from\x18\a \x01(\tR\vconsumeFrom\x12N\n" +
-	"\rsubscriptions\x18\b \x03(\v2(.tandem.configsync.v1.PullerSubscriptionR\rsubscriptions\"\\\n" +
+	"\rsubscriptions\x18\b \x03(\v2(.tandem.configsync.v1.PullerSubscriptionR\rsubscriptions\x12\x1c\n" +
+	"\telsewhere\x18\t \x01(\bR\telsewhere\"\\\n" +
 	"\x12PullerSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
@@ -967,11 +1461,12 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\n" +
 	"TopicQueue\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
-	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\"\x8d\x01\n" +
+	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\"\xa7\x01\n" +
 	"\tQueueLock\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x126\n" +
 	"\x05queue\x18\x02 \x01(\v2 .tandem.configsync.v1.TopicQueueR\x05queue\x12+\n" +
-	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\x82\x02\n" +
+	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x18\n" +
+	"\aaddress\x18\x04 \x01(\tR\aaddress\"\x82\x02\n" +
 	"\fPullerReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x126\n" +
 	"\apullers\x18\x02 \x03(\v2\x1c.tandem.configsync.v1.PullerR\apullers\x12\x1e\n" +
@@ -982,14 +1477,16 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\x06served\x18\x05 \x01(\bR\x06served\x125\n" +
 	"\x05locks\x18\x06 \x03(\v2\x1f.tandem.configsync.v1.QueueLockR\x05locks\x12\x1d\n" +
 	"\n" +
-	"needs_view\x18\a \x01(\bR\tneedsView\"w\n" +
+	"needs_view\x18\a \x01(\bR\tneedsView\"\x98\x01\n" +
 	"\n" +
 	"PullerView\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1d\n" +
 	"\n" +
 	"client_ids\x18\x02 \x03(\tR\tclientIds\x12\x18\n" +
 	"\acertain\x18\x03 \x01(\bR\acertain\x12\x1a\n" +
-	"\bexcluded\x18\x04 \x01(\bR\bexcluded\"C\n" +
+	"\bexcluded\x18\x04 \x01(\bR\bexcluded\x12\x1f\n" +
+	"\vreset_epoch\x18\x05 \x01(\rR\n" +
+	"resetEpoch\"C\n" +
 	"\n" +
 	"ClientNote\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x18\n" +
@@ -997,29 +1494,72 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\x13RelayPullersRequest\x12<\n" +
 	"\x06report\x18\x01 \x01(\v2\".tandem.configsync.v1.PullerReportH\x00R\x06report\x126\n" +
 	"\x04note\x18\x02 \x01(\v2 .tandem.configsync.v1.ClientNoteH\x00R\x04noteB\x06\n" +
-	"\x04news\"\xa6\x01\n" +
+	"\x04news\"\xdf\x01\n" +
 	"\x14RelayPullersResponse\x12\x16\n" +
 	"\x05epoch\x18\x01 \x01(\x03H\x00R\x05epoch\x126\n" +
 	"\x04view\x18\x02 \x01(\v2 .tandem.configsync.v1.PullerViewH\x00R\x04view\x126\n" +
-	"\x04note\x18\x03 \x01(\v2 .tandem.configsync.v1.ClientNoteH\x00R\x04noteB\x06\n" +
-	"\x04news\"\x98\x01\n" +
+	"\x04note\x18\x03 \x01(\v2 .tandem.configsync.v1.ClientNoteH\x00R\x04note\x127\n" +
+	"\aserving\x18\x04 \x01(\v2\x1d.tandem.configsync.v1.ServingR\aservingB\x06\n" +
+	"\x04news\"\x81\x01\n" +
+	"\aServing\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x06R\asession\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12\x19\n" +
+	"\bepoch_id\x18\x03 \x01(\x06R\aepochId\x12\x1e\n" +
+	"\bstand_in\x18\x04 \x01(\x03H\x00R\astandIn\x88\x01\x01B\v\n" +
+	"\t_stand_in\"\xcc\x01\n" +
 	"\x11LockQueuesRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x128\n" +
 	"\x06queues\x18\x03 \x03(\v2 .tandem.configsync.v1.TopicQueueR\x06queues\x12\x16\n" +
-	"\x06unlock\x18\x04 \x01(\bR\x06unlock\"J\n" +
+	"\x06unlock\x18\x04 \x01(\bR\x06unlock\x12\x18\n" +
+	"\arenewal\x18\x05 \x01(\bR\arenewal\x12\x18\n" +
+	"\aaddress\x18\x06 \x01(\tR\aaddress\"J\n" +
 	"\x12LockQueuesResponse\x124\n" +
-	"\x04held\x18\x01 \x03(\v2 .tandem.configsync.v1.TopicQueueR\x04held\"d\n" +
+	"\x04held\x18\x01 \x03(\v2 .tandem.configsync.v1.TopicQueueR\x04held\"\x9f\x01\n" +
 	"\x14QueryPositionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x126\n" +
-	"\x05queue\x18\x02 \x01(\v2 .tandem.configsync.v1.TopicQueueR\x05queue\"\xab\x01\n" +
+	"\x05queue\x18\x02 \x01(\v2 .tandem.configsync.v1.TopicQueueR\x05queue\x129\n" +
+	"\x05claim\x18\x03 \x01(\v2#.tandem.configsync.v1.PositionClaimR\x05claim\"\xbf\x02\n" +
+	"\rPositionClaim\x12\x1c\n" +
+	"\tcommitted\x18\x01 \x01(\x03R\tcommitted\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x03R\x04next\x129\n" +
+	"\x05basis\x18\x03 \x01(\v2#.tandem.configsync.v1.PositionBasisR\x05basis\x12\x16\n" +
+	"\x06chosen\x18\x04 \x01(\bR\x06chosen\x124\n" +
+	"\x04kind\x18\x05 \x01(\x0e2 .tandem.configsync.v1.PullerKindR\x04kind\x12 \n" +
+	"\vbroadcaster\x18\x06 \x01(\tR\vbroadcaster\x12\x19\n" +
+	"\bcopy_end\x18\a \x01(\x03R\acopyEnd\x126\n" +
+	"\x05start\x18\b \x01(\v2 .tandem.configsync.v1.GroupStartR\x05start\"J\n" +
+	"\rPositionBasis\x12\x18\n" +
+	"\ahistory\x18\x01 \x01(\x06R\ahistory\x12\x1f\n" +
+	"\vreset_epoch\x18\x02 \x01(\rR\n" +
+	"resetEpoch\"=\n" +
+	"\n" +
+	"GroupStart\x12!\n" +
+	"\ttimestamp\x18\x01 \x01(\x03H\x00R\ttimestamp\x88\x01\x01B\f\n" +
+	"\n" +
+	"_timestamp\"\xee\x02\n" +
 	"\x15QueryPositionResponse\x12\x1b\n" +
 	"\x06offset\x18\x01 \x01(\x03H\x00R\x06offset\x88\x01\x01\x12\x1f\n" +
 	"\vreset_epoch\x18\x02 \x01(\rR\n" +
 	"resetEpoch\x12!\n" +
 	"\ffirst_offset\x18\x03 \x01(\x03R\vfirstOffset\x12&\n" +
-	"\x0fbegins_at_first\x18\x04 \x01(\bR\rbeginsAtFirstB\t\n" +
-	"\a_offsetBCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
+	"\x0fbegins_at_first\x18\x04 \x01(\bR\rbeginsAtFirst\x12\x18\n" +
+	"\astarted\x18\x05 \x01(\bR\astarted\x127\n" +
+	"\aserving\x18\x06 \x01(\v2\x1d.tandem.configsync.v1.ServingR\aserving\x12\x18\n" +
+	"\ahistory\x18\a \x01(\x06R\ahistory\x127\n" +
+	"\averdict\x18\b \x01(\x0e2\x1d.tandem.configsync.v1.VerdictR\averdict\x12\x1b\n" +
+	"\trewind_to\x18\t \x01(\x03R\brewindToB\t\n" +
+	"\a_offset*V\n" +
+	"\n" +
+	"PullerKind\x12\x1b\n" +
+	"\x17PULLER_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10PULLER_KIND_PUSH\x10\x01\x12\x15\n" +
+	"\x11PULLER_KIND_PLAIN\x10\x02*Z\n" +
+	"\aVerdict\x12\x17\n" +
+	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fVERDICT_MOVE\x10\x01\x12\x12\n" +
+	"\x0eVERDICT_REWIND\x10\x02\x12\x10\n" +
+	"\fVERDICT_WAIT\x10\x03BCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
 
 var (
 	file_tandem_configsync_v1_puller_proto_rawDescOnce sync.Once
@@ -1033,41 +1573,55 @@ func file_tandem_configsync_v1_puller_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_puller_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_tandem_configsync_v1_puller_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_tandem_configsync_v1_puller_proto_goTypes = []any{
-	(*Puller)(nil),                // 0: tandem.configsync.v1.Puller
-	(*PullerSubscription)(nil),    // 1: tandem.configsync.v1.PullerSubscription
-	(*TopicQueue)(nil),            // 2: tandem.configsync.v1.TopicQueue
-	(*QueueLock)(nil),             // 3: tandem.configsync.v1.QueueLock
-	(*PullerReport)(nil),          // 4: tandem.configsync.v1.PullerReport
-	(*PullerView)(nil),            // 5: tandem.configsync.v1.PullerView
-	(*ClientNote)(nil),            // 6: tandem.configsync.v1.ClientNote
-	(*RelayPullersRequest)(nil),   // 7: tandem.configsync.v1.RelayPullersRequest
-	(*RelayPullersResponse)(nil),  // 8: tandem.configsync.v1.RelayPullersResponse
-	(*LockQueuesRequest)(nil),     // 9: tandem.configsync.v1.LockQueuesRequest
-	(*LockQueuesResponse)(nil),    // 10: tandem.configsync.v1.LockQueuesResponse
-	(*QueryPositionRequest)(nil),  // 11: tandem.configsync.v1.QueryPositionRequest
-	(*QueryPositionResponse)(nil), // 12: tandem.configsync.v1.QueryPositionResponse
-	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
+	(PullerKind)(0),               // 0: tandem.configsync.v1.PullerKind
+	(Verdict)(0),                  // 1: tandem.configsync.v1.Verdict
+	(*Puller)(nil),                // 2: tandem.configsync.v1.Puller
+	(*PullerSubscription)(nil),    // 3: tandem.configsync.v1.PullerSubscription
+	(*TopicQueue)(nil),            // 4: tandem.configsync.v1.TopicQueue
+	(*QueueLock)(nil),             // 5: tandem.configsync.v1.QueueLock
+	(*PullerReport)(nil),          // 6: tandem.configsync.v1.PullerReport
+	(*PullerView)(nil),            // 7: tandem.configsync.v1.PullerView
+	(*ClientNote)(nil),            // 8: tandem.configsync.v1.ClientNote
+	(*RelayPullersRequest)(nil),   // 9: tandem.configsync.v1.RelayPullersRequest
+	(*RelayPullersResponse)(nil),  // 10: tandem.configsync.v1.RelayPullersResponse
+	(*Serving)(nil),               // 11: tandem.configsync.v1.Serving
+	(*LockQueuesRequest)(nil),     // 12: tandem.configsync.v1.LockQueuesRequest
+	(*LockQueuesResponse)(nil),    // 13: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionRequest)(nil),  // 14: tandem.configsync.v1.QueryPositionRequest
+	(*PositionClaim)(nil),         // 15: tandem.configsync.v1.PositionClaim
+	(*PositionBasis)(nil),         // 16: tandem.configsync.v1.PositionBasis
+	(*GroupStart)(nil),            // 17: tandem.configsync.v1.GroupStart
+	(*QueryPositionResponse)(nil), // 18: tandem.configsync.v1.QueryPositionResponse
+	(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
-	1,  // 0: tandem.configsync.v1.Puller.subscriptions:type_name -> tandem.configsync.v1.PullerSubscription
-	2,  // 1: tandem.configsync.v1.QueueLock.queue:type_name -> tandem.configsync.v1.TopicQueue
-	13, // 2: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
-	0,  // 3: tandem.configsync.v1.PullerReport.pullers:type_name -> tandem.configsync.v1.Puller
-	3,  // 4: tandem.configsync.v1.PullerReport.locks:type_name -> tandem.configsync.v1.QueueLock
-	4,  // 5: tandem.configsync.v1.RelayPullersRequest.report:type_name -> tandem.configsync.v1.PullerReport
-	6,  // 6: tandem.configsync.v1.RelayPullersRequest.note:type_name -> tandem.configsync.v1.ClientNote
-	5,  // 7: tandem.configsync.v1.RelayPullersResponse.view:type_name -> tandem.configsync.v1.PullerView
-	6,  // 8: tandem.configsync.v1.RelayPullersResponse.note:type_name -> tandem.configsync.v1.ClientNote
-	2,  // 9: tandem.configsync.v1.LockQueuesRequest.queues:type_name -> tandem.configsync.v1.TopicQueue
-	2,  // 10: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
-	2,  // 11: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	3,  // 0: tandem.configsync.v1.Puller.subscriptions:type_name -> tandem.configsync.v1.PullerSubscription
+	4,  // 1: tandem.configsync.v1.QueueLock.queue:type_name -> tandem.configsync.v1.TopicQueue
+	19, // 2: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
+	2,  // 3: tandem.configsync.v1.PullerReport.pullers:type_name -> tandem.configsync.v1.Puller
+	5,  // 4: tandem.configsync.v1.PullerReport.locks:type_name -> tandem.configsync.v1.QueueLock
+	6,  // 5: tandem.configsync.v1.RelayPullersRequest.report:type_name -> tandem.configsync.v1.PullerReport
+	8,  // 6: tandem.configsync.v1.RelayPullersRequest.note:type_name -> tandem.configsync.v1.ClientNote
+	7,  // 7: tandem.configsync.v1.RelayPullersResponse.view:type_name -> tandem.configsync.v1.PullerView
+	8,  // 8: tandem.configsync.v1.RelayPullersResponse.note:type_name -> tandem.configsync.v1.ClientNote
+	11, // 9: tandem.configsync.v1.RelayPullersResponse.serving:type_name -> tandem.configsync.v1.Serving
+	4,  // 10: tandem.configsync.v1.LockQueuesRequest.queues:type_name -> tandem.configsync.v1.TopicQueue
+	4,  // 11: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
+	4,  // 12: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
+	15, // 13: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
+	16, // 14: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
+	0,  // 15: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
+	17, // 16: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
+	11, // 17: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
+	1,  // 18: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_puller_proto_init() }
@@ -1084,19 +1638,22 @@ func file_tandem_configsync_v1_puller_proto_init() {
 		(*RelayPullersResponse_View)(nil),
 		(*RelayPullersResponse_Note)(nil),
 	}
-	file_tandem_configsync_v1_puller_proto_msgTypes[12].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[9].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[15].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_puller_proto_rawDesc), len(file_tandem_configsync_v1_puller_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   13,
+			NumEnums:      2,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_tandem_configsync_v1_puller_proto_goTypes,
 		DependencyIndexes: file_tandem_configsync_v1_puller_proto_depIdxs,
+		EnumInfos:         file_tandem_configsync_v1_puller_proto_enumTypes,
 		MessageInfos:      file_tandem_configsync_v1_puller_proto_msgTypes,
 	}.Build()
 	File_tandem_configsync_v1_puller_proto = out.File

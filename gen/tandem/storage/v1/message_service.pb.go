@@ -1181,7 +1181,9 @@ type GetResponse struct {
 	// Where the next messages are better read, best first.
 	SlaveHints []*SlaveHint `protobuf:"bytes,6,rep,name=slave_hints,json=slaveHints,proto3" json:"slave_hints,omitempty"`
 	// The records as they are in the log, in RocketMQ's format. Those of a light queue name their own topic and queue.
-	Records       [][]byte `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
+	Records [][]byte `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
+	// The id of the log's last epoch after the read; 0: unknown. Another log can have other messages at these offsets.
+	EpochId       uint64 `protobuf:"fixed64,8,opt,name=epoch_id,json=epochId,proto3" json:"epoch_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1263,6 +1265,13 @@ func (x *GetResponse) GetRecords() [][]byte {
 		return x.Records
 	}
 	return nil
+}
+
+func (x *GetResponse) GetEpochId() uint64 {
+	if x != nil {
+		return x.EpochId
+	}
+	return 0
 }
 
 // SlaveHint is advice of a writable master with slaveReadEnable to a reader of old messages: a slave has the messages
@@ -2246,7 +2255,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0freconsume_times\x18\b \x01(\x05R\x0ereconsumeTimes\x12>\n" +
 	"\x1bprepared_transaction_offset\x18\t \x01(\x03R\x19preparedTransactionOffset\x12*\n" +
 	"\x11offset_message_id\x18\n" +
-	" \x01(\tR\x0foffsetMessageId\"\xda\x02\n" +
+	" \x01(\tR\x0foffsetMessageId\"\xf5\x02\n" +
 	"\vGetResponse\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.tandem.storage.v1.GetStatusR\x06status\x12<\n" +
 	"\bmessages\x18\x02 \x03(\v2 .tandem.storage.v1.StoredMessageR\bmessages\x12*\n" +
@@ -2255,7 +2264,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x10max_queue_offset\x18\x05 \x01(\x03R\x0emaxQueueOffset\x12=\n" +
 	"\vslave_hints\x18\x06 \x03(\v2\x1c.tandem.storage.v1.SlaveHintR\n" +
 	"slaveHints\x12\x18\n" +
-	"\arecords\x18\a \x03(\fR\arecords\"S\n" +
+	"\arecords\x18\a \x03(\fR\arecords\x12\x19\n" +
+	"\bepoch_id\x18\b \x01(\x06R\aepochId\"S\n" +
 	"\tSlaveHint\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12,\n" +
 	"\x12until_queue_offset\x18\x02 \x01(\x03R\x10untilQueueOffset\"\xc5\x01\n" +

@@ -148,7 +148,7 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 		d := m.decideElected(el, r)
 		switch d.Action {
 		case epoch.LeadNow:
-			return m.openNow(ctx, m.log.End(), d)
+			return m.openNow(ctx, won{decision: d, end: m.log.End()})
 		case epoch.LeadCopy:
 			if err := m.takeLog(ctx, r.From[d.From], r.Peers[d.From]); err != nil {
 				return err

@@ -61,6 +61,8 @@ type (
 		decision  epoch.LeadDecision
 		end       int64
 		unreached []string // peers that a master has not asked before it resumes
+		// See epoch.Takeover.
+		forced, allComplete bool
 	}
 	// blocked cannot accept writes yet.
 	blocked struct{ reason, remedy string }

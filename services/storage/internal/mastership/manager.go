@@ -36,6 +36,7 @@ type Manager struct {
 
 	gate    sync.RWMutex // held for reading during an append
 	refusal atomic.Pointer[errdefs.Error]
+	epochID atomic.Uint64
 
 	mu      sync.Mutex // guards st and elector; never held while waiting
 	st      State
@@ -43,6 +44,7 @@ type Manager struct {
 
 	// Owned by the actor.
 	lin         epoch.Lineage
+	led         epoch.Key // the last epoch of which this node is known to have been master
 	writable    bool
 	begun       int64 // end of the log when this process last began to accept writes
 	clean       bool  // the last stop was clean, and nothing has happened since
@@ -76,6 +78,9 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	}
 	if err := m.saveStart(next); err != nil {
 		return nil, err
+	}
+	if next.Role.Master() && next.Candidate.Number == 0 { // else a promotion was under way
+		m.led = next.Epochs.Last()
 	}
 	m.update(func(s *State) { s.Reason, s.Remedy = reasonStarting, "wait, or look at Status again" })
 	if o.Failover {

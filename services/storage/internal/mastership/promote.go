@@ -33,7 +33,9 @@ var (
 type order struct {
 	// force: begin the epoch with the local log and with the peers that respond.
 	force bool
-	done  chan error
+	// planned: the old master has handed over.
+	planned bool
+	done    chan error
 }
 
 // Promoted is what came of a Promote.
@@ -80,7 +82,7 @@ func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
 			m.slog.Warn("the writable master does not hand over, forced", "master", addr, "error", err)
 		}
 	}
-	if err := m.placeOrder(ctx, s, r); err != nil {
+	if err := m.placeOrder(ctx, s, r, planned); err != nil {
 		return Promoted{}, err
 	}
 	at := m.State().promoted()
@@ -160,12 +162,12 @@ func (m *Manager) waitCaughtUp(ctx context.Context, end int64, most time.Duratio
 }
 
 // placeOrder claims the role, if that was decided, and waits for the rest.
-func (m *Manager) placeOrder(ctx context.Context, s epoch.LeadState, r round) error {
+func (m *Manager) placeOrder(ctx context.Context, s epoch.LeadState, r round, planned bool) error {
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadWait {
 		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.Absent())
 	}
-	o := &order{force: s.Force, done: make(chan error, 1)}
+	o := &order{force: s.Force, planned: planned, done: make(chan error, 1)}
 	if err := m.send(ctx, promoteCall{seen: s.Lineage, decision: d, order: o}); err != nil {
 		return err
 	}

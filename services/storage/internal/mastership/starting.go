@@ -76,7 +76,7 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 		}
 		return err == nil, false, err
 	case epoch.LeadNow:
-		err := m.openNow(ctx, s.End, d)
+		err := m.openNow(ctx, won{decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s)})
 		if errors.Is(err, errCandidacy) {
 			return false, true, nil
 		}
@@ -93,14 +93,14 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 	}
 }
 
-// openNow begins the epoch of d at the end of the log. It first truncates a record that a slave's stream left
+// openNow begins the epoch of w at the end of the log. It first truncates a record that a slave's stream left
 // incomplete: no other node has more of it, as this log ranks best.
-func (m *Manager) openNow(ctx context.Context, end int64, d epoch.LeadDecision) error {
+func (m *Manager) openNow(ctx context.Context, w won) error {
 	complete, err := m.log.CompleteEnd()
-	if err == nil && complete < end {
-		m.slog.Info("incomplete record truncated", "end", end, "to", complete)
+	if err == nil && complete < w.end {
+		m.slog.Info("incomplete record truncated", "end", w.end, "to", complete)
 		err = m.log.Truncate(complete)
-		end = complete
+		w.end = complete
 	}
 	if err == nil {
 		_, err = m.log.FlushNow(ctx)
@@ -114,7 +114,7 @@ func (m *Manager) openNow(ctx context.Context, end int64, d epoch.LeadDecision) 
 	if err != nil {
 		return err
 	}
-	return m.send(ctx, won{decision: d, end: end})
+	return m.send(ctx, w)
 }
 
 // withID gives a new candidacy its id.
@@ -150,12 +150,17 @@ func (m *Manager) showBlocked(reason, remedy string) {
 // lead begins an epoch, or goes on with the last one after a clean stop.
 func (m *Manager) lead(w won) error {
 	d, end, next := w.decision, w.end, m.lin
+	var succession *epoch.Succession
 	if d.Action == epoch.LeadNow {
 		if m.lin.Candidate != d.Epoch || m.log.End() != end {
 			return errCandidacy
 		}
 		m.dropFollowers(ErrNewEpoch)
 		next = epoch.Opened(m.lin, end, d, m.o.MasterRole)
+		succession = new(epoch.Succeeds(epoch.Takeover{
+			Lineage: m.lin, Led: m.led, Forced: w.forced, HandedOver: m.order != nil && m.order.planned,
+			Failover: m.o.Failover, AllComplete: w.allComplete,
+		}))
 	}
 	if err := m.save(next); err != nil {
 		return err
@@ -166,8 +171,8 @@ func (m *Manager) lead(w won) error {
 		m.slog.Info("accepts writes again as master", "epoch", d.Epoch.Number, "end", end, "role", next.Role.String(),
 			"unreached_peers", w.unreached)
 	}
-	m.update(func(s *State) { s.Unreached = w.unreached })
-	m.clean, m.begun = false, end
+	m.update(func(s *State) { s.Unreached, s.Succession = w.unreached, succession })
+	m.clean, m.begun, m.led = false, end, next.Epochs.Last()
 	m.setPath(nil)
 	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
 	m.log.SetAhead(true)

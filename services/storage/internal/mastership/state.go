@@ -53,6 +53,8 @@ type State struct {
 	Duplicates map[int64]string
 	// Unreached are the peers that a master has not reached since it resumed its epoch after a clean stop.
 	Unreached []string
+	// Succession is that of the last epoch, on a writable master whose process has begun it; else nil.
+	Succession *epoch.Succession
 
 	leads       bool   // the node is master of the last epoch, whether or not it holds puts back
 	cannotServe string // why such a master counts as silent
@@ -73,6 +75,9 @@ func (m *Manager) State() State {
 	return s
 }
 
+// EpochID returns the id of the log's last epoch, without a lock.
+func (m *Manager) EpochID() uint64 { return m.epochID.Load() }
+
 // update changes the state and what CheckWritable answers.
 func (m *Manager) update(f func(s *State)) {
 	m.mu.Lock()
@@ -86,9 +91,10 @@ func (s *State) takesPuts() bool {
 	return s.Writable && (s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
 }
 
-// publish sets what CheckWritable answers. m.mu is held.
+// publish sets what CheckWritable and EpochID answer. m.mu is held.
 func (m *Manager) publish() {
 	s := &m.st
+	m.epochID.Store(uint64(s.Lineage.Epochs.Last().ID))
 	if s.takesPuts() {
 		m.refusal.Store(nil)
 		return

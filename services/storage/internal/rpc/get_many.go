@@ -69,6 +69,9 @@ func (s *Message) get(
 		Status:          storagev1.GetStatus(r.Status),
 		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
 	}
+	if s.EpochID != nil { // after the read: an epoch is in the lineage before the log has its bytes
+		resp.EpochId = s.EpochID()
+	}
 	if req.GetRaw() {
 		resp.Records = bytesOf(r.Records)
 	} else {

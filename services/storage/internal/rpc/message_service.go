@@ -53,6 +53,8 @@ type Message struct {
 
 	// Epoch returns the last epoch of the log. It is set before WatchQueues is called.
 	Epoch func() int64
+	// EpochID returns the id of that epoch; nil: it is unknown.
+	EpochID func() uint64
 	// Traffic is set before GetTraffic is called.
 	Traffic store.Traffic
 

@@ -1,0 +1,44 @@
+package epoch
+
+import "testing"
+
+func TestSucceeds(t *testing.T) {
+	last := Key{Number: 3, ID: 33}
+	intact := Lineage{Epochs: List{{Epoch: 3, ID: 33}}}
+	unclean, wiped := intact, intact
+	unclean.Unclean, wiped.Empty = true, true
+	for name, c := range map[string]struct {
+		Takeover
+		complete, sameNode bool
+	}{
+		"the master was killed":       {Takeover{Lineage: intact, Led: last}, true, true},
+		"its machine went down":       {Takeover{Lineage: unclean, Led: last}, false, true},
+		"it has copied a slave's log": {Takeover{Lineage: wiped, Led: last}, false, false},
+		"it led an earlier epoch":     {Takeover{Lineage: intact, Led: Key{Number: 2, ID: 22}}, false, false},
+		"a slave without its master":  {Takeover{Lineage: intact}, false, false},
+		"a slave that all have seen":  {Takeover{Lineage: intact, AllComplete: true}, true, false},
+		"a planned change":            {Takeover{Lineage: intact, HandedOver: true}, true, false},
+		"an election":                 {Takeover{Lineage: intact, Failover: true}, true, false},
+		"a promotion by force":        {Takeover{Lineage: intact, Failover: true, Forced: true}, false, false},
+	} {
+		if got, want := Succeeds(c.Takeover), (Succession{3, c.complete, c.sameNode}); got != want {
+			t.Errorf("%s: %+v, want %+v", name, got, want)
+		}
+	}
+	if got := Succeeds(Takeover{AllComplete: true}); got != (Succession{}) {
+		t.Errorf("a restored log: %+v", got)
+	}
+}
+
+func TestAllComplete(t *testing.T) {
+	for want, peers := range map[bool][][]PeerState{
+		true:  {{{Complete: true}, {Complete: true}}},
+		false: {{{Complete: true}}, {{Complete: true}, {}}},
+	} {
+		for _, p := range peers {
+			if got := AllComplete(LeadState{N: 3, Peers: p}); got != want {
+				t.Errorf("%+v: %v", p, got)
+			}
+		}
+	}
+}
