@@ -19,17 +19,16 @@ import (
 // Reader reads messages from the first address that answers, master or slave, and stays with it. Get and Tail read
 // old messages from a slave among the addresses when the master asks for that. All methods may be called concurrently.
 type Reader struct {
-	c *Client
+	c       *Client
+	detours *nodes.Detours
 
-	mu      sync.Mutex
-	now     int                  // index of the address that answered last
-	detours map[queueKey]detour  // of Get
-	avoided map[string]time.Time // until when hints to a slave are ignored
+	mu  sync.Mutex
+	now int // index of the address that answered last
 }
 
 // Reader returns a reader.
 func (c *Client) Reader() *Reader {
-	return &Reader{c: c, detours: map[queueKey]detour{}, avoided: map[string]time.Time{}}
+	return &Reader{c: c, detours: nodes.NewDetours(c.nodes)}
 }
 
 // GetRequest says what to read; the comments of the proto say what zero values mean.
@@ -42,15 +41,14 @@ type GetResponse = storagev1.GetResponse
 func (r *Reader) Get(ctx context.Context, req *GetRequest) (resp *GetResponse, err error) {
 	ctx, cancel := r.c.bounded(ctx)
 	defer cancel()
-	q := queueKey{req.GetTopic(), req.GetQueueId()}
-	if resp = r.fromSlave(ctx, r.remembered(q), req); resp != nil {
+	if resp = r.detours.FromSlave(ctx, r.detours.Remembered(req), req); resp != nil {
 		return resp, nil
 	}
 	err = r.each(ctx, func(ctx context.Context, n *nodes.Node) (err error) {
 		resp, err = n.Msg.Get(ctx, req)
 		return err
 	})
-	r.remember(q, resp)
+	r.detours.Remember(req, resp)
 	return resp, err
 }
 
@@ -288,7 +286,7 @@ func (t *tail) follow(ctx context.Context, n *nodes.Node) (progress bool, err er
 		if progress = t.hand(resp.GetMessages(), resp.GetNextQueueOffset()) || progress; t.fErr != nil {
 			return progress, nil
 		}
-		if d, ok := t.r.choose(resp.GetSlaveHints(), t.next); ok && progress {
+		if d, ok := t.r.detours.Choose(resp.GetSlaveHints(), t.next); ok && progress {
 			cancel()
 			t.takeDetour(ctx, d)
 			return true, nil
@@ -309,4 +307,24 @@ func (t *tail) hand(ms []*StoredMessage, next int64) (progress bool) {
 	}
 	t.next = max(t.next, next)
 	return progress
+}
+
+// detourBatch is how many messages Tail asks a slave for.
+const detourBatch = 256
+
+// takeDetour reads from the slave for as long as that works.
+func (t *tail) takeDetour(ctx context.Context, d nodes.Detour) {
+	for t.fErr == nil {
+		req := &GetRequest{
+			Topic: t.o.Topic, QueueId: t.o.QueueID, QueueOffset: t.next, TagFilter: t.o.Filter, MaxMessages: t.most,
+		}
+		if t.most == 0 {
+			req.MaxMessages = detourBatch
+		}
+		resp := t.r.detours.FromSlave(ctx, d, req)
+		if resp == nil {
+			return
+		}
+		t.hand(resp.GetMessages(), resp.GetNextQueueOffset())
+	}
 }

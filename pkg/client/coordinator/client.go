@@ -80,6 +80,7 @@ type Client struct {
 	leaders  *leaders
 	storages nodes.Storages
 	master   atomic.Pointer[master]
+	detours  *nodes.Detours
 	search   singleflight.Group
 	movers   chan struct{} // a token for each batch of copies under way
 	reports  reports
@@ -117,6 +118,7 @@ func Dial(o Options) (*Client, error) {
 	if c.storages, err = nodes.NewStorages(o.Storage.Addresses, dialer, o.Config.Roster); err != nil {
 		return nil, err
 	}
+	c.detours = nodes.NewDetours(c.storages)
 	if c.leaders, err = newLeaders(o.Config); err != nil {
 		return nil, err
 	}

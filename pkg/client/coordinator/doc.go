@@ -6,7 +6,8 @@
 // invisible to the group until its time is over, or until its handle is given to Ack, ChangeInvisible or DeadLetter, of
 // this client or of any other. Messages that have used up their attempts go to the topic %DLQ%group.
 //
-// Delivery is at least once. Calls follow a change of the master within their deadline.
+// Delivery is at least once. Calls follow a change of the master within their deadline. While there is no master they
+// go to the slave that stands in for it, and old messages are read from a slave where the master asks for that.
 //
 // What this package does not do: it runs no handlers and sends no heartbeats by itself.
 package coordinator

@@ -81,28 +81,42 @@ func (f *fetch) all(ctx context.Context) (err error) {
 
 // readAhead makes the first reads of several runs in one call. What that does not yield is read run by run, which also
 // shows what a failure is about.
-func (f *fetch) readAhead(ctx context.Context, runs []*run) {
+func (f *fetch) readAhead(ctx context.Context, all []*run) {
+	if len(all) < 2 {
+		return
+	}
+	req, runs := &storagev1.GetManyRequest{}, make([]*run, 0, len(all))
+	for _, r := range all {
+		read := f.request(r, r.GetQueueOffset(), r.GetCount())
+		if !f.c.detours.Remembered(read).Covers(r.GetQueueOffset()) { // else a slave is asked
+			req.Reads, runs = append(req.Reads, read), append(runs, r)
+		}
+	}
 	if len(runs) < 2 {
 		return
 	}
-	req := &storagev1.GetManyRequest{}
-	for _, r := range runs {
-		req.Reads = append(req.Reads, f.request(r, r.GetQueueOffset(), r.GetCount()))
-	}
 	f.ahead = make(map[*run]*client.GetResponse, len(runs))
-	_ = f.c.atStorage(ctx, f.lease.GetEpoch(), func(m *master) error {
+	_ = f.c.atStorage(ctx, f.source(), func(m *master) error {
 		if m.readsSingly.Load() {
 			return nil
 		}
 		resp, err := m.Msg.GetMany(ctx, req)
 		m.readsSingly.Store(errdefs.ClassOf(err) == errdefs.Unimplemented)
 		for i, result := range resp.GetResults() {
-			if i < len(runs) && result.GetNextQueueOffset() > runs[i].GetQueueOffset() {
+			if i < len(runs) && f.shows(result, runs[i].GetQueueOffset()) {
+				f.c.detours.Remember(req.GetReads()[i], result)
 				f.ahead[runs[i]] = result
 			}
 		}
 		return err
 	})
+}
+
+func (f *fetch) source() source { return sourceOf(f.lease.GetEpoch(), f.lease.StandIn) }
+
+// shows reports whether a read has got past an offset. What a stand-in has removed, its master may still have.
+func (f *fetch) shows(resp *client.GetResponse, offset int64) bool {
+	return resp.GetNextQueueOffset() > offset && (f.lease.StandIn == nil || offset >= resp.GetMinQueueOffset())
 }
 
 func singles(r *run) []*run {
@@ -218,8 +232,8 @@ func (f *fetch) get(ctx context.Context, r *run, from int64, count int32) (resp 
 		return resp, nil
 	}
 	req := f.request(r, from, count)
-	err = f.c.atStorage(ctx, f.lease.GetEpoch(), func(m *master) (err error) {
-		if resp, err = m.Msg.Get(ctx, req); err == nil && resp.GetNextQueueOffset() <= from {
+	err = f.c.atStorage(ctx, f.source(), func(m *master) (err error) {
+		if resp, err = f.c.get(ctx, m, req); err == nil && !f.shows(resp, from) {
 			return errBehind.With("topic", req.GetTopic()).With("queue_id", r.GetQueueId()).With("queue_offset", from)
 		}
 		return err

@@ -13,10 +13,10 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
@@ -32,8 +32,8 @@ const (
 
 type target = configsyncv1.PrepareCopyResponse
 
-// DeadLetter copies a message to %DLQ%group, and finishes it when slaves have confirmed the copy. A message that is
-// finished already, or that the handle may no longer finish, is left alone without an error.
+// DeadLetter copies a message to %DLQ%group, and finishes it when no change of the master can lose both. A message that
+// is finished already, or that the handle may no longer finish, is left alone without an error.
 func (c *Client) DeadLetter(ctx context.Context, group, topic, handle string) error {
 	r, err := c.parse(group, topic, handle)
 	if err != nil {
@@ -41,12 +41,12 @@ func (c *Client) DeadLetter(ctx context.Context, group, topic, handle string) er
 	}
 	ctx, cancel := c.bounded(ctx, 0)
 	defer cancel()
-	to, err := call(ctx, c, service.PrepareCopy, &configsyncv1.PrepareCopyRequest{Handle: handle})
+	to, err := call(ctx, c, service.PrepareCopy, &configsyncv1.PrepareCopyRequest{Handle: handle, MayConfirm: true})
 	if err != nil || to.GetFinished() {
 		return err
 	}
 	d := Delivery{Handle: handle, Attempt: r.Attempt}
-	err = c.persist(ctx, to.GetEpoch(), func(n *master) error {
+	err = c.persist(ctx, source{epoch: to.GetEpoch()}, func(n *master) error {
 		resp, err := n.Msg.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: r.Position})
 		d.StoredMessage = resp.GetMessage()
 		return err
@@ -99,7 +99,7 @@ func (c *Client) moveAll(ctx context.Context, all []Delivery, retry bool) (err e
 	puts.SetLimit(maxPuts)
 	for _, d := range all {
 		if to.GetTopic() == "" {
-			req := &configsyncv1.PrepareCopyRequest{Handle: d.Handle, Retry: retry}
+			req := &configsyncv1.PrepareCopyRequest{Handle: d.Handle, Retry: retry, MayConfirm: true}
 			if to, err = call(ctx, c, service.PrepareCopy, req); err != nil {
 				return err
 			}
@@ -115,32 +115,47 @@ func (c *Client) moveAll(ctx context.Context, all []Delivery, retry bool) (err e
 func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) error {
 	req := &storagev1.PutRequest{Message: copyOf(d, to.GetTopic()), Acks: new(to.GetAcks())}
 	addOrigin(req.GetMessage().GetProperties(), d, retry)
-	err := c.persist(ctx, to.GetEpoch(), func(n *master) error {
+	var result *client.Result
+	err := c.persist(ctx, source{epoch: to.GetEpoch()}, func(n *master) error {
 		resp, err := n.Msg.Put(ctx, req)
 		if errdefs.ClassOf(nodes.Explain(err, n.Addr)) == errdefs.InvalidArgument ||
 			resp.GetResult().GetStatus() == client.StatusMessageIllegal {
 			req.Message = copyOf(d, to.GetTopic()) // its properties leave no room for more
 			resp, err = n.Msg.Put(ctx, req)
 		}
-		if r := resp.GetResult(); err == nil && r.GetStatus() != client.StatusOK {
-			return ErrCopyNotConfirmed.With("status", client.StatusName(r.GetStatus())).With("reason", r.GetReason())
-		}
+		result = resp.GetResult()
 		return err
 	})
+	if err == nil && (to.GetConfirm() || result.GetStatus() != client.StatusOK) {
+		r, _ := receipt.Parse(d.Handle) // the coordinator has checked it
+		_, err = c.ConfirmCopy(ctx, r.Group, r.Topic, result)
+	}
 	if err != nil {
 		return err
 	}
 	return c.settle(ctx, &report{Handle: d.Handle, Outcome: acknowledged})[0]
 }
 
-// persist is atStorage that goes on over outages, and until the storage knows a topic that was just created.
-func (c *Client) persist(ctx context.Context, epoch int64, f func(*master) error) error {
-	for pause := (backoff.Backoff{Min: 10 * time.Millisecond, Max: nodes.LongestPause}); ; {
-		err := c.atStorage(ctx, epoch, f)
-		if !outage(err) && errdefs.ReasonOf(err) != ErrTopicNotFound.Reason || !pause.Wait(ctx) {
-			return err
-		}
+// ConfirmCopy returns nil when a group may finish a message of a topic whose retry or dead letter was put with this
+// result, although no slave has confirmed that. held says that no slave has it yet: a slave that becomes master now
+// delivers the message again. The error is ErrCopyNotConfirmed if the copy is not stored, or may be lost all the same.
+func (c *Client) ConfirmCopy(ctx context.Context, group, topic string, put *client.Result) (held bool, err error) {
+	refusal := ErrCopyNotConfirmed.With("status", client.StatusName(put.GetStatus())).With("reason", put.GetReason())
+	switch put.GetStatus() {
+	case client.StatusOK, client.StatusSlaveNotAvailable, client.StatusFlushSlaveTimeout, client.StatusFlushDiskTimeout:
+	default:
+		return false, refusal
 	}
+	resp, err := call(ctx, c, service.ConfirmCopy, &configsyncv1.ConfirmCopyRequest{
+		Group: group, Topic: topic, CopyEnd: put.GetOffset() + int64(put.GetSize()),
+	})
+	switch {
+	case errdefs.ClassOf(err) != errdefs.Unimplemented:
+		return resp.GetHeld(), err
+	case put.GetStatus() != client.StatusOK:
+		return false, refusal
+	}
+	return false, nil
 }
 
 // copyOf returns a message for the dead letter or retry topic, without what would make the storage hold it back, put

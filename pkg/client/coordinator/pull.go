@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -18,9 +19,21 @@ type PullerStream = configsyncv1.CoordinatorService_RelayPullersClient
 
 var errStreamEnded = errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the coordinator ended the stream")
 
-// RelayPullers calls serve with a stream to each coordinator in turn, and with its epoch. serve returns the error of
-// the stream. RelayPullers returns when ctx ends, or after an error that is no outage.
+// Serving names a coordinator, and the log in which its offsets count. Release 3 says only the epoch.
+type Serving = configsyncv1.Serving
+
+// ErrOtherLog says that a storage has another log than the coordinator that a read has named.
+var ErrOtherLog = errdefs.New(errdefs.Unavailable, "OTHER_LOG", "the storage has begun another epoch").
+	WithRemedy("ask the next coordinator about the position")
+
+// RelayPullers is ServePullers for a caller that needs only the epoch.
 func (c *Client) RelayPullers(ctx context.Context, serve func(stream PullerStream, epoch int64) error) error {
+	return c.ServePullers(ctx, func(stream PullerStream, by *Serving) error { return serve(stream, by.GetEpoch()) })
+}
+
+// ServePullers calls serve with a stream to each coordinator in turn. serve returns the error of the stream.
+// ServePullers returns when ctx ends, or after an error that is no outage.
+func (c *Client) ServePullers(ctx context.Context, serve func(PullerStream, *Serving) error) error {
 	const forever = 100 * 365 * 24 * time.Hour
 	return c.leaders.do(ctx, time.Now().Add(forever), func(n *node) error {
 		ctx, cancel := context.WithCancel(ctx)
@@ -31,7 +44,7 @@ func (c *Client) RelayPullers(ctx context.Context, serve func(stream PullerStrea
 		}
 		first, err := stream.Recv()
 		if err == nil {
-			err = serve(stream, first.GetEpoch())
+			err = serve(stream, cmp.Or(first.GetServing(), &Serving{Epoch: first.GetEpoch()}))
 		}
 		if errors.Is(err, io.EOF) {
 			return errStreamEnded
@@ -48,17 +61,58 @@ func (c *Client) LockQueues(
 	return resp.GetHeld(), err
 }
 
-// Position says where a puller of a group begins in a queue. Only the node that leads answers, as the offsets of the
-// others may be old.
+// Position says where a puller of a group begins in a queue.
 func (c *Client) Position(
 	ctx context.Context, group, topic string, queueID int32,
 ) (*configsyncv1.QueryPositionResponse, error) {
+	return c.CheckPosition(ctx, group, topic, queueID, nil)
+}
+
+// CheckPosition says whether a puller may go on where it is.
+func (c *Client) CheckPosition(
+	ctx context.Context, group, topic string, queueID int32, claim *configsyncv1.PositionClaim,
+) (*configsyncv1.QueryPositionResponse, error) {
 	return call(ctx, c, service.QueryPosition, &configsyncv1.QueryPositionRequest{
-		Group: group, Queue: &configsyncv1.TopicQueue{Topic: topic, QueueId: queueID},
+		Group: group, Queue: &configsyncv1.TopicQueue{Topic: topic, QueueId: queueID}, Claim: claim,
 	})
+}
+
+// Commit commits the offsets of pullers, also at a slave that stands in.
+func (c *Client) Commit(
+	ctx context.Context, req *configsyncv1.CommitBatchRequest,
+) (resp *configsyncv1.CommitBatchResponse, err error) {
+	ctx, cancel := c.bounded(ctx, 0)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
+	err = c.leaders.do(ctx, deadline, func(n *node) (err error) {
+		resp, err = n.offsets.CommitBatch(ctx, req)
+		return err
+	})
+	return resp, err
 }
 
 // AtStorage calls read with the master of an epoch or of a later one, and again after an outage until ctx ends.
 func (c *Client) AtStorage(ctx context.Context, epoch int64, read func(storagev1.MessageServiceClient) error) error {
-	return c.persist(ctx, epoch, func(m *master) error { return read(m.Msg) })
+	return c.AtStorageOf(ctx, &Serving{Epoch: epoch}, read)
+}
+
+// AtStorageOf is AtStorage for the epoch of a coordinator, or for the storage beside one that stands in.
+func (c *Client) AtStorageOf(ctx context.Context, by *Serving, read func(storagev1.MessageServiceClient) error) error {
+	return c.persist(ctx, sourceOf(by.GetEpoch(), by.StandIn), func(m *master) error { return read(m.Msg) })
+}
+
+// Pull reads at a position that a coordinator has checked, from a slave where the master asks for that. It fails with
+// ErrOtherLog where the offset may mean other messages.
+func (c *Client) Pull(
+	ctx context.Context, by *Serving, req *storagev1.GetRequest,
+) (resp *storagev1.GetResponse, err error) {
+	err = c.persist(ctx, sourceOf(by.GetEpoch(), by.StandIn), func(m *master) (err error) {
+		resp, err = c.get(ctx, m, req)
+		return err
+	})
+	if id := resp.GetEpochId(); err == nil && id != 0 && by.GetEpochId() != 0 && id != by.GetEpochId() {
+		c.master.Store(nil) // it may be the storage that is behind
+		return nil, ErrOtherLog
+	}
+	return resp, err
 }

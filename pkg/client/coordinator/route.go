@@ -33,10 +33,12 @@ type leaders struct {
 }
 
 type node struct {
-	addr    string
-	admin   configsyncv1.ConfigAdminServiceClient
-	service service
-	conns   []*pollConn
+	addr     string
+	admin    configsyncv1.ConfigAdminServiceClient
+	service  service
+	offsets  configsyncv1.OffsetServiceClient
+	conns    []*pollConn
+	standsIn atomic.Bool // it was last chosen in place of a master
 }
 
 // pollConn is a connection with the number of its long polls.
@@ -58,8 +60,12 @@ func newLeaders(o config.Options) (*leaders, error) {
 		Example: "config sync node, such as 127.0.0.1:10921", Timeout: 2 * time.Second,
 		Report: nodes.ReportOf[*config.NodeStatus], Roster: o.Roster,
 		New: func(addr string, conn *grpc.ClientConn) *node {
-			s := l.watched(addr, conn)
-			return &node{addr, configsyncv1.NewConfigAdminServiceClient(conn), s, []*pollConn{{service: s}}}
+			n := &node{addr: addr, admin: configsyncv1.NewConfigAdminServiceClient(conn)}
+			watched := l.watched(n, conn)
+			n.service = configsyncv1.NewCoordinatorServiceClient(watched)
+			n.offsets = configsyncv1.NewOffsetServiceClient(watched)
+			n.conns = []*pollConn{{service: n.service}}
+			return n
 		},
 		Status: func(ctx context.Context, n *node) (*config.NodeStatus, error) {
 			return n.admin.Status(ctx, &configsyncv1.StatusRequest{})
@@ -70,20 +76,25 @@ func newLeaders(o config.Options) (*leaders, error) {
 }
 
 // watched ends the calls to a node when another one leads: a node that hangs closes no connection.
-func (l *leaders) watched(addr string, conn *grpc.ClientConn) service {
-	return configsyncv1.NewCoordinatorServiceClient(nodes.Watched(l.Gate(addr, conn), func() bool {
-		n, err := l.Find(context.Background())
-		return err == nil && n.addr != addr
-	}))
+func (l *leaders) watched(n *node, conn *grpc.ClientConn) grpc.ClientConnInterface {
+	return nodes.Watched(standInConn{l.Gate(n.addr, conn), &n.standsIn}, func() bool {
+		found, err := l.Find(context.Background())
+		return err == nil && found != n
+	})
 }
 
-// Find asks all nodes which one leads, and notes it.
+// Find asks all nodes which one leads, or else stands in, and notes it.
 func (l *leaders) Find(ctx context.Context) (*node, error) {
 	return together(ctx, &l.search, func(ctx context.Context) (*node, error) {
 		best, replies := l.Search(ctx, l.Candidates(),
 			func(st *config.NodeStatus) (int64, bool) { return st.GetEpoch(), st.GetOpen() },
 			(*config.NodeStatus).GetMasterAddress)
+		standsIn := best == nil
+		if standsIn {
+			best = bestStandIn(replies)
+		}
 		if best != nil {
+			best.standsIn.Store(standsIn)
 			l.Moved(best.addr)
 			return best, nil
 		}
@@ -125,7 +136,7 @@ func (l *leaders) acquire(n *node) (*pollConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	pc := &pollConn{l.watched(n.addr, conn), 1}
+	pc := &pollConn{configsyncv1.NewCoordinatorServiceClient(l.watched(n, conn)), 1}
 	l.extra, n.conns = append(l.extra, conn), append(n.conns, pc)
 	return pc, nil
 }
@@ -188,36 +199,4 @@ func call[Q, R any](
 		})
 	})
 	return resp, err
-}
-
-// master is a storage that was the writable master in an epoch or after it.
-type master struct {
-	*nodes.Node
-	epoch int64
-	// readsSingly is set for a storage that does not have GetMany.
-	readsSingly atomic.Bool
-}
-
-// atStorage calls f with a storage that has the log of an epoch, or a later one. An earlier master may have other
-// messages at the same queue offsets.
-func (c *Client) atStorage(ctx context.Context, epoch int64, f func(*master) error) (err error) {
-	m := c.master.Load()
-	for m == nil || m.epoch < epoch {
-		m, err = together(ctx, &c.search, func(ctx context.Context) (*master, error) {
-			c.storages.Reconnect()
-			n, err := c.storages.MasterOf(ctx, epoch)
-			return &master{Node: n, epoch: epoch}, err
-		})
-		if err != nil {
-			return err
-		}
-		c.master.Store(m)
-	}
-	if err = f(m); err == nil {
-		return nil
-	}
-	if err = nodes.Explain(err, m.Addr); outage(err) {
-		c.master.CompareAndSwap(m, nil)
-	}
-	return err
 }

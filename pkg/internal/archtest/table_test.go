@@ -129,7 +129,7 @@ func table() map[string]string {
 		"services/configsync/internal/lineage":           "durable vfs",
 		"services/configsync/internal/deletion":          "registry storage table table/entry rocketmq",
 		"services/configsync/internal/inflight":          "packed",
-		"services/configsync/internal/coordinator":       "grpcx/authz rights deletion inflight lineage registry storage table table/entry receipt rocketmq rocketmq/record packed durable vfs watermark backoff gen",
+		"services/configsync/internal/coordinator":       "grpcx grpcx/authz rights deletion inflight lineage registry storage table table/entry receipt rocketmq rocketmq/record packed durable vfs watermark backoff gen",
 		"services/configsync/internal/wire":              "lineage table table/entry gen",
 		"services/configsync/internal/storage":           "lineage watermark grpcx gen",
 		"services/configsync/internal/role":              "lineage storage syncer table table/entry watermark backoff",

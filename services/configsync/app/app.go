@@ -195,6 +195,7 @@ func (a *app) openCoordinator() (err error) {
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.Master, Dial: a.conns.Get,
 		Unpolled: func() []string { return a.role.State().Unpolled }, Deletions: a.marks,
+		NodeID: c.BrokerID, MasterLost: a.syncer.Lost,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 	}
 	if a.queues != nil {

@@ -158,6 +158,11 @@ func TestDeadLettersAreConfirmed(t *testing.T) {
 		"UNIQ_KEY": "id", "DELAY": "3", "TIMER_DELIVER_MS": "1", "TRAN_MSG": "true", "REAL_TOPIC": "T", "own": "kept",
 	}})
 	ctx, f := t.Context(), s.storages[0]
+	f.locked(func() { f.elects = true }) // so a copy that no slave has is not readable
+	promote(s.storages, 0, 2)
+	s.nodes[0].await("epoch 2", func(st *configsyncv1.StatusResponse) bool {
+		return st.GetOpen() && st.GetEpoch() == 2
+	})
 	handle := s.receive(coordinator.Request{}, 0).Messages[0].Handle
 	s.is(s.DeadLetter(ctx, "G", "T", handle), coordinator.ErrCopyNotConfirmed) // and no copy is put
 	f.locked(func() { f.inSync, f.putStatus = 1, client.StatusFlushSlaveTimeout })

@@ -16,6 +16,7 @@ type fakeLog struct {
 	topics    map[string][]*storagev1.StoredMessage
 	gets      int
 	inSync    int32
+	elects    bool  // ha.failover
 	acks      int32 // of the last put
 	putStatus storagev1.PutStatus
 }
@@ -49,7 +50,7 @@ func (f *fakeStorage) Put(_ context.Context, req *storagev1.PutRequest) (*storag
 	if props := req.GetMessage().GetProperties(); props["huge"] != "" && len(props) > 1 {
 		return nil, errdefs.Invalid("message.properties", "are too long")
 	}
-	result := &storagev1.PutResult{}
+	result := &storagev1.PutResult{Offset: 999, Size: 1}
 	f.locked(func() {
 		f.acks, result.Status = req.GetAcks(), cmp.Or(f.putStatus, storagev1.PutStatus_PUT_STATUS_PUT_OK)
 	})

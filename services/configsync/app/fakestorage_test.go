@@ -97,7 +97,10 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 	if st.InSyncSlaves = f.inSync; f.epoch > 0 {
 		st.Epochs = []*storagev1.Epoch{{Epoch: f.epoch, StartOffset: 1000, Id: 7}}
 	}
-	st.Watermarks = &storagev1.Watermarks{ReadableOffset: 1000, DispatchedOffset: 1000}
+	st.Watermarks = &storagev1.Watermarks{ReadableOffset: 1000, DispatchedOffset: 1000, WrittenOffset: 1000}
+	if f.elects {
+		st.Failover = &storagev1.FailoverStatus{}
+	}
 	if f.lineage != nil {
 		st.Epochs = f.lineage
 		st.Watermarks = &storagev1.Watermarks{ReadableOffset: f.end - f.hidden, DispatchedOffset: f.end - f.hidden}

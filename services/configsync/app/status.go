@@ -41,6 +41,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.Unsaved()),
 		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(started), Version: a.env.Version, Rights: a.rights.Status(),
+		StandIn: a.groups.StandIn(),
 	}
 	mixed := a.groups.Mixed()
 	out.MixedGroups = mixed[:min(len(mixed), maxMixedGroups)]

@@ -86,7 +86,7 @@ func progress(resp any) bool {
 	case *storagev1.PutResponse, *storagev1.PutBatchResponse, *storagev1.PutStreamResponse:
 		return true
 	case *storagev1.GetResponse:
-		return len(r.GetMessages()) > 0
+		return len(r.GetMessages())+len(r.GetRecords()) > 0
 	case *storagev1.GetManyResponse:
 		return len(r.GetResults()) > 0 && progress(r.GetResults()[0])
 	case *storagev1.GetStreamResponse:

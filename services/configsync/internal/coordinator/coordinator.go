@@ -39,6 +39,9 @@ type Tables interface {
 	Offsets(topic, group string) []entry.QueueOffset
 	AllOffsets(from string) iter.Seq2[string, *entry.Offsets]
 	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
+	CommitAhead(ctx context.Context, epoch int64, cs []table.Commit) error
+	ResetOffsets(ctx context.Context, rs []table.Reset) (uint32, error)
+	CheckComplete(k entry.Kind) error
 	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
 }
 
@@ -66,14 +69,16 @@ type Storage interface {
 // Options of a Coordinator.
 type Options struct {
 	Cluster, BrokerName string
+	NodeID              int64
 	Role                Role
 	Tables              Tables
 	Deletions           Deletions
 	Storage             Storage // nil: none, and every call is refused
 	StorageRole         func() storage.Role
-	Peers               []string        // the other nodes
-	Master              func() string   // whom this node follows, or ""
-	Unpolled            func() []string // the peers that did not respond when this node began to lead
+	Peers               []string         // the other nodes
+	Master              func() string    // whom this node follows, or ""
+	MasterLost          func() time.Time // when it last followed one
+	Unpolled            func() []string  // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)
 	StartWait           time.Duration // longest wait for the last messages of the log to become readable
 	Log                 *slog.Logger
@@ -95,17 +100,20 @@ type Coordinator struct {
 
 	o       Options
 	file    *file
-	session atomic.Pointer[session] // nil while the node does not lead
+	session atomic.Pointer[session] // nil while the node neither leads nor stands in
 	events  [eventKinds]atomic.Int64
 	// copied is the highest version of this node's snapshots that a peer has, and askedAt when a peer last asked, in
 	// milliseconds since 1970.
 	copied  *watermark.Mark
 	askedAt atomic.Int64
+
+	slaveSince atomic.Pointer[time.Time] // nil while the node leads
+	called     chan struct{}             // capacity 1: a consumer wants the node to stand in
 }
 
 // Open reads the snapshot in dir, which exists and is locked by this process.
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
-	c := &Coordinator{o: o, file: openFile(fsys, dir, o.Log), copied: watermark.New(0)}
+	c := &Coordinator{o: o, file: openFile(fsys, dir, o.Log), copied: watermark.New(0), called: make(chan struct{}, 1)}
 	return c, c.measure()
 }
 
@@ -134,6 +142,8 @@ func (c *Coordinator) runRole(ctx context.Context) error {
 			_ = c.o.Role.LeadCount().Wait(ctx, led+1) // or ctx has ended
 			cancel()
 		})
+		c.slaveSince.Store(new(time.Now()))
+		defer c.slaveSince.Store(nil)
 		return c.follow(ctx)
 	}
 	children.Go(func() {
@@ -148,6 +158,7 @@ func (c *Coordinator) runRole(ctx context.Context) error {
 		if err = s.restore(ctx); err == nil {
 			children.Go(func() { s.watch(ctx) })
 			children.Go(func() { s.forwardRetries(ctx) })
+			children.Go(func() { s.tend(ctx) })
 			return s.run(ctx)
 		}
 		if !pause.Wait(ctx) {

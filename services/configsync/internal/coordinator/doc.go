@@ -6,9 +6,12 @@
 // Its last snapshot has all that it has answered, so a planned change loses nothing; replay.go has what follows a crash.
 // While the node does not lead, it copies the master's snapshots.
 //
-// Pullers (pullers.go) are consumers that divide queues among themselves. The coordinator only keeps their list and
-// their locks, in memory: the proxies name both again to the next coordinator. When a group changes between them and
-// sharing members, its retries are copied to where the new kind reads them (leftovers.go).
+// A slave without a master runs a session too, in which it stands in (standin.go).
+//
+// Pullers (pullers.go) are consumers that divide queues among themselves. The coordinator keeps their list, which the
+// proxies name again to the next one, and their locks (locks.go). It checks their positions against resets and
+// truncations (verdict.go), and holds offsets back for retries that no slave has (holds.go). When a group changes
+// between them and sharing members, its retries are copied to where the new kind reads them (leftovers.go).
 //
 // Dead letters go back to a retry topic by resend.go. Which of them did is kept in the storage's log (resendlog.go).
 //

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
@@ -22,6 +23,7 @@ func example(version int64) *snapshot {
 	q.Sent(1, 10, 9, true)
 	q.Acknowledge(1, 11, 9)
 	s := &snapshot{version: version, taken: 1000, delivery: 9, lineage: lineage.List{{Epoch: 2, Start: 0, ID: 7}}}
+	s.history = history{id: 7, at: 0, time: 900}
 	removed := losses{all: map[groupQueue]loss{{"G", "T", 3}: {upTo: 10, count: 4}}}
 	s.data = seal(removed.append(saved{"G", "T", nil, []*queue{q}}.append(s.appendHead(nil, format), 1, format)))
 	return s
@@ -30,7 +32,7 @@ func example(version int64) *snapshot {
 func TestFormatPage(t *testing.T) {
 	page, err := os.ReadFile("FORMAT.md")
 	rest := string(page)
-	for _, data := range [][]byte{example(5).data, example(5).inFormat1()} {
+	for _, data := range [][]byte{example(5).data, example(5).inFormat(2), example(5).inFormat(1)} {
 		var text string
 		_, rest, _ = strings.Cut(rest, "```hex")
 		text, rest, _ = strings.Cut(rest, "```")
@@ -56,7 +58,11 @@ func TestClockJumps(t *testing.T) {
 }
 
 func FuzzSnapshot(f *testing.F) {
-	for _, data := range [][]byte{example(1).data, example(1).inFormat1()} {
+	last := example(1)
+	last.last, last.locks = true, &savedLocks{doubt: 5, byGroup: []groupLock{
+		{"G", &configsyncv1.QueueLock{ClientId: "a", Queue: firstQueue, Age: duration(7)}},
+	}}
+	for _, data := range [][]byte{example(1).data, example(1).inFormat(1), seal(last.appendHead(nil, format))} {
 		f.Add(data[:len(data)-4])
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"math"
 	"slices"
@@ -12,11 +13,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -64,6 +67,11 @@ type rig struct {
 	over    chan struct{}
 	silent  []string // peers that do not respond
 	storage Storage  // nil: the rig
+	// These count from the next start on.
+	slave      bool
+	succession *storagev1.Succession
+	// firstRecent is the offset from which on messages are younger than the test; 0: none is.
+	firstRecent int64
 
 	mu        sync.Mutex
 	lineage   lineage.List
@@ -114,8 +122,8 @@ func (r *rig) start() {
 	r.c, err = Open(r.fs, "/", Options{
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
-		StorageRole: func() storage.Role { return storage.Role{Lineage: r.lineage} },
-		Peers:       r.silent, Unpolled: func() []string { return r.silent },
+		StorageRole: r.role, Master: func() string { return "" }, MasterLost: func() time.Time { return time.Time{} },
+		Peers: r.silent, Unpolled: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) { return nil, errChanging },
 	})
 	r.must(err)
@@ -154,7 +162,7 @@ func (r *rig) newEpoch(start int64) {
 		r.positions[at] = all[:ends.Max(at.topic, at.id)]
 	}
 	r.must(r.tables.Flush(r.t.Context()))
-	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, epoch, ends.Max, nil)
+	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, epoch, table.Source{Limit: ends.Max}, nil)
 	r.must(cmp.Or(err, r.tables.Lead(r.t.Context(), epoch)))
 }
 
@@ -170,7 +178,31 @@ func (r *rig) snapshot() []byte {
 	return r.c.file.latest().data
 }
 
+var errSlave = errors.New("this node is a slave")
+
+// ctx is that of a caller which knows of stand-ins.
+func (r *rig) ctx() context.Context {
+	return metadata.NewIncomingContext(r.t.Context(), metadata.Pairs(grpcx.StandInHeader, "1"))
+}
+
+func (r *rig) role() storage.Role {
+	log, _ := r.Log(r.t.Context())
+	return storage.Role{
+		Master: !r.slave, Epoch: r.lineage.Last().Epoch, Lineage: r.lineage, Log: r.lineage, Readable: log.Readable,
+		Succession: r.succession,
+	}
+}
+
+func (r *rig) setLog(change func(*storage.Log)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change(&r.log)
+}
+
 func (r *rig) LeadingEpoch() (int64, <-chan struct{}, error) {
+	if r.slave {
+		return 0, nil, errSlave
+	}
 	return r.lineage.Last().Epoch, r.over, nil
 }
 func (*rig) LeadCount() *watermark.Mark { return watermark.New(1) }
@@ -180,8 +212,13 @@ func (r *rig) Enter() error {
 	}
 	return nil
 }
-func (*rig) Leave()                                     {}
-func (r *rig) Log(context.Context) (storage.Log, error) { return r.log, nil }
+func (*rig) Leave() {}
+
+func (r *rig) Log(context.Context) (storage.Log, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.log, nil
+}
 
 func (r *rig) ends(below int64) storage.Ends {
 	r.mu.Lock()
@@ -208,12 +245,12 @@ func (r *rig) Below(_ context.Context, offset int64) (storage.Ends, bool, error)
 	return r.ends(offset), true, nil
 }
 
-// Search takes all messages to be older than the test.
+// Search takes the messages before firstRecent to be older than the test.
 func (r *rig) Search(_ context.Context, topic string, id int32, storeTime int64) (int64, error) {
 	if storeTime <= 0 {
 		return 0, nil
 	}
-	return r.ends(math.MaxInt64).Max(topic, id), nil
+	return cmp.Or(r.firstRecent, r.ends(math.MaxInt64).Max(topic, id)), nil
 }
 
 // Get returns retries of topic T whose body is their queue offset.
@@ -336,7 +373,7 @@ func (r *rig) tryLease(ctx context.Context, req *request) (all []message, err er
 }
 
 func (r *rig) lease(req *request) []message {
-	all, err := r.tryLease(r.t.Context(), req)
+	all, err := r.tryLease(r.ctx(), req)
 	r.must(err)
 	return all
 }
@@ -374,7 +411,7 @@ func (r *rig) settle(outcome configsyncv1.Outcome, d time.Duration, all ...messa
 		x := &configsyncv1.Settlement{Handle: m.handle, Outcome: outcome, Invisible: durationpb.New(d)}
 		req.Settlements = append(req.Settlements, x)
 	}
-	resp, err := r.c.Settle(r.t.Context(), req)
+	resp, err := r.c.Settle(r.ctx(), req)
 	r.must(err)
 	return len(resp.GetRefused()) == 0
 }
@@ -404,7 +441,7 @@ func (r *rig) heartbeat(id string, all ...*configsyncv1.Subscription) {
 }
 
 func (r *rig) describe() *configsyncv1.DescribeGroupResponse {
-	resp, err := r.c.DescribeGroup(r.t.Context(), &configsyncv1.DescribeGroupRequest{Group: "G"})
+	resp, err := r.c.DescribeGroup(r.ctx(), &configsyncv1.DescribeGroupRequest{Group: "G"})
 	r.must(err)
 	return resp
 }

@@ -129,8 +129,11 @@ func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b stora
 		begin = 0 // the group would have begun at the first message
 	}
 	s := c.session.Load()
-	if s == nil {
+	if s == nil || s.standsIn() {
 		return lag, unfinished(0, begin)
+	}
+	if s.pullers.broadcast(group) { // its members keep their own offsets; this one only tells them of a reset
+		return 0, 0
 	}
 	if g := s.find(group); g != nil {
 		defer g.mu.Unlock()

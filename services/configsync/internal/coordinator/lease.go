@@ -45,7 +45,7 @@ func (c *Coordinator) Lease(
 	if err := checkLease(req); err != nil {
 		return err
 	}
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	if err == nil {
 		err = cmp.Or(s.admit(req.GetCaller()), s.o.Deletions.Use(ctx, req.GetGroup()))
 	}
@@ -66,7 +66,7 @@ func (c *Coordinator) Lease(
 		err = stream.Send(&configsyncv1.LeaseResponse{
 			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].key,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
-			Repeated: w.repeat, KnowsTransit: true,
+			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn,
 		})
 	}
 	if err != nil {
@@ -178,7 +178,7 @@ func (w *waiter) reads(q *queue) bool {
 // take leases a message in doubt or a batch of others, and reports whether it got anything.
 func (w *waiter) take(now int64) bool {
 	sub, s := w.sub, w.sub.g.s
-	if s.closed.Load() || w.lease.Blocked(now) || s.pullers.serve(sub.g.name) {
+	if s.closed.Load() || w.lease.Blocked(now) || s.pullers.serve(sub.g.name) || w.lease.Ordered && s.standsIn() {
 		return false
 	}
 	w.lease.Delivery, w.lease.MaxOpen = s.deliveries.Add(1), s.openLimit()

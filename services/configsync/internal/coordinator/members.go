@@ -20,7 +20,7 @@ const maxListed, maxListedBytes = 1000, 2 << 20
 func (c *Coordinator) Heartbeat(
 	ctx context.Context, req *configsyncv1.HeartbeatRequest,
 ) (*configsyncv1.HeartbeatResponse, error) {
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true),
 		within("subscriptions", len(req.GetSubscriptions()), 0, maxBatch))
 	var kept []*configsyncv1.Subscription
@@ -70,8 +70,8 @@ func (s *session) join(req *configsyncv1.HeartbeatRequest, subscriptions []*conf
 }
 
 // Leave implements CoordinatorService.
-func (c *Coordinator) Leave(_ context.Context, req *configsyncv1.LeaveRequest) (*configsyncv1.LeaveResponse, error) {
-	s, err := c.leading()
+func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest) (*configsyncv1.LeaveResponse, error) {
+	s, err := c.serving(ctx)
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true)); err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (g *group) leave(m *member, now int64) {
 func (c *Coordinator) DescribeGroup(
 	ctx context.Context, req *configsyncv1.DescribeGroupRequest,
 ) (*configsyncv1.DescribeGroupResponse, error) {
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup())); err == nil && s.subscribed.Load() > 0 {
 		err = s.awaitEnds(ctx)
 	}
@@ -115,6 +115,9 @@ func (c *Coordinator) DescribeGroup(
 	}
 	s.pullers.describe(req.GetGroup(), resp)
 	resp.LockedQueues = s.pullers.lockedQueues(req.GetGroup(), s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
+	if s.standsIn() {
+		resp.StandIn = c.StandIn()
+	}
 	resp.Tallies, resp.PullersServed = s.tallies.describe(req.GetGroup()), s.pullers.serve(req.GetGroup())
 	if at := s.committers.last(req.GetGroup()); at > 0 {
 		resp.SinceCommit = duration(s.now() - at)

@@ -36,6 +36,10 @@ func (c *Coordinator) FetchSnapshot(
 		return errdefs.Invalid("broker_name", "this node is of broker %s in cluster %s", c.o.BrokerName, c.o.Cluster)
 	}
 	if s := c.session.Load(); s != nil {
+		if s.standsIn() && !req.GetWait() { // the caller is the next coordinator
+			c.slaveSince.Store(new(time.Now()))
+			s.dismiss()
+		}
 		s.awaitEnd(stream.Context())
 	}
 	c.askedAt.Store(time.Now().UnixMilli())
@@ -47,11 +51,7 @@ func (c *Coordinator) FetchSnapshot(
 		_ = c.file.changes.WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or there is none
 	}
 	if s := c.file.latest(); s.after(req.GetEpoch(), req.GetVersion()) {
-		data := s.data
-		if req.GetFormat() < format {
-			data = s.inFormat1()
-		}
-		for piece := range slices.Chunk(data, pieceBytes) {
+		for piece := range slices.Chunk(s.inFormat(req.GetFormat()), pieceBytes) {
 			if err := stream.Send(&configsyncv1.FetchSnapshotResponse{Piece: piece}); err != nil {
 				return err
 			}
@@ -118,9 +118,19 @@ func (c *Coordinator) fetch(ctx context.Context, addr string, silence time.Durat
 	return s, nil
 }
 
-// follow copies the master's snapshots until ctx ends. A master of release 1 has none.
+// follow copies the master's snapshots until ctx ends, and stands in for a master that is lost. A master of release 1
+// has no snapshots.
 func (c *Coordinator) follow(ctx context.Context) error {
-	for pause := retries(); pause.Wait(ctx); {
+	for pause := retries(); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause.Next()):
+		case <-c.called:
+			if err := c.standIn(ctx); err != nil {
+				return err
+			}
+		}
 		addr := c.o.Master()
 		if addr == "" {
 			continue
@@ -136,7 +146,6 @@ func (c *Coordinator) follow(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
 }
 
 // newestOfAll returns the newest snapshot of this node and the peers that respond, and whether all have.
@@ -161,20 +170,27 @@ func (c *Coordinator) newestOfAll(ctx context.Context) (newest *snapshot, allRes
 	return newest, errors.Join(errs...) == nil
 }
 
-// WasReset serves a group's waiting members from a reset, and waits for the peers to save it. It returns those that
-// have not.
+// Moved lets the members and the pullers of a group follow a reset.
+func (c *Coordinator) Moved(group string, resetEpoch uint32) {
+	s := c.session.Load()
+	if s == nil {
+		return
+	}
+	s.pullers.moved(group, resetEpoch, s.now())
+	if g := s.find(group); g != nil {
+		defer g.mu.Unlock()
+		for _, sub := range g.topics {
+			sub.serve(s.now())
+		}
+	}
+}
+
+// WasReset is Moved that waits for the peers to save the reset. It returns those that have not.
 func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
 	if c.o.Storage == nil {
 		return nil
 	}
-	if s := c.session.Load(); s != nil {
-		if g := s.find(r.Group); g != nil {
-			for _, sub := range g.topics {
-				sub.serve(s.now())
-			}
-			g.mu.Unlock()
-		}
-	}
+	c.Moved(r.Group, resetEpoch)
 	at := table.Commit{Topic: r.Topic, Group: r.Group, Queue: r.Queue, Epoch: resetEpoch}
 	missing := c.awaitPeers(ctx, resetWait, at, grpc.WaitForReady(true))
 	if len(missing) > 0 {

@@ -176,6 +176,7 @@ func (ps *pullers) lockedQueues(name string, offsets *table.Table, now int64) (a
 	keys := slices.SortedFunc(maps.Keys(g.locks), func(a, b lockKey) int {
 		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
 	})
+	keys = slices.DeleteFunc(keys, func(key lockKey) bool { return g.locks[key].owner == "" })
 	for _, key := range keys[:min(len(keys), maxLockedQueues)] {
 		at, _ := offsets.Offset(key.topic, name, key.id)
 		all = append(all, &configsyncv1.LockedQueue{

@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strings"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -19,7 +17,7 @@ type (
 
 // RelayPullers implements CoordinatorService.
 func (c *Coordinator) RelayPullers(stream pullerStream) error {
-	s, err := c.leading()
+	s, err := c.serving(stream.Context())
 	if err != nil {
 		return err
 	}
@@ -27,7 +25,7 @@ func (c *Coordinator) RelayPullers(stream pullerStream) error {
 	defer func() { s.pullers.disconnect(r, s.now()) }()
 	ended := make(chan error, 1)
 	go func() { ended <- s.listen(r, stream) }() // ends with the stream, which ends when this handler has returned
-	err = stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_Epoch{Epoch: s.epoch}})
+	err = stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_Epoch{Epoch: s.epoch}, Serving: s.identity})
 	for err == nil {
 		select {
 		case <-r.news:
@@ -79,6 +77,7 @@ func checkReport(report *configsyncv1.PullerReport) error {
 	}
 	for _, l := range report.GetLocks() {
 		err = cmp.Or(err, checkClient(l.GetClientId(), true), checkQueue(l.GetQueue()))
+		l.Address = shown(l.GetAddress())
 	}
 	return err
 }
@@ -89,9 +88,9 @@ func checkQueue(q *configsyncv1.TopicQueue) error {
 
 // LockQueues implements CoordinatorService.
 func (c *Coordinator) LockQueues(
-	_ context.Context, req *configsyncv1.LockQueuesRequest,
+	ctx context.Context, req *configsyncv1.LockQueuesRequest,
 ) (*configsyncv1.LockQueuesResponse, error) {
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true),
 		within("queues", len(req.GetQueues()), 0, 1<<16))
 	for _, q := range req.GetQueues() {
@@ -100,39 +99,11 @@ func (c *Coordinator) LockQueues(
 	if err != nil {
 		return nil, err
 	}
+	req.Address = shown(req.GetAddress())
+	if s.standsIn() && !req.GetUnlock() {
+		return nil, errLocksUnknown.WithMsg("the broker group has no master, and ordered queues wait for one")
+	}
 	held, err := s.pullers.lock(req, s.now())
 	s.pullers.watchOffsets(req.GetGroup(), held, s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
-	return &configsyncv1.LockQueuesResponse{Held: held}, err
-}
-
-// QueryPosition implements CoordinatorService.
-func (c *Coordinator) QueryPosition(
-	ctx context.Context, req *configsyncv1.QueryPositionRequest,
-) (*configsyncv1.QueryPositionResponse, error) {
-	s, err := c.leading()
-	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkQueue(req.GetQueue())); err != nil {
-		return nil, err
-	}
-	topic, id, resp := req.GetQueue().GetTopic(), req.GetQueue().GetQueueId(), &configsyncv1.QueryPositionResponse{}
-	if s.handToPullers(ctx, req.GetGroup(), topic, id); ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	for _, q := range s.o.Tables.Offsets(topic, req.GetGroup()) {
-		if q.Queue == id {
-			if resp.ResetEpoch = q.Epoch; q.Offset != entry.NoOffset {
-				resp.Offset = new(q.Offset)
-				return resp, nil
-			}
-		}
-	}
-	firsts, err := s.starts(ctx, topic, earliest)
-	starts := firsts
-	if err == nil && !strings.HasPrefix(topic, rocketmq.RetryPrefix) { // no retry may be passed over
-		starts, err = s.starts(ctx, topic, s.startPosition(req.GetGroup(), 0))
-	}
-	if err != nil && !errors.Is(err, errNoTopic) {
-		return nil, err
-	}
-	resp.FirstOffset, resp.BeginsAtFirst = firsts[id], starts[id] <= firsts[id]
-	return resp, nil
+	return &configsyncv1.LockQueuesResponse{Held: held}, cmp.Or(err, s.kept())
 }

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // Times, milliseconds.
@@ -21,53 +20,38 @@ const (
 	gatherTime = 6_000
 	// lingerTime is how long the pullers of a lost proxy stay. They send a heartbeat every 30 s, then to another one.
 	lingerTime = 40_000
-	// lockTime is RocketMQ's. A client renews its locks every 20 s, and trusts them for 30 s.
-	lockTime = minute
 )
-
-// maxLocks bounds the locks of all groups.
-const maxLocks = 1_000_000
-
-var errLocksUnknown = errdefs.New(errdefs.FailedPrecondition, "LOCKS_UNKNOWN",
-	"the coordinator has just started, and waits for the proxies to name their locks").WithRemedy("try again")
 
 // pullers are the consumers that divide queues among themselves. Its lock is taken before that of a group.
 type pullers struct {
 	hasMembers func(group string) bool
 	log        *slog.Logger
 	served     sync.Map // the names of the groups in which pullers came first
+	broadcasts sync.Map // the names of the groups whose pullers all broadcast
 
 	mu     sync.Mutex // guards the following, with all that they hold
 	groups map[string]*pullGroup
 	relays map[*relay]bool
 	count  int // pullers in all reports
 	locks  int
+	// doubtUntil ends the time in which a client may hold a lock that this coordinator does not know.
+	doubtUntil int64
 }
 
 type pullGroup struct {
-	name      string
-	reports   map[*relay]*configsyncv1.PullerReport
-	lingering map[string]lingerer // by client id
-	locks     map[lockKey]*queueLock
-	view      *configsyncv1.PullerView // replaced, never changed
-	contested bool                     // it has pullers and sharing members
+	name       string
+	reports    map[*relay]*configsyncv1.PullerReport
+	lingering  map[string]lingerer // by client id
+	locks      map[lockKey]*queueLock
+	view       *configsyncv1.PullerView // replaced, never changed
+	resetEpoch uint32                   // of the last reset since the group has pullers
+	awaitsLock bool                     // a puller was refused a queue because of the doubt
+	contested  bool                     // it has pullers and sharing members
 }
 
 type lingerer struct {
 	*configsyncv1.Puller
 	until int64
-}
-
-type lockKey struct {
-	topic string
-	id    int32
-}
-
-type queueLock struct {
-	owner  string
-	until  int64
-	wanted bool  // by another puller
-	stall  stall // of the group's offset
 }
 
 // relay is the stream of one proxy.
@@ -85,6 +69,22 @@ func newPullers(hasMembers func(string) bool, log *slog.Logger) *pullers {
 func (ps *pullers) serve(group string) bool {
 	_, served := ps.served.Load(group)
 	return served
+}
+
+// broadcast reports whether a group has only pullers that commit nothing. It takes no lock.
+func (ps *pullers) broadcast(group string) bool {
+	_, all := ps.broadcasts.Load(group)
+	return all
+}
+
+// moved has the proxies check the positions of a group's pullers.
+func (ps *pullers) moved(name string, resetEpoch uint32, now int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if g := ps.groups[name]; g != nil && g.resetEpoch < resetEpoch {
+		g.resetEpoch = resetEpoch
+		ps.update(g, now)
+	}
 }
 
 func (ps *pullers) connect() *relay {
@@ -162,14 +162,9 @@ func (ps *pullers) inherit(g *pullGroup, report *configsyncv1.PullerReport, now 
 		ps.served.Store(g.name, true)
 	}
 	for _, l := range report.GetLocks() {
-		key, until := keyOf(l.GetQueue()), now+lockTime-max(0, millis(l.GetAge()))
-		if held := g.locks[key]; held == nil || held.until < until {
-			ps.setLock(g, key, l.GetClientId(), until)
-		}
+		ps.inheritLock(g, l, now)
 	}
 }
-
-func keyOf(q *configsyncv1.TopicQueue) lockKey { return lockKey{q.GetTopic(), q.GetQueueId()} }
 
 // all returns the pullers of a group by client id.
 func (g *pullGroup) all() map[string]*configsyncv1.Puller {
@@ -186,6 +181,24 @@ func (g *pullGroup) all() map[string]*configsyncv1.Puller {
 	return all
 }
 
+// processes returns the pullers of a group, sorted. Unlike all, it has each of those that share a client id.
+func (g *pullGroup) processes() (list []*configsyncv1.Puller) {
+	rest := g.all()
+	for _, report := range g.reports {
+		for _, p := range report.GetPullers() {
+			if !p.GetElsewhere() {
+				list = append(list, p)
+				delete(rest, p.GetClientId())
+			}
+		}
+	}
+	list = slices.AppendSeq(list, maps.Values(rest))
+	slices.SortFunc(list, func(a, b *configsyncv1.Puller) int {
+		return cmp.Or(cmp.Compare(a.GetClientId(), b.GetClientId()), cmp.Compare(a.GetAddress(), b.GetAddress()))
+	})
+	return list
+}
+
 // update decides who is served, and sends the view if it has changed.
 func (ps *pullers) update(g *pullGroup, now int64) {
 	all, certain, commits := g.all(), now >= gatherTime, false
@@ -195,7 +208,13 @@ func (ps *pullers) update(g *pullGroup, now int64) {
 	for _, report := range g.reports {
 		certain = certain && !report.GetIncomplete()
 	}
-	contested := commits && ps.hasMembers(g.name)
+	shared := ps.hasMembers(g.name)
+	contested := commits && shared
+	if len(all) > 0 && !commits && !shared {
+		ps.broadcasts.Store(g.name, true)
+	} else {
+		ps.broadcasts.Delete(g.name)
+	}
 	switch {
 	case !commits && certain:
 		ps.served.Delete(g.name)
@@ -204,6 +223,7 @@ func (ps *pullers) update(g *pullGroup, now int64) {
 	}
 	view := &configsyncv1.PullerView{
 		Group: g.name, ClientIds: slices.Sorted(maps.Keys(all)), Certain: certain, Excluded: contested && !ps.serve(g.name),
+		ResetEpoch: g.resetEpoch,
 	}
 	if contested && !g.contested {
 		ps.log.Warn("a group has classic consumers and sharing members; the later kind gets nothing until the other has left",
@@ -251,53 +271,6 @@ func (ps *pullers) pass(from *relay, note *configsyncv1.ClientNote) {
 	}
 }
 
-func (ps *pullers) lock(req *configsyncv1.LockQueuesRequest, now int64) (held []*configsyncv1.TopicQueue, _ error) {
-	if now < gatherTime && !req.GetUnlock() {
-		return nil, errLocksUnknown
-	}
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	g, err := ps.group(req.GetGroup())
-	if err != nil {
-		return nil, err
-	}
-	for _, q := range req.GetQueues() {
-		key := keyOf(q)
-		switch l := g.locks[key]; {
-		case l != nil && l.owner != req.GetClientId() && now < l.until:
-			l.wanted = l.wanted || !req.GetUnlock()
-		case req.GetUnlock():
-			ps.unlock(g, key)
-		case ps.setLock(g, key, req.GetClientId(), now+lockTime):
-			held = append(held, q)
-		}
-	}
-	return held, nil
-}
-
-// setLock reports whether there was room for the lock.
-func (ps *pullers) setLock(g *pullGroup, key lockKey, owner string, until int64) bool {
-	if g.locks[key] == nil {
-		if ps.locks >= maxLocks {
-			return false
-		}
-		ps.locks++
-		g.locks[key] = &queueLock{}
-	}
-	g.locks[key].owner, g.locks[key].until = owner, until
-	return true
-}
-
-// unlock frees a queue. A puller that was refused it would else ask again only after 20 s.
-func (ps *pullers) unlock(g *pullGroup, key lockKey) {
-	if l := g.locks[key]; l != nil {
-		ps.locks--
-		if delete(g.locks, key); l.wanted {
-			g.announce()
-		}
-	}
-}
-
 // sweep forgets what has expired, and notices sharing members that have come or gone.
 func (ps *pullers) sweep(now int64) {
 	ps.mu.Lock()
@@ -305,11 +278,7 @@ func (ps *pullers) sweep(now int64) {
 	for name, g := range ps.groups {
 		lingered := len(g.lingering)
 		maps.DeleteFunc(g.lingering, func(_ string, l lingerer) bool { return now >= l.until })
-		for key, l := range g.locks {
-			if now >= l.until {
-				ps.unlock(g, key)
-			}
-		}
+		ps.expireLocks(g, now)
 		if len(g.lingering) < lingered || !g.view.GetCertain() || g.contested != ps.hasMembers(name) {
 			ps.update(g, now)
 		}
@@ -328,14 +297,13 @@ func (ps *pullers) describe(name string, resp *configsyncv1.DescribeGroupRespons
 	if g == nil {
 		return
 	}
-	all, size := g.all(), proto.Size(resp)
-	for _, id := range slices.Sorted(maps.Keys(all)) {
+	size := proto.Size(resp)
+	for _, p := range g.processes() {
 		if resp.MemberCount++; len(resp.GetMembers()) >= maxListed || size >= maxListedBytes {
 			continue
 		}
-		p := all[id]
 		m := &configsyncv1.GroupMember{
-			ClientId: id, Address: p.GetAddress(), Silence: durationpb.New(0),
+			ClientId: p.GetClientId(), Address: p.GetAddress(), Silence: durationpb.New(0),
 			Protocol: configsyncv1.MemberProtocol_MEMBER_PROTOCOL_CLASSIC,
 		}
 		for _, sub := range p.GetSubscriptions() {

@@ -113,6 +113,7 @@ func TestPullersOutlastTheirProxy(t *testing.T) {
 
 func TestAQueueHasOneOwnerAcrossCoordinators(t *testing.T) {
 	r := newPullRig(t)
+	r.restoreLocks(nil, false, 0)
 	if _, err := r.lock(lockRequest("b", false), gatherTime-1); !errors.Is(err, errLocksUnknown) {
 		t.Fatalf("a lock before the proxies have reported: %v", err)
 	}

@@ -23,17 +23,28 @@ const askAgain = 10 * time.Millisecond
 
 // restore starts the session from the newest snapshot, as far as that counts in the present log.
 func (s *session) restore(ctx context.Context) error {
-	if s.lineage = s.o.StorageRole().Lineage; s.lineage.Last().Epoch != s.epoch {
+	role, from, allResponded := s.o.StorageRole(), s.file.latest(), false
+	s.lineage = role.Lineage
+	if s.standsIn() {
+		s.lineage = role.Log
+	}
+	if s.lineage.Last().Epoch != s.epoch {
 		return errChanging
 	}
-	from, allResponded := s.newestOfAll(ctx)
+	if !s.standsIn() {
+		from, allResponded = s.newestOfAll(ctx)
+	}
+	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
+	s.identity.EpochId, s.history = s.lineage.Last().ID, nextHistory(from, s.lineage, role, hasOffsets, time.Now())
+	s.dirty.Store(true)
 	shared := s.lineage.Shared(from.epoch(), []lineage.List{from.lineage})
 	for _, e := range s.lineage {
 		s.issuers[e.Epoch] = issuer{s.keyOf(e), s.lineage.Shared(e.Epoch, nil)}
 	}
 	if from.data == nil {
 		// A group's start is saved before it gets a message, so without offsets no member can hold one.
-		s.crashed = s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
+		s.crashed = hasOffsets
+		s.pullers.restoreLocks(nil, !s.crashed, 0)
 		return nil
 	}
 	s.keepIssuers(from, shared)
@@ -50,7 +61,7 @@ func (s *session) restore(ctx context.Context) error {
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
 	s.restored, s.losses.all, s.tallies.all = from.version, state.losses, state.tallies
 	s.version.Store(from.version)
-	s.dirty.Store(true)
+	s.pullers.restoreLocks(from.locks, !s.crashed && from.locks != nil, time.Now().UnixMilli()-from.taken)
 	for _, x := range state.subscriptions[:min(len(state.subscriptions), maxCount)] {
 		if err := s.resume(x, state.members[x.group]); err != nil {
 			return err

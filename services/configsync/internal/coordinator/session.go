@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -25,13 +26,16 @@ const (
 	maxOpen, maxOpenInAll, fairOpen, scarceOpen = 500_000, 2_000_000, 10_000, 64
 )
 
-// session is the state of all groups while the node leads in one epoch.
+// session is the state of all groups while the node leads in one epoch, or stands in for its master.
 type session struct {
 	*Coordinator
 	epoch    int64
 	over     <-chan struct{} // closed when the node no longer leads
 	done     <-chan struct{} // closed after that, and at a stop
 	began    time.Time
+	identity *configsyncv1.Serving
+	history  history
+	dismiss  func() // ends a session that stands in; nil where the node leads
 	lineage  lineage.List
 	issuers  map[int64]issuer // by epoch
 	unlisted map[int64]issuer // those of them that lineage lacks
@@ -44,6 +48,8 @@ type session struct {
 	tallies    tallies
 	committers committers
 	resent     *resendLog
+	marks      marks
+	truncated  atomic.Pointer[storage.Ends] // the queues at history.at; nil: not known yet
 
 	version    atomic.Int64  // of the latest snapshot that was begun
 	closed     atomic.Bool   // the last snapshot was begun, so a change may be lost
@@ -94,6 +100,8 @@ func newSession(c *Coordinator, epoch int64, over, done <-chan struct{}) *sessio
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
 	}
 	s.deliveries.Store(rand.Uint64()>>2 + 1) //nolint:gosec // unique, not secret
+	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
+	s.marks.turn = make(chan struct{}, 1)
 	s.mixed.Store(new([]string))
 	s.pullers = newPullers(s.hasMembers, c.o.Log)
 	return s
@@ -135,12 +143,10 @@ func (s *session) run(ctx context.Context) error {
 
 func (s *session) close(ctx context.Context) error {
 	s.closed.Store(true)
-	if s.file.latest().data != nil {
-		s.dirty.Store(true)
-	}
+	s.dirty.Store(true)
 	err := s.sweep(ctx)
 	s.ended.fire()
-	if err == nil && s.subscribed.Load() > 0 {
+	if err == nil && !s.standsIn() {
 		s.awaitCopy(ctx)
 	}
 	return err
@@ -152,8 +158,12 @@ func (s *session) sweep(ctx context.Context) error {
 	last, wall := s.file.latest(), time.Now().UnixMilli()
 	// The time keeps versions growing where a restart has lost the file.
 	next := &snapshot{
-		version: max(last.version+1, s.restored+1, wall), taken: wall, last: s.closed.Load(),
-		lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(),
+		version: max(last.version+1, s.restored+1, wall), taken: wall,
+		lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(), history: s.history,
+	}
+	// After a crash the master may have answered more than its stand-in ever learns.
+	if s.closed.Load() && (!s.standsIn() || !s.crashed) {
+		next.last, next.locks = true, s.pullers.saveLocks(s.now())
 	}
 	if s.dirty.Swap(false) {
 		s.version.Store(next.version)
@@ -214,6 +224,9 @@ func (s *session) change(f func() error) error {
 }
 
 func (s *session) commit(ctx context.Context, cs []table.Commit, wait bool) error {
+	if s.standsIn() {
+		return s.o.Tables.CommitAhead(ctx, s.epoch, cs)
+	}
 	return s.change(func() error {
 		result, err := s.o.Tables.CommitOffsets(ctx, cs, wait)
 		if err == nil && result.Staled > 0 {

@@ -115,7 +115,7 @@ func (s *session) kept() error {
 
 // Settle implements CoordinatorService.
 func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	if err = cmp.Or(err, checkSettle(req)); err == nil && req.GetReplay() == 0 {
 		err = s.admit(req.GetCaller())
 	}
@@ -193,7 +193,7 @@ func apply(q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Sett
 
 // Skip implements CoordinatorService.
 func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (*configsyncv1.SkipResponse, error) {
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	if err = cmp.Or(checkHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
 		return nil, err
 	}
@@ -231,7 +231,7 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 func (c *Coordinator) PrepareCopy(
 	ctx context.Context, req *configsyncv1.PrepareCopyRequest,
 ) (*configsyncv1.PrepareCopyResponse, error) {
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	if err = cmp.Or(checkHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
 		return nil, err
 	}
@@ -254,18 +254,23 @@ func (c *Coordinator) PrepareCopy(
 			WithRemedy("use a group with a shorter name")
 	}
 	acks, err := s.copyAcks(ctx)
-	if err == nil {
+	confirm := errors.Is(err, errNoSlaves) && req.GetMayConfirm() && !s.standsIn() && !s.o.StorageRole().Failover
+	if err == nil || confirm {
 		err = s.ensureTopic(ctx, topic)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.PrepareCopyResponse{Topic: topic, Acks: acks, Epoch: s.epoch}, nil
+	return &configsyncv1.PrepareCopyResponse{Topic: topic, Acks: acks, Epoch: s.epoch, Confirm: confirm}, nil
 }
 
 // copyAcks returns how many slaves must confirm a copy. That is at least one wherever another node may become master:
 // its log could lack the copy while its snapshot has the message as finished.
 func (s *session) copyAcks(ctx context.Context) (int32, error) {
+	if s.standsIn() {
+		return 0, errNoSlaves.WithMsg("the broker group has no master to store a copy").
+			WithRemedy("start the master, or promote a slave; until then failed messages stay in their queue")
+	}
 	log, err := s.o.Storage.Log(ctx)
 	if err != nil {
 		return 0, unreachable(err)

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
@@ -17,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
-// magic is followed by a byte with the format. Release 2 has format 1.
-const magic, format = "TDIF", 2
+// magic is followed by a byte with the format. Release 2 has format 1, release 3 format 2.
+const magic, format = "TDIF", 3
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -32,6 +33,8 @@ type snapshot struct {
 	delivery uint64
 	// unlisted are the epochs whose receipts count although the lineage lacks them, as the log has nothing of them.
 	unlisted map[int64]issuer
+	history  history
+	locks    *savedLocks // nil: not known
 	data     []byte
 }
 
@@ -57,10 +60,15 @@ func (s *snapshot) appendHead(b []byte, format byte) []byte {
 		by := s.unlisted[epoch]
 		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, epoch), by.shared), by.key)
 	}
-	if s.last {
-		return append(b, 1)
+	b = append(b, byte(instrument.OneIf(s.last)))
+	if format == 2 {
+		return b
 	}
-	return append(b, 0)
+	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.history.id), s.history.at), s.history.time)
+	if s.last {
+		b = s.locks.append(b)
+	}
+	return b
 }
 
 func seal(b []byte) []byte { return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)) }
@@ -85,6 +93,12 @@ func parseSnapshot(data []byte) (*snapshot, *packed.Reader, error) {
 			s.unlisted[epoch] = issuer{shared: r.Varint(), key: r.Uvarint(math.MaxUint64)}
 		}
 		s.last = r.Uvarint(1) == 1
+	}
+	if s.format() > 2 {
+		s.history = history{id: r.Uvarint(math.MaxUint64), at: r.Varint(), time: r.Varint()}
+		if s.last {
+			s.locks = readLocks(r)
+		}
 	}
 	return s, r, r.Err()
 }
@@ -168,10 +182,14 @@ func decode(data []byte, wall int64, crashed bool) (state, error) {
 	return st, nil
 }
 
-// inFormat1 returns the snapshot as a node of release 2 reads it.
-func (s *snapshot) inFormat1() []byte {
-	if s.format() == 1 {
+// inFormat returns the snapshot for a node that reads no higher format than this one.
+func (s *snapshot) inFormat(highest int32) []byte {
+	if int32(s.format()) <= max(highest, 1) {
 		return s.data
+	}
+	if highest == 2 { // only the head differs
+		_, r, _ := parseSnapshot(s.data)
+		return seal(append(s.appendHead(nil, 2), r.Take(r.Left())...))
 	}
 	st, _ := decode(s.data, s.taken, false) // without subscriptions, groups go on from their committed offsets
 	b := s.appendHead(nil, 1)

@@ -43,7 +43,7 @@ func (s *session) subscription(
 			return sub, nil
 		}
 		if g.mu.Unlock(); err == nil {
-			err = g.whileStarting(ctx, func() error { return g.fixStart(ctx, topic, start, nil) })
+			err = g.whileStarting(ctx, func() error { return g.fixStart(ctx, topic, beginning{position: start}) })
 		}
 		if err != nil {
 			return nil, err
@@ -56,7 +56,7 @@ func (c *Coordinator) AlignStart(
 	ctx context.Context, req *configsyncv1.AlignStartRequest,
 ) (*configsyncv1.AlignStartResponse, error) {
 	topic, resp := req.GetTopic(), &configsyncv1.AlignStartResponse{}
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(topic)); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (c *Coordinator) AlignStart(
 	g.mu.Unlock()
 	return resp, g.whileStarting(ctx, func() (err error) {
 		if req.StartTimestamp != nil {
-			err = g.fixStart(ctx, topic, 0, req.StartTimestamp)
+			err = g.fixStart(ctx, topic, beginning{since: req.StartTimestamp})
 		}
 		for _, q := range s.o.Tables.Offsets(topic, g.name) {
 			if q.Offset != entry.NoOffset {
@@ -90,23 +90,31 @@ func (g *group) whileStarting(ctx context.Context, f func() error) error {
 	}
 }
 
+// beginning is where a new group starts.
+type beginning struct {
+	position configsyncv1.StartPosition
+	// since is a time from which it gets all messages, as when it has started in another broker group; may be nil.
+	since *int64
+	// chosen has the offsets at which a puller has begun already, by queue.
+	chosen map[int32]int64
+}
+
 // fixStart saves where the group begins in all queues of a topic, in one write, unless it has an offset there.
-// elsewhere is when it has started in another broker group, or nil.
-func (g *group) fixStart(ctx context.Context, topic string, start configsyncv1.StartPosition, elsewhere *int64) error {
+func (g *group) fixStart(ctx context.Context, topic string, from beginning) error {
 	s, epochs := g.s, map[int32]uint32{}
 	for _, q := range s.o.Tables.Offsets(topic, g.name) {
 		if epochs[q.Queue] = q.Epoch; q.Offset != entry.NoOffset {
 			return s.commit(ctx, nil, true) // subscriptions see only saved offsets
 		}
 	}
-	since := time.Now().UnixMilli()
-	awaited := slices.Contains(g.awaited, topic)
-	if awaited { // the group was there before every message
+	since, start := time.Now().UnixMilli(), s.startPosition(g.name, from.position)
+	awaited := slices.Contains(g.awaited, topic) // the group was there before every message
+	if awaited || s.standsIn() {                 // or the master may have its offsets
 		start, since = earliest, 0
 	}
-	starts, err := s.starts(ctx, topic, s.startPosition(g.name, start))
-	if err == nil && elsewhere != nil {
-		since = min(since, max(*elsewhere, 0))
+	starts, err := s.starts(ctx, topic, start)
+	if err == nil && from.since != nil {
+		since = min(since, max(*from.since, 0))
 		err = s.goBack(ctx, topic, starts, since)
 	}
 	if errors.Is(err, errNoTopic) && !awaited {
@@ -115,13 +123,16 @@ func (g *group) fixStart(ctx context.Context, topic string, start configsyncv1.S
 	if err != nil {
 		return err
 	}
+	for id, offset := range from.chosen {
+		starts[id] = min(starts[id], offset)
+	}
 	var all []table.Commit
 	for id, offset := range starts {
 		all = append(all,
 			table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Epoch: epochs[id]})
 	}
 	g.started[topic] = since
-	if err := s.commit(ctx, all, true); err != nil {
+	if err := s.commit(ctx, all, true); err != nil || s.standsIn() {
 		return err
 	}
 	s.awaitPeers(ctx, startWait, all[0]) // a master without these offsets would choose later ones

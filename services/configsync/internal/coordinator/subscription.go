@@ -56,6 +56,7 @@ type queue struct {
 	id        int32
 	readable  bool
 	committed int64 // in the saved table
+	first     int64 // at a stand-in: the first offset that its storage has
 	stall     stall // of its floor
 }
 
@@ -123,6 +124,12 @@ func (sub *subscription) setBounds(topic string, bounds map[int32]storage.Bounds
 			continue // no offset can be committed for it
 		}
 		q := sub.queue(source, id)
+		if sub.g.s.standsIn() { // the master may have what this slave has removed: see refresh
+			if q.first != b.Min {
+				clear(sub.tables[:])
+			}
+			q.first, b.Min = b.Min, 0
+		}
 		if b.Min > q.Floor() {
 			sub.countRemoved(q, b.Min)
 		}
@@ -157,6 +164,7 @@ func (sub *subscription) refresh() {
 			s.dirty.Store(true)
 		}
 		q.Follow(s.now(), at.Epoch, at.Offset)
+		q.readable = q.readable && q.Floor() >= q.first
 	}
 	sub.readQueues, sub.refusal = readable[receipt.Original], nil
 	sub.spill = readable[receipt.Retry] > 0 && len(sub.stored[receipt.Retry]) <= rocketmq.MaxTopic
@@ -193,6 +201,8 @@ func (sub *subscription) warn(now int64) {
 			}
 		}
 		switch log := sub.g.s.o.Log; {
+		case q.Floor() < q.first:
+			log.Warn("unread messages are older than the log of this slave, and wait for a master", attrs()...)
 		case !q.readable && q.Floor() < q.End():
 			log.Warn("unread messages lie in a queue that the topic hides; raise its read queues", attrs()...)
 		case q.Open() >= int(sub.g.s.openLimit()) && q.Next() < q.End():

@@ -18,7 +18,7 @@ const (
 )
 
 // IsMark reports whether the offsets of this group in this topic are a mark, and no consumer's.
-func IsMark(topic, group string) bool { return topic == markTopic || group == markGroup }
+func IsMark(topic, group string) bool { return topic == markTopic || table.IsMark(group) }
 
 // ForImport returns a table of consumer offsets in which each mark is the local one, or is left out. A mark of another
 // broker group, or of an earlier log, would hide the messages of a topic that was never deleted here.

@@ -212,6 +212,29 @@ func withGathered(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*
 	return next, err
 }
 
+// CommitAhead saves commits that a slave has taken in place of a master, and which count in the log of an epoch. The
+// table keeps its version, so the next master finds them ahead of its own offsets. Commits from before a reset are left
+// out.
+func (r *Registry) CommitAhead(ctx context.Context, epoch int64, batch []table.Commit) error {
+	return r.stores[entry.ConsumerOffsets].do(ctx, change{apply: func(own *table.Table) (*table.Table, error) {
+		if own.Version().State != epoch {
+			return nil, ErrPrecondition.WithField("version").With("have", own.Version()).With("epoch", epoch)
+		}
+		byGroup := map[queueKey][]entry.QueueOffset{}
+		for _, c := range batch {
+			have, exists := own.Offset(c.Topic, c.Group, c.Queue)
+			if q, outcome := c.Judge(have, exists); outcome == table.Taken && (!exists || q != have) {
+				group := queueKey{topic: c.Topic, group: c.Group}
+				byGroup[group] = append(byGroup[group], q)
+			}
+		}
+		if len(byGroup) == 0 {
+			return own, nil
+		}
+		return withGathered(own, byGroup)
+	}})
+}
+
 // takeBack puts what could not be saved back to what is gathered. c.mu is held.
 func (r *Registry) takeBack() {
 	c := &r.commits

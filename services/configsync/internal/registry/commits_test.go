@@ -212,9 +212,9 @@ func TestClampAfterTruncation(t *testing.T) {
 		}
 		return 1000
 	}
-	n, err := r.Adopt(t.Context(), entry.ConsumerOffsets, 4, limit, nil)
+	n, err := r.Adopt(t.Context(), entry.ConsumerOffsets, 4, table.Source{Limit: limit}, nil)
 	must(t, err)
-	delays, err := r.Adopt(t.Context(), entry.DelayOffsets, 4, limit, nil)
+	delays, err := r.Adopt(t.Context(), entry.DelayOffsets, 4, table.Source{Limit: limit}, nil)
 	n += delays
 	d, _ := r.Snapshot(entry.DelayOffsets).Delay(1)
 	must(t, r.saveCommits(t.Context()))
@@ -234,7 +234,7 @@ func TestAdoptUnderTheOwnVersion(t *testing.T) {
 	own := r.Snapshot(entry.ConsumerOffsets)
 	peer, err := withGathered(own, map[queueKey][]entry.QueueOffset{{topic: "T", group: "G"}: {{Offset: 120}}})
 	must(t, err)
-	_, err = r.Adopt(t.Context(), own.Kind(), own.Version().State, nil, []table.Source{{Table: peer}})
+	_, err = r.Adopt(t.Context(), own.Kind(), own.Version().State, table.Source{}, []table.Source{{Table: peer}})
 	must(t, err)
 	again := reopen(t, r, memfs.OnlySynced)
 	if v := again.Snapshot(own.Kind()).Version(); offsetOf(again) != 120 || v == own.Version() {

@@ -52,10 +52,10 @@ func completes(peer, own *table.Table) bool {
 }
 
 // Adopt joins peers' offsets into the local ones, resets those of truncated messages and gives the table a version of the
-// epoch, all in one saved change; see table.Adopt. limit is that of the local offsets, gathered commits included. It
-// completes a broken table as Join does, and returns the number of offsets that were lowered.
+// epoch, all in one saved change; see table.Adopt. own has the limits of the local offsets, gathered commits included.
+// It completes a broken table as Join does, and returns the number of offsets that were lowered.
 func (r *Registry) Adopt(
-	ctx context.Context, kind entry.Kind, epoch int64, limit table.Limit, peers []table.Source,
+	ctx context.Context, kind entry.Kind, epoch int64, own table.Source, peers []table.Source,
 ) (int, error) {
 	if err := r.saveCommits(ctx); err != nil {
 		return 0, err
@@ -63,8 +63,9 @@ func (r *Registry) Adopt(
 	heals := func(own *table.Table) bool {
 		return slices.ContainsFunc(peers, func(p table.Source) bool { return completes(p.Table, own) })
 	}
-	report, err := r.merge(ctx, kind, heals, func(own *table.Table) (*table.Table, table.Report, error) {
-		next, lowered, err := table.Adopt(table.Source{Table: own, Limit: limit}, peers, epoch, r.nowMS())
+	report, err := r.merge(ctx, kind, heals, func(t *table.Table) (*table.Table, table.Report, error) {
+		own.Table = t
+		next, lowered, err := table.Adopt(own, peers, epoch, r.nowMS())
 		return next, table.Report{Updated: lowered}, err
 	})
 	return report.Updated, err

@@ -28,7 +28,7 @@ type Tables interface {
 	CheckComplete(k entry.Kind) error
 	Join(ctx context.Context, peer *table.Table) (table.Report, error)
 	// Adopt joins and limits offsets, and stamps their table with the epoch. It returns how many it has lowered.
-	Adopt(ctx context.Context, k entry.Kind, epoch int64, own table.Limit, peers []table.Source) (int, error)
+	Adopt(ctx context.Context, k entry.Kind, epoch int64, own table.Source, peers []table.Source) (int, error)
 	// Lead stamps all tables, topics first, and later changes; it fails where a table is not complete. Resign ends it.
 	Lead(ctx context.Context, epoch int64) error
 	Resign()

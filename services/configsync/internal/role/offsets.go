@@ -28,6 +28,19 @@ type peerOffsets struct {
 	lineages []lineage.List
 }
 
+// stoodIn reports whether what the peer has ahead was committed there in place of the master, in the present log. A
+// peer that saves lineages takes the version of an epoch only when it has nothing ahead.
+func (p peerOffsets) stoodIn(r storage.Role) bool {
+	return p.table.Version().State == r.Epoch && len(r.Lineage) > 0 &&
+		lineage.Find(p.lineages, r.Epoch).Last() == r.Lineage.Last()
+}
+
+// lacksRetries reports whether the present log may lack retries that were on no slave in the epoch of t.
+func lacksRetries(r storage.Role, t *table.Table) bool {
+	epoch := t.Version().State
+	return !r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
+}
+
 // adopt joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table counts as
 // far as the log of its epoch is the present one. imported: an operator has just brought the local table.
 func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
@@ -39,7 +52,7 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 			continue
 		}
 		below := shared(r, p.table, p.lineages)
-		if current && m.tables.CheckComplete(k) == nil {
+		if current && m.tables.CheckComplete(k) == nil && !p.stoodIn(r) {
 			// This node has all offsets of its epoch. Higher ones are older, whatever the version of the peer's table.
 			below = min(below, start)
 		}
@@ -47,7 +60,7 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 		if err != nil {
 			return err
 		}
-		peers = append(peers, table.Source{Table: p.table, Limit: limit})
+		peers = append(peers, table.Source{Table: p.table, Limit: limit, Held: lacksRetries(r, p.table)})
 	}
 	below := shared(r, own, m.Lineages())
 	// A broker that had the folder writes the table without its epoch, and counts in this node's log.
@@ -63,7 +76,7 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 	if err != nil {
 		return err
 	}
-	n, err := m.tables.Adopt(ctx, k, r.Epoch, limit, peers)
+	n, err := m.tables.Adopt(ctx, k, r.Epoch, table.Source{Limit: limit, Held: lacksRetries(r, own)}, peers)
 	if n > 0 {
 		m.o.Log.Warn("offsets beyond the end of the log have been reset",
 			slog.String("kind", k.String()), slog.Int("offsets", n), slog.Int64("epoch", r.Epoch))

@@ -66,7 +66,7 @@ func (fakeTables) Join(context.Context, *table.Table) (table.Report, error) {
 	return table.Report{}, nil
 }
 
-func (fakeTables) Adopt(context.Context, entry.Kind, int64, table.Limit, []table.Source) (int, error) {
+func (fakeTables) Adopt(context.Context, entry.Kind, int64, table.Source, []table.Source) (int, error) {
 	return 0, nil
 }
 

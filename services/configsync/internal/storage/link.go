@@ -41,6 +41,17 @@ type Role struct {
 	Err     error // why it is no master; nil for an ordinary slave
 	// Upstream is the address of the storage that a slave has a link to.
 	Upstream string
+	// Log is the lineage of the storage's log in any role, and Readable how far readers see that log, bytes.
+	Log      lineage.List
+	Readable int64
+	// Succession is that of a master's epoch; nil: not known.
+	Succession *storagev1.Succession
+	Failover   bool // ha.failover
+}
+
+// Continues reports whether the log of a master has every message that was readable in an epoch.
+func (r Role) Continues(epoch int64) bool {
+	return epoch == r.Epoch || r.Succession.GetComplete() && r.Succession.GetPreviousEpoch() == epoch
 }
 
 // Options of a Link. Zero times get the defaults that are named.
@@ -162,23 +173,22 @@ func (l *Link) roleOf(st *storagev1.StatusResponse) Role {
 		return Role{Err: ErrOther.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).
 			With("node_id", st.GetNodeId())}
 	}
-	r := Role{Epoch: st.GetPromisedEpoch()}
+	r := Role{
+		Epoch: st.GetPromisedEpoch(), Readable: st.GetWatermarks().GetReadableOffset(),
+		Succession: st.GetSuccession(), Failover: st.GetFailover() != nil,
+	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
 		r.Upstream = up.GetAddress()
 	}
-	var last *storagev1.Epoch
-	if es := st.GetEpochs(); len(es) > 0 {
-		last = es[len(es)-1]
-		r.Epoch = max(r.Epoch, last.GetEpoch())
+	for _, e := range st.GetEpochs() {
+		r.Log = append(r.Log, lineage.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: e.GetId()})
 	}
+	r.Epoch = max(r.Epoch, r.Log.Last().Epoch)
 	isMaster := st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER
 	switch {
-	case isMaster && st.GetOpen() && last != nil:
-		r.Master, r.Epoch = true, last.GetEpoch()
-		for _, e := range st.GetEpochs() {
-			r.Lineage = append(r.Lineage, lineage.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: e.GetId()})
-		}
+	case isMaster && st.GetOpen() && len(r.Log) > 0:
+		r.Master, r.Epoch, r.Lineage = true, r.Log.Last().Epoch, r.Log
 	case isMaster:
 		r.Err = ErrNotOpen.With("storage_reason", st.GetReason())
 		if st.GetRemedy() != "" {

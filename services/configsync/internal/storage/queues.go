@@ -16,6 +16,9 @@ import (
 var ErrBeyondEnd = errdefs.New(errdefs.OutOfRange, "OFFSET_BEYOND_END", "the offset is beyond the end of the queue").
 	WithField("offset").WithRemedy("commit at most the queue's next offset, `end`")
 
+// ErrNoQueue is the storage's answer about a queue that has never had a message.
+var ErrNoQueue = errdefs.New(errdefs.NotFound, "NO_QUEUE", "there is no such queue")
+
 // Bounds are the first and the next offset of a queue.
 type Bounds struct{ Min, Max int64 }
 

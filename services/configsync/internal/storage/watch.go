@@ -37,16 +37,25 @@ type Log struct {
 	First, Readable  int64 // bytes
 	Required, InSync int32 // slaves
 	Async            bool  // its puts do not wait for Required slaves
+	// Written is its end, and Confirmed how far the best slave that may become master has it, bytes.
+	Written, Confirmed int64
 }
 
 // Log asks for the state of the log.
 func (q *Queues) Log(ctx context.Context) (Log, error) {
 	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
 	marks := st.GetWatermarks()
-	return Log{
-		marks.GetFirstOffset(), marks.GetReadableOffset(), st.GetRequiredAcks(), st.GetInSyncSlaves(),
-		st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
-	}, err
+	log := Log{
+		First: marks.GetFirstOffset(), Readable: marks.GetReadableOffset(), Written: marks.GetWrittenOffset(),
+		Required: st.GetRequiredAcks(), InSync: st.GetInSyncSlaves(),
+		Async: st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
+	}
+	for _, slave := range st.GetSlaves() {
+		if slave.GetInSync() && !slave.GetLegacy() {
+			log.Confirmed = max(log.Confirmed, slave.GetAckedOffset())
+		}
+	}
+	return log, err
 }
 
 // PutAcks asks how many slaves a put waits for.

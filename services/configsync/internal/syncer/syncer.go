@@ -61,7 +61,8 @@ type Syncer struct {
 
 	mu      sync.Mutex // guards the following
 	master  string
-	session *session // nil: none
+	session *session  // nil: none
+	lost    time.Time // when the last session ended
 }
 
 // New makes a syncer.
@@ -147,6 +148,19 @@ func (s *Syncer) set(master string, se *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.master, s.session = master, se
+	if se == nil {
+		s.lost = time.Now()
+	}
+}
+
+// Lost returns when this node last followed a master: now while it does, the zero time if it never has.
+func (s *Syncer) Lost() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.session != nil {
+		return time.Now()
+	}
+	return s.lost
 }
 
 // Master returns the address of the master that is followed, or "".

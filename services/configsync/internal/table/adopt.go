@@ -28,6 +28,15 @@ func (l Limit) of(kind entry.Kind, key string, queue int32) int64 {
 type Source struct {
 	Table *Table
 	Limit Limit
+	// Held: the present log may lack retries that the master of that epoch has stored, so its Held marks limit too.
+	Held bool
+}
+
+func (s Source) held(key string, queue int32) (int64, bool) {
+	if !s.Held || s.Table.kind != entry.ConsumerOffsets {
+		return 0, false
+	}
+	return s.Table.held(key, queue)
 }
 
 // Exceeds reports whether an offset lies beyond the limit.
@@ -82,8 +91,10 @@ func (e *Edit) clamp(sources []Source) (int, error) {
 	for i := range e.base.tree.Ascend("") {
 		var low []entry.QueueOffset
 		for q := range asOffsets(i.Value).All() {
-			if end := reached(sources, i.Key, q.Queue); q.Offset > end {
-				low = append(low, entry.QueueOffset{Queue: q.Queue, Epoch: epoch, Offset: end})
+			// Sharing members may have finished a message above an offset that has not moved.
+			_, held := sources[0].held(i.Key, q.Queue)
+			if end := reached(sources, i.Key, q.Queue); q.Offset > end || held {
+				low = append(low, entry.QueueOffset{Queue: q.Queue, Epoch: epoch, Offset: min(q.Offset, end)})
 			}
 		}
 		switch lowered += len(low); {
@@ -104,7 +115,11 @@ func reached(sources []Source, key string, queue int32) int64 {
 	end := int64(entry.NoOffset)
 	for _, s := range sources {
 		e, _ := s.Table.Get(key)
-		if q, ok := asOffsets(e.Value).Get(queue); ok && q.Offset > end {
+		q, ok := asOffsets(e.Value).Get(queue)
+		if mark, held := s.held(key, queue); held {
+			q.Offset = min(q.Offset, mark)
+		}
+		if ok && q.Offset > end {
 			end = max(end, min(q.Offset, s.Limit.of(s.Table.kind, key, queue)))
 		}
 	}

@@ -253,7 +253,7 @@ func TestClampAfterTruncation(t *testing.T) {
 		}
 		return 1000
 	}
-	clamped, n, err := Adopt(Source{slave, limit}, nil, 2, 5)
+	clamped, n, err := Adopt(Source{Table: slave, Limit: limit}, nil, 2, 5)
 	q, _ := clamped.Offset("T", "G", 0)
 	u, _ := clamped.Offset("U", "G", 0)
 	if n != 1 || err != nil || q != (entry.QueueOffset{Epoch: 1, Offset: 70}) || u.Offset != 100 {
@@ -276,13 +276,13 @@ func TestClampAfterTruncation(t *testing.T) {
 		_, err = e.CommitDelay(2, 90)
 		must(t, err)
 	})
-	delays, n, err = Adopt(Source{delays, limit}, nil, 1, 1)
+	delays, n, err = Adopt(Source{Table: delays, Limit: limit}, nil, 1, 1)
 	one, _ := delays.Delay(1)
 	two, _ := delays.Delay(2)
 	if n != 1 || err != nil || one != (entry.Delay{Offset: 70, Epoch: 1}) || two.Offset != 90 {
 		t.Errorf("%d %v: %+v %+v", n, err, one, two)
 	}
-	if _, n, err := Adopt(Source{clamped, limit}, nil, 2, 1); n != 0 || err != nil {
+	if _, n, err := Adopt(Source{Table: clamped, Limit: limit}, nil, 2, 1); n != 0 || err != nil {
 		t.Errorf("again: %d %v", n, err)
 	}
 }
@@ -294,10 +294,11 @@ func TestEpochsEnd(t *testing.T) {
 	if _, err := own.Edit(1, 1).NewEpoch(); !errors.Is(err, ErrEpochs) {
 		t.Errorf("%v", err)
 	}
-	if _, _, err := Adopt(Source{own, func(string, int32) int64 { return 10 }}, nil, 1, 1); !errors.Is(err, ErrEpochs) {
+	low := Source{Table: own, Limit: func(string, int32) int64 { return 10 }}
+	if _, _, err := Adopt(low, nil, 1, 1); !errors.Is(err, ErrEpochs) {
 		t.Errorf("%v", err)
 	}
-	if _, _, err := Adopt(Source{own, func(string, int32) int64 { return 60 }}, nil, 1, 1); err != nil {
+	if _, _, err := Adopt(Source{Table: own, Limit: func(string, int32) int64 { return 60 }}, nil, 1, 1); err != nil {
 		t.Errorf("nothing to lower: %v", err)
 	}
 }

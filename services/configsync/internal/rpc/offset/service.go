@@ -64,6 +64,12 @@ type Coordinator interface {
 	Committed(group string)
 	// WasReset returns the peers that have not saved a reset in time.
 	WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
+	// Moved lets the consumers of a group follow a reset.
+	Moved(group string, resetEpoch uint32)
+	// Session returns an error unless the coordinator with this number serves. CommitAhead commits at one that stands
+	// in.
+	Session(id uint64) (standsIn bool, _ error)
+	CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error
 	// Account returns the messages that a group has left in a queue, and those that retention has taken from it.
 	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
 	// Forget drops what it knows of where a group stands.
@@ -126,15 +132,17 @@ func (s *Service) CommitBatch(ctx context.Context, req *configsyncv1.CommitBatch
 	if n := len(req.GetOffsets()); n == 0 || n > maxBatch {
 		return nil, errdefs.Invalid("offsets", "%d offsets, not 1 to %d", n, maxBatch)
 	}
+	switch standsIn, err := s.session(req.GetSession()); {
+	case err != nil:
+		return nil, err
+	case standsIn && !req.GetLower():
+		return s.commitAhead(ctx, req)
+	}
 	cs, err := s.commits(ctx, req.GetOffsets(), "offsets")
 	if err != nil {
 		return nil, err
 	}
-	held, err := s.commit(ctx, cs, req.GetDurable(), "offsets")
-	if err != nil {
-		return nil, err
-	}
-	return &configsyncv1.CommitBatchResponse{Offsets: held}, nil
+	return s.commitBatch(ctx, req, cs)
 }
 
 // commits checks offsets of a request; field names them.
@@ -166,10 +174,7 @@ func at(field string, i int, err error) error {
 
 // check checks one offset.
 func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
-	c := table.Commit{Topic: o.GetTopic(), Group: o.GetGroup(), Queue: o.GetQueueId(), Offset: o.GetOffset()}
-	if o != nil && o.ResetEpoch != nil {
-		c.Guard, c.Epoch = true, o.GetResetEpoch()
-	}
+	c := commitOf(o)
 	if err := c.Validate(); err != nil {
 		return c, err
 	}
@@ -194,6 +199,11 @@ func (s *Service) commit(ctx context.Context, cs []table.Commit, wait bool, fiel
 		return nil, err
 	}
 	defer s.role.Leave()
+	return s.commitEntered(ctx, cs, wait, field)
+}
+
+// commitEntered is commit for a caller that has entered the role.
+func (s *Service) commitEntered(ctx context.Context, cs []table.Commit, wait bool, field string) ([]int64, error) {
 	if err := s.noneStale(cs, field); err != nil {
 		return nil, err
 	}

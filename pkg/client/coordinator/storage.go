@@ -1,0 +1,87 @@
+package coordinator
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// source says at which storage the offsets of a coordinator count: at the master of its epoch or of a later one, or at
+// the slave beside which it stands in. An earlier master may have other messages at the same queue offsets.
+type source struct {
+	epoch    int64
+	standsIn bool
+	nodeID   int64 // of that slave
+}
+
+func sourceOf(epoch int64, standIn *int64) source {
+	if standIn == nil {
+		return source{epoch: epoch}
+	}
+	return source{epoch, true, *standIn}
+}
+
+// master is a storage that was found for a source.
+type master struct {
+	*nodes.Node
+	source
+	// readsSingly is set for a storage that does not have GetMany.
+	readsSingly atomic.Bool
+}
+
+func (m *master) serves(s source) bool {
+	return m != nil && (m.source == s || !m.standsIn && !s.standsIn && m.epoch >= s.epoch)
+}
+
+// atStorage calls f with the storage of a source.
+func (c *Client) atStorage(ctx context.Context, s source, f func(*master) error) (err error) {
+	m := c.master.Load()
+	for !m.serves(s) {
+		m, err = together(ctx, &c.search, func(ctx context.Context) (found *master, err error) {
+			c.storages.Reconnect()
+			found = &master{source: s}
+			if s.standsIn {
+				found.Node, err = c.storages.Numbered(ctx, s.nodeID, s.epoch)
+			} else {
+				found.Node, err = c.storages.MasterOf(ctx, s.epoch)
+			}
+			return found, err
+		})
+		if err != nil {
+			return err
+		}
+		c.master.Store(m)
+	}
+	if err = f(m); err == nil {
+		return nil
+	}
+	if err = nodes.Explain(err, m.Addr); outage(err) {
+		c.master.CompareAndSwap(m, nil)
+	}
+	return err
+}
+
+// persist is atStorage that goes on over outages, and until the storage knows a topic that was just created.
+func (c *Client) persist(ctx context.Context, s source, f func(*master) error) error {
+	for pause := (backoff.Backoff{Min: 10 * time.Millisecond, Max: nodes.LongestPause}); ; {
+		err := c.atStorage(ctx, s, f)
+		if !outage(err) && errdefs.ReasonOf(err) != ErrTopicNotFound.Reason || !pause.Wait(ctx) {
+			return err
+		}
+	}
+}
+
+// get reads at a storage, or at the slave that this master has named for these messages.
+func (c *Client) get(ctx context.Context, m *master, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	if resp := c.detours.FromSlave(ctx, c.detours.Remembered(req), req); resp != nil {
+		return resp, nil
+	}
+	resp, err := m.Msg.Get(ctx, req)
+	c.detours.Remember(req, resp)
+	return resp, err
+}

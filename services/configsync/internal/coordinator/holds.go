@@ -1,0 +1,119 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// A group goes on past a failed message once its retry or dead letter is stored. If no slave has that copy, a slave
+// that becomes master would have the offset and lack the copy. So the offsets are first noted as table.Held: such a
+// master goes back to them. The marks go when a slave has caught up.
+
+// confirmWait is how long a copy waits for a slave that is in sync.
+const confirmWait = 300 * time.Millisecond
+
+// ConfirmCopy implements CoordinatorService.
+func (c *Coordinator) ConfirmCopy(
+	ctx context.Context, req *configsyncv1.ConfirmCopyRequest,
+) (*configsyncv1.ConfirmCopyResponse, error) {
+	s, err := c.leading()
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic())); err != nil {
+		return nil, err
+	}
+	held, err := s.holdUnlessConfirmed(ctx, req.GetGroup(), req.GetTopic(), req.GetCopyEnd(), confirmWait)
+	if held && s.o.StorageRole().Failover { // an elected master has all that was readable, and goes back to no mark
+		return nil, errNoSlaves
+	}
+	return &configsyncv1.ConfirmCopyResponse{Held: held}, err
+}
+
+// holdUnlessConfirmed marks a group's offsets in a topic and its retry topics, unless a slave has the log up to an end
+// within a time, or no other node can become master.
+func (s *session) holdUnlessConfirmed(
+	ctx context.Context, group, topic string, end int64, wait time.Duration,
+) (held bool, _ error) {
+	if len(s.o.Peers) == 0 {
+		return false, nil
+	}
+	for deadline := time.Now().Add(wait); ; {
+		log, err := s.o.Storage.Log(ctx)
+		end = min(end, log.Written) // a later one is in a log that is lost
+		switch {
+		case err != nil:
+			return false, unreachable(err)
+		case log.Confirmed >= end:
+			return false, nil
+		case log.InSync == 0 || !time.Now().Before(deadline):
+			return true, s.marks.inTurn(ctx, func() error {
+				s.marks.heldUntil = max(s.marks.heldUntil, end)
+				return s.write(ctx, s.missingHolds(group, topic))
+			})
+		case !backoff.Sleep(ctx, askAgain):
+			return false, ctx.Err()
+		}
+	}
+}
+
+// missingHolds returns the marks for those offsets that have none. One that is there stays: it is the lower one.
+func (s *session) missingHolds(group, topic string) (all []table.Reset) {
+	stored, name := []string{rocketmq.RetryPrefix + group}, table.Held.Of(group)
+	for source := range receipt.Sources {
+		stored = append(stored, source.Topic(group, topic))
+	}
+	saved := s.o.Tables.Snapshot(entry.ConsumerOffsets)
+	for _, topic := range stored {
+		offsets := s.o.Tables.Offsets(topic, group)
+		if len(offsets) == 0 && s.o.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
+			offsets = []entry.QueueOffset{{}} // a retry topic in which the group has not committed yet
+		}
+		for _, at := range offsets {
+			hold := table.Reset{Topic: topic, Group: name, Queue: at.Queue, Offset: max(at.Offset, 0)}
+			mark, ok := saved.Offset(topic, name, at.Queue)
+			if (!ok || mark.Offset == entry.NoOffset) && hold.Validate() == nil {
+				all = append(all, hold)
+			}
+		}
+	}
+	return all
+}
+
+// releaseHolds removes the marks once a slave has every copy that they were made for. found says that the table has
+// some, which may be of an earlier coordinator.
+func (s *session) releaseHolds(ctx context.Context, found bool) error {
+	return s.marks.inTurn(ctx, func() error {
+		if s.marks.heldUntil == 0 && !found {
+			return nil
+		}
+		log, err := s.o.Storage.Log(ctx)
+		if err != nil {
+			return err
+		}
+		if found {
+			s.marks.heldUntil = max(s.marks.heldUntil, log.Written)
+		}
+		if log.Confirmed < s.marks.heldUntil && len(s.o.Peers) > 0 {
+			return nil
+		}
+		var all []table.Reset
+		for key, offsets := range s.o.Tables.AllOffsets("") {
+			topic, name, _ := entry.SplitOffsetKey(key)
+			for at := range offsets.All() {
+				if table.Held.Is(name) && at.Offset != entry.NoOffset {
+					all = append(all, table.Reset{Topic: topic, Group: name, Queue: at.Queue, Offset: entry.NoOffset})
+				}
+			}
+		}
+		if err = s.write(ctx, all); err == nil {
+			s.marks.heldUntil = 0
+		}
+		return err
+	})
+}

@@ -1,0 +1,213 @@
+package coordinator
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/packed"
+)
+
+// An orderly puller works on a queue while it has its lock. The last snapshot of a coordinator has all locks. After a
+// crash the proxies name those that they know; any other queue goes only to the client that is working on it, until the
+// lock that a client may hold has run out.
+
+// Times, milliseconds.
+const (
+	// lockTime is RocketMQ's. A client renews its locks every 20 s, and trusts them for 30 s.
+	lockTime = minute
+	// doubtTime is those 30 s, and time for an old coordinator to notice that it no longer leads.
+	doubtTime = 35_000
+)
+
+// maxLocks bounds the locks of all groups.
+const maxLocks = 1_000_000
+
+var errLocksUnknown = errdefs.New(errdefs.FailedPrecondition, "LOCKS_UNKNOWN",
+	"the coordinator has just started, and a client of the one before may hold the lock").WithRemedy("try again")
+
+type lockKey struct {
+	topic string
+	id    int32
+}
+
+func keyOf(q *configsyncv1.TopicQueue) lockKey { return lockKey{q.GetTopic(), q.GetQueueId()} }
+
+type queueLock struct {
+	owner   string // empty: the queue is known to be free
+	address string // of the owner's connection
+	until   int64
+	wanted  bool  // by another puller
+	stall   stall // of the group's offset
+}
+
+// ownedBy reports whether the sender of a request has the lock. Two processes can have one client id, and one process
+// can connect anew.
+func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *pullGroup) bool {
+	if l.owner != req.GetClientId() {
+		return false
+	}
+	if l.address == req.GetAddress() || req.GetRenewal() {
+		return true
+	}
+	for _, report := range g.reports {
+		if slices.ContainsFunc(report.GetPullers(), func(p *configsyncv1.Puller) bool {
+			return p.GetClientId() == l.owner && p.GetAddress() == l.address
+		}) {
+			return false
+		}
+	}
+	return true
+}
+
+func (ps *pullers) lock(req *configsyncv1.LockQueuesRequest, now int64) (held []*configsyncv1.TopicQueue, _ error) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g, err := ps.group(req.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	// An answer without a queue makes its owner stop. After an error it goes on for as long as it trusts its lock.
+	unknown := false
+	for _, q := range req.GetQueues() {
+		key := keyOf(q)
+		l := g.locks[key]
+		known := l != nil && now < l.until
+		switch {
+		case known && l.owner != "" && !l.ownedBy(req, g):
+			l.wanted = l.wanted || !req.GetUnlock()
+		case req.GetUnlock():
+			ps.unlock(g, key)
+			if now < ps.doubtUntil && (known || req.GetRenewal()) {
+				ps.setLock(g, key, "", "", ps.doubtUntil)
+			}
+		case !known && now < ps.doubtUntil && (now < gatherTime || !req.GetRenewal()):
+			unknown, g.awaitsLock = true, true
+		case ps.setLock(g, key, req.GetClientId(), req.GetAddress(), now+lockTime):
+			held = append(held, q)
+		}
+	}
+	if unknown {
+		return nil, errLocksUnknown
+	}
+	return held, nil
+}
+
+// inheritLock takes over a lock that an earlier coordinator has given.
+func (ps *pullers) inheritLock(g *pullGroup, l *configsyncv1.QueueLock, now int64) {
+	key, until := keyOf(l.GetQueue()), now+lockTime-max(0, millis(l.GetAge()))
+	if held := g.locks[key]; until > now && (held == nil || held.until < until) {
+		ps.setLock(g, key, l.GetClientId(), l.GetAddress(), until)
+	}
+}
+
+// setLock reports whether there was room for the lock.
+func (ps *pullers) setLock(g *pullGroup, key lockKey, owner, address string, until int64) bool {
+	if g.locks[key] == nil {
+		if ps.locks >= maxLocks {
+			return false
+		}
+		ps.locks++
+		g.locks[key] = &queueLock{}
+	}
+	l := g.locks[key]
+	l.owner, l.address, l.until = owner, address, until
+	return true
+}
+
+// unlock frees a queue. A puller that was refused it would else ask again only after 20 s.
+func (ps *pullers) unlock(g *pullGroup, key lockKey) {
+	l := g.locks[key]
+	if l != nil {
+		ps.locks--
+		delete(g.locks, key)
+	}
+	if l != nil && l.wanted || g.awaitsLock {
+		g.announce()
+	}
+}
+
+func (ps *pullers) expireLocks(g *pullGroup, now int64) {
+	for key, l := range g.locks {
+		if now >= l.until {
+			ps.unlock(g, key)
+		}
+	}
+	if g.awaitsLock && now >= ps.doubtUntil {
+		g.awaitsLock = false
+		g.announce()
+	}
+}
+
+// savedLocks are the locks in the last snapshot of a coordinator.
+type savedLocks struct {
+	doubt   int64 // what is left of the doubt after an earlier crash, ms
+	byGroup []groupLock
+}
+
+type groupLock struct {
+	group string
+	*configsyncv1.QueueLock
+}
+
+func (ps *pullers) saveLocks(now int64) *savedLocks {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	saved := &savedLocks{doubt: max(0, ps.doubtUntil-now)}
+	for name, g := range ps.groups {
+		for key, l := range g.locks {
+			if l.owner != "" && now < l.until {
+				saved.byGroup = append(saved.byGroup, groupLock{name, &configsyncv1.QueueLock{
+					ClientId: l.owner, Address: l.address, Age: duration(now + lockTime - l.until),
+					Queue: &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.id},
+				}})
+			}
+		}
+	}
+	return saved
+}
+
+// restoreLocks begins with the locks of a snapshot that was taken age ms ago. exact says that there are no others.
+func (ps *pullers) restoreLocks(saved *savedLocks, exact bool, age int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	switch {
+	case !exact:
+		ps.doubtUntil = doubtTime
+	case saved != nil && age < lockTime:
+		ps.doubtUntil = saved.doubt
+		for _, l := range saved.byGroup {
+			if g, err := ps.group(l.group); err == nil {
+				aged := proto.CloneOf(l.QueueLock)
+				aged.Age = duration(millis(l.GetAge()) + max(0, age))
+				ps.inheritLock(g, aged, 1)
+			}
+		}
+	}
+}
+
+func (s *savedLocks) append(b []byte) []byte {
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.doubt)), uint64(len(s.byGroup)))
+	for _, l := range s.byGroup {
+		b = packed.AppendText(packed.AppendText(b, l.group), l.GetQueue().GetTopic())
+		b = binary.AppendUvarint(b, uint64(l.GetQueue().GetQueueId()))
+		b = packed.AppendText(packed.AppendText(b, l.GetClientId()), l.GetAddress())
+		b = binary.AppendUvarint(b, uint64(millis(l.GetAge())))
+	}
+	return b
+}
+
+func readLocks(r *packed.Reader) *savedLocks {
+	s := &savedLocks{doubt: int64(r.Uvarint(doubtTime))}
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		s.byGroup = append(s.byGroup, groupLock{r.Text(), &configsyncv1.QueueLock{
+			Queue:    &configsyncv1.TopicQueue{Topic: r.Text(), QueueId: int32(r.Uvarint(math.MaxInt32))},
+			ClientId: r.Text(), Address: r.Text(), Age: duration(int64(r.Uvarint(lockTime))),
+		}})
+	}
+	return s
+}

@@ -1,0 +1,87 @@
+package coordinator
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+)
+
+// locks reports whether a client gets queue 0.
+func (r *rig) locks(id string, change ...func(*configsyncv1.LockQueuesRequest)) bool {
+	r.t.Helper()
+	req := lockRequest(id, false)
+	for _, f := range change {
+		f(req)
+	}
+	resp, err := r.c.LockQueues(r.ctx(), req)
+	if !errors.Is(err, errLocksUnknown) {
+		r.must(err)
+	}
+	return len(resp.GetHeld()) > 0
+}
+
+func renewal(req *configsyncv1.LockQueuesRequest)   { req.Renewal = true }
+func unlocking(req *configsyncv1.LockQueuesRequest) { req.Unlock = true }
+
+func TestLocksOutliveAPlannedChange(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.check(r.locks("a"), "the first coordinator gives no lock")
+		r.handOver(10 * time.Second)
+		r.check(!r.locks("b"), "the queue goes to another client")
+		pass(49 * time.Second)
+		r.check(!r.locks("b"), "the lock has run out early")
+		pass(time.Second)
+		r.check(r.locks("b"), "the lock does not run out")
+		r.locks("b", unlocking)
+		r.handOver(0)
+		r.check(r.locks("a"), "a free queue waits")
+	})
+}
+
+func TestAfterACrashOnlyTheOwnerGetsAQueue(t *testing.T) {
+	simulate(t, func(r *rig) {
+		before := r.snapshot()
+		r.check(r.locks("a"), "no lock")
+		r.restart(before)
+		r.check(!r.locks("a", renewal), "a lock before the proxies have reported")
+		pass(gatherTime * time.Millisecond)
+		r.handOver(0) // the doubt goes on
+		pass((doubtTime - gatherTime - 1000) * time.Millisecond)
+		r.check(!r.locks("b"), "the queue goes to another client while its owner trusts its lock")
+		pass(time.Second)
+		r.check(r.locks("b"), "the queue stays without an owner")
+
+		r.restart(before)
+		pass(gatherTime * time.Millisecond)
+		r.check(r.locks("a", renewal) && !r.locks("b"), "the owner does not keep its queue")
+		r.locks("a", unlocking)
+		r.check(r.locks("b"), "a queue that was given up waits")
+	})
+}
+
+func TestTwoProcessesWithOneClientID(t *testing.T) {
+	r := newPullRig(t)
+	proxy, report := r.connect(), reportOf("a", "a", "a")
+	for i, address := range []string{"first", "second", "first at another port"} {
+		report.Pullers[i].Address, report.Pullers[i].Elsewhere = address, i == 2
+	}
+	r.say(proxy, report, gatherTime)
+	holds := func(address string, renewal bool) bool {
+		req := lockRequest("a", false)
+		req.Address, req.Renewal = address, renewal
+		held, err := r.lock(req, gatherTime)
+		return err == nil && len(held) == 1
+	}
+	if !holds("first", false) || holds("second", false) {
+		t.Error("both have the queue, or none")
+	}
+	var described configsyncv1.DescribeGroupResponse
+	if r.describe("G", &described); described.GetMemberCount() != 2 {
+		t.Errorf("members: %v", described.GetMembers())
+	}
+	if !holds("first anew", true) || !holds("second", false) {
+		t.Error("a connection that is gone keeps the lock")
+	}
+}

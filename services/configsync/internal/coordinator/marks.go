@@ -1,0 +1,177 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// This file keeps what the coordinator notes about resets; holds.go has the other kind of table.Mark.
+
+// rescanTime is how often the table is searched although it has no new reset: a peer's offsets can bring older ones.
+const rescanTime = 30 * time.Second
+
+// marks is the state behind the marks of a session.
+type marks struct {
+	turn chan struct{} // capacity 1: held while marks are written; it guards heldUntil
+	// heldUntil is how far a slave must have the log before the Held marks go, bytes; 0: there are none.
+	heldUntil int64
+
+	mu        sync.Mutex
+	followers map[groupQueue]*followers
+	count     int // of the client ids in them
+}
+
+// followers are the broadcasting pullers that have followed a reset.
+type followers struct {
+	resetEpoch uint32
+	since      int64
+	clients    map[string]bool
+}
+
+// inTurn serializes the writers of marks.
+func (m *marks) inTurn(ctx context.Context, f func() error) error {
+	select {
+	case m.turn <- struct{}{}:
+		defer func() { <-m.turn }()
+		return f()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (m *marks) follow(q groupQueue, resetEpoch uint32, client string, now int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.followers == nil {
+		m.followers = map[groupQueue]*followers{}
+	}
+	f := m.followers[q]
+	if f == nil || f.resetEpoch != resetEpoch {
+		m.drop(q)
+		f = &followers{resetEpoch: resetEpoch, since: now, clients: map[string]bool{}}
+	}
+	if !f.clients[client] && m.count < maxLocks {
+		m.followers[q], f.clients[client] = f, true
+		m.count++
+	}
+}
+
+func (m *marks) drop(q groupQueue) {
+	if f := m.followers[q]; f != nil {
+		m.count -= len(f.clients)
+		delete(m.followers, q)
+	}
+}
+
+func (m *marks) hasFollowed(q groupQueue, resetEpoch uint32, client string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f := m.followers[q]
+	return f != nil && f.resetEpoch == resetEpoch && f.clients[client]
+}
+
+// expired removes and returns the resets whose first follower came before a time.
+func (m *marks) expired(before int64) map[groupQueue]*followers {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	old := maps.Clone(m.followers)
+	maps.DeleteFunc(old, func(_ groupQueue, f *followers) bool { return f.since > before })
+	for q := range old {
+		m.drop(q)
+	}
+	return old
+}
+
+// write saves marks, or removes offsets.
+func (s *session) write(ctx context.Context, all []table.Reset) error {
+	if len(all) == 0 {
+		return nil
+	}
+	return s.change(func() error {
+		_, err := s.o.Tables.ResetOffsets(ctx, all)
+		return err
+	})
+}
+
+// markResets notes the resets of a group in a topic that have no marks yet. That is before the first commit of a puller
+// can follow them. A failure only prolongs the doubt about pullers that connect anew.
+func (s *session) markResets(ctx context.Context, group, topic string) {
+	err := s.marks.inTurn(ctx, func() error {
+		unmarked := slices.DeleteFunc(s.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
+			mark, _ := s.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, table.ResetTo.Of(group), at.Queue)
+			return at.Epoch == 0 || at.Offset == entry.NoOffset || mark.Epoch > at.Epoch
+		})
+		if len(unmarked) == 0 {
+			return nil
+		}
+		ends, err := s.o.Storage.List(ctx, topic, 0)
+		if err != nil {
+			return err
+		}
+		var all []table.Reset
+		for _, at := range unmarked {
+			end := ends.Max(topic, at.Queue)
+			all = append(all,
+				table.Reset{Topic: topic, Group: table.ResetTo.Of(group), Queue: at.Queue, Offset: at.Offset},
+				table.Reset{Topic: topic, Group: table.ResetEnd.Of(group), Queue: at.Queue, Offset: end})
+		}
+		return s.write(ctx, all)
+	})
+	if err != nil {
+		s.o.Log.Debug("a reset is not marked", slog.String("group", group), slog.Any("error", err))
+	}
+}
+
+// tend looks after resets and marks while the node leads.
+func (s *session) tend(ctx context.Context) {
+	var seen uint32
+	var scanned time.Time
+	for backoff.Sleep(ctx, saveInterval) {
+		offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
+		held := false
+		if offsets.ResetEpoch() != seen || time.Since(scanned) >= rescanTime {
+			held, seen, scanned = s.scan(offsets), offsets.ResetEpoch(), time.Now()
+		}
+		if err := s.releaseHolds(ctx, held); err != nil {
+			s.o.Log.Debug("held offsets are not released", slog.Any("error", err))
+		}
+		if err := s.endBroadcastResets(ctx); err != nil {
+			s.o.Log.Debug("the offsets of a broadcasting group are not removed", slog.Any("error", err))
+		}
+	}
+}
+
+// scan tells pullers of the resets that came by an import or from a peer, and reports whether an offset is held.
+func (s *session) scan(offsets *table.Table) (held bool) {
+	for e := range offsets.Ascend("") {
+		queues, _ := e.Value.(*entry.Offsets)
+		_, group, _ := entry.SplitOffsetKey(e.Key)
+		if table.Held.Is(group) {
+			held = held || hasOffset(queues)
+		} else if epoch := queues.Epoch(); epoch > 0 {
+			s.pullers.moved(group, epoch, s.now())
+		}
+	}
+	return held
+}
+
+// endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.
+func (s *session) endBroadcastResets(ctx context.Context) error {
+	var all []table.Reset
+	for q, f := range s.marks.expired(s.now() - awayTime.Milliseconds()) {
+		at, _ := s.offsetIn(q)
+		untouched, _ := s.sinceReset(ctx, q, at)
+		if at.Epoch == f.resetEpoch && untouched && !s.pullers.serve(q.group) && !s.hasMembers(q.group) {
+			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
+		}
+	}
+	return s.write(ctx, all)
+}

@@ -1,0 +1,174 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+type position = configsyncv1.QueryPositionResponse
+
+// QueryPosition implements CoordinatorService.
+func (c *Coordinator) QueryPosition(ctx context.Context, req *configsyncv1.QueryPositionRequest) (*position, error) {
+	s, err := c.serving(ctx)
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkQueue(req.GetQueue()),
+		checkClient(req.GetClaim().GetBroadcaster(), false)); err != nil {
+		return nil, err
+	}
+	q, claim := groupQueue{req.GetGroup(), req.GetQueue().GetTopic(), req.GetQueue().GetQueueId()}, req.GetClaim()
+	if !s.standsIn() {
+		if err := s.prepare(ctx, q, claim); err != nil {
+			return nil, err
+		}
+	}
+	at, started := s.offsetIn(q)
+	resp := &position{ResetEpoch: at.Epoch, Serving: s.identity, History: s.history.id}
+	if at.Offset != entry.NoOffset {
+		resp.Offset = &at.Offset
+	}
+	now := situation{at: at}
+	now.untouched, now.behind = s.sinceReset(ctx, q, at)
+	switch {
+	case claim != nil:
+		err = s.survey(ctx, q, claim, &now)
+		resp.Verdict, resp.RewindTo = now.judge(claim), now.truncatedAt
+		if err == nil && resp.GetVerdict() == stay && claim.GetBroadcaster() != "" && now.untouched {
+			s.marks.follow(q, at.Epoch, claim.GetBroadcaster(), s.now())
+		}
+	case resp.Offset == nil:
+		resp.Started = started || s.standsIn()
+		err = s.findStart(ctx, q, resp)
+	}
+	return resp, err
+}
+
+// prepare makes the changes that come before a puller reads or commits in a queue.
+func (s *session) prepare(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
+	if claim == nil {
+		s.handToPullers(ctx, q.group, q.topic, q.id)
+		return ctx.Err()
+	}
+	if claim.GetCopyEnd() > 0 { // its proxy may not have reached ConfirmCopy
+		if _, err := s.holdUnlessConfirmed(ctx, q.group, q.topic, claim.GetCopyEnd(), 0); err != nil {
+			return err
+		}
+	}
+	if _, started := s.offsetIn(q); started || claim.GetStart() == nil || isRetry(q.topic) {
+		return nil
+	}
+	g, err := s.use(q.group)
+	if err != nil {
+		return err
+	}
+	g.mu.Unlock()
+	from := beginning{since: claim.GetStart().Timestamp, chosen: map[int32]int64{q.id: max(claim.GetCommitted(), 0)}}
+	if from.since != nil {
+		from.position = latest
+	}
+	return g.whileStarting(ctx, func() error { return g.fixStart(ctx, q.topic, from) })
+}
+
+func isRetry(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
+
+// offsetIn returns a group's offset in a queue, and whether it has one in any queue of the topic.
+func (s *session) offsetIn(q groupQueue) (at entry.QueueOffset, started bool) {
+	at = entry.QueueOffset{Queue: q.id, Offset: entry.NoOffset}
+	for _, other := range s.o.Tables.Offsets(q.topic, q.group) {
+		started = started || other.Offset != entry.NoOffset
+		if other.Queue == q.id {
+			at = other
+		}
+	}
+	return at, started
+}
+
+// findStart completes the position of a group that has no offset in the queue.
+func (s *session) findStart(ctx context.Context, q groupQueue, resp *position) error {
+	firsts, err := s.starts(ctx, q.topic, earliest)
+	starts := firsts
+	if err == nil && !resp.GetStarted() && !isRetry(q.topic) { // no retry may be passed over
+		starts, err = s.starts(ctx, q.topic, s.startPosition(q.group, 0))
+	}
+	if err != nil && !errors.Is(err, errNoTopic) {
+		return err
+	}
+	resp.FirstOffset, resp.BeginsAtFirst = firsts[q.id], starts[q.id] <= firsts[q.id]
+	return nil
+}
+
+// survey completes the situation of a claim. It asks the storage only where the verdict can depend on the answer.
+func (s *session) survey(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim, now *situation) error {
+	now.history, now.standsIn = s.history.id, s.standsIn()
+	now.followed = s.marks.hasFollowed(q, now.at.Epoch, claim.GetBroadcaster())
+	if now.standsIn {
+		if err := s.awaitEnds(ctx); err != nil {
+			return err
+		}
+		s.mu.RLock()
+		now.end = s.ends.Max(q.topic, q.id)
+		s.mu.RUnlock()
+		now.lacksRetry = claim.GetCopyEnd() > s.o.StorageRole().Readable || claim.GetBasis() == nil && s.crashed
+	}
+	if s.history.id == 0 || claim.GetChosen() || claim.GetBasis().GetHistory() == s.history.id {
+		return nil
+	}
+	ends, err := s.truncatedEnds(ctx)
+	now.truncatedAt = ends.Max(q.topic, q.id)
+	since := time.Now().Add(-awayTime).UnixMilli()
+	if err != nil || s.history.time < since {
+		return err
+	}
+	firstRecent, err := s.o.Storage.Search(ctx, q.topic, q.id, since)
+	if err != nil && !errors.Is(err, storage.ErrNoQueue) {
+		return unreachable(err)
+	}
+	now.recent = firstRecent <= now.truncatedAt
+	return nil
+}
+
+// truncatedEnds returns the queues as they were at the point of the history. Ends that are too low only repeat
+// messages.
+func (s *session) truncatedEnds(ctx context.Context) (storage.Ends, error) {
+	if ends := s.truncated.Load(); ends != nil {
+		return *ends, nil
+	}
+	ends, final, err := s.o.Storage.Below(ctx, s.history.at)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	if final {
+		s.truncated.Store(&ends)
+	}
+	return ends, nil
+}
+
+// sinceReset says how far a group has got since its last reset: see situation. Where that is not known, it has not
+// moved.
+func (s *session) sinceReset(ctx context.Context, q groupQueue, at entry.QueueOffset) (untouched, behind bool) {
+	if at.Epoch == 0 || at.Offset == entry.NoOffset {
+		return false, false
+	}
+	find := func() (to, end entry.QueueOffset) {
+		offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
+		to, _ = offsets.Offset(q.topic, table.ResetTo.Of(q.group), q.id)
+		end, _ = offsets.Offset(q.topic, table.ResetEnd.Of(q.group), q.id)
+		return to, end
+	}
+	to, end := find()
+	if to.Epoch <= at.Epoch && !s.standsIn() {
+		s.markResets(ctx, q.group, q.topic)
+		to, end = find()
+	}
+	if to.Epoch <= at.Epoch {
+		return true, true
+	}
+	return at.Offset == to.Offset, at.Offset < end.Offset
+}

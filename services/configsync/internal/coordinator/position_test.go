@@ -1,0 +1,188 @@
+package coordinator
+
+import (
+	"testing"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+type claim = configsyncv1.PositionClaim
+
+const (
+	pushKind  = configsyncv1.PullerKind_PULLER_KIND_PUSH
+	plainKind = configsyncv1.PullerKind_PULLER_KIND_PLAIN
+)
+
+func (r *rig) position(id int32, c *claim) *position {
+	r.t.Helper()
+	at, err := r.c.QueryPosition(r.ctx(), &configsyncv1.QueryPositionRequest{
+		Group: "G", Queue: &configsyncv1.TopicQueue{Topic: "T", QueueId: id}, Claim: c,
+	})
+	r.must(err)
+	return at
+}
+
+// verdict expects one about a claim in queue 0, and returns the basis that the puller has afterwards.
+func (r *rig) verdict(want configsyncv1.Verdict, c *claim) *configsyncv1.PositionBasis {
+	r.t.Helper()
+	at := r.position(0, c)
+	r.check(at.GetVerdict() == want, "%v: %v, want %v", c, at, want)
+	return &configsyncv1.PositionBasis{History: at.GetHistory(), ResetEpoch: at.GetResetEpoch()}
+}
+
+func (r *rig) commit(offset int64) {
+	_, err := r.tables.CommitOffsets(r.t.Context(), []table.Commit{{Topic: "T", Group: "G", Offset: offset}}, true)
+	r.must(err)
+}
+
+func (r *rig) offset(group string) int64 {
+	at, ok := r.tables.Offset("T", group, 0)
+	if !ok {
+		return entry.NoOffset
+	}
+	return at.Offset
+}
+
+func TestAResetHoldsUntilTheGroupHasCaughtUp(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 100)
+		r.commit(90)
+		connected := r.verdict(stay, &claim{Committed: 95, Next: 100})
+		r.reset(10)
+		r.verdict(move, &claim{Committed: 95, Next: 100, Basis: connected})
+		r.verdict(move, &claim{Committed: 10, Next: 50, Basis: connected})
+		r.verdict(stay, &claim{Committed: 10, Next: 10})
+		r.verdict(stay, &claim{Committed: 95, Next: 95, Chosen: true})
+		r.commit(50)
+		r.put("T", 0, 100)
+		r.succession = &storagev1.Succession{PreviousEpoch: 1, Complete: true}
+		r.handOver(time.Hour)
+		r.verdict(move, &claim{Committed: 95, Next: 100})
+		r.commit(100)
+		r.verdict(stay, &claim{Committed: 120, Next: 150}) // it has only connected anew
+	})
+}
+
+func TestAResetForwardUndoesNoSeek(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 100)
+		r.reset(50)
+		r.verdict(move, &claim{Kind: pushKind})
+		r.verdict(move, &claim{})
+		r.verdict(stay, &claim{Kind: plainKind})
+		r.commit(60)
+		r.verdict(move, &claim{Kind: pushKind})
+		r.verdict(stay, &claim{})
+	})
+}
+
+func TestEachBroadcasterFollowsAResetOnce(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 100)
+		r.reset(10)
+		r.verdict(move, &claim{Committed: 100, Next: 100, Broadcaster: "a"})
+		r.verdict(stay, &claim{Committed: 10, Next: 10, Broadcaster: "a"})
+		r.verdict(stay, &claim{Committed: 100, Next: 100, Broadcaster: "a"})
+		r.verdict(move, &claim{Committed: 100, Next: 100, Broadcaster: "b"})
+		pass(awayTime + 2*saveInterval)
+		r.check(r.offset("G") == entry.NoOffset, "the offset %d stays, as a lag", r.offset("G"))
+		r.verdict(stay, &claim{Committed: 100, Next: 100, Broadcaster: "c"})
+	})
+}
+
+func TestATruncationMovesAllReadersBack(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 70)
+		r.commit(15) // so no offset is lowered
+		connected := r.verdict(stay, &claim{Committed: 60, Next: 70})
+		r.restart(r.snapshot(), 20)
+		r.firstRecent = 20
+		r.put("T", 0, 100)
+		r.verdict(move, &claim{Committed: 60, Next: 70, Basis: connected})
+		r.verdict(move, &claim{Committed: 18, Next: 18, Basis: connected}) // its retry of 17 may be lost
+		r.verdict(move, &claim{Committed: 60, Next: 70})
+		r.verdict(stay, &claim{Committed: 15, Next: 15})
+		r.verdict(stay, &claim{Committed: 20, Next: 20, Broadcaster: "a"})
+		at := r.position(0, &claim{Committed: 70, Next: 70, Broadcaster: "a"})
+		r.check(at.GetVerdict() == rewind && at.GetRewindTo() == 20, "a broadcasting puller: %v", at)
+
+		r.succession = &storagev1.Succession{PreviousEpoch: 2, Complete: true}
+		r.handOver(time.Hour)
+		r.verdict(move, &claim{Committed: 60, Next: 70}) // no member has taken the queue over
+		r.commit(30)
+		r.verdict(stay, &claim{Committed: 60, Next: 70})
+		r.verdict(stay, &claim{Committed: 70, Next: 70, Broadcaster: "a"})
+	})
+}
+
+func TestACompleteLogMovesNoReader(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 70)
+		r.commit(15)
+		connected := r.verdict(stay, &claim{Committed: 60, Next: 70})
+		r.succession = &storagev1.Succession{PreviousEpoch: 1, Complete: true}
+		r.restart(r.snapshot(), 70)
+		r.put("T", 0, 10)
+		r.verdict(stay, &claim{Next: 80, Basis: connected})
+		r.verdict(stay, &claim{Committed: 60, Next: 80})
+		r.verdict(stay, &claim{Next: 80, Broadcaster: "a"})
+	})
+}
+
+func TestAGroupStartsOnceInATopic(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.setGroup(func(g *entry.GroupConfig) { g.Attributes = map[string]string{"consume.from": "latest"} })
+		r.put("T", 0, 10)
+		r.put("T", 1, 10)
+		at := r.position(0, nil)
+		r.check(at.Offset == nil && !at.GetStarted() && !at.GetBeginsAtFirst(), "a new group: %v", at)
+		r.put("T", 0, 1)
+		r.verdict(stay, &claim{Committed: 10, Next: 10, Chosen: true, Start: &configsyncv1.GroupStart{}})
+		r.put("T", 1, 5)
+		r.put("T", 2, 5)
+		for id, want := range []int64{10, 10} {
+			at = r.position(int32(id), nil)
+			r.check(at.GetOffset() == want, "queue %d: %v", id, at)
+		}
+		at = r.position(2, nil)
+		r.check(at.Offset == nil && at.GetStarted() && at.GetFirstOffset() == 0, "an added queue: %v", at)
+	})
+}
+
+func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.silent = []string{"slave"}
+		r.restart(r.snapshot())
+		r.put("T", 0, 10)
+		r.commit(3)
+		confirm := func(confirmed int64) bool {
+			r.setLog(func(l *storage.Log) { l.Written, l.Confirmed = 20, confirmed })
+			resp, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
+			r.must(err)
+			return resp.GetHeld()
+		}
+		held := table.Held.Of("G")
+		r.check(!confirm(15) && r.offset(held) == entry.NoOffset, "held although a slave has the copy")
+		r.check(confirm(10), "not held")
+		r.commit(8)
+		r.check(confirm(10) && r.offset(held) == 3, "held at %d", r.offset(held))
+
+		r.restart(r.snapshot())
+		pass(time.Minute)
+		r.check(r.offset(held) == 3, "the next coordinator holds %d", r.offset(held))
+		offsets := r.tables.Snapshot(entry.ConsumerOffsets)
+		for lacks, want := range map[bool]int64{true: 3, false: 8} {
+			next, _, err := table.Adopt(table.Source{Table: offsets, Held: lacks}, nil, 2, 0)
+			at, _ := next.Offset("T", "G", 0)
+			r.check(err == nil && at.Offset == want, "it lacks the copy: %v; goes on at %v, %v", lacks, at, err)
+		}
+		r.setLog(func(l *storage.Log) { l.Confirmed = 20 })
+		pass(2 * saveInterval)
+		r.check(r.offset(held) == entry.NoOffset && r.offset("G") == 8, "after the slave's return: %d", r.offset(held))
+	})
+}

@@ -1,0 +1,87 @@
+package coordinator
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// loseMaster restarts the node as a slave with a snapshot, and has it stand in.
+func (r *rig) loseMaster(snapshot []byte) {
+	r.slave = true
+	r.restart(snapshot)
+	pass(standInAfter - time.Millisecond)
+	_, err := r.c.serving(r.ctx())
+	r.check(r.c.StandIn() == nil && errors.Is(err, errSlave), "it stands in at once: %v", err)
+	pass(time.Millisecond)
+	_, err = r.c.serving(r.ctx())
+	r.check(errors.Is(err, errChanging), "the first call: %v", err)
+	synctest.Wait()
+	_, err = r.c.serving(r.t.Context())
+	r.check(errors.Is(err, errSlave), "a caller of release 3 is served: %v", err)
+}
+
+// regainMaster restarts the node as the master of the next epoch, which has the whole log.
+func (r *rig) regainMaster() {
+	r.stop()
+	r.slave, r.succession = false, &storagev1.Succession{PreviousEpoch: r.lineage.Last().Epoch, Complete: true}
+	r.handOver(0)
+}
+
+func TestAStandInSharesMessages(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 6)
+		r.ack(r.expect(&request{MaxMessages: 2}, 0, 1)...)
+		r.loseMaster(r.snapshot())
+		got := r.expect(&request{MaxMessages: 3}, 2, 3, 4)
+		r.ack(got[0], got[2])
+		r.settle(later, time.Second, got[1])
+		r.expect(&request{Ordered: true})
+		r.check(!r.locks("a"), "a stand-in gives a lock")
+		_, err := r.c.PrepareCopy(r.ctx(), &configsyncv1.PrepareCopyRequest{Handle: got[1].handle, MayConfirm: true})
+		r.check(errors.Is(err, errNoSlaves), "a dead letter: %v", err)
+		pass(saveInterval)
+		r.check(r.offset("G") == 3 && r.describe().GetStandIn().GetSince() != nil, "offset %d", r.offset("G"))
+
+		r.regainMaster()
+		r.expect(&request{}, 3, 5)
+	})
+}
+
+func TestAStandInNeverSkips(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.setGroup(func(g *entry.GroupConfig) { g.Attributes = map[string]string{"consume.from": "latest"} })
+		r.put("T", 0, 10)
+		r.put("T", 1, 10)
+		r.loseMaster(r.snapshot())
+		at := r.position(0, nil)
+		r.check(at.GetStarted() && at.GetFirstOffset() == 0, "a group whose offsets it may lack: %v", at)
+		r.expect(&request{QueueId: new(int32(0)), MaxMessages: 1}, 0)
+		r.retain(5) // only this slave has removed them
+		r.expect(&request{QueueId: new(int32(0))})
+		pass(saveInterval)
+		r.check(r.offset("G") == 0, "the offset is %d", r.offset("G"))
+	})
+}
+
+func TestAStandInChecksPullers(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		r.commit(3)
+		connected := r.verdict(stay, &claim{Committed: 5, Next: 8})
+		r.loseMaster(r.snapshot())
+		r.verdict(stay, &claim{Committed: 5, Next: 8, Basis: connected})
+		r.verdict(stay, &claim{Committed: 5, Next: 15, Basis: connected})
+		// Each of these may have gone past a message whose retry only the master has.
+		r.verdict(move, &claim{Committed: 5, Next: 8, Basis: connected, CopyEnd: 11})
+		r.verdict(move, &claim{Committed: 5, Next: 8})
+		r.verdict(await, &claim{Committed: 5, Next: 15})
+		r.regainMaster()
+		r.verdict(stay, &claim{Committed: 5, Next: 15})
+	})
+}

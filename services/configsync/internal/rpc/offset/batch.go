@@ -1,0 +1,81 @@
+package offset
+
+import (
+	"context"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+)
+
+// session checks the coordinator that a batch names, if any.
+func (s *Service) session(id uint64) (standsIn bool, _ error) {
+	if id == 0 {
+		return false, nil
+	}
+	return s.Coordinator.Session(id)
+}
+
+// commitBatch takes the checked commits of a request, and lowers offsets where it says so.
+func (s *Service) commitBatch(
+	ctx context.Context, req *configsyncv1.CommitBatchRequest, cs []table.Commit,
+) (*configsyncv1.CommitBatchResponse, error) {
+	if err := s.role.Enter(); err != nil {
+		return nil, err
+	}
+	defer s.role.Leave()
+	if _, err := s.session(req.GetSession()); err != nil { // the epoch may have changed during the checks
+		return nil, err
+	}
+	held, err := s.commitEntered(ctx, cs, req.GetDurable(), "offsets")
+	resp := &configsyncv1.CommitBatchResponse{Offsets: held}
+	if err != nil || !req.GetLower() {
+		return resp, err
+	}
+	var lower []table.Reset
+	for i, c := range cs {
+		if c.Offset < held[i] {
+			lower = append(lower, table.Reset{Topic: c.Topic, Group: c.Group, Queue: c.Queue, Offset: c.Offset})
+			held[i] = c.Offset
+		}
+	}
+	if len(lower) == 0 {
+		return resp, nil
+	}
+	if resp.ResetEpoch, err = s.tables.ResetOffsets(ctx, lower); err != nil {
+		return nil, err
+	}
+	for _, r := range lower {
+		s.Coordinator.Moved(r.Group, resp.GetResetEpoch())
+	}
+	return resp, nil
+}
+
+// commitAhead takes commits at a slave that stands in. What lies beyond its log is committed at the next master.
+func (s *Service) commitAhead(
+	ctx context.Context, req *configsyncv1.CommitBatchRequest,
+) (*configsyncv1.CommitBatchResponse, error) {
+	cs := make([]table.Commit, len(req.GetOffsets()))
+	for i, o := range req.GetOffsets() {
+		cs[i] = commitOf(o)
+		if err := cs[i].Validate(); err != nil {
+			return nil, at("offsets", i, err)
+		}
+		cs[i].Offset = min(cs[i].Offset, s.queues.Bounds(ctx, cs[i].Topic, cs[i].Queue).Max)
+	}
+	if err := s.Coordinator.CommitAhead(ctx, req.GetSession(), cs); err != nil {
+		return nil, err
+	}
+	resp := &configsyncv1.CommitBatchResponse{}
+	for _, c := range cs {
+		q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue)
+		resp.Offsets = append(resp.Offsets, q.Offset)
+	}
+	return resp, nil
+}
+
+func commitOf(o *configsyncv1.ConsumerOffset) table.Commit {
+	return table.Commit{
+		Topic: o.GetTopic(), Group: o.GetGroup(), Queue: o.GetQueueId(), Offset: o.GetOffset(),
+		Guard: o != nil && o.ResetEpoch != nil, Epoch: o.GetResetEpoch(),
+	}
+}

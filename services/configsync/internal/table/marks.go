@@ -1,0 +1,40 @@
+package table
+
+import (
+	"strings"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// markPrefix begins the names of the groups under which Tandem keeps notes among the consumer offsets. A note that is
+// there is saved and replicated in one order with the offsets that it is about.
+const markPrefix = "CID_RMQ_SYS_TANDEM_"
+
+// Mark is a kind of note about a group's offset in a queue. The note is itself an offset in that queue.
+type Mark string
+
+// Marks.
+const (
+	// Held is where the group goes on if another node becomes master: a retry of a later message is on no slave yet.
+	Held Mark = markPrefix + "HELD_"
+	// ResetTo is where the last reset has put the group, and ResetEnd the end that the queue had then. They are about
+	// that reset if their epoch is above the offset's.
+	ResetTo  Mark = markPrefix + "RESET_TO_"
+	ResetEnd Mark = markPrefix + "RESET_END_"
+)
+
+// Of returns the name under which the mark of a group is kept.
+func (m Mark) Of(group string) string { return string(m) + group }
+
+// Is reports whether a name is that of such a mark.
+func (m Mark) Is(name string) bool { return strings.HasPrefix(name, string(m)) }
+
+// IsMark reports whether the offsets under the name of a group are notes, and no consumer's.
+func IsMark(group string) bool { return strings.HasPrefix(group, markPrefix) }
+
+// held returns the Held mark of a queue of the entry with this key.
+func (t *Table) held(key string, queue int32) (int64, bool) {
+	topic, group, _ := entry.SplitOffsetKey(key)
+	mark, ok := t.Offset(topic, Held.Of(group), queue)
+	return mark.Offset, ok && mark.Offset != entry.NoOffset
+}
