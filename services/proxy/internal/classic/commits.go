@@ -2,14 +2,18 @@ package classic
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
@@ -17,57 +21,16 @@ import (
 const (
 	// commitPause gathers the commits that come with pulls.
 	commitPause = 200 * time.Millisecond
-	cursorCost  = 512 // bytes
 	// maxPending bounds the commits that wait for a config sync node. Clients repeat theirs every 5 s.
 	maxPending = 1 << 18
+	// parallelChecks bounds the positions that one flush has checked at a time.
+	parallelChecks = 16
 )
 
-type groupQueue struct {
-	link  *link
-	group string
-	queue
-}
+// errUnchecked says that the positions of some commits have to be checked again first.
+var errUnchecked = errors.New("the positions have changed")
 
-// cursor is where the client of a connection stands in a queue. Classic clients do not know of resets, so the cursor
-// keeps the reset epoch for them: without it their next commit would undo an operator's reset.
-type cursor struct {
-	groupQueue
-	conn      *conn
-	notifying atomic.Bool
-
-	// The lock of the link's commits guards the following.
-	offset int64   // the last commit; -1: none
-	epoch  *uint32 // nil: not known yet
-	// After a reset, the client is moving until it asks for the target. It still commits offsets from before, which
-	// are above the limit of what it was given since.
-	wasReset, moving bool
-	target, limit    int64
-}
-
-func (c *conn) cursor(q groupQueue) (*cursor, error) {
-	c.mu.Lock()
-	found := c.cursors[q]
-	c.mu.Unlock()
-	if found != nil {
-		return found, nil
-	}
-	if !c.take(cursorCost) {
-		return nil, errBusy
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.cursors == nil {
-		c.cursors = map[groupQueue]*cursor{}
-	}
-	if c.cursors[q] != nil {
-		c.count(-cursorCost)
-	} else {
-		c.cursors[q] = &cursor{groupQueue: q, conn: c, offset: -1}
-	}
-	return c.cursors[q], nil
-}
-
-// commits takes offsets to the config sync node of a broker group.
+// commits takes offsets to the coordinator of a broker group.
 type commits struct {
 	link     *link
 	due      chan struct{} // capacity 1
@@ -81,52 +44,14 @@ func newCommits(l *link) *commits {
 	return &commits{link: l, due: make(chan struct{}, 1), flushing: make(chan struct{}, 1), pending: map[*cursor]bool{}}
 }
 
-// add has an offset committed soon. An unchanged one is committed too, as that is how a reset is noticed.
-func (cs *commits) add(c *cursor, offset int64) {
+// add has cursors checked soon, and their last commits made. An unchanged one is made too: a crash may have lost it.
+func (cs *commits) add(cursors ...*cursor) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if c.wasReset && offset > c.limit {
-		offset = c.target
-	}
-	if c.offset = offset; len(cs.pending) < maxPending {
+	for _, c := range cursors[:min(len(cursors), maxPending-len(cs.pending))] {
 		cs.pending[c] = true
-		nudge(cs.due)
 	}
-}
-
-// again has the last commits of cursors made once more.
-func (cs *commits) again(cursors []*cursor) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	for _, c := range cursors {
-		if c.link == cs.link && c.offset >= 0 && len(cs.pending) < maxPending {
-			cs.pending[c] = true
-			nudge(cs.due)
-		}
-	}
-}
-
-// moved returns where a client must go on that asks for an offset from before a reset.
-func (cs *commits) moved(c *cursor, asked int64) (to int64, moved bool) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	c.moving = c.moving && asked != c.target
-	return c.target, c.moving
-}
-
-func (cs *commits) handedOut(c *cursor, next int64) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	if !c.moving {
-		c.limit = max(c.limit, next)
-	}
-}
-
-// begin notes that the client takes a queue up at the group's offset.
-func (cs *commits) begin(c *cursor, epoch uint32, offset int64) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	c.epoch, c.offset, c.moving, c.target, c.limit = &epoch, -1, false, offset, offset
+	nudge(cs.due)
 }
 
 func (cs *commits) run(ctx context.Context) {
@@ -137,7 +62,7 @@ func (cs *commits) run(ctx context.Context) {
 			return
 		}
 		call, cancel := context.WithTimeout(ctx, requestTime)
-		if err := cs.flush(call, false); ctx.Err() == nil {
+		if err := cs.flush(call); ctx.Err() == nil {
 			cs.link.s.logFailure("Commit", nil, err)
 		}
 		cancel()
@@ -146,7 +71,7 @@ func (cs *commits) run(ctx context.Context) {
 }
 
 // flush returns nil when no commit that was added before is left to be made.
-func (cs *commits) flush(ctx context.Context, durable bool) error {
+func (cs *commits) flush(ctx context.Context) error {
 	select {
 	case cs.flushing <- struct{}{}:
 		defer func() { <-cs.flushing }()
@@ -157,76 +82,136 @@ func (cs *commits) flush(ctx context.Context, durable bool) error {
 	all := slices.Collect(maps.Keys(cs.pending))
 	clear(cs.pending)
 	cs.mu.Unlock()
-	for part := range slices.Chunk(all, config.MaxCommits) {
-		if err := cs.commit(ctx, part, durable); err != nil {
-			cs.again(all)
-			return err
-		}
+	err := cs.commit(ctx, all, false)
+	if err != nil {
+		cs.add(all...)
 	}
-	return nil
+	return err
 }
 
-// commit returns an error only where another try may help. One refused offset fails a call, so halves are tried.
+// commit checks cursors and makes their commits. It returns an error only where another try may help.
 func (cs *commits) commit(ctx context.Context, cursors []*cursor, durable bool) error {
-	offsets, err := cs.offsets(ctx, cursors)
-	if err == nil && len(offsets) > 0 {
-		_, err = cs.link.Tables().Offsets().CommitBatch(ctx, offsets, durable)
-	}
-	switch n := len(cursors); {
-	case err == nil, ctx.Err() != nil, core.Outage(err), errdefs.ReasonOf(err) == config.ErrNoMaster.Reason:
-		return err
-	case n > 1:
-		if err := cs.commit(ctx, cursors[:n/2], durable); err != nil {
+	for part := range slices.Chunk(cursors, config.MaxCommits) {
+		err := errUnchecked
+		for pause := (backoff.Backoff{Min: time.Millisecond, Max: commitPause}); errors.Is(err, errUnchecked); {
+			if err = cs.check(ctx, part); err == nil {
+				err = cs.commitChecked(ctx, part, durable)
+			}
+			if errors.Is(err, errUnchecked) && !pause.Wait(ctx) {
+				err = ctx.Err()
+			}
+		}
+		if err != nil {
 			return err
 		}
-		return cs.commit(ctx, cursors[n/2:], durable)
-	case errdefs.ReasonOf(err) == "OFFSET_WAS_RESET":
-		return cs.follow(ctx, cursors[0])
 	}
-	cs.link.s.logFailure("Commit", cursors[0].conn, err)
 	return nil
 }
 
-// offsets returns the commits of cursors. A client that has connected anew commits without having asked for its
-// offset, and so gets the present epoch.
-func (cs *commits) offsets(ctx context.Context, cursors []*cursor) (offsets []*config.Offset, _ error) {
+func (cs *commits) check(ctx context.Context, cursors []*cursor) error {
+	var checks errgroup.Group
+	checks.SetLimit(parallelChecks)
 	for _, c := range cursors {
-		cs.mu.Lock()
-		offset, epoch := c.offset, c.epoch
-		cs.mu.Unlock()
-		if offset < 0 {
+		current := false
+		if c.with(func(p *position) { current = p.current() }); current {
 			continue
 		}
-		if epoch == nil {
-			at, err := cs.link.Coordinator.Position(ctx, c.group, c.topic, c.id)
-			if err != nil {
-				return nil, err
+		checks.Go(func() error {
+			err := c.check(ctx)
+			if err != nil && !passing(ctx, err) { // it must not hold up the others
+				cs.link.s.logFailure("Commit", c.conn, err)
+				c.with(func(p *position) { p.commit = -1 })
+				return nil
 			}
-			epoch = new(at.GetResetEpoch())
-			cs.mu.Lock()
-			if c.epoch == nil {
-				c.epoch = epoch
-			}
-			cs.mu.Unlock()
-		}
-		offsets = append(offsets,
-			&config.Offset{Group: c.group, Topic: c.topic, QueueId: c.id, Offset: offset, ResetEpoch: epoch})
+			return err
+		})
 	}
-	return offsets, nil
+	return checks.Wait()
 }
 
-// follow moves a client to where its group was reset.
-func (cs *commits) follow(ctx context.Context, c *cursor) error {
-	at, err := cs.link.Coordinator.Position(ctx, c.group, c.topic, c.id)
-	if err != nil {
-		return err
+// passing reports whether another try may help.
+func passing(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || outage(err)
+}
+
+// outage reports whether a broker group has no node that can answer just now.
+func outage(err error) bool {
+	return err != nil && (core.Outage(err) || errdefs.ReasonOf(err) == config.ErrNoMaster.Reason)
+}
+
+// pendingCommit is a commit that is to be made.
+type pendingCommit struct {
+	*cursor
+	offset *config.Offset
+	by     *coordinator.Serving
+	lower  bool
+}
+
+// pending returns the commit of a cursor, nil if none counts, and whether its position is still checked.
+func (c *cursor) pending() (_ *pendingCommit, current bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.commit < 0 || c.verdict != stay && c.current() {
+		return nil, true
 	}
-	defer c.conn.wake()
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	if *c.epoch != at.GetResetEpoch() { // else the client has asked for its offset meanwhile
-		c.epoch, c.offset = new(at.GetResetEpoch()), -1
-		c.wasReset, c.moving, c.target, c.limit = at.Offset != nil, at.Offset != nil, at.GetOffset(), at.GetOffset()
+	if !c.current() {
+		return nil, false
+	}
+	offset := &config.Offset{
+		Group: c.group, Topic: c.topic, QueueId: c.id, Offset: c.commit, ResetEpoch: new(c.resetEpoch),
+	}
+	return &pendingCommit{c, offset, c.by, c.lower && c.by.StandIn == nil}, true // a seek waits for a master
+}
+
+func (cs *commits) commitChecked(ctx context.Context, cursors []*cursor, durable bool) (failure error) {
+	bySession := map[uint64][]*pendingCommit{}
+	for _, c := range cursors {
+		switch p, current := c.pending(); {
+		case !current:
+			failure = errUnchecked
+		case p == nil:
+		case p.lower: // a check meanwhile would take the new reset epoch for that of somebody else
+			failure = worse(failure, c.inTurn(ctx, func() error { return cs.send(ctx, []*pendingCommit{p}, true) }))
+		default:
+			bySession[p.by.GetSession()] = append(bySession[p.by.GetSession()], p)
+		}
+	}
+	for _, all := range bySession {
+		failure = worse(failure, cs.send(ctx, all, durable))
+	}
+	return failure
+}
+
+// worse prefers an outage to positions that only have to be checked again.
+func worse(a, b error) error {
+	if b == nil || a != nil && !errors.Is(a, errUnchecked) {
+		return a
+	}
+	return b
+}
+
+// send makes commits that one coordinator has checked. One refused offset fails a call, so halves are tried.
+func (cs *commits) send(ctx context.Context, all []*pendingCommit, durable bool) error {
+	first := all[0]
+	req := &configsyncv1.CommitBatchRequest{Durable: durable, Session: first.by.GetSession(), Lower: first.lower}
+	for _, p := range all {
+		req.Offsets = append(req.Offsets, p.offset)
+	}
+	resp, err := cs.link.Coordinator.Commit(ctx, req)
+	switch n, reason := len(all), errdefs.ReasonOf(err); {
+	case err == nil && first.lower:
+		first.with(func(p *position) { p.lowered(first.offset.GetOffset(), resp.GetResetEpoch()) })
+	case err == nil, passing(ctx, err):
+		return err
+	case reason == "COORDINATOR_CHANGED", reason == "OFFSET_WAS_RESET" && n == 1:
+		for _, p := range all {
+			p.with((*position).doubt)
+		}
+		return errUnchecked
+	case n > 1:
+		return worse(cs.send(ctx, all[:n/2], durable), cs.send(ctx, all[n/2:], durable))
+	default:
+		cs.link.s.logFailure("Commit", first.conn, err)
 	}
 	return nil
 }
@@ -234,25 +219,15 @@ func (cs *commits) follow(ctx context.Context, c *cursor) error {
 // saveOffsets makes the commits of a member that leaves a group, or all for "". They are on the disk afterwards, where
 // sharing members look for them.
 func (s *Server) saveOffsets(ctx context.Context, c *conn, group string) {
-	at := map[*link][]*cursor{}
-	c.mu.Lock()
-	for q, cursor := range c.cursors {
-		if group == "" || q.group == group {
-			at[q.link] = append(at[q.link], cursor)
-		}
-	}
-	c.mu.Unlock()
 	var all sync.WaitGroup
 	defer all.Wait()
-	for l, cursors := range at {
-		all.Go(func() {
-			err := l.commits.flush(ctx, false)
-			for part := range slices.Chunk(cursors, config.MaxCommits) {
-				if err == nil {
-					err = l.commits.commit(ctx, part, true)
-				}
-			}
-			s.logFailure("Commit", c, err)
+	for _, l := range s.links {
+		cursors := slices.DeleteFunc(c.cursorsOf(l, group), func(c *cursor) (idle bool) {
+			c.with(func(p *position) { idle = p.commit < 0 })
+			return idle
 		})
+		if len(cursors) > 0 {
+			all.Go(func() { s.logFailure("Commit", c, l.commits.commit(ctx, cursors, true)) })
+		}
 	}
 }

@@ -73,7 +73,7 @@ type conn struct {
 	encoding frame.Encoding
 	opaque   int32                 // of the last request to the client
 	awaited  map[int32]chan parcel // by opaque
-	cursors  map[groupQueue]*cursor
+	places
 	producer producer
 	who      access.Caller // of the last request that has said something of the client
 }
@@ -210,7 +210,8 @@ func (c *conn) next(in *bufio.Reader) error {
 	if !k.inOrder && isClosed(c.s.stopping) {
 		r.refused = errStopping
 	}
-	if k.inOrder || k.handle == nil || r.refused != nil {
+	r.byTool = r.commitsForTool()
+	if k.inOrder && !r.byTool || k.handle == nil || r.refused != nil {
 		if c.work(k, r, cost) {
 			go c.write()
 		}

@@ -8,6 +8,8 @@
 // Each broker group has a link: one stream to its coordinator for the members of all consumer groups, one to its
 // storage that wakes held pulls, and the commits that are still to be made. The streams open at their first use.
 //
+// A connection has a cursor for each queue that it pulls or commits. position.go says when the coordinator checks it.
+//
 // Each request is verified by its own signature, and checked against the right that the table declares for it.
 //
 // What this package does not do: it saves nothing, and has no POP consumption.

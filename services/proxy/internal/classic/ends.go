@@ -84,7 +84,7 @@ func (l *link) watchEnds(ctx context.Context) {
 		l.ends.mu.Lock()
 		l.ends.cancel = cancel
 		l.ends.mu.Unlock()
-		err := l.Coordinator.AtStorage(ctx, l.epoch.Load(), func(m storagev1.MessageServiceClient) error {
+		err := l.Coordinator.AtStorageOf(ctx, l.serving.Load(), func(m storagev1.MessageServiceClient) error {
 			defer l.ends.lost()
 			stream, err := m.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
 			for err == nil {

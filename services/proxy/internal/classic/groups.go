@@ -64,8 +64,8 @@ type lockedQueue struct {
 
 // heldLock is remembered for the next coordinator.
 type heldLock struct {
-	owner string
-	at    time.Time
+	owner, address string
+	at             time.Time
 }
 
 func newGroups(links []*link) *groups {
@@ -191,6 +191,7 @@ type standing struct {
 	member     *member // may be nil
 	introduced bool
 	excluded   bool // sharing members have the group
+	alone      bool // it is the only member
 }
 
 // standing returns that of a connection in a group. consumes says that the client acts as a member.
@@ -212,7 +213,28 @@ func (gs *groups) standing(c *conn, name string, consumes bool) (standing, error
 			}
 		})
 	}
-	return standing{p.group, p.member, c.introduced, p.excluded() && (p.member == nil || !p.member.GetBroadcasting())}, nil
+	excluded := p.excluded() && (p.member == nil || !p.member.GetBroadcasting())
+	alone := p.member != nil && p.hasOnly(p.member.GetClientId())
+	return standing{p.group, p.member, c.introduced, excluded, alone}, nil
+}
+
+// hasOnly reports whether the coordinators know of no other member than this one.
+func (g *group) hasOnly(id string) bool {
+	for _, v := range g.views {
+		if ids := v.GetClientIds(); len(ids) > 1 || len(ids) == 1 && ids[0] != id {
+			return false
+		}
+	}
+	return len(g.views) > 0
+}
+
+// isFor reports whether routes name the connection's port for a broker group. A client has a connection for each port.
+func (c *conn) isFor(l *link) bool {
+	if c.only != nil {
+		return c.only == l
+	}
+	_, hasPort := c.s.o.Ports[l.Name]
+	return !hasPort
 }
 
 func (g *group) excluded() bool {
@@ -249,13 +271,13 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 	return ids, p.changed.next(), nil
 }
 
-// viewed takes a coordinator's view of a group.
-func (gs *groups) viewed(l *link, news *configsyncv1.PullerView) {
+// viewed takes a coordinator's view of a group, and returns the connections that a reset may have moved.
+func (gs *groups) viewed(l *link, news *configsyncv1.PullerView) (moved []*conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g := gs.all[news.GetGroup()]
 	if g == nil {
-		return
+		return nil
 	}
 	before := cmp.Or(g.views[l], &view{})
 	v := &view{PullerView: news, current: true, served: before.served}
@@ -271,7 +293,11 @@ func (gs *groups) viewed(l *link, news *configsyncv1.PullerView) {
 		if p.member != nil && news.GetCertain() {
 			c.notify(g.name)
 		}
+		if before.GetResetEpoch() != news.GetResetEpoch() {
+			moved = append(moved, c)
+		}
 	}
+	return moved
 }
 
 func (gs *groups) connected(l *link) {
@@ -313,11 +339,12 @@ func (gs *groups) take(l *link) (reports []*configsyncv1.PullerReport) {
 func (g *group) report(l *link, now time.Time) *configsyncv1.PullerReport {
 	v := g.views[l]
 	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil}
-	for _, p := range g.presences {
+	for c, p := range g.presences {
 		if report.Incomplete = report.GetIncomplete() || now.Before(p.unnamedUntil); p.member == nil {
 			continue
 		}
 		puller := proto.CloneOf(p.member.Puller)
+		puller.Elsewhere = !c.isFor(l)
 		if len(report.GetPullers()) >= maxDetailed {
 			puller.Subscriptions = nil
 		}
@@ -331,6 +358,7 @@ func (g *group) report(l *link, now time.Time) *configsyncv1.PullerReport {
 		if age := now.Sub(held.at); q.link == l && age < lockTime {
 			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
 				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
+				Address: held.address,
 			})
 		}
 	}
@@ -354,6 +382,7 @@ func (gs *groups) locked(l *link, req *configsyncv1.LockQueuesRequest, held []*c
 		g.locks = map[lockedQueue]heldLock{}
 	}
 	for _, q := range held {
-		g.locks[lockedQueue{l, queue{q.GetTopic(), q.GetQueueId()}}] = heldLock{req.GetClientId(), now}
+		key := lockedQueue{l, queue{q.GetTopic(), q.GetQueueId()}}
+		g.locks[key] = heldLock{req.GetClientId(), req.GetAddress(), now}
 	}
 }

@@ -21,6 +21,9 @@ const (
 	fromTime  = "CONSUME_FROM_TIMESTAMP"
 )
 
+// activeConsumer is the consumeType of a client whose application pulls.
+const activeConsumer = "CONSUME_ACTIVELY"
+
 // maxShown bounds the subscriptions of a member that the coordinator gets.
 const maxShown = 32
 
@@ -82,8 +85,8 @@ func (r *request) member(id string, c consumerData) *member {
 		Broadcasting: c.MessageModel == "BROADCASTING" || c.MessageModel == "0",
 		ConsumeType:  "CONSUME_PASSIVELY", ConsumeFrom: fromLast,
 	}}
-	if c.ConsumeType == "CONSUME_ACTIVELY" || c.ConsumeType == "0" {
-		m.ConsumeType = "CONSUME_ACTIVELY"
+	if c.ConsumeType == activeConsumer || c.ConsumeType == "0" {
+		m.ConsumeType = activeConsumer
 	}
 	switch c.ConsumeFromWhere {
 	case fromFirst, "4":

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -22,7 +24,7 @@ type link struct {
 	host       string
 	port       uint16 // 0: that of the connection
 
-	epoch   atomic.Int64 // of its coordinator
+	serving atomic.Pointer[coordinator.Serving] // its last coordinator
 	commits *commits
 	ends    ends
 
@@ -47,6 +49,7 @@ func newLink(s *Server, b *route.Broker) *link {
 		Broker: b, s: s, used: newOnce(), reports: make(chan struct{}, 1), notes: make(chan *configsyncv1.ClientNote),
 	}
 	l.commits, l.ends.used, l.ends.queues = newCommits(l), newOnce(), map[queue]*end{}
+	l.serving.Store(&coordinator.Serving{})
 	l.locate(s.o)
 	return l
 }
@@ -90,9 +93,12 @@ func (l *link) relay(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	l.keep(ctx, l.used, "RelayPullers", func() error {
-		return l.Coordinator.RelayPullers(ctx, func(stream coordinator.PullerStream, epoch int64) error {
-			if l.epoch.Swap(epoch) != epoch {
+		return l.Coordinator.ServePullers(ctx, func(stream coordinator.PullerStream, by *coordinator.Serving) error {
+			if !proto.Equal(l.serving.Swap(by), by) {
 				l.ends.restart()
+			}
+			for _, c := range l.s.connections() { // this coordinator may have another log, or a reset was missed
+				c.doubtAll(l, "")
 			}
 			l.s.groups.connected(l)
 			defer l.s.groups.disconnected(l)
@@ -107,7 +113,9 @@ func (l *link) relay(ctx context.Context) {
 				case err != nil:
 					return err
 				case news.GetView() != nil:
-					l.s.groups.viewed(l, news.GetView())
+					for _, c := range l.s.groups.viewed(l, news.GetView()) {
+						c.doubtAll(l, news.GetView().GetGroup())
+					}
 				case news.GetNote() != nil:
 					l.noted(news.GetNote(), &work)
 				}
@@ -135,10 +143,10 @@ func (l *link) report(stream coordinator.PullerStream, ended <-chan struct{}) {
 	}
 }
 
-// read makes a call at the master storage.
+// read makes a call at the master storage, or at the slave that stands in for it.
 func read[R any](ctx context.Context, l *link, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
 	var resp R
-	err := l.Coordinator.AtStorage(ctx, l.epoch.Load(), func(m storagev1.MessageServiceClient) (err error) {
+	err := l.Coordinator.AtStorageOf(ctx, l.serving.Load(), func(m storagev1.MessageServiceClient) (err error) {
 		resp, err = call(m)
 		return err
 	})

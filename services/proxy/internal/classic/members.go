@@ -18,6 +18,9 @@ import (
 // notified when the list is known.
 const viewTime = time.Second
 
+// lockRequestTime bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its connection.
+const lockRequestTime = 800 * time.Millisecond
+
 var errMembersUnknown = fmt.Errorf("the members of the group are not all known yet: %w", errQuiet)
 
 func (s *Server) memberIDs(c *conn, group string) ([]string, error) {
@@ -131,7 +134,9 @@ func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]me
 		return []messageQueue{}, r.err
 	}
 	name := body.MQSet[0].BrokerName
-	req := &configsyncv1.LockQueuesRequest{Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock}
+	req := &configsyncv1.LockQueuesRequest{
+		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remote,
+	}
 	for _, q := range body.MQSet {
 		if q.BrokerName != name || s.link(name) == nil {
 			return nil, errdefs.Invalid("mqSet", "its queues are not all in one broker group of this proxy")
@@ -139,8 +144,14 @@ func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]me
 		req.Queues = append(req.Queues, &configsyncv1.TopicQueue{Topic: q.Topic, QueueId: q.QueueID})
 	}
 	l := s.link(name)
+	req.Renewal = r.conn.worksOn(l, req)
+	if !r.OneWay() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lockRequestTime)
+		defer cancel()
+	}
 	if unlock { // the next owner begins at the offsets of this one
-		if err := l.commits.flush(ctx, false); err != nil {
+		if err := l.commits.flush(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -157,4 +168,21 @@ func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]me
 		held = append(held, messageQueue{name, q.GetQueueId(), q.GetTopic()})
 	}
 	return held, nil
+}
+
+// worksOn reports whether the client has had the locks of a request before, and notes an unlock. Clients take queues
+// one by one, and before they pull; they renew all at once.
+func (c *conn) worksOn(l *link, req *configsyncv1.LockQueuesRequest) bool {
+	works, now := len(req.GetQueues()) > 1, time.Now()
+	for _, q := range req.GetQueues() {
+		if cursor := c.findCursor(groupQueue{l, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
+			cursor.with(func(p *position) {
+				works = works || p.working(now)
+				if req.GetUnlock() {
+					p.active = time.Time{}
+				}
+			})
+		}
+	}
+	return works
 }

@@ -2,16 +2,24 @@ package classic
 
 import (
 	"context"
+	"errors"
 	"math"
 	"strings"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 func (r *request) groupQueue() groupQueue {
 	return groupQueue{r.link(), r.group("consumerGroup"), r.queue()}
 }
+
+// unknownToCPP is the offset by which the C++ client learns that it must ask again later. It takes -1 and every error
+// code for "the group is new", and crashes on a success without an offset.
+const unknownToCPP = -2
 
 // queryOffset says where a client takes a queue up. After QUERY_NOT_FOUND it goes by its consumeFromWhere.
 func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
@@ -24,47 +32,119 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 		return answer{}, err
 	}
 	cursor, err := r.conn.cursor(q)
-	if err == nil {
-		err = q.link.commits.flush(ctx, false) // the queue's last owner may be at this proxy
-	}
 	if err != nil {
 		return answer{}, err
 	}
-	at, err := q.link.Coordinator.Position(ctx, q.group, q.topic, q.id)
+	at, err := s.position(ctx, q, st.member != nil)
 	if err != nil {
 		return answer{}, err
 	}
-	from, offset := fromLast, at.GetOffset()
+	from := fromLast
 	if st.member != nil && !isRetry(q.topic) {
 		from = st.member.GetConsumeFrom()
 	}
-	if at.Offset == nil {
+	offset, atFirst := at.GetOffset(), at.GetStarted() || from == fromFirst || from == fromLast && at.GetBeginsAtFirst()
+	switch {
+	case at.Offset != nil:
+	case atFirst && r.Fields["setZeroIfNotFound"] != "false":
 		offset = at.GetFirstOffset()
+	default:
+		offset = -1
 	}
-	q.link.commits.begin(cursor, at.GetResetEpoch(), offset)
-	young := from == fromLast && at.GetBeginsAtFirst()
-	if at.Offset != nil || (from == fromFirst || young) && r.Fields["setZeroIfNotFound"] != "false" {
-		return offsetAnswer(offset), nil
+	cursor.with(func(p *position) { p.queried(at, offset, q.link.servingOf(at)) })
+	if offset < 0 {
+		return answer{code: queryNotFound, remark: "the group has no offset in this queue"}, nil
 	}
-	return answer{code: queryNotFound, remark: "the group has no offset in this queue"}, nil
+	return offsetAnswer(offset), nil
 }
 
-// commit takes an offset. It is carried out in order, so that what the client does next comes after it.
-func (s *Server) commit(_ context.Context, r *request) (answer, error) {
-	q, offset := r.groupQueue(), r.number("commitOffset", -1, math.MaxInt64)
+// position returns where a group is in a queue. For a member it first starts a group that is new only in this broker
+// group.
+func (s *Server) position(ctx context.Context, q groupQueue, forMember bool) (*checked, error) {
+	l := q.link
+	if err := l.commits.flush(ctx); err != nil { // the queue's last owner may be at this proxy
+		return nil, err
+	}
+	at, err := l.Coordinator.Position(ctx, q.group, q.topic, q.id)
+	if err != nil || at.Offset != nil || at.GetStarted() || !forMember || len(s.links) == 1 || isRetry(q.topic) {
+		return at, err
+	}
+	t, err := s.core.Topic(ctx, q.topic)
+	if err == nil {
+		err = s.core.AlignStart(ctx, l.Broker, t, q.group)
+	}
+	if err != nil && !errors.Is(err, route.ErrNoTopic) {
+		return nil, err
+	}
+	return l.Coordinator.Position(ctx, q.group, q.topic, q.id)
+}
+
+// awaitsCommit reports whether a request is a commit whose sender waits for the result, as tools do. The Go client does
+// not say that it does not.
+func (r *request) awaitsCommit() bool { return r.Code == updateOffset && !r.OneWay() && !r.fromGo() }
+
+// commitsForTool reports whether a request is such a commit, and not that of a push consumer.
+func (r *request) commitsForTool() bool {
+	if !r.awaitsCommit() {
+		return false
+	}
+	m := r.conn.s.groups.membersAt(r.conn)[r.Fields["consumerGroup"]]
+	return m == nil || m.GetConsumeType() == activeConsumer
+}
+
+// commit takes an offset. That of a consumer is carried out in order, so that what the client does next comes after it.
+func (s *Server) commit(ctx context.Context, r *request) (answer, error) {
+	q, offset := r.groupQueue(), r.number("commitOffset", unknownToCPP, math.MaxInt64)
 	if r.err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
 		return answer{}, r.err
 	}
-	// For 30 s after the loss of a connection, this is all that the Java client 4 and the Go client send. Tools wait for
-	// the answer; the Go client does not say that it does not.
-	if _, err := s.groups.standing(r.conn, q.group, r.OneWay() || r.fromGo()); err != nil {
+	// For 30 s after the loss of a connection, this is all that the Java client 4 and the Go client send.
+	st, err := s.groups.standing(r.conn, q.group, !r.awaitsCommit())
+	if err != nil {
 		return answer{}, err
+	}
+	if r.byTool {
+		return answer{}, s.commitForTool(ctx, r.conn, q, offset)
 	}
 	cursor, err := r.conn.cursor(q)
 	if err == nil {
-		q.link.commits.add(cursor, offset)
+		cursor.commits(r.sender(st, seeking), offset)
 	}
 	return answer{}, err
+}
+
+// commitForTool sets an offset whatever it was, and returns when that is saved.
+func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offset int64) error {
+	if err := q.link.commits.flush(ctx); err != nil { // an older commit must not come after it
+		return err
+	}
+	send := func() (resp *configsyncv1.CommitBatchResponse, err error) {
+		resp, err = q.link.Coordinator.Commit(ctx, &configsyncv1.CommitBatchRequest{
+			Offsets: []*config.Offset{{Group: q.group, Topic: q.topic, QueueId: q.id, Offset: offset}},
+			Durable: true, Lower: true,
+		})
+		// Release 3 names no session, and lowers nothing.
+		if held := resp.GetOffsets(); len(held) == 1 && held[0] > offset && q.link.serving.Load().GetSession() == 0 {
+			err = refuse(systemError, "the group stays at offset %d: upgrade %s, or use `tandemctl offset reset`",
+				held[0], q.link.Name)
+		}
+		return resp, err
+	}
+	cursor := c.findCursor(q)
+	if cursor == nil {
+		_, err := send()
+		return err
+	}
+	return cursor.inTurn(ctx, func() error { // a connector reads the queue too, and knows where it is
+		resp, err := send()
+		if err == nil {
+			cursor.with(func(p *position) {
+				p.commit, p.stated = -1, offset
+				p.lowered(offset, resp.GetResetEpoch())
+			})
+		}
+		return err
+	})
 }
 
 // search returns the first offset from a time on, with the bounds of the queue. A queue without messages has zeros.
@@ -87,6 +167,11 @@ func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
 	at := r.number("timestamp", math.MinInt64, math.MaxInt64)
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
 		resp, err := r.search(ctx, at)
+		if err == nil {
+			r.conn.lookedUp(r.link(), r.queue(), func(c *choice) {
+				c.offset, c.start = resp.GetQueueOffset(), &configsyncv1.GroupStart{Timestamp: &at}
+			})
+		}
 		return offsetAnswer(resp.GetQueueOffset()), err
 	}
 	resp, err := r.search(ctx, min(at, math.MaxInt64-1)+1) // the last message up to that time
@@ -95,11 +180,19 @@ func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
 
 func (s *Server) maxOffset(ctx context.Context, r *request) (answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
+	if err == nil {
+		r.conn.lookedUp(r.link(), r.queue(), func(c *choice) {
+			c.offset, c.start = resp.GetMaxQueueOffset(), &configsyncv1.GroupStart{}
+		})
+	}
 	return offsetAnswer(resp.GetMaxQueueOffset()), err
 }
 
 func (s *Server) minOffset(ctx context.Context, r *request) (answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
+	if err == nil {
+		r.conn.lookedUp(r.link(), r.queue(), func(c *choice) { c.seek = true })
+	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }
 

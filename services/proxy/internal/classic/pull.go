@@ -8,7 +8,9 @@ import (
 	"math"
 	"time"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
@@ -20,6 +22,7 @@ const (
 	pullCommits         = 1
 	pullMayWait         = 2
 	pullHasSubscription = 4
+	pullIsLite          = 16
 )
 
 const (
@@ -31,9 +34,13 @@ const (
 	toolsGroup = "TOOLS_CONSUMER"
 	// movedTime is after what the Java client 4 has dropped a queue whose offset has moved, and can take it up again.
 	movedTime = 11 * time.Second
+	// outagePause is how long a held pull waits before it asks a broker group again that has not answered.
+	outagePause = 250 * time.Millisecond
 )
 
-var errNotYet = fmt.Errorf("the group is consumed by gRPC clients, or its filter is not known yet: %w", errQuiet)
+var errNotYet = fmt.Errorf(
+	"the group is consumed by gRPC clients, its filter is not known yet, or its position waits for a master: %w",
+	errQuiet)
 
 // pull is one request for messages.
 type pull struct {
@@ -46,6 +53,7 @@ type pull struct {
 	subscription *subscription // nil: that of the heartbeat
 	version      int64
 	bounds       bounds
+	kind         configsyncv1.PullerKind // as far as the request shows it
 }
 
 func (r *request) parsePull() (p *pull, commit int64) {
@@ -65,6 +73,14 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	if commit = -1; flags&pullCommits != 0 {
 		commit = r.optional("commitOffset", -1)
 	}
+	switch {
+	case r.Code == litePull || flags&pullIsLite != 0:
+		p.kind = seeking
+	case flags&(pullHasSubscription|pullCommits) == pullHasSubscription:
+		p.kind = plain
+	default:
+		p.kind = pushed
+	}
 	return p, commit
 }
 
@@ -78,41 +94,54 @@ func (s *Server) pull(ctx context.Context, r *request) (answer, error) {
 	if err := s.mayPull(ctx, p); err != nil {
 		return answer{}, err
 	}
+	st, err := s.groups.standing(p.conn, p.group, p.hold > 0)
+	if err != nil {
+		return answer{}, err
+	}
 	cursor, err := r.conn.cursor(p.groupQueue)
 	if err != nil {
 		return answer{}, err
 	}
-	if commit >= 0 {
-		p.link.commits.add(cursor, commit)
-	}
+	cursor.pulls(r.sender(st, p.kind), p.next, commit)
+	return s.hold(p, cursor)
+}
+
+// hold looks for messages until there are some, or the client's time is over.
+func (s *Server) hold(p *pull, cursor *cursor) (answer, error) {
 	until, over := time.Now().Add(p.hold), time.NewTimer(p.hold)
 	defer over.Stop()
 	for {
-		woken := r.conn.woken()
+		woken := p.conn.woken()
 		known, live, changed := p.link.ends.watch(p.queue)
 		if live {
 			p.bounds = known
 		}
-		if err := r.stillAuthorized(); err != nil { // a change of rights wakes it
+		if err := p.r.stillAuthorized(); err != nil { // a change of rights wakes it
 			return answer{}, err
 		}
 		idle := live && p.hold > 0 && known.max == p.next
 		if !idle && !p.withinQuota(until) {
-			if time.Now().Before(until) && !isClosed(s.stopping) && !isClosed(r.conn.closed) {
+			if time.Now().Before(until) && !isClosed(s.stopping) && !isClosed(p.conn.closed) {
 				continue
 			}
 			return p.answer(cursor, pullNotFound, nil), nil
 		}
 		c, body, err := s.look(p, cursor, idle)
-		if waits := p.hold > 0 && (c == pullNotFound || errors.Is(err, errNotYet)); !waits {
+		// After an error clients pause for up to 3 s, although a slave may serve in a moment.
+		var again <-chan time.Time
+		if p.hold > 0 && outage(err) && time.Until(until) > requestTime {
+			s.logFailure(p.r.kind.name, p.conn, err)
+			again = time.After(outagePause)
+		} else if waits := p.hold > 0 && (c == pullNotFound || errors.Is(err, errNotYet)); !waits {
 			return p.answer(cursor, c, body), err
 		}
 		select {
 		case <-changed:
 		case <-woken:
+		case <-again:
 		case <-over.C:
 			return p.answer(cursor, pullNotFound, nil), nil
-		case <-r.conn.closed:
+		case <-p.conn.closed:
 			return answer{}, errGone
 		case <-s.stopping: // an error makes the client pause, so that its next pull is not lost with the connection
 			return answer{}, errStopping
@@ -148,6 +177,9 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 	_, share, err := s.share(ctx, l, topic, func(share route.Share) bool { return id < share.Readable })
 	switch {
 	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see routed
+		if l.Leaderless() {
+			return nil // the pull waits at an empty queue
+		}
 		_, _, err = s.retryTopic(ctx, l, name)
 	case err == nil && id >= share.Readable:
 		err = refuse(noPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
@@ -161,24 +193,58 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 	if err != nil {
 		return systemError, nil, err
 	}
-	if to, moved := p.link.commits.moved(cursor, p.asked); moved {
-		p.next = to
-		return pullOffsetMoved, nil, nil
-	}
+	by, verdict, err := p.place(cursor)
 	sub := p.filter(st)
 	switch {
-	case sub == nil || st.excluded:
+	case err != nil:
+		return systemError, nil, err
+	case verdict == move:
+		return pullOffsetMoved, nil, nil
+	case verdict == rewind: // clients go on at the offset in any answer, and keep what they hold
+		return pullRetry, nil, nil
+	case sub == nil || st.excluded || verdict == await:
 		return systemError, nil, errNotYet
 	case idle:
 		return pullNotFound, nil, nil
 	}
-	c, e, count, err := p.read(sub)
+	c, e, count, err := p.read(sub, by)
+	cursor.with(func(at *position) {
+		at.next = p.next
+		if errors.Is(err, coordinator.ErrOtherLog) {
+			at.doubt()
+		}
+	})
 	if count == 0 {
 		return c, nil, err
 	}
 	s.core.Delivered.Add(int64(count))
 	p.r.who.Received(len(e.out))
 	return c, e.out, err
+}
+
+// place returns the verdict on the position of a pull, and whose it is. For a client that must move it sets p.next.
+func (p *pull) place(cursor *cursor) (by *coordinator.Serving, verdict configsyncv1.Verdict, _ error) {
+	if p.group == toolsGroup {
+		return p.link.serving.Load(), stay, nil
+	}
+	for {
+		cursor.mu.Lock()
+		by, verdict = cursor.by, cursor.verdict
+		current := cursor.current()
+		if current && cursor.moving() {
+			p.next = cursor.target(time.Now())
+		}
+		cursor.mu.Unlock()
+		if current {
+			return by, verdict, nil
+		}
+		ctx, cancel := bounded()
+		err := cursor.check(ctx)
+		cancel()
+		if err != nil {
+			return nil, stay, err
+		}
+	}
 }
 
 // filter returns the subscription of a pull, or nil while it must wait for the client's heartbeat.
@@ -199,7 +265,7 @@ func (p *pull) filter(st standing) *subscription {
 }
 
 // read gets messages from the storage, when the connection has room for them.
-func (p *pull) read(sub *subscription) (_ code, e *encoder, count int, _ error) {
+func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, e *encoder, count int, _ error) {
 	selector, err := sub.selector()
 	if err != nil {
 		return systemError, nil, 0, err
@@ -211,12 +277,16 @@ func (p *pull) read(sub *subscription) (_ code, e *encoder, count int, _ error) 
 		return systemError, nil, 0, err
 	}
 	defer done()
-	resp, err := p.link.get(ctx, &storagev1.GetRequest{
+	resp, err := p.link.Coordinator.Pull(ctx, by, &storagev1.GetRequest{
 		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: p.bytes,
 		TagFilter: sub.tags, Raw: true, Group: countedGroup(p.group),
 	})
 	if err = cmp.Or(err, p.r.checkDropped(p.queue, resp)); err != nil {
 		return systemError, nil, 0, err
+	}
+	// The master may have more messages than its slave, at either end.
+	if by.StandIn != nil && (p.next < resp.GetMinQueueOffset() || p.next > resp.GetMaxQueueOffset()) {
+		return pullNotFound, nil, 0, nil
 	}
 	e = p.conn.encoder(p.link)
 	e.onlyIPv4 = p.r.Language == frame.CPP
@@ -294,7 +364,6 @@ func (p *pull) answer(cursor *cursor, c code, body []byte) answer {
 			cursor.conn.notify(cursor.group)
 		})
 	}
-	p.link.commits.handedOut(cursor, p.next)
 	return answer{code: c, body: body, fields: map[string]string{
 		"suggestWhichBrokerId": "0", "nextBeginOffset": itoa(p.next),
 		"minOffset": itoa(p.bounds.min), "maxOffset": itoa(max(p.bounds.max, p.next)),

@@ -29,6 +29,7 @@ type request struct {
 	buffer  *[]byte // for the body of its answer; see grown
 	refused error   // why it is not carried out
 	err     error
+	byTool  bool // a commit that waits for the coordinator, and so is not carried out in order
 
 	kind    *kind
 	who     access.Caller

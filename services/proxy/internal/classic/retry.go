@@ -3,14 +3,17 @@ package classic
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"math"
 	"strings"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -23,6 +26,8 @@ const (
 	// firstRetryLevel is the delay level of a first retry, 10 s; each further one has the next.
 	firstRetryLevel = 3
 	defaultRetries  = 16
+	// copyTime bounds the put of a copy, and leaves a request time to confirm one that no slave has answered for.
+	copyTime = 1500 * time.Millisecond
 )
 
 // retryTopic creates a group and its retry topic where they are missing.
@@ -41,7 +46,8 @@ func (s *Server) retryTopic(ctx context.Context, l *link, name string) (*config.
 // retry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it is
 // exhausted. The limit of retries is the client's, and without one the group's.
 func (s *Server) retry(
-	ctx context.Context, l *link, name string, m *client.Message, exhausted func(limit int64) bool, limit int64,
+	ctx context.Context, c *conn, l *link, name string, m *client.Message,
+	exhausted func(limit int64) bool, limit int64,
 ) (*client.Result, error) {
 	group, topic, err := s.retryTopic(ctx, l, name)
 	if err != nil {
@@ -65,15 +71,40 @@ func (s *Server) retry(
 			return nil, err
 		}
 	}
-	ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{}) // the copy would get the traceparent of route.Untraced
-	results, err := l.put(ctx, 0, route.Batch{Messages: []*client.Message{m}}, false)
+	return l.putCopy(ctx, c, name, m)
+}
+
+// putCopy stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
+// stored and readable is a success, also without a slave.
+func (l *link) putCopy(ctx context.Context, c *conn, group string, m *client.Message) (*client.Result, error) {
+	origin := m.GetProperties()[propRetryTopic]
+	if checkTopic(origin) != nil {
+		origin = m.GetTopic()
+	}
+	// The copy would get the traceparent of route.Untraced.
+	put, cancel := context.WithTimeout(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), copyTime)
+	defer cancel()
+	results, err := l.put(put, 0, route.Batch{Messages: []*client.Message{m}}, l.serving.Load().StandIn != nil)
 	if err != nil {
 		return nil, err
 	}
-	if results[0].GetStatus() != client.StatusOK { // the client would commit past a copy that a failover can lose
-		return nil, putError(results[0])
+	result := results[0]
+	if result.GetStatus() == client.StatusOK && result.GetAckedSlaves() > 0 {
+		return result, nil
 	}
-	return results[0], nil
+	held, err := l.Coordinator.ConfirmCopy(ctx, group, origin, result)
+	readable := result.GetStatus() == client.StatusOK || result.GetStatus() == client.StatusSlaveNotAvailable
+	if err != nil && (!readable || errors.Is(err, coordinator.ErrCopyNotConfirmed)) {
+		return nil, err
+	}
+	if held || err != nil {
+		c.noteCopy(l, group, result.GetOffset()+int64(result.GetSize()))
+	}
+	if err != nil { // the coordinator learns of the copy before it takes the client's next commit
+		c.doubtAll(l, group)
+	}
+	result.Status, result.Reason = client.StatusOK, ""
+	return result, nil
 }
 
 // sendBack copies a message that a consumer has failed on.
@@ -98,7 +129,7 @@ func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
 	props[propRetryTopic] = cmp.Or(props[propRetryTopic], m.GetTopic())
 	props[propOriginID] = cmp.Or(props[propOriginID], id)
 	props[record.PropertyDelay] = itoa(cmp.Or(level, firstRetryLevel+attempts))
-	_, err = s.retry(ctx, l, group, &client.Message{
+	_, err = s.retry(ctx, r.conn, l, group, &client.Message{
 		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(), ReconsumeTimes: int32(attempts + 1),
 	}, func(limit int64) bool { return level < 0 || attempts >= limit }, limit)

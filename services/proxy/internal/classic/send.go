@@ -85,7 +85,7 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	}
 	if isRetry(first.GetTopic()) && len(messages) == 1 { // a consumer whose send back has failed
 		group := strings.TrimPrefix(first.GetTopic(), rocketmq.RetryPrefix)
-		result, err := s.retry(ctx, l, group, first, func(limit int64) bool {
+		result, err := s.retry(ctx, r.conn, l, group, first, func(limit int64) bool {
 			return int64(first.GetReconsumeTimes()) >= limit
 		}, maxAttempts)
 		if err != nil {

@@ -204,7 +204,7 @@ func (s *Server) handle(k *kind, r *request) (a answer) {
 		}
 	}
 	if err != nil {
-		a = answer{code: k.codeOf(r, err), remark: remarkOf(err)}
+		a = k.failed(r, err)
 	}
 	outcome := core.Outcome{Method: k.name, Code: a.code.String()}
 	s.core.Measure(ctx, outcome, time.Since(start))

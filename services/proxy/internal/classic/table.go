@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
 // kind is a kind of request.
@@ -30,9 +31,12 @@ const (
 	sendWithLongNames  = 10
 	replyWithLongNames = 324
 	sendBatch          = 320
+	updateOffset       = 15
+	litePull           = 361
 	// To clients.
 	checkTransaction = 39
 	membersChanged   = 40
+	resetClient      = 220
 	pushReply        = 326
 )
 
@@ -91,7 +95,7 @@ func consumerRequests() []kind {
 	return []kind{
 		{code: 11, name: "PULL_MESSAGE", handle: (*Server).pull, about: "pull, with long polling", right: aPuller},
 		{
-			code: 361, name: "LITE_PULL_MESSAGE", handle: (*Server).pull,
+			code: litePull, name: "LITE_PULL_MESSAGE", handle: (*Server).pull,
 			right: aPuller, about: "pull, with long polling",
 		},
 		{
@@ -100,9 +104,9 @@ func consumerRequests() []kind {
 			about: "a group's offset",
 		},
 		{
-			code: 15, name: "UPDATE_CONSUMER_OFFSET", handle: (*Server).commit, inOrder: true,
+			code: updateOffset, name: "UPDATE_CONSUMER_OFFSET", handle: (*Server).commit, inOrder: true,
 			right: onBoth(subOrUpdate, "consumerGroup"),
-			about: "commit; a lower offset than the group has is ignored",
+			about: "commit; a seek backwards and a tool lower the offset",
 		},
 		{
 			code: 29, name: "SEARCH_OFFSET_BY_TIMESTAMP", handle: (*Server).searchOffset,
@@ -358,9 +362,14 @@ func (k *kind) notSupported(code int32) error {
 	return refuse(notSupported, "request type %d not supported", code)
 }
 
-func (k *kind) codeOf(r *request, err error) code {
+// failed returns the answer for an error.
+func (k *kind) failed(r *request, err error) answer {
+	a := answer{code: codeOf(err), remark: remarkOf(err)}
 	if k.failure != nil {
-		return k.failure(r, err)
+		a.code = k.failure(r, err)
 	}
-	return codeOf(err)
+	if a.code == success && r.Language == frame.CPP { // see successWithoutOffset
+		a.fields = offsetAnswer(unknownToCPP).fields
+	}
+	return a
 }

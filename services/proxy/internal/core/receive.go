@@ -131,6 +131,7 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	}
 	r.c.warnOfLostOrder(ctx, r.terms.Subscription, r.topic, group)
 	request := r.request
+	request.Ordered = group.GetConsumeMessageOrderly() // a slave that stands in may lack the group
 	if request.Wait = wait; group.GetConsumeMessageOrderly() && r.terms.MaxOrdered > 0 {
 		request.MaxMessages = r.terms.MaxOrdered
 	}

@@ -76,10 +76,10 @@ func (b *Broker) Up() bool { return b.found.up.Load() }
 // Down reports whether a poll has found that the group has no writable master. Before the first, it is not Up either.
 func (b *Broker) Down() bool { return b.found.down.Load() }
 
-// Receivable reports whether the group is up, and no receive has lately met an outage there.
+// Receivable reports whether the group is up or a slave stands in, and no receive has lately met an outage there.
 func (b *Broker) Receivable() bool {
 	at := b.silentAt.Load()
-	return b.Up() && (at == nil || time.Since(*at) >= avoidFor)
+	return (b.Up() || b.found.standsIn.Load()) && (at == nil || time.Since(*at) >= avoidFor)
 }
 
 // ReceiveFailed notes an outage for Receivable.
@@ -197,8 +197,8 @@ func (c *Cluster) Broker(name string) *Broker {
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").
 	WithRemedy("check `storages` of the proxy and `tandemctl status`")
 
-// Ready fails until a master was reached. A later outage does not count: it would take all proxies out of their
-// balancer at once, and clients would lose their connections for a failover.
+// Ready fails until a master was reached, or a slave that stands in. A later outage does not count: it would take all
+// proxies out of their balancer at once, and clients would lose their connections for a failover.
 func (c *Cluster) Ready(context.Context) error {
 	if !c.reached.Load() {
 		return errNotReady

@@ -22,8 +22,9 @@ const (
 
 // health is what the polls have found of a broker group.
 type health struct {
-	up    atomic.Bool // a storage accepts writes
-	leads atomic.Bool // a config sync node does
+	up       atomic.Bool // a storage accepts writes
+	leads    atomic.Bool // a config sync node does
+	standsIn atomic.Bool // none does, and a slave serves consumers
 	// These are the opposites of up and leads, but false until the first poll has ended.
 	down, leaderless atomic.Bool
 	// withoutTable counts the storages that judge puts without the topic table.
@@ -37,7 +38,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	for _, b := range c.brokers {
 		log := c.o.Log.With(slog.String("broker", b.Name))
 		all.Go(func() { c.pollMaster(ctx, b, log) })
-		all.Go(func() { b.pollLeader(ctx, log) })
+		all.Go(func() { c.pollLeader(ctx, b, log) })
 		all.Go(func() { b.reportRefusals(ctx, log) })
 		for _, addr := range b.nodes.Storages {
 			all.Go(func() { b.pollTopicTable(ctx, addr, log) })
@@ -80,11 +81,21 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 	})
 }
 
-func (b *Broker) pollLeader(ctx context.Context, log *slog.Logger) {
-	b.poll(ctx, b.tables.FindMaster, func(leader string, err error) {
+func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
+	find := func(ctx context.Context) (string, error) {
+		leader, err := b.tables.FindMaster(ctx)
+		standsIn := err != nil && b.Coordinator.HasStandIn(ctx)
+		b.found.standsIn.Store(standsIn)
+		if standsIn {
+			c.reached.Store(true)
+		}
+		return leader, err
+	}
+	b.poll(ctx, find, func(leader string, err error) {
 		b.found.leaderless.Store(err != nil)
 		if b.found.leads.Store(err == nil); err != nil {
-			log.Warn("no config sync node leads: consumers get no messages of this broker group", slog.Any("error", err))
+			log.Warn("no config sync node leads: consumers of this broker group wait, or go on at a slave",
+				slog.Any("error", err))
 			return
 		}
 		log.Info("a config sync node leads", slog.String("address", leader))

@@ -192,8 +192,8 @@ func (c *Cluster) GroupAt(ctx context.Context, b *Broker, name string) (*config.
 	if g != nil || err != nil {
 		return g, err
 	}
-	if g, err = c.Group(ctx, name); err != nil {
-		return nil, err
+	if g, err = c.Group(ctx, name); err != nil || b.found.standsIn.Load() { // a slave creates nothing
+		return g, err
 	}
 	_, err = b.tables.Groups().Create(ctx, cmp.Or(g, &config.Group{Name: name}), nil)
 	if e := errdefs.As(err); g != nil && e != nil && e.Class == errdefs.InvalidArgument {
