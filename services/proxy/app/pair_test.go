@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
@@ -239,4 +241,24 @@ func (r *rig) readAt(node int, group string) int64 {
 		&storagev1.GetTrafficRequest{Kind: storagev1.TrafficKind_TRAFFIC_KIND_READ, Group: group})
 	r.must(err)
 	return resp.GetDay().GetCount().GetMessages()
+}
+
+func TestASlaveWithoutTablesDeniesNoTopic(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	c, slave := r.classic(), r.broker.Nodes[1]
+	c.put("first")
+	faults.Kill(append(r.broker.Nodes[0].Processes(), slave.Processes()...)...)
+	r.must(os.RemoveAll(slave.Dir))
+	r.must(faults.Resume(slave.Processes()...))
+	tables := r.tablesAt(1)
+	r.must(r.broker.Await(r.ctx(), "the empty slave", func() bool {
+		return tables.Topics().List(r.t.Context(), "", func(*config.Topic) error { return nil }) == nil
+	}))
+	if _, err := tables.Topics().Get(r.ctx(), r.name.GetName()); errdefs.ClassOf(err) != errdefs.Unavailable {
+		t.Errorf("the topic at the slave: %v", err)
+	}
+	for range 2 { // the first may end a lookup from before
+		c.call(0, 105, nil, "")
+	}
 }

@@ -19,6 +19,10 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
+// errNotCopied keeps a slave on an empty folder from denying an entry: proxies would take the broker group out of routes.
+var errNotCopied = errdefs.New(errdefs.Unavailable, "TABLE_NOT_COPIED", "this node has not copied the table yet").
+	WithRemedy("ask the master, or start it")
+
 // message is a topic or a group on the wire.
 type message interface {
 	proto.Message
@@ -124,6 +128,11 @@ func (s *entries[C, M]) get(name string) (table.Entry, *configsyncv1.DataVersion
 	}
 	t := s.snapshot(s.kind)
 	e, ok := t.Get(name)
+	if !ok && t.Version().IsZero() {
+		if _, _, follows := s.role.LeadingEpoch(); follows != nil {
+			return e, nil, errNotCopied.With(s.what, name)
+		}
+	}
 	if !ok {
 		return e, nil, registry.ErrNotFound.With(s.what, name).WithField("name")
 	}
