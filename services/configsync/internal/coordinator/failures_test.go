@@ -428,3 +428,34 @@ func TestHandlesOutlastEpochsWithoutMessages(t *testing.T) {
 		r.check(r.ack(held...), "the handle is refused")
 	})
 }
+
+func TestAnOrderedQueueWaitsForABatchOfALostLog(t *testing.T) {
+	for name, lose := range map[string]func(r *rig, before, after []byte){
+		"the snapshot has the batch":   func(r *rig, _, after []byte) { r.restart(after, 1) },
+		"the snapshot lacks the batch": func(r *rig, before, _ []byte) { r.restart(before, 0) },
+		"there is no snapshot":         func(r *rig, _, _ []byte) { r.restart(nil, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(r *rig) {
+				req := push("a")
+				req.Ordered = true
+				r.expect(req)
+				before := r.snapshot()
+				r.put("T", 0, 4)
+				held := r.expect(req, 0, 1, 2, 3)
+				lose(r, before, r.snapshot())
+				r.put("T", 0, 4)
+				other := push("b")
+				other.Ordered = true
+				for _, m := range held {
+					r.expect(other)
+					pass(2 * time.Second)
+					r.ack(m)
+				}
+				r.expect(other)
+				pass(10 * time.Second)
+				r.check(len(r.lease(other)) > 0, "the queue does not go on")
+			})
+		})
+	}
+}

@@ -155,6 +155,9 @@ func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, 
 	if errors.Is(err, errReset) && q != nil && x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
 		q.Voided(c.s.now(), r.Delivery)
 	}
+	if q == nil && r.Group != "" && c.s.now() < recovery { // a sound handle, but not of this log
+		c.stray(r)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -171,6 +174,21 @@ func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, 
 		}
 	}
 	return q.Ordered(), nil
+}
+
+// stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its seal,
+// but the caller has the right to hold the group's queue anyway.
+func (c *cursor) stray(r receipt.Receipt) {
+	if t := c.s.o.Tables.Snapshot(entry.Topics).Topic(r.Topic); t == nil || r.QueueID >= t.ReadQueues {
+		return
+	}
+	if _, started := c.s.offsetIn(groupQueue{r.Group, r.Topic, r.QueueID}); !started {
+		return
+	}
+	c.close()
+	if c.sub = c.s.lock(r.Group, r.Topic, true); c.sub != nil {
+		c.sub.queue(r.Source, r.QueueID).Stray(c.s.now())
+	}
 }
 
 func apply(q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Settlement) (inflight.Result, event) {

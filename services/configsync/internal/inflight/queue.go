@@ -46,6 +46,7 @@ type Queue struct {
 	wake       int64      // before this time no further entry becomes due
 	waiting    [2]backlog // the due entries: those for a batch, and those that go alone
 	hold       int64      // before this time an ordered queue gives nothing
+	stray      int64      // the same while a member may be at work on a batch of a lost log
 	voided     int        // messages that a member held at a reset and has not reported about
 	used       bool       // this coordinator has handed out messages
 	newFirst   bool       // new messages get the larger half of the next batch
@@ -161,9 +162,18 @@ func (q *Queue) finishBelow(offset int64) {
 	}
 }
 
-// Truncate forgets the offsets from end on: they belong to other messages now.
+// Stray notes that a member has messages that the log has lost. It works them off all the same, so an ordered queue
+// waits as after a reset.
+func (q *Queue) Stray(now int64) { q.stray = now + afterReset }
+
+// Truncate forgets the offsets from end on, before the first call: they belong to other messages now.
 func (q *Queue) Truncate(end int64) {
 	i, _ := q.search(end)
+	for _, e := range q.open[i:] {
+		if e.held() && e.lease.renewed() {
+			q.Stray(0)
+		}
+	}
 	q.remove(i, len(q.open))
 	q.next = min(q.next, end)
 }

@@ -78,9 +78,9 @@ func (q *Queue) Due(maxOpen int32) int64 {
 	case q.next > q.end:
 		return Never
 	case waiting < len(q.open):
-		return max(q.wake, q.hold)
+		return max(q.wake, q.hold, q.stray)
 	}
-	return q.hold
+	return max(q.hold, q.stray)
 }
 
 // fresh is the number of new offsets that may be handed out.
