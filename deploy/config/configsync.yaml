@@ -89,6 +89,8 @@ syncTimeout: 10s
 flushConsumerOffsetInterval: 5s
 # most queues that a topic may have
 maxTopicQueueNums: 65535
+# proxies store sends by a topic's old route that long; above the clients' interval for routes, 30s
+routeGraceTime: 45s
 tls:
   # certificate (PEM) of the gRPC port; empty: no TLS
   certFile: ""

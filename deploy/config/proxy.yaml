@@ -61,6 +61,8 @@ classic:
   allowAdmin: false
   # messages in the answer to a pull, at most; RocketMQ's maxTransferCountOnMessageInMemory
   maxPullMessages: 32
+  # that of the producers: a send waits for a master, a flush or a slave nearly that long
+  sendMsgTimeout: 3s
 # take plain text beside TLS on the port
 allowPlainText: true
 tls:

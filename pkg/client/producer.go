@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
+	grpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -19,8 +20,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/turn"
 )
 
 // ProducerOptions say how puts are made; the zero value is usable.
@@ -111,7 +114,8 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 	var lost error
 	l := p.c.lane(n, p.waitsFor(n, limit))
 	defer l.Leave()
-	if l.Enter() {
+	t := turn.From(ctx)
+	if l.Enter() || t.Behind() {
 		switch out := p.putShared(ctx, l, m, limit); out.Result {
 		case share.Answered:
 			return out.Answer, nil
@@ -130,9 +134,9 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 		}
 	}
 	var result *Result
-	req := &storagev1.PutRequest{Message: m, Acks: p.o.Acks, Timeout: p.timeout()}
-	err = p.do(ctx, lost, func(ctx context.Context, n *nodes.Node, opt grpc.CallOption) (Status, error) {
-		resp, err := n.Msg.Put(ctx, req, opt)
+	req := &storagev1.PutRequest{Message: m, Acks: p.o.Acks, Timeout: p.timeout(), EarlyHeader: t != nil}
+	err = p.do(ctx, lost, func(ctx context.Context, n *nodes.Node, opts ...grpc.CallOption) (Status, error) {
+		resp, err := n.Msg.Put(ctx, req, opts...)
 		result = resp.GetResult()
 		return result.GetStatus(), err
 	})
@@ -148,13 +152,15 @@ func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, erro
 		return nil, errdefs.Invalid("messages", "is empty")
 	}
 	ctx, span := p.c.spans.Start(ctx, ms[0].GetTopic(), len(ms))
-	req := &storagev1.PutBatchRequest{Messages: make([]*Message, len(ms)), Acks: p.o.Acks, Timeout: p.timeout()}
+	req := &storagev1.PutBatchRequest{
+		Messages: make([]*Message, len(ms)), Acks: p.o.Acks, Timeout: p.timeout(), EarlyHeader: turn.From(ctx) != nil,
+	}
 	for i, m := range ms {
 		req.Messages[i] = p.prepare(ctx, m)
 	}
 	var results []*Result
-	err := p.do(ctx, nil, func(ctx context.Context, n *nodes.Node, opt grpc.CallOption) (Status, error) {
-		resp, err := n.Msg.PutBatch(ctx, req, opt)
+	err := p.do(ctx, nil, func(ctx context.Context, n *nodes.Node, opts ...grpc.CallOption) (Status, error) {
+		resp, err := n.Msg.PutBatch(ctx, req, opts...)
 		results = resp.GetResults()
 		if err == nil && len(results) != len(ms) {
 			return 0, errdefs.Newf(errdefs.Unknown, "", "%d results for %d messages", len(results), len(ms))
@@ -173,24 +179,37 @@ func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, erro
 }
 
 // call is one try of a put at a node.
-type call func(context.Context, *nodes.Node, grpc.CallOption) (Status, error)
+type call func(context.Context, *nodes.Node, ...grpc.CallOption) (Status, error)
 
 // do carries a put out at the master, found again as often as the options allow while the message is certainly not stored
-// or Resend is set. lost says why it is not known what became of an earlier try; nil: there was none.
+// or Resend is set. lost says why it is not known what became of an earlier try; nil: there was none. Each try keeps
+// the turn that ctx has.
 func (p *Producer) do(ctx context.Context, lost error, try call) error {
 	ctx, cancel := p.c.bounded(ctx)
 	defer cancel()
 	deadline, _ := ctx.Deadline() // bounded gave it one
 	r := p.newRetry(time.Until(deadline))
-	n, err := p.c.nodes.Guess()
+	t := turn.From(ctx)
 	maybe := lost != nil // an earlier try may have stored it
+	if maybe {
+		t.Repeat()
+	}
+	var n *nodes.Node
+	err := awaitTurn(ctx, t)
+	if err == nil {
+		n, err = p.c.nodes.Guess()
+	}
 	if maybe && err == nil {
 		n, err = r.Next(ctx, n, lost)
 	}
 	for err == nil {
 		var to peer.Peer
 		var status Status
-		status, err = try(ctx, n, grpc.Peer(&to))
+		if t == nil {
+			status, err = try(ctx, n, grpc.Peer(&to))
+		} else {
+			status, err = try(ctx, n, grpc.Peer(&to), grpcx.OnHeader{Arrived: t.Appended})
+		}
 		if err == nil && status != StatusNotMaster {
 			if maybe && !Stored(status) {
 				err = errdefs.New(errdefs.FailedPrecondition, StatusName(status), "a later try was refused")
@@ -205,7 +224,7 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		err = nodes.Explain(err, n.Addr)
 		v := attempt.Judge(err, attempt.HasLeft(&to))
 		maybe = maybe || v == attempt.Unknown
-		if v == attempt.NotStored || v == attempt.Unknown && !p.o.Resend {
+		if t.Repeat(); v == attempt.NotStored || v == attempt.Unknown && !p.o.Resend || awaitTurn(ctx, t) != nil {
 			break
 		}
 		n, err = r.Next(ctx, n, err)
@@ -214,6 +233,14 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		return ErrOutcomeUnknown.Wrap(err)
 	}
 	return err
+}
+
+// awaitTurn waits until a put may leave by a call of its own. The error is that of ctx, as gRPC reports it.
+func awaitTurn(ctx context.Context, t *turn.Turn) error {
+	if err := t.Await(ctx, nil); err != nil {
+		return grpcx.FromStatus(grpcstatus.FromContextError(err).Err())
+	}
+	return nil
 }
 
 // newRetry returns a retry that ends with RetryFor, else after limit.
@@ -259,7 +286,7 @@ func editable(m *Message) *Message {
 	return &Message{
 		Topic: m.GetTopic(), QueueId: m.QueueId, Body: m.GetBody(), Properties: props, Tag: m.GetTag(), Keys: m.GetKeys(),
 		Flag: m.GetFlag(), BornTimestamp: m.GetBornTimestamp(), SysFlag: m.GetSysFlag(),
-		ReconsumeTimes: m.GetReconsumeTimes(), BornHost: m.GetBornHost(),
+		ReconsumeTimes: m.GetReconsumeTimes(), BornHost: m.GetBornHost(), Routed: m.Routed,
 	}
 }
 

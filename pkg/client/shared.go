@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"math/bits"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,11 +16,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/turn"
 )
 
 const (
 	// largestShared bounds a message that shares a stream: a larger one keeps others waiting and gains little.
 	largestShared = 16 << 10
+	// largestInLine takes its place for a message that would else wait for a round trip of the one before it.
+	largestInLine = 128 << 10
 	// answerMargin is the time that an answer needs beside the wait for slaves, at most; a sixth of a short call will
 	// do.
 	answerMargin = 200 * time.Millisecond
@@ -42,20 +46,28 @@ func (c *Client) lane(n *nodes.Node, w nodes.Waits) *putLane {
 		return share.Options[*Message, *Result]{
 			Open:     func(ctx context.Context) (share.Stream[*Message, *Result], error) { return openShared(ctx, n, w) },
 			MaxCalls: 256, MaxBytes: min(256<<10, c.o.MaxMessage-requestRoom), NotTaken: nodes.NotTaken,
+			Passes: mayPass,
 		}
 	})
 }
 
-// waitsFor returns what a put waits for that has so much time. Where that is less than slaves may take, the wait ends
-// before the call does, up to an eighth earlier than needed, so that calls with about the same time share a stream.
+// waitsFor returns what a put waits for that has so much time. Where that is less than slaves or the flush may take,
+// the wait ends before the call does.
 func (p *Producer) waitsFor(n *nodes.Node, limit time.Duration) nodes.Waits {
 	w := p.waits
-	longest := cmp.Or(w.Timeout, time.Duration(n.SlaveTimeout.Load()))
-	if longest > 0 && limit > 0 && limit < leastTime(longest) {
-		d := max(limit-answerMargin, limit*5/6)
-		w.Timeout = d &^ (1<<max(0, bits.Len64(uint64(d))-4) - 1) //nolint:gosec // not negative
-	}
+	w.Timeout = cmp.Or(shortened(cmp.Or(w.Timeout, time.Duration(n.SlaveTimeout.Load())), limit), w.Timeout)
+	w.Flush = shortened(time.Duration(n.FlushTimeout.Load()), limit)
 	return w
+}
+
+// shortened returns the wait that fits into a call of that limit, or 0 if the longest does. It is up to an eighth
+// shorter than needed, so that calls with about the same time share a stream.
+func shortened(longest, limit time.Duration) time.Duration {
+	if longest <= 0 || limit <= 0 || limit >= leastTime(longest) {
+		return 0
+	}
+	d := max(limit-answerMargin, limit*5/6)
+	return d &^ (1<<max(0, bits.Len64(uint64(d))-4) - 1) //nolint:gosec // not negative
 }
 
 // leastTime is what a call needs whose message may wait that long for slaves.
@@ -65,15 +77,23 @@ func leastTime(slaveTimeout time.Duration) time.Duration {
 
 // putStream is a PutStream that callers share.
 type putStream struct {
-	stream       storagev1.MessageService_PutStreamClient
-	acks         *int32
-	timeout      *durationpb.Duration
-	slaveTimeout time.Duration
-	next         uint64
+	stream         storagev1.MessageService_PutStreamClient
+	acks           *int32
+	timeout, flush *durationpb.Duration
+	longestWait    time.Duration
+	next           uint64
+	topics         sync.Map // the names of those of which it has stored a message that had a turn
+}
+
+// mayPass is true until the stream has stored a message of the topic: a storage that is just learning of a topic, or
+// just becoming master, turns a message down and stores the next.
+func mayPass(stream share.Stream[*Message, *Result], m *Message) bool {
+	_, stored := stream.(*putStream).topics.Load(m.GetTopic()) //nolint:errcheck // openShared makes no other
+	return !stored
 }
 
 func openShared(ctx context.Context, n *nodes.Node, w nodes.Waits) (*putStream, error) {
-	s := &putStream{timeout: asDuration(w.Timeout), next: 1}
+	s := &putStream{timeout: asDuration(w.Timeout), flush: asDuration(w.Flush), next: 1}
 	if w.HasAcks {
 		s.acks = &w.Acks
 	}
@@ -81,24 +101,29 @@ func openShared(ctx context.Context, n *nodes.Node, w nodes.Waits) (*putStream, 
 	if s.stream, err = n.Msg.PutStream(ctx); err != nil {
 		return nil, err
 	}
-	hello := &storagev1.PutStreamRequest{Sequence: 1, Acks: s.acks, Timeout: s.timeout, Shared: true}
+	hello := &storagev1.PutStreamRequest{Sequence: 1, Acks: s.acks, Timeout: s.timeout, FlushTimeout: s.flush, Shared: true}
 	if err := s.stream.Send(hello); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	first, err := s.stream.Recv()
-	s.slaveTimeout = first.GetSlaveTimeout().AsDuration()
-	if w.Timeout == 0 {
-		n.SlaveTimeout.Store(int64(s.slaveTimeout))
+	slaves, flush := first.GetSlaveTimeout().AsDuration(), first.GetFlushTimeout().AsDuration()
+	if s.longestWait = max(slaves, flush); w.Timeout == 0 {
+		n.SlaveTimeout.Store(int64(slaves))
+	}
+	if w.Flush == 0 {
+		n.FlushTimeout.Store(int64(flush))
 	}
 	return s, err
 }
 
-// LeastTime implements share.Stream: with less time the storage has to know when to give up waiting for slaves.
-func (s *putStream) LeastTime() time.Duration { return leastTime(s.slaveTimeout) }
+// LeastTime implements share.Stream: with less time the storage has to know when to give up waiting.
+func (s *putStream) LeastTime() time.Duration { return leastTime(s.longestWait) }
 
 // Encode implements share.Stream.
 func (s *putStream) Encode(ms []*Message) (any, error) {
-	req := &storagev1.PutStreamRequest{Sequence: s.next, Messages: ms, Acks: s.acks, Timeout: s.timeout}
+	req := &storagev1.PutStreamRequest{
+		Sequence: s.next, Messages: ms, Acks: s.acks, Timeout: s.timeout, FlushTimeout: s.flush,
+	}
 	encoded := new(grpc.PreparedMsg)
 	if err := encoded.Encode(s.stream, req); err != nil {
 		return nil, err
@@ -129,8 +154,8 @@ func (s *putStream) CloseSend() error { return s.stream.CloseSend() }
 // that cannot be, and where the storage did not store it and only an own call says why.
 func (p *Producer) putShared(ctx context.Context, l *putLane, m *Message, limit time.Duration) putOutcome {
 	size := sizeOf(m)
-	largest := min(largestShared, p.c.o.MaxMessage-requestRoom)
-	if size > largest || m.GetProperties()[propertyWait] != "" || !share.MayShare(ctx) {
+	fits := size <= largestShared || size <= largestInLine && turn.From(ctx).Behind()
+	if !fits || size > p.c.o.MaxMessage-requestRoom || m.GetProperties()[propertyWait] != "" || !share.MayShare(ctx) {
 		return putOutcome{}
 	}
 	out := l.Do(ctx, limit, m, size)
@@ -139,8 +164,12 @@ func (p *Producer) putShared(ctx context.Context, l *putLane, m *Message, limit 
 	}
 	switch out.Answer.GetStatus() {
 	case storagev1.PutStatus_PUT_STATUS_UNSPECIFIED, StatusMessageIllegal, StatusNotMaster:
+		turn.From(ctx).Repeat()
 		return putOutcome{}
 	default:
+		if turn.From(ctx) != nil && mayPass(out.Stream, m) {
+			out.Stream.(*putStream).topics.Store(m.GetTopic(), true) //nolint:errcheck // as in mayPass
+		}
 		return out
 	}
 }

@@ -173,7 +173,12 @@ func (from *directCaller) unary(
 	opts ...grpc.CallOption,
 ) error {
 	c := beginDirect(ctx, cc, method, from)
-	if c == nil {
+	switch arrived := headerWatcher(opts); {
+	case c != nil:
+		c.onHeader = arrived
+	case arrived != nil:
+		return invokeWatched(ctx, method, req, reply, cc, arrived, opts)
+	default:
 		return invoke(ctx, method, req, reply, cc, opts...)
 	}
 	if err := c.start(req, opts); err != nil {
@@ -193,21 +198,13 @@ func (from *directCaller) stream(
 }
 
 // arrived turns a caller's context into a handler's.
-func arrived(ctx context.Context, from *peer.Peer, token *bearer, method string) context.Context {
+func (c *directCall) arrived(ctx context.Context) context.Context {
 	md, sent := metadata.FromOutgoingContext(ctx)
-	if ctx = metadata.NewIncomingContext(ctx, token.add(md)); sent {
+	if ctx = metadata.NewIncomingContext(ctx, c.caller.bearer.add(md)); sent {
 		ctx = metadata.NewOutgoingContext(ctx, nil)
 	}
-	return grpc.NewContextWithServerTransportStream(peer.NewContext(ctx, from), noHeaders(method))
+	return grpc.NewContextWithServerTransportStream(peer.NewContext(ctx, c.peer), c)
 }
-
-// noHeaders names the method to a handler. Tandem's services send no headers or trailers.
-type noHeaders string
-
-func (m noHeaders) Method() string             { return string(m) }
-func (noHeaders) SetHeader(metadata.MD) error  { return nil }
-func (noHeaders) SendHeader(metadata.MD) error { return nil }
-func (noHeaders) SetTrailer(metadata.MD) error { return nil }
 
 func chainUnary(all []grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
 	if len(all) == 1 {

@@ -23,6 +23,8 @@ type directCall struct {
 	caller *directCaller
 	method string
 	peer   *peer.Peer
+	// onHeader is the caller's OnHeader, or nil.
+	onHeader func()
 
 	ctx      context.Context //nolint:containedctx // of the call; it ends when the caller has its result
 	cancel   context.CancelCauseFunc
@@ -77,7 +79,7 @@ func (c *directCall) start(req any, opts []grpc.CallOption) error {
 	}
 	c.server.spawn(func() {
 		defer c.server.ended(c)
-		ctx, observed := c.server.observer.begin(arrived(ctx, c.peer, c.caller.bearer, c.method), to)
+		ctx, observed := c.server.observer.begin(c.arrived(ctx), to)
 		err := c.handle(ctx, request)
 		observed.end(err)
 		c.mu.Lock()
@@ -185,13 +187,14 @@ func (*directClientStream) Trailer() metadata.MD         { return nil }
 
 // directServerStream is the handler's end.
 type directServerStream struct {
-	noHeaders
 	call    *directCall
 	ctx     context.Context //nolint:containedctx // a stream has one
 	request any
 }
 
-func (s *directServerStream) Context() context.Context { return s.ctx }
-func (s *directServerStream) RecvMsg(req any) error    { return unpack(s.request, req) }
-func (s *directServerStream) SendMsg(reply any) error  { return s.call.send(s.ctx, reply) }
-func (*directServerStream) SetTrailer(metadata.MD)     {}
+func (s *directServerStream) Context() context.Context   { return s.ctx }
+func (s *directServerStream) RecvMsg(req any) error      { return unpack(s.request, req) }
+func (s *directServerStream) SendMsg(reply any) error    { return s.call.send(s.ctx, reply) }
+func (*directServerStream) SetHeader(metadata.MD) error  { return nil }
+func (*directServerStream) SendHeader(metadata.MD) error { return nil }
+func (*directServerStream) SetTrailer(metadata.MD)       {}

@@ -128,3 +128,18 @@ func (s *Server) Secure(raw net.Conn) (net.Conn, error) {
 	}
 	return secured, raw.SetDeadline(time.Time{})
 }
+
+// CloseWrite ends only the sending half of a connection that ServerOptions.OtherProtocol or Secure has returned.
+func CloseWrite(conn net.Conn) error {
+	switch c := conn.(type) {
+	case *peeked:
+		return CloseWrite(c.Conn)
+	case balancedConn:
+		return CloseWrite(c.Raw())
+	case *tls.Conn:
+		return errors.Join(c.CloseWrite(), CloseWrite(c.NetConn()))
+	case interface{ CloseWrite() error }:
+		return c.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}

@@ -12,6 +12,20 @@ const PropertySender = "TANDEM_PRODUCER"
 // no messages, and RocketMQ ignores it.
 const TopicRetiring = "TANDEM_RETIRING"
 
+// TopicWiped is in the topic table of a broker group, without any permission, from mqadmin's wipeWritePerm until its
+// addWritePerm: routes lead no producer there. It has no messages, and RocketMQ ignores it.
+const TopicWiped = "TANDEM_WRITE_PERM_WIPED"
+
+// Fields that config sync adds to a topic's entry in topics.json. RocketMQ ignores them.
+const (
+	// FieldGraceQueues counts the write queues of the topic's old route, and FieldGraceEnd says until when they take
+	// sends, in milliseconds since 1970.
+	FieldGraceQueues = "tandemGraceQueues"
+	FieldGraceEnd    = "tandemGraceEnd"
+	// FieldElsewhere lists what other broker groups have of an ordered topic.
+	FieldElsewhere = "tandemElsewhere"
+)
+
 // PropertyResent of a retry names the dead letter that it is a copy of, as queue:offset. RocketMQ ignores it.
 const PropertyResent = "TANDEM_RESENT"
 

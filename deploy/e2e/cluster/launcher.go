@@ -25,6 +25,7 @@ const Patience = 2 * time.Minute
 type Launcher struct {
 	Bin, Dir string        // of the binaries; of logs and data
 	Form     Form          // of the nodes that are made from now on
+	Broker   string        // brokerName of all nodes
 	Common   []string      // settings of all processes of nodes, such as shutdownTimeout
 	Patience time.Duration // of Await
 
@@ -40,7 +41,7 @@ type Launcher struct {
 
 // NewLauncher returns a launcher of separate services. The folder dir is made at the first start.
 func NewLauncher(bin, dir string) *Launcher {
-	return &Launcher{Bin: bin, Dir: dir, Patience: Patience, ports: spawn.NewPorts()}
+	return &Launcher{Bin: bin, Dir: dir, Broker: "broker-a", Patience: Patience, ports: spawn.NewPorts()}
 }
 
 // Addr returns an address that is reserved until Close. It panics if no port is free, as no harness can go on then.

@@ -141,9 +141,9 @@ func (n *Node) Turn(form Form, bin string) error {
 
 // configure makes the processes that the node lacks, and gives all of them their settings.
 func (n *Node) configure() {
-	root := "storePathRootDir=" + n.Dir
+	root, name := "storePathRootDir="+n.Dir, "brokerName="+n.launcher.Broker
 	if n.form == Broker {
-		all := []string{root, "brokerName=broker-a", "nodes=" + strings.Join(n.peers, ","), fmt.Sprint("node=", n.ID)}
+		all := []string{root, name, "nodes=" + strings.Join(n.peers, ","), fmt.Sprint("node=", n.ID)}
 		for _, service := range []string{Storage, ConfigSync, Proxy} {
 			for _, s := range n.settingsOf(service) {
 				all = append(all, service+"."+s)
@@ -155,7 +155,7 @@ func (n *Node) configure() {
 	for _, service := range n.services {
 		all := n.settingsOf(service)
 		if service != Proxy {
-			all = append([]string{root, fmt.Sprint("brokerId=", n.ID)}, all...)
+			all = append([]string{root, name, fmt.Sprint("brokerId=", n.ID)}, all...)
 		}
 		n.configureProcess(service, all)
 	}

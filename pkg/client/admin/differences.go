@@ -106,7 +106,7 @@ func clusterNames(s *Status) (names []string) {
 func ofApplications(topic string, ownNames []string) bool {
 	return !rocketmq.IsInternalTopic(topic) && topic != rocketmq.TopicAutoCreate && topic != RetiringTopic &&
 		topic != "BenchmarkTest" && topic != "RMQ_SYS_TRACE_TOPIC" && !slices.Contains(ownNames, topic) &&
-		!ofConsumerGroup(topic)
+		topic != rocketmq.TopicWiped && !ofConsumerGroup(topic)
 }
 
 // differences compares the tables of broker groups. Entries that contradict each other are faults. An entry that only
@@ -114,6 +114,12 @@ func ofApplications(topic string, ownNames []string) bool {
 func differences(copies []In[tableCopy], ownNames []string) (found []Problem) {
 	var active []In[tableCopy]
 	for _, t := range copies {
+		if config.Wipes(t.Value.topics[rocketmq.TopicWiped]) {
+			found = append(found, Problem{
+				Broker: t.Broker, Reason: "routes lead no producer to the broker group, after wipeWritePerm", Notice: true,
+				Remedy: "`mqadmin addWritePerm -b " + t.Broker + "` takes that back",
+			})
+		}
 		if t.Value.topics[RetiringTopic] == nil {
 			active = append(active, t)
 			continue

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -77,7 +79,39 @@ func (c *Cluster) reviewTopic(ctx context.Context, steps []*step[*config.Topic],
 	if !remaps(before, after) {
 		return nil
 	}
+	justStopped := !slices.ContainsFunc(before, writable) &&
+		slices.ContainsFunc(before, func(t *config.Topic) bool { return t.GetGrace() != nil })
+	if justStopped && !backoff.Sleep(ctx, proxyDelay) {
+		return ctx.Err()
+	}
 	return guardFIFO(ctx, holders, name)
+}
+
+// proxyDelay is how long a proxy may go on storing sends after their topic has lost the permission.
+const proxyDelay = 5 * time.Second
+
+// noteElsewhere has each broker group save what the others have of an ordered topic. Proxies do so too, but only while
+// one of them runs and all groups are up; they also make up for a failure here.
+func noteElsewhere(ctx context.Context, steps []*step[*config.Topic], changes []In[Change[*config.Topic]]) {
+	entries := map[string]*config.Topic{}
+	var answering []*Broker
+	for _, s := range steps {
+		switch i := slices.IndexFunc(changes, func(c In[Change[*config.Topic]]) bool { return c.Broker == s.broker.Name }); {
+		case i >= 0:
+			entries[s.broker.Name], answering = changes[i].Value.After, append(answering, s.broker)
+		case !s.chosen && s.err == nil:
+			entries[s.broker.Name], answering = s.before, append(answering, s.broker)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // a group that was only read may have no leader
+	defer cancel()
+	_, _ = each(ctx, answering, func(ctx context.Context, b *Broker) (bool, error) {
+		c, err := b.Config()
+		if err == nil {
+			err = c.Topics().NoteElsewhere(ctx, b.Name, entries)
+		}
+		return true, err
+	})
 }
 
 func changesQueues(fields []string) bool {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/nearest"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -44,6 +45,7 @@ const (
 	FindingRetries       = "RETRIES_WAITING"
 	FindingSameID        = "SAME_CLIENT_ID"
 	FindingTopicsDiffer  = "TOPICS_DIFFER"
+	FindingStandIn       = "SLAVE_STANDS_IN"
 )
 
 const (
@@ -73,6 +75,7 @@ func examineGroup(d *GroupDescription, parts []In[*groupPart]) []Finding {
 	e := &examination{
 		GroupDescription: d, parts: parts, found: []Finding{}, alike: map[string]int{}, poisoned: map[string]bool{},
 	}
+	e.standIns()
 	e.settings()
 	e.members()
 	e.kinds()
@@ -108,6 +111,15 @@ func (e *examination) keep(f Finding) {
 }
 
 func messages(n int64) string { return human.Plural(int(n), "message") }
+
+func (e *examination) standIns() {
+	for _, p := range e.parts {
+		if s := p.Value.GetStandIn(); s != nil {
+			f := diagnosis.StandIn(fmt.Sprintf("node %d of %s", s.GetNodeId(), p.Broker), s.GetSince(), e.At)
+			e.add(FindingStandIn, f.Reason, f.Remedy)
+		}
+	}
+}
 
 func (e *examination) settings() {
 	var disabled []string

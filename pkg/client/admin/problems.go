@@ -24,7 +24,7 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 			"with ha.failover the group elects one within seconds; else start the master, or `tandemctl promote NODE`")
 	}
 	if b.Master != "" && b.Leader == "" && len(b.ConfigSyncs) > 0 {
-		s.fault(b.Name, "", "no config sync node leads: consumers get no messages of this group",
+		s.fault(b.Name, "", "no config sync node leads: consumers of this group wait or go on at a slave",
 			"start the config sync node beside the master "+b.Master+", or mend what it reports")
 	}
 	// The leader learns of a change of the master a moment later, and consumers pause once more when it hands over.

@@ -55,6 +55,8 @@ type Retirement struct {
 	// Unread are dead letters, and topics in which no consumer group has offsets. Nothing waits for them, so they do
 	// not hold the removal up; they are lost with the group.
 	Unread []Waiting `json:"unread,omitempty"`
+	// GraceEnd is when the group stores the last send of a producer that still has an old route; zero: that is past.
+	GraceEnd time.Time `json:"graceEnd,omitzero"`
 	// Home says that the group is the home of the cluster's accounts. Without it, no account could be changed.
 	Home bool `json:"home"`
 	// Removable says that the group takes no sends, that nothing waits there, and that it is not the Home.
@@ -97,11 +99,16 @@ func (c *Cluster) retiring(ctx context.Context, name string, o RetireOptions) (*
 // elsewhere returns a topic's entry in another broker group that stays and takes its sends; nil: there is none.
 func (r *retiring) elsewhere(topic string) *config.Topic {
 	for name, topics := range r.topics {
-		if name != r.broker.Name && topics[RetiringTopic] == nil && writable(topics[topic]) {
+		if name != r.broker.Name && takesSends(topics) && writable(topics[topic]) {
 			return topics[topic]
 		}
 	}
 	return nil
+}
+
+// takesSends reports whether routes may lead producers to the broker group of these topics.
+func takesSends(topics map[string]*config.Topic) bool {
+	return topics[RetiringTopic] == nil && !config.Wipes(topics[rocketmq.TopicWiped])
 }
 
 // sentTo returns the topics of the broker group that get messages from producers, by name. Retries and dead letters
@@ -109,7 +116,7 @@ func (r *retiring) elsewhere(topic string) *config.Topic {
 func (r *retiring) sentTo() (all []*config.Topic) {
 	topics := r.topics[r.broker.Name]
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
-		if !rocketmq.IsInternalTopic(name) && name != RetiringTopic && !ofConsumerGroup(name) {
+		if !rocketmq.IsInternalTopic(name) && name != RetiringTopic && name != rocketmq.TopicWiped && !ofConsumerGroup(name) {
 			all = append(all, topics[name])
 		}
 	}
@@ -121,15 +128,16 @@ func ofConsumerGroup(topic string) bool {
 }
 
 // Retire stops the sends to a broker group, and reports what still waits there. It takes the permission to write from
-// each of its topics that another group takes sends for, and adds RetiringTopic. Consumers go on, and delayed messages
-// are still delivered. It is repeated until the group is Removable. All broker groups must answer. Where rights are on
-// it needs a Super account, as no other learns where the accounts are.
+// each of its topics that another group takes sends for, and adds RetiringTopic. Routes change at once, and sends by an
+// old route are stored until GraceEnd. Consumers go on, and delayed messages are still delivered. It is repeated until
+// the group is Removable. All broker groups must answer. Where rights are on it needs a Super account, as no other
+// learns where the accounts are.
 func (c *Cluster) Retire(ctx context.Context, name string, o RetireOptions) (*Retirement, error) {
 	r, err := c.retiring(ctx, name, o)
 	if err != nil {
 		return nil, err
 	}
-	stays := func(b *Broker) bool { return b != r.broker && r.topics[b.Name][RetiringTopic] == nil }
+	stays := func(b *Broker) bool { return b != r.broker && takesSends(r.topics[b.Name]) }
 	if !slices.ContainsFunc(r.all, stays) {
 		return nil, ErrLastBroker
 	}
@@ -150,6 +158,7 @@ func (c *Cluster) Retire(ctx context.Context, name string, o RetireOptions) (*Re
 	own := []string{r.broker.Name, master.GetBrokerName(), master.GetCluster(), master.GetCluster() + "_REPLY_TOPIC"}
 	var stop []*config.Topic
 	for _, t := range r.sentTo() {
+		out.GraceEnd = laterGrace(out.GraceEnd, t)
 		switch {
 		case !writable(t):
 		case r.elsewhere(t.GetName()) != nil:
@@ -165,6 +174,14 @@ func (c *Cluster) Retire(ctx context.Context, name string, o RetireOptions) (*Re
 		return nil, err
 	}
 	return out, r.measure(ctx, out)
+}
+
+// laterGrace returns the end of the topic's grace if it has one that ends later, else end.
+func laterGrace(end time.Time, t *config.Topic) time.Time {
+	if g := t.GetGrace(); g != nil && g.GetEnd().AsTime().After(end) {
+		return g.GetEnd().AsTime()
+	}
+	return end
 }
 
 // Reinstate takes Retire back: each topic that another broker group takes sends for takes them in this one too. Of the
@@ -195,7 +212,7 @@ func (r *retiring) permit(ctx context.Context, topics []*config.Topic, write boo
 	all.SetLimit(atOnce)
 	for _, t := range topics {
 		all.Go(func() error {
-			err := r.permitOne(ctx, t, write)
+			after, err := r.permitOne(ctx, t, write)
 			mu.Lock()
 			defer mu.Unlock()
 			if errors.Is(err, ErrFIFOLag) {
@@ -203,6 +220,7 @@ func (r *retiring) permit(ctx context.Context, topics []*config.Topic, write boo
 				return nil
 			}
 			out.Changed = append(out.Changed, t.GetName())
+			out.GraceEnd = laterGrace(out.GraceEnd, after)
 			return err
 		})
 	}
@@ -212,22 +230,21 @@ func (r *retiring) permit(ctx context.Context, topics []*config.Topic, write boo
 	return err
 }
 
-func (r *retiring) permitOne(ctx context.Context, t *config.Topic, write bool) error {
+func (r *retiring) permitOne(ctx context.Context, t *config.Topic, write bool) (*config.Topic, error) {
 	if (isFIFO(t) || isFIFO(r.elsewhere(t.GetName()))) && !r.Force {
 		if err := guardFIFO(ctx, r.all, t.GetName()); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if r.DryRun {
-		return nil
+		return t, nil
 	}
 	perm := t.GetPerm() &^ permWrite
 	if write {
 		perm |= permWrite
 	}
-	_, err := r.tables.Topics().Update(ctx, &config.Topic{Name: t.GetName(), Perm: &perm}, []string{"perm"}, false,
+	return r.tables.Topics().Update(ctx, &config.Topic{Name: t.GetName(), Perm: &perm}, []string{"perm"}, false,
 		config.Condition{Etag: t.GetEtag()})
-	return err
 }
 
 func (r *retiring) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
@@ -247,12 +264,13 @@ func (r *retiring) masterStatus(ctx context.Context) (*client.NodeStatus, error)
 }
 
 // settleTime is what the storage gets to learn of a changed topic, and to finish the puts that it has taken before.
+// A grace includes it.
 const settleTime = time.Second
 
 // measure finds what waits in the broker group. Messages move from the delayed ones to the queues and, as retries,
 // back: so the delayed ones are counted before and after the queues.
 func (r *retiring) measure(ctx context.Context, out *Retirement) error {
-	if len(out.Changed) > 0 && !r.DryRun && !backoff.Sleep(ctx, settleTime) {
+	if len(out.Changed) > 0 && !r.DryRun && out.GraceEnd.IsZero() && !backoff.Sleep(ctx, settleTime) {
 		return ctx.Err()
 	}
 	first, err := r.masterStatus(ctx)
@@ -288,7 +306,7 @@ func (r *retiring) measure(ctx context.Context, out *Retirement) error {
 			"*", "the master does not follow the topic table, so it still takes puts", "`tandemctl status` says why",
 		})
 	}
-	pending := r.DryRun && (out.Began || len(out.Changed) > 0)
+	pending := r.DryRun && (out.Began || len(out.Changed) > 0) || !out.GraceEnd.IsZero()
 	out.Removable = !pending && !out.Home && len(out.Held)+len(out.Waiting) == 0 && out.Delayed+out.Transactions == 0
 	return nil
 }

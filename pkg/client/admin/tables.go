@@ -46,13 +46,15 @@ type Table[E Entry] struct {
 	made func(E) E
 	// review may alter the steps of a change, or refuse it; nil: there is nothing to review.
 	review func(context.Context, []*step[E], ChangeOptions) error
+	// changed follows a change, with the broker groups in which it was made; nil: nothing does.
+	changed func(context.Context, []*step[E], []In[Change[E]])
 }
 
 // TopicTable returns the topics. A change of the queues that a FIFO topic sends to is refused with ErrFIFOLag while
 // messages of it wait, and a broker group that is being retired gets no new topic and no permission to write.
 func (c *Cluster) TopicTable() Table[*config.Topic] {
 	of := func(c *config.Client) entries[*config.Topic] { return c.Topics() }
-	return Table[*config.Topic]{c: c, of: of, made: madeTopic, review: c.reviewTopic}
+	return Table[*config.Topic]{c: c, of: of, made: madeTopic, review: c.reviewTopic, changed: noteElsewhere}
 }
 
 // GroupTable returns the consumer groups.
@@ -218,10 +220,14 @@ func (t Table[E]) apply(ctx context.Context, steps []*step[E], o ChangeOptions) 
 			brokers, byBroker[s.broker] = append(brokers, s.broker), s
 		}
 	}
-	return each(ctx, brokers, func(ctx context.Context, b *Broker) (Change[E], error) {
+	changes, err := each(ctx, brokers, func(ctx context.Context, b *Broker) (Change[E], error) {
 		after, err := t.save(ctx, byBroker[b], o)
 		return Change[E]{byBroker[b].before, after}, err
 	})
+	if t.changed != nil {
+		t.changed(ctx, steps, changes)
+	}
+	return changes, err
 }
 
 func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, error) {
@@ -256,8 +262,11 @@ func (t Table[E]) same(have, want E) bool {
 		}
 	}
 	for _, e := range []protoreflect.Message{a.ProtoReflect(), b.ProtoReflect()} {
-		e.Clear(e.Descriptor().Fields().ByName("etag"))
-		e.Clear(e.Descriptor().Fields().ByName("unknown_json"))
+		for _, output := range []protoreflect.Name{"etag", "unknown_json", "grace", "elsewhere"} {
+			if f := e.Descriptor().Fields().ByName(output); f != nil {
+				e.Clear(f)
+			}
+		}
 	}
 	return proto.Equal(a, b)
 }

@@ -69,6 +69,14 @@ func (a *Admin) AnnounceProxy(ctx context.Context, report *clusterv1.Proxy) erro
 	return nodes.Explain(err, a.n.addr)
 }
 
+// Proxies returns the reports that proxies have lately given the node.
+func (a *Admin) Proxies(ctx context.Context) ([]*clusterv1.Proxy, error) {
+	ctx, cancel := a.c.bounded(ctx)
+	defer cancel()
+	resp, err := clusterv1.NewDiscoveryServiceClient(a.n.ungated).Describe(ctx, &clusterv1.DescribeRequest{})
+	return resp.GetProxies(), nodes.Explain(err, a.n.addr)
+}
+
 // Sync runs a round of a slave now and returns where its tables stand then.
 func (a *Admin) Sync(ctx context.Context) ([]*KindStatus, error) {
 	ctx, cancel := a.c.bounded(ctx)

@@ -24,6 +24,8 @@ const (
 type (
 	// Topic is an entry of the table of topics.
 	Topic = configsyncv1.Topic
+	// Elsewhere is a note on what another broker group has of a topic.
+	Elsewhere = configsyncv1.Elsewhere
 	// Group is an entry of the table of subscription groups.
 	Group = configsyncv1.SubscriptionGroup
 	// Version is a table's version, for preconditions.

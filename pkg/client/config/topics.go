@@ -2,10 +2,14 @@ package config
 
 import (
 	"context"
+	"slices"
+	"strings"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // Topics are the table of topics. All methods may be called concurrently.
@@ -61,3 +65,42 @@ func (t *Topics) List(ctx context.Context, prefix string, f func(*Topic) error) 
 		return resp.GetTopics(), resp.GetNextPageToken(), err
 	}, f)
 }
+
+// Version returns the version of the table.
+func (t *Topics) Version(ctx context.Context) (*Version, error) {
+	resp, err := t.read.ListTopics(ctx, &configsyncv1.ListTopicsRequest{PageSize: 1})
+	return resp.GetTableVersion(), err
+}
+
+// Ordered reports whether a topic, which may be nil, has `order` or the type FIFO.
+func Ordered(t *Topic) bool {
+	return t.GetOrder() || strings.EqualFold(t.GetAttributes()["message.type"], "FIFO")
+}
+
+// NoteElsewhere saves with a topic what the other broker groups have of it, so that proxies know its whole route while
+// one of them is down. byBroker has its entry in each group that has answered, nil where that lacks it, and own names
+// the group of t. Nothing is sent if the entry has these notes, or needs none as the topic has never been ordered.
+func (t *Topics) NoteElsewhere(ctx context.Context, own string, byBroker map[string]*Topic) error {
+	have := byBroker[own]
+	needed := len(have.GetElsewhere()) > 0
+	req := &configsyncv1.NoteElsewhereRequest{Name: have.GetName()}
+	for broker, e := range byBroker {
+		note := &Elsewhere{
+			Broker: broker, ReadQueues: e.GetReadQueues(), WriteQueues: e.GetWriteQueues(), Perm: e.GetPerm(),
+			Ordered: Ordered(e),
+		}
+		same := func(n *Elsewhere) bool { return proto.Equal(n, note) }
+		if needed = needed || note.GetOrdered(); broker != own && !slices.ContainsFunc(have.GetElsewhere(), same) {
+			req.Elsewhere = append(req.Elsewhere, note)
+		}
+	}
+	if have == nil || !needed || len(req.GetElsewhere()) == 0 {
+		return nil
+	}
+	_, err := t.again.NoteElsewhere(ctx, req)
+	return err
+}
+
+// Wipes reports whether an entry, which may be nil, is the mark that mqadmin's wipeWritePerm leaves in a table. A topic
+// of that name which a put has created is none.
+func Wipes(t *Topic) bool { return t.GetName() == rocketmq.TopicWiped && t.GetPerm() == 0 }

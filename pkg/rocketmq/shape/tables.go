@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
@@ -18,6 +19,10 @@ const (
 // Topic is what a storage obeys of an entry of config/topics.json.
 type Topic struct {
 	ReadQueues, WriteQueues, Perm int32
+
+	// GraceQueues take sends by the topic's old route until GraceEnd, in milliseconds since 1970.
+	GraceQueues int32
+	GraceEnd    int64
 
 	Batch bool // its queues are of type BatchCQ
 }
@@ -41,8 +46,15 @@ func Topics(fsys vfs.FS, root string) (map[string]Topic, error) {
 
 func readTopic(r *fastjson.Reader) (t Topic, err error) {
 	return t, r.Object(func(key []byte) error {
-		number := map[string]*int32{"readQueueNums": &t.ReadQueues, "writeQueueNums": &t.WriteQueues, "perm": &t.Perm}[string(key)]
+		number := map[string]*int32{
+			"readQueueNums": &t.ReadQueues, "writeQueueNums": &t.WriteQueues, "perm": &t.Perm,
+			rocketmq.FieldGraceQueues: &t.GraceQueues,
+		}[string(key)]
 		switch {
+		case string(key) == rocketmq.FieldGraceEnd:
+			end, err := r.Int(0, 1<<63-1)
+			t.GraceEnd = end
+			return err
 		case number != nil:
 			n, err := r.Int(0, 1<<31-1)
 			*number = int32(n) //nolint:gosec // bounded

@@ -16,9 +16,9 @@ const quietTime = 3 * time.Second
 
 // waits are the warnings of a service that waits for another, each with the messages that say that the wait is over.
 var waits = map[string][]string{
-	"no link to the upstream":                                                   {"following", "accepts writes as master"},
-	"the broker group has no writable master":                                   {"master found"},
-	"no config sync node leads: consumers get no messages of this broker group": {"a config sync node leads"},
+	"no link to the upstream":                 {"following", "accepts writes as master"},
+	"the broker group has no writable master": {"master found"},
+	"no config sync node leads: consumers of this broker group wait, or go on at a slave": {"a config sync node leads"},
 }
 
 // routine are the messages that every start has, and that tell an operator nothing.

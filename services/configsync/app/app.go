@@ -120,7 +120,8 @@ func (a *app) openTables() error {
 	}
 	a.registry, err = registry.Open(a.fs, dir, registry.Options{
 		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums), //nolint:gosec // bounded by Validate
-		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"),
+		RouteGrace: a.cfg.RouteGraceTime,
+		Logger:     a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"),
 	})
 	if err != nil {
 		return fmt.Errorf("open the tables in %s: %w", dir, err)

@@ -37,6 +37,7 @@ type Config struct {
 	SyncTimeout                 time.Duration `yaml:"syncTimeout"`
 	FlushConsumerOffsetInterval time.Duration `yaml:"flushConsumerOffsetInterval"`
 	MaxTopicQueueNums           int           `yaml:"maxTopicQueueNums"`
+	RouteGraceTime              time.Duration `yaml:"routeGraceTime"`
 
 	TLS    grpcx.TLSSection `yaml:"tls"`
 	Rights authz.Section    `yaml:"rights"`
@@ -65,7 +66,7 @@ func defaultConfig() *Config {
 		Remoting:   Remoting{MaxConnections: 256, MaxFrame: 16 << 20},
 		BrokerRole: asyncMaster, Epoch: 1, StartWait: 3 * time.Second,
 		SyncInterval: time.Minute, SyncTimeout: 10 * time.Second,
-		FlushConsumerOffsetInterval: 5 * time.Second, MaxTopicQueueNums: 65535,
+		FlushConsumerOffsetInterval: 5 * time.Second, MaxTopicQueueNums: 65535, RouteGraceTime: 45 * time.Second,
 	}
 }
 
@@ -105,6 +106,8 @@ func (c *Config) checkIdentity() error {
 		return errdefs.Invalid("peers", "a slave needs its group")
 	case c.MaxTopicQueueNums < 1 || c.MaxTopicQueueNums > 65535:
 		return errdefs.Invalid("maxTopicQueueNums", "%d is not within 1 and 65535", c.MaxTopicQueueNums)
+	case c.RouteGraceTime < 0 || c.RouteGraceTime > time.Hour:
+		return errdefs.Invalid("routeGraceTime", "%v is not within 0s and 1h", c.RouteGraceTime)
 	}
 	return nil
 }

@@ -42,6 +42,7 @@ var docs = authz.WithDocs(map[string]string{ //nolint:gochecknoglobals // a tabl
 	"syncTimeout":                 "longest silence of a node that is asked",
 	"flushConsumerOffsetInterval": "gathered offset commits are saved, and RocketMQ's JSON files rewritten, at least that often",
 	"maxTopicQueueNums":           "most queues that a topic may have",
+	"routeGraceTime":              "proxies store sends by a topic's old route that long; above the clients' interval for routes, 30s",
 
 	"tls.certFile":          "certificate (PEM) of the gRPC port; empty: no TLS",
 	"tls.keyFile":           "its private key (PEM)",

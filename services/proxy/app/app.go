@@ -16,7 +16,6 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
@@ -69,14 +68,17 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	v2.RegisterMessagingServiceServer(server, messaging)
 	env.SetReady(ready)
 	behind := []service.Actor{{Name: "brokers", Run: cluster.Run}, {Name: "checks", Run: messaging.RelayChecks}}
+	announcer := newAnnouncer(env, server, cluster, ln, front)
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
-		announcer(env, server, cluster, ln))
+		service.Actor{Name: "announce", Run: announcer.Run})
 	return slices.Concat(behind, front.actors(server), []service.Actor{
 		{Name: "grpc", Run: func(ctx context.Context) error { return server.Serve(ctx, ln) }},
 		{Name: "drain", Run: func(ctx context.Context) error {
 			<-ctx.Done()
 			stopping.Store(true)
-			backoff.Sleep(context.WithoutCancel(ctx), c.DrainDelay)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.DrainDelay)
+			defer cancel()
+			announcer.Drain(ctx, front.HandOver)
 			return nil
 		}},
 	}), nil
@@ -98,14 +100,17 @@ func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate
 	}, cluster), nil
 }
 
-// announcer lets tandemctl find the cluster at the clients' port, and this proxy from the cluster.
-func announcer(env *service.Env, server *grpcx.Server, cluster *route.Cluster, ln net.Listener) service.Actor {
+// newAnnouncer lets tandemctl find the cluster at the clients' port, and this proxy from the cluster.
+func newAnnouncer(
+	env *service.Env, server *grpcx.Server, cluster *route.Cluster, ln net.Listener, front *classicFront,
+) *route.Announcer {
 	host, _ := os.Hostname() // without a name the address identifies it
 	a := &route.Announcer{
 		Host: host, Listen: ln.Addr().String(), Version: env.Version, Started: time.Now(), Cluster: cluster,
+		Classic: front.Addresses(ln.Addr()),
 	}
 	clusterv1.RegisterDiscoveryServiceServer(server, a)
-	return service.Actor{Name: "announce", Run: a.Run}
+	return a
 }
 
 // limitUnsent keeps the system from taking megabytes for a slow link, which would hide from a receive that its answer

@@ -136,14 +136,9 @@ func TestStopEndsCallsWithoutAnError(t *testing.T) {
 
 func TestBrokerGroupThatIsDown(t *testing.T) {
 	t.Parallel()
-	second, err := startBroker(t.TempDir(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = second.Close() })
+	second, listed := withSecondGroup(t)
 	both := func(c *Config) {
-		c.Storages = append([]string{"broker-b/" + second.Addrs[0]}, c.Storages...)
-		c.ConfigSyncs = append([]string{"broker-b/" + second.SyncAddrs[0]}, c.ConfigSyncs...)
+		listed(c)
 		c.AutoCreateTopicEnable, c.DefaultTopicQueueNums = true, 1
 	}
 	r := newRig(t, "", both)

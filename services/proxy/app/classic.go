@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -25,7 +26,8 @@ type Classic struct {
 	ClusterName string   `yaml:"clusterName"`
 	AllowAdmin  bool     `yaml:"allowAdmin"`
 
-	MaxPullMessages int32 `yaml:"maxPullMessages"`
+	MaxPullMessages int32         `yaml:"maxPullMessages"`
+	SendMsgTimeout  time.Duration `yaml:"sendMsgTimeout"`
 }
 
 // splitEntry splits [NAME/]host:port.
@@ -95,6 +97,7 @@ func newClassicFront(c *Config, env *service.Env, shared *core.Core) (*classicFr
 		CreateTopics: c.AutoCreateTopicEnable, Queues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
 		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Traced: c.Telemetry.Traced(),
+		SendTimeout: c.Classic.SendMsgTimeout,
 	}
 	for _, entry := range c.Classic.Advertise {
 		broker, addr := splitEntry(entry)

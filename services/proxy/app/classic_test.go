@@ -32,8 +32,8 @@ func TestBothProtocolsShareATopic(t *testing.T) {
 	w.Write([]byte("classic"))
 	w.Close()
 	sent := c.call(0, 310, with(c.sendFields("UNIQ_KEY=ID1", "TAGS=tag", "KEYS=a b", "p=ü", "WAIT=true"), "f", "1"), packed.String())
-	route := `{"brokerDatas":[{"brokerAddrs":{"0":"10.1.2.3:99"},"brokerName":"broker-a","cluster":"DefaultCluster"}],` +
-		`"filterServerTable":{},"queueDatas":[{"brokerName":"broker-a","perm":6,"readQueueNums":2,"topicSysFlag":0,"writeQueueNums":2}]}`
+	route := `{"brokerDatas":[{"brokerAddrs":{"0":"10.1.2.3:99"},"brokerName":"broker-a","cluster":"DefaultCluster",` +
+		`"enableActingMaster":false}],"filterServerTable":{},"queueDatas":[{"brokerName":"broker-a","perm":6,"readQueueNums":2,"topicSysFlag":0,"writeQueueNums":2}]}`
 	if got := c.call(0, 105, nil, ""); string(got.body) != route || !strings.HasPrefix(sent.Fields["msgId"], "0A01020300000063") {
 		t.Errorf("route %s, id %s", got.body, sent.Fields["msgId"])
 	}
@@ -221,17 +221,9 @@ func TestATransactionEndsByItsOffsetAndID(t *testing.T) {
 
 func TestSeveralBrokerGroupsForClassicClients(t *testing.T) {
 	t.Parallel()
-	second, err := startBroker(t.TempDir(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = second.Close() })
+	second, both := withSecondGroup(t)
 	port := servicetest.FreeAddr(t)
-	r := newRig(t, "NORMAL", func(c *Config) {
-		c.Storages = append([]string{"broker-b/" + second.Addrs[0]}, c.Storages...)
-		c.ConfigSyncs = append([]string{"broker-b/" + second.SyncAddrs[0]}, c.ConfigSyncs...)
-		c.Classic.Listen = []string{"broker-b/" + port}
-	})
+	r := newRig(t, "NORMAL", both, func(c *Config) { c.Classic.Listen = []string{"broker-b/" + port} })
 	r.must(second.AddTopic(r.ctx(), r.name.GetName(), "NORMAL"))
 	shared, own := r.classic(), r.classicAt(port)
 	if route := string(shared.call(0, 105, nil, "").body); !strings.Contains(route, port+`"},"brokerName":"broker-b"`) ||

@@ -88,7 +88,7 @@ func defaultConfig() *Config {
 		DefaultTopicQueueNums: 8, AutoCreateSubscriptionGroup: true, EnableTopicMessageTypeCheck: true,
 		MaxMessageSize: 4 << 20, MaxDelayTime: 24 * time.Hour, MinInvisibleTime: 10 * time.Second,
 		LongPollingTimeout: 5 * time.Second, MaxReceives: 10000, AllowPlainText: true,
-		Classic: Classic{ClusterName: "DefaultCluster", MaxPullMessages: 32},
+		Classic: Classic{ClusterName: "DefaultCluster", MaxPullMessages: 32, SendMsgTimeout: 3 * time.Second},
 	}
 }
 
@@ -100,6 +100,7 @@ func (c *Config) Validate() error {
 		c.checkRights(),
 		within("defaultTopicQueueNums", c.DefaultTopicQueueNums, 1, 65535),
 		within("classic.maxPullMessages", c.Classic.MaxPullMessages, 1, 1024),
+		within("classic.sendMsgTimeout", c.Classic.SendMsgTimeout, 100*time.Millisecond, time.Minute),
 		within("maxMessageSize", c.MaxMessageSize, 1, 256<<20),
 		within("maxDelayTime", c.MaxDelayTime, time.Second, 366*24*time.Hour),
 		within("minInvisibleTime", c.MinInvisibleTime, time.Millisecond, time.Hour),

@@ -26,6 +26,7 @@ var docs = authz.WithDocs(map[string]string{ //nolint:gochecknoglobals // a tabl
 	"classic.allowAdmin":  "let every client change topics, groups and offsets, as mqadmin does; enforced rights replace it",
 
 	"classic.maxPullMessages": "messages in the answer to a pull, at most; RocketMQ's maxTransferCountOnMessageInMemory",
+	"classic.sendMsgTimeout":  "that of the producers: a send waits for a master, a flush or a slave nearly that long",
 
 	"trustedBalancers": "addresses or CIDR ranges whose PROXY header gives a client's address for the rules of rights",
 

@@ -14,6 +14,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
@@ -65,9 +66,9 @@ func (r *rig) tablesAt(node int) *config.Client {
 
 func (r *rig) promoteSlave() {
 	r.t.Helper()
-	admin, err := r.broker.Client.Admin(r.broker.Addrs[1])
+	slave, err := r.broker.Client.Admin(r.broker.Addrs[1])
 	r.must(err)
-	_, err = admin.Promote(r.ctx(), true)
+	_, err = slave.Promote(r.ctx(), true)
 	r.must(err)
 }
 
@@ -117,6 +118,7 @@ func TestConsumersGoOnAtTheSlave(t *testing.T) {
 			}
 			takeOne("first")
 			takeOne("0")
+			r.namesTheStandIn()
 
 			c.nc.Close() // so that only the slave knows of its commit
 			r.must(r.broker.Heal())
@@ -130,6 +132,22 @@ func TestConsumersGoOnAtTheSlave(t *testing.T) {
 			r.classic().pulls(11, 5, 6)
 		})
 	}
+}
+
+// namesTheStandIn checks what an operator sees while the slave serves.
+func (r *rig) namesTheStandIn() {
+	r.t.Helper()
+	seen, err := admin.Open(r.ctx(), r.broker.Addrs[1:], admin.Options{})
+	r.must(err)
+	defer seen.Close()
+	d, err := seen.DescribeGroup(r.ctx(), r.name.GetName())
+	r.must(err)
+	if d.Lag != 2 || d.Findings[0].Code != admin.FindingStandIn {
+		r.t.Errorf("lag %d, findings %v", d.Lag, d.Findings)
+	}
+	r.must(r.broker.Await(r.ctx(), "the stand-in in the status", func() bool {
+		return strings.Contains(fmt.Sprint(seen.Status(r.t.Context()).Problems), "this slave has served consumers")
+	}))
 }
 
 func TestARetryWithoutASlaveIsStoredOnceAndSurvivesAPromotion(t *testing.T) {

@@ -273,7 +273,11 @@ func classicRows(setup *classicClient) map[int32]*row {
 	add(1, fields{"msgId": stored.Fields["msgId"]}, "", needs{"Update Topic:$"}, 323) // it is no transaction
 	add(0, fields{"topic": "$-new", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6", "topicFilterType": "SINGLE_TAG"},
 		"", needs{"Create Topic:$-new"}, 17)
-	add(0, fields{"namespace": "ORDER_TOPIC_CONFIG"}, "", nil, 100, 102)
+	order := fields{"namespace": "ORDER_TOPIC_CONFIG", "key": "$", "value": "broker-c:1"}
+	add(1, order, "", needs{getTopic}, 100) // these are not its queues
+	add(22, order, "", needs{getTopic}, 101)
+	add(0, order, "", needs{getTopic}, 102)
+	add(1, fields{"brokerName": "broker-c"}, "", needs{strings.Replace(getCluster, "Get", "Update", 1)}, 205, 327)
 	add(0, fields{"topic": "$-gone"}, "", needs{"Delete Topic:$-gone"}, 215, 216)
 	add(0, nil, `{"groupName":"$-new"}`, needs{"Create Group:$-new"}, 200)
 	add(0, fields{"groupName": "$-gone"}, "", needs{"Delete Group:$-gone"}, 207)

@@ -333,7 +333,10 @@ func (a *app) savedTopics() map[string]topics.Saved {
 	}
 	saved := make(map[string]topics.Saved, len(all))
 	for name, t := range all {
-		saved[name] = topics.Saved{ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch}
+		saved[name] = topics.Saved{
+			ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch,
+			GraceQueues: t.GraceQueues, GraceEnd: t.GraceEnd,
+		}
 	}
 	if len(saved) > 0 && a.cfg.ConfigSync.Address == "" {
 		a.env.Logger.Info("topics are taken from config/topics.json; one that is not there is unknown to RocketMQ when it has the folder back, until `mqadmin updateTopic` makes it",
@@ -406,7 +409,7 @@ func (a *app) openServer() error {
 	}
 	a.rights.Register(a.server)
 	messages := rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
-	messages.Traffic = a.store.Traffic()
+	messages.Traffic, messages.FlushTimeout = a.store.Traffic(), a.store.FlushTimeout()
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
 	messages.EpochID = a.role.EpochID
 	storagev1.RegisterMessageServiceServer(a.server, messages)

@@ -47,5 +47,8 @@ func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
 	if r.Address == "" || r.Reason == configlink.ReasonTableNotUsed && a.cfg.Master.Legacy && !master {
 		return nil
 	}
-	return &storagev1.ConfigSyncStatus{Address: r.Address, Reason: r.Reason, Remedy: r.Remedy}
+	standIn := a.configLink.StandIn()
+	return &storagev1.ConfigSyncStatus{
+		Address: r.Address, Reason: r.Reason, Remedy: r.Remedy, StandsIn: standIn != nil, StandsInSince: standIn.GetSince(),
+	}
 }

@@ -292,7 +292,9 @@ type Proxy struct {
 	// It was stopped in order.
 	Stopped bool `protobuf:"varint,6,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// Time since the report was made. Output only.
-	Age           *durationpb.Duration `protobuf:"bytes,7,opt,name=age,proto3" json:"age,omitempty"`
+	Age *durationpb.Duration `protobuf:"bytes,7,opt,name=age,proto3" json:"age,omitempty"`
+	// It is in its drainDelay, and will stop.
+	Draining      bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -376,6 +378,13 @@ func (x *Proxy) GetAge() *durationpb.Duration {
 	return nil
 }
 
+func (x *Proxy) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
 // Route is a broker group as a proxy has it.
 type Route struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -388,9 +397,11 @@ type Route struct {
 	HasMaster bool `protobuf:"varint,5,opt,name=has_master,json=hasMaster,proto3" json:"has_master,omitempty"`
 	HasLeader bool `protobuf:"varint,6,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"`
 	// Listed addresses that it does not use, as they belong to another broker group or may.
-	Refused       []string `protobuf:"bytes,7,rep,name=refused,proto3" json:"refused,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Refused []string `protobuf:"bytes,7,rep,name=refused,proto3" json:"refused,omitempty"`
+	// The host:port at which classic clients reach the group through this proxy; empty: the proxy does not know.
+	ClassicAddress string `protobuf:"bytes,8,opt,name=classic_address,json=classicAddress,proto3" json:"classic_address,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Route) Reset() {
@@ -470,6 +481,13 @@ func (x *Route) GetRefused() []string {
 		return x.Refused
 	}
 	return nil
+}
+
+func (x *Route) GetClassicAddress() string {
+	if x != nil {
+		return x.ClassicAddress
+	}
+	return ""
 }
 
 type AnnounceRequest struct {
@@ -572,7 +590,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\aaddress\x18\x05 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05peers\x18\x06 \x03(\tR\x05peers\x12\x16\n" +
 	"\x06beside\x18\a \x01(\tR\x06beside\x12\x16\n" +
-	"\x06master\x18\b \x01(\bR\x06master\"\x81\x02\n" +
+	"\x06master\x18\b \x01(\bR\x06master\"\x9d\x02\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
 	"\x06listen\x18\x02 \x01(\tR\x06listen\x12\x18\n" +
@@ -581,7 +599,8 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"started_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x120\n" +
 	"\x06routes\x18\x05 \x03(\v2\x18.tandem.cluster.v1.RouteR\x06routes\x12\x18\n" +
 	"\astopped\x18\x06 \x01(\bR\astopped\x12+\n" +
-	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\"\xcc\x01\n" +
+	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x1a\n" +
+	"\bdraining\x18\b \x01(\bR\bdraining\"\xf5\x01\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aunnamed\x18\x02 \x01(\bR\aunnamed\x12\x1a\n" +
@@ -591,7 +610,8 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"has_master\x18\x05 \x01(\bR\thasMaster\x12\x1d\n" +
 	"\n" +
 	"has_leader\x18\x06 \x01(\bR\thasLeader\x12\x18\n" +
-	"\arefused\x18\a \x03(\tR\arefused\"A\n" +
+	"\arefused\x18\a \x03(\tR\arefused\x12'\n" +
+	"\x0fclassic_address\x18\b \x01(\tR\x0eclassicAddress\"A\n" +
 	"\x0fAnnounceRequest\x12.\n" +
 	"\x05proxy\x18\x01 \x01(\v2\x18.tandem.cluster.v1.ProxyR\x05proxy\"\x12\n" +
 	"\x10AnnounceResponse*l\n" +

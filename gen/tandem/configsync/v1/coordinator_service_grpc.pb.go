@@ -43,8 +43,8 @@ const (
 //
 // CoordinatorService shares the messages of a topic among the members of a consumer group. It deals in queue offsets;
 // callers read the messages at the storage (pkg/client/coordinator does both). All calls but FetchSnapshot are for the
-// master (else NOT_MASTER), and all may be repeated. A slave whose Status has stand_in also serves the calls of consumers
-// that have the header x-tandem-stand-in, but no ordered queue, lock or copy.
+// master (else NOT_MASTER), and all may be repeated. A slave whose Status has stand_in also serves the calls of
+// consumers that have the header x-tandem-stand-in, but no ordered queue, lock or copy.
 type CoordinatorServiceClient interface {
 	// Lease waits for messages that no member holds, and answers once. A lease ends after 10 s at most, unless Settle
 	// reports that its message was sent.
@@ -285,8 +285,8 @@ type CoordinatorService_FetchSnapshotClient = grpc.ServerStreamingClient[FetchSn
 //
 // CoordinatorService shares the messages of a topic among the members of a consumer group. It deals in queue offsets;
 // callers read the messages at the storage (pkg/client/coordinator does both). All calls but FetchSnapshot are for the
-// master (else NOT_MASTER), and all may be repeated. A slave whose Status has stand_in also serves the calls of consumers
-// that have the header x-tandem-stand-in, but no ordered queue, lock or copy.
+// master (else NOT_MASTER), and all may be repeated. A slave whose Status has stand_in also serves the calls of
+// consumers that have the header x-tandem-stand-in, but no ordered queue, lock or copy.
 type CoordinatorServiceServer interface {
 	// Lease waits for messages that no member holds, and answers once. A lease ends after 10 s at most, unless Settle
 	// reports that its message was sent.

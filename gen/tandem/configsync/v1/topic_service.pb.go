@@ -11,6 +11,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	fieldmaskpb "google.golang.org/protobuf/types/known/fieldmaskpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -91,8 +92,12 @@ type Topic struct {
 	Attributes map[string]string `protobuf:"bytes,8,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Fields that Tandem does not know, a JSON object; kept as they are. Output only.
 	UnknownJson string `protobuf:"bytes,9,opt,name=unknown_json,json=unknownJson,proto3" json:"unknown_json,omitempty"`
-	// Hash of name and content, the same on all nodes, for preconditions. Output only.
-	Etag          uint64 `protobuf:"fixed64,10,opt,name=etag,proto3" json:"etag,omitempty"`
+	// Hash of name and content without grace and elsewhere, the same on all nodes, for preconditions. Output only.
+	Etag uint64 `protobuf:"fixed64,10,opt,name=etag,proto3" json:"etag,omitempty"`
+	// Set for routeGraceTime after a change has taken write queues or the write permission. Output only.
+	Grace *Grace `protobuf:"bytes,11,opt,name=grace,proto3" json:"grace,omitempty"`
+	// By broker group; kept for ordered topics. Output only: NoteElsewhere sets it.
+	Elsewhere     []*Elsewhere `protobuf:"bytes,12,rep,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -197,6 +202,243 @@ func (x *Topic) GetEtag() uint64 {
 	return 0
 }
 
+func (x *Topic) GetGrace() *Grace {
+	if x != nil {
+		return x.Grace
+	}
+	return nil
+}
+
+func (x *Topic) GetElsewhere() []*Elsewhere {
+	if x != nil {
+		return x.Elsewhere
+	}
+	return nil
+}
+
+// Grace is the time in which proxies still store the sends of producers that have a topic's old route.
+type Grace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Queues that the old route lets producers write to.
+	WriteQueues   int32                  `protobuf:"varint,1,opt,name=write_queues,json=writeQueues,proto3" json:"write_queues,omitempty"`
+	End           *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Grace) Reset() {
+	*x = Grace{}
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Grace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Grace) ProtoMessage() {}
+
+func (x *Grace) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Grace.ProtoReflect.Descriptor instead.
+func (*Grace) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Grace) GetWriteQueues() int32 {
+	if x != nil {
+		return x.WriteQueues
+	}
+	return 0
+}
+
+func (x *Grace) GetEnd() *timestamppb.Timestamp {
+	if x != nil {
+		return x.End
+	}
+	return nil
+}
+
+// Elsewhere is what routes list for a topic in another broker group. Proxies use it while that group does not answer.
+type Elsewhere struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the group at the proxies.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// Both are 0 where the group lacks the topic.
+	ReadQueues  int32 `protobuf:"varint,2,opt,name=read_queues,json=readQueues,proto3" json:"read_queues,omitempty"`
+	WriteQueues int32 `protobuf:"varint,3,opt,name=write_queues,json=writeQueues,proto3" json:"write_queues,omitempty"`
+	Perm        int32 `protobuf:"varint,4,opt,name=perm,proto3" json:"perm,omitempty"`
+	// The topic has `order` or the type FIFO there.
+	Ordered       bool `protobuf:"varint,5,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Elsewhere) Reset() {
+	*x = Elsewhere{}
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Elsewhere) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Elsewhere) ProtoMessage() {}
+
+func (x *Elsewhere) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Elsewhere.ProtoReflect.Descriptor instead.
+func (*Elsewhere) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Elsewhere) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *Elsewhere) GetReadQueues() int32 {
+	if x != nil {
+		return x.ReadQueues
+	}
+	return 0
+}
+
+func (x *Elsewhere) GetWriteQueues() int32 {
+	if x != nil {
+		return x.WriteQueues
+	}
+	return 0
+}
+
+func (x *Elsewhere) GetPerm() int32 {
+	if x != nil {
+		return x.Perm
+	}
+	return 0
+}
+
+func (x *Elsewhere) GetOrdered() bool {
+	if x != nil {
+		return x.Ordered
+	}
+	return false
+}
+
+type NoteElsewhereRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Of the topic.
+	Name          string       `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Elsewhere     []*Elsewhere `protobuf:"bytes,2,rep,name=elsewhere,proto3" json:"elsewhere,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteElsewhereRequest) Reset() {
+	*x = NoteElsewhereRequest{}
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteElsewhereRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteElsewhereRequest) ProtoMessage() {}
+
+func (x *NoteElsewhereRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteElsewhereRequest.ProtoReflect.Descriptor instead.
+func (*NoteElsewhereRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *NoteElsewhereRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *NoteElsewhereRequest) GetElsewhere() []*Elsewhere {
+	if x != nil {
+		return x.Elsewhere
+	}
+	return nil
+}
+
+type NoteElsewhereResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteElsewhereResponse) Reset() {
+	*x = NoteElsewhereResponse{}
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteElsewhereResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteElsewhereResponse) ProtoMessage() {}
+
+func (x *NoteElsewhereResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteElsewhereResponse.ProtoReflect.Descriptor instead.
+func (*NoteElsewhereResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{4}
+}
+
 type CreateTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic *Topic                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -208,7 +450,7 @@ type CreateTopicRequest struct {
 
 func (x *CreateTopicRequest) Reset() {
 	*x = CreateTopicRequest{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[1]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -220,7 +462,7 @@ func (x *CreateTopicRequest) String() string {
 func (*CreateTopicRequest) ProtoMessage() {}
 
 func (x *CreateTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[1]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -233,7 +475,7 @@ func (x *CreateTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTopicRequest.ProtoReflect.Descriptor instead.
 func (*CreateTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{1}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreateTopicRequest) GetTopic() *Topic {
@@ -261,7 +503,7 @@ type CreateTopicResponse struct {
 
 func (x *CreateTopicResponse) Reset() {
 	*x = CreateTopicResponse{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[2]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -273,7 +515,7 @@ func (x *CreateTopicResponse) String() string {
 func (*CreateTopicResponse) ProtoMessage() {}
 
 func (x *CreateTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[2]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -286,7 +528,7 @@ func (x *CreateTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTopicResponse.ProtoReflect.Descriptor instead.
 func (*CreateTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{2}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CreateTopicResponse) GetTopic() *Topic {
@@ -320,7 +562,7 @@ type UpdateTopicRequest struct {
 
 func (x *UpdateTopicRequest) Reset() {
 	*x = UpdateTopicRequest{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[3]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -332,7 +574,7 @@ func (x *UpdateTopicRequest) String() string {
 func (*UpdateTopicRequest) ProtoMessage() {}
 
 func (x *UpdateTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[3]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -345,7 +587,7 @@ func (x *UpdateTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTopicRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{3}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UpdateTopicRequest) GetTopic() *Topic {
@@ -394,7 +636,7 @@ type UpdateTopicResponse struct {
 
 func (x *UpdateTopicResponse) Reset() {
 	*x = UpdateTopicResponse{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[4]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -406,7 +648,7 @@ func (x *UpdateTopicResponse) String() string {
 func (*UpdateTopicResponse) ProtoMessage() {}
 
 func (x *UpdateTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[4]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -419,7 +661,7 @@ func (x *UpdateTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTopicResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UpdateTopicResponse) GetTopic() *Topic {
@@ -449,7 +691,7 @@ type DeleteTopicRequest struct {
 
 func (x *DeleteTopicRequest) Reset() {
 	*x = DeleteTopicRequest{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[5]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +703,7 @@ func (x *DeleteTopicRequest) String() string {
 func (*DeleteTopicRequest) ProtoMessage() {}
 
 func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[5]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +716,7 @@ func (x *DeleteTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeleteTopicRequest) GetName() string {
@@ -508,7 +750,7 @@ type DeleteTopicResponse struct {
 
 func (x *DeleteTopicResponse) Reset() {
 	*x = DeleteTopicResponse{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[6]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +762,7 @@ func (x *DeleteTopicResponse) String() string {
 func (*DeleteTopicResponse) ProtoMessage() {}
 
 func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[6]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +775,7 @@ func (x *DeleteTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeleteTopicResponse) GetTableVersion() *DataVersion {
@@ -552,7 +794,7 @@ type GetTopicRequest struct {
 
 func (x *GetTopicRequest) Reset() {
 	*x = GetTopicRequest{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[7]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +806,7 @@ func (x *GetTopicRequest) String() string {
 func (*GetTopicRequest) ProtoMessage() {}
 
 func (x *GetTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[7]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +819,7 @@ func (x *GetTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicRequest.ProtoReflect.Descriptor instead.
 func (*GetTopicRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetTopicRequest) GetName() string {
@@ -598,7 +840,7 @@ type GetTopicResponse struct {
 
 func (x *GetTopicResponse) Reset() {
 	*x = GetTopicResponse{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -610,7 +852,7 @@ func (x *GetTopicResponse) String() string {
 func (*GetTopicResponse) ProtoMessage() {}
 
 func (x *GetTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -623,7 +865,7 @@ func (x *GetTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTopicResponse.ProtoReflect.Descriptor instead.
 func (*GetTopicResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetTopicResponse) GetTopic() *Topic {
@@ -654,7 +896,7 @@ type ListTopicsRequest struct {
 
 func (x *ListTopicsRequest) Reset() {
 	*x = ListTopicsRequest{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +908,7 @@ func (x *ListTopicsRequest) String() string {
 func (*ListTopicsRequest) ProtoMessage() {}
 
 func (x *ListTopicsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +921,7 @@ func (x *ListTopicsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicsRequest.ProtoReflect.Descriptor instead.
 func (*ListTopicsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListTopicsRequest) GetPrefix() string {
@@ -715,7 +957,7 @@ type ListTopicsResponse struct {
 
 func (x *ListTopicsResponse) Reset() {
 	*x = ListTopicsResponse{}
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -727,7 +969,7 @@ func (x *ListTopicsResponse) String() string {
 func (*ListTopicsResponse) ProtoMessage() {}
 
 func (x *ListTopicsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_topic_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -740,7 +982,7 @@ func (x *ListTopicsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTopicsResponse.ProtoReflect.Descriptor instead.
 func (*ListTopicsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListTopicsResponse) GetTopics() []*Topic {
@@ -768,7 +1010,7 @@ var File_tandem_configsync_v1_topic_service_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"\n" +
-	"(tandem/configsync/v1/topic_service.proto\x12\x14tandem.configsync.v1\x1a google/protobuf/field_mask.proto\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xbd\x03\n" +
+	"(tandem/configsync/v1/topic_service.proto\x12\x14tandem.configsync.v1\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xaf\x04\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vread_queues\x18\x02 \x01(\x05R\n" +
@@ -784,11 +1026,27 @@ const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"attributes\x12!\n" +
 	"\funknown_json\x18\t \x01(\tR\vunknownJson\x12\x12\n" +
 	"\x04etag\x18\n" +
-	" \x01(\x06R\x04etag\x1a=\n" +
+	" \x01(\x06R\x04etag\x121\n" +
+	"\x05grace\x18\v \x01(\v2\x1b.tandem.configsync.v1.GraceR\x05grace\x12=\n" +
+	"\telsewhere\x18\f \x03(\v2\x1f.tandem.configsync.v1.ElsewhereR\telsewhere\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
-	"\x05_perm\"\x94\x01\n" +
+	"\x05_perm\"X\n" +
+	"\x05Grace\x12!\n" +
+	"\fwrite_queues\x18\x01 \x01(\x05R\vwriteQueues\x12,\n" +
+	"\x03end\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\"\x95\x01\n" +
+	"\tElsewhere\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1f\n" +
+	"\vread_queues\x18\x02 \x01(\x05R\n" +
+	"readQueues\x12!\n" +
+	"\fwrite_queues\x18\x03 \x01(\x05R\vwriteQueues\x12\x12\n" +
+	"\x04perm\x18\x04 \x01(\x05R\x04perm\x12\x18\n" +
+	"\aordered\x18\x05 \x01(\bR\aordered\"i\n" +
+	"\x14NoteElsewhereRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12=\n" +
+	"\telsewhere\x18\x02 \x03(\v2\x1f.tandem.configsync.v1.ElsewhereR\telsewhere\"\x17\n" +
+	"\x15NoteElsewhereResponse\"\x94\x01\n" +
 	"\x12CreateTopicRequest\x121\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12K\n" +
 	"\x10if_table_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\x0eifTableVersion\"\x90\x01\n" +
@@ -828,14 +1086,15 @@ const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"\x0fTopicFilterType\x12!\n" +
 	"\x1dTOPIC_FILTER_TYPE_UNSPECIFIED\x10\x00\x12 \n" +
 	"\x1cTOPIC_FILTER_TYPE_SINGLE_TAG\x10\x01\x12\x1f\n" +
-	"\x1bTOPIC_FILTER_TYPE_MULTI_TAG\x10\x022\x85\x05\n" +
+	"\x1bTOPIC_FILTER_TYPE_MULTI_TAG\x10\x022\x89\x06\n" +
 	"\fTopicService\x12\x81\x01\n" +
 	"\vCreateTopic\x12(.tandem.configsync.v1.CreateTopicRequest\x1a).tandem.configsync.v1.CreateTopicResponse\"\x1d\x92\xf5\x18\x19Create Topic:{topic.name}\x12\x81\x01\n" +
 	"\vUpdateTopic\x12(.tandem.configsync.v1.UpdateTopicRequest\x1a).tandem.configsync.v1.UpdateTopicResponse\"\x1d\x92\xf5\x18\x19Update Topic:{topic.name}\x12{\n" +
 	"\vDeleteTopic\x12(.tandem.configsync.v1.DeleteTopicRequest\x1a).tandem.configsync.v1.DeleteTopicResponse\"\x17\x92\xf5\x18\x13Delete Topic:{name}\x12o\n" +
 	"\bGetTopic\x12%.tandem.configsync.v1.GetTopicRequest\x1a&.tandem.configsync.v1.GetTopicResponse\"\x14\x92\xf5\x18\x10See Topic:{name}\x12\x7f\n" +
 	"\n" +
-	"ListTopics\x12'.tandem.configsync.v1.ListTopicsRequest\x1a(.tandem.configsync.v1.ListTopicsResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topicBCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
+	"ListTopics\x12'.tandem.configsync.v1.ListTopicsRequest\x1a(.tandem.configsync.v1.ListTopicsResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic\x12\x81\x01\n" +
+	"\rNoteElsewhere\x12*.tandem.configsync.v1.NoteElsewhereRequest\x1a+.tandem.configsync.v1.NoteElsewhereResponse\"\x17\x92\xf5\x18\x13Update Topic:{name}BCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
 
 var (
 	file_tandem_configsync_v1_topic_service_proto_rawDescOnce sync.Once
@@ -850,57 +1109,68 @@ func file_tandem_configsync_v1_topic_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_topic_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_configsync_v1_topic_service_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_tandem_configsync_v1_topic_service_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_tandem_configsync_v1_topic_service_proto_goTypes = []any{
 	(TopicFilterType)(0),          // 0: tandem.configsync.v1.TopicFilterType
 	(*Topic)(nil),                 // 1: tandem.configsync.v1.Topic
-	(*CreateTopicRequest)(nil),    // 2: tandem.configsync.v1.CreateTopicRequest
-	(*CreateTopicResponse)(nil),   // 3: tandem.configsync.v1.CreateTopicResponse
-	(*UpdateTopicRequest)(nil),    // 4: tandem.configsync.v1.UpdateTopicRequest
-	(*UpdateTopicResponse)(nil),   // 5: tandem.configsync.v1.UpdateTopicResponse
-	(*DeleteTopicRequest)(nil),    // 6: tandem.configsync.v1.DeleteTopicRequest
-	(*DeleteTopicResponse)(nil),   // 7: tandem.configsync.v1.DeleteTopicResponse
-	(*GetTopicRequest)(nil),       // 8: tandem.configsync.v1.GetTopicRequest
-	(*GetTopicResponse)(nil),      // 9: tandem.configsync.v1.GetTopicResponse
-	(*ListTopicsRequest)(nil),     // 10: tandem.configsync.v1.ListTopicsRequest
-	(*ListTopicsResponse)(nil),    // 11: tandem.configsync.v1.ListTopicsResponse
-	nil,                           // 12: tandem.configsync.v1.Topic.AttributesEntry
-	(*DataVersion)(nil),           // 13: tandem.configsync.v1.DataVersion
-	(*fieldmaskpb.FieldMask)(nil), // 14: google.protobuf.FieldMask
+	(*Grace)(nil),                 // 2: tandem.configsync.v1.Grace
+	(*Elsewhere)(nil),             // 3: tandem.configsync.v1.Elsewhere
+	(*NoteElsewhereRequest)(nil),  // 4: tandem.configsync.v1.NoteElsewhereRequest
+	(*NoteElsewhereResponse)(nil), // 5: tandem.configsync.v1.NoteElsewhereResponse
+	(*CreateTopicRequest)(nil),    // 6: tandem.configsync.v1.CreateTopicRequest
+	(*CreateTopicResponse)(nil),   // 7: tandem.configsync.v1.CreateTopicResponse
+	(*UpdateTopicRequest)(nil),    // 8: tandem.configsync.v1.UpdateTopicRequest
+	(*UpdateTopicResponse)(nil),   // 9: tandem.configsync.v1.UpdateTopicResponse
+	(*DeleteTopicRequest)(nil),    // 10: tandem.configsync.v1.DeleteTopicRequest
+	(*DeleteTopicResponse)(nil),   // 11: tandem.configsync.v1.DeleteTopicResponse
+	(*GetTopicRequest)(nil),       // 12: tandem.configsync.v1.GetTopicRequest
+	(*GetTopicResponse)(nil),      // 13: tandem.configsync.v1.GetTopicResponse
+	(*ListTopicsRequest)(nil),     // 14: tandem.configsync.v1.ListTopicsRequest
+	(*ListTopicsResponse)(nil),    // 15: tandem.configsync.v1.ListTopicsResponse
+	nil,                           // 16: tandem.configsync.v1.Topic.AttributesEntry
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*DataVersion)(nil),           // 18: tandem.configsync.v1.DataVersion
+	(*fieldmaskpb.FieldMask)(nil), // 19: google.protobuf.FieldMask
 }
 var file_tandem_configsync_v1_topic_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.configsync.v1.Topic.filter_type:type_name -> tandem.configsync.v1.TopicFilterType
-	12, // 1: tandem.configsync.v1.Topic.attributes:type_name -> tandem.configsync.v1.Topic.AttributesEntry
-	1,  // 2: tandem.configsync.v1.CreateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
-	13, // 3: tandem.configsync.v1.CreateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 4: tandem.configsync.v1.CreateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	13, // 5: tandem.configsync.v1.CreateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 6: tandem.configsync.v1.UpdateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
-	14, // 7: tandem.configsync.v1.UpdateTopicRequest.update_mask:type_name -> google.protobuf.FieldMask
-	13, // 8: tandem.configsync.v1.UpdateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 9: tandem.configsync.v1.UpdateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	13, // 10: tandem.configsync.v1.UpdateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	13, // 11: tandem.configsync.v1.DeleteTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	13, // 12: tandem.configsync.v1.DeleteTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 13: tandem.configsync.v1.GetTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	13, // 14: tandem.configsync.v1.GetTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 15: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
-	13, // 16: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	2,  // 17: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
-	4,  // 18: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
-	6,  // 19: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
-	8,  // 20: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
-	10, // 21: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
-	3,  // 22: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
-	5,  // 23: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
-	7,  // 24: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
-	9,  // 25: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
-	11, // 26: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
-	22, // [22:27] is the sub-list for method output_type
-	17, // [17:22] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	16, // 1: tandem.configsync.v1.Topic.attributes:type_name -> tandem.configsync.v1.Topic.AttributesEntry
+	2,  // 2: tandem.configsync.v1.Topic.grace:type_name -> tandem.configsync.v1.Grace
+	3,  // 3: tandem.configsync.v1.Topic.elsewhere:type_name -> tandem.configsync.v1.Elsewhere
+	17, // 4: tandem.configsync.v1.Grace.end:type_name -> google.protobuf.Timestamp
+	3,  // 5: tandem.configsync.v1.NoteElsewhereRequest.elsewhere:type_name -> tandem.configsync.v1.Elsewhere
+	1,  // 6: tandem.configsync.v1.CreateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
+	18, // 7: tandem.configsync.v1.CreateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	1,  // 8: tandem.configsync.v1.CreateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	18, // 9: tandem.configsync.v1.CreateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	1,  // 10: tandem.configsync.v1.UpdateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
+	19, // 11: tandem.configsync.v1.UpdateTopicRequest.update_mask:type_name -> google.protobuf.FieldMask
+	18, // 12: tandem.configsync.v1.UpdateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	1,  // 13: tandem.configsync.v1.UpdateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	18, // 14: tandem.configsync.v1.UpdateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	18, // 15: tandem.configsync.v1.DeleteTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	18, // 16: tandem.configsync.v1.DeleteTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	1,  // 17: tandem.configsync.v1.GetTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	18, // 18: tandem.configsync.v1.GetTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	1,  // 19: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
+	18, // 20: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	6,  // 21: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
+	8,  // 22: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
+	10, // 23: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
+	12, // 24: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
+	14, // 25: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
+	4,  // 26: tandem.configsync.v1.TopicService.NoteElsewhere:input_type -> tandem.configsync.v1.NoteElsewhereRequest
+	7,  // 27: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
+	9,  // 28: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
+	11, // 29: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
+	13, // 30: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
+	15, // 31: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
+	5,  // 32: tandem.configsync.v1.TopicService.NoteElsewhere:output_type -> tandem.configsync.v1.NoteElsewhereResponse
+	27, // [27:33] is the sub-list for method output_type
+	21, // [21:27] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_topic_service_proto_init() }
@@ -916,7 +1186,7 @@ func file_tandem_configsync_v1_topic_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_topic_service_proto_rawDesc), len(file_tandem_configsync_v1_topic_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,11 +19,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	TopicService_CreateTopic_FullMethodName = "/tandem.configsync.v1.TopicService/CreateTopic"
-	TopicService_UpdateTopic_FullMethodName = "/tandem.configsync.v1.TopicService/UpdateTopic"
-	TopicService_DeleteTopic_FullMethodName = "/tandem.configsync.v1.TopicService/DeleteTopic"
-	TopicService_GetTopic_FullMethodName    = "/tandem.configsync.v1.TopicService/GetTopic"
-	TopicService_ListTopics_FullMethodName  = "/tandem.configsync.v1.TopicService/ListTopics"
+	TopicService_CreateTopic_FullMethodName   = "/tandem.configsync.v1.TopicService/CreateTopic"
+	TopicService_UpdateTopic_FullMethodName   = "/tandem.configsync.v1.TopicService/UpdateTopic"
+	TopicService_DeleteTopic_FullMethodName   = "/tandem.configsync.v1.TopicService/DeleteTopic"
+	TopicService_GetTopic_FullMethodName      = "/tandem.configsync.v1.TopicService/GetTopic"
+	TopicService_ListTopics_FullMethodName    = "/tandem.configsync.v1.TopicService/ListTopics"
+	TopicService_NoteElsewhere_FullMethodName = "/tandem.configsync.v1.TopicService/NoteElsewhere"
 )
 
 // TopicServiceClient is the client API for TopicService service.
@@ -42,6 +43,8 @@ type TopicServiceClient interface {
 	GetTopic(ctx context.Context, in *GetTopicRequest, opts ...grpc.CallOption) (*GetTopicResponse, error)
 	// ListTopics lists topics by name.
 	ListTopics(ctx context.Context, in *ListTopicsRequest, opts ...grpc.CallOption) (*ListTopicsResponse, error)
+	// NoteElsewhere saves with a topic what other broker groups have of it. Notes on groups that it does not name stay.
+	NoteElsewhere(ctx context.Context, in *NoteElsewhereRequest, opts ...grpc.CallOption) (*NoteElsewhereResponse, error)
 }
 
 type topicServiceClient struct {
@@ -102,6 +105,16 @@ func (c *topicServiceClient) ListTopics(ctx context.Context, in *ListTopicsReque
 	return out, nil
 }
 
+func (c *topicServiceClient) NoteElsewhere(ctx context.Context, in *NoteElsewhereRequest, opts ...grpc.CallOption) (*NoteElsewhereResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NoteElsewhereResponse)
+	err := c.cc.Invoke(ctx, TopicService_NoteElsewhere_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // TopicServiceServer is the server API for TopicService service.
 // All implementations must embed UnimplementedTopicServiceServer
 // for forward compatibility.
@@ -118,6 +131,8 @@ type TopicServiceServer interface {
 	GetTopic(context.Context, *GetTopicRequest) (*GetTopicResponse, error)
 	// ListTopics lists topics by name.
 	ListTopics(context.Context, *ListTopicsRequest) (*ListTopicsResponse, error)
+	// NoteElsewhere saves with a topic what other broker groups have of it. Notes on groups that it does not name stay.
+	NoteElsewhere(context.Context, *NoteElsewhereRequest) (*NoteElsewhereResponse, error)
 	mustEmbedUnimplementedTopicServiceServer()
 }
 
@@ -142,6 +157,9 @@ func (UnimplementedTopicServiceServer) GetTopic(context.Context, *GetTopicReques
 }
 func (UnimplementedTopicServiceServer) ListTopics(context.Context, *ListTopicsRequest) (*ListTopicsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTopics not implemented")
+}
+func (UnimplementedTopicServiceServer) NoteElsewhere(context.Context, *NoteElsewhereRequest) (*NoteElsewhereResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method NoteElsewhere not implemented")
 }
 func (UnimplementedTopicServiceServer) mustEmbedUnimplementedTopicServiceServer() {}
 func (UnimplementedTopicServiceServer) testEmbeddedByValue()                      {}
@@ -254,6 +272,24 @@ func _TopicService_ListTopics_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TopicService_NoteElsewhere_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NoteElsewhereRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TopicServiceServer).NoteElsewhere(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TopicService_NoteElsewhere_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TopicServiceServer).NoteElsewhere(ctx, req.(*NoteElsewhereRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // TopicService_ServiceDesc is the grpc.ServiceDesc for TopicService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -280,6 +316,10 @@ var TopicService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListTopics",
 			Handler:    _TopicService_ListTopics_Handler,
+		},
+		{
+			MethodName: "NoteElsewhere",
+			Handler:    _TopicService_NoteElsewhere_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -197,8 +197,11 @@ type Message struct {
 	// (empty: the caller's). Reads return both in StoredMessage.
 	ReconsumeTimes int32  `protobuf:"varint,10,opt,name=reconsume_times,json=reconsumeTimes,proto3" json:"reconsume_times,omitempty"`
 	BornHost       string `protobuf:"bytes,11,opt,name=born_host,json=bornHost,proto3" json:"born_host,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// For proxies: queue_id follows a route, which may be old. In the grace time of the topic (Topic.grace) the queues of
+	// the old route take the message; one that is no longer read passes it to one that is.
+	Routed        *bool `protobuf:"varint,12,opt,name=routed,proto3,oneof" json:"routed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
@@ -308,13 +311,22 @@ func (x *Message) GetBornHost() string {
 	return ""
 }
 
+func (x *Message) GetRouted() bool {
+	if x != nil && x.Routed != nil {
+		return *x.Routed
+	}
+	return false
+}
+
 type PutRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
 	// Slaves that must have the message before PUT_OK; unset: the store's ha.required. 0: none.
 	Acks *int32 `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
 	// Longest wait for slaves; unset: the store's slaveTimeout.
-	Timeout       *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// Send the answer's gRPC header as soon as the message is in the log, if the put then waits for a flush or a slave.
+	EarlyHeader   bool `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -368,6 +380,13 @@ func (x *PutRequest) GetTimeout() *durationpb.Duration {
 		return x.Timeout
 	}
 	return nil
+}
+
+func (x *PutRequest) GetEarlyHeader() bool {
+	if x != nil {
+		return x.EarlyHeader
+	}
+	return false
 }
 
 // PutResult says where one message stands and how far it got.
@@ -581,6 +600,7 @@ type PutBatchRequest struct {
 	// As in PutRequest.
 	Acks          *int32               `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
 	Timeout       *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	EarlyHeader   bool                 `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -634,6 +654,13 @@ func (x *PutBatchRequest) GetTimeout() *durationpb.Duration {
 		return x.Timeout
 	}
 	return nil
+}
+
+func (x *PutBatchRequest) GetEarlyHeader() bool {
+	if x != nil {
+		return x.EarlyHeader
+	}
+	return false
 }
 
 type PutBatchResponse struct {
@@ -694,7 +721,9 @@ type PutStreamRequest struct {
 	// In the first request, which then has no messages: the stream carries the Puts of many callers, who each wait for their own. The
 	// server answers it at once, with slave_timeout. No message holds up the others: one that cannot be appended at once, as its topic is
 	// new, is not stored and gets PUT_STATUS_UNSPECIFIED; Put stores it. All requests have the same acks and timeout.
-	Shared        bool `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
+	Shared bool `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
+	// Longest wait for the flush, where that is less than the store's.
+	FlushTimeout  *durationpb.Duration `protobuf:"bytes,6,opt,name=flush_timeout,json=flushTimeout,proto3" json:"flush_timeout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -764,6 +793,13 @@ func (x *PutStreamRequest) GetShared() bool {
 	return false
 }
 
+func (x *PutStreamRequest) GetFlushTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.FlushTimeout
+	}
+	return nil
+}
+
 type PutStreamResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Every message up to this number has its result.
@@ -777,7 +813,9 @@ type PutStreamResponse struct {
 	// Of a shared stream, in the first answer: the longest wait of its messages for slaves.
 	SlaveTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=slave_timeout,json=slaveTimeout,proto3" json:"slave_timeout,omitempty"`
 	// Of a shared stream: the server is about to stop. It takes and answers what comes until the client closes the stream.
-	Closing       bool `protobuf:"varint,6,opt,name=closing,proto3" json:"closing,omitempty"`
+	Closing bool `protobuf:"varint,6,opt,name=closing,proto3" json:"closing,omitempty"`
+	// As slave_timeout, for the flush; unset: puts do not wait for it.
+	FlushTimeout  *durationpb.Duration `protobuf:"bytes,7,opt,name=flush_timeout,json=flushTimeout,proto3" json:"flush_timeout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -852,6 +890,13 @@ func (x *PutStreamResponse) GetClosing() bool {
 		return x.Closing
 	}
 	return false
+}
+
+func (x *PutStreamResponse) GetFlushTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.FlushTimeout
+	}
+	return nil
 }
 
 type GetRequest struct {
@@ -2161,7 +2206,7 @@ var File_tandem_storage_v1_message_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\n" +
-	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/head.proto\x1a\x1ftandem/storage/v1/traffic.proto\"\xad\x03\n" +
+	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/head.proto\x1a\x1ftandem/storage/v1/traffic.proto\"\xd5\x03\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\bqueue_id\x18\x02 \x01(\x05H\x00R\aqueueId\x88\x01\x01\x12\x12\n" +
@@ -2176,16 +2221,19 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\bsys_flag\x18\t \x01(\x05R\asysFlag\x12'\n" +
 	"\x0freconsume_times\x18\n" +
 	" \x01(\x05R\x0ereconsumeTimes\x12\x1b\n" +
-	"\tborn_host\x18\v \x01(\tR\bbornHost\x1a=\n" +
+	"\tborn_host\x18\v \x01(\tR\bbornHost\x12\x1b\n" +
+	"\x06routed\x18\f \x01(\bH\x01R\x06routed\x88\x01\x01\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
-	"\t_queue_id\"\x99\x01\n" +
+	"\t_queue_idB\t\n" +
+	"\a_routed\"\xbc\x01\n" +
 	"\n" +
 	"PutRequest\x124\n" +
 	"\amessage\x18\x01 \x01(\v2\x1a.tandem.storage.v1.MessageR\amessage\x12\x17\n" +
 	"\x04acks\x18\x02 \x01(\x05H\x00R\x04acks\x88\x01\x01\x123\n" +
-	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeoutB\a\n" +
+	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12!\n" +
+	"\fearly_header\x18\x04 \x01(\bR\vearlyHeaderB\a\n" +
 	"\x05_acks\"\xfa\x03\n" +
 	"\tPutResult\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.tandem.storage.v1.PutStatusR\x06status\x12\x16\n" +
@@ -2206,28 +2254,31 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\btrace_id\x18\x0e \x01(\tH\x00R\atraceId\x88\x01\x01B\v\n" +
 	"\t_trace_id\"C\n" +
 	"\vPutResponse\x124\n" +
-	"\x06result\x18\x01 \x01(\v2\x1c.tandem.storage.v1.PutResultR\x06result\"\xa0\x01\n" +
+	"\x06result\x18\x01 \x01(\v2\x1c.tandem.storage.v1.PutResultR\x06result\"\xc3\x01\n" +
 	"\x0fPutBatchRequest\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.tandem.storage.v1.MessageR\bmessages\x12\x17\n" +
 	"\x04acks\x18\x02 \x01(\x05H\x00R\x04acks\x88\x01\x01\x123\n" +
-	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeoutB\a\n" +
+	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12!\n" +
+	"\fearly_header\x18\x04 \x01(\bR\vearlyHeaderB\a\n" +
 	"\x05_acks\"J\n" +
 	"\x10PutBatchResponse\x126\n" +
-	"\aresults\x18\x01 \x03(\v2\x1c.tandem.storage.v1.PutResultR\aresults\"\xd5\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x1c.tandem.storage.v1.PutResultR\aresults\"\x95\x02\n" +
 	"\x10PutStreamRequest\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x126\n" +
 	"\bmessages\x18\x02 \x03(\v2\x1a.tandem.storage.v1.MessageR\bmessages\x12\x17\n" +
 	"\x04acks\x18\x03 \x01(\x05H\x00R\x04acks\x88\x01\x01\x123\n" +
 	"\atimeout\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x16\n" +
-	"\x06shared\x18\x05 \x01(\bR\x06sharedB\a\n" +
-	"\x05_acks\"\x8d\x02\n" +
+	"\x06shared\x18\x05 \x01(\bR\x06shared\x12>\n" +
+	"\rflush_timeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\fflushTimeoutB\a\n" +
+	"\x05_acks\"\xcd\x02\n" +
 	"\x11PutStreamResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x126\n" +
 	"\aresults\x18\x02 \x03(\v2\x1c.tandem.storage.v1.PutResultR\aresults\x12'\n" +
 	"\x0fwindow_messages\x18\x03 \x01(\x05R\x0ewindowMessages\x12!\n" +
 	"\fwindow_bytes\x18\x04 \x01(\x03R\vwindowBytes\x12>\n" +
 	"\rslave_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\fslaveTimeout\x12\x18\n" +
-	"\aclosing\x18\x06 \x01(\bR\aclosing\"\xe7\x01\n" +
+	"\aclosing\x18\x06 \x01(\bR\aclosing\x12>\n" +
+	"\rflush_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\fflushTimeout\"\xe7\x01\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -2428,53 +2479,55 @@ var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	4,  // 7: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
 	2,  // 8: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
 	30, // 9: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
-	4,  // 10: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	30, // 11: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
-	10, // 12: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
-	14, // 13: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
-	2,  // 14: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
-	1,  // 15: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
-	13, // 16: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	15, // 17: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	13, // 18: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	15, // 19: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	13, // 20: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
-	21, // 21: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	21, // 22: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	13, // 23: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	3,  // 24: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	6,  // 25: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	8,  // 26: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	10, // 27: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	11, // 28: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
-	16, // 29: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	18, // 30: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	27, // 31: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	31, // 32: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
-	32, // 33: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
-	20, // 34: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	23, // 35: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	25, // 36: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	33, // 37: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	5,  // 38: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	7,  // 39: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	9,  // 40: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	14, // 41: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	12, // 42: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	17, // 43: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	19, // 44: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	28, // 45: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	34, // 46: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	35, // 47: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	22, // 48: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	24, // 49: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	26, // 50: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	36, // 51: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	38, // [38:52] is the sub-list for method output_type
-	24, // [24:38] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	30, // 10: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
+	4,  // 11: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
+	30, // 12: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	30, // 13: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
+	10, // 14: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
+	14, // 15: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
+	2,  // 16: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
+	1,  // 17: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
+	13, // 18: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	15, // 19: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	13, // 20: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	15, // 21: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	13, // 22: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
+	21, // 23: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	21, // 24: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	13, // 25: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	3,  // 26: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	6,  // 27: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	8,  // 28: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	10, // 29: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	11, // 30: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	16, // 31: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	18, // 32: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	27, // 33: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	31, // 34: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
+	32, // 35: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
+	20, // 36: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	23, // 37: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	25, // 38: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	33, // 39: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	5,  // 40: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	7,  // 41: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	9,  // 42: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	14, // 43: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	12, // 44: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	17, // 45: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	19, // 46: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	28, // 47: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	34, // 48: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	35, // 49: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	22, // 50: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	24, // 51: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	26, // 52: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	36, // 53: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	40, // [40:54] is the sub-list for method output_type
+	26, // [26:40] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }

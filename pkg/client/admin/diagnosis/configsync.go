@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/human"
 )
 
 // ConfigSyncOf returns what a storage knows of its config sync node; nil: nothing. One of release 2 only says whether
@@ -21,6 +25,18 @@ func ConfigSyncOf(s *client.NodeStatus) *storagev1.ConfigSyncStatus {
 	}
 	return &storagev1.ConfigSyncStatus{
 		Address: table.GetAddress(), Reason: "TOPIC_TABLE_STALE", Remedy: cmp.Or(table.GetRemedy(), table.GetReason()),
+	}
+}
+
+// StandIn says that a slave, of which who speaks, stands in for the coordinator. since is nil until a consumer calls.
+func StandIn(who string, since *timestamppb.Timestamp, now time.Time) Finding {
+	text := who + " will serve consumers in place of the master"
+	if since != nil {
+		text = who + " has served consumers in place of the master for " + human.Duration(now.Sub(since.AsTime()))
+	}
+	return Finding{
+		text + "; ordered queues, retries, dead letters and delayed messages wait",
+		"start the master with its config sync node, or `tandemctl promote` a slave",
 	}
 }
 
@@ -56,7 +72,7 @@ func groupConfigSync(best *client.NodeStatus, all []Storage) string {
 	slices.Sort(beside)
 	text := "not in order beside " + strings.Join(slices.Compact(beside), ", ")
 	if stopped {
-		text += "; no config sync node leads, so consumer groups get no messages"
+		text += "; no config sync node leads, so consumers wait or go on at a slave"
 	}
 	return text
 }

@@ -38,6 +38,9 @@ func Examine(v Storage, now time.Time) (r Report) {
 	r.Retention.retention(s, now)
 	r.Other.delivery(s.GetDelivery())
 	r.Other.peers(s)
+	if c := s.GetConfigSync(); c.GetStandsIn() {
+		r.Other = append(r.Other, StandIn("this slave", c.GetStandsInSince(), now))
+	}
 	r.Other.losses(v.Addr, s)
 	return r
 }

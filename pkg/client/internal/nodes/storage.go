@@ -45,6 +45,8 @@ type Node struct {
 	Puts     share.Lanes[Waits, *storagev1.Message, *storagev1.PutResult]
 	// SlaveTimeout is how long puts wait for slaves that do not say it, nanoseconds; 0: not known yet.
 	SlaveTimeout atomic.Int64
+	// FlushTimeout is the same for the flush; it is also 0 where puts do not wait for it.
+	FlushTimeout atomic.Int64
 
 	watch  *watch                         // carries the calls of Msg and Delivery
 	direct storagev1.MessageServiceClient // passes no gate
@@ -58,6 +60,7 @@ type Waits struct {
 	HasAcks bool // else as the store is set up
 	Acks    int32
 	Timeout time.Duration // for slaves; 0: the store's
+	Flush   time.Duration // the same for the flush
 }
 
 // NewStorages is New for storages; r may be nil.

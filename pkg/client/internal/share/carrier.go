@@ -280,7 +280,7 @@ func (s *carrier[Q, A]) answer(a Answers[A]) error {
 	s.sent = s.sent[n:]
 	for i, c := range front {
 		s.bytes -= c.bytes
-		c.outcome = Outcome[Q, A]{Result: Answered, Answer: a.Results[i]}
+		c.outcome = Outcome[Q, A]{Result: Answered, Answer: a.Results[i], Stream: s.stream, Number: c.number}
 	}
 	s.mu.Unlock()
 	s.release(front)

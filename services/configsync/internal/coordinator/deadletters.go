@@ -17,7 +17,7 @@ import (
 func (c *Coordinator) ListDeadLetterQueues(
 	ctx context.Context, req *configsyncv1.ListDeadLetterQueuesRequest,
 ) (*configsyncv1.ListDeadLetterQueuesResponse, error) {
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	if req.GetGroup() != "" {
 		err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()))
 	}

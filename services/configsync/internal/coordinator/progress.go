@@ -73,9 +73,9 @@ func (q *queue) withProgress(now int64, d *configsyncv1.GroupQueue) *configsyncv
 
 // GetProgress implements CoordinatorService.
 func (c *Coordinator) GetProgress(
-	_ context.Context, req *configsyncv1.GetProgressRequest,
+	ctx context.Context, req *configsyncv1.GetProgressRequest,
 ) (*configsyncv1.GetProgressResponse, error) {
-	s, err := c.leading()
+	s, err := c.serving(ctx)
 	err = cmp.Or(err, table.ValidateOffsetTopic(req.GetTopic(), req.GetGroup()),
 		within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
 		within("queue_offset", req.GetQueueOffset(), 0, math.MaxInt64))

@@ -176,8 +176,8 @@ func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, 
 	return q.Ordered(), nil
 }
 
-// stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its seal,
-// but the caller has the right to hold the group's queue anyway.
+// stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its
+// seal, but the caller has the right to hold the group's queue anyway.
 func (c *cursor) stray(r receipt.Receipt) {
 	if t := c.s.o.Tables.Snapshot(entry.Topics).Topic(r.Topic); t == nil || r.QueueID >= t.ReadQueues {
 		return

@@ -39,6 +39,33 @@ func (r *Registry) PutTopic(ctx context.Context, t *entry.TopicConfig, c Conditi
 	return r.put(ctx, t.Name, t, c)
 }
 
+// withNotes returns v as it takes the place of an entry of t.
+func (r *Registry) withNotes(t *table.Table, key string, v entry.Value) entry.Value {
+	topic, ok := v.(*entry.TopicConfig)
+	if !ok {
+		return v
+	}
+	have, _ := t.Get(key)
+	old, _ := have.Value.(*entry.TopicConfig)
+	return topic.After(old, r.nowMS(), r.o.RouteGrace.Milliseconds())
+}
+
+// NoteElsewhere saves with a topic what other broker groups have of it.
+func (r *Registry) NoteElsewhere(ctx context.Context, name string, notes []entry.Elsewhere) error {
+	return r.edit(ctx, entry.Topics, func(e *table.Edit) error {
+		have, _ := e.Get(name)
+		old, ok := have.Value.(*entry.TopicConfig)
+		if !ok {
+			return ErrNotFound.With("key", name)
+		}
+		next, err := old.WithElsewhere(notes)
+		if err != nil {
+			return err
+		}
+		return e.Put(next)
+	})
+}
+
 // DeleteTopic removes a topic. Offsets in it stay, see ResetOffsets.
 func (r *Registry) DeleteTopic(ctx context.Context, name string, c Condition) error {
 	return r.remove(ctx, entry.Topics, name, c)
@@ -65,7 +92,7 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, c Conditi
 			return nil, err
 		}
 		e := t.Edit(r.epoch.Load(), r.nowMS())
-		if err := e.Put(v); err != nil {
+		if err := e.Put(r.withNotes(t, key, v)); err != nil {
 			return nil, err
 		}
 		next, _ := e.Done()

@@ -29,6 +29,7 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 			// Without a version: an import is not a step of a Java master's history.
 			b := table.NewBuilder(in.Kind())
 			for e := range in.Ascend("") {
+				e.Value = r.withNotes(own, e.Key, e.Value)
 				if err := b.Add(e); err != nil {
 					return nil, report, err
 				}
@@ -67,6 +68,7 @@ func (r *Registry) addAll(own, in *table.Table) (*table.Table, table.Report, err
 	var report table.Report
 	e := own.Edit(r.epoch.Load(), r.nowMS())
 	for x := range in.Ascend("") {
+		x.Value = r.withNotes(own, x.Key, x.Value)
 		old, had := own.Get(x.Key)
 		switch {
 		case !had:

@@ -31,6 +31,7 @@ type Options struct {
 	SaveInterval   time.Duration // between two writings of a JSON file, 5 s
 	CommitInterval time.Duration // the longest that a commit stays unsaved while the disk is well, 200 ms
 	MaxQueues      int32         // of a topic, 65,535
+	RouteGrace     time.Duration // for which the old write queues of a topic take sends; 0: none
 	MaxPending     int           // queues with unsaved commits before a commit waits for the disk, 100,000
 }
 

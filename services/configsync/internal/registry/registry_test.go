@@ -86,7 +86,7 @@ func TestConditions(t *testing.T) {
 	if r.Snapshot(entry.Topics).Version() != now {
 		t.Error("a refused change has changed something")
 	}
-	if made, err = r.PutTopic(t.Context(), changed, Condition{Update: true, Etag: &etag, Version: &now}); err != nil || made.Value != entry.Value(changed) {
+	if made, err = r.PutTopic(t.Context(), changed, Condition{Update: true, Etag: &etag, Version: &now}); err != nil || !changed.Equal(made.Value) {
 		t.Errorf("%v", err)
 	}
 	if err := r.DeleteTopic(t.Context(), "T", Condition{Etag: &etag}); !errors.Is(err, ErrPrecondition) {

@@ -3,8 +3,10 @@ package rpc
 import (
 	"maps"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -86,6 +88,10 @@ var filterTypes = map[configsyncv1.TopicFilterType]string{ //nolint:gochecknoglo
 	configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_MULTI_TAG:  entry.MultiTag,
 }
 
+// graceSlack is how long a grace is still shown after its end. When it is gone, the storage's last put in it is
+// readable.
+const graceSlack = time.Second
+
 // topicOf is the wire form of a topic.
 func topicOf(e table.Entry) *configsyncv1.Topic {
 	c, ok := e.Value.(*entry.TopicConfig)
@@ -95,8 +101,16 @@ func topicOf(e table.Entry) *configsyncv1.Topic {
 	perm := int32(c.Perm)
 	t := &configsyncv1.Topic{
 		Name: c.Name, ReadQueues: c.ReadQueues, WriteQueues: c.WriteQueues, Perm: &perm, SysFlag: c.SysFlag, Order: c.Order,
-		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownJSON(c.Unknown), Etag: e.Etag(),
+		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownJSON(c.WithoutNotes().Unknown), Etag: e.Etag(),
 		FilterType: configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_SINGLE_TAG,
+	}
+	if queues, end := c.Grace(); queues > 0 && time.Since(time.UnixMilli(end)) < graceSlack {
+		t.Grace = &configsyncv1.Grace{WriteQueues: queues, End: timestamppb.New(time.UnixMilli(end))}
+	}
+	for _, n := range c.Elsewhere() {
+		t.Elsewhere = append(t.Elsewhere, &configsyncv1.Elsewhere{
+			Broker: n.Broker, ReadQueues: n.ReadQueues, WriteQueues: n.WriteQueues, Perm: n.Perm, Ordered: n.Ordered,
+		})
 	}
 	if c.FilterType == entry.MultiTag {
 		t.FilterType = configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_MULTI_TAG

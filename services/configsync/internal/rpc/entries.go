@@ -19,7 +19,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
-// errNotCopied keeps a slave on an empty folder from denying an entry: proxies would take the broker group out of routes.
+// errNotCopied keeps a slave on an empty folder from denying an entry: proxies would take the broker group out of
+// routes.
 var errNotCopied = errdefs.New(errdefs.Unavailable, "TABLE_NOT_COPIED", "this node has not copied the table yet").
 	WithRemedy("ask the master, or start it")
 

@@ -5,6 +5,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
@@ -17,6 +18,7 @@ import (
 type Topics interface {
 	Snapshot(k entry.Kind) *table.Table
 	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
+	NoteElsewhere(ctx context.Context, name string, notes []entry.Elsewhere) error
 }
 
 // Remove deletes a topic or a group.
@@ -27,11 +29,12 @@ type Topic struct {
 	configsyncv1.UnimplementedTopicServiceServer
 
 	entries[*topicConfig, *wireTopic]
+	topics Topics
 }
 
 // NewTopic makes the service.
 func NewTopic(t Topics, remove Remove, r Role) *Topic {
-	return &Topic{entries: entries[*topicConfig, *wireTopic]{
+	return &Topic{topics: t, entries: entries[*topicConfig, *wireTopic]{
 		what: "topic", kind: entry.Topics, resource: rights.Topic, fields: topicFields, fresh: entry.NewTopic,
 		role: r, snapshot: t.Snapshot, save: t.PutTopic, remove: remove,
 	}}
@@ -109,4 +112,34 @@ func (s *Topic) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequ
 		return nil, err
 	}
 	return &configsyncv1.ListTopicsResponse{Topics: topics, NextPageToken: next, TableVersion: wire.Version(t.Version())}, nil
+}
+
+// NoteElsewhere implements TopicService.
+func (s *Topic) NoteElsewhere(
+	ctx context.Context, req *configsyncv1.NoteElsewhereRequest,
+) (*configsyncv1.NoteElsewhereResponse, error) {
+	if req.GetName() == "" || len(req.GetElsewhere()) == 0 {
+		return nil, errdefs.Invalid("name", "or elsewhere is empty")
+	}
+	var notes []entry.Elsewhere
+	for _, e := range req.GetElsewhere() {
+		if err := identity.CheckName("elsewhere.broker", e.GetBroker()); err != nil {
+			return nil, err
+		}
+		read, write := e.GetReadQueues(), e.GetWriteQueues()
+		if min(read, write, e.GetPerm()) < 0 || max(read, write) > entry.MaxQueues {
+			return nil, errdefs.Invalid("elsewhere", "has a negative number, or more than %d queues", entry.MaxQueues)
+		}
+		notes = append(notes, entry.Elsewhere{
+			Broker: e.GetBroker(), ReadQueues: read, WriteQueues: write, Perm: e.GetPerm(), Ordered: e.GetOrdered(),
+		})
+	}
+	if err := s.role.Enter(); err != nil {
+		return nil, err
+	}
+	defer s.role.Leave()
+	if err := s.topics.NoteElsewhere(ctx, req.GetName(), notes); err != nil {
+		return nil, err
+	}
+	return &configsyncv1.NoteElsewhereResponse{}, nil
 }

@@ -76,9 +76,14 @@ func (e Entry) Hashed(hash uint64) Entry {
 	return e
 }
 
-// Etag is a hash of key and value: the same on every node and after a restart, another after a change.
+// Etag is a hash of key and value: the same on every node and after a restart, another after a change. A topic's
+// notes do not count: they change in the background, and would fail an operator's precondition.
 func (e Entry) Etag() uint64 {
-	h, _ := entry.Hash(e.Key, e.Value, nil)
+	v := e.Value
+	if t, ok := v.(*entry.TopicConfig); ok {
+		v = t.WithoutNotes()
+	}
+	h, _ := entry.Hash(e.Key, v, nil)
 	return h
 }
 

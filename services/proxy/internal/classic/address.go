@@ -16,6 +16,29 @@ func (c *conn) address(l *link) string {
 	return cmp.Or(l.advertised, c.storeHost(l).String())
 }
 
+// Addresses returns the host:port at which clients reach each broker group, as far as that follows from the options and
+// from the address that the proxy listens on.
+func (s *Server) Addresses(listen net.Addr) map[string]string {
+	all, local := map[string]string{}, addrOf(listen)
+	for _, l := range s.links {
+		if all[l.Name] = l.advertised; l.advertised == "" && local.IsValid() && !local.Addr().IsUnspecified() {
+			all[l.Name] = netip.AddrPortFrom(local.Addr(), cmp.Or(l.port, local.Port())).String()
+		}
+	}
+	return all
+}
+
+// HandOver makes routes name these addresses of another proxy, by broker group; nil takes that back.
+func (s *Server) HandOver(addresses map[string]string) { s.successor.Store(&addresses) }
+
+// routeAddress is address as routes name it.
+func (c *conn) routeAddress(l *link) string {
+	if other := c.s.successor.Load(); other != nil && (*other)[l.Name] != "" {
+		return (*other)[l.Name]
+	}
+	return c.address(l)
+}
+
 // storeHost is address as records and message ids hold it. Tools connect there to read a message by its id.
 func (c *conn) storeHost(l *link) netip.AddrPort {
 	ip := c.local.Addr()

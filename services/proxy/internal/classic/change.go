@@ -131,18 +131,6 @@ func (s *Server) deleteRoute(ctx context.Context, r *request) (answer, error) {
 	return answer{}, nil
 }
 
-// deleteNothing is for what only a name server of RocketMQ keeps of a topic.
-func (s *Server) deleteNothing(context.Context, *request) (answer, error) { return answer{}, nil }
-
-// putSetting takes only the queue counts of an ordered topic. A name server keeps them so that producers go on counting
-// the queues of a broker that is down, which the routes of the proxy always list.
-func (s *Server) putSetting(_ context.Context, r *request) (answer, error) {
-	if namespace := r.text("namespace"); namespace != "ORDER_TOPIC_CONFIG" {
-		r.fail(refuse(notSupported, "the proxy keeps no entries of the namespace %.64q", namespace))
-	}
-	return answer{}, r.err
-}
-
 // groupData is RocketMQ's SubscriptionGroupConfig.
 type groupData struct {
 	GroupName                                                   string

@@ -35,6 +35,7 @@ const (
 	badSubscription   code = 23
 	groupNotExist     code = 26
 	consumerNotOnline code = 206
+	goAway            code = 1500
 )
 
 var codeNames = map[code]string{
@@ -44,7 +45,7 @@ var codeNames = map[code]string{
 	noPermission: "NO_PERMISSION", topicNotExist: "TOPIC_NOT_EXIST", pullNotFound: "PULL_NOT_FOUND",
 	pullRetry: "PULL_RETRY_IMMEDIATELY", pullOffsetMoved: "PULL_OFFSET_MOVED", queryNotFound: "QUERY_NOT_FOUND",
 	badSubscription: "SUBSCRIPTION_PARSE_FAILED", groupNotExist: "SUBSCRIPTION_GROUP_NOT_EXIST",
-	consumerNotOnline: "CONSUMER_NOT_ONLINE", systemBusy: "SYSTEM_BUSY",
+	consumerNotOnline: "CONSUMER_NOT_ONLINE", systemBusy: "SYSTEM_BUSY", goAway: "GO_AWAY",
 }
 
 // String returns RocketMQ's name.
@@ -114,6 +115,8 @@ func sendCode(_ *request, err error) code {
 	switch {
 	case errdefs.ReasonOf(err) == core.ErrTopicName.Reason:
 		return noPermission
+	case route.OfQueue(err):
+		return notAvailable
 	case errdefs.ClassOf(err) == errdefs.InvalidArgument, errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge:
 		return messageIllegal
 	case c == systemError:

@@ -2,6 +2,7 @@ package classic
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -16,7 +17,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 const (
@@ -24,8 +27,6 @@ const (
 	idleTime = 2 * time.Minute
 	// stallTime is how long a frame may take to arrive, and a piece of the answers to leave.
 	stallTime = 30 * time.Second
-	// lastWriteTime is what a stopping proxy gives its last answers.
-	lastWriteTime = 500 * time.Millisecond
 )
 
 // Sizes, bytes.
@@ -56,7 +57,12 @@ type conn struct {
 	close   func()
 	stalled *time.Timer // closes the connection; it runs during a write
 
-	routeDenied atomic.Int64 // when a route was last denied, Unix ns
+	routeDenied, routeUnknown atomic.Int64 // when a route was last denied, and last not known; Unix ns
+
+	lines turn.Lines // of its sends
+	// awaitedSends is the context of the sends that the client waits for.
+	awaitedSends context.Context //nolint:containedctx // it has the life of the connection
+	abandonSends context.CancelFunc
 
 	presences map[string]*presence // by consumer group; groups.mu guards it and introduced
 	// introduced is set by the first heartbeat.
@@ -65,8 +71,9 @@ type conn struct {
 	mu       sync.Mutex // guards the following
 	held     int64      // bytes of the budget
 	running  int        // requests
-	out      *[]byte    // frames that the writer has not taken yet
-	unsent   int        // bytes of those, and of the ones that it has
+	leaving  leaving
+	out      *[]byte // frames that the writer has not taken yet
+	unsent   int     // bytes of those, and of the ones that it has
 	writing  bool
 	progress signal // a request has ended, or bytes have left
 	news     signal // what held pulls depend on has changed
@@ -100,6 +107,7 @@ func newConn(s *Server, nc net.Conn, only *link) *conn {
 		s: s, nc: nc, only: only, local: addrOf(nc.LocalAddr()),
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}),
 	}
+	c.awaitedSends, c.abandonSends = context.WithCancel(route.Untraced(context.Background()))
 	if remote := addrOf(nc.RemoteAddr()); remote.IsValid() {
 		c.remote = remote.String()
 	}
@@ -175,6 +183,11 @@ func (c *conn) run() {
 	}
 	c.close()
 	c.s.forget(c)
+	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
+	if slices.ContainsFunc(c.s.links, func(l *link) bool { return !l.Up() }) {
+		c.abandonSends()
+	}
+	defer c.abandonSends()
 	c.await(nil, func() bool { return c.running == 0 && !c.writing })
 	c.s.forgetProducer(c) // again, as a send may have added it since
 	c.s.clients.remove(c)
@@ -206,9 +219,14 @@ func (c *conn) next(in *bufio.Reader) error {
 	c.mu.Lock()
 	c.encoding = header.Encoding
 	c.running++
+	admitted := c.admit(k, r)
 	c.mu.Unlock()
-	if !k.inOrder && isClosed(c.s.stopping) {
-		r.refused = errStopping
+	if !admitted {
+		c.finish(cost, nil)
+		return nil
+	}
+	if r.sends() {
+		r.takeTurn()
 	}
 	r.byTool = r.commitsForTool()
 	if k.inOrder && !r.byTool || k.handle == nil || r.refused != nil {
@@ -276,9 +294,11 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 
 // work carries a request out, and reports whether the caller must see that write runs.
 func (c *conn) work(k *kind, r *request, cost int) (mustWrite bool) {
-	defer c.finish(cost)
+	defer c.finish(cost, r)
 	defer func() { release(r.buffer) }()
-	return c.answer(r, c.s.handle(k, r))
+	a := c.s.handle(k, r)
+	r.turn.End()
+	return c.answer(r, a)
 }
 
 // spawn runs work of the connection that has taken memory, as it does a request. Only a request calls it.
@@ -288,13 +308,18 @@ func (c *conn) spawn(cost int, work func()) {
 	c.running++
 	go func() {
 		work()
-		c.finish(cost)
+		c.finish(cost, nil)
 	}()
 }
 
-func (c *conn) finish(cost int) {
+// finish ends the work on r, or for nil work that no client waits for.
+func (c *conn) finish(cost int, r *request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if r != nil && !r.OneWay() {
+		c.leaving.owed--
+		c.mayEnd(r)
+	}
 	c.count(-cost)
 	c.running--
 	c.progress.fire()
@@ -316,15 +341,6 @@ func (c *conn) await(end <-chan struct{}, done func() bool) bool {
 			return false
 		}
 	}
-}
-
-// drain closes the connection when its requests are answered.
-func (c *conn) drain() {
-	defer c.close()
-	defer time.AfterFunc(requestTime+lastWriteTime, c.close).Stop()
-	c.await(c.closed, func() bool { return c.running == 0 })
-	defer time.AfterFunc(lastWriteTime, c.close).Stop()
-	c.await(c.closed, func() bool { return !c.writing })
 }
 
 // wake has the held pulls of the connection look again.

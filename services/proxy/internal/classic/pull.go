@@ -174,7 +174,7 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 		}
 	}
 	topic, id := p.topic, p.id
-	_, share, err := s.share(ctx, l, topic, func(share route.Share) bool { return id < share.Readable })
+	_, share, err := s.share(ctx, l, topic, func(_ route.Topic, share route.Share) bool { return id < share.Readable })
 	switch {
 	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see routed
 		if l.Leaderless() {

@@ -37,7 +37,7 @@ func (r *request) messageAt(
 	if err := cmp.Or(r.needFound(anyOf, topic, offset), checkTopic(topic)); err != nil {
 		return nil, err
 	}
-	_, share, err := s.share(ctx, l, topic, func(share route.Share) bool { return share.Readable > 0 })
+	_, share, err := s.share(ctx, l, topic, func(_ route.Topic, share route.Share) bool { return share.Readable > 0 })
 	if err == nil && share.Readable == 0 {
 		err = refuse(noPermission, "the topic %s may not be read", topic)
 	}
@@ -126,7 +126,7 @@ func (s *Server) byKey(ctx context.Context, r *request) (answer, error) {
 	}
 	var body []byte
 	for _, l := range links {
-		_, _, err := s.share(ctx, l, req.GetTopic(), func(route.Share) bool { return true })
+		_, _, err := s.share(ctx, l, req.GetTopic(), anyShare)
 		if errors.Is(err, route.ErrNoTopic) {
 			continue
 		}

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"math"
 	"strconv"
+	"time"
 	"unicode/utf8"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
@@ -30,6 +32,9 @@ type request struct {
 	refused error   // why it is not carried out
 	err     error
 	byTool  bool // a commit that waits for the coordinator, and so is not carried out in order
+
+	turn     turn.Turn // of a send
+	firstTry time.Time // when the first try of that send came
 
 	kind    *kind
 	who     access.Caller

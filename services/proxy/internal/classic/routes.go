@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -14,6 +15,7 @@ import (
 // Bits of a topic's perm.
 const (
 	permInherit   = 1
+	permWrite     = 2
 	permReadWrite = 6
 )
 
@@ -28,27 +30,32 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 		return answer{}, r.err
 	}
 	t, fallback, err := s.routed(ctx, name)
-	if err != nil && name == rocketmq.TopicAutoCreate && r.conn.followsDeniedRoute() {
-		fallback, err = queuesOf(1, permReadWrite|permInherit), nil
+	if err == nil {
+		t, err = s.core.ForRoute(ctx, t)
 	}
-	if errors.Is(err, route.ErrNoTopic) { // producers ask before each first send to a topic
+	switch template := name == rocketmq.TopicAutoCreate; {
+	case template && recently(&r.conn.routeUnknown):
+		return answer{}, errTemplateWithheld
+	case template && err != nil && recently(&r.conn.routeDenied):
+		fallback = queuesOf(1, permReadWrite|permInherit)
+	case errors.Is(err, route.ErrNoTopic): // producers ask before each first send to a topic
 		return answer{code: topicNotExist, remark: remarkOf(err)}, nil
-	}
-	if err != nil {
+	case err != nil:
+		r.conn.routeUnknown.Store(time.Now().UnixNano())
 		return answer{}, err
 	}
 	var brokers, queues []object
 	for _, l := range s.links {
-		entry := fallback
+		entry, perm := fallback, fallback.GetPerm()
 		if share, there := t.At(l.Broker); there {
-			entry = share.Config
+			entry, perm = share.Config, permOf(t, share)
 		} else if named := s.link(name); named != nil && named != l && name != s.o.ClusterName {
 			continue
 		}
 		if entry != nil {
 			brokers = append(brokers, s.brokerData(r.conn, l))
 			queues = append(queues, object{
-				"brokerName": l.Name, "perm": entry.GetPerm(), "topicSysFlag": entry.GetSysFlag(),
+				"brokerName": l.Name, "perm": perm, "topicSysFlag": entry.GetSysFlag(),
 				"readQueueNums": entry.GetReadQueues(), "writeQueueNums": entry.GetWriteQueues(),
 			})
 		}
@@ -56,21 +63,30 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 	return jsonAnswer(object{"brokerDatas": brokers, "filterServerTable": object{}, "queueDatas": queues})
 }
 
-// A producer hides why it has got no route, and asks for that of TBW102 in its place. With that route it sends, and its
-// application sees the denial. deniedRouteTime is how long after a denial a connection gets it.
-const deniedRouteTime = 5 * time.Second
+// permOf returns the permission of a share in a route. A consumer sends to its retry topic where its message lies.
+func permOf(t route.Topic, share route.Share) int32 {
+	if t.Offers(share) || isRetry(t.Name) {
+		return share.Config.GetPerm()
+	}
+	return share.Config.GetPerm() &^ permWrite
+}
+
+// A producer hides why it has got no route, and asks for that of TBW102 in its place. After a denial it gets one, so
+// that it sends and its application sees the denial. After an outage it gets none: the topic may exist and be ordered,
+// and keys would go to other queues. fallbackTime is how long after the failure that holds for a connection.
+const fallbackTime = 5 * time.Second
+
+var errTemplateWithheld = errors.Join(errQuiet, errors.New("the route that was asked for before is not known"))
 
 func (c *conn) noteDeniedRoute() { c.routeDenied.Store(time.Now().UnixNano()) }
 
-func (c *conn) followsDeniedRoute() bool {
-	return time.Since(time.Unix(0, c.routeDenied.Load())) < deniedRouteTime
-}
+func recently(at *atomic.Int64) bool { return time.Since(time.Unix(0, at.Load())) < fallbackTime }
 
 // routed returns a topic, and the entry for the broker groups that lack it; nil: they have no queue of it.
 func (s *Server) routed(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
 	case name == rocketmq.TopicAutoCreate && s.o.CreateTopics:
-		return t, queuesOf(s.o.Queues, permReadWrite|permInherit), nil
+		return s.core.Template(ctx, queuesOf(s.o.Queues, permReadWrite|permInherit)), nil, nil
 	case name == s.o.ClusterName+replySuffix:
 		return t, queuesOf(1, permReadWrite), nil
 	}
@@ -99,16 +115,21 @@ func queuesOf(n, perm int32) *config.Topic {
 
 // brokerData names the proxy as the master, so a change of the real one is nothing that clients must learn.
 func (s *Server) brokerData(c *conn, l *link) object {
-	return object{"brokerAddrs": object{"0": c.address(l)}, "brokerName": l.Name, "cluster": s.o.ClusterName}
+	return object{
+		"brokerAddrs": object{"0": c.routeAddress(l)}, "brokerName": l.Name, "cluster": s.o.ClusterName,
+		"enableActingMaster": false, // the Rust client demands the field
+	}
 }
+
+func anyShare(route.Topic, route.Share) bool { return true }
 
 // share returns what a broker group has of a topic. It refuses only by the current table, not by the cache.
 func (s *Server) share(
-	ctx context.Context, l *link, topic string, fits func(route.Share) bool,
+	ctx context.Context, l *link, topic string, fits func(route.Topic, route.Share) bool,
 ) (route.Topic, route.Share, error) {
 	t, err := s.core.Topic(ctx, topic)
 	share, there := t.At(l.Broker)
-	if err == nil && (!there || !fits(share)) {
+	if err == nil && (!there || !fits(t, share)) {
 		t, err = s.core.Current(ctx, topic)
 		share, there = t.At(l.Broker)
 	}

@@ -16,9 +16,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
+
+// propGoShardingKey is what the Go client's hash selector chooses a queue by.
+const propGoShardingKey = "SHARDING_KEY"
 
 // sendNames are the names of a send's fields.
 type sendNames struct {
@@ -38,6 +42,18 @@ func (r *request) sendNames() *sendNames {
 		return longNames
 	}
 	return shortNames
+}
+
+// sends reports whether a request stores messages of a producer.
+func (r *request) sends() bool {
+	return r.Code == sendWithLongNames || r.Code == sendWithShortNames || r.Code == sendBatch
+}
+
+// takeTurn is called by the connection's reader, so the sends to a queue are stored in their order of arrival.
+func (r *request) takeTurn() {
+	n := r.sendNames()
+	q := turn.Queue{Broker: cmp.Or(r.Fields["n"], r.Fields["bname"]), Topic: r.Fields[n.topic], ID: r.Fields[n.queueID]}
+	r.conn.lines.Take(q, &r.turn)
 }
 
 // messages reads those of a send.
@@ -93,23 +109,79 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 		}
 		return sent(r.conn, l, first.GetTopic(), []*client.Result{result})
 	}
-	queueID, elsewhere, err := s.destination(ctx, r.who, l, first.GetTopic(), queueID, queues)
-	if err != nil {
-		return answer{}, err
+	t, queueID, refusal := s.destination(ctx, r.who, l, first.GetTopic(), queueID, queues)
+	if refusal != nil && !r.OneWay() {
+		return answer{}, refusal
 	}
 	batch := route.Batch{Messages: messages, Timed: timed(first)}
-	if strings.EqualFold(first.GetProperties()[record.PropertyTransactionMessage], "true") {
+	if batch.Half = strings.EqualFold(first.GetProperties()[record.PropertyTransactionMessage], "true"); batch.Half {
 		r.speaksForClient()
 		s.beginTransaction(r.conn, first, r.Fields[n.group])
 	}
 	if id := first.GetProperties()[propReplyTo]; id != "" && len(id) <= maxID { // it may not have sent a heartbeat yet
 		first.GetProperties()[propReplyTo] = s.introduce(r, id) // the reply repeats it
 	}
-	results, err := l.put(ctx, queueID, batch, elsewhere)
+	ctx = turn.With(ctx, &r.turn)
+	if r.OneWay() {
+		return answer{}, l.putOneWay(ctx, t, queueID, batch, refusal)
+	}
+	results, err := l.put(ctx, queueID, batch, t.Spares(l.Broker))
+	if !route.Final(results, err) && r.mayBeOneWay(batch) && t.Spares(l.Broker) {
+		results, err = l.divert(ctx, t, batch)
+	}
 	if err != nil {
 		return answer{}, err
 	}
 	return sent(r.conn, l, first.GetTopic(), results)
+}
+
+// mayBeOneWay is true for the Go client, which does not mark its one-way sends, unless the queue matters to a message.
+func (r *request) mayBeOneWay(batch route.Batch) bool {
+	return r.fromGo() && !batch.Half && batch.Messages[0].GetProperties()[propGoShardingKey] == ""
+}
+
+// divert stores a batch in another broker group, even if the time of its request is over.
+func (l *link) divert(ctx context.Context, t route.Topic, batch route.Batch) ([]*client.Result, error) {
+	turn.From(ctx).End()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
+	defer cancel()
+	results, err := l.s.core.Divert(ctx, t, l.Broker, batch)
+	if err == nil {
+		l.s.countSent(results)
+	}
+	return results, err
+}
+
+// oneWayTries of requestTime each outlast an election.
+const oneWayTries = 3
+
+// putOneWay stores a batch whose client learns of no failure, and so repeats nothing. What l cannot take, or refuses,
+// goes to another broker group where the topic allows that; else it waits for l's next master.
+func (l *link) putOneWay(ctx context.Context, t route.Topic, queueID int32, batch route.Batch, refusal error) error {
+	results, err := []*client.Result(nil), refusal
+	for try := 1; ; try++ {
+		spared := !batch.Half && t.Spares(l.Broker)
+		if refusal == nil && (!spared || !l.Down()) {
+			if results, err = l.put(ctx, queueID, batch, false); route.Final(results, err) {
+				break
+			}
+		}
+		if spared {
+			results, err = l.divert(ctx, t, batch)
+			break
+		}
+		if refusal != nil || try == oneWayTries || l.Gone() || isClosed(l.s.stopping) {
+			break
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), requestTime) //nolint:fatcontext // twice at most
+		defer cancel()
+		batch = batch.Clone()
+	}
+	if err == nil && !client.Stored(results[0].GetStatus()) {
+		return putError(results[0])
+	}
+	return err
 }
 
 func timed(m *client.Message) bool {
@@ -117,11 +189,11 @@ func timed(m *client.Message) bool {
 	return cmp.Or(p[record.PropertyTimerDeliverMs], p[record.PropertyTimerDelayMs], p[record.PropertyTimerDelaySec]) != ""
 }
 
-// destination returns the queue of a send, and whether the client can go to another broker group that is up.
+// destination returns the topic and the queue of a send. The topic is also returned with a refusal.
 func (s *Server) destination(
 	ctx context.Context, who access.Caller, l *link, topic string, queueID int32, queues int64,
-) (_ int32, elsewhere bool, _ error) {
-	fits := func(share route.Share) bool { return max(queueID, 0) < share.Writable }
+) (route.Topic, int32, error) {
+	fits := func(t route.Topic, share route.Share) bool { return max(queueID, 0) < t.Accepting(share) }
 	t, share, err := s.share(ctx, l, topic, fits)
 	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == l.Name) &&
 		!strings.HasPrefix(topic, rocketmq.DeadLetterPrefix) {
@@ -131,18 +203,14 @@ func (s *Server) destination(
 	}
 	switch {
 	case err != nil:
-		return 0, false, err
-	case share.Writable == 0:
-		return 0, false, refuse(noPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
-	case queueID >= share.Writable:
-		return 0, false, refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
+	case t.Accepting(share) == 0:
+		err = refuse(noPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
+	case !fits(t, share):
+		err = refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
 	case queueID < 0:
-		queueID = rand.Int32N(min(share.Writable, max(share.Config.GetReadQueues(), 1)))
+		queueID = rand.Int32N(min(cmp.Or(share.Writable, t.Accepting(share)), max(share.Config.GetReadQueues(), 1)))
 	}
-	for _, other := range t.Shares {
-		elsewhere = elsewhere || other.Broker != l.Broker && other.Writable > 0 && other.Up()
-	}
-	return queueID, elsewhere, nil
+	return t, queueID, err
 }
 
 // createTopic creates a topic at l. One that is new to all broker groups is created in the others too, or the client's
@@ -151,12 +219,15 @@ func (s *Server) createTopic(ctx context.Context, l *link, t route.Topic, topic 
 	if topic == l.Name { // `clusterRT` and `sendMsgStatus` send there
 		return l.EnsureTopic(ctx, topic, 1)
 	}
+	if s.core.Retiring(ctx, l.Broker) {
+		return refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", l.Name)
+	}
 	queues := s.o.Queues
 	if asked > 0 {
 		queues = int32(min(asked, int64(queues)))
 	}
 	for _, other := range s.links {
-		if other != l && len(t.Shares) == 0 && !other.Down() {
+		if other != l && len(t.Shares) == 0 && !other.Down() && !s.core.Retiring(ctx, other.Broker) {
 			s.logFailure("CreateTopic", nil, other.EnsureTopic(ctx, topic, queues)) // its first send tries again
 		}
 	}
@@ -173,10 +244,16 @@ func (l *link) put(ctx context.Context, queueID int32, batch route.Batch, elsewh
 			results, err = l.Put(ctx, queueID, batch, elsewhere)
 		}
 	}
-	if err == nil && results[0].GetStatus() == client.StatusOK {
-		l.s.core.Sent.Add(int64(len(results)))
+	if err == nil {
+		l.s.countSent(results)
 	}
 	return results, err
+}
+
+func (s *Server) countSent(results []*client.Result) {
+	if results[0].GetStatus() == client.StatusOK {
+		s.core.Sent.Add(int64(len(results)))
+	}
 }
 
 // sent returns the answer to a send.

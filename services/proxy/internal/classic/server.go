@@ -39,6 +39,8 @@ type Options struct {
 	MaxPulled  int32 // messages in the answer to a pull
 	MaxBody    int   // bytes
 	MaxMemory  int64 // bytes that all connections may hold
+	// SendTimeout is the time that producers give a send.
+	SendTimeout time.Duration
 	// Traced says that spans are exported. A send then follows the property traceparent of its message.
 	Traced bool
 
@@ -57,6 +59,9 @@ type Server struct {
 	memory   atomic.Int64 // bytes
 	resolved sync.Map     // the host of an advertised address -> netip.Addr
 
+	sendTimes sendTimes
+	successor atomic.Pointer[map[string]string] // see HandOver
+
 	stopping chan struct{} // closed when Run begins to stop
 	mu       sync.Mutex    // guards conns, and the closing of stopping
 	conns    map[*conn]bool
@@ -70,6 +75,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{o: o, core: c, requests: requests, stopping: make(chan struct{}), conns: map[*conn]bool{}}
+	s.sendTimes.timeout = o.SendTimeout
 	for _, b := range c.Brokers() {
 		s.links = append(s.links, newLink(s, b))
 	}
@@ -185,7 +191,7 @@ func bounded() (context.Context, context.CancelFunc) {
 // handle is the frame of every request: it carries it out, and measures and logs the outcome.
 func (s *Server) handle(k *kind, r *request) (a answer) {
 	start := time.Now()
-	ctx, cancel := bounded()
+	ctx, cancel := s.boundedFor(r, start)
 	defer cancel()
 	err := r.refused
 	if err == nil {
@@ -203,7 +209,9 @@ func (s *Server) handle(k *kind, r *request) (a answer) {
 			r.audit(err)
 		}
 	}
-	if err != nil {
+	if errors.Is(r.refused, errGoAway) {
+		a = answer{code: goAway, remark: remarkOf(err)}
+	} else if err != nil {
 		a = k.failed(r, err)
 	}
 	outcome := core.Outcome{Method: k.name, Code: a.code.String()}

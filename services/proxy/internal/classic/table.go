@@ -29,6 +29,7 @@ type kind struct {
 // Codes of requests that the code names.
 const (
 	sendWithLongNames  = 10
+	sendWithShortNames = 310
 	replyWithLongNames = 324
 	sendBatch          = 320
 	updateOffset       = 15
@@ -43,7 +44,7 @@ const (
 // table lists the requests. docs/CLASSIC-REQUESTS.md is made of it: TestTheSupportPage says how.
 func table() []kind {
 	return slices.Concat(producerRequests(), consumerRequests(), messageRequests(), brokerRequests(), toolRequests(),
-		changeRequests(), accountRequests(), unsupportedRequests())
+		changeRequests(), routeRequests(), accountRequests(), unsupportedRequests())
 }
 
 // filtered describes an answer that leaves out the names which the caller may not see.
@@ -64,12 +65,15 @@ func producerRequests() []kind {
 			right: anAccount, about: "a client leaves a group",
 		},
 		{
-			code: sendWithLongNames, name: "SEND_MESSAGE", handle: (*Server).send, failure: sendCode,
+			code: sendWithLongNames, name: "SEND_MESSAGE", handle: (*Server).timedSend, failure: sendCode,
 			right: aSender, about: "send",
 		},
-		{code: 310, name: "SEND_MESSAGE_V2", handle: (*Server).send, failure: sendCode, about: "send", right: aSender},
 		{
-			code: sendBatch, name: "SEND_BATCH_MESSAGE", handle: (*Server).send, failure: sendCode,
+			code: sendWithShortNames, name: "SEND_MESSAGE_V2", handle: (*Server).timedSend, failure: sendCode,
+			right: aSender, about: "send",
+		},
+		{
+			code: sendBatch, name: "SEND_BATCH_MESSAGE", handle: (*Server).timedSend, failure: sendCode,
 			right: aSender, about: "send a batch",
 		},
 		{
@@ -187,6 +191,7 @@ func brokerRequests() []kind {
 
 func toolRequests() []kind {
 	return []kind{
+		orderRequest(),
 		{
 			code: 304, name: "GET_SYSTEM_TOPIC_LIST_FROM_NS", handle: (*Server).systemTopics,
 			right: anAccount, about: "the Dashboard's topics",
@@ -252,11 +257,6 @@ func changeRequests() []kind {
 			about: "`updateTopic`", instead: "topic create",
 		},
 		{
-			code: 100, name: "PUT_KV_CONFIG", handle: (*Server).putSetting, changes: true,
-			right: anAccount,
-			about: "only for `updateTopic -o`; routes always list all queues, so it has nothing to do",
-		},
-		{
 			code: 215, name: "DELETE_TOPIC_IN_BROKER", handle: (*Server).deleteTopic, changes: true,
 			right: onTopic(rights.Delete),
 			about: "`deleteTopic`", instead: "topic delete",
@@ -265,11 +265,6 @@ func changeRequests() []kind {
 			code: 216, name: "DELETE_TOPIC_IN_NAMESRV", handle: (*Server).deleteRoute, changes: true,
 			right: onTopic(rights.Delete),
 			about: "`deleteTopic`; refused while a broker group has the topic", instead: "topic delete",
-		},
-		{
-			code: 102, name: "DELETE_KV_CONFIG", handle: (*Server).deleteNothing, changes: true,
-			right: anAccount,
-			about: "`deleteTopic`; the proxy keeps no such entries", instead: "topic delete",
 		},
 		{
 			code: 200, name: "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP", handle: (*Server).updateGroup, changes: true,
@@ -321,7 +316,6 @@ func unsupportedRequests() []kind {
 			code: 43, name: "GET_ALL_CONSUMER_OFFSET",
 			right: anAccount, about: "the table of offsets", instead: "config export",
 		},
-		{code: 205, name: "WIPE_WRITE_PERM_OF_BROKER", about: "`wipeWritePerm`", right: anAccount},
 		{
 			code: 317, name: "GET_BROKER_CONSUME_STATS",
 			right: anAccount, about: "`brokerConsumeStats`", instead: "offset lag",

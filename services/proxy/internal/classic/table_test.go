@@ -32,7 +32,10 @@ func supportPage() string {
 		{"Name server and producers", producerRequests()},
 		{"Consumers", consumerRequests()},
 		{"Tools", slices.Concat(messageRequests(), brokerRequests(), toolRequests())},
-		{"Tools that change something\n\nUnless rights are enforced, these need `classic.allowAdmin`.", changeRequests()},
+		{
+			"Tools that change something\n\nUnless rights are enforced, these need `classic.allowAdmin`.",
+			slices.Concat(changeRequests(), routeRequests()),
+		},
 		{"Users and ACLs\n\nThese get code 3 where rights are off. Mode `audit` enforces their right too.", accountRequests()},
 		{"Not supported\n\nThese, and all that this page does not list, get code 3 at once.", unsupportedRequests()},
 	} {

@@ -141,7 +141,7 @@ func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // else queue 0
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
-	_, share, err := s.share(ctx, l, topic, func(route.Share) bool { return true })
+	_, share, err := s.share(ctx, l, topic, anyShare)
 	if err != nil {
 		return answer{}, err
 	}

@@ -71,7 +71,7 @@ func (c *conn) push(code int32, fields map[string]string, body []byte, to chan p
 
 // queue needs the lock, and reports whether the caller must see that write runs.
 func (c *conn) queue(header *frame.Command, body []byte) (mustWrite bool) {
-	if isClosed(c.closed) {
+	if isClosed(c.closed) || c.leaving.mute {
 		return false
 	}
 	header.Language, header.Version = frame.Java, remoting.Version // clients judge a broker's abilities by it

@@ -43,7 +43,7 @@ func CheckTopic(name string) error {
 		return err
 	}
 	if rocketmq.IsInternalTopic(name) || name == rocketmq.TopicAutoCreate || name == "BenchmarkTest" ||
-		name == "RMQ_SYS_TRACE_TOPIC" {
+		name == "RMQ_SYS_TRACE_TOPIC" || name == rocketmq.TopicWiped {
 		return ErrTopicName.WithMsg("%s is a system topic; use another name", name)
 	}
 	return nil

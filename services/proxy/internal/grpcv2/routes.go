@@ -14,8 +14,8 @@ import (
 // maxListed bounds the queues of one broker group in an answer. The proxy chooses among all queues, listed or not.
 const maxListed = 256
 
-// QueryRoute lists the queues of a topic, also those of a broker group that is down: clients rebuild their state
-// whenever the answer changes, and the proxy avoids such a group by itself.
+// QueryRoute lists the queues of a topic, also those of a broker group that is down. The proxy chooses the queue of a
+// send by itself, so the permissions only say whether a producer may send at all.
 func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2.QueryRouteResponse, error) {
 	resp := &v2.QueryRouteResponse{}
 	resp.Status = s.call(ctx, "QueryRoute", req, func(ctx context.Context) error {
@@ -84,7 +84,7 @@ type routeRequest interface {
 // queue repeats the endpoints of the request unchanged, so that balancers and port mappings need no configuration.
 func (s *Server) queue(req routeRequest, t route.Topic, share route.Share, id int32) *v2.MessageQueue {
 	permission := v2.Permission_NONE
-	switch read, write := max(id, 0) < share.Readable, max(id, 0) < share.Writable; {
+	switch read, write := max(id, 0) < share.Readable, max(id, 0) < share.Writable && t.Offers(share); {
 	case read && write:
 		permission = v2.Permission_READ_WRITE
 	case read:

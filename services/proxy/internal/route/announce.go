@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -23,14 +24,21 @@ type Announcer struct {
 	Host, Listen, Version string
 	Started               time.Time
 	Cluster               *Cluster
+	// Classic has the host:port at which classic clients reach each broker group here, where that is known.
+	Classic map[string]string
+
+	draining atomic.Bool
 }
 
 func (a *Announcer) report() *clusterv1.Proxy {
-	p := &clusterv1.Proxy{Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.Started)}
+	p := &clusterv1.Proxy{
+		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.Started),
+		Draining: a.draining.Load(),
+	}
 	for _, b := range a.Cluster.brokers {
 		used := func(addr string) bool { return b.roster.Refusal(addr) == nil }
 		p.Routes = append(p.Routes, &clusterv1.Route{
-			Name: b.Name, Unnamed: b.nodes.Unnamed,
+			Name: b.Name, Unnamed: b.nodes.Unnamed, ClassicAddress: a.Classic[b.Name],
 			Storages: slices.Clone(b.nodes.Storages), ConfigSyncs: slices.Clone(b.nodes.ConfigSyncs),
 			HasMaster: b.Up(), HasLeader: b.found.leads.Load(),
 			Refused: slices.DeleteFunc(slices.Concat(b.nodes.Storages, b.nodes.ConfigSyncs), used),

@@ -108,6 +108,12 @@ const (
 
 // get returns the entry, nil if the table has none, and an error if that is not known.
 func (c *cache[E]) get(ctx context.Context, name string, f freshness) (*E, error) {
+	e := c.look(ctx, name, f)
+	return e.value, e.unknown()
+}
+
+// look is get with all that the cache knows.
+func (c *cache[E]) look(ctx context.Context, name string, f freshness) cached[E] {
 	now, maxAge, patience := time.Now(), time.Duration(0), lookupPatience
 	switch f {
 	case recent, instant:
@@ -124,8 +130,16 @@ func (c *cache[E]) get(ctx context.Context, name string, f freshness) (*E, error
 			e = c.await(ctx, name, c.peek(name, time.Now(), 0).running, patience)
 		}
 	}
-	if !e.known {
-		return nil, errNoAnswer.Wrap(e.err)
-	}
-	return e.value, nil
+	return e
 }
+
+// unknown returns why no lookup has succeeded, or nil.
+func (e cached[E]) unknown() error {
+	if e.known {
+		return nil
+	}
+	return errNoAnswer.Wrap(e.err)
+}
+
+// fresh reports whether the value is the answer to a lookup of a moment ago.
+func (e cached[E]) fresh() bool { return e.known && e.err == nil && time.Since(e.at) <= staleAge }

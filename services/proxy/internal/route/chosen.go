@@ -2,10 +2,18 @@ package route
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // This file is for clients that choose the broker group and the queue themselves.
@@ -51,13 +59,53 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 	return err
 }
 
-// Put stores a batch in a queue of the group. It waits for a master, unless the sender can go elsewhere and the group
-// is known to have none.
+// lastTryTime is what a put gets at a broker group that is known to have no master, in case one has just come.
+const lastTryTime = 250 * time.Millisecond
+
+// Put stores a batch in a queue of the group. It waits for a master, unless the group is Gone, or is Down and the
+// sender can go elsewhere.
 func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bool) ([]*client.Result, error) {
 	p := b.waiting(batch)
-	if elsewhere && b.Down() {
+	if b.Down() && (elsewhere || b.Gone()) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lastTryTime)
+		defer cancel()
 		p = b.failFast
 	}
 	_, results, err := b.put(ctx, p, queue, batch)
+	switch {
+	case err == nil || !b.Down() || Final(nil, err) || ofTopic(err):
+		return results, err
+	case errors.Is(err, client.ErrOutcomeUnknown):
+		return nil, client.ErrOutcomeUnknown.
+			WithMsg("the broker group %s has no master; the message may be stored", b.Name).Wrap(errors.Unwrap(err))
+	}
+	return nil, client.ErrNoMaster.WithMsg("the broker group %s has no master", b.Name).
+		WithRemedy("see `tandemctl status`").Wrap(err)
+}
+
+// Final reports whether a put is stored, or was refused for a reason that holds in every broker group.
+func Final(results []*client.Result, err error) bool {
+	if err != nil {
+		return errdefs.ClassOf(err) == errdefs.InvalidArgument && !OfQueue(err) ||
+			errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge
+	}
+	return client.Stored(results[0].GetStatus()) || results[0].GetStatus() == client.StatusMessageIllegal
+}
+
+// OfQueue reports whether a storage has refused the queue of a put, which its topic has just lost.
+func OfQueue(err error) bool {
+	e := errdefs.As(err)
+	return e != nil && e.Class == errdefs.InvalidArgument && strings.HasSuffix(e.Field, "queue_id")
+}
+
+// Divert stores a batch in another broker group than from, which t Spares. It is for a client that would not learn
+// of a failure.
+func (c *Cluster) Divert(ctx context.Context, t Topic, from *Broker, batch Batch) ([]*client.Result, error) {
+	t.Shares = slices.DeleteFunc(slices.Clone(t.Shares), func(s Share) bool { return s.Broker == from })
+	_, results, err := c.Send(ctx, t, batch.Clone())
+	if err == nil && client.Stored(results[0].GetStatus()) {
+		c.diverted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
+	}
 	return results, err
 }

@@ -76,6 +76,12 @@ func (b *Broker) Up() bool { return b.found.up.Load() }
 // Down reports whether a poll has found that the group has no writable master. Before the first, it is not Up either.
 func (b *Broker) Down() bool { return b.found.down.Load() }
 
+// Gone reports whether the group has been Down for longer than an election takes.
+func (b *Broker) Gone() bool {
+	at := b.found.upAt.Load()
+	return b.Down() && at != nil && time.Since(*at) > electionTime
+}
+
 // Receivable reports whether the group is up or a slave stands in, and no receive has lately met an outage there.
 func (b *Broker) Receivable() bool {
 	at := b.silentAt.Load()
@@ -92,6 +98,7 @@ type Cluster struct {
 	reached  atomic.Bool
 	turns    [256]atomic.Uint32 // by the hash of a topic
 	rerouted metric.Int64Counter
+	diverted metric.Int64Counter
 
 	spawn func(func(context.Context))
 	stop  func()
@@ -115,6 +122,8 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	set := instrument.New(o.Meter)
 	c.rerouted = set.Counter("proxy.sends.rerouted", "{call}", "Sends that a broker group failed and another one got")
+	c.diverted = set.Counter("proxy.sends.diverted", "{call}",
+		"Sends that may be one-way and were stored in another broker group than their client chose")
 	c.measureHealth(set)
 	set.LogErr(o.Log)
 	return c, nil

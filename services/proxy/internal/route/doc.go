@@ -5,8 +5,11 @@
 // entry serves while config sync is away. A message without an ordering key goes to the queues in turn, and to another
 // broker group if one fails. A message with a key always goes to the same queue, or fails.
 //
+// Routes lead no producer to a broker group that has had no master for longer than an election takes, unless the topic
+// is ordered or has no other group (offer.go). The route of an ordered topic is complete in any outage (ordered.go).
+//
 // Polls find the master and the config sync node that leads, storages without the topic table, and listed nodes of
 // another broker group, which are never used.
 //
-// What this package does not do: it knows no client protocol, and saves nothing.
+// What this package does not do: it knows no client protocol, and saves nothing outside the tables.
 package route

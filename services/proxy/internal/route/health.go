@@ -18,6 +18,9 @@ import (
 const (
 	probeEvery   = time.Second
 	probeTimeout = 4 * time.Second
+	// electionTime is more than a broker group needs to replace a lost master, counted from the last poll that found
+	// it.
+	electionTime = 7 * time.Second
 )
 
 // health is what the polls have found of a broker group.
@@ -27,6 +30,7 @@ type health struct {
 	standsIn atomic.Bool // none does, and a slave serves consumers
 	// These are the opposites of up and leads, but false until the first poll has ended.
 	down, leaderless atomic.Bool
+	upAt             atomic.Pointer[time.Time] // the last poll that found a master, or the start of the polls
 	// withoutTable counts the storages that judge puts without the topic table.
 	withoutTable atomic.Int64
 }
@@ -43,6 +47,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 		for _, addr := range b.nodes.Storages {
 			all.Go(func() { b.pollTopicTable(ctx, addr, log) })
 		}
+	}
+	if len(c.brokers) > 1 {
+		all.Go(func() { c.keepNotes(ctx) })
 	}
 	all.Wait()
 	return nil
@@ -70,7 +77,15 @@ func (b *Broker) poll(ctx context.Context, find func(context.Context) (string, e
 }
 
 func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
-	b.poll(ctx, b.storage.FindMaster, func(master string, err error) {
+	b.found.upAt.Store(new(time.Now()))
+	find := func(ctx context.Context) (string, error) {
+		master, err := b.storage.FindMaster(ctx)
+		if err == nil {
+			b.found.upAt.Store(new(time.Now()))
+		}
+		return master, err
+	}
+	b.poll(ctx, find, func(master string, err error) {
 		b.found.down.Store(err != nil)
 		if b.found.up.Store(err == nil); err != nil {
 			log.Warn("the broker group has no writable master", slog.Any("error", err))

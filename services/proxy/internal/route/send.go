@@ -22,6 +22,9 @@ import (
 
 var errNotWritable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic has no writable queue")
 
+// routed is what Message.Routed points to, so that a send allocates nothing for it.
+var routed = true
+
 // Batch is messages that are stored together, in one queue.
 type Batch struct {
 	Messages []*client.Message
@@ -41,25 +44,35 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 			return nil, nil, cmp.Or(err, t.incomplete)
 		}
 	}
+	if queues(t.Shares) == 0 { // all its broker groups may be wiped, which changes only routes
+		t.Shares = slices.Clone(t.Shares)
+		for i, s := range t.Shares {
+			t.Shares[i] = shareOf(s.Broker, s.Config, false)
+		}
+	}
 	if queues(t.Shares) == 0 {
 		return nil, nil, errNotWritable.With("topic", t.Name).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", t.Name)
 	}
 	if batch.Key != "" {
 		b, queue := nth(t.Shares, keyQueue(batch.Key, queues(t.Shares)))
-		return b.put(ctx, b.waiting(batch), queue, batch)
+		results, err := b.Put(ctx, queue, batch, false)
+		return b, results, err
 	}
 	turn := c.turns[xxhash.Sum64String(t.Name)%uint64(len(c.turns))].Add(1)
 	if len(t.Shares) == 1 {
 		b, queue := nth(t.Shares, int32(turn%uint32(queues(t.Shares))))
-		return b.put(ctx, b.waiting(batch), queue, batch)
+		results, err := b.Put(ctx, queue, batch, false)
+		return b, results, err
 	}
 	return c.spread(ctx, t, turn, batch)
 }
 
-// spread tries the broker groups, the healthiest first. While none has a master it goes round, and waits at none.
+// spread tries the broker groups, the healthiest first. While none has a master it goes round, and waits at none,
+// unless all were Gone when the send came.
 func (c *Cluster) spread(ctx context.Context, t Topic, turn uint32, batch Batch) (*Broker, []*client.Result, error) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: 200 * time.Millisecond}
+	hopeless := !slices.ContainsFunc(t.Shares, func(s Share) bool { return s.targets > 0 && !s.Gone() })
 	for left := t.Shares; ; {
 		shares := usable(left)
 		b, queue := nth(shares, int32(turn%uint32(queues(shares))))
@@ -67,21 +80,23 @@ func (c *Cluster) spread(ctx context.Context, t Topic, turn uint32, batch Batch)
 		if !again {
 			return b, results, err
 		}
-		batch.Messages = cloneAll(batch.Messages) // a storage of this process that hangs may still read them
+		batch = batch.Clone()
 		left = slices.DeleteFunc(slices.Clone(left), func(s Share) bool { return s.Broker == b || !s.Up() })
 		if queues(left) > 0 {
 			c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
-		} else if left, turn = t.Shares, rand.Uint32(); err == nil || ofTopic(err) || !pause.Wait(ctx) {
+		} else if left, turn = t.Shares, rand.Uint32(); err == nil || ofTopic(err) || hopeless || !pause.Wait(ctx) {
 			return b, results, err
 		}
 	}
 }
 
-func cloneAll(messages []*client.Message) (clones []*client.Message) {
-	for _, m := range messages {
-		clones = append(clones, proto.CloneOf(m))
+// Clone returns a batch for another put: a storage of this process that hangs may still read the messages.
+func (b Batch) Clone() Batch {
+	b.Messages = slices.Clone(b.Messages)
+	for i, m := range b.Messages {
+		b.Messages[i] = proto.CloneOf(m)
 	}
-	return clones
+	return b
 }
 
 // ofTopic reports whether a storage has refused the topic, which has just changed there.
@@ -162,7 +177,7 @@ func (b *Broker) put(
 	ctx context.Context, p *client.Producer, queue int32, batch Batch,
 ) (_ *Broker, results []*client.Result, err error) {
 	for _, m := range batch.Messages {
-		m.QueueId = &queue
+		m.QueueId, m.Routed = &queue, &routed
 	}
 	for range newTopicTries {
 		if len(batch.Messages) > 1 {

@@ -34,13 +34,25 @@ const (
 // Share is the queues that a topic has in one broker group.
 type Share struct {
 	*Broker
-	// Readable and Writable count the queues, from 0 on, that permit it.
+	// Readable and Writable count the queues, from 0 on, that permit it. A wiped broker group has none that is
+	// Writable.
 	Readable, Writable int32
 	// Config is the topic's entry in the table. It must not be changed.
 	Config *config.Topic
 
 	// targets counts the writable queues that sends go to: one beyond the topic's read queues would hide them.
 	targets int32
+}
+
+func shareOf(b *Broker, e *config.Topic, wiped bool) Share {
+	s := Share{Broker: b, Config: e}
+	if e.GetPerm()&permRead != 0 {
+		s.Readable = e.GetReadQueues()
+	}
+	if e.GetPerm()&permWrite != 0 && !wiped {
+		s.Writable, s.targets = e.GetWriteQueues(), min(e.GetWriteQueues(), max(e.GetReadQueues(), 1))
+	}
+	return s
 }
 
 // Topic is a topic across the broker groups that have it.
@@ -50,7 +62,21 @@ type Topic struct {
 	Type   string
 	Shares []Share
 
-	incomplete error // why it is not known whether another broker group has the topic
+	incomplete error     // why it is not known whether another broker group has the topic
+	doubtful   []*Broker // whose config sync leader has not just answered
+}
+
+// Accepting counts the queues of a share, from 0 on, that take sends: also those which only an old route still has. A
+// topic that no broker group lets producers write to takes none, as no new route would help them.
+func (t Topic) Accepting(s Share) int32 {
+	permits := func(s Share) bool { return s.Config.GetPerm()&permWrite != 0 }
+	switch old := s.Config.GetGrace().GetWriteQueues(); {
+	case permits(s):
+		return max(old, s.Config.GetWriteQueues())
+	case old > 0 && slices.ContainsFunc(t.Shares, permits):
+		return old
+	}
+	return 0
 }
 
 // Topic returns a topic as it was a moment ago. Only an unknown one waits for the tables.
@@ -58,9 +84,13 @@ func (c *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
 	return c.find(ctx, name, recent)
 }
 
-// Route returns a topic as it is now, and creates it where the options say so and the caller in ctx may.
+// Route returns a topic as ForRoute does, and creates it where the options say so and the caller in ctx may.
 func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
-	return c.findOrCreate(ctx, name, current)
+	t, err := c.findOrCreate(ctx, name, current)
+	if err != nil {
+		return t, err
+	}
+	return c.ForRoute(ctx, t)
 }
 
 // Destination is Topic for a send, which creates the topic where the options say so.
@@ -78,7 +108,7 @@ func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (T
 	}
 	err = access.From(ctx).Creating(name, func() error {
 		for _, b := range c.brokers { // to the end also if the client gives up: no later call would complete it
-			if mark, _ := b.topics.get(ctx, rocketmq.TopicRetiring, certain); mark != nil && len(c.brokers) > 1 {
+			if c.Retiring(ctx, b) {
 				continue
 			}
 			if _, err := b.tables.Topics().Create(context.WithoutCancel(ctx), topic, nil); !created(err) {
@@ -102,25 +132,28 @@ func ofGroup(topic string) bool {
 
 func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, error) {
 	t := Topic{Name: name, Shares: make([]Share, 0, len(c.brokers))}
+	var unknown []error // for each of t.doubtful
 	for _, b := range c.brokers {
-		e, err := b.topics.get(ctx, name, c.at(b, f))
-		if err != nil {
-			t.incomplete = errdefs.As(err).With("broker", b.Name)
+		asked := c.at(b, f)
+		e := b.topics.look(ctx, name, asked)
+		if !e.fresh() {
+			asked = instant // the mark must not hold the caller up a second time
+		}
+		if !e.fresh() || b.Leaderless() {
+			t.doubtful, unknown = append(t.doubtful, b), append(unknown, e.unknown())
 		}
 		if name == rocketmq.TopicTransactionCheckMax { // the storage writes to it without an entry in the table
-			e = &config.Topic{Name: name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
+			e.value = &config.Topic{Name: name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
 		}
-		if e == nil {
-			continue
+		if e.value != nil {
+			t.Shares = append(t.Shares, shareOf(b, e.value, !ofGroup(name) && b.wiped(ctx, asked)))
+			t.Type = cmp.Or(t.Type, typeOf(e.value))
 		}
-		s := Share{Broker: b, Config: e}
-		if e.GetPerm()&permRead != 0 {
-			s.Readable = e.GetReadQueues()
+	}
+	for i, b := range t.doubtful {
+		if noted := t.takeNoted(b, unknown[i] != nil); !noted && unknown[i] != nil {
+			t.incomplete = errdefs.As(unknown[i]).With("broker", b.Name)
 		}
-		if e.GetPerm()&permWrite != 0 {
-			s.Writable, s.targets = e.GetWriteQueues(), min(e.GetWriteQueues(), max(e.GetReadQueues(), 1))
-		}
-		t.Shares, t.Type = append(t.Shares, s), cmp.Or(t.Type, typeOf(e))
 	}
 	switch {
 	case len(t.Shares) > 0:
@@ -134,6 +167,10 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 	case strings.HasPrefix(name, rocketmq.DeadLetterPrefix):
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("it is created with the first dead letter, or by `tandemctl topic create %s --queues 1`", name)
+	case c.o.CreateTopics: // a classic client that gives up after this answer never makes the send that would
+		return t, ErrNoTopic.With("topic", name).
+			WithRemedy("create it: `tandemctl topic create %s`; a send does that only if its client takes the route of %s",
+				name, rocketmq.TopicAutoCreate)
 	}
 	return t, ErrNoTopic.With("topic", name).
 		WithRemedy("create it: `tandemctl topic create %s`; or set autoCreateTopicEnable of the proxy", name)

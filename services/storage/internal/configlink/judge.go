@@ -79,10 +79,10 @@ func (o Options) judge(role Role, table topics.State, st *configsyncv1.StatusRes
 
 // outlook ends a remedy with what follows from a config sync node that cannot lead.
 func (o Options) outlook(role Role) string {
-	const stopped = ". Until then consumer groups get no messages, and topics cannot be changed"
+	const stopped = ". Until then topics cannot be changed, and consumers wait or go on at a slave"
 	switch {
 	case role.Epoch == 0:
-		return ". If this storage became master now, consumer groups would get no messages"
+		return ". If this storage became master now, consumers would wait or go on at a slave"
 	case o.Failover:
 		return fmt.Sprintf("%s. This master hands over by itself, after ha.configSyncTimeout (%v), to a slave whose "+
 			"config sync node has been up as long and has all topics and groups", stopped, o.Timeout)

@@ -62,6 +62,7 @@ type Link struct {
 	mu       sync.Mutex // guards the following
 	watch    *epoch.SyncWatch
 	report   Report
+	standIn  *configsyncv1.StandIn
 	troubled time.Time // since when the probes find something wrong; zero: they do not
 	fixed    bool      // its role comes from its configuration, so its tables carry no epoch of the storage
 	epoch    int64     // the storage's, at the last look
@@ -101,6 +102,13 @@ func (l *Link) Report() Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.report
+}
+
+// StandIn describes the config sync node while it stands in for the coordinator of a lost master; else it is nil.
+func (l *Link) StandIn() *configsyncv1.StandIn {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.standIn
 }
 
 // Watched records that the config sync node at addr begins or ends to take its role from this storage.
@@ -150,6 +158,7 @@ func (l *Link) observe(st *configsyncv1.StatusResponse, err error) bool {
 	l.mu.Lock()
 	l.enter(role.Epoch)
 	l.watch.Observe(now, role.Epoch, f.probe)
+	l.standIn = st.GetStandIn()
 	if f.probe.Answers {
 		l.fixed = f.fixed
 	}

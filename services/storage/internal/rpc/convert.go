@@ -44,7 +44,7 @@ func messageOf(from caller, field string, m *storagev1.Message) (store.Message, 
 	out := store.Message{
 		Topic: m.GetTopic(), QueueID: -1, Flag: m.GetFlag(), SysFlag: m.GetSysFlag(),
 		BornTimestamp: m.GetBornTimestamp(), BornHost: from.host, Body: m.GetBody(),
-		ReconsumeTimes: m.GetReconsumeTimes(),
+		ReconsumeTimes: m.GetReconsumeTimes(), Routed: m.GetRouted(),
 	}
 	if host := m.GetBornHost(); host != "" {
 		var err error

@@ -57,6 +57,8 @@ type Message struct {
 	EpochID func() uint64
 	// Traffic is set before GetTraffic is called.
 	Traffic store.Traffic
+	// FlushTimeout is the longest wait of a put for the flush; 0: puts do not wait for it.
+	FlushTimeout time.Duration
 
 	store      Store
 	dispatched func() *watermark.Mark
@@ -85,6 +87,9 @@ func (s *Message) Put(ctx context.Context, req *storagev1.PutRequest) (*storagev
 	if err != nil {
 		return nil, err
 	}
+	if req.GetEarlyHeader() {
+		w.Early = earlyHeader{ctx}
+	}
 	p, err := s.store.Begin(ctx, &m, w)
 	if err != nil {
 		return nil, underField("message", err)
@@ -97,6 +102,13 @@ func (s *Message) Put(ctx context.Context, req *storagev1.PutRequest) (*storagev
 	linkTrace(ctx, true, result)
 	return &storagev1.PutResponse{Result: result}, nil
 }
+
+// earlyHeader lets a caller that keeps its puts in order make the next one, while this one waits.
+type earlyHeader struct {
+	call context.Context //nolint:containedctx // it names the call
+}
+
+func (h earlyHeader) Appended() { _ = grpc.SendHeader(h.call, nil) } // it fails only with the call
 
 // PutBatch implements MessageService.
 func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) (*storagev1.PutBatchResponse, error) {
@@ -112,6 +124,9 @@ func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) 
 		if ms[i], err = messageOf(from, "messages", m); err != nil {
 			return nil, withMessage(err, i)
 		}
+	}
+	if req.GetEarlyHeader() {
+		w.Early = earlyHeader{ctx}
 	}
 	rs, err := s.store.PutBatch(ctx, ms, w)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
@@ -99,8 +100,15 @@ func (s *Message) welcome(stream putStream, first *storagev1.PutStreamRequest, c
 		return err
 	}
 	answer := &storagev1.PutStreamResponse{SlaveTimeout: durationpb.New(cmp.Or(w.Timeout, s.store.SlaveTimeout()))}
+	if s.FlushTimeout > 0 {
+		answer.FlushTimeout = durationpb.New(min(cmp.Or(flushOf(first), s.FlushTimeout), s.FlushTimeout))
+	}
 	answer.WindowMessages, answer.WindowBytes = s.windowOf(authz.From(stream.Context()), counted)
 	return stream.Send(answer)
+}
+
+func flushOf(req *storagev1.PutStreamRequest) time.Duration {
+	return max(req.GetFlushTimeout().AsDuration(), 0)
 }
 
 // answer waits for the results of what was appended.
@@ -169,6 +177,7 @@ func (r *putReader) run(ctx context.Context, gone func()) {
 			r.err = from(next, err)
 			return
 		}
+		w.Flush = flushOf(req)
 		for part := range slices.Chunk(req.GetMessages(), partSize(r.who, req.GetMessages())) {
 			if r.err = r.ahead.during(ctx, part, r.shared, func() error { return r.append(ctx, part, w, next) }); r.err != nil {
 				return

@@ -31,6 +31,7 @@ func (s *Store) PutBatch(ctx context.Context, ms []Message, w Wait) ([]Result, e
 	if err := s.append(ctx, &p, &sc.batch, ms[0].Topic); err != nil {
 		return nil, err
 	}
+	w.appended(&p)
 	r, err := s.Finish(ctx, &p)
 	if err != nil {
 		return nil, err
@@ -79,7 +80,7 @@ func (s *Store) encodeBatch(ctx context.Context, ms []Message, sc *scratch, p *P
 	queue := ms[0].QueueID
 	for i := range ms {
 		m := ms[i]
-		m.QueueID = queue
+		m.QueueID, m.Routed = queue, ms[0].Routed
 		if err := s.draft(ctx, &m, i, sc, p); err != nil {
 			if e := errdefs.As(err); e != nil {
 				return nil, e.With("message", i)

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -40,6 +41,7 @@ const (
 type Message struct {
 	Topic          string
 	QueueID        int32 // below 0: the store chooses in turn
+	Routed         bool  // QueueID follows a route, which may be old
 	Flag, SysFlag  int32
 	BornTimestamp  int64 // ms; 0: now
 	BornHost       netip.AddrPort
@@ -52,6 +54,16 @@ type Message struct {
 type Wait struct {
 	Acks    int           // slaves; below 0: as the store is set up
 	Timeout time.Duration // for slaves; 0: the store's
+	Flush   time.Duration // for the flush, where that is less than the store's; 0: the store's
+	// Early learns that the messages are in the log, if the put then waits; it may be nil.
+	Early interface{ Appended() }
+}
+
+// appended informs Early.
+func (w Wait) appended(p *Pending) {
+	if w.Early != nil && p.Status == PutOK && (p.flushed != nil || p.acked != nil) {
+		w.Early.Appended()
+	}
 }
 
 // Result says where a message is stored, and which nodes have it. Status says whether Offset and the rest are valid.
@@ -79,6 +91,7 @@ type Pending struct {
 	flushed, acked *watermark.Mark // nil: not waited for
 	began          time.Time       // when all that may wait before the append was behind
 	deadline       time.Time       // of the wait for slaves
+	flushBy        time.Time       // the same for the flush
 	light          []lightDraft    // until the append
 	only           *epoch          // the one that may take the message; nil: any
 }
@@ -148,6 +161,7 @@ func (s *Store) begin(ctx context.Context, m *Message, w Wait, p *Pending) (err 
 	if p.Status == PutOK {
 		s.traffic.put(p.began, m)
 	}
+	w.appended(p)
 	return err
 }
 
@@ -203,7 +217,7 @@ func (s *Store) draft(ctx context.Context, m *Message, index int, sc *scratch, p
 	if s.queues.Batched(m.Topic) {
 		return ErrBatchTopic.With("topic", m.Topic)
 	}
-	n, err := s.topics.WriteQueues(ctx, m.Topic)
+	queueID, err := s.queueFor(ctx, m)
 	if err != nil {
 		return err
 	}
@@ -212,15 +226,9 @@ func (s *Store) draft(ctx context.Context, m *Message, index int, sc *scratch, p
 	}
 	d := &sc.draft
 	*d = record.Draft{
-		Topic: m.Topic, QueueID: m.QueueID, Flag: m.Flag, SysFlag: m.SysFlag, BornTimestamp: m.BornTimestamp,
+		Topic: m.Topic, QueueID: queueID, Flag: m.Flag, SysFlag: m.SysFlag, BornTimestamp: m.BornTimestamp,
 		BornHost: m.BornHost, StoreHost: s.o.StoreHost, Body: m.Body, Properties: m.Properties,
 		ReconsumeTimes: m.ReconsumeTimes,
-	}
-	switch {
-	case m.QueueID < 0:
-		d.QueueID = s.topics.ReadableQueue(m.Topic, int32(s.turn.Add(1)%uint32(n))) //nolint:gosec // n is above 0
-	case int(m.QueueID) >= n:
-		return errdefs.Invalid("queue_id", "%d is not a queue of topic %s, which has %d", m.QueueID, m.Topic, n)
 	}
 	if d.BornTimestamp == 0 {
 		d.BornTimestamp = p.began.UnixMilli()
@@ -238,6 +246,24 @@ func (s *Store) draft(ctx context.Context, m *Message, index int, sc *scratch, p
 	}
 	p.QueueID, p.StoreHost = d.QueueID, s.o.StoreHost
 	return s.draftLight(d, index, p)
+}
+
+// queueFor returns the queue that takes m, by the topic table.
+func (s *Store) queueFor(ctx context.Context, m *Message) (int32, error) {
+	if m.Routed {
+		if queueID, ok := s.topics.GraceQueue(m.Topic, m.QueueID); ok {
+			return queueID, nil
+		}
+	}
+	switch n, err := s.topics.WriteQueues(ctx, m.Topic); {
+	case err != nil:
+		return 0, err
+	case m.QueueID < 0:
+		return s.topics.ReadableQueue(m.Topic, int32(s.turn.Add(1)%uint32(n))), nil //nolint:gosec // n is above 0
+	case int(m.QueueID) >= n:
+		return 0, errdefs.Invalid("queue_id", "%d is not a queue of topic %s, which has %d", m.QueueID, m.Topic, n)
+	}
+	return m.QueueID, nil
 }
 
 func (s *Store) addID(props []byte, sc *scratch, p *Pending) []byte {
@@ -281,16 +307,13 @@ func (s *Store) plan(ctx context.Context, p *Pending, w Wait, props []byte) erro
 	if v, ok := record.FindProperty(props, record.PropertyWait); ok && bytes.Equal(v, valueFalse) {
 		p.flushed, p.acks = nil, 0
 	}
-	timeout := s.o.SlaveTimeout
-	if w.Timeout > 0 {
-		timeout = w.Timeout
+	slaves, flush := cmp.Or(w.Timeout, s.o.SlaveTimeout), min(cmp.Or(w.Flush, s.o.FlushTimeout), s.o.FlushTimeout)
+	if d, ok := ctx.Deadline(); ok { // so that the caller learns that the message is in the log
+		left := d.Sub(p.began)
+		left -= margin(left)
+		slaves, flush = min(slaves, left), min(flush, left)
 	}
-	p.deadline = p.began.Add(timeout)
-	if d, ok := ctx.Deadline(); ok {
-		if d = d.Add(-margin(d.Sub(p.began))); d.Before(p.deadline) {
-			p.deadline = d
-		}
-	}
+	p.deadline, p.flushBy = p.began.Add(slaves), p.began.Add(flush)
 	return nil
 }
 
@@ -381,99 +404,4 @@ func (s *Store) notAppended(p *Pending, err error) error {
 		return err
 	}
 	return nil
-}
-
-// Finish waits for what Begin's message asks for. The error is nil unless ctx ended first or the log failed for good
-// (class DataLoss): after an error of another class the message is not stored.
-func (s *Store) Finish(ctx context.Context, p *Pending) (Result, error) {
-	err := s.finish(ctx, p)
-	return p.Result, err
-}
-
-func (s *Store) finish(ctx context.Context, p *Pending) error {
-	if p.Offset < 0 {
-		s.metrics.done(ctx, p.Status, 0)
-		return nil
-	}
-	if err := s.wait(ctx, p); err != nil {
-		return err
-	}
-	if p.acked != nil {
-		p.Acked, p.Flushed = s.replicas.CountAt(p.next)
-	}
-	s.metrics.done(ctx, p.Status, s.since(p.began))
-	return nil
-}
-
-func (s *Store) wait(ctx context.Context, p *Pending) error {
-	if p.flushed != nil {
-		if err := s.waitFlushed(ctx, p); err != nil {
-			return err
-		}
-	}
-	if p.acked != nil && p.Status == PutOK {
-		return s.waitAcked(ctx, p)
-	}
-	return nil
-}
-
-func (s *Store) waitFlushed(ctx context.Context, p *Pending) error {
-	err := p.flushed.WaitUntil(ctx, p.next, p.began.Add(s.o.FlushTimeout))
-	switch {
-	case err == nil:
-		event(ctx, "flushed")
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case errdefs.ClassOf(err) == errdefs.DataLoss: // the log has failed
-		return err
-	default: // the deadline, a truncation, or the end of the process
-		p.Status, p.Err = FlushDiskTimeout, errFlushTimeout.With("offset", p.Offset)
-	}
-	return nil
-}
-
-func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
-	if p.acked.Load() >= p.next {
-		event(ctx, "acked")
-		return nil
-	}
-	if n := s.replicas.InSync(); n < p.acks {
-		p.Status = SlaveNotAvailable
-		p.Err = errTooFew.With("in_sync", n).With("required", p.acks)
-		return nil
-	}
-	if trace.SpanFromContext(ctx).IsRecording() {
-		return s.waitTraced(ctx, p)
-	}
-	return s.judge(ctx, p, p.acked.WaitUntil(ctx, p.next, p.deadline))
-}
-
-// waitTraced is the wait for slaves with a span of its own.
-func (s *Store) waitTraced(ctx context.Context, p *Pending) error {
-	ctx, span := s.metrics.tracer.Start(ctx, "wait for slaves", trace.WithAttributes(attribute.Int("acks", p.acks)))
-	defer span.End()
-	err := p.acked.WaitUntil(ctx, p.next, p.deadline)
-	if err == nil {
-		span.AddEvent("acked")
-	}
-	return s.judge(ctx, p, err)
-}
-
-// judge makes a status of how the wait for slaves ended.
-func (s *Store) judge(ctx context.Context, p *Pending, err error) error {
-	switch {
-	case err == nil:
-	case ctx.Err() != nil && !errors.Is(err, context.DeadlineExceeded):
-		return ctx.Err()
-	default: // the deadline, or the epoch has ended: the message is here, and it is not known which slaves have it
-		p.Status = FlushSlaveTimeout
-		p.Err = errSlaveTimeout.With("offset", p.Offset).With("required", p.acks)
-	}
-	return nil
-}
-
-func event(ctx context.Context, name string) {
-	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		span.AddEvent(name)
-	}
 }

@@ -58,6 +58,8 @@ type Queues interface {
 type Topics interface {
 	// WriteQueues is how many queues of the topic take puts, from 0 on. For a topic that is to be created first it waits.
 	WriteQueues(ctx context.Context, topic string) (int, error)
+	// GraceQueue returns the queue for a put that follows the topic's old route; false: that route does not hold.
+	GraceQueue(topic string, queueID int32) (int32, bool)
 	// ReadableQueue returns queueID, or another queue if that one is not read.
 	ReadableQueue(topic string, queueID int32) int32
 	// Prepare returns what creates a topic that WriteQueues would create; nil: there is nothing to do.
@@ -147,6 +149,14 @@ func (s *Store) Stop() { s.stopped.Store(true) }
 
 // SlaveTimeout is the longest wait for slaves of a put that asks for none.
 func (s *Store) SlaveTimeout() time.Duration { return s.o.SlaveTimeout }
+
+// FlushTimeout is the longest wait of a put for the flush; 0: puts do not wait for it.
+func (s *Store) FlushTimeout() time.Duration {
+	if !s.o.SyncFlush {
+		return 0
+	}
+	return s.o.FlushTimeout
+}
 
 // epoch is the state of one period in which this node accepts writes.
 type epoch struct {

@@ -450,6 +450,11 @@ func TestSyncFlush(t *testing.T) {
 		if err != nil || res.Status != store.FlushDiskTimeout {
 			t.Errorf("nothing flushes: %+v, %v", res, err)
 		}
+		short, stop := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer stop()
+		if res, err = r.Put(short, msg("x"), byStore); err != nil || res.Status != store.FlushDiskTimeout {
+			t.Errorf("a caller with less time: %+v, %v", res, err)
+		}
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- r.log.Run(ctx) }()

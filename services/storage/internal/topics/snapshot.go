@@ -19,7 +19,11 @@ type snapshot struct {
 }
 
 // config is what counts of a topic.
-type config struct{ read, write, perm int32 }
+type config struct {
+	read, write, perm int32
+	graceQueues       int32
+	graceEnd          int64 // ms
+}
 
 // inUse returns how many queues are both written and read, at least 1.
 func (c config) inUse() int32 { return max(min(c.read, c.write), 1) }
@@ -66,7 +70,7 @@ func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 	for _, t := range d.Topics {
 		m := write(t.Name)
 		before := len(m)
-		m[t.Name] = config{t.ReadQueues, t.WriteQueues, t.Perm}
+		m[t.Name] = config{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
 		next.count += len(m) - before
 	}
 	return next, nil

@@ -41,6 +41,8 @@ type Options struct {
 // queues that RocketMQ reads.
 type Saved struct {
 	ReadQueues, WriteQueues, Perm int32
+	GraceQueues                   int32
+	GraceEnd                      int64 // ms
 
 	Batch bool // of type BatchCQ: a plain queue of it would keep a broker from its start
 }
@@ -135,6 +137,25 @@ func (v *View) writeQueues(topic string, c config) (int, error) {
 	return int(c.write), nil
 }
 
+// GraceQueue reports whether the topic is in its grace time and its old route has this write queue. It returns the
+// queue that takes the put: another one if that one is no longer read.
+func (v *View) GraceQueue(topic string, queueID int32) (int32, bool) {
+	var c config
+	if s := v.table.Load(); s != nil {
+		c, _ = s.get(topic)
+	} else {
+		t := v.o.Saved[topic]
+		c = config{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
+	}
+	if queueID < 0 || queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd || v.o.Saved[topic].Batch {
+		return 0, false
+	}
+	if queueID >= c.read {
+		queueID %= c.inUse()
+	}
+	return queueID, true
+}
+
 // ReadableQueue returns queueID if that queue is both written and read, else another one that is. Permissions do not
 // count: a message that was held back is confirmed already. A topic that is not in the table may be created again with
 // any number of queues, and gets queue 0.
@@ -167,7 +188,7 @@ func (v *View) CheckRead(topic string, queueID int32) error {
 	} else {
 		var t Saved
 		t, ok = v.o.Saved[topic]
-		c = config{math.MaxInt32, t.WriteQueues, t.Perm} // earlier puts went to any queue: all may be read
+		c = config{read: math.MaxInt32, perm: t.Perm} // earlier puts went to any queue: all may be read
 	}
 	switch {
 	case !ok:
@@ -188,7 +209,7 @@ func (v *View) standard(topic string) (int, error) {
 		return 0, errdefs.Invalid("topic", "is empty")
 	}
 	if t, ok := v.o.Saved[topic]; ok {
-		return v.writeQueues(topic, config{t.WriteQueues, t.WriteQueues, t.Perm})
+		return v.writeQueues(topic, config{write: t.WriteQueues, perm: t.Perm})
 	}
 	if v.o.Queues < 1 {
 		return 0, ErrNoQueues.With("topic", topic).With("queues", v.o.Queues).

@@ -3,6 +3,7 @@ package topics_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
@@ -48,4 +49,22 @@ func TestStaticViewOfSavedTopics(t *testing.T) {
 			t.Errorf("get from %s: %v", topic, err)
 		}
 	}
+}
+
+func TestTheQueuesOfAnOldRouteHoldUntilTheGraceEnds(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		end := time.Now().Add(time.Minute)
+		v := topics.NewStatic(8, map[string]topics.Saved{
+			"T": {ReadQueues: 6, WriteQueues: 4, Perm: 6, GraceQueues: 8, GraceEnd: end.UnixMilli()},
+		})
+		for asked, want := range map[int32]int32{5: 5, 7: 3, 8: -1} { // queue 7 is no longer read
+			if got, ok := v.GraceQueue("T", asked); ok != (want >= 0) || ok && got != want {
+				t.Errorf("queue %d gives %d, %v", asked, got, ok)
+			}
+		}
+		pass(time.Minute)
+		if _, ok := v.GraceQueue("T", 5); ok {
+			t.Error("the old route holds after the end")
+		}
+	})
 }

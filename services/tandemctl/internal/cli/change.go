@@ -240,7 +240,7 @@ func promoteWarning(s *client.NodeStatus) string {
 		return ""
 	}
 	text := fmt.Sprintf("Its config sync node %s does not work (%s). While this node is master without it,\n"+
-		"consumer groups get no messages", c.GetAddress(), c.GetReason())
+		"consumers wait or go on at a slave", c.GetAddress(), c.GetReason())
 	if s.GetFailover() != nil && s.GetConfigSync() != nil {
 		text += ", and after ha.configSyncTimeout it hands over again"
 	}

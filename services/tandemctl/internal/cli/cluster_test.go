@@ -34,7 +34,7 @@ func twoGroups(t *testing.T) *stage {
 		t.Cleanup(func() { l.Close() })
 		l.Form = form
 		g := l.Group(2, "brokerName="+name, "mappedFileSizeCommitLog=16MiB", "mappedFileSizeConsumeQueue=200000")
-		g.AddSyncs("brokerName=" + name)
+		g.AddSyncs("brokerName="+name, "routeGraceTime=2s")
 		for _, n := range g.Nodes {
 			storages, tables = append(storages, name+"/"+n.Addr), append(tables, name+"/"+n.SyncAddr)
 		}
@@ -300,6 +300,7 @@ func fifoAndRetiring(s *stage) {
 	s.run("offset reset -g billing -t orders --to next --yes --broker broker-b", exitOK)
 	s.run("offset reset -g trial -t orders --to next --yes --broker broker-b", exitOK)
 	s.run("recall -t late --broker broker-b "+handle[len(handle)-1], exitOK)
+	s.run("retire broker-b", exitFailed, "only after the grace time")
 	s.run("retire broker-b --wait", exitOK, "broker-b can be removed")
 	s.run("retire broker-b --undo --yes", exitOK, "no longer being retired")
 	s.run("topic list --broker broker-b", exitOK, "orders 2 2 rw", "ordered 3 3 rw")

@@ -50,6 +50,10 @@ func (p page) config(n diagnosis.ConfigSync) {
 	if r := s.GetReason(); r != "" && r != "SLAVE" { // that a slave takes no changes is no news
 		p.reason(r, s.GetRemedy())
 	}
+	if standIn := s.GetStandIn(); standIn != nil {
+		f := diagnosis.StandIn("this slave", standIn.GetSince(), p.now)
+		p.reason(f.Reason, f.Remedy)
+	}
 	if s.GetStorageError() != "" {
 		p.reason("its storage "+s.GetStorageAddress()+": "+s.GetStorageError(), "")
 	}

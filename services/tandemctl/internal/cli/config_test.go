@@ -29,7 +29,7 @@ func TestTopic(t *testing.T) {
 		"tandemctl: there is one of that name (address=ADDR)\n  -> change it with `update`\n", g.Nodes[1].Addr())
 	configCtl(t, g, "", "topic", "update", "orders", "--read-queues", "4", "--order", "--perm", "-", "--filter-type", "multi_tag").want(t, exitOK,
 		"TOPIC   READ QUEUES  WRITE QUEUES  PERM  FILTER     ORDER  ATTRIBUTES\norders  4            8             -     MULTI_TAG  yes    a=1 b=2\n",
-		"  -> kept for RocketMQ, nothing in Tandem obeys it: --filter-type, --order\n")
+		"  -> kept for RocketMQ, nothing in Tandem obeys it: --filter-type\n")
 	if r := configCtl(t, g, "", "topic", "update", "orders", "--order=false", "-o", "json"); r.code != exitOK || !strings.Contains(r.out, `"readQueues":4,"writeQueues":8,"perm":0`) ||
 		!strings.Contains(r.out, `"order":false`) {
 		t.Errorf("%+v", r)

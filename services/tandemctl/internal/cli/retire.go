@@ -28,10 +28,11 @@ func (a *app) retireCommand() *cobra.Command {
 		Use:   "retire BROKER",
 		Short: "Stop the sends to a broker group, show what still waits there, and say when it can be removed",
 		Long: "Stop the sends to a broker group: its topics lose the permission to write, and new topics are not created\n" +
-			"there. Consumers go on, and its delayed messages and retries are still delivered. Repeat the command, or give\n" +
+			"there. Producers that still have the old route lose no send: it holds for routeGraceTime of config sync, 45s.\n" +
+			"Consumers go on, and its delayed messages and retries are still delivered. Repeat the command, or give\n" +
 			"--wait, until the group can be removed; then take it out of all proxies, and stop its nodes.\n\n" +
 			"A FIFO topic is changed only while none of its messages waits in any broker group: its message groups move to\n" +
-			"other queues. Pause its producers for that moment. --force changes it anyway, and its order can break.\n\n" +
+			"other queues. Pause its producers for the grace time. --force changes it anyway, and its order can break.\n\n" +
 			"Where rights are on, the command needs a Super account. The group that is the home of the accounts cannot be\n" +
 			"removed until that is moved to another group.\n\n" +
 			"Exit code 0: the group can be removed (with --undo: it takes sends again). 1: not yet.",
@@ -121,6 +122,10 @@ func (a *app) showRetirement(w io.Writer, r *admin.Retirement, undo, dry bool) {
 			say(w, r.Broker, "is no longer being retired")
 		}
 		return
+	}
+	if !r.GraceEnd.IsZero() {
+		p.reason("producers that have the old route can still send to "+r.Broker+": it can be removed only after the "+
+			"grace time, which ends at "+r.GraceEnd.Local().Format(time.TimeOnly), "")
 	}
 	p.waiting(r)
 	if r.Home {

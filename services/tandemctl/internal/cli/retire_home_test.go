@@ -37,7 +37,7 @@ func (s *stage) startWithHome(home *cluster.Cluster) {
 	for i, g := range s.groups {
 		p := g.Nodes[0].Storage()
 		s.must(faults.Terminate(cluster.Patience, p))
-		g.Nodes[0].Set(cluster.ConfigSync, "rights.home="+home.SyncAddrs[0])
+		g.Nodes[0].Set(cluster.ConfigSync, "rights.home="+home.SyncAddrs[0], "routeGraceTime=0s")
 		p.Settings = append(p.Settings, "brokerName=broker-"+"ab"[i:i+1])
 		s.must(g.Heal())
 	}

@@ -74,7 +74,7 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&f.perm, "perm", "rw", "`permission`: rw, r, w, - for none, or RocketMQ's number")
 	fs.StringVar(&f.filter, "filter-type", "SINGLE_TAG", "`type` of tags: SINGLE_TAG or MULTI_TAG")
 	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ's `bits`: 1 unit, 2 unit-sub")
-	fs.BoolVar(&f.order, "order", false, "only kept for RocketMQ; for ordered messages see message.type above")
+	fs.BoolVar(&f.order, "order", false, "no outage shortens its route, so keys keep their queues; as with message.type=FIFO")
 	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
 	_ = cmd.RegisterFlagCompletionFunc("perm", cobra.FixedCompletions([]string{"rw", "r", "w", "-"}, cobra.ShellCompDirectiveNoFileComp))              // the flag exists
 	_ = cmd.RegisterFlagCompletionFunc("filter-type", cobra.FixedCompletions([]string{"SINGLE_TAG", "MULTI_TAG"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists

@@ -33,7 +33,11 @@ func changesQueues(cmd *cobra.Command) bool {
 // adviseOnTopic advises on a topic as it is now.
 func (a *app) adviseOnTopic(cmd *cobra.Command, c *admin.Cluster, changes []admin.In[admin.Change[*config.Topic]]) {
 	t := changes[0].Value.After
-	a.adviseKept(cmd, "filter-type sys-flag order", rocketmq.TopicAttributes())
+	a.adviseKept(cmd, "filter-type sys-flag", rocketmq.TopicAttributes())
+	if g := t.GetGrace(); g != nil && changesQueues(cmd) {
+		a.advise("clients of the proxy that have the old route can still send by it until " +
+			g.GetEnd().AsTime().Local().Format(time.TimeOnly))
+	}
 	if kind := t.GetAttributes()["message.type"]; cmd.Flags().Changed("attribute") && kind != "" && kind != "NORMAL" {
 		a.advise("message.type=" + kind + " holds for clients of the proxy; other puts are not refused for it")
 	}
@@ -89,7 +93,7 @@ func (v *topicAdvisor) adviseHidden(t *config.Topic, b backlog) {
 // adviseOrder warns that message groups have moved to other queues while their earlier messages wait.
 func (v *topicAdvisor) adviseOrder(ctx context.Context, c *config.Client, t *config.Topic, b backlog) {
 	groups := b.behind(0)
-	fifo := strings.EqualFold(t.GetAttributes()["message.type"], "FIFO") || t.GetOrder()
+	fifo := config.Ordered(t)
 	if !fifo {
 		groups = slices.DeleteFunc(groups, func(name string) bool {
 			g, _ := c.Groups().Get(ctx, name)

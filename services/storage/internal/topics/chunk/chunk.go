@@ -5,9 +5,11 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
+	"strconv"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // Errors.
@@ -24,6 +26,9 @@ type Topic struct {
 	Name                    string
 	ReadQueues, WriteQueues int32
 	Perm                    int32 // PermRead and PermWrite; other bits mean nothing here
+	// GraceQueues take sends by the topic's old route until GraceEnd, in milliseconds since 1970.
+	GraceQueues int32
+	GraceEnd    int64
 }
 
 // Permissions (RocketMQ: PermName).
@@ -164,9 +169,17 @@ func (p *parser) topic() Topic {
 	t := Topic{Name: p.Text()}
 	p.Byte() // order and filter type
 	t.ReadQueues, t.WriteQueues, t.Perm = p.Int32(), p.Int32(), p.Int32()
-	p.Int32() // topicSysFlag
-	p.pass()  // attributes
-	p.pass()  // fields that configsync does not know either
+	p.Int32()                                                         // topicSysFlag
+	p.pass()                                                          // attributes
+	for n := p.Uvarint(math.MaxInt32); n > 0 && p.Err() == nil; n-- { // fields that RocketMQ does not know
+		switch name, value := p.Take(p.Count()), p.Take(p.Count()); string(name) {
+		case rocketmq.FieldGraceQueues:
+			queues, _ := strconv.ParseInt(string(value), 10, 32) // what is no number gives no grace
+			t.GraceQueues = int32(queues)
+		case rocketmq.FieldGraceEnd:
+			t.GraceEnd, _ = strconv.ParseInt(string(value), 10, 64)
+		}
+	}
 	return t
 }
 

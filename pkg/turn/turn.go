@@ -1,0 +1,161 @@
+package turn
+
+import (
+	"context"
+	"sync"
+)
+
+// Queue names a line.
+type Queue struct{ Broker, Topic, ID string }
+
+// Lines are those of one sender. The zero value is empty. All methods may be called concurrently.
+type Lines struct {
+	mu   sync.Mutex // also guards the turns
+	last map[Queue]*Turn
+}
+
+// Turn is the place of one put in its line. One goroutine waits with it. The methods of nil do nothing.
+type Turn struct {
+	lines      *Lines // nil: it was never taken
+	queue      Queue
+	prev, next *Turn // that have not ended
+	way        any   // nil: it has not left; inLog; or the stream on which it is queued
+	repeated   bool
+	ended      bool
+	wake       chan struct{} // capacity 1; made at the first wait
+}
+
+// inLog is the way of a put that the master has appended.
+type inLog struct{}
+
+// Take puts t, which must be new, at the end of the line of a queue. The caller calls End in any case.
+func (l *Lines) Take(q Queue, t *Turn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.last == nil {
+		l.last = map[Queue]*Turn{}
+	}
+	if t.lines, t.queue, t.prev = l, q, l.last[q]; t.prev != nil {
+		t.prev.next = t
+	}
+	l.last[q] = t
+}
+
+type contextKey struct{}
+
+// With returns a context whose put keeps its turn.
+func With(ctx context.Context, t *Turn) context.Context {
+	return context.WithValue(ctx, contextKey{}, t)
+}
+
+// From returns the turn of a context, or nil.
+func From(ctx context.Context) *Turn {
+	t, _ := ctx.Value(contextKey{}).(*Turn)
+	return t
+}
+
+func (t *Turn) taken() bool { return t != nil && t.lines != nil }
+
+// Behind reports whether an earlier put of the line has not ended.
+func (t *Turn) Behind() bool {
+	if !t.taken() {
+		return false
+	}
+	t.lines.mu.Lock()
+	defer t.lines.mu.Unlock()
+	return t.prev != nil
+}
+
+// AwaitFront waits until the put before t has left, on whichever way. The error is that of ctx.
+func (t *Turn) AwaitFront(ctx context.Context) error {
+	return t.await(ctx, func(before any) bool { return before != nil })
+}
+
+// Await waits until the put may leave on a stream, or for nil by a call of its own. The error is that of ctx.
+func (t *Turn) Await(ctx context.Context, stream any) error {
+	return t.await(ctx, func(before any) bool { return before == inLog{} || before != nil && before == stream })
+}
+
+func (t *Turn) await(ctx context.Context, mayFollow func(way any) bool) error {
+	if !t.taken() {
+		return nil
+	}
+	for {
+		t.lines.mu.Lock()
+		free := t.prev == nil || !t.repeated && mayFollow(t.prev.way)
+		if !free && t.wake == nil {
+			t.wake = make(chan struct{}, 1)
+		}
+		if t.lines.mu.Unlock(); free {
+			return nil
+		}
+		select {
+		case <-t.wake:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Queued notes that the put is queued on a stream that keeps its order.
+func (t *Turn) Queued(stream any) {
+	if !t.taken() {
+		return
+	}
+	t.lines.mu.Lock()
+	defer t.lines.mu.Unlock()
+	if !t.repeated { // else the news may be of an earlier try
+		t.way = stream
+		t.next.nudge()
+	}
+}
+
+// Appended notes that the put is in the master's log.
+func (t *Turn) Appended() { t.Queued(inLog{}) }
+
+// Repeat notes that a try of the put has failed. Those behind it that have not left wait for its end.
+func (t *Turn) Repeat() {
+	if !t.taken() {
+		return
+	}
+	t.lines.mu.Lock()
+	defer t.lines.mu.Unlock()
+	t.way, t.repeated = nil, true
+}
+
+// End takes the turn out of its line. It may be called again.
+func (t *Turn) End() {
+	if !t.taken() {
+		return
+	}
+	l := t.lines
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if t.ended {
+		return
+	}
+	if t.prev != nil {
+		t.prev.next = t.next
+	}
+	switch {
+	case t.next != nil:
+		t.next.prev = t.prev
+		t.next.nudge()
+	case t.prev != nil:
+		l.last[t.queue] = t.prev
+	default:
+		delete(l.last, t.queue)
+	}
+	t.prev, t.next, t.ended = nil, nil, true
+}
+
+// nudge has the turn look again. It needs the lock.
+func (t *Turn) nudge() {
+	if t == nil {
+		return
+	}
+	select {
+	case t.wake <- struct{}{}: // never ready while wake is nil
+	default:
+	}
+}

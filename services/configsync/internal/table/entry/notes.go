@@ -1,0 +1,106 @@
+package entry
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// A topic's notes are what Tandem keeps for its routes: the grace, and what other broker groups have of it. They are
+// among the unknown fields, so every release and every file carries them, and they are no settings: a change or an
+// import cannot set them.
+
+func isNote(f Field) bool {
+	return f.Name == rocketmq.FieldGraceQueues || f.Name == rocketmq.FieldGraceEnd || f.Name == rocketmq.FieldElsewhere
+}
+
+// WithoutNotes returns the topic's settings. The result must not be changed.
+func (t *TopicConfig) WithoutNotes() *TopicConfig {
+	if !slices.ContainsFunc(t.Unknown, isNote) {
+		return t
+	}
+	c := *t
+	c.Unknown = slices.DeleteFunc(slices.Clone(t.Unknown), isNote)
+	return &c
+}
+
+// Grace returns the write queues of the topic's old route, and until when they take sends (ms); 0, 0: there is none.
+func (t *TopicConfig) Grace() (queues int32, end int64) {
+	if len(t.Unknown) == 0 {
+		return 0, 0
+	}
+	n, badQueues := strconv.ParseInt(GetField(t.Unknown, rocketmq.FieldGraceQueues), 10, 32)
+	end, badEnd := strconv.ParseInt(GetField(t.Unknown, rocketmq.FieldGraceEnd), 10, 64)
+	if badQueues != nil || badEnd != nil {
+		return 0, 0
+	}
+	return int32(n), end
+}
+
+// writable counts the queues that a route lets producers write to.
+func (t *TopicConfig) writable() int32 {
+	if t.Perm&PermWrite == 0 {
+		return 0
+	}
+	return t.WriteQueues
+}
+
+// After returns t as it takes the place of old, which may be nil, at the time now: with the notes of old, and with a
+// grace of that length if it has fewer writable queues. Times are in milliseconds.
+func (t *TopicConfig) After(old *TopicConfig, now, grace int64) *TopicConfig {
+	if t = t.WithoutNotes(); old == nil {
+		return t
+	}
+	if t.Equal(old.WithoutNotes()) {
+		return old
+	}
+	next := t.Clone()
+	if raw := GetField(old.Unknown, rocketmq.FieldElsewhere); raw != "" {
+		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldElsewhere, raw})
+	}
+	queues, end := old.Grace()
+	if end <= now {
+		queues = 0
+	}
+	if old.writable() > t.writable() {
+		queues, end = max(queues, old.writable()), now+grace
+	}
+	if queues > t.writable() && end > now {
+		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldGraceQueues, strconv.Itoa(int(queues))})
+		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldGraceEnd, strconv.FormatInt(end, 10)})
+	}
+	return next
+}
+
+// Elsewhere is what another broker group has of a topic.
+type Elsewhere struct {
+	Broker      string `json:"brokerName"`
+	Ordered     bool   `json:"ordered"`
+	Perm        int32  `json:"perm"`
+	ReadQueues  int32  `json:"readQueueNums"`
+	WriteQueues int32  `json:"writeQueueNums"`
+}
+
+// Elsewhere returns the notes on other broker groups, by their names.
+func (t *TopicConfig) Elsewhere() (all []Elsewhere) {
+	if raw := GetField(t.Unknown, rocketmq.FieldElsewhere); raw == "" || json.Unmarshal([]byte(raw), &all) != nil {
+		return nil
+	}
+	return all
+}
+
+// WithElsewhere returns the topic with these notes in place of those on the same broker groups.
+func (t *TopicConfig) WithElsewhere(notes []Elsewhere) (*TopicConfig, error) {
+	all := slices.Concat(notes, t.Elsewhere())
+	slices.SortStableFunc(all, func(a, b Elsewhere) int { return strings.Compare(a.Broker, b.Broker) })
+	raw, err := json.Marshal(slices.CompactFunc(all, func(a, b Elsewhere) bool { return a.Broker == b.Broker }))
+	if err != nil {
+		return nil, err
+	}
+	next := t.Clone()
+	next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldElsewhere, string(raw)})
+	return next, validateUnknown(next.Unknown, topicProperties)
+}

@@ -1,0 +1,48 @@
+package entry
+
+import "testing"
+
+func TestGraceCoversEveryRouteThatAClientMayHave(t *testing.T) {
+	const grace = 45
+	topic := NewTopic("T")
+	for _, step := range []struct {
+		now    int64
+		write  int32
+		perm   Perm
+		queues int32
+		end    int64
+		change string
+	}{
+		{100, 8, PermWrite, 16, 145, "fewer queues"},
+		{110, 4, PermWrite, 16, 155, "fewer again"},
+		{120, 6, PermWrite, 16, 155, "more, but not all"},
+		{160, 6, PermRead, 6, 205, "no permission, after the end"},
+		{170, 6, PermWrite, 0, 0, "the permission is back"},
+	} {
+		next := topic.Clone() // a change that brings the old notes along cannot set them
+		next.WriteQueues, next.Perm = step.write, step.perm
+		topic = next.After(topic, step.now, grace)
+		if queues, end := topic.Grace(); queues != step.queues || end != step.end {
+			t.Errorf("%s: %d queues until %d", step.change, queues, end)
+		}
+	}
+}
+
+func TestNotesOnOtherGroupsOutlastChanges(t *testing.T) {
+	topic, err := NewTopic("T").WithElsewhere([]Elsewhere{{Broker: "c", WriteQueues: 1}, {Broker: "b", WriteQueues: 2}})
+	if err == nil {
+		topic, err = topic.WithElsewhere([]Elsewhere{{Broker: "c", WriteQueues: 3}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	changed := NewTopic("T")
+	changed.Order = true
+	got := changed.After(topic, 1, 1).Elsewhere()
+	if len(got) != 2 || got[0].WriteQueues != 2 || got[1].WriteQueues != 3 {
+		t.Errorf("notes %v", got)
+	}
+	if imported := topic.After(nil, 1, 1); imported.Elsewhere() != nil {
+		t.Errorf("an import has set %v", imported.Elsewhere())
+	}
+}

@@ -1,0 +1,96 @@
+package classic
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+// sendTimes keeps the work on a send within the time of its client. All tries of a Java client's send share that
+// time, and only the message's id shows that a request is a further try, which may come on another connection.
+type sendTimes struct {
+	timeout time.Duration // the clients' sendMsgTimeout
+
+	mu     sync.Mutex
+	failed map[string]time.Time // by id: when the first try came; kept until the client's time is over
+	count  atomic.Int64         // len(failed)
+}
+
+// deadline returns when a try that has come now must be answered, and when the first try of its message came.
+func (s *sendTimes) deadline(r *request, now time.Time) (deadline, first time.Time) {
+	first = now
+	if s.count.Load() > 0 {
+		s.mu.Lock()
+		if at, ok := s.failed[r.sharedID()]; ok && now.Sub(at) < s.timeout {
+			first = at
+		}
+		s.mu.Unlock()
+	}
+	// The first try leaves a little for another broker group. Each later one leaves half of the rest for its answer.
+	left := first.Add(s.timeout).Sub(now)
+	return now.Add(max(left-s.reserve(), left/2)), first
+}
+
+func (s *sendTimes) reserve() time.Duration { return min(s.timeout/6, 500*time.Millisecond) }
+
+// fail notes a try that was not answered with success. One that took no time to speak of leaves the next all of it, so
+// no more ids are kept than requests have waited.
+func (s *sendTimes) fail(r *request, first time.Time) {
+	id, took := r.sharedID(), time.Since(first)
+	if id == "" || took < s.reserve()/4 {
+		return
+	}
+	id = strings.Clone(id) // not the whole header
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failed[id].Equal(first) {
+		return
+	}
+	if s.failed == nil {
+		s.failed = map[string]time.Time{}
+	}
+	s.failed[id] = first
+	s.count.Store(int64(len(s.failed)))
+	time.AfterFunc(s.timeout-took, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.failed[id].Equal(first) {
+			delete(s.failed, id)
+			s.count.Store(int64(len(s.failed)))
+		}
+	})
+}
+
+// sharedID returns the id of a send whose tries share their time, else "". Other clients give each try its own.
+func (r *request) sharedID() string {
+	_, rest, _ := strings.Cut("\x02"+r.Fields[r.sendNames().properties], "\x02"+record.PropertyUniqueKey+"\x01")
+	if id, _, _ := strings.Cut(rest, "\x02"); r.Language == frame.Java && len(id) <= maxID {
+		return id
+	}
+	return ""
+}
+
+// boundedFor returns the context of a request that has come now. A send that its client waits for has the client's
+// time.
+func (s *Server) boundedFor(r *request, now time.Time) (context.Context, context.CancelFunc) {
+	if !r.sends() || r.OneWay() {
+		return bounded()
+	}
+	var deadline time.Time
+	deadline, r.firstTry = s.sendTimes.deadline(r, now)
+	return context.WithDeadline(r.conn.awaitedSends, deadline)
+}
+
+// timedSend is send, and notes a failure for the client's next try.
+func (s *Server) timedSend(ctx context.Context, r *request) (answer, error) {
+	a, err := s.send(ctx, r)
+	if (err != nil || a.code != success) && !r.OneWay() {
+		s.sendTimes.fail(r, r.firstTry)
+	}
+	return a, err
+}

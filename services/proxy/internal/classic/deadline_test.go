@@ -1,0 +1,30 @@
+package classic
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+func pass(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // fake time
+
+func TestAllTriesOfASendAreAnsweredWithinItsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		times, began := &sendTimes{timeout: 3 * time.Second}, time.Now()
+		r := &request{Command: &frame.Command{Code: sendWithShortNames, Fields: map[string]string{"i": "UNIQ_KEY\x01id"}}}
+		for try := range 3 {
+			deadline, first := times.deadline(r, time.Now())
+			if !deadline.After(time.Now()) || deadline.Sub(began) >= times.timeout {
+				t.Errorf("try %d ends after %v", try, deadline.Sub(began))
+			}
+			pass(time.Until(deadline))
+			times.fail(r, first)
+		}
+		pass(time.Second)
+		if deadline, _ := times.deadline(r, time.Now()); time.Until(deadline) != 2500*time.Millisecond || len(times.failed) > 0 {
+			t.Errorf("a later send of the message gets %v, and %d are kept", time.Until(deadline), len(times.failed))
+		}
+	})
+}

@@ -1,0 +1,177 @@
+package classic
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// This file has the requests by which tools steer producers. RocketMQ's name servers carry them out.
+
+func orderRequest() kind {
+	return kind{
+		code: 101, name: "GET_KV_CONFIG", handle: (*Server).getOrder,
+		right: onKey(), about: "`updateOrderConf -m get`, `updateTopic -o -b`: the write queues of an ordered topic",
+	}
+}
+
+func routeRequests() []kind {
+	updateCluster := right{"Update on the cluster", func(r *request) error {
+		return r.need(rights.Update, r.conn.s.core.Gate.Cluster)
+	}}
+	const ifChanged = "Update if it changes the topic"
+	return []kind{
+		{
+			code: 205, name: "WIPE_WRITE_PERM_OF_BROKER", handle: (*Server).wipeWritePerm, changes: true,
+			right: updateCluster, about: "`wipeWritePerm`: routes lead no producer to the broker group",
+		},
+		{
+			code: 327, name: "ADD_WRITE_PERM_OF_BROKER", handle: (*Server).addWritePerm, changes: true,
+			right: updateCluster, about: "`addWritePerm` takes that back",
+		},
+		{
+			code: 100, name: "PUT_KV_CONFIG", handle: (*Server).putOrder, changes: true,
+			right: onKey().and(ifChanged), instead: "topic update --order",
+			about: "`updateTopic -o`, `updateOrderConf`: sets `order`; the value must list the topic's write queues",
+		},
+		{
+			code: 102, name: "DELETE_KV_CONFIG", handle: (*Server).deleteOrder, changes: true,
+			right: onKey().and(ifChanged), instead: "topic update --order=false",
+			about: "`deleteTopic`, `updateOrderConf -m delete`: clears `order`",
+		},
+	}
+}
+
+func (s *Server) wipeWritePerm(ctx context.Context, r *request) (answer, error) {
+	l := r.namedLink()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	n, err := l.Offered(ctx)
+	if err == nil {
+		err = l.Wipe(ctx)
+	}
+	return answer{fields: map[string]string{"wipeTopicCount": itoa(n)}}, err
+}
+
+// addWritePerm gives no topic a permission that its entry lacks.
+func (s *Server) addWritePerm(ctx context.Context, r *request) (answer, error) {
+	l := r.namedLink()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	if s.core.Retiring(ctx, l.Broker) {
+		return answer{}, refuse(systemError, "%s is being retired; first use `tandemctl retire %[1]s --undo`", l.Name)
+	}
+	n, err := l.Offered(ctx)
+	if err == nil {
+		err = l.Unwipe(ctx)
+	}
+	return answer{fields: map[string]string{"addTopicCount": itoa(n)}}, err
+}
+
+// namedLink returns the broker group of the field brokerName, whatever the port.
+func (r *request) namedLink() *link {
+	name := r.text("brokerName")
+	l := r.conn.s.link(name)
+	if l == nil {
+		r.fail(refuse(systemError, "this proxy has no broker group %.64q; `clusterList` shows them", name))
+		return nil
+	}
+	r.changed = append(r.changed, name)
+	return l
+}
+
+// A name server keeps the write queues of an ordered topic in orderNamespace, as broker-a:4;broker-b:4, so that
+// producers go on counting those of a broker that is down. Here routes do that for each topic that has `order`.
+const orderNamespace = "ORDER_TOPIC_CONFIG"
+
+func onKey() right {
+	return right{"any right on the topic", func(r *request) error { return r.needTopic(authz.See, r.Fields["key"]) }}
+}
+
+// orderedTopic returns the topic of a request about orderNamespace, as all broker groups have it.
+func (s *Server) orderedTopic(ctx context.Context, r *request) (route.Topic, error) {
+	if namespace := r.text("namespace"); namespace != orderNamespace {
+		r.fail(refuse(notSupported, "the proxy keeps no entries of the namespace %.64q", namespace))
+	}
+	name := r.topic("key")
+	if r.err != nil {
+		return route.Topic{}, r.err
+	}
+	t, err := s.core.Current(ctx, name)
+	if err == nil {
+		t, err = s.core.ForRoute(ctx, t)
+	}
+	if err == nil {
+		err = t.Incomplete()
+	}
+	return t, err
+}
+
+// writeQueues returns the items of a topic's entry in orderNamespace, sorted.
+func writeQueues(t route.Topic) (items []string) {
+	for _, share := range t.Shares {
+		items = append(items, share.Name+":"+itoa(share.Config.GetWriteQueues()))
+	}
+	slices.Sort(items)
+	return items
+}
+
+func (s *Server) getOrder(ctx context.Context, r *request) (answer, error) {
+	t, err := s.orderedTopic(ctx, r)
+	switch {
+	case err != nil && !errors.Is(err, route.ErrNoTopic):
+		return answer{}, err
+	case !t.Ordered():
+		return answer{code: queryNotFound, remark: "there is no ordered topic of this name"}, nil
+	}
+	return answer{fields: map[string]string{"value": strings.Join(writeQueues(t), ";")}}, nil
+}
+
+func (s *Server) putOrder(ctx context.Context, r *request) (answer, error) {
+	t, err := s.orderedTopic(ctx, r)
+	if err != nil {
+		return answer{}, err
+	}
+	asked := slices.Sorted(strings.SplitSeq(strings.Trim(r.Fields["value"], "; "), ";"))
+	if have := writeQueues(t); !slices.Equal(asked, have) {
+		return answer{}, refuse(systemError, "the route of an ordered topic lists its write queues, %s; "+
+			"change them with `updateTopic`", strings.Join(have, ";"))
+	}
+	if t.Ordered() {
+		return answer{}, nil
+	}
+	return answer{}, r.setOrder(ctx, t, true)
+}
+
+func (s *Server) deleteOrder(ctx context.Context, r *request) (answer, error) {
+	t, err := s.orderedTopic(ctx, r)
+	switch {
+	case errors.Is(err, route.ErrNoTopic): // `deleteTopic` has just removed it
+		return answer{}, nil
+	case err != nil || !t.Ordered():
+		return answer{}, err
+	case t.Type == "FIFO":
+		return answer{}, refuse(systemError, "the topic %s stays ordered, as its type is FIFO", t.Name)
+	}
+	return answer{}, r.setOrder(ctx, t, false)
+}
+
+// setOrder sets `order` of a topic in all broker groups that have it.
+func (r *request) setOrder(ctx context.Context, t route.Topic, order bool) error {
+	err := r.who.Check(rights.Update, rights.Topic(t.Name))
+	for _, share := range t.Shares {
+		if err == nil {
+			e := &config.Topic{Name: t.Name, Order: order}
+			_, err = share.Tables().Topics().Update(ctx, e, []string{"order"}, false, config.Condition{})
+		}
+	}
+	return err
+}

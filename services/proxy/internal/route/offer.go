@@ -1,0 +1,89 @@
+package route
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// This file says to which broker groups routes lead producers.
+
+// Ordered reports whether the topic has `order` or the type FIFO in any broker group.
+func (t Topic) Ordered() bool {
+	return slices.ContainsFunc(t.Shares, func(s Share) bool { return config.Ordered(s.Config) })
+}
+
+// Offers reports whether a route gives a share the permission to write. A broker group that is Gone loses it, unless
+// keys would move to other queues, or producers would see only "no route" in place of the reason.
+func (t Topic) Offers(s Share) bool {
+	spare := func(other Share) bool { return other.Writable > 0 && !other.Gone() }
+	return s.Writable > 0 && (!s.Gone() || t.Ordered() || !slices.ContainsFunc(t.Shares, spare))
+}
+
+// Spares reports whether a send for b may go to another broker group, and one that takes it is up.
+func (t Topic) Spares(b *Broker) bool {
+	spare := func(other Share) bool { return other.Broker != b && other.Writable > 0 && other.Up() }
+	return slices.ContainsFunc(t.Shares, spare) && !t.Ordered()
+}
+
+// Template returns the topic whose route classic producers take for one that does not exist yet.
+func (c *Cluster) Template(ctx context.Context, e *config.Topic) Topic {
+	t := Topic{Name: rocketmq.TopicAutoCreate}
+	for _, b := range c.brokers {
+		closed := b.wiped(ctx, c.at(b, current)) || c.retiring(ctx, b, c.at(b, current))
+		t.Shares = append(t.Shares, shareOf(b, e, closed))
+	}
+	return t
+}
+
+// Retiring reports whether a broker group is being retired, and so gets no new topic.
+func (c *Cluster) Retiring(ctx context.Context, b *Broker) bool { return c.retiring(ctx, b, certain) }
+
+func (c *Cluster) retiring(ctx context.Context, b *Broker, f freshness) bool {
+	if len(c.brokers) == 1 {
+		return false
+	}
+	mark, _ := b.topics.get(ctx, rocketmq.TopicRetiring, f) // the creation reports an outage
+	return mark != nil
+}
+
+// wiped reports whether the group is between Wipe and Unwipe, as far as that is known.
+func (b *Broker) wiped(ctx context.Context, f freshness) bool {
+	mark, _ := b.topics.get(ctx, rocketmq.TopicWiped, f)
+	return config.Wipes(mark)
+}
+
+// Wipe takes the permission to write from the group's queues in the routes of all proxies. As in RocketMQ its topics
+// stay as they are, so it still stores what is sent to it.
+func (b *Broker) Wipe(ctx context.Context) error {
+	mark := &config.Topic{Name: rocketmq.TopicWiped, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(0))}
+	if _, err := b.tables.Topics().Update(ctx, mark, nil, true, config.Condition{}); err != nil {
+		return err
+	}
+	b.wiped(ctx, certain) // so that the next send knows
+	return nil
+}
+
+// Unwipe takes Wipe back.
+func (b *Broker) Unwipe(ctx context.Context) error {
+	err := b.tables.Topics().Delete(ctx, rocketmq.TopicWiped, config.Condition{})
+	if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
+		return err
+	}
+	b.wiped(ctx, certain)
+	return nil
+}
+
+// Offered counts the topics whose routes Wipe changes.
+func (b *Broker) Offered(ctx context.Context) (n int, err error) {
+	err = b.tables.Topics().List(ctx, "", func(e *config.Topic) error {
+		if e.GetPerm()&permWrite != 0 && !ofGroup(e.GetName()) && !rocketmq.IsInternalTopic(e.GetName()) {
+			n++
+		}
+		return nil
+	})
+	return n, err
+}

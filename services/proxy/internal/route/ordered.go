@@ -1,0 +1,165 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// The queue of a key follows from all queues of its topic, so an outage must not shorten the route of an ordered topic.
+// Each broker group keeps with such a topic notes on what the others have of it. Proxies write them, as only proxies
+// know all groups, and read them while a group does not answer.
+
+// takeNoted gives t the share that another broker group has noted for b, and reports whether there is a note. A note
+// may be newer than what b last said to this proxy, unless its own group is doubtful too; then it counts only if b is
+// unknown.
+func (t *Topic) takeNoted(b *Broker, unknown bool) bool {
+	var from *config.Topic
+	var note *config.Elsewhere
+	for _, s := range t.Shares {
+		i := slices.IndexFunc(s.Config.GetElsewhere(), func(n *config.Elsewhere) bool { return n.GetBroker() == b.Name })
+		if i >= 0 && (!slices.Contains(t.doubtful, s.Broker) || unknown && note == nil) {
+			from, note = s.Config, s.Config.GetElsewhere()[i]
+		}
+	}
+	if note.GetReadQueues()+note.GetWriteQueues() == 0 {
+		return note != nil
+	}
+	at, there := slices.BinarySearchFunc(t.Shares, b.Name, func(s Share, name string) int {
+		return strings.Compare(s.Name, name)
+	})
+	if !there {
+		t.Shares = slices.Insert(t.Shares, at, Share{Config: &config.Topic{Name: t.Name, Attributes: from.GetAttributes()}})
+	}
+	e := proto.CloneOf(t.Shares[at].Config)
+	e.ReadQueues, e.WriteQueues, e.Perm = note.GetReadQueues(), note.GetWriteQueues(), new(note.GetPerm())
+	e.Order = e.GetOrder() || note.GetOrdered() && !config.Ordered(e)
+	t.Shares[at] = shareOf(b, e, false)
+	return true
+}
+
+// ForRoute returns a topic that Current has returned as a client may get it. An ordered one is complete, or an error:
+// clients then keep the route that they have. Its notes are saved first, so any proxy can repeat that route.
+func (c *Cluster) ForRoute(ctx context.Context, t Topic) (Topic, error) {
+	if len(c.brokers) == 1 || !t.Ordered() {
+		return t, nil
+	}
+	if t.incomplete != nil {
+		var err error
+		if t, err = c.find(ctx, t.Name, certain); err != nil {
+			return t, err
+		}
+	}
+	if t.incomplete != nil {
+		return Topic{}, errdefs.As(t.incomplete).
+			WithMsg("the ordered topic %s has no route while it is not known which queues a broker group has", t.Name)
+	}
+	entries := map[string]*config.Topic{}
+	for _, b := range c.brokers {
+		if s, _ := t.At(b); !slices.Contains(t.doubtful, b) {
+			entries[b.Name] = asRouted(s.Config, s.Writable == 0)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	defer cancel()
+	_ = c.note(ctx, entries) // keepNotes tries again, and reports it
+	return t, nil
+}
+
+// asRouted returns an entry, which may be nil, with the permission that routes show.
+func asRouted(e *config.Topic, wiped bool) *config.Topic {
+	if wiped && e.GetPerm()&permWrite != 0 {
+		e = proto.CloneOf(e)
+		e.Perm = new(e.GetPerm() &^ permWrite)
+	}
+	return e
+}
+
+// note brings the notes of a topic up to date. entries has it by broker group, nil where one lacks it.
+func (c *Cluster) note(ctx context.Context, entries map[string]*config.Topic) (failed error) {
+	for name, e := range entries {
+		if e == nil || len(entries) == 1 {
+			continue
+		}
+		if err := c.Broker(name).tables.Topics().NoteElsewhere(ctx, name, entries); errdefs.ClassOf(err) != errdefs.NotFound {
+			failed = cmp.Or(failed, err)
+		}
+	}
+	return failed
+}
+
+// keepNotes follows the tables until ctx ends, for the topics that no client asks for before an outage.
+func (c *Cluster) keepNotes(ctx context.Context) {
+	// Large tables that change all the time are read during a tenth of it at most.
+	const idleShare = 10
+	var noted []*config.Version
+	for pause, failing := probeEvery/16, false; backoff.Sleep(ctx, pause); {
+		versions := c.versions(ctx)
+		began := time.Now()
+		if !slices.EqualFunc(noted, versions, func(a, b *config.Version) bool { return proto.Equal(a, b) }) {
+			err := c.noteAll(ctx, versions)
+			if err == nil { // a node of release 3 cannot keep notes, and is asked until it is upgraded
+				noted = versions
+			}
+			if err != nil && !failing && ctx.Err() == nil {
+				c.o.Log.Warn("ordered topics may have no route while a broker group is down: their queues were not noted "+
+					"in the other groups", slog.Any("error", err))
+			}
+			failing = err != nil
+		}
+		pause = max(min(2*pause, probeEvery), min(idleShare*time.Since(began), time.Minute))
+	}
+}
+
+// versions returns the version of each broker group's topics; nil where no config sync node leads.
+func (c *Cluster) versions(ctx context.Context) []*config.Version {
+	all := make([]*config.Version, len(c.brokers))
+	for i, b := range c.brokers {
+		if b.found.leads.Load() {
+			all[i], _ = b.tables.Topics().Version(ctx) // pollLeader reports an outage
+		}
+	}
+	return all
+}
+
+// noteAll is note for all topics, among the broker groups that have a version.
+func (c *Cluster) noteAll(ctx context.Context, versions []*config.Version) (failed error) {
+	tables, names := map[string]map[string]*config.Topic{}, map[string]bool{}
+	for i, b := range c.brokers {
+		if versions[i] == nil {
+			continue
+		}
+		tables[b.Name] = map[string]*config.Topic{}
+		err := b.tables.Topics().List(ctx, "", func(e *config.Topic) error {
+			if tables[b.Name][e.GetName()] = e; config.Ordered(e) || len(e.GetElsewhere()) > 0 {
+				names[e.GetName()] = true
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for name := range names {
+		entries := map[string]*config.Topic{}
+		for broker, table := range tables {
+			entries[broker] = asRouted(table[name], config.Wipes(table[rocketmq.TopicWiped]))
+		}
+		err := c.note(ctx, entries)
+		if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // the other topics would wait for that node as well
+			return err
+		}
+		failed = cmp.Or(failed, err)
+	}
+	return failed
+}

@@ -1,0 +1,71 @@
+package route
+
+import (
+	"context"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+)
+
+// Drain says to the other proxies that this one will stop, and looks for one that classic clients reach at other
+// addresses. Until ctx ends it calls handOver with these addresses by broker group, or with nil while there is none.
+func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string)) {
+	a.draining.Store(true)
+	draw := rand.Int()
+	for ctx = Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
+		if reports, ok := a.reports(ctx); ok {
+			handOver(successor(a.report(), reports, draw))
+		}
+	}
+}
+
+// reports returns those that the first config sync node has which answers.
+func (a *Announcer) reports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
+	for _, b := range a.Cluster.brokers {
+		for _, addr := range b.nodes.ConfigSyncs {
+			node, err := b.tables.Admin(addr)
+			if err != nil || b.roster.Refusal(addr) != nil {
+				continue
+			}
+			ask, cancel := context.WithTimeout(ctx, lookupPatience)
+			reports, err := node.Proxies(ask)
+			if cancel(); err == nil {
+				return reports, true
+			}
+		}
+	}
+	return nil, false
+}
+
+// successor returns the classic addresses of a proxy that can take the clients of own, or nil. draw chooses among
+// several.
+func successor(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
+	reports = slices.DeleteFunc(slices.Clone(reports), func(p *clusterv1.Proxy) bool { return !succeeds(p, own) })
+	if len(reports) == 0 {
+		return nil
+	}
+	slices.SortFunc(reports, func(a, b *clusterv1.Proxy) int {
+		return a.GetStartedAt().AsTime().Compare(b.GetStartedAt().AsTime())
+	})
+	addresses := map[string]string{}
+	for _, r := range reports[draw%len(reports)].GetRoutes() {
+		addresses[r.GetName()] = r.GetClassicAddress()
+	}
+	return addresses
+}
+
+// succeeds reports whether p runs on, and serves each broker group of own as well and at another address. Both must
+// know their addresses: else clients may come through a balancer, and not reach p.
+func succeeds(p, own *clusterv1.Proxy) bool {
+	serves := func(mine, its *clusterv1.Route) bool {
+		from, to := mine.GetClassicAddress(), its.GetClassicAddress()
+		ip, _ := netip.ParseAddrPort(to)
+		return mine.GetName() == its.GetName() && from != "" && to != "" && from != to &&
+			(its.GetHasMaster() || !mine.GetHasMaster()) && (!ip.Addr().IsLoopback() || p.GetHost() == own.GetHost())
+	}
+	return !p.GetStopped() && !p.GetDraining() && p.GetAge().AsDuration() < 3*probeEvery &&
+		slices.EqualFunc(own.GetRoutes(), p.GetRoutes(), serves)
+}

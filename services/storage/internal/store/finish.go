@@ -1,0 +1,106 @@
+package store
+
+import (
+	"context"
+	"errors"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// Finish waits for what Begin's message asks for. The error is nil unless ctx ended first or the log failed for good
+// (class DataLoss): after an error of another class the message is not stored.
+func (s *Store) Finish(ctx context.Context, p *Pending) (Result, error) {
+	err := s.finish(ctx, p)
+	return p.Result, err
+}
+
+func (s *Store) finish(ctx context.Context, p *Pending) error {
+	if p.Offset < 0 {
+		s.metrics.done(ctx, p.Status, 0)
+		return nil
+	}
+	if err := s.wait(ctx, p); err != nil {
+		return err
+	}
+	if p.acked != nil {
+		p.Acked, p.Flushed = s.replicas.CountAt(p.next)
+	}
+	s.metrics.done(ctx, p.Status, s.since(p.began))
+	return nil
+}
+
+func (s *Store) wait(ctx context.Context, p *Pending) error {
+	if p.flushed != nil {
+		if err := s.waitFlushed(ctx, p); err != nil {
+			return err
+		}
+	}
+	if p.acked != nil && p.Status == PutOK {
+		return s.waitAcked(ctx, p)
+	}
+	return nil
+}
+
+func (s *Store) waitFlushed(ctx context.Context, p *Pending) error {
+	err := p.flushed.WaitUntil(ctx, p.next, p.flushBy)
+	switch {
+	case err == nil:
+		event(ctx, "flushed")
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errdefs.ClassOf(err) == errdefs.DataLoss: // the log has failed
+		return err
+	default: // the deadline, a truncation, or the end of the process
+		p.Status, p.Err = FlushDiskTimeout, errFlushTimeout.With("offset", p.Offset)
+	}
+	return nil
+}
+
+func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
+	if p.acked.Load() >= p.next {
+		event(ctx, "acked")
+		return nil
+	}
+	if n := s.replicas.InSync(); n < p.acks {
+		p.Status = SlaveNotAvailable
+		p.Err = errTooFew.With("in_sync", n).With("required", p.acks)
+		return nil
+	}
+	if trace.SpanFromContext(ctx).IsRecording() {
+		return s.waitTraced(ctx, p)
+	}
+	return s.judge(ctx, p, p.acked.WaitUntil(ctx, p.next, p.deadline))
+}
+
+// waitTraced is the wait for slaves with a span of its own.
+func (s *Store) waitTraced(ctx context.Context, p *Pending) error {
+	ctx, span := s.metrics.tracer.Start(ctx, "wait for slaves", trace.WithAttributes(attribute.Int("acks", p.acks)))
+	defer span.End()
+	err := p.acked.WaitUntil(ctx, p.next, p.deadline)
+	if err == nil {
+		span.AddEvent("acked")
+	}
+	return s.judge(ctx, p, err)
+}
+
+// judge makes a status of how the wait for slaves ended.
+func (s *Store) judge(ctx context.Context, p *Pending, err error) error {
+	switch {
+	case err == nil:
+	case ctx.Err() != nil && !errors.Is(err, context.DeadlineExceeded):
+		return ctx.Err()
+	default: // the deadline, or the epoch has ended: the message is here, and it is not known which slaves have it
+		p.Status = FlushSlaveTimeout
+		p.Err = errSlaveTimeout.With("offset", p.Offset).With("required", p.acks)
+	}
+	return nil
+}
+
+func event(ctx context.Context, name string) {
+	if span := trace.SpanFromContext(ctx); span.IsRecording() {
+		span.AddEvent(name)
+	}
+}
