@@ -42,7 +42,7 @@ interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both direct
 FORM ?= services
 
 .PHONY: clients
-clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones and mqadmin against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
+clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++) and mqadmin against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)" $(if $(filter-out 0,$(RIGHTS)),-rights)
 
 .PHONY: quotas
@@ -154,8 +154,8 @@ lint: $(BUF) $(LINT) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that 
 	cd services/tandemctl/internal/console && $(abspath $(WEBTOOLS))/node_modules/.bin/biome ci --error-on-warnings static
 	$(WEBTOOLS)/node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2024 --moduleDetection force \
 	  services/tandemctl/internal/console/static/console.js
-	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I deploy/e2e/clients/steady
-	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/clients/steady/steady.py
+	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I deploy/e2e/clients/steady deploy/e2e/clients/programs/classic
+	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py
 	go mod tidy -diff
 	go test -count=1 ./pkg/internal/archtest
 

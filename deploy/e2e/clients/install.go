@@ -27,7 +27,8 @@ const (
 	ClassicOld    = "classic-4.9.7"
 	ClassicVIP    = "classic-4.4.0" // sends to the port two below that of the route
 	ClassicGo     = "classic-go-2.1.2"
-	ClassicGoNext = "classic-go-2.1.3" // a commit before that release
+	ClassicGoNext = "classic-go-2.1.3"  // a commit before that release
+	ClassicCpp    = "classic-cpp-0.4.4" // the C++ library, in this release of PyPI's rocketmq
 	Admin         = "mqadmin-5.3.3"
 )
 
@@ -84,6 +85,9 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 			"-Drocketmq.log.level=WARN", "-cp", c.Classpath(), "GrpcClient",
 		}
 	case "classic":
+		if c.Name == ClassicCpp {
+			return c.pythonRecipe("classic/cpp_client.py", "rocketmq=="+strings.TrimPrefix(version, "cpp-"))
+		}
 		if c.Name == ClassicVIP {
 			return c.classicRecipe("rocketmq-client", version, "RemotingClient", "Sends")
 		}
@@ -91,12 +95,7 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 	case "mqadmin":
 		return c.classicRecipe("rocketmq-tools", version, "AdminClient")
 	case "python":
-		files = []string{"grpc_client.py"}
-		steps = [][]string{
-			{"python3", "-m", "venv", "."},
-			{c.Interpreter(), "-m", "pip", "install", "-q", "rocketmq-python-client==" + version},
-		}
-		run = []string{c.Interpreter(), filepath.Join(c.Dir, files[0])}
+		return c.pythonRecipe("grpc_client.py", "rocketmq-python-client=="+version)
 	case "node":
 		files = []string{"grpc_client.js"}
 		steps = [][]string{{"npm", "install", "--prefix", ".", "--no-audit", "rocketmq-client-nodejs@" + version}}
@@ -107,6 +106,12 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 		run = []string{filepath.Join(c.Dir, "target", "debug", "grpc_client")}
 	}
 	return files, steps, run
+}
+
+// pythonRecipe is recipe for a program that needs one package.
+func (c *Client) pythonRecipe(program, requirement string) (files []string, steps [][]string, run []string) {
+	steps = [][]string{{"python3", "-m", "venv", "."}, {c.Interpreter(), "-m", "pip", "install", "-q", requirement}}
+	return []string{program}, steps, []string{c.Interpreter(), filepath.Join(c.Dir, path.Base(program))}
 }
 
 // classicRecipe is recipe for a program of these classes, of which the first is run.

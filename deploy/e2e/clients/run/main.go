@@ -59,7 +59,7 @@ func main() {
 	bin := flag.String("bin", "bin", "folder of Tandem's binaries")
 	who := flag.String("clients", "", "clients or languages, separated by commas; empty: all")
 	only := flag.String("only", "", "scenarios; empty: all")
-	where := flag.String("layouts", "", "one, two, brokers, restarts; empty: all")
+	where := flag.String("layouts", "", "one, two, brokers, restarts, failover; empty: all")
 	quick := flag.Bool("quick", false, "the choice of CI")
 	secured := flag.Bool("rights", false, "enforce rights, and give each client the least grants")
 	var form cluster.Form
@@ -71,11 +71,12 @@ func main() {
 	cluster.Main("clients", func(ctx context.Context, dir string, report *cluster.Report) error {
 		all := []string{
 			clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go,
-			clients.Classic, clients.ClassicOld, clients.ClassicVIP, clients.ClassicGo, clients.ClassicGoNext, clients.Admin,
+			clients.Classic, clients.ClassicOld, clients.ClassicVIP, clients.ClassicGo, clients.ClassicGoNext,
+			clients.ClassicCpp, clients.Admin,
 		}
 		names, errWho := choice(*who).of(all)
 		chosen, errOnly := choice(*only).of(scenarios)
-		layouts, errWhere := choice(*where).of([]string{one, two, brokers, restarts})
+		layouts, errWhere := choice(*where).of([]string{one, two, brokers, restarts, failover})
 		if err := errors.Join(errWho, errOnly, errWhere); err != nil {
 			return err
 		}
@@ -106,10 +107,14 @@ func main() {
 // startPause spreads the starts of the classic clients, which take most of their processor time.
 const startPause = 2 * time.Second
 
+func (r *run) scenariosOf(c *clients.Client, layout string) []string {
+	return slices.DeleteFunc(slices.Clone(r.scenarios), func(n string) bool { return !applies(n, c.Name, layout) })
+}
+
 // prepare creates what the clients need. It returns the scenarios of each, and the accounts that try a wrong secret.
 func (r *run) prepare(ctx context.Context, s *site, layout string) (wanted [][]string, impostors []string, err error) {
 	for _, c := range r.clients {
-		names := slices.DeleteFunc(slices.Clone(r.scenarios), func(n string) bool { return !applies(n, c.Name, layout) })
+		names := r.scenariosOf(c, layout)
 		for _, name := range names {
 			err = errors.Join(err, s.create(ctx, name, c.Resource(layout, name)))
 		}
@@ -125,6 +130,9 @@ func (r *run) prepare(ctx context.Context, s *site, layout string) (wanted [][]s
 
 // play runs the gRPC clients and mqadmin at once, and then the classic ones, against a new cluster.
 func (r *run) play(ctx context.Context, layout, dir string) error {
+	if !slices.ContainsFunc(r.clients, func(c *clients.Client) bool { return len(r.scenariosOf(c, layout)) > 0 }) {
+		return nil
+	}
 	s := &site{form: r.form, rights: r.rights, ports: spawn.NewPorts()}
 	defer s.close()
 	if err := s.start(ctx, layout, r.bin, dir); err != nil {
@@ -140,7 +148,9 @@ func (r *run) play(ctx context.Context, layout, dir string) error {
 	classics := 0
 	for i, c := range r.clients {
 		delay := time.Duration(classics) * startPause
-		if clients.IsClassic(c.Name) {
+		if len(wanted[i]) == 0 {
+			continue
+		} else if clients.IsClassic(c.Name) {
 			classics++
 		} else {
 			first.Add(1)
@@ -152,9 +162,7 @@ func (r *run) play(ctx context.Context, layout, dir string) error {
 				first.Wait() // more processes at once would starve the clients, whose scenarios have time limits
 				backoff.Sleep(ctx, delay)
 			}
-			if len(wanted[i]) > 0 {
-				passed[i], err = r.judge(ctx, c, filepath.Join(dir, c.Name), s.address(c), layout, wanted[i])
-			}
+			passed[i], err = r.judge(ctx, s, c, filepath.Join(dir, c.Name), layout, wanted[i])
 			return err
 		})
 	}
@@ -182,14 +190,14 @@ func (r *run) play(ctx context.Context, layout, dir string) error {
 
 // judge runs a client's program, prints its results, and returns how many scenarios have passed.
 func (r *run) judge(
-	ctx context.Context, c *clients.Client, home, endpoint, layout string, names []string,
+	ctx context.Context, s *site, c *clients.Client, home, layout string, names []string,
 ) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	if err := os.MkdirAll(home, 0o755); err != nil {
 		return 0, err
 	}
-	cmd := c.Command(ctx, home, endpoint, layout, names)
+	cmd := c.Command(ctx, home, s.address(c), layout, names)
 	if r.rights {
 		cmd.Env = append(cmd.Env, "TANDEM_ACCESS_KEY="+stemOf(c, layout), "TANDEM_SECRET_KEY="+secret)
 	}
@@ -202,6 +210,9 @@ func (r *run) judge(
 	go func() { _ = in.CloseWithError(p.Finish(ctx)) }() // never fails
 	passed, lines := 0, bufio.NewScanner(out)
 	for lines.Scan() {
+		if lines.Text() == "kill the master" {
+			err = errors.Join(err, s.killMaster(ctx), os.WriteFile(filepath.Join(home, "killed"), nil, 0o600))
+		}
 		var result struct {
 			Scenario, Detail string
 			OK               bool
@@ -216,5 +227,5 @@ func (r *run) judge(
 		}
 		r.report.Say("%-4s %s %s %s: %s", verdict, layout, c.Name, result.Scenario, result.Detail)
 	}
-	return passed, lines.Err()
+	return passed, errors.Join(err, lines.Err())
 }

@@ -17,6 +17,7 @@ var scenarios = []string{
 	"sql-filter", "fifo", "fifo-retry", "three-topics", "delay-time", "recall", "tx-commit", "invisible",
 	"change-invisible", "new-group", "tls", "err-topic", "err-name", "err-body", "err-delay", "err-type",
 	"err-secret", "err-right", "batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "trace", "admin",
+	"failover",
 }
 
 // classicOnly and grpcOnly are the scenarios that the other protocol has no calls for.
@@ -32,6 +33,11 @@ var (
 		"push", "batch", "send-kinds", "fifo", "delay-level", "tx-commit", "tx-check", "retry-dlq", "err-body",
 		"err-secret", "err-right",
 	}
+	// cppScenarios are those for which the Python package has calls.
+	cppScenarios = []string{
+		"send-receive", "push", "tag-filter", "batch", "send-kinds", "fifo", "delay-level", "retry-dlq", "broadcast",
+		"restart", "err-topic", "err-secret",
+	}
 )
 
 func appliesToClassic(scenario, client, layout string) bool {
@@ -40,6 +46,8 @@ func appliesToClassic(scenario, client, layout string) bool {
 		return false
 	case client == clients.Admin || scenario == "admin":
 		return client == clients.Admin && scenario == "admin"
+	case client == clients.ClassicCpp:
+		return slices.Contains(cppScenarios, scenario)
 	case client == clients.ClassicVIP:
 		return slices.Contains(vipScenarios, scenario)
 	case strings.HasPrefix(client, "classic-go") && slices.Contains(javaOnly, scenario):
@@ -56,6 +64,8 @@ var goScenarios = []string{
 // applies reports whether a client runs a scenario in a layout.
 func applies(scenario, client, layout string) bool {
 	switch {
+	case layout == failover || scenario == "failover":
+		return layout == failover && scenario == "failover" && client == clients.ClassicCpp
 	case clients.IsClassic(client):
 		return appliesToClassic(scenario, client, layout)
 	case slices.Contains(classicOnly, scenario) || scenario == "admin":

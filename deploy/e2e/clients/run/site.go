@@ -26,6 +26,7 @@ const (
 	two      = "two"      // two proxies behind one address, which take the calls in turn
 	brokers  = "brokers"  // the same before two broker groups
 	restarts = "restarts" // two proxies behind one address, which take connections and are restarted in turn
+	failover = "failover" // two proxies before a group of three, whose master is killed when the client asks for it
 )
 
 // site is what the clients run against.
@@ -43,18 +44,26 @@ type site struct {
 	traces   bool // their topic is there
 }
 
-func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
-	names, nodes, proxies := []string{"a"}, 2, 2
+// shape returns the broker groups of a layout, the nodes of each, and the nodes of the first that have a proxy.
+func (s *site) shape(layout string) (names []string, nodes, firstProxy, proxies int) {
+	names, nodes, proxies = []string{"a"}, 2, 2
 	switch layout {
 	case one:
 		proxies = 1
 	case brokers:
 		names = append(names, "b")
+	case failover:
+		nodes, firstProxy = 3, 1 // node 0 is the master
 	case restarts:
 		if s.form != cluster.Services { // a storage stops with each proxy, and only a group of three goes on without one
 			nodes = 3
 		}
 	}
+	return names, nodes, firstProxy, proxies
+}
+
+func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
+	names, nodes, firstProxy, proxies := s.shape(layout)
 	var storages, syncs []string
 	for _, name := range names {
 		l := cluster.NewLauncher(bin, filepath.Join(dir, name))
@@ -74,7 +83,7 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
 			storages, syncs = append(storages, name+"/"+g.Addrs[i]), append(syncs, name+"/"+g.SyncAddrs[i])
 		}
 	}
-	s.proxies = s.groups[0].Nodes[:proxies]
+	s.proxies = s.groups[0].Nodes[firstProxy:][:proxies]
 	if err := s.placeClassic(layout, names); err != nil {
 		return err
 	}
@@ -160,6 +169,18 @@ func (s *site) restartProxies(ctx context.Context) (stops int, err error) {
 		}
 	}
 	return stops, err
+}
+
+// killMaster kills all processes of the master's node, and does not wait for the next master.
+func (s *site) killMaster(ctx context.Context) error {
+	master, err := s.groups[0].Ready(ctx)
+	if err != nil {
+		return err
+	}
+	for _, p := range s.groups[0].Nodes[master].Processes() {
+		p.Kill()
+	}
+	return nil
 }
 
 // awaitReady waits for a node's proxy, and for its group, which the restart of a broker disturbs.
