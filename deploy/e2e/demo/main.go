@@ -42,15 +42,17 @@ func run(ctx context.Context, l *cluster.Launcher, archive, compose string) erro
 		writer: c.group.Client.Producer(client.ProducerOptions{}),
 	}
 	g := &group{cluster: c}
+	aPair := func(ctx context.Context) error { return playPair(ctx, l.Bin, l.Dir) }
 	for _, act := range []func(context.Context) error{
 		s.takeOver, s.transfer, s.killSlaves, s.killMaster, s.changeMaster, s.useProxy,
-		s.readFromSlave, s.verify, s.verifyTables, g.run,
+		s.readFromSlave, s.verify, s.verifyTables, aPair, g.run,
 	} {
 		if err := act(ctx); err != nil {
 			return err
 		}
 	}
 	fmt.Printf("\nDEMO OK: %d messages acknowledged, all 3 nodes killed in turn and back, 3 logs of %s are the same bytes;\n"+
+		"         a pair's consumer went on without a master;\n"+
 		"         %d appends acknowledged, all 3 ledgers killed and back, 3 logs of %d entries are equal (%.1f s)\n",
 		s.sent.acknowledged(), size(s.end), len(g.load.acked), g.end+1, time.Since(began).Seconds())
 	return nil

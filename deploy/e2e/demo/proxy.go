@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -46,10 +47,14 @@ func (s *story) useProxy(ctx context.Context) error {
 	return s.cluster.stop("proxy")
 }
 
-// application asks the proxy for the route of a topic, as a client does at its start.
 func (s *story) application(ctx context.Context, topic string) (*application, error) {
-	a := &application{v2.NewMessagingServiceClient(s.cluster.conns["proxy"]), nil, &v2.Resource{Name: "shipping"}}
-	at := netip.MustParseAddrPort(s.cluster.addr("proxy"))
+	return newApplication(ctx, s.cluster.conns["proxy"], s.cluster.addr("proxy"), topic)
+}
+
+// newApplication asks the proxy at an address for the route of a topic, as a client does at its start.
+func newApplication(ctx context.Context, conn *grpc.ClientConn, addr, topic string) (*application, error) {
+	a := &application{v2.NewMessagingServiceClient(conn), nil, &v2.Resource{Name: "shipping"}}
+	at := netip.MustParseAddrPort(addr)
 	endpoints := &v2.Endpoints{
 		Scheme: v2.AddressScheme_IPv4, Addresses: []*v2.Address{{Host: at.Addr().String(), Port: int32(at.Port())}},
 	}

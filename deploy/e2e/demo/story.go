@@ -75,7 +75,7 @@ func (s *story) transfer(ctx context.Context) error {
 }
 
 // phase is how long the load runs before, during and after an absence.
-const phase = time.Second
+const phase = 600 * time.Millisecond
 
 func (s *story) killSlaves(ctx context.Context) error {
 	step("Synchronous puts while each slave in turn is killed with -9")
@@ -108,7 +108,7 @@ func (s *story) killSlaves(ctx context.Context) error {
 }
 
 func (s *story) killMaster(ctx context.Context) error {
-	step("The master is killed with -9 and restarted a second later")
+	step("The master is killed with -9 and restarted a moment later")
 	ld := startLoad(ctx, s.writer, s.sent)
 	defer ld.stop()
 	if err := s.during(ctx, "before"); err != nil {
