@@ -82,8 +82,8 @@ ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded 
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-proxy
-torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, restarts, an upgrade, and the way to rights and TLS (DURATION=10m SCENES=faults,rolling,upgrade,secure FORM=broker).
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form $(FORM) -duration $(DURATION) -scenes $(SCENES)
+torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, restarts, an upgrade, the way to rights and TLS, and pairs without failover (DURATION=10m SCENES=faults,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n).
+	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form $(FORM) -duration $(DURATION) -scenes $(SCENES) -seed $(or $(SEED),0)
 
 .PHONY: retention
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).

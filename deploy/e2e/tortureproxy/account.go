@@ -1,14 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // place is a queue of a topic.
 type place struct {
-	topic string
-	id    int32
+	broker, topic string
+	id            int32
 }
 
 // stored is one copy of a message: a send whose outcome was unknown is made again.
@@ -22,6 +24,11 @@ type span struct {
 	group string
 	place
 	from, to int64
+	at       time.Time
+}
+
+func (s span) covers(g group, c stored) bool {
+	return s.group == g.name && s.place == c.place && s.from <= c.offset && c.offset < s.to
 }
 
 // facts are what this program knows besides the history, from the log and from its own calls as an operator.
@@ -34,11 +41,29 @@ type facts struct {
 	readable map[string]int32 // queues, by topic
 	skipped  []span
 	replayed []span
+	lost     map[message]string // the ends of those that need not be stored
+}
+
+func newFacts(kind func(message) string) *facts {
+	return &facts{
+		kind: kind, copies: map[message][]stored{}, dead: map[inGroup]bool{}, begins: map[place]int64{},
+		ends: map[place]int64{}, readable: map[string]int32{push.topic: 4, fifo.topic: 4, tx.topic: 4},
+		lost: map[message]string{},
+	}
 }
 
 func covers(spans []span, g group, c stored) bool {
-	return slices.ContainsFunc(spans, func(s span) bool {
-		return s.group == g.name && s.place == c.place && s.from <= c.offset && c.offset < s.to
+	return slices.ContainsFunc(spans, func(s span) bool { return s.covers(g, c) })
+}
+
+// owesReplay reports whether the last reset that concerns a copy went back over it, and no listener has had it since.
+func (f *facts) owesReplay(g group, m message, c stored, s story) bool {
+	if !g.passes(f.kind(m)) || c.offset < f.begins[c.place] || c.id >= f.readable[c.topic] {
+		return false
+	}
+	return slices.ContainsFunc(f.replayed, func(back span) bool {
+		return back.covers(g, c) && s.began.Before(back.at) &&
+			!slices.ContainsFunc(f.skipped, func(on span) bool { return on.at.After(back.at) && on.covers(g, c) })
 	})
 }
 
@@ -50,6 +75,8 @@ const (
 	skipped  = "skipped"
 	removed  = "removed"
 	hidden   = "hidden"
+	givenUp  = "given up with a log's tail"
+	untaken  = "one-way to a killed proxy"
 	parked   = "put off"
 	missing  = "missing"
 )
@@ -91,7 +118,7 @@ func (f *facts) account(g group, h *history) account {
 		if m.topic() != g.topic || f.kind(m) == "rollback" {
 			continue
 		}
-		end := missing
+		end := cmp.Or(f.lost[m], missing)
 		for _, c := range f.copies[m] {
 			if end = f.end(g, m, c, h.stories[inGroup{g.name, m}]); end == missing {
 				break
@@ -104,14 +131,14 @@ func (f *facts) account(g group, h *history) account {
 	}
 	for m, copies := range f.copies {
 		if m.topic() == g.topic {
-			f.addCopies(&a, g, m, copies, h.stories[inGroup{g.name, m}])
+			f.addCopies(&a, g, m, copies, h.stories[inGroup{g.name, m}], !h.sentAt[m].IsZero())
 		}
 	}
 	return a
 }
 
 // addCopies checks a stored message, confirmed or not, and adds it to the figures that Tandem should report.
-func (f *facts) addCopies(a *account, g group, m message, copies []stored, s story) {
+func (f *facts) addCopies(a *account, g group, m message, copies []stored, s story, confirmed bool) {
 	switch {
 	case f.kind(m) == "rollback":
 		a.wrong = append(a.wrong, fmt.Sprintf("%v was rolled back and is stored", m))
@@ -120,6 +147,11 @@ func (f *facts) addCopies(a *account, g group, m message, copies []stored, s sto
 	}
 	for _, c := range copies {
 		end := f.end(g, m, c, s)
+		if end == missing && !confirmed {
+			a.unfinished = append(a.unfinished, fmt.Sprintf("%v in group %s, not confirmed and stored at %v", m, g.name, c))
+		} else if end != missing && f.owesReplay(g, m, c, s) {
+			a.unfinished = append(a.unfinished, fmt.Sprintf("%v in group %s at %v, again after a reset", m, g.name, c))
+		}
 		// An acknowledgement may have been lost or late, and a copy may be the one that was not consumed.
 		unsure := end != skipped && (g != parking || len(copies) > 1 || end != consumed)
 		switch {

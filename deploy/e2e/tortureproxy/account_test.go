@@ -27,7 +27,7 @@ func TestOrder(t *testing.T) {
 		"2 j consumed fifo fifo 2\n2 p consumed fifo fifo 1\n":                                               {1, 0},
 	} {
 		h := historyOf(t, two+text)
-		if got := [2]int{len(h.disordered(fifo, func(story) bool { return false })), len(h.overlaps)}; got != want {
+		if got := [2]int{len(h.disordered(fifo, func(m message, _ story) string { return m.stream })), len(h.overlaps)}; got != want {
 			t.Errorf("%s%v out of order and overlaps; want %v", text, got, want)
 		}
 	}
@@ -43,12 +43,12 @@ func TestBackAfter(t *testing.T) {
 }
 
 func TestAccount(t *testing.T) {
-	text, shown, other := "", place{"normal", 0}, place{"normal", 1}
+	text, shown, other := "", place{topic: "normal"}, place{topic: "normal", id: 1}
 	f := &facts{
 		kind:   func(m message) string { return map[int]string{5: "other", 9: "rollback"}[m.number] },
 		copies: map[message][]stored{}, begins: map[place]int64{shown: 2}, readable: map[string]int32{"normal": 1},
 		dead:    map[inGroup]bool{{"push", message{"normal", 3}}: true, {"push", message{"normal", 4}}: true},
-		skipped: []span{{"push", shown, 6, 7}},
+		skipped: []span{{group: "push", place: shown, from: 6, to: 7}},
 	}
 	for n := range 10 {
 		text += "1 j sent - normal " + string(rune('0'+n)) + "\n"

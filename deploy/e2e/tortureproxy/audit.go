@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,10 +20,12 @@ const closeWithin = 4 * time.Minute
 
 // reported returns a group's lag and its removed messages, those from before its resets included.
 func (r *run) reported(ctx context.Context, g group) (lag, removed int64, err error) {
-	err = r.Config.Offsets().LagOfAllQueues(ctx, g.name, "", func(l *config.Lag) error {
-		lag, removed = lag+l.GetLag(), removed+l.GetRemoved()
-		return nil
-	})
+	for _, b := range r.brokers {
+		err = errors.Join(err, b.Config.Offsets().LagOfAllQueues(ctx, g.name, "", func(l *config.Lag) error {
+			lag, removed = lag+l.GetLag(), removed+l.GetRemoved()
+			return nil
+		}))
+	}
 	return lag, removed + r.removedBeforeReset[g], err
 }
 
@@ -81,6 +85,9 @@ func (r *run) closeAccounts(ctx context.Context) error {
 		if time.Since(said) > 15*time.Second {
 			said = time.Now()
 			r.Say("  %d open, such as %s", len(r.open), r.open[len(r.open)-1])
+			if err := os.WriteFile(filepath.Join(r.dir, "open"), []byte(strings.Join(r.open, "\n")), 0o600); err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -101,10 +108,25 @@ func (r *run) judge() {
 	}
 	r.None(r.scene+": missing messages, or figures that disagree", r.open)
 	r.None(r.scene+": dead letters without their own failures, stored rollbacks", wrong)
-	// A member goes on with a batch that retention has taken, beside the next one.
-	flooded := func(s story) bool { return r.floods.Near(s.first, 0, 20*time.Second) }
 	r.None(r.scene+": FIFO messages out of order",
-		append(h.disordered(fifo, flooded), h.disordered(classicFIFO, flooded)...))
+		append(h.disordered(fifo, r.lanes(fifo)), h.disordered(classicFIFO, r.lanes(classicFIFO))...))
+}
+
+// lanes says which messages an ordered group must consume in order: those of a stream in one queue. Only in the scene
+// pairs can a stream change its queue, and movedKeys says when it may.
+func (r *run) lanes(g group) func(message, story) string {
+	return func(m message, s story) string {
+		switch copies := r.facts.copies[m]; {
+		case r.floods.Near(s.first, 0, 20*time.Second):
+			return "" // a member goes on with a batch that retention has taken, beside the next one
+		case r.scene != "pairs":
+			return m.stream
+		case len(copies) == 0 || covers(r.facts.skipped, g, copies[0]): // a later reset can bring a skipped one back
+			return ""
+		default:
+			return fmt.Sprint(m.stream, copies[0].place)
+		}
+	}
 }
 
 // judgeOverlaps is for the scenes in which no coordinator of release 2 leads.
@@ -112,8 +134,7 @@ func (r *run) judgeOverlaps() {
 	var all []string
 	for _, o := range r.history.overlaps {
 		if !r.floods.Near(o.at, 0, 20*time.Second) {
-			all = append(all, fmt.Sprintf("%v began beside %v in group %s at %s",
-				o.began, o.other, o.group, o.at.Format("15:04:05.0")))
+			all = append(all, o.String())
 		}
 	}
 	r.None(r.scene+": listeners of one message group at the same time", all)

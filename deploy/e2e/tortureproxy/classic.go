@@ -5,24 +5,16 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/tandemlog/tandem/deploy/e2e/clients"
 )
 
 // classicClients are the names of the Java and the Go application.
 var classicClients = []string{"classic", "classicgo"}
 
-func (r *run) startClassic(ctx context.Context, history string) error {
-	programs, err := clients.SteadyClassic(ctx, r.dir)
-	if err != nil {
-		return err
-	}
+func (r *run) startClassic(ctx context.Context) error {
 	for _, name := range classicClients {
-		p, err := r.startProgram(ctx, name, slices.Concat(programs[name], argumentsOf(r.links[2].Addr(), history, classics)))
-		if err != nil {
+		if _, err := r.startClient(ctx, name, r.nameServer, r.among(classics...)...); err != nil {
 			return err
 		}
-		p.classic, r.load.clients = true, append(r.load.clients, p)
 		// The Go client never unlocks a queue: if it came first, the Java client would wait a minute for its share.
 		if err := r.await(ctx, "the Java client", func() bool { return r.history.counts["started"] > 0 }); err != nil {
 			return err

@@ -16,6 +16,9 @@ import (
 
 // collect reads what was stored since its last call, at the master.
 func (r *run) collect(ctx context.Context) error {
+	if len(r.brokers) > 1 {
+		return r.readLogs()
+	}
 	var end int64
 	master, err := r.Master(ctx, "a master", func(s *client.NodeStatus) bool {
 		end = min(s.GetWatermarks().GetReadableOffset(), s.GetWatermarks().GetDispatchedOffset())
@@ -41,7 +44,7 @@ func (r *run) collect(ctx context.Context) error {
 }
 
 func (r *run) collectQueue(ctx context.Context, reader *client.Reader, q *client.Queue) error {
-	f, at := r.facts, place{q.GetTopic(), q.GetQueueId()}
+	f, at := r.facts, place{topic: q.GetTopic(), id: q.GetQueueId()}
 	if f.begins[at] = q.GetMinQueueOffset(); f.ends[at] < f.begins[at] {
 		return fmt.Errorf("retention has overtaken this program in %v", at)
 	}
@@ -72,17 +75,21 @@ func (r *run) collectQueue(ctx context.Context, reader *client.Reader, q *client
 // add notes messages that are the next ones of their queue.
 func (f *facts) add(all ...*client.StoredMessage) {
 	for _, m := range all {
-		id, at := identify(unpacked(m.GetMessage())), place{m.GetMessage().GetTopic(), m.GetMessage().GetQueueId()}
-		if m.GetQueueOffset() != f.ends[at] {
-			continue
+		id := identify(unpacked(m.GetMessage()))
+		at := place{topic: m.GetMessage().GetTopic(), id: m.GetMessage().GetQueueId()}
+		if m.GetQueueOffset() == f.ends[at] {
+			f.addNext(id, stored{at, m.GetQueueOffset()})
 		}
-		if name, ok := strings.CutPrefix(at.topic, rocketmq.DeadLetterPrefix); ok {
-			f.dead[inGroup{name, id}] = true
-		} else if at.topic == id.topic() {
-			f.copies[id] = append(f.copies[id], stored{at, m.GetQueueOffset()})
-		}
-		f.ends[at]++
 	}
+}
+
+func (f *facts) addNext(m message, c stored) {
+	if name, ok := strings.CutPrefix(c.topic, rocketmq.DeadLetterPrefix); ok {
+		f.dead[inGroup{name, m}] = true
+	} else if c.topic == m.topic() {
+		f.copies[m] = append(f.copies[m], c)
+	}
+	f.ends[c.place] = c.offset + 1
 }
 
 // unpacked returns a body as it was sent. An orderly consumer of the classic Java client compresses a large one that

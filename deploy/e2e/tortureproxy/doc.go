@@ -24,6 +24,12 @@
 //	upgrade  a group of release 2 is upgraded node by node, with changes of the master in both directions
 //	secure   such a group is upgraded, gets rights and TLS, a new secret and a new cluster key; no send may fail
 //
+// Three scenes have pairs without ha.failover:
+//
+//	pairs      a sync and an async pair under the steps in steps.go; classic clients send sync, async, one-way and by key
+//	standin    the master is killed under consumers with a backlog; new ones start, and the master returns
+//	slaveread  with slaveReadEnable a slave serves an old backlog, and is killed during a second one
+//
 // With -form broker each node is one process, so a fault of one service is one of all three, and the upgrade turns the
 // separate services of release 2 into brokers.
 package main

@@ -139,15 +139,7 @@ func (r *run) operations(ctx context.Context) []step {
 		return func() error { r.load.order(r.load.clients[0], fragile.topic, kind); return nil }
 	}
 	resize := func(topic string, read, write int32) func() error {
-		return func() error {
-			if err := r.collect(ctx); err != nil {
-				return err
-			}
-			r.facts.readable[topic] = read
-			_, err := r.Config.Topics().Update(ctx, &config.Topic{Name: topic, ReadQueues: read, WriteQueues: write},
-				[]string{"read_queues", "write_queues"}, false, config.Condition{})
-			return err
-		}
+		return func() error { return r.resize(ctx, topic, read, write) }
 	}
 	reset := func(g, other group, back time.Duration) func() error {
 		return func() error { return errors.Join(r.reset(ctx, g, back), r.reset(ctx, other, back)) }
@@ -171,6 +163,18 @@ func (r *run) operations(ctx context.Context) []step {
 	}
 }
 
+// resize gives a topic so many queues in each broker group.
+func (r *run) resize(ctx context.Context, topic string, read, write int32) error {
+	err := r.collect(ctx)
+	r.facts.readable[topic] = read
+	for _, b := range r.brokers {
+		_, failed := b.Config.Topics().Update(ctx, &config.Topic{Name: topic, ReadQueues: read, WriteQueues: write},
+			[]string{"read_queues", "write_queues"}, false, config.Condition{})
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
 // reset moves a group to the end of its topic, or to so long ago.
 func (r *run) reset(ctx context.Context, g group, back time.Duration) error {
 	_, removed, err := r.reported(ctx, g)
@@ -182,15 +186,18 @@ func (r *run) reset(ctx context.Context, g group, back time.Duration) error {
 	if back > 0 {
 		req.To = &configsyncv1.ResetRequest_Time{Time: timestamppb.New(time.Now().Add(-back))}
 	}
-	offsets, err := r.Config.Offsets().Reset(ctx, req)
-	if err = errors.Join(err, r.collect(ctx)); err != nil {
-		return err
-	}
-	for _, o := range offsets {
-		at := place{g.topic, o.GetQueueId()}
-		from := max(o.GetOldOffset(), r.facts.begins[at]) // what was removed before is counted as that
-		r.facts.skipped = append(r.facts.skipped, span{g.name, at, from, o.GetNewOffset()})
-		r.facts.replayed = append(r.facts.replayed, span{g.name, at, o.GetNewOffset(), r.facts.ends[at]})
+	for _, b := range r.brokers {
+		now := time.Now().Truncate(time.Millisecond) // as in the history
+		offsets, err := b.Config.Offsets().Reset(ctx, req)
+		if err = errors.Join(err, r.collect(ctx)); err != nil {
+			return err
+		}
+		for _, o := range offsets {
+			at := place{b.name, g.topic, o.GetQueueId()}
+			from := max(o.GetOldOffset(), r.facts.begins[at]) // what was removed before is counted as that
+			r.facts.skipped = append(r.facts.skipped, span{g.name, at, from, o.GetNewOffset(), now})
+			r.facts.replayed = append(r.facts.replayed, span{g.name, at, o.GetNewOffset(), r.facts.ends[at], now})
+		}
 	}
 	return nil
 }
@@ -201,7 +208,7 @@ func (r *run) flood(ctx context.Context) error {
 	if err := r.collect(ctx); err != nil {
 		return err
 	}
-	began, before := time.Now(), r.facts.ends[place{push.topic, 0}]
+	began, before := time.Now(), r.facts.ends[place{topic: push.topic}]
 	for i := range 8 * (logSize + 2) {
 		if _, err := producer.Put(ctx, &client.Message{Topic: "filler", Body: filler}); err != nil {
 			return err
@@ -215,7 +222,7 @@ func (r *run) flood(ctx context.Context) error {
 	var err error
 	waited := r.Await(ctx, "retention", func() bool {
 		err = r.collect(ctx)
-		return err != nil || r.facts.begins[place{push.topic, 0}] >= before
+		return err != nil || r.facts.begins[place{topic: push.topic}] >= before
 	})
 	r.floods = append(r.floods, cluster.Span{From: began, To: time.Now()})
 	return errors.Join(err, waited)

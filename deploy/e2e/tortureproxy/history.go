@@ -13,6 +13,7 @@ import (
 type story struct {
 	consumed, failed int
 	parked           bool
+	began            time.Time // when a listener last got it
 	first            time.Time // its first consumption
 	line             int       // of that
 }
@@ -22,12 +23,15 @@ type inGroup struct {
 	message
 }
 
-// overlap is a listener that began while another one of the same message group ran.
+// overlap is a listener that began while another one of its group ran.
 type overlap struct {
 	at           time.Time
 	group        string
 	began, other message
 }
+
+// listener is a member at work on a message group.
+type listener struct{ client, group, stream string }
 
 // history is what the clients have written so far.
 type history struct {
@@ -39,15 +43,17 @@ type history struct {
 	sentAt   map[message]time.Time
 	stories  map[inGroup]story
 	counts   map[string]int         // by "WHAT", and by "CLIENT WHAT GROUP"
-	running  map[string]message     // in the ordered groups, by "GROUP STREAM"
-	sends    map[string][]time.Time // when they were confirmed, by client
-	overlaps []overlap
+	running  map[listener]message   // in the ordered groups
+	times    map[string][]time.Time // of confirmed sends by client, and of consumptions by "consumed GROUP"
+	unsent   []time.Time
+	overlaps []overlap // in one message group
+	sides    []overlap // of two members, in different message groups
 }
 
 func newHistory(in io.Reader) *history {
 	return &history{
 		in: bufio.NewReader(in), sentAt: map[message]time.Time{}, stories: map[inGroup]story{},
-		counts: map[string]int{}, running: map[string]message{}, sends: map[string][]time.Time{},
+		counts: map[string]int{}, running: map[listener]message{}, times: map[string][]time.Time{},
 	}
 }
 
@@ -76,8 +82,13 @@ func (h *history) add(line string) error {
 	switch what {
 	case "sent":
 		h.sent, h.sentAt[e.message] = append(h.sent, e.message), at
-		h.sends[client] = append(h.sends[client], at)
+		h.times[client] = append(h.times[client], at)
+	case "unsent":
+		h.unsent = append(h.unsent, at)
+	case "began":
+		s.began = at
 	case "consumed":
+		h.times[what+" "+e.group] = append(h.times[what+" "+e.group], at)
 		if s.consumed++; s.consumed == 1 {
 			s.first, s.line = at, h.lines
 		}
@@ -86,24 +97,39 @@ func (h *history) add(line string) error {
 	case "parked":
 		s.parked = true
 	}
-	if h.stories[e] = s; !isOrdered(e.group) {
-		return nil
-	}
-	key := e.group + " " + e.stream
-	if other, busy := h.running[key]; busy && what == "began" {
-		h.overlaps = append(h.overlaps, overlap{at, e.group, e.message, other})
-	}
-	if delete(h.running, key); what == "began" {
-		h.running[key] = e.message
+	switch h.stories[e] = s; {
+	case !isOrdered(e.group):
+	case what == "began":
+		h.begin(listener{client, e.group, e.stream}, e.message, at)
+	default:
+		delete(h.running, listener{client, e.group, e.stream})
 	}
 	return nil
 }
 
-// backAfter returns how long after a fault a client's sends were confirmed again: the end of the longest pause that
+// begin notes which listeners of an ordered group run beside a new one.
+func (h *history) begin(l listener, m message, at time.Time) {
+	for other, busy := range h.running {
+		switch {
+		case other.group != l.group:
+		case other.stream == l.stream:
+			h.overlaps = append(h.overlaps, overlap{at, l.group, m, busy})
+		case other.client != l.client:
+			h.sides = append(h.sides, overlap{at, l.group, m, busy})
+		}
+	}
+	h.running[l] = m
+}
+
+func (o overlap) String() string {
+	return fmt.Sprintf("%v began beside %v in group %s at %s", o.began, o.other, o.group, o.at.Format("15:04:05.0"))
+}
+
+// backAfter returns how long after a fault the events of a key of times went on: the end of the longest pause that
 // began before until. A pause that has not ended yet lasts until now.
-func (h *history) backAfter(client string, fault, until time.Time) (back time.Duration) {
+func (h *history) backAfter(key string, fault, until time.Time) (back time.Duration) {
 	last, longest := fault, time.Duration(0)
-	for _, at := range append(slices.Clone(h.sends[client]), time.Now()) {
+	for _, at := range append(slices.Clone(h.times[key]), time.Now()) {
 		if pause := at.Sub(last); pause > longest && last.Before(until) {
 			longest, back = pause, at.Sub(fault)
 		}
@@ -114,16 +140,17 @@ func (h *history) backAfter(client string, fault, until time.Time) (back time.Du
 	return back
 }
 
-// disordered returns the confirmed messages that an ordered group has consumed after a later one of their stream. It
-// passes over those that exempt names.
-func (h *history) disordered(g group, exempt func(story) bool) (all []string) {
-	latest := map[string]int{} // line, by stream
+// disordered returns the confirmed messages that an ordered group has consumed after a later one of their lane. It
+// passes over those whose lane is empty.
+func (h *history) disordered(g group, laneOf func(message, story) string) (all []string) {
+	latest := map[string]int{} // line, by lane
 	for _, m := range h.sent {
-		if s := h.stories[inGroup{g.name, m}]; s.consumed > 0 && !exempt(s) {
-			if s.line < latest[m.stream] {
+		s := h.stories[inGroup{g.name, m}]
+		if lane := laneOf(m, s); s.consumed > 0 && lane != "" {
+			if s.line < latest[lane] {
 				all = append(all, fmt.Sprintf("%v in group %s, line %d of the history", m, g.name, s.line))
 			}
-			latest[m.stream] = max(latest[m.stream], s.line)
+			latest[lane] = max(latest[lane], s.line)
 		}
 	}
 	return all

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 )
 
@@ -63,11 +65,16 @@ func (m message) topic() string {
 	return topic
 }
 
+// oneWay reports whether the message is sent without an answer. For its client it is "sent" once it is written.
+func (m message) oneWay() bool { return strings.HasSuffix(m.stream, "-oneway") }
+
 // load tells the clients what to send. Its methods may be called concurrently.
 type load struct {
 	// troubled has listeners fail and take up to a second; otherwise each takes work.
 	troubled bool
 	work     time.Duration
+	// allWays has classic clients also send async and one-way, and more often than the gRPC clients.
+	allWays bool
 
 	mu      sync.Mutex
 	clients []*program
@@ -100,6 +107,8 @@ func (l *load) order(p *program, topic, kind string) {
 	m, work, padding := message{stream: topic + "-" + p.name}, l.work, ""
 	if topic == fifo.topic {
 		m.stream += fmt.Sprint(rand.N(8))
+	} else if l.allWays && p.classic {
+		m.stream += []string{"", "-async", "-oneway"}[rand.N(3)]
 	}
 	if kind == "" {
 		kind = l.draw(topic)
@@ -110,11 +119,40 @@ func (l *load) order(p *program, topic, kind string) {
 	if l.troubled && rand.N(50) == 0 {
 		padding = strings.Repeat("x", 40<<10)
 	}
-	l.numbers[m.stream]++
-	m.number = l.numbers[m.stream]
-	l.kinds[m] = kind
 	// A client that has ended is noticed by run.await.
-	_, _ = fmt.Fprintln(p.input, topic, m.stream, m.number, kind, work.Milliseconds(), padding)
+	_, _ = fmt.Fprintln(p.input, l.next(m.stream, kind, work, padding))
+}
+
+// next returns the body of a stream's next message. It needs the lock.
+func (l *load) next(stream, kind string, work time.Duration, padding string) string {
+	l.numbers[stream]++
+	m := message{stream, l.numbers[stream]}
+	l.kinds[m] = kind
+	return fmt.Sprintf("%s %s %d %s %d %s", m.topic(), stream, m.number, kind, work.Milliseconds(), padding)
+}
+
+// fill puts so many messages of 1 KiB into a queue, past the proxies.
+func (r *run) fill(ctx context.Context, b *broker, at place, count int) error {
+	stream, padding := fmt.Sprintf("%s-go-%s%d", at.topic, b.name, at.id), strings.Repeat("x", 1<<10)
+	all := make([]*client.Message, count)
+	r.load.mu.Lock()
+	for i := range all {
+		body := r.load.next(stream, "good", r.load.work, padding)
+		all[i] = &client.Message{Topic: at.topic, QueueId: &at.id, Tag: "good", Body: []byte(body)}
+	}
+	r.load.mu.Unlock()
+	for batch := range slices.Chunk(all, 100) {
+		results, err := b.Client.Producer(client.ProducerOptions{}).PutBatch(ctx, batch)
+		if err != nil {
+			return fmt.Errorf("fill %v: %w", at, err)
+		}
+		for i, result := range results {
+			if result.GetStatus() == client.StatusOK {
+				r.note("sent", "-", identify(batch[i].GetBody()))
+			}
+		}
+	}
+	return nil
 }
 
 func (l *load) draw(topic string) string {
@@ -136,12 +174,12 @@ func (l *load) draw(topic string) string {
 	return "good"
 }
 
-// run has each client send so many messages a second to each topic, and a classic one a third of that.
+// run has the clients of one protocol send so many messages a second to each topic, and the others a third of that.
 func (l *load) run(ctx context.Context, rate int, topics ...string) {
 	for i := 0; backoff.Sleep(ctx, time.Second/time.Duration(rate)); i++ {
 		for _, p := range l.clients {
 			for _, topic := range topics {
-				if !p.classic || i%3 == 0 {
+				if p.classic == l.allWays || i%3 == 0 {
 					l.order(p, topic, "")
 				}
 			}
@@ -152,7 +190,7 @@ func (l *load) run(ctx context.Context, rate int, topics ...string) {
 // parker is the member of the group parking.
 type parker struct {
 	co   *coordinator.Client
-	note func(what string, m message)
+	note func(what, group string, m message)
 
 	mu     sync.Mutex
 	parked map[string]message // by handle
@@ -175,7 +213,7 @@ func (p *parker) run(ctx context.Context) {
 				p.mu.Lock()
 				p.parked[d.Handle] = m
 				p.mu.Unlock()
-				p.note("parked", m)
+				p.note("parked", parking.name, m)
 			}
 		}
 	}
@@ -183,7 +221,7 @@ func (p *parker) run(ctx context.Context) {
 
 func (p *parker) finish(ctx context.Context, handle string, m message) {
 	if p.co.Ack(ctx, parking.name, parking.topic, handle)[0] == nil {
-		p.note("consumed", m)
+		p.note("consumed", parking.name, m)
 	}
 }
 

@@ -166,7 +166,7 @@ func (r *run) rotateSecret(ctx context.Context) error {
 	}
 	for _, p := range r.load.clients {
 		if p.name == "python" {
-			p.words[slices.Index(p.words, r.links[1].Addr()+";"+r.links[0].Addr())] = both.Addr()
+			p.words[slices.Index(p.words, r.endpoints[1])] = both.Addr()
 		}
 	}
 	return errors.Join(r.restartClients(ctx), set(&configsyncv1.SetSecret{}))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,34 +30,65 @@ type program struct {
 	classic bool
 }
 
-// start starts the broker group, and then proxies and clients. They end with ctx.
-func (r *run) start(ctx context.Context, l *cluster.Launcher) error {
+// broker is a broker group.
+type broker struct {
+	*cluster.Cluster
+	name   string // empty for the only one
+	master int    // when it was last ready
+
+	// In the scene pairs: the master's log, as far as it was read.
+	log []entry
+	end int64
+}
+
+func (b *broker) ready(ctx context.Context) (err error) {
+	b.master, err = b.Ready(ctx)
+	return err
+}
+
+// fileSettings let a log have many files.
+var fileSettings = []string{fmt.Sprint("mappedFileSizeCommitLog=", fileSize), "maxMessageSize=256KiB"}
+
+// openHistory creates the history, which is closed when ctx ends, and the facts.
+func (r *run) openHistory(ctx context.Context) error {
 	file, err := os.OpenFile(filepath.Join(r.dir, "history"), os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
 	context.AfterFunc(ctx, func() { _ = file.Close() })
-	r.history, r.removedBeforeReset = newHistory(&tail{file: file}), map[group]int64{}
-	r.facts = &facts{
-		kind: r.load.kind, copies: map[message][]stored{}, dead: map[inGroup]bool{}, begins: map[place]int64{},
-		ends: map[place]int64{}, readable: map[string]int32{push.topic: 4, fifo.topic: 4, tx.topic: 4},
+	r.historyFile, r.history, r.removedBeforeReset = file, newHistory(&tail{file: file}), map[group]int64{}
+	r.facts = newFacts(r.load.kind)
+	return nil
+}
+
+// note adds an event of this program to the history.
+func (r *run) note(what, group string, m message) {
+	_, _ = fmt.Fprintln(r.historyFile, time.Now().UnixMilli(), "go", what, group, m.stream, m.number) // else it is missing
+}
+
+// startOnly starts the only broker group of a scene, with these settings of its storages.
+func (r *run) startOnly(ctx context.Context, l *cluster.Launcher, nodes int, settings ...string) (err error) {
+	r.Cluster, err = l.Start(ctx, nodes, append(settings, fileSettings...)...)
+	if r.brokers = []*broker{{Cluster: r.Cluster}}; err != nil {
+		return err
 	}
-	r.Cluster, err = l.Start(ctx, 3,
-		fmt.Sprint("mappedFileSizeCommitLog=", fileSize), "maxMessageSize=256KiB",
+	return r.createTables(ctx, r.Cluster)
+}
+
+// startThree starts a group of three nodes, and then proxies and clients. They end with ctx.
+func (r *run) startThree(ctx context.Context, l *cluster.Launcher) error {
+	err := r.startOnly(ctx, l, 3,
 		fmt.Sprintf("maxLogSize=%dMiB", logSize), "transactionTimeOut=2s", "transactionCheckInterval=4s")
-	if err == nil {
-		err = r.createTables(ctx)
-	}
 	if err == nil {
 		err = r.startProxies(ctx)
 	}
 	if err == nil && slices.Contains(r.groups, parking) {
-		err = r.startParker(ctx, file)
+		err = r.startParker(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	return r.startClients(ctx, file.Name())
+	return r.startClients(ctx)
 }
 
 // startProxies starts two, and the links to them. Classic clients have one address for both.
@@ -73,8 +105,11 @@ func (r *run) startProxies(ctx context.Context) error {
 			return err
 		}
 		if r.links = append(r.links, link); len(targets) > 1 {
-			settings = []string{"classic.advertise=" + link.Addr()}
+			r.nameServer, settings = link.Addr(), []string{"classic.advertise=" + link.Addr()}
 		}
+	}
+	for i := range r.endpoints {
+		r.endpoints[i] = r.links[i].Addr() + ";" + r.links[1-i].Addr()
 	}
 	for _, n := range r.Nodes[:2] {
 		if err := r.AddProxy(ctx, n, settings...); err != nil {
@@ -101,16 +136,17 @@ func (t *tail) Read(b []byte) (int, error) {
 
 func (r *run) stop(cancel func()) {
 	cancel()
-	if r.background.Wait(); r.Cluster != nil {
-		_ = r.Close() // nothing is sent any more
+	r.background.Wait()
+	for _, b := range r.brokers {
+		_ = b.Close() // nothing is sent any more
 	}
 }
 
-func (r *run) createTables(ctx context.Context) error {
-	err := errors.Join(r.AddTopic(ctx, push.topic, "MIXED"), r.AddTopic(ctx, fifo.topic, "FIFO"),
-		r.AddTopic(ctx, tx.topic, "TRANSACTION"), r.AddTopic(ctx, "filler", "NORMAL"))
+func (r *run) createTables(ctx context.Context, c *cluster.Cluster) error {
+	err := errors.Join(c.AddTopic(ctx, push.topic, "MIXED"), c.AddTopic(ctx, fifo.topic, "FIFO"),
+		c.AddTopic(ctx, tx.topic, "TRANSACTION"), c.AddTopic(ctx, "filler", "NORMAL"))
 	for _, g := range r.groups {
-		_, failed := r.Config.Groups().Create(ctx, &config.Group{
+		_, failed := c.Config.Groups().Create(ctx, &config.Group{
 			Name: g.name, ConsumeMessageOrderly: g == fifo, RetryMaxTimes: new(int32(g.retries)),
 			RetryPolicyJson: `{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[1000]}}`,
 		}, nil)
@@ -119,16 +155,14 @@ func (r *run) createTables(ctx context.Context) error {
 	return err
 }
 
-func (r *run) startParker(ctx context.Context, history io.Writer) error {
+func (r *run) startParker(ctx context.Context) error {
 	co, err := coordinator.Dial(coordinator.Options{
 		Storage: client.Options{Addresses: r.Addrs}, Config: config.Options{Addresses: r.SyncAddrs},
 	})
 	if err != nil {
 		return err
 	}
-	r.parker = &parker{co: co, parked: map[string]message{}, note: func(what string, m message) {
-		_, _ = fmt.Fprintln(history, time.Now().UnixMilli(), "go", what, parking.name, m.stream, m.number) // else it is missing
-	}}
+	r.parker = &parker{co: co, parked: map[string]message{}, note: r.note}
 	r.background.Go(func() {
 		r.parker.run(ctx)
 		_ = co.Close()
@@ -136,40 +170,55 @@ func (r *run) startParker(ctx context.Context, history io.Writer) error {
 	return nil
 }
 
-func (r *run) startClients(ctx context.Context, history string) error {
-	programs, err := clients.Steady(ctx, r.dir)
+// install prepares the programs of the clients.
+func (r *run) install(ctx context.Context) (err error) {
+	if r.programs, err = clients.Steady(ctx, r.dir); err != nil || !slices.Contains(r.groups, classic) {
+		return err
+	}
+	more, err := clients.SteadyClassic(ctx, r.dir)
+	maps.Copy(r.programs, more)
+	return err
+}
+
+func (r *run) startClients(ctx context.Context) error {
+	err := r.install(ctx)
+	for i, name := range []string{"java", "python"} {
+		if err == nil {
+			_, err = r.startClient(ctx, name, r.endpoints[i], r.among(push, simple, fifo, tx)...)
+		}
+	}
 	if err != nil {
 		return err
 	}
-	arguments := func(first int, groups ...group) []string {
-		return argumentsOf(r.links[first].Addr()+";"+r.links[1-first].Addr(), history, groups)
-	}
-	shared, script := r.groups[:min(len(r.groups), 4)], programs["python"]
-	for name, words := range map[string][]string{
-		"python": slices.Concat(script, arguments(1, shared...)),
-		"java":   slices.Concat(programs["java"], arguments(0, shared...)),
-	} {
-		p, err := r.startProgram(ctx, name, words)
-		if err != nil {
-			return err
-		}
-		r.load.clients = append(r.load.clients, p)
-	}
 	if slices.Contains(r.groups, fragile) {
-		r.background.Go(func() { r.supervise(ctx, slices.Concat(script, arguments(0, fragile))) })
+		r.background.Go(func() { r.supervise(ctx, r.command("python", r.endpoints[0], fragile)) })
 	}
 	if slices.Contains(r.groups, classic) {
-		return r.startClassic(ctx, history)
+		return r.startClassic(ctx)
 	}
 	return nil
 }
 
-func argumentsOf(address, history string, groups []group) []string {
-	words := []string{address, history}
+// among returns those of some groups that the scene has.
+func (r *run) among(some ...group) []group {
+	return slices.DeleteFunc(slices.Clone(r.groups), func(g group) bool { return !slices.Contains(some, g) })
+}
+
+func (r *run) command(name, address string, groups ...group) []string {
+	words := slices.Concat(r.programs[name], []string{address, r.historyFile.Name()})
 	for _, g := range groups {
 		words = append(words, g.name+":"+g.topic+":"+g.tags())
 	}
 	return words
+}
+
+// startClient starts one that takes part in the load, as a member of these groups.
+func (r *run) startClient(ctx context.Context, name, address string, groups ...group) (*program, error) {
+	p, err := r.startProgram(ctx, name, r.command(name, address, groups...))
+	if err == nil {
+		p.classic, r.load.clients = slices.Contains(classicClients, name), append(r.load.clients, p)
+	}
+	return p, err
 }
 
 func (r *run) startProgram(ctx context.Context, name string, words []string) (*program, error) {

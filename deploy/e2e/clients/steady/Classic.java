@@ -19,6 +19,7 @@ import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
+import org.apache.rocketmq.client.producer.SendCallback;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.client.producer.TransactionListener;
@@ -27,7 +28,10 @@ import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.remoting.RPCHook;
 
-/** Steady.java for the classic client. The groups of the topic fifo are orderly. Its timeouts are the defaults. */
+/**
+ * Steady.java for the classic client. The groups of the topic fifo are orderly, and a stream whose name ends with
+ * -async or -oneway is sent that way. Its timeouts are the defaults.
+ */
 public class Classic implements TransactionListener {
     private static final String NAME = "classic";
     private static final int RETRIES = 3;
@@ -67,6 +71,10 @@ public class Classic implements TransactionListener {
         c.setNamesrvAddr(address);
         c.setMaxReconsumeTimes(RETRIES);
         c.subscribe(topic, tags);
+        if (System.getenv("STEADY_SLOW") != null) {
+            c.setConsumeThreadMin(1);
+            c.setPullThresholdForQueue(8);
+        }
         if (topic.equals("fifo")) {
             c.registerMessageListener((MessageListenerOrderly) (messages, context) -> work(group, messages.get(0))
                 ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT);
@@ -104,7 +112,28 @@ public class Classic implements TransactionListener {
         if (body[3].equals("delayed")) {
             m.setDelayTimeLevel(2);
         }
+        SendCallback outcome = new SendCallback() {
+            @Override
+            public void onSuccess(SendResult result) {
+                note(result.getSendStatus() == SendStatus.SEND_OK ? "sent" : "unsent", "-", body);
+            }
+
+            @Override
+            public void onException(Throwable e) {
+                System.err.println(body[1] + " " + body[2] + ": " + e);
+                note("unsent", "-", body);
+            }
+        };
         try {
+            if (body[1].endsWith("-oneway")) {
+                producer.sendOneway(m);
+                note("sent", "-", body);
+                return;
+            }
+            if (body[1].endsWith("-async")) {
+                producer.send(m, outcome);
+                return;
+            }
             SendResult result = switch (body[0]) {
                 case "tx" -> producer.sendMessageInTransaction(m, null);
                 case "fifo" -> {
@@ -113,10 +142,9 @@ public class Classic implements TransactionListener {
                 }
                 default -> producer.send(m);
             };
-            note(result.getSendStatus() == SendStatus.SEND_OK ? "sent" : "unsent", "-", body);
+            outcome.onSuccess(result);
         } catch (Exception e) {
-            System.err.println(body[1] + " " + body[2] + ": " + e);
-            note("unsent", "-", body);
+            outcome.onException(e);
         }
     }
 

@@ -24,7 +24,10 @@ import org.apache.rocketmq.client.apis.producer.Producer;
 import org.apache.rocketmq.client.apis.producer.Transaction;
 import org.apache.rocketmq.client.apis.producer.TransactionResolution;
 
-/** The same program as steady.py, but it leaves open transactions to the checks. */
+/**
+ * The same program as steady.py, but it leaves open transactions to the checks. With STEADY_SLOW in the environment, a
+ * push consumer has one thread and a small cache.
+ */
 public class Steady {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
     private static FileOutputStream history;
@@ -58,8 +61,11 @@ public class Steady {
     private static void consume(ClientConfiguration c, String group, Map<String, FilterExpression> topics)
         throws ClientException {
         if (!group.equals("simple")) {
-            PROVIDER.newPushConsumerBuilder().setClientConfiguration(c).setConsumerGroup(group)
-                .setSubscriptionExpressions(topics)
+            var push = PROVIDER.newPushConsumerBuilder();
+            if (System.getenv("STEADY_SLOW") != null) {
+                push.setConsumptionThreadCount(1).setMaxCacheMessageCount(32);
+            }
+            push.setClientConfiguration(c).setConsumerGroup(group).setSubscriptionExpressions(topics)
                 .setMessageListener(m -> work(group, m) ? ConsumeResult.SUCCESS : ConsumeResult.FAILURE).build();
             return;
         }

@@ -130,11 +130,25 @@ func (a *application) send(line string) {
 	case body[0] == "fifo":
 		m.WithShardingKey(body[1]).WithProperty("__SHARDINGKEY", body[1]) // the second is the message group of gRPC
 	}
-	if r, err := a.put(m); err != nil || r.Status != primitive.SendOK {
-		log.Println(body[1], body[2], r, err)
-		a.note("unsent", "-", body)
-	} else {
-		a.note("sent", "-", body)
+	ctx := context.Background()
+	outcome := func(_ context.Context, r *primitive.SendResult, err error) {
+		if err != nil || r.Status != primitive.SendOK {
+			log.Println(body[1], body[2], r, err)
+			a.note("unsent", "-", body)
+		} else {
+			a.note("sent", "-", body)
+		}
+	}
+	switch {
+	case strings.HasSuffix(body[1], "-oneway"):
+		outcome(ctx, &primitive.SendResult{Status: primitive.SendOK}, a.producer.SendOneWay(ctx, m))
+	case strings.HasSuffix(body[1], "-async"):
+		if err := a.producer.SendAsync(ctx, outcome, m); err != nil {
+			outcome(ctx, nil, err)
+		}
+	default:
+		r, err := a.put(m)
+		outcome(ctx, r, err)
 	}
 }
 

@@ -1,0 +1,240 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/pkg/backoff"
+)
+
+// fullLength is the duration from which on the scene pairs ends only when it has played each step.
+const fullLength = 10 * time.Minute
+
+// pairs is the scene of that name.
+type pairs struct {
+	*run
+	dice        *rand.Rand
+	long, short time.Duration // of outages
+
+	writable        map[string]int32 // queues, by topic
+	outages, killed cluster.Spans
+	proxiesKilled   cluster.Spans
+	remaps          []time.Time // when the FIFO topic got other queues
+	tails           []entry     // all that was truncated
+	afterRetirement []string    // what a group still had or got when it could be removed
+}
+
+// startPairs starts a sync and an async pair, and the clients. Each node has a proxy. All are behind one address, and
+// behind one more for each broker group.
+func (r *run) startPairs(ctx context.Context, _ *cluster.Launcher) error {
+	var storages, syncs, proxies []string
+	for _, role := range []string{"SYNC_MASTER", "ASYNC_MASTER"} {
+		name := strings.ToLower(strings.TrimSuffix(role, "_MASTER"))
+		l := cluster.NewLauncher(r.bin, filepath.Join(r.dir, name))
+		l.Form, l.Broker = r.form, name
+		b := &broker{Cluster: l.Group(2, append([]string{"ha.masterRole=" + role}, fileSettings...)...), name: name}
+		b.Nodes[0].Set(cluster.Storage, "brokerRole="+role)
+		b.AddSyncs()
+		for _, n := range b.Nodes {
+			storages, syncs = append(storages, name+"/"+n.Addr), append(syncs, name+"/"+n.SyncAddr)
+			proxies = append(proxies, n.ProxyAddr)
+		}
+		r.brokers = append(r.brokers, b)
+	}
+	r.Cluster = r.brokers[0].Cluster
+	all, err := r.Link(proxies...)
+	if err != nil {
+		return err
+	}
+	r.nameServer, r.endpoints = all.Addr(), [2]string{all.Addr(), all.Addr()}
+	err = r.addProxies("storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
+	for _, b := range r.brokers {
+		err = errors.Join(err, b.Heal(), b.Connect(ctx, 0))
+	}
+	for _, b := range r.brokers {
+		err = inTurn(func() error { return err }, func() error { return b.ready(ctx) },
+			func() error { return r.createTables(ctx, b.Cluster) })
+	}
+	if err != nil {
+		return err
+	}
+	return r.startClients(ctx)
+}
+
+// addProxies gives each node a proxy with these settings, and with a port for each broker group.
+func (r *run) addProxies(settings ...string) error {
+	nodes := r.nodes()
+	listen, advertise := make([][]string, len(nodes)), []string(nil)
+	for _, b := range r.brokers {
+		ports := make([]string, len(nodes))
+		for i := range nodes {
+			ports[i] = r.Addr()
+			listen[i] = append(listen[i], b.name+"/"+ports[i])
+		}
+		link, err := r.Link(ports...)
+		if err != nil {
+			return err
+		}
+		advertise = append(advertise, b.name+"/"+link.Addr())
+	}
+	for i, n := range nodes {
+		n.Add(cluster.Proxy, settings...)
+		n.Set(cluster.Proxy, "classic.listen="+strings.Join(listen[i], ","), "classic.advertise="+strings.Join(advertise, ","))
+	}
+	return nil
+}
+
+func (r *run) nodes() (all []*cluster.Node) {
+	for _, b := range r.brokers {
+		all = append(all, b.Nodes...)
+	}
+	return all
+}
+
+// inTurn calls the functions until one fails.
+func inTurn(all ...func() error) error {
+	for _, f := range all {
+		if err := f(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// playPairs plays shuffled decks of steps. The pauses of the load do not count as its time.
+func (r *run) playPairs(ctx context.Context) error {
+	seed := cmp.Or(r.seed, rand.Uint64N(1e6)+1)
+	p := &pairs{run: r, dice: rand.New(rand.NewPCG(seed, 0)), long: r.duration / 5}
+	p.writable = maps.Clone(r.facts.readable)
+	p.short = max(p.long/10, 4*time.Second) // a slave stands in after 3 s
+	r.Say("seed %d", seed)
+	deck, err := p.firstDeck(ctx)
+	if err != nil {
+		return err
+	}
+	var names []string
+	defer func() { p.judge(seed, names) }()
+	var played, audited time.Duration
+	least := len(deck)
+	if r.steps == "" && r.duration < fullLength {
+		least = 0
+	}
+	for len(names) < least || r.steps == "" && played < r.duration {
+		if len(deck) == 0 {
+			deck = p.deck(ctx)
+		}
+		if played-audited >= auditEvery {
+			if audited, err = played, r.audit(ctx); err != nil {
+				return err
+			}
+		}
+		began, s := time.Now(), deck[0]
+		deck, names = deck[1:], append(names, s.name)
+		if err := p.take(ctx, s); err != nil {
+			return fmt.Errorf("step %s: %w", s.name, err)
+		}
+		played += time.Since(began)
+	}
+	return r.audit(ctx)
+}
+
+// firstDeck returns the steps that -steps names, else a shuffled deck.
+func (p *pairs) firstDeck(ctx context.Context) (chosen []step, _ error) {
+	deck := p.deck(ctx)
+	if p.steps == "" {
+		return deck, nil
+	}
+	for name := range strings.SplitSeq(p.steps, ",") {
+		i := slices.IndexFunc(deck, func(s step) bool { return s.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("there is no step %q; see steps.go", name)
+		}
+		chosen = append(chosen, deck[i])
+	}
+	return chosen, nil
+}
+
+// take plays a step, and waits until all nodes and producers are back.
+func (p *pairs) take(ctx context.Context, s step) error {
+	p.Say("%s", s.name)
+	outages := len(p.outages)
+	if err := inTurn(s.do, func() error { return p.awaitClients(ctx) }); err != nil {
+		return err
+	}
+	if len(p.outages) > outages {
+		p.outages[outages].To = time.Now()
+	}
+	backoff.Sleep(ctx, p.short/2)
+	// A one-way send is lost with the proxy that has it, and so is one into a connection whose end is not known yet.
+	p.history.read()
+	for m, at := range p.history.sentAt {
+		if m.oneWay() && p.proxiesKilled.Near(at, time.Second, time.Second) {
+			p.facts.lost[m] = cmp.Or(p.facts.lost[m], untaken)
+		}
+	}
+	return ctx.Err()
+}
+
+// disturb notes that sends may fail from now until the end of the step.
+func (p *pairs) disturb() {
+	p.outages = append(p.outages, cluster.Span{From: time.Now(), To: time.Now()})
+}
+
+// kill is kill -9.
+func (p *pairs) kill(all ...*faults.Process) {
+	p.disturb()
+	span := cluster.Span{From: time.Now()}
+	faults.Kill(all...)
+	span.To = time.Now()
+	p.killed = append(p.killed, span)
+	if slices.ContainsFunc(p.nodes(), func(n *cluster.Node) bool { return slices.Contains(all, n.Process(cluster.Proxy)) }) {
+		p.proxiesKilled = append(p.proxiesKilled, span)
+	}
+}
+
+// judge adds what the account does not show.
+func (p *pairs) judge(seed uint64, steps []string) {
+	h := p.history
+	p.Note("pairs: seed; steps", "%d; %d", seed, len(steps))
+	p.Note("pairs: sends that failed while all nodes ran", "%d", len(slices.DeleteFunc(slices.Clone(h.unsent),
+		func(at time.Time) bool { return p.outages.Near(at, 0, 3*time.Second) })))
+	var log []entry
+	for _, b := range p.brokers {
+		log = append(log, b.log...)
+	}
+	queues, ways := map[message]place{}, map[string]int{}
+	for _, e := range slices.Concat(p.tails, log) {
+		if e.place.topic == fifo.topic {
+			queues[e.message] = e.place
+		}
+	}
+	for _, m := range h.sent {
+		if strings.HasPrefix(m.stream, "normal-classic") && len(p.facts.copies[m]) > 0 {
+			ways[m.stream]++
+		}
+	}
+	p.Check("pairs: ways in which the classic clients have stored messages", len(ways), "6", len(ways) == 6)
+	var excess []string
+	most := 0
+	for _, g := range p.groups {
+		some, n := excessCopies(g, log, h, p.killed)
+		excess, most = append(excess, some...), max(most, n)
+		all, of := p.repeats(g, func(message, story) bool { return true })
+		p.Note("pairs: repeats, group "+g.name, "%d of %d", len(all), of)
+	}
+	p.Note("pairs: most retries and dead letters of a message in a group", "%d", most)
+	p.None("pairs: more copies than attempts", excess)
+	p.None("pairs: keys that changed their queue without a resize or a retirement", movedKeys(queues, h, p.remaps))
+	p.None("pairs: two members in one ordered queue", sharedQueues(queues, h))
+	p.None("pairs: messages left in, or sent to, a group that could be removed", p.afterRetirement)
+}
