@@ -312,7 +312,7 @@ func logLevel(c codes.Code) slog.Level {
 	switch c {
 	case codes.Internal, codes.DataLoss, codes.Unknown:
 		return slog.LevelError
-	case codes.OK, codes.Canceled:
+	case codes.OK, codes.Canceled, codes.NotFound: // proxies ask each second for entries that need not exist
 		return slog.LevelDebug
 	default:
 		return slog.LevelInfo

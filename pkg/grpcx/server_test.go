@@ -258,10 +258,12 @@ func TestLogsOnlyWhatMatters(t *testing.T) {
 	client, _ := f.dial(t, grpcx.ClientOptions{})
 	call := func() { _, _ = client.UnaryCall(t.Context(), &pb.SimpleRequest{}) }
 	call()
+	fail = errdefs.New(errdefs.NotFound, "NOT_HERE", "not here")
+	call()
 	if got := log.String(); got != "" {
-		t.Errorf("a good call is logged: %s", got)
+		t.Errorf("a good call, or one that found nothing, is logged: %s", got)
 	}
-	wait = 60 * time.Millisecond
+	wait, fail = 60*time.Millisecond, nil
 	call()
 	if got := log.String(); !strings.Contains(got, `level=INFO msg="slow call"`) || !strings.Contains(got, "UnaryCall") {
 		t.Errorf("slow call: %s", got)
