@@ -58,6 +58,13 @@ func (j *journal) add(reports []*report, resp *configsyncv1.SettleResponse) {
 	}
 }
 
+// miss notes that reports have reached no coordinator. The version of a snapshot is its time.
+func (j *journal) miss(now time.Time) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.forgotten = max(j.forgotten, now.UnixMilli())
+}
+
 // since returns the reports that a snapshot of this version may lack, and whether they are all.
 func (j *journal) since(version int64) (reports []*report, end configsyncv1.Replay) {
 	j.mu.Lock()

@@ -200,6 +200,9 @@ func (c *Client) sendRounds() {
 // coordinator would hand out batches again that consumers are working on.
 func (c *Client) postAgain(r *round) {
 	posted := slices.DeleteFunc(slices.Clone(r.reports), func(x *report) bool { return x.GetOutcome() > returned })
+	if len(posted) < len(r.reports) { // not every client repeats an acknowledgement
+		c.journal.miss(time.Now())
+	}
 	passing := outage(r.err) || errdefs.ClassOf(r.err) == errdefs.DeadlineExceeded
 	switch {
 	case len(posted) == 0:

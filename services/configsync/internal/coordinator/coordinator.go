@@ -106,6 +106,8 @@ type Coordinator struct {
 	// milliseconds since 1970.
 	copied  *watermark.Mark
 	askedAt atomic.Int64
+	// olderAskedAt is askedAt of the peers that read only older snapshots.
+	olderAskedAt atomic.Int64
 
 	slaveSince atomic.Pointer[time.Time] // nil while the node leads
 	called     chan struct{}             // capacity 1: a consumer wants the node to stand in

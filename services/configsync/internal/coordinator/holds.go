@@ -29,10 +29,16 @@ func (c *Coordinator) ConfirmCopy(
 		return nil, err
 	}
 	held, err := s.holdUnlessConfirmed(ctx, req.GetGroup(), req.GetTopic(), req.GetCopyEnd(), confirmWait)
-	if held && s.o.StorageRole().Failover { // an elected master has all that was readable, and goes back to no mark
+	if held && !s.marksCount() {
 		return nil, errNoSlaves
 	}
 	return &configsyncv1.ConfirmCopyResponse{Held: held}, err
+}
+
+// marksCount reports whether the next master would go back to marks. An elected one has all that was readable, and
+// does not. Nor does one of release 3.
+func (s *session) marksCount() bool {
+	return !s.o.StorageRole().Failover && time.Since(time.UnixMilli(s.olderAskedAt.Load())) > 2*fetchSilence
 }
 
 // holdUnlessConfirmed marks a group's offsets in a topic and its retry topics, unless a slave has the log up to an end
@@ -70,13 +76,18 @@ func (s *session) missingHolds(group, topic string) (all []table.Reset) {
 	}
 	saved := s.o.Tables.Snapshot(entry.ConsumerOffsets)
 	for _, topic := range stored {
-		offsets := s.o.Tables.Offsets(topic, group)
-		if len(offsets) == 0 && s.o.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
-			offsets = []entry.QueueOffset{{}} // a retry topic in which the group has not committed yet
+		offsets := map[int32]int64{}
+		if t := s.o.Tables.Snapshot(entry.Topics).Topic(topic); t != nil {
+			for id := range t.ReadQueues {
+				offsets[id] = 0 // the group may not have committed there yet
+			}
 		}
-		for _, at := range offsets {
-			hold := table.Reset{Topic: topic, Group: name, Queue: at.Queue, Offset: max(at.Offset, 0)}
-			mark, ok := saved.Offset(topic, name, at.Queue)
+		for _, at := range s.o.Tables.Offsets(topic, group) {
+			offsets[at.Queue] = max(at.Offset, 0)
+		}
+		for id, offset := range offsets {
+			hold := table.Reset{Topic: topic, Group: name, Queue: id, Offset: offset}
+			mark, ok := saved.Offset(topic, name, id)
 			if (!ok || mark.Offset == entry.NoOffset) && hold.Validate() == nil {
 				all = append(all, hold)
 			}

@@ -43,6 +43,9 @@ func (c *Coordinator) FetchSnapshot(
 		s.awaitEnd(stream.Context())
 	}
 	c.askedAt.Store(time.Now().UnixMilli())
+	if req.GetFormat() < format {
+		c.olderAskedAt.Store(time.Now().UnixMilli())
+	}
 	if own := c.file.latest(); !own.after(req.GetEpoch(), req.GetVersion()) {
 		c.copied.Advance(own.version)
 	}

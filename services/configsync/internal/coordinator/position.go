@@ -108,6 +108,7 @@ func (s *session) findStart(ctx context.Context, q groupQueue, resp *position) e
 func (s *session) survey(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim, now *situation) error {
 	now.history, now.standsIn = s.history.id, s.standsIn()
 	now.followed = s.marks.hasFollowed(q, now.at.Epoch, claim.GetBroadcaster())
+	now.broadcast = s.pullers.broadcast(q.group)
 	if now.standsIn {
 		if err := s.awaitEnds(ctx); err != nil {
 			return err

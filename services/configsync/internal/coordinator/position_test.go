@@ -1,8 +1,13 @@
 package coordinator
 
 import (
+	"context"
+	"errors"
+	"math"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -89,6 +94,8 @@ func TestEachBroadcasterFollowsAResetOnce(t *testing.T) {
 		r.verdict(stay, &claim{Committed: 10, Next: 10, Broadcaster: "a"})
 		r.verdict(stay, &claim{Committed: 100, Next: 100, Broadcaster: "a"})
 		r.verdict(move, &claim{Committed: 100, Next: 100, Broadcaster: "b"})
+		r.c.session.Load().pullers.broadcasts.Store("G", true)
+		r.verdict(await, &claim{Committed: 100, Next: 100, Kind: pushKind}) // a, before its heartbeat
 		pass(awayTime + 2*saveInterval)
 		r.check(r.offset("G") == entry.NoOffset, "the offset %d stays, as a lag", r.offset("G"))
 		r.verdict(stay, &claim{Committed: 100, Next: 100, Broadcaster: "c"})
@@ -169,6 +176,8 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 		held := table.Held.Of("G")
 		r.check(!confirm(15) && r.offset(held) == entry.NoOffset, "held although a slave has the copy")
 		r.check(confirm(10), "not held")
+		mark, marked := r.tables.Offset("T", held, 1)
+		r.check(marked && mark.Offset == 0, "a queue without a commit is held at %v", mark)
 		r.commit(8)
 		r.check(confirm(10) && r.offset(held) == 3, "held at %d", r.offset(held))
 
@@ -184,5 +193,19 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 		r.setLog(func(l *storage.Log) { l.Confirmed = 20 })
 		pass(2 * saveInterval)
 		r.check(r.offset(held) == entry.NoOffset && r.offset("G") == 8, "after the slave's return: %d", r.offset(held))
+
+		r.setLog(func(l *storage.Log) { l.Confirmed = 10 })
+		older := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: 2, Epoch: math.MaxInt64}
+		r.must(r.c.FetchSnapshot(older, idleStream{ctx: r.ctx()}))
+		_, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
+		r.check(errors.Is(err, errNoSlaves), "with a slave of release 3, which knows no marks: %v", err)
 	})
 }
+
+// idleStream is that of a peer which is sent nothing.
+type idleStream struct {
+	grpc.ServerStreamingServer[configsyncv1.FetchSnapshotResponse]
+	ctx context.Context
+}
+
+func (s idleStream) Context() context.Context { return s.ctx }

@@ -76,9 +76,11 @@ func (sub *subscription) noteCaller(now int64, id uint64) {
 	c.seen[id] = now
 }
 
+// sweepCallers forgets the silent ones. A stand-in lets no ordered lease run out, so it keeps those that are awaited:
+// the next master must not trust leases whose reports they have taken with them.
 func (sub *subscription) sweepCallers(now int64) {
-	maps.DeleteFunc(sub.callers.seen, func(_ uint64, at int64) bool {
-		gone := now-at > callerTimeout
+	maps.DeleteFunc(sub.callers.seen, func(id uint64, at int64) bool {
+		gone := now-at > callerTimeout && (!sub.g.s.standsIn() || !slices.Contains(sub.callers.awaited, id))
 		if gone {
 			sub.g.s.dirty.Store(true)
 		}

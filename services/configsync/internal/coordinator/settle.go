@@ -272,7 +272,7 @@ func (c *Coordinator) PrepareCopy(
 			WithRemedy("use a group with a shorter name")
 	}
 	acks, err := s.copyAcks(ctx)
-	confirm := errors.Is(err, errNoSlaves) && req.GetMayConfirm() && !s.standsIn() && !s.o.StorageRole().Failover
+	confirm := errors.Is(err, errNoSlaves) && req.GetMayConfirm() && !s.standsIn() && s.marksCount()
 	if err == nil || confirm {
 		err = s.ensureTopic(ctx, topic)
 	}

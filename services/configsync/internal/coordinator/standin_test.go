@@ -85,3 +85,23 @@ func TestAStandInChecksPullers(t *testing.T) {
 		r.verdict(stay, &claim{Committed: 5, Next: 15})
 	})
 }
+
+func TestAnOrderedQueueGoesOnAfterItsAcknowledgementsWereLost(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 3)
+		req := push("a")
+		req.Ordered, req.Caller = true, 7
+		r.expect(req, 0, 1, 2)
+		r.loseMaster(r.snapshot()) // its proxy has confirmed the acknowledgements, and has crashed with it
+		for range 6 {
+			pass(10 * time.Second)
+			_, err := r.c.Heartbeat(r.ctx(), &configsyncv1.HeartbeatRequest{Group: "G", ClientId: "a"})
+			r.must(err)
+		}
+		r.regainMaster()
+		req.Caller = 0
+		r.alive("a", 40*time.Second)
+		pass(10 * time.Second)
+		r.expect(req, 0, 1, 2)
+	})
+}

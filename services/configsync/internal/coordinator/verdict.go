@@ -51,6 +51,7 @@ type situation struct {
 	// had then.
 	untouched, behind bool
 	followed          bool // this broadcasting puller has followed the last reset
+	broadcast         bool // all members of the group broadcast
 
 	history     uint64
 	truncatedAt int64 // the end that the queue had at the history's point
@@ -70,7 +71,10 @@ func (s situation) judge(c *configsyncv1.PositionClaim) configsyncv1.Verdict {
 	case c.GetChosen():
 		return stay
 	case hasOffset && s.missedReset(c), commits && c.GetNext() > s.at.Offset && (s.lacksRetry || s.missedTruncation(c)):
-		if s.standsIn && c.GetNext() > s.end {
+		// Only its next heartbeat shows whether a broadcasting puller on a new connection has followed the reset.
+		unnamed := s.broadcast && s.untouched && c.GetBroadcaster() == "" && c.GetBasis() == nil &&
+			c.GetKind() == configsyncv1.PullerKind_PULLER_KIND_PUSH
+		if unnamed || s.standsIn && c.GetNext() > s.end {
 			return await
 		}
 		return move
