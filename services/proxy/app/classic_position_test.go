@@ -88,7 +88,14 @@ func TestAResetHoldsAgainstAClientThatWasAway(t *testing.T) {
 
 	back := r.twin().classic() // it has sent no heartbeat there yet
 	back.commit(5)
+	back.header.Language = frame.CPP // it does not mark its commits as one-way
+	back.call(0, 15, fields{"commitOffset": "5"}, "")
+	back.header.Language = frame.Go
 	back.isSent(21, 5, 1)
+	if got := back.call(0, 14, nil, "").Fields; got["offset"] != "" {
+		t.Errorf("the Go client may take the queue up at %v before it has dropped it", got)
+	}
+	back.header.Language = frame.Java
 	back.commit(5)
 	back.expectOffset(1)
 	back.pulls(11, 1, 3)

@@ -114,6 +114,11 @@ func TestRoutesWhileABrokerGroupIsDown(t *testing.T) {
 	c.awaitRoute(ordered, complete)
 	toSecond := func(topic string) fields { return with(c.sendFields(), "n", "broker-b", "b", topic) }
 
+	c.call(0, 310, with(c.sendFields(), "n", "broker-a", "b", ordered, "i", "UNIQ_KEY\x01ID"), "fails")
+	c.eventually(12, fields{"topic": ordered, "key": "ID", "maxNum": "1", "_UNIQUE_KEY_QUERY": "true"}, "", succeeds)
+	c.call(0, 310, with(toSecond("%RETRY%"+normal), "j", "16", "i", "UNIQ_KEY\x01ID\x02RETRY_TOPIC\x01"+ordered), "fails")
+	r.bodiesIn("%DLQ%"+normal, 1) // beside its original
+
 	faults.Kill(second.Nodes[0].Processes()...)
 	c.oneWay(toSecond(normal), "at once")
 	c.awaitRoute(normal, "broker-a:4:6 broker-b:4:4")
@@ -126,8 +131,10 @@ func TestRoutesWhileABrokerGroupIsDown(t *testing.T) {
 	fromGo.call(0, 310, toSecond(normal), "one-way without the flag")
 	fromGo.call(14, 310, with(toSecond(normal), "i", "SHARDING_KEY\x01k\x02"), "refused")
 	fromGo.call(14, 310, toSecond(ordered), "refused")
-	r.awaitMetric("proxy_sends_diverted", 3)
-	if got := append(r.bodiesIn(normal, 3), r.bodiesIn(ordered, 0)...); len(got) != 3 {
+	fromGo.header.Language = frame.CPP
+	fromGo.call(0, 310, toSecond(normal), "likewise")
+	r.awaitMetric("proxy_sends_diverted", 4)
+	if got := append(r.bodiesIn(normal, 4), r.bodiesIn(ordered, 1)...); len(got) != 5 {
 		t.Errorf("the first broker group has %q", got)
 	}
 
@@ -275,8 +282,14 @@ func TestAStoppingProxyFailsNoSend(t *testing.T) {
 				t.Errorf("the last send has got code %d, want %d", last, want)
 			}
 			c.oneWay(c.sendFields(), "under way")
+			if version == java497 { // the connection is ending
+				c.header.Language = frame.Go
+				c.begin(310, c.sendFields(), "without the flag")
+			} else {
+				c.oneWay(c.sendFields(), "the last")
+			}
 			r.must(errors.Join(c.nc.Close(), <-stopped))
-			if got := r.bodiesIn(r.name.GetName(), stored+1); got[stored] != "under way" {
+			if got := r.bodiesIn(r.name.GetName(), stored+2); got[stored] != "under way" {
 				t.Errorf("%d messages are stored after %d confirmed ones", len(got), stored)
 			}
 		})

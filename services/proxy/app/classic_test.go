@@ -173,6 +173,24 @@ func offsetOf(sent reply) string {
 	return fmt.Sprint(offset)
 }
 
+func TestACopyWithoutItsAttempts(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "NORMAL").classic().join("TAG", "*")
+	name := c.name.GetName()
+	send := func(level string) {
+		c.call(0, 310, with(c.sendFields(), "b", "%RETRY%"+name, "i", "RETRY_TOPIC\x01"+name+"\x02DELAY\x01"+level), level)
+	}
+	send("5") // it waits
+	send("18")
+	if !c.locks() {
+		t.Fatal("no lock")
+	}
+	send("6")
+	if got := c.bodiesIn("%DLQ%"+name, 2); !slices.Equal(got, []string{"18", "6"}) {
+		t.Errorf("the dead letters have the levels %v", got)
+	}
+}
+
 func TestSendBack(t *testing.T) {
 	t.Parallel()
 	c := newRig(t, "NORMAL").classic().join("TAG", "*")

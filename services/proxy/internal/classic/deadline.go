@@ -83,6 +83,9 @@ func (s *Server) boundedFor(r *request, now time.Time) (context.Context, context
 	}
 	var deadline time.Time
 	deadline, r.firstTry = s.sendTimes.deadline(r, now)
+	if r.mayBeOneWay() { // its client may close the connection at once
+		return context.WithDeadline(context.Background(), deadline)
+	}
 	return context.WithDeadline(r.conn.awaitedSends, deadline)
 }
 

@@ -55,7 +55,7 @@ func (c *conn) admit(k *kind, r *request) bool {
 	}
 	switch {
 	case !isClosed(c.s.stopping) || k.inOrder:
-	case l.ending && !r.OneWay():
+	case l.ending && !r.mayBeOneWay():
 		return false
 	case l.version >= firstGoAway && !r.OneWay():
 		r.refused, l.sentAway = errGoAway, true

@@ -386,3 +386,17 @@ func (gs *groups) locked(l *link, req *configsyncv1.LockQueuesRequest, held []*c
 		g.locks[key] = heldLock{req.GetClientId(), req.GetAddress(), now}
 	}
 }
+
+// orderly reports whether members of a group hold locks through this proxy.
+func (gs *groups) orderly(name string) bool {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	if g := gs.all[name]; g != nil {
+		for _, held := range g.locks {
+			if time.Since(held.at) < lockTime {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 	"strings"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -21,6 +22,8 @@ func (r *request) groupQueue() groupQueue {
 // code for "the group is new", and crashes on a success without an offset.
 const unknownToCPP = -2
 
+var errDropping = errors.New("the client has yet to drop this queue")
+
 // queryOffset says where a client takes a queue up. After QUERY_NOT_FOUND it goes by its consumeFromWhere.
 func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	q := r.groupQueue()
@@ -34,6 +37,11 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	cursor, err := r.conn.cursor(q)
 	if err != nil {
 		return answer{}, err
+	}
+	dropping := false
+	cursor.with(func(p *position) { dropping = p.dropping(time.Now()) })
+	if dropping && r.fromGo() {
+		return answer{}, errors.Join(errDropping, errQuiet)
 	}
 	at, err := s.position(ctx, q, st.member != nil)
 	if err != nil {
@@ -79,9 +87,8 @@ func (s *Server) position(ctx context.Context, q groupQueue, forMember bool) (*c
 	return l.Coordinator.Position(ctx, q.group, q.topic, q.id)
 }
 
-// awaitsCommit reports whether a request is a commit whose sender waits for the result, as tools do. The Go client does
-// not say that it does not.
-func (r *request) awaitsCommit() bool { return r.Code == updateOffset && !r.OneWay() && !r.fromGo() }
+// awaitsCommit reports whether a request is a commit whose sender waits for the result, as tools do.
+func (r *request) awaitsCommit() bool { return r.Code == updateOffset && !r.OneWay() && !r.unmarked() }
 
 // commitsForTool reports whether a request is such a commit, and not that of a push consumer.
 func (r *request) commitsForTool() bool {

@@ -60,6 +60,7 @@ type offer struct {
 
 // position is where the client of a connection is in a queue.
 type position struct {
+	sentOff time.Time // when the client last got an order to move
 	sender
 	// low is its lowest unfinished offset, asked that of its last pull, next the one after what it has got.
 	low, asked, next int64
@@ -139,6 +140,9 @@ func (p *position) pull(from sender, asked int64, looked choice, now time.Time) 
 		p.doubt()
 	case jumps:
 		p.low = asked
+	}
+	if p.verdict == await && from.broadcaster != p.broadcaster {
+		p.doubt()
 	}
 	p.sender, p.pulled, p.asked, p.next, p.active = from, true, asked, asked, now
 }
@@ -220,9 +224,17 @@ func (p *position) judged(at *checked, doubts int, by *coordinator.Serving) {
 
 // target returns where a moving client must go on, and notes that it is notified.
 func (p *position) target(now time.Time) int64 {
-	p.offer.notified = now
+	if p.offer.notified = now; p.offer.verdict == move {
+		p.sentOff = now
+	}
 	return p.offer.offset
 }
+
+// dropTime is how long after an order to move the Go client forgets the queue. If it has taken the queue up anew by
+// then, as after a second order, it goes on with that too and consumes the queue twice, side by side.
+const dropTime = 10500 * time.Millisecond
+
+func (p *position) dropping(now time.Time) bool { return now.Sub(p.sentOff) < dropTime }
 
 // needsNotice reports whether only request 220 can move the client: it works on the queue and does not pull, as its
 // cache is full. A broadcasting one then shows nothing at all.

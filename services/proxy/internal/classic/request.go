@@ -116,6 +116,12 @@ func (r *request) decode(into any) {
 // fromGo reports whether the Go client asks, which takes some errors for results.
 func (r *request) fromGo() bool { return r.Language == frame.Go }
 
+// unmarked reports whether the client is one that does not mark its one-way requests: Go's, or the C++ library.
+func (r *request) unmarked() bool { return r.fromGo() || r.Language == frame.CPP }
+
+// mayBeOneWay reports whether the client may not learn of a failure.
+func (r *request) mayBeOneWay() bool { return r.OneWay() || r.unmarked() && r.sends() }
+
 // checkTopic also takes the system topics that classic clients write to.
 func checkTopic(name string) error {
 	if name == traceTopic || name == "BenchmarkTest" {

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"maps"
 	"math"
+	"strconv"
 	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
@@ -28,6 +30,8 @@ const (
 	defaultRetries  = 16
 	// copyTime bounds the put of a copy, and leaves a request time to confirm one that no slave has answered for.
 	copyTime = 1500 * time.Millisecond
+	// homeTime bounds the search for the original of a copy.
+	homeTime = 500 * time.Millisecond
 )
 
 // retryTopic creates a group and its retry topic where they are missing.
@@ -72,6 +76,44 @@ func (s *Server) retry(
 		}
 	}
 	return l.putCopy(ctx, c, name, m)
+}
+
+// retrySent is retry for a copy that the client has made. The Java client names the attempts only in its first try to
+// send it, so later tries are judged by the delay level. An orderly consumer sends only what it has given up.
+func (s *Server) retrySent(
+	ctx context.Context, c *conn, l *link, group string, m *client.Message, limit int64,
+) (*client.Result, error) {
+	level, _ := strconv.ParseInt(m.GetProperties()[record.PropertyDelay], 10, 16) // 0 without one
+	failed := m.GetProperties()[propRetryTopic] != ""
+	if failed && m.GetReconsumeTimes() == 0 && level >= firstRetryLevel {
+		m.ReconsumeTimes = int32(level - firstRetryLevel + 1)
+	}
+	return s.retry(ctx, c, s.homeOf(ctx, m, l), group, m, func(limit int64) bool {
+		return int64(m.GetReconsumeTimes()) >= limit || failed && s.groups.orderly(group)
+	}, limit)
+}
+
+// homeOf returns the broker group that has the original of a copy and a master, else the one that the client has chosen
+// at random. Only there does a new master that lacks the copy go back to the original.
+func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *link) *link {
+	props := m.GetProperties()
+	req := &storagev1.GetByKeyRequest{
+		Topic: props[propRetryTopic], Key: props[record.PropertyUniqueKey], Unique: true, MaxMessages: 1,
+	}
+	ctx, cancel := context.WithTimeout(ctx, homeTime)
+	defer cancel()
+	for _, l := range s.links {
+		if l == chosen || !l.Up() || req.GetTopic() == "" || req.GetKey() == "" {
+			continue
+		}
+		found, _ := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+			return m.GetByKey(ctx, req) // after an error the copy is still stored
+		})
+		if len(found.GetMessages()) > 0 {
+			return l
+		}
+	}
+	return chosen
 }
 
 // putCopy stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is

@@ -101,9 +101,7 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	}
 	if isRetry(first.GetTopic()) && len(messages) == 1 { // a consumer whose send back has failed
 		group := strings.TrimPrefix(first.GetTopic(), rocketmq.RetryPrefix)
-		result, err := s.retry(ctx, r.conn, l, group, first, func(limit int64) bool {
-			return int64(first.GetReconsumeTimes()) >= limit
-		}, maxAttempts)
+		result, err := s.retrySent(ctx, r.conn, l, group, first, maxAttempts)
 		if err != nil {
 			return answer{}, err
 		}
@@ -126,8 +124,8 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 		return answer{}, l.putOneWay(ctx, t, queueID, batch, refusal)
 	}
 	results, err := l.put(ctx, queueID, batch, t.Spares(l.Broker))
-	if !route.Final(results, err) && r.mayBeOneWay(batch) && t.Spares(l.Broker) {
-		results, err = l.divert(ctx, t, batch)
+	if !route.Final(results, err) && r.mayBeOneWay() && !needsItsQueue(batch) && t.Spares(l.Broker) {
+		results, err = l.divert(ctx, t, queueID, batch)
 	}
 	if err != nil {
 		return answer{}, err
@@ -135,17 +133,17 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	return sent(r.conn, l, first.GetTopic(), results)
 }
 
-// mayBeOneWay is true for the Go client, which does not mark its one-way sends, unless the queue matters to a message.
-func (r *request) mayBeOneWay(batch route.Batch) bool {
-	return r.fromGo() && !batch.Half && batch.Messages[0].GetProperties()[propGoShardingKey] == ""
+// needsItsQueue reports whether a batch had better fail than go to another broker group.
+func needsItsQueue(batch route.Batch) bool {
+	return batch.Half || batch.Messages[0].GetProperties()[propGoShardingKey] != ""
 }
 
 // divert stores a batch in another broker group, even if the time of its request is over.
-func (l *link) divert(ctx context.Context, t route.Topic, batch route.Batch) ([]*client.Result, error) {
+func (l *link) divert(ctx context.Context, t route.Topic, queueID int32, batch route.Batch) ([]*client.Result, error) {
 	turn.From(ctx).End()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
 	defer cancel()
-	results, err := l.s.core.Divert(ctx, t, l.Broker, batch)
+	results, err := l.s.core.Divert(ctx, t, l.Broker, queueID, batch)
 	if err == nil {
 		l.s.countSent(results)
 	}
@@ -167,7 +165,7 @@ func (l *link) putOneWay(ctx context.Context, t route.Topic, queueID int32, batc
 			}
 		}
 		if spared {
-			results, err = l.divert(ctx, t, batch)
+			results, err = l.divert(ctx, t, queueID, batch)
 			break
 		}
 		if refusal != nil || try == oneWayTries || l.Gone() || isClosed(l.s.stopping) {

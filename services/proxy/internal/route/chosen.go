@@ -100,10 +100,10 @@ func OfQueue(err error) bool {
 }
 
 // Divert stores a batch in another broker group than from, which t Spares. It is for a client that would not learn
-// of a failure.
-func (c *Cluster) Divert(ctx context.Context, t Topic, from *Broker, batch Batch) ([]*client.Result, error) {
+// of a failure. The batches for one queue of from stay together, as the client may have chosen that by a key.
+func (c *Cluster) Divert(ctx context.Context, t Topic, from *Broker, queue int32, batch Batch) ([]*client.Result, error) {
 	t.Shares = slices.DeleteFunc(slices.Clone(t.Shares), func(s Share) bool { return s.Broker == from })
-	_, results, err := c.Send(ctx, t, batch.Clone())
+	_, results, err := c.spread(ctx, t, uint32(max(queue, 0)), batch.Clone())
 	if err == nil && client.Stored(results[0].GetStatus()) {
 		c.diverted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
 	}
