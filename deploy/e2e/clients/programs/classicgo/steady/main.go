@@ -47,6 +47,8 @@ func account() primitive.Credentials {
 }
 
 func main() {
+	// After the timeout of an async send, 2.1.2 calls the application and then reads the answer that it lacks.
+	primitive.PanicHandler = func(cause any) { log.Println("the client has panicked:", cause) }
 	rlog.SetLogLevel("warn")
 	a := &application{names: os.Args[1:2], history: must(os.OpenFile(os.Args[2], os.O_WRONLY|os.O_APPEND, 0))}
 	for _, group := range os.Args[3:] {
