@@ -174,7 +174,8 @@ ci: lint lint-deploy test race build ## What CI runs: lint, tests, builds, the d
 	@go run ./deploy/e2e/torture -bin $(BIN) -form mixed -failover 60s -scenes all -short -noisy -parallel 4
 	@go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s -scenes faults,rolling
+	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s -scenes faults,rolling,pairs \
+	  -steps sync-master-down,async-forced,reset-back
 	@go run ./deploy/e2e/interop -bin $(BIN)
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
 

@@ -160,7 +160,7 @@ func movedKeys(queues map[message]place, h *history, remaps []time.Time) (all []
 // another listener had their message group.
 func sharedQueues(queues map[message]place, h *history) (all []string) {
 	for _, o := range slices.Concat(h.overlaps, h.sides) {
-		if queues[o.began] == queues[o.other] {
+		if at, known := queues[o.began]; known && at == queues[o.other] {
 			all = append(all, fmt.Sprint(o, " in ", queues[o.began]))
 		}
 	}

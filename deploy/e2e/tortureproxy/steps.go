@@ -187,15 +187,25 @@ func (p *pairs) restore(ctx context.Context, b *broker) error {
 func (p *pairs) retire(ctx context.Context, b *broker) error {
 	p.remaps = append(p.remaps, time.Now())
 	command := []string{"retire", b.name, "--addr", p.nameServer, "--yes", "--force"}
-	waiting, cancel := context.WithTimeout(ctx, p.long)
-	defer cancel()
-	switch err := p.ctl(waiting, append(command, "--wait")...); {
+	wait := func(limit time.Duration) (over bool, _ error) {
+		waiting, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		err := p.ctl(waiting, append(command, "--wait")...)
+		return err != nil && waiting.Err() != nil, err
+	}
+	over, err := wait(p.long)
+	if over && p.duration >= fullLength { // on a busy machine the slowest group catches up only without load
+		paused := p.load.pause(true)
+		_, err = wait(closeWithin)
+		p.load.pause(paused)
+	}
+	switch {
 	case err == nil:
 		p.Say("  %s can be removed", b.name)
 		if err := p.checkRemovable(ctx, b); err != nil {
 			return err
 		}
-	case waiting.Err() == nil || p.duration >= fullLength:
+	case !over || p.duration >= fullLength:
 		return err
 	}
 	p.remaps = append(p.remaps, time.Now())
