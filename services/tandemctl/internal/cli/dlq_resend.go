@@ -94,6 +94,7 @@ func (a *app) dlqResendCommand() *cobra.Command {
 	f.register(cmd)
 	cmd.Flags().BoolVar(&o.Again, "again", false, "also those that were resent before")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be sent")
+	cmd.Flags().BoolP("yes", "y", false, "is taken as in other commands; this one never asks")
 	return cmd
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -32,16 +33,50 @@ func (s *sink) Write(p []byte) (int, error) {
 }
 
 // sayf writes text; a failure is reported at the end by the sink below.
-func sayf(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
+func sayf(w io.Writer, format string, args ...any) {
+	_, _ = io.WriteString(w, harmless(fmt.Sprintf(format, args...)))
+}
 
 // say writes a line as fmt.Fprintln does.
-func say(w io.Writer, args ...any) { _, _ = fmt.Fprintln(w, args...) }
+func say(w io.Writer, args ...any) { _, _ = io.WriteString(w, harmless(fmt.Sprintln(args...))) }
+
+// steers reports whether a terminal acts on a character, or turns the text around for it.
+func steers(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
+
+// harmless escapes the characters that steer, as JSON does, except line breaks and tabs. Any text may have a user's.
+func harmless(text string) string {
+	escaped := func(r rune) bool { return steers(r) && r != '\n' && r != '\t' }
+	if text = strings.ToValidUTF8(text, "\uFFFD"); !strings.ContainsFunc(text, escaped) {
+		return text
+	}
+	var b strings.Builder
+	for _, r := range text {
+		if escaped(r) {
+			fmt.Fprintf(&b, `\u%04x`, r)
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+// oneLine quotes a cell that would break its row.
+func oneLine(text string) string {
+	if strings.ContainsFunc(text, steers) {
+		return strconv.Quote(text)
+	}
+	return text
+}
 
 // table writes rows under a header in aligned columns.
 func table(w io.Writer, header []string, rows [][]string) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, r := range append([][]string{header}, rows...) {
-		say(tw, strings.TrimRight(strings.Join(r, "\t"), "\t"))
+		cells := make([]string, len(r))
+		for i, text := range r {
+			cells[i] = oneLine(text)
+		}
+		say(tw, strings.TrimRight(strings.Join(cells, "\t"), "\t"))
 	}
 	_ = tw.Flush() // there is no way to report it
 }
@@ -98,7 +133,7 @@ func (s *stream) row(cells ...string) {
 func (s *stream) line(cells []string) {
 	var b strings.Builder
 	for i, c := range cells {
-		sayf(&b, "%-*s  ", s.widths[i], c)
+		sayf(&b, "%-*s  ", s.widths[i], oneLine(c))
 	}
 	say(s.w, strings.TrimRight(b.String(), " "))
 }
@@ -184,12 +219,12 @@ func (p *progress) at(offset int64) {
 
 func (p *progress) say(format string, args ...any) {
 	if p.on {
-		sayf(p.w, "\r\x1b[K%s", fmt.Sprintf(format, args...))
+		_, _ = io.WriteString(p.w, "\r\x1b[K"+harmless(fmt.Sprintf(format, args...)))
 	}
 }
 
 func (p *progress) clear() {
 	if p.on {
-		sayf(p.w, "\r\x1b[K")
+		_, _ = io.WriteString(p.w, "\r\x1b[K")
 	}
 }

@@ -39,13 +39,14 @@ func (a *app) playgroundCommand() *cobra.Command {
 			if !cmd.Flags().Changed("slaves") {
 				f.Slaves = playground.SlavesIn(f.Dir, f.Slaves)
 			}
+			f.Async = f.Async || f.Slaves == 0 && !f.Ledger // a sync master would wait for a slave
 			return a.playground(cmd.Context(), f, runsFor)
 		},
 	}
 	fs := cmd.Flags()
 	fs.IntVar(&f.Slaves, "slaves", 2, "slaves, 0 to 8; without this flag as many as --dir has")
 	fs.IntVar(&f.Acks, "acks", 1, "slaves that PUT_OK needs (ha.required)")
-	fs.BoolVar(&f.Async, "async", false, "an async master: PUT_OK waits for no slave")
+	fs.BoolVar(&f.Async, "async", false, "an async master: PUT_OK waits for no slave; always so with --slaves 0")
 	fs.BoolVar(&f.NoFailover, "no-failover", false, "leave ha.failover off: a slave becomes master only by promote")
 	fs.StringVar(&f.Dir, "dir", "", "`folder` for data, configs and logs; empty: a new one among the temporary files")
 	fs.StringVar(&f.From, "from", "", "begin with a copy of this `store` folder that RocketMQ (or Tandem) wrote")
