@@ -295,7 +295,11 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 // work carries a request out, and reports whether the caller must see that write runs.
 func (c *conn) work(k *kind, r *request, cost int) (mustWrite bool) {
 	defer c.finish(cost, r)
-	defer func() { release(r.buffer) }()
+	defer func() {
+		if release(r.buffer); r.decoded > 0 {
+			c.take(-r.decoded)
+		}
+	}()
 	a := c.s.handle(k, r)
 	r.turn.End()
 	return c.answer(r, a)

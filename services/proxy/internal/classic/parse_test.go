@@ -82,7 +82,7 @@ func TestGzipBecomesZlib(t *testing.T) {
 }
 
 func heartbeatOf(body string) (*request, map[string]*member) {
-	r := &request{Command: &frame.Command{}, body: []byte(body), conn: &conn{}}
+	r := &request{Command: &frame.Command{}, body: []byte(body), conn: &conn{s: &Server{o: Options{MaxMemory: 1 << 30}}}}
 	_, members := r.parseHeartbeat()
 	return r, members
 }

@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"math"
@@ -20,6 +21,7 @@ const (
 	maxQueueID = 1<<16 - 2
 	maxID      = 255     // of a client, bytes
 	maxJSON    = 1 << 20 // of a body, bytes
+	valueCost  = 128     // what an object or a further value of JSON may take when it is decoded, bytes
 	traceTopic = "RMQ_SYS_TRACE_TOPIC"
 )
 
@@ -29,6 +31,7 @@ type request struct {
 	body    []byte
 	conn    *conn
 	buffer  *[]byte // for the body of its answer; see grown
+	decoded int     // bytes of the budget that decode has taken
 	refused error   // why it is not carried out
 	err     error
 	byTool  bool // a commit that waits for the coordinator, and so is not carried out in order
@@ -108,7 +111,15 @@ func (r *request) queue() queue {
 func (r *request) decode(into any) {
 	if len(r.body) > maxJSON {
 		r.fail(errdefs.Invalid("body", "has %d bytes, more than %d", len(r.body), maxJSON))
-	} else if err := json.Unmarshal(r.body, into); err != nil {
+		return
+	}
+	cost := len(r.body) + valueCost*(bytes.Count(r.body, []byte("{"))+bytes.Count(r.body, []byte(",")))
+	if !r.conn.take(cost) {
+		r.fail(errBusy)
+		return
+	}
+	r.decoded += cost
+	if err := json.Unmarshal(r.body, into); err != nil {
 		r.fail(errdefs.Invalid("body", "is not the JSON of this request: %v", err))
 	}
 }
