@@ -28,7 +28,7 @@ type Account struct {
 	Disabled bool   `json:"disabled,omitempty"`
 	// Secret is sealed; see Keys.Seal. An account without one is known by its certificates only.
 	Secret []byte `json:"secret,omitempty"`
-	// OldSecret is accepted too, until Document.Expire removes it after OldUntil. A zero OldUntil has no end.
+	// OldSecret is accepted too, until OldUntil; then Document.Expire removes it. A zero OldUntil has no end.
 	OldSecret []byte    `json:"oldSecret,omitempty"`
 	OldUntil  time.Time `json:"oldUntil,omitzero"`
 	// Certificates are the names in verified client certificates that select this account.
@@ -134,19 +134,63 @@ func (a *Account) SetRule(rule Rule) {
 	a.Rules = append(a.Rules, rule)
 }
 
+// CheckDenial returns ErrNoEffect if the rule, which the account has, denies what stays allowed on its own resource.
+func (a *Account) CheckDenial(rule Rule) error {
+	if !rule.Deny {
+		return nil
+	}
+	if a.Super {
+		return ErrNoEffect.WithMsg("%s is Super, and no rule holds for it", a.Name).
+			WithRemedy("first run: tandemctl account update %s --super=false", shellWord(a.Name))
+	}
+	id, from := IdentityOf(a), netip.Addr{}
+	if len(rule.Sources) > 0 {
+		from = rule.Sources[0].Addr()
+	}
+	for rest := rule.Actions; rest != 0; rest &^= rest.first() {
+		// A pattern is matched as a name, so only rules that cover all of it count.
+		if d := id.byRules(plainAddress(from), rest.first(), rule.Resource); d.Allowed && len(d.Rule.Sources) == 0 {
+			return ErrNoEffect.WithMsg("the rule %q decides before one of the Default policy", d.Rule).
+				WithRemedy("deny it without --default")
+		}
+	}
+	return nil
+}
+
+// revokeCommand returns the command that removes a rule of an account.
+func revokeCommand(account string, rule Rule) string {
+	command := "tandemctl rights revoke " + shellWord(account) + " --resource " + shellWord(rule.Resource.String())
+	if rule.Default {
+		command += " --default"
+	}
+	if rule.Deny {
+		command += " --lift-denial"
+	}
+	return command
+}
+
 // Grant adds the rule's actions to the rule of the same policy and resource. If that has another decision or other
 // sources, Grant fails with ErrRuleConflict, because one rule cannot say both.
 func (a *Account) Grant(rule Rule) error {
 	if i := a.find(rule.Default, rule.Resource); i >= 0 {
 		present := a.Rules[i]
 		if present.Deny != rule.Deny || !slices.Equal(present.Sources, rule.Sources) {
-			return ErrRuleConflict.With("rule", present).
-				WithRemedy("first run: tandemctl rights revoke %s --resource %s", shellWord(a.Name), shellWord(rule.Resource.String()))
+			return ErrRuleConflict.With("rule", present).WithRemedy("first run: %s", revokeCommand(a.Name, present))
 		}
 		rule.Actions |= present.Actions
 	}
 	a.SetRule(rule)
 	return nil
+}
+
+// CheckRevoke returns ErrRuleDenies if Revoke would take actions out of a denial, and so allow more.
+func (a *Account) CheckRevoke(isDefault bool, resource Resource, actions Action) error {
+	i := a.find(isDefault, resource)
+	if i < 0 || !a.Rules[i].Deny || a.Rules[i].Actions&actions == 0 {
+		return nil
+	}
+	return ErrRuleDenies.With("rule", a.Rules[i]).
+		WithRemedy("nothing was changed; to allow what it denies, run: %s", revokeCommand(a.Name, a.Rules[i]))
 }
 
 // Revoke takes actions out of the rule of this policy and resource, and removes a rule that has none left. It reports

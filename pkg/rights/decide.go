@@ -24,27 +24,39 @@ type Decision struct {
 // the Default policy. Of these the most specific decides: a name, the longest prefix, the type, "*". No rule: denied.
 //
 // A retry topic is its group, and Sub on the group covers reading, writing and creating it. Sub on a group also covers
-// writing and creating its dead-letter topic, but not reading it.
+// writing and creating its dead-letter topic, but not reading it. A denial of such a topic by its name or a prefix
+// holds against the right on the group.
 func (id *Identity) Decide(from netip.Addr, anyOf Action, on Resource) Decision {
 	if id.super {
 		return Decision{Allowed: true, Action: anyOf.first(), Resource: on}
 	}
-	if from = from.Unmap().WithZone(""); !from.IsValid() {
-		from = netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	}
-	if on.Kind != TopicKind {
-		return id.byRules(from, anyOf, on)
+	from = plainAddress(from)
+	d := id.byRules(from, anyOf, on)
+	if on.Kind != TopicKind || d.Excepted() {
+		return d
 	}
 	if name, ok := strings.CutPrefix(on.Name, rocketmq.RetryPrefix); ok {
 		return id.onRetryTopic(from, anyOf, name)
 	}
-	d := id.byRules(from, anyOf, on)
 	if group, ok := strings.CutPrefix(on.Name, rocketmq.DeadLetterPrefix); ok && !d.Allowed && anyOf&(Pub|Create) != 0 {
 		if member := id.byRules(from, Sub, Group(group)); member.Allowed || anyOf&^(Pub|Create) == 0 {
 			return member
 		}
 	}
 	return d
+}
+
+func plainAddress(from netip.Addr) netip.Addr {
+	if from = from.Unmap().WithZone(""); !from.IsValid() {
+		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	}
+	return from
+}
+
+// Excepted reports whether a rule denies the resource by its name or a prefix. A denial of everything of a type says no
+// more than that there is no rule.
+func (d Decision) Excepted() bool {
+	return !d.Allowed && d.Rule != nil && d.Rule.Resource.Kind != AnyKind && d.Rule.Resource.Name != "*"
 }
 
 // onRetryTopic decides for the name after "%RETRY%", which is "group" or "group_topic". Names may have "_" themselves,
@@ -74,10 +86,7 @@ func (id *Identity) byRules(from netip.Addr, anyOf Action, on Resource) Decision
 	denied := Decision{Action: anyOf.first(), Resource: on}
 	for rest := anyOf; rest != 0; rest &^= rest.first() {
 		action := rest.first()
-		rule := id.policies[0].match(from, action, on)
-		if rule == nil {
-			rule = id.policies[1].match(from, action, on)
-		}
+		rule := id.match(from, action, on)
 		if rule != nil && !rule.Deny {
 			return Decision{Allowed: true, Action: action, Resource: on, Rule: rule}
 		}
@@ -86,6 +95,14 @@ func (id *Identity) byRules(from netip.Addr, anyOf Action, on Resource) Decision
 		}
 	}
 	return denied
+}
+
+// match returns the most specific rule about any of the actions, or nil.
+func (id *Identity) match(from netip.Addr, anyOf Action, on Resource) *Rule {
+	if rule := id.policies[0].match(from, anyOf, on); rule != nil {
+		return rule
+	}
+	return id.policies[1].match(from, anyOf, on)
 }
 
 func (p *policy) match(from netip.Addr, action Action, on Resource) *Rule {
@@ -112,20 +129,27 @@ func (r *Rule) holds(from netip.Addr, action Action) bool {
 	return len(r.Sources) == 0
 }
 
-// Err is nil if the request is allowed. Else it is ErrDenied with account, action, resource and the command that helps.
+// Err is nil if the request is allowed. Else it is ErrDenied with account, action and resource. Its remedy has the
+// command that grants exactly this right, and says if a rule denies it on purpose.
 func (d Decision) Err(account string) error {
 	if d.Allowed {
 		return nil
 	}
 	on := d.Resource
+	exact := on.IsName()
 	if on.Name == "" {
 		on.Name = "*"
 	}
 	err := ErrDenied.With("account", account).With("action", d.Action).With("resource", on)
-	who, what := shellWord(account), shellWord(on.String())
-	grant := "tandemctl rights grant " + who + " --action " + d.Action.String() + " --resource " + what
-	if d.Rule != nil && d.Rule.Resource == on && !d.Rule.Default {
-		grant = "tandemctl rights revoke " + who + " --resource " + what + " && " + grant
+	grant := "tandemctl rights grant " + shellWord(account) + " --action " + d.Action.String() + " --resource " +
+		shellWord(on.String())
+	switch {
+	case !exact && d.Resource != Cluster(""):
+		return err.WithRemedy("the call names no single valid resource; correct the name in the application")
+	case !d.Excepted():
+		return err.WithRemedy("an admin grants it with: %s", grant) // `rights denials` lists what follows "with: "
+	case d.Rule.Resource == on && !d.Rule.Default:
+		grant = revokeCommand(account, *d.Rule) + " && " + grant
 	}
-	return err.WithRemedy("an admin grants it with: %s", grant)
+	return err.WithRemedy("a rule denies it; only if that is not meant, an admin runs: %s", grant)
 }

@@ -132,8 +132,12 @@ func TestDenialNamesTheCommandThatHelps(t *testing.T) {
 		"%RETRY%h":   ": tandemctl rights grant app --action Sub --resource Group:h",
 		"%RETRY%g_t": ": tandemctl rights grant app --action Sub --resource Topic:t",
 		"%DLQ%h":     ": tandemctl rights grant app --action Sub --resource Group:h",
-		"a';id":      `--resource 'Topic:a'\'';id'`,
-		"secret":     "revoke app --resource Topic:secret && tandemctl rights grant app --action Pub --resource Topic:secret",
+		"a|b":        `--resource 'Topic:a|b'`,
+		"a';id":      "correct the name in the application",
+		"*":          "correct the name in the application",
+		"":           "correct the name in the application",
+		"secret": "runs: tandemctl rights revoke app --resource Topic:secret --lift-denial && tandemctl rights grant app " +
+			"--action Pub --resource Topic:secret",
 	} {
 		err := id.Decide(netip.Addr{}, Pub, Topic(topic)).Err("app")
 		if !errors.Is(err, ErrDenied) || !strings.HasSuffix(err.Error(), want) {

@@ -133,7 +133,7 @@ func (d *Document) Remove(name string) bool {
 	return found
 }
 
-// Expire removes the old secrets whose overlap has ended. Only the leader looks at a clock, so all processes agree.
+// Expire removes the old secrets whose overlap has ended.
 func (d *Document) Expire(now time.Time) {
 	for i := range d.Accounts {
 		if a := &d.Accounts[i]; !a.OldUntil.IsZero() && !now.Before(a.OldUntil) {

@@ -81,10 +81,14 @@ func TestRotationOfASecret(t *testing.T) {
 		d = change(t, d, "app", func(a *Account) { a.SetSecret(keys, "next", true, end) })
 	}
 	for _, now := range []time.Time{end.Add(-time.Second), end} {
-		d.Expire(now)
-		_, oldErr := Compile(d, keys).ByToken(Token("app", "app-secret"))
-		if _, err := Compile(d, keys).ByToken(Token("app", "next")); err != nil || (oldErr == nil) != now.Before(end) {
+		s := compile(d, keys, now) // no leader has ended the overlap yet
+		_, oldErr := s.ByToken(Token("app", "app-secret"))
+		if _, err := s.ByToken(Token("app", "next")); err != nil || (oldErr == nil) != now.Before(end) {
 			t.Errorf("at %v: new %v, old %v", now, err, oldErr)
+		}
+		if d.Expire(now); s.Outdated(now) || s.Outdated(end) != now.Before(end) ||
+			(d.Accounts[1].OldSecret == nil) == now.Before(end) {
+			t.Errorf("at %v the snapshot lasts until %v, and the account is %+v", now, s.until, d.Accounts[1])
 		}
 	}
 }

@@ -39,6 +39,11 @@ var (
 	// ErrRuleConflict: see Account.Grant.
 	ErrRuleConflict = errdefs.New(errdefs.FailedPrecondition, "RULE_CONFLICT",
 		"the account has a rule on this resource with another decision or other sources")
+	// ErrRuleDenies: see Account.CheckRevoke.
+	ErrRuleDenies = errdefs.New(errdefs.FailedPrecondition, "RULE_DENIES",
+		"the rule on this resource is a denial, so to revoke it would allow more")
+	// ErrNoEffect: see Account.CheckDenial.
+	ErrNoEffect = errdefs.New(errdefs.FailedPrecondition, "DENIAL_WITHOUT_EFFECT", "the denial would have no effect")
 	// ErrTooLarge: the document would exceed MaxDocument.
 	ErrTooLarge = errdefs.New(errdefs.FailedPrecondition, "RIGHTS_TOO_LARGE", "the accounts and rules exceed 4 MiB").
 			WithRemedy("replace rules on single names by rules on prefixes")

@@ -104,6 +104,9 @@ func (r *Resource) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
+// IsName reports whether a rule on the resource would be about this one name.
+func (r Resource) IsName() bool { return !r.isPattern() && r.validate() == nil }
+
 // isPattern reports whether the resource of a rule stands for more than one name.
 func (r Resource) isPattern() bool { return r.Kind == AnyKind || strings.HasSuffix(r.Name, "*") }
 

@@ -1,6 +1,9 @@
 package rights
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // Snapshot is a document made ready for lookups. It never changes, so any goroutine may use it without a lock.
 type Snapshot struct {
@@ -10,11 +13,17 @@ type Snapshot struct {
 	certificates map[string]*Identity // nil: that of a disabled account
 	secrets      map[string]bool
 	unreadable   []string
+	until        time.Time // the next end of an overlap; zero: none
 }
 
 // Compile unseals the secrets of a document. With a nil document, the snapshot knows only nodes and root, and answers
-// all others with ErrNotLoaded.
-func Compile(d *Document, keys *Keys) *Snapshot {
+// all others with ErrNotLoaded. Old secrets whose overlap has ended are left out.
+func Compile(d *Document, keys *Keys) *Snapshot { return compile(d, keys, time.Now()) }
+
+// Outdated reports whether an overlap has ended since the snapshot was compiled.
+func (s *Snapshot) Outdated(now time.Time) bool { return !s.until.IsZero() && !now.Before(s.until) }
+
+func compile(d *Document, keys *Keys, now time.Time) *Snapshot {
 	s := &Snapshot{keys: keys, document: d, accounts: map[string]*Identity{}, certificates: map[string]*Identity{}}
 	if d == nil {
 		return s
@@ -28,8 +37,15 @@ func Compile(d *Document, keys *Keys) *Snapshot {
 			}
 			continue
 		}
-		id := IdentityOf(a)
-		for _, sealed := range [][]byte{a.Secret, a.OldSecret} {
+		id, old := IdentityOf(a), a.OldSecret
+		switch {
+		case a.OldUntil.IsZero():
+		case !now.Before(a.OldUntil):
+			old = nil
+		case s.until.IsZero() || a.OldUntil.Before(s.until):
+			s.until = a.OldUntil
+		}
+		for _, sealed := range [][]byte{a.Secret, old} {
 			if secret, ok := keys.Unseal(a.Name, sealed); ok && secret != "" {
 				s.secrets[secret] = true
 				id.secrets, id.tokens = append(id.secrets, []byte(secret)), append(id.tokens, Token(a.Name, secret))

@@ -29,6 +29,9 @@ const (
 // PropertyResent of a retry names the dead letter that it is a copy of, as queue:offset. RocketMQ ignores it.
 const PropertyResent = "TANDEM_RESENT"
 
+// PropertyFirstTopic of a copy of a retry or a dead letter names the topic that the message was first in.
+const PropertyFirstTopic = "TANDEM_FIRST_TOPIC"
+
 // Topics that RocketMQ keeps for itself (TopicValidator).
 const (
 	TopicAutoCreate          = "TBW102"

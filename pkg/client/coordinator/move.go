@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
@@ -176,6 +177,10 @@ func addOrigin(props map[string]string, d Delivery, retry bool) {
 	m := d.GetMessage()
 	id := cmp.Or(props[record.PropertyUniqueKey], d.GetOffsetMessageId())
 	props["ORIGIN_MESSAGE_ID"] = cmp.Or(props["ORIGIN_MESSAGE_ID"], id)
+	if topic := m.GetTopic(); strings.HasPrefix(topic, "%") && cmp.Or(props[propertyRetryTopic], topic) != topic {
+		// The rights on that topic hold for the copy of a dead letter too.
+		props[rocketmq.PropertyFirstTopic] = cmp.Or(props[rocketmq.PropertyFirstTopic], props[propertyRetryTopic])
+	}
 	props[propertyRetryTopic] = m.GetTopic()
 	if !retry {
 		props["DLQ_ORIGIN_TOPIC"], props["DLQ_ORIGIN_MESSAGE_ID"] = m.GetTopic(), id

@@ -242,7 +242,10 @@ func (c *Caller) decide(f *found, r right) rights.Decision {
 // CheckFound is Check for a resource that the server has looked up, such as the topic of the record at an offset. A
 // denial names it only to a caller that may see it, and otherwise says what.
 func (c *Caller) CheckFound(anyOf rights.Action, on rights.Resource, what string) error {
-	err := c.Check(anyOf, on)
+	return c.conceal(c.Check(anyOf, on), anyOf, on, what)
+}
+
+func (c *Caller) conceal(err error, anyOf rights.Action, on rights.Resource, what string) error {
 	if err == nil || c.Identity() == nil || c.May(See, on) {
 		return err
 	}

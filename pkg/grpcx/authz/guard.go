@@ -113,7 +113,8 @@ func (g *Guard) Close() error {
 	return g.audit.close()
 }
 
-// Run follows the key file, logs repeated denials and follows a rotation of the audit file, until ctx ends.
+// Run follows the key file, ends overlaps of secrets, logs repeated denials and follows a rotation of the audit file,
+// until ctx ends.
 func (g *Guard) Run(ctx context.Context) error {
 	if g.Keys() == nil {
 		<-ctx.Done()
@@ -125,11 +126,21 @@ func (g *Guard) Run(ctx context.Context) error {
 		select {
 		case now := <-tick.C:
 			g.reloadKeys()
+			g.endOverlaps(now)
 			g.audit.reopen()
 			g.logDenials(now, false)
 		case <-ctx.Done():
 			return nil
 		}
+	}
+}
+
+// endOverlaps does not wait for the home, which may be out of reach.
+func (g *Guard) endOverlaps(now time.Time) {
+	g.changing.Lock()
+	defer g.changing.Unlock()
+	if g.On() && g.Snapshot().Outdated(now) {
+		g.replace(g.Document(), g.Keys())
 	}
 }
 

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
 func TestLookupsCountInTheQuota(t *testing.T) {
@@ -46,4 +48,36 @@ func TestARevocationEndsAReceiveFromTheRetriesOfAnotherGroup(t *testing.T) {
 	r.awaitMetric("proxy_receives", 1)
 	user.revoke(otherGroup)
 	r.expect(v2.Code_FORBIDDEN)(<-ended, nil)
+}
+
+func TestADenialHoldsForRetriesAndDeadLetters(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, "NORMAL")
+	name, admin := r.name.GetName(), r.may("Super").classic()
+	pair, dead := "%RETRY%"+name+"_"+name, "%DLQ%"+name
+	admin.call(0, 200, nil, fmt.Sprintf(`{"groupName":%q}`, name))
+	r.must(r.broker.AddTopic(t.Context(), dead, "MIXED"))
+	barred := r.may("All Topic:*", "Sub Group:*")
+	barred.change(&config.RightsChange{Change: &configsyncv1.RightsChange_Grant{Grant: &configsyncv1.Rules{
+		Rules: []*config.Rule{{Resource: "Topic:" + name, Actions: []string{"Pub", "Sub"}, Deny: true}},
+	}}})
+	c := barred.classic()
+	for _, topic := range []string{pair, dead, name} {
+		send := with(admin.sendFields("RETRY_TOPIC="+name, "KEYS=k"), "b", topic, "j", "1")
+		offset := offsetOf(admin.call(0, 310, send, "confidential"))
+		pull := with(pullFields(0, long), "topic", topic, "consumerGroup", name+"-own")
+		admin.call(0, 11, pull, "")
+		lookup := fields{"topic": topic, "key": "k", "maxNum": "1"}
+		admin.eventually(12, lookup, "", succeeds)
+		c.call(16, 11, pull, "")
+		c.call(16, 11, with(pull, "consumerGroup", "TOOLS_CONSUMER"), "")
+		c.call(16, 12, lookup, "")
+		c.call(16, 33, fields{"offset": offset}, "")
+		c.call(16, 36, fields{"offset": offset, "delayLevel": "1", "group": name + "-own"}, "")
+		c.call(16, 310, send, "forged")
+	}
+	c.call(16, 310, with(c.sendFields(), "b", pair), "forged")
+	r.expect(v2.Code_FORBIDDEN)(barred.receive(&request{
+		MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: dead}}, LongPollingTimeout: durationpb.New(long),
+	}))
 }

@@ -62,3 +62,38 @@ func TestRightsRepairNeedsSuperInModeAudit(t *testing.T) {
 		}
 	}
 }
+
+func TestRightsRetriesAndDeadLettersCountForTheirTopic(t *testing.T) {
+	t.Parallel()
+	keys, ctx := rightstest.New(t), t.Context()
+	n := alone(t, withRights(keys, authz.Enforce)).start().as(authz.Root(keys.Keys)).awaitWritable()
+	n.app.rights.Install(keys.Document(
+		keys.Account("barred", "Sub Topic:*", "Sub Group:*", "deny All Topic:salaries"),
+		keys.Account("namesake", "Sub Group:payroll_salaries"),
+		keys.Account("member", "Sub Topic:salaries", "Sub Topic:%DLQ%payroll", "Sub Group:payroll")))
+	for _, topic := range []string{"salaries", "%RETRY%payroll_salaries", "%DLQ%payroll"} {
+		m := &storagev1.Message{Topic: topic, QueueId: new(int32(0)), Body: []byte("salary")}
+		put := n.as(authz.Root(keys.Keys)).put(nil, func(r *storagev1.PutRequest) {
+			r.Message, m.Properties = m, map[string]string{"RETRY_TOPIC": "salaries"}
+		})
+		n.await("the message in its queue", func(s *storagev1.StatusResponse) bool {
+			return min(s.GetWatermarks().GetReadableOffset(), s.GetWatermarks().GetDispatchedOffset()) > put.GetOffset()
+		})
+		for account, want := range map[string]error{"barred": rights.ErrDenied, "namesake": rights.ErrDenied, "member": nil} {
+			c, got := n.as(rightstest.As(account)).message(), map[string]error{}
+			_, got["Get"] = c.Get(ctx, &storagev1.GetRequest{Topic: topic})
+			_, got["GetByOffset"] = c.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: put.GetOffset()})
+			if topic != "salaries" {
+				_, got["Put"] = c.Put(ctx, &storagev1.PutRequest{Message: m})
+			}
+			if topic == "%RETRY%payroll_salaries" {
+				_, got["Put without an origin"] = c.Put(ctx, &storagev1.PutRequest{Message: &storagev1.Message{Topic: topic, Body: m.GetBody()}})
+			}
+			for method, err := range got {
+				if !errors.Is(err, want) {
+					t.Errorf("%s of %s as %s: %v, want %v", method, topic, account, err, want)
+				}
+			}
+		}
+	}
+}

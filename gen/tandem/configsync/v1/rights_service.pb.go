@@ -741,6 +741,7 @@ type RightsChange_Grant struct {
 type RightsChange_Revoke struct {
 	// Each rule's actions are taken from the rule of the same policy and resource; without actions that rule is
 	// removed. A rule without a resource removes all rules of the account. What is not there is no error.
+	// FAILED_PRECONDITION with RULE_DENIES for a rule that denies, unless lift_denials is set.
 	Revoke *Rules `protobuf:"bytes,8,opt,name=revoke,proto3,oneof"`
 }
 
@@ -1053,8 +1054,10 @@ func (x *SetSecret) GetOverlap() *durationpb.Duration {
 }
 
 type Rules struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rules         []*Rule                `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rules []*Rule                `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
+	// Of a revoke: it may take actions out of rules that deny.
+	LiftDenials   bool `protobuf:"varint,2,opt,name=lift_denials,json=liftDenials,proto3" json:"lift_denials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1094,6 +1097,13 @@ func (x *Rules) GetRules() []*Rule {
 		return x.Rules
 	}
 	return nil
+}
+
+func (x *Rules) GetLiftDenials() bool {
+	if x != nil {
+		return x.LiftDenials
+	}
+	return false
 }
 
 type ChangeRightsRequest struct {
@@ -1548,10 +1558,17 @@ type ImportRightsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version *RightsVersion         `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
 	// Names of accounts.
-	Added         []string `protobuf:"bytes,2,rep,name=added,proto3" json:"added,omitempty"`
-	Replaced      []string `protobuf:"bytes,3,rep,name=replaced,proto3" json:"replaced,omitempty"`
-	Deleted       []string `protobuf:"bytes,4,rep,name=deleted,proto3" json:"deleted,omitempty"`
-	Kept          []string `protobuf:"bytes,5,rep,name=kept,proto3" json:"kept,omitempty"`
+	Added    []string `protobuf:"bytes,2,rep,name=added,proto3" json:"added,omitempty"`
+	Replaced []string `protobuf:"bytes,3,rep,name=replaced,proto3" json:"replaced,omitempty"`
+	Deleted  []string `protobuf:"bytes,4,rep,name=deleted,proto3" json:"deleted,omitempty"`
+	Kept     []string `protobuf:"bytes,5,rep,name=kept,proto3" json:"kept,omitempty"`
+	// Of the replaced ones: those that were disabled, and those that get a secret which they did not accept.
+	Enabled      []string `protobuf:"bytes,6,rep,name=enabled,proto3" json:"enabled,omitempty"`
+	OtherSecrets []string `protobuf:"bytes,7,rep,name=other_secrets,json=otherSecrets,proto3" json:"other_secrets,omitempty"`
+	// How many changes the newest version that any process has is ahead of the document.
+	LaterChanges uint64 `protobuf:"varint,8,opt,name=later_changes,json=laterChanges,proto3" json:"later_changes,omitempty"`
+	// The home had no accounts, so it cannot say what the import undoes.
+	HomeWasEmpty  bool `protobuf:"varint,9,opt,name=home_was_empty,json=homeWasEmpty,proto3" json:"home_was_empty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1619,6 +1636,34 @@ func (x *ImportRightsResponse) GetKept() []string {
 		return x.Kept
 	}
 	return nil
+}
+
+func (x *ImportRightsResponse) GetEnabled() []string {
+	if x != nil {
+		return x.Enabled
+	}
+	return nil
+}
+
+func (x *ImportRightsResponse) GetOtherSecrets() []string {
+	if x != nil {
+		return x.OtherSecrets
+	}
+	return nil
+}
+
+func (x *ImportRightsResponse) GetLaterChanges() uint64 {
+	if x != nil {
+		return x.LaterChanges
+	}
+	return 0
+}
+
+func (x *ImportRightsResponse) GetHomeWasEmpty() bool {
+	if x != nil {
+		return x.HomeWasEmpty
+	}
+	return false
 }
 
 type ListProcessesRequest struct {
@@ -2214,9 +2259,10 @@ const file_tandem_configsync_v1_rights_service_proto_rawDesc = "" +
 	"\tSetSecret\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12#\n" +
 	"\rkeep_previous\x18\x02 \x01(\bR\fkeepPrevious\x123\n" +
-	"\aoverlap\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\aoverlap\"9\n" +
+	"\aoverlap\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\aoverlap\"\\\n" +
 	"\x05Rules\x120\n" +
-	"\x05rules\x18\x01 \x03(\v2\x1a.tandem.configsync.v1.RuleR\x05rules\"\xc9\x01\n" +
+	"\x05rules\x18\x01 \x03(\v2\x1a.tandem.configsync.v1.RuleR\x05rules\x12!\n" +
+	"\flift_denials\x18\x02 \x01(\bR\vliftDenials\"\xc9\x01\n" +
 	"\x13ChangeRightsRequest\x12<\n" +
 	"\achanges\x18\x01 \x03(\v2\".tandem.configsync.v1.RightsChangeR\achanges\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12=\n" +
@@ -2248,13 +2294,17 @@ const file_tandem_configsync_v1_rights_service_proto_rawDesc = "" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12=\n" +
 	"\fon_behalf_of\x18\x04 \x01(\v2\x1b.tandem.configsync.v1.ActorR\n" +
 	"onBehalfOf\x12\x1c\n" +
-	"\tforwarded\x18\x05 \x01(\bR\tforwarded\"\xb5\x01\n" +
+	"\tforwarded\x18\x05 \x01(\bR\tforwarded\"\xbf\x02\n" +
 	"\x14ImportRightsResponse\x12=\n" +
 	"\aversion\x18\x01 \x01(\v2#.tandem.configsync.v1.RightsVersionR\aversion\x12\x14\n" +
 	"\x05added\x18\x02 \x03(\tR\x05added\x12\x1a\n" +
 	"\breplaced\x18\x03 \x03(\tR\breplaced\x12\x18\n" +
 	"\adeleted\x18\x04 \x03(\tR\adeleted\x12\x12\n" +
-	"\x04kept\x18\x05 \x03(\tR\x04kept\"9\n" +
+	"\x04kept\x18\x05 \x03(\tR\x04kept\x12\x18\n" +
+	"\aenabled\x18\x06 \x03(\tR\aenabled\x12#\n" +
+	"\rother_secrets\x18\a \x03(\tR\fotherSecrets\x12#\n" +
+	"\rlater_changes\x18\b \x01(\x04R\flaterChanges\x12$\n" +
+	"\x0ehome_was_empty\x18\t \x01(\bR\fhomeWasEmpty\"9\n" +
 	"\x14ListProcessesRequest\x12!\n" +
 	"\fwith_denials\x18\x01 \x01(\bR\vwithDenials\"\x8d\x01\n" +
 	"\x15ListProcessesResponse\x12A\n" +

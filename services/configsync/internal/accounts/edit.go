@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"encoding/json"
 	"time"
 
@@ -72,11 +73,11 @@ func (e editor) apply(c *configsyncv1.RightsChange) error {
 	case c.GetSetSecret() != nil:
 		return e.setSecret(a, c.GetSetSecret())
 	case c.GetRevoke() != nil:
-		return revoke(a, c.GetRevoke().GetRules())
+		return revoke(a, c.GetRevoke())
 	case c.GetGrant() != nil:
-		return eachRule(c.GetGrant().GetRules(), a.Grant)
+		return cmp.Or(eachRule(c.GetGrant().GetRules(), a.Grant), eachRule(c.GetGrant().GetRules(), a.CheckDenial))
 	}
-	return putRules(a, c.GetPutRules().GetRules())
+	return cmp.Or(putRules(a, c.GetPutRules().GetRules()), eachRule(c.GetPutRules().GetRules(), a.CheckDenial))
 }
 
 func (e editor) create(name string, c *configsyncv1.CreateAccount) error {
@@ -160,8 +161,8 @@ func eachRule(rules []*configsyncv1.Rule, f func(rights.Rule) error) error {
 	return nil
 }
 
-func revoke(a *rights.Account, rules []*configsyncv1.Rule) error {
-	for _, r := range rules {
+func revoke(a *rights.Account, rules *configsyncv1.Rules) error {
+	for _, r := range rules.GetRules() {
 		if r.GetResource() == "" {
 			a.Rules = nil
 			continue
@@ -170,6 +171,9 @@ func revoke(a *rights.Account, rules []*configsyncv1.Rule) error {
 		actions := rights.All
 		if err == nil && len(r.GetActions()) > 0 {
 			actions, err = rights.ParseActions(r.GetActions()...)
+		}
+		if err == nil && !rules.GetLiftDenials() {
+			err = a.CheckRevoke(r.GetDefaultPolicy(), on, actions)
 		}
 		if err != nil {
 			return err

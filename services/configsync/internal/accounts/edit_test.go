@@ -35,6 +35,12 @@ func TestChanges(t *testing.T) {
 		},
 		{`account:"app" grant{rules{resource:"Topic:t"}}`, "action"},
 		{`account:"app" grant{rules{resource:"t" actions:"Pub"}}`, "resource"},
+		{`account:"app" put_rules{rules{resource:"Topic:t" actions:"Get" deny:true}}`, "[deny Get on Topic:t]"},
+		{`account:"app" revoke{rules{resource:"Topic:t"}}`, "RULE_DENIES"},
+		{`account:"app" revoke{rules{resource:"Topic:t"} lift_denials:true}`, "[]"},
+		{`account:"admin" grant{rules{resource:"Topic:t" actions:"Get" deny:true}}`, "DENIAL_WITHOUT_EFFECT"},
+		{`account:"app" grant{rules{resource:"Topic:*" actions:"Get"}}`, "[allow Get on Topic:*]"},
+		{`account:"app" grant{rules{resource:"Topic:t" actions:"Get" deny:true default_policy:true}}`, "DENIAL_WITHOUT_EFFECT"},
 		{`account:"app" revoke{rules{}}`, "[]"},
 		{`account:"app" set_secret{secret:"hidden-4" keep_previous:true overlap{seconds:60}}`, "[]"},
 		{`account:"app" set_secret{secret:"hidden-5" overlap{seconds:-1}}`, "overlap"},
@@ -111,5 +117,20 @@ func TestOnlyPeersThatFollowThisEpochConfirm(t *testing.T) {
 		if got := table.saved([]string{"peer"}, rights.Version{ID: "x", Epoch: 2, Counter: 5}, 2); got != want {
 			t.Errorf("%s: %d", report, got)
 		}
+	}
+}
+
+func TestAnImportNamesWhomItLetsIn(t *testing.T) {
+	keys, _ := rights.ParseKeys([]byte(rights.NewKey()))
+	document := func(left bool, secret string) *rights.Document {
+		d := &rights.Document{Accounts: []rights.Account{{Name: "leaked"}, {Name: "left", Disabled: left}, {Name: "same"}}}
+		d.Accounts[0].SetSecret(keys, secret, false, time.Time{})
+		d.Accounts[2].SetSecret(keys, "same", false, time.Time{})
+		return d
+	}
+	resp := &configsyncv1.ImportRightsResponse{}
+	noteRevived(document(true, "new"), document(false, "old"), keys, resp)
+	if got := fmt.Sprint(resp.GetEnabled(), resp.GetOtherSecrets()); got != "[left] [leaked]" {
+		t.Errorf("enabled and with another secret: %s", got)
 	}
 }

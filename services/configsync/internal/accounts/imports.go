@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -82,6 +83,13 @@ func (t *term) importFrom(
 	if idOf(held) == "" {
 		base = &rights.Document{Version: from.Version}
 	}
+	resp.HomeWasEmpty = idOf(held) == ""
+	if newest := t.newest(base.Version); newest.ID == from.Version.ID && newest.Counter > from.Version.Counter {
+		resp.LaterChanges = newest.Counter - from.Version.Counter
+	}
+	if req.GetReplace() {
+		noteRevived(base, from, t.guard.Keys(), resp)
+	}
 	next, _, err := base.Change(func(d *rights.Document) error {
 		merge(d, from, req.GetReplace(), resp)
 		d.Reseal(t.guard.Keys())
@@ -101,12 +109,7 @@ func (t *term) importFrom(
 // outrank makes this group the home of d. Unless d is this group's newest version already, its next one begins an epoch
 // above all known ones: a process that is away may have more versions of those.
 func (t *term) outrank(d *rights.Document, imported rights.Version) {
-	newest := d.Version
-	for _, p := range t.followers.list(false) {
-		if v := follow.VersionIn(p); v != nil && v.ID == newest.ID && v.Compare(newest) > 0 {
-			newest = *v
-		}
-	}
+	newest := t.newest(d.Version)
 	if imported.ID == newest.ID && imported.Compare(newest) > 0 {
 		newest = imported
 	}
@@ -114,6 +117,36 @@ func (t *term) outrank(d *rights.Document, imported rights.Version) {
 		d.EpochBase += max(newest.Epoch+1, epoch) - epoch
 	}
 	d.Home, d.Version.Counter = t.o.Follow.Group, max(d.Version.Counter, newest.Counter)
+}
+
+// newest returns the highest of a version and those that other processes have of the same accounts.
+func (t *term) newest(own rights.Version) rights.Version {
+	for _, p := range t.followers.list(false) {
+		if v := follow.VersionIn(p); v != nil && v.ID == own.ID && v.Compare(own) > 0 {
+			own = *v
+		}
+	}
+	return own
+}
+
+// noteRevived lists the accounts of d that from would enable, or open to a secret which they do not accept.
+func noteRevived(d, from *rights.Document, keys *rights.Keys, resp *configsyncv1.ImportRightsResponse) {
+	before, after := rights.Compile(d, keys), rights.Compile(from, keys)
+	for _, a := range d.Accounts {
+		next, err := after.ByName(a.Name)
+		if err != nil {
+			continue
+		}
+		present, disabled := before.ByName(a.Name)
+		isNew := func(secret []byte) bool {
+			return !slices.ContainsFunc(present.Secrets(), func(known []byte) bool { return bytes.Equal(known, secret) })
+		}
+		if disabled != nil {
+			resp.Enabled = append(resp.Enabled, a.Name)
+		} else if slices.ContainsFunc(next.Secrets(), isNew) {
+			resp.OtherSecrets = append(resp.OtherSecrets, a.Name)
+		}
+	}
 }
 
 func merge(d, from *rights.Document, replace bool, resp *configsyncv1.ImportRightsResponse) {

@@ -148,14 +148,16 @@ func (s *Server) putACL(ctx context.Context, r *request) (answer, error) {
 	})
 }
 
-// deleteACL removes one entry, and without a resource all.
+// deleteACL removes one entry, whatever it decides, and without a resource all.
 func (s *Server) deleteACL(ctx context.Context, r *request) (answer, error) {
 	rule := &config.Rule{
 		Resource: strings.TrimSpace(r.Fields["resource"]), DefaultPolicy: isSet(r.flag(policyType, r.Fields["policyType"])),
 	}
 	return s.changeAccounts(ctx, r, &config.RightsChange{
 		Account: r.subject(r.Fields["subject"]),
-		Change:  &configsyncv1.RightsChange_Revoke{Revoke: &configsyncv1.Rules{Rules: []*config.Rule{rule}}},
+		Change: &configsyncv1.RightsChange_Revoke{
+			Revoke: &configsyncv1.Rules{Rules: []*config.Rule{rule}, LiftDenials: true},
+		},
 	})
 }
 

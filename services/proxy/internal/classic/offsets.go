@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"math"
-	"time"
 	"strings"
+	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"

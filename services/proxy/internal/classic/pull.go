@@ -281,7 +281,7 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, e *enco
 		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: p.bytes,
 		TagFilter: sub.tags, Raw: true, Group: countedGroup(p.group),
 	})
-	if err = cmp.Or(err, p.r.checkDropped(p.queue, resp)); err != nil {
+	if err = cmp.Or(err, p.r.checkPulled(p.topic, resp)); err != nil {
 		return systemError, nil, 0, err
 	}
 	// The master may have more messages than its slave, at either end.

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -36,6 +37,11 @@ func (r *request) messageAt(
 	s, topic := r.conn.s, sentTo(stored)
 	if err := cmp.Or(r.needFound(anyOf, topic, offset), checkTopic(topic)); err != nil {
 		return nil, err
+	}
+	if anyOf&rights.Sub != 0 {
+		if err := r.needMessage(anyOf, core.Described(topic, stored.GetMessage()), offset); err != nil {
+			return nil, err
+		}
 	}
 	_, share, err := s.share(ctx, l, topic, func(_ route.Topic, share route.Share) bool { return share.Readable > 0 })
 	if err == nil && share.Readable == 0 {
@@ -138,6 +144,9 @@ func (s *Server) byKey(ctx context.Context, r *request) (answer, error) {
 		}
 		e := r.conn.encoder(l)
 		for _, m := range resp.GetMessages() {
+			if err := r.needMessage(subOrGet, core.Described(sentTo(m), m.GetMessage()), m.GetOffset()); err != nil {
+				return answer{}, err
+			}
 			e.add(viewOf(m))
 		}
 		body = append(body, e.out...)

@@ -168,9 +168,15 @@ func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
 		return answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
 			offset, cmp.Or(props[record.PropertyUniqueKey], id), r.Fields["originMsgId"])
 	}
-	props[propRetryTopic] = cmp.Or(props[propRetryTopic], m.GetTopic())
+	if props[propRetryTopic] == "" || !rights.IsCopy(sentTo(stored)) { // a producer can set the property too
+		props[propRetryTopic] = sentTo(stored)
+	}
 	props[propOriginID] = cmp.Or(props[propOriginID], id)
 	props[record.PropertyDelay] = itoa(cmp.Or(level, firstRetryLevel+attempts))
+	// The caller may read the message, so what is left to check is who else would get the copy.
+	if err := s.core.CheckCopies(ctx, r.who, &client.Message{Topic: rocketmq.RetryPrefix + group}); err != nil {
+		return answer{}, err
+	}
 	_, err = s.retry(ctx, r.conn, l, group, &client.Message{
 		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(), ReconsumeTimes: int32(attempts + 1),

@@ -1,11 +1,13 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
@@ -207,6 +209,36 @@ func (r *request) needBody(into any, check func() error) error {
 		return r.err
 	}
 	return check()
+}
+
+// needMessage checks the right to get a stored message, and does not reveal its topic.
+func (r *request) needMessage(anyOf rights.Action, m rights.Message, offset int64) error {
+	return r.who.CheckRead(anyOf, m, "the topic of the message at offset "+itoa(offset))
+}
+
+// checkPulled checks the messages of a read. A rule on Topic:* or Group:* covers the topics of dropped transactions,
+// retries and dead letters, and must not show the messages of a topic that another rule denies.
+func (r *request) checkPulled(topic string, resp *storagev1.GetResponse) (denial error) {
+	dropped, anyOf := topic == rocketmq.TopicTransactionCheckMax, rights.Sub
+	if r.Fields["consumerGroup"] == toolsGroup {
+		anyOf = subOrGet
+	}
+	if !dropped && anyOf == rights.Sub && !rights.IsCopy(topic) || r.who.Unrestricted() {
+		return nil
+	}
+	err := eachRecord(resp, func(v *record.View) {
+		property := func(name string) string {
+			value, _ := v.Property(name)
+			return string(value)
+		}
+		if dropped {
+			topic = property("REAL_TOPIC")
+		}
+		if denial == nil {
+			denial = r.needMessage(anyOf, rights.MessageOf(topic, property), v.PhysicalOffset)
+		}
+	})
+	return cmp.Or(err, denial)
 }
 
 // needFound is needTopic for the topic of a stored message, which a denial does not reveal.

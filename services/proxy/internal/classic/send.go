@@ -88,7 +88,7 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	if err := r.needLightQueues(messages); err != nil {
+	if err := cmp.Or(r.needLightQueues(messages), s.core.CheckCopies(ctx, r.who, messages...)); err != nil {
 		return answer{}, err
 	}
 	if err := r.who.Send(ctx, len(messages), len(r.body)+len(r.Fields[n.properties])); err != nil {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
@@ -153,22 +152,4 @@ func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
 		err = putError(results[0])
 	}
 	return answer{}, err
-}
-
-// checkDropped checks the right to the topics to which dropped transactions were sent. A rule on Topic:* covers their
-// common topic, and must not show the messages of a topic that another rule denies.
-func (r *request) checkDropped(q queue, resp *storagev1.GetResponse) (denial error) {
-	if q.topic != rocketmq.TopicTransactionCheckMax || r.who.Unrestricted() {
-		return nil
-	}
-	anyOf := rights.Sub
-	if r.Fields["consumerGroup"] == toolsGroup {
-		anyOf = subOrGet
-	}
-	err := eachRecord(resp, func(v *record.View) {
-		if topic, _ := v.Property("REAL_TOPIC"); denial == nil {
-			denial = r.needFound(anyOf, string(topic), v.PhysicalOffset)
-		}
-	})
-	return cmp.Or(err, denial)
 }

@@ -32,7 +32,10 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 		if err = cmp.Or(full, err); err != nil {
 			return err
 		}
-		switch batch, err = s.receive(ctx, req, terms); {
+		if batch, err = s.receive(ctx, req, terms); err == nil {
+			batch, err = permitted(access.From(ctx), terms.Topic, batch)
+		}
+		switch {
 		case err != nil && draining(stream.Context()):
 			return core.ErrNoMessage // the next receive goes to another proxy
 		case core.Outage(err): // the consumer can do nothing but ask again, which it does at once
@@ -84,6 +87,20 @@ func (s *Server) receive(ctx context.Context, req *v2.ReceiveMessageRequest, ter
 		return core.Batch{}, ofClient(cause)
 	}
 	return batch, err
+}
+
+// permitted gives a batch back if it has a retry or a dead letter of a topic that the caller is denied.
+func permitted(who access.Caller, topic string, batch core.Batch) (core.Batch, error) {
+	if batch.Batch == nil || !rights.IsCopy(topic) || who.Unrestricted() {
+		return batch, nil
+	}
+	for _, d := range batch.Messages {
+		if err := who.CheckRead(rights.Sub, core.Described(topic, d.GetMessage()), "the topic of a message"); err != nil {
+			batch.Done(0)
+			return core.Batch{}, ofClient(err)
+		}
+	}
+	return batch, nil
 }
 
 func draining(stream context.Context) bool {

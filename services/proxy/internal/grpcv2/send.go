@@ -9,7 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -46,6 +48,9 @@ func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendRe
 	parts, err := s.split(messages)
 	if who := access.From(ctx); err == nil && who.HasQuota() {
 		err = who.Send(ctx, len(messages), proto.Size(&v2.SendMessageRequest{Messages: messages}))
+	}
+	if err == nil && rights.IsCopy(messages[0].GetTopic().GetName()) { // its clients cannot name an origin
+		err = s.core.CheckCopies(ctx, access.From(ctx), &client.Message{Topic: messages[0].GetTopic().GetName()})
 	}
 	var t route.Topic
 	for i := 0; i < len(parts) && err == nil; i++ {

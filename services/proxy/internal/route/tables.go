@@ -219,6 +219,14 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 		WithRemedy("create it: `tandemctl group create %s`; or set autoCreateSubscriptionGroup of the proxy", name)
 }
 
+// HasGroup reports whether a broker group has a consumer group, or may have it.
+func (c *Cluster) HasGroup(ctx context.Context, name string) bool {
+	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
+		g, err := b.groups.get(ctx, name, c.at(b, current))
+		return g != nil || err != nil
+	})
+}
+
 // GroupAt returns a consumer group as one broker group has it. One that is missing there is created, with the settings
 // that it has in another broker group, so that it is ordered in all of them or in none.
 func (c *Cluster) GroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {

@@ -32,7 +32,7 @@ func (s *Message) GetByKey(ctx context.Context, req *storagev1.GetByKeyRequest) 
 		Query: q, MaxMessages: limits.MaxMessages, MaxBytes: min(limits.MaxBytes, room), HardBytes: limits.HardBytes,
 	})
 	if err == nil {
-		err = checkWaiting(who, rights.Sub|rights.Get, q.Topic, found...)
+		err = checkRecords(who, rights.Sub|rights.Get, q.Topic, found...)
 	}
 	if err != nil {
 		return nil, err

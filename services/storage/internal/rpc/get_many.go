@@ -60,7 +60,7 @@ func (s *Message) get(
 	g.MaxBytes = min(g.MaxBytes, g.HardBytes, room)
 	r, err := s.store.Get(ctx, g)
 	if err == nil {
-		err = checkWaiting(who, rights.Sub, g.Topic, r.Records...)
+		err = checkRecords(who, rights.Sub, g.Topic, r.Records...)
 	}
 	if err != nil {
 		return nil, 0, err

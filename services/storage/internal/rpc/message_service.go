@@ -80,7 +80,7 @@ func (s *Message) Put(ctx context.Context, req *storagev1.PutRequest) (*storagev
 	if err != nil {
 		return nil, err
 	}
-	if err := admitPuts(ctx, req.GetMessage()); err != nil {
+	if err := s.admitPuts(ctx, req.GetMessage()); err != nil {
 		return nil, err
 	}
 	m, err := messageOf(callerOf(ctx), "message", req.GetMessage())
@@ -116,7 +116,7 @@ func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if err := admitPuts(ctx, req.GetMessages()...); err != nil {
+	if err := s.admitPuts(ctx, req.GetMessages()...); err != nil {
 		return nil, err
 	}
 	ms, from := make([]store.Message, len(req.GetMessages())), callerOf(ctx)
@@ -173,7 +173,7 @@ func (s *Message) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerS
 		g.MaxBytes = min(maxBytes, max(room, 1))
 		r, err := s.store.Get(ctx, g)
 		if err == nil {
-			err = checkWaiting(who, rights.Sub, g.Topic, r.Records...)
+			err = checkRecords(who, rights.Sub, g.Topic, r.Records...)
 		}
 		if err != nil {
 			return err

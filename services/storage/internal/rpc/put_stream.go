@@ -240,7 +240,7 @@ const reasonNotMaster = "NOT_MASTER"
 // begin appends one message. What is wrong with the message or with this node's role is its status, so that the stream
 // goes on; the rest ends the stream.
 func (r *putReader) begin(ctx context.Context, m *storagev1.Message, w store.Wait) (store.Pending, error) {
-	err := checkPut(r.who, m)
+	err := checkPut(r.who, r.store, m)
 	if err == nil && r.shared && r.ahead.isNew(m.GetTopic()) {
 		return store.Pending{Result: store.Result{Status: postponed, Offset: -1, Err: errNewTopic}}, nil
 	}

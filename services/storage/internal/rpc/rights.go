@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -15,14 +16,14 @@ import (
 )
 
 // checkPut checks Pub on all topics that a message enters. Create is checked where topics are created.
-func checkPut(who *authz.Caller, m *storagev1.Message) error {
+func checkPut(who *authz.Caller, in Store, m *storagev1.Message) error {
 	if who.Unrestricted() {
 		return nil
 	}
 	if m.GetTopic() == "" { // the store refuses it, and no grant would help
 		return nil
 	}
-	if err := who.Check(rights.Pub, rights.Topic(m.GetTopic())); err != nil {
+	if err := checkOwnTopic(who, in, m); err != nil {
 		return err
 	}
 	if light := m.GetProperties()[record.PropertyInnerMultiDispatch]; light != "" {
@@ -35,11 +36,34 @@ func checkPut(who *authz.Caller, m *storagev1.Message) error {
 	return nil
 }
 
+// checkOwnTopic checks Pub on the topic that a message names. A storage knows no groups, so it takes each group that a
+// retry topic can name for one that shares messages, unless the caller can be such a group itself.
+func checkOwnTopic(who *authz.Caller, in Store, m *storagev1.Message) error {
+	topic := m.GetTopic()
+	if !rights.IsCopy(topic) {
+		return who.Check(rights.Pub, rights.Topic(topic))
+	}
+	exists := func(topic string) bool {
+		queues, err := in.ListQueues(topic, store.QueueInfo{}, 0, 1)
+		return topic != "" && (err != nil || len(queues) > 0)
+	}
+	copied := rights.MessageOf(topic, func(name string) string { return m.GetProperties()[name] })
+	return who.CheckPut(copied, func(_, other string) rights.Sharing {
+		switch {
+		case !exists(other):
+			return rights.NotSharing
+		case who.Identity().Shares(who.Address(), topic, exists):
+			return rights.MaybeSharing
+		}
+		return rights.IsSharing
+	})
+}
+
 // admitPuts checks the messages of a call with one answer, and waits for the caller's quota.
-func admitPuts(ctx context.Context, ms ...*storagev1.Message) error {
+func (s *Message) admitPuts(ctx context.Context, ms ...*storagev1.Message) error {
 	who := authz.From(ctx)
 	for _, m := range ms {
-		if err := checkPut(who, m); err != nil {
+		if err := checkPut(who, s.store, m); err != nil {
 			return err
 		}
 	}
@@ -111,17 +135,24 @@ func countRead(who *authz.Caller, records ...store.Record) (size int) {
 	return size
 }
 
-// checkWaiting checks the topics to which the records of one of the store's own topics were put. A rule on Topic:*
-// covers the former, and must not show the delayed and half messages of a topic that another rule denies.
-func checkWaiting(who *authz.Caller, anyOf rights.Action, topic string, records ...store.Record) error {
-	if !rocketmq.IsInternalTopic(topic) || who.Unrestricted() {
+// checkRecords checks the messages of a topic that the caller may read or look up. A rule on Topic:* or Group:* covers
+// the topics in which messages wait or are copies, and must not show those of a topic that another rule denies.
+func checkRecords(who *authz.Caller, anyOf rights.Action, topic string, records ...store.Record) error {
+	waits := rocketmq.IsInternalTopic(topic)
+	if !waits && anyOf == rights.Sub && !rights.IsCopy(topic) || who.Unrestricted() {
 		return nil
 	}
 	for i := range records {
-		if to, ok := records[i].View.Property("REAL_TOPIC"); ok {
-			if err := who.CheckFound(anyOf, rights.Topic(string(to)), "the topic of a message that waits"); err != nil {
-				return err
-			}
+		property := func(name string) string {
+			value, _ := records[i].View.Property(name)
+			return string(value)
+		}
+		to, what := topic, "the topic of the message"
+		if waits {
+			to, what = cmp.Or(property("REAL_TOPIC"), topic), "the topic of a message that waits"
+		}
+		if err := who.CheckRead(anyOf, rights.MessageOf(to, property), what); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -138,7 +169,7 @@ func (s *Message) checkRecord(ctx context.Context, who *authz.Caller, r *store.R
 	if err := who.CheckFound(rights.Sub|rights.Get, topic, "the topic of the record"); err != nil {
 		return err
 	}
-	if err := checkWaiting(who, rights.Sub|rights.Get, topic.Name, *r); err != nil {
+	if err := checkRecords(who, rights.Sub|rights.Get, topic.Name, *r); err != nil {
 		return err
 	}
 	if err := s.dispatched().Wait(ctx, r.Offset+1); err != nil {

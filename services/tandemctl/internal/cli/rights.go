@@ -144,13 +144,15 @@ func (a *app) grantCommand() *cobra.Command {
 
 func (a *app) revokeCommand() *cobra.Command {
 	var f ruleFlags
-	var all bool
+	var all, lift bool
 	cmd := &cobra.Command{
 		Use:   "revoke ACCOUNT",
 		Short: "Take actions out of an account's rules, and end the streams that needed them",
 		Long: "Take actions out of the rule on exactly this resource; without --action, remove that rule. If\n" +
-			"another rule still allows what was revoked, the command says so.",
+			"another rule still allows what was revoked, the command says so. It never allows more: a rule that\n" +
+			"denies is changed only with --lift-denial.",
 		Example: "  tandemctl rights revoke shop --action Pub --resource Topic:orders\n" +
+			"  tandemctl rights revoke audit --resource Topic:salaries --lift-denial\n" +
 			"  tandemctl rights revoke shop --all",
 		Args: oneName("account"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -166,9 +168,12 @@ func (a *app) revokeCommand() *cobra.Command {
 					return err
 				}
 			}
+			did := "Revoked " + what + " from " + args[0] + "."
+			if rules.LiftDenials = lift; lift {
+				did = "Took " + what + " out of the rules of " + args[0] + ", denials included."
+			}
 			c := &config.RightsChange{Account: args[0], Change: &configsyncv1.RightsChange_Revoke{Revoke: rules}}
-			err = a.changeRights(cmd.Context(), c, "Revoked "+what+" from "+args[0]+".",
-				args[0]+" has no such rule; nothing was revoked.")
+			err = a.changeRights(cmd.Context(), c, did, args[0]+" has no such rule; nothing was revoked.")
 			if err == nil {
 				a.warnOfRemaining(cmd, args[0], rules.GetRules())
 			}
@@ -178,6 +183,7 @@ func (a *app) revokeCommand() *cobra.Command {
 	f.register(cmd)
 	f.policyFlag(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "remove all rules of the account")
+	cmd.Flags().BoolVar(&lift, "lift-denial", false, "also change a rule that denies, so that wider rules count again")
 	return cmd
 }
 

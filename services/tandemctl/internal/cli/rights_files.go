@@ -1,18 +1,23 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -29,6 +34,7 @@ func (a *app) rightsExportCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withRights(cmd.Context(), func(r *config.Rights) error {
 				data, err := r.Export(cmd.Context())
+				data = dated(data, time.Now())
 				switch {
 				case err != nil:
 				case len(args) == 0 || args[0] == "-":
@@ -42,6 +48,20 @@ func (a *app) rightsExportCommand() *cobra.Command {
 			})
 		},
 	}
+}
+
+// dated adds the time to an export. It stands outside of the checksum, where readers ignore it.
+func dated(export []byte, now time.Time) []byte {
+	return fmt.Appendf(bytes.TrimSuffix(export, []byte("}\n")), `,"exported":%q}`+"\n", now.UTC().Format(time.RFC3339))
+}
+
+// ageOf says when an export was made, as far as it tells.
+func ageOf(export []byte, now time.Time) string {
+	var outer struct{ Exported time.Time }
+	if json.Unmarshal(export, &outer) != nil || outer.Exported.IsZero() {
+		return "does not say how old it is"
+	}
+	return "was made " + human.Ago(now, outer.Exported)
 }
 
 // replaceFile writes a file in one step, as a process may be reading it. What is no regular file is only written to.
@@ -100,7 +120,7 @@ func (a *app) rightsImportCommand() *cobra.Command {
 	fs.BoolVar(&f.asWritten, "as-written", false,
 		"of a plain_acl.yml: take pub as PUB, 01234567 as this text and a* as a prefix, although RocketMQ does not")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only say what would change")
-	fs.BoolVarP(&f.yes, "yes", "y", false, "do not ask before --replace")
+	fs.BoolVarP(&f.yes, "yes", "y", false, "do not ask before --replace, or before an export that may undo changes")
 	return cmd
 }
 
@@ -198,17 +218,47 @@ func (a *app) importExport(ctx context.Context, data []byte, f rightsImportFlags
 	if err != nil {
 		return err
 	}
-	const question = "Accounts that the export lacks are deleted, and the others get its secrets and rules. Replace them?"
+	question := "Import the accounts?"
+	if f.replace {
+		question = "Accounts that the export lacks are deleted, and the others get its secrets and rules. Replace them?"
+	}
 	return a.withRights(ctx, func(r *config.Rights) error {
-		return a.previewed(f.dryRun, f.yes || !f.replace, question, func(w io.Writer, dry bool) error {
-			resp, err := r.Import(ctx,
-				&configsyncv1.ImportRightsRequest{Document: d.EncodeFile(), Replace: f.replace, DryRun: dry})
+		req := &configsyncv1.ImportRightsRequest{Document: d.EncodeFile(), Replace: f.replace, DryRun: true}
+		effect, err := r.Import(ctx, req)
+		if err != nil {
+			return err
+		}
+		warning := importWarning(effect, ageOf(data, time.Now()))
+		if warning != "" {
+			say(a.errOut, wrap("warning: ", warning, lineWidth(a.errOut)))
+		}
+		asks := f.replace || warning != "" && isTerminal(a.in)
+		return a.previewed(f.dryRun, f.yes || !asks, question, func(w io.Writer, dry bool) (err error) {
+			if req.DryRun = dry; !dry {
+				effect, err = r.Import(ctx, req)
+			}
 			if err != nil {
 				return err
 			}
-			return a.printImport(w, resp, dry)
+			return a.printImport(w, effect, dry)
 		})
 	})
+}
+
+// importWarning says how an import may let in a caller that was shut out since the export; "" if it cannot.
+func importWarning(r *configsyncv1.ImportRightsResponse, age string) string {
+	const check = " Then disable or delete again the accounts that you have shut out since, replace leaked secrets, " +
+		"and repeat revocations and denials. The audit log has each change."
+	switch later := r.GetLaterChanges(); {
+	case len(r.GetAdded())+len(r.GetReplaced()) == 0:
+	case later > 0:
+		return fmt.Sprintf("the export %s, and is older than the accounts of this cluster by %s, which the import can undo.",
+			age, human.Plural(int(later), "change")) + check //nolint:gosec // it grows by one
+	case r.GetHomeWasEmpty():
+		return "the export " + age + ". The home has no accounts to compare it with, so the import undoes all newer " +
+			"changes, if there were any." + check
+	}
+	return ""
 }
 
 func (a *app) printImport(w io.Writer, r *configsyncv1.ImportRightsResponse, dry bool) error {
@@ -221,6 +271,8 @@ func (a *app) printImport(w io.Writer, r *configsyncv1.ImportRightsResponse, dry
 	}{
 		{"Added", "Would add", r.GetAdded()},
 		{"Replaced", "Would replace", r.GetReplaced()},
+		{"Enabled again", "Would enable again", r.GetEnabled()},
+		{"Accept another secret", "Would accept another secret", r.GetOtherSecrets()},
 		{"Deleted", "Would delete", r.GetDeleted()},
 		{"Exist, and were left as they are", "Exist, and would be left as they are", r.GetKept()},
 	} {

@@ -164,9 +164,11 @@ func (a *app) printDenials(all []*authzv1.Denial) error {
 		if err != nil {
 			return err
 		}
-		// The list may be pasted as it is, so it makes no account an admin.
-		_, command, ok := strings.Cut(d.GetRemedy(), " with: ")
-		if ok && d.GetAction() != "Super" && !slices.Contains(grants, command) {
+		// The list may be pasted as it is. Processes of release 3 also suggest patterns, and to lift denials.
+		_, command, _ := strings.Cut(d.GetRemedy(), " with: ")
+		on, invalid := rights.ParseResource(d.GetResource())
+		exact := invalid == nil && (on.IsName() && on.String() == d.GetResource() || on.Kind == rights.ClusterKind)
+		if exact && strings.HasPrefix(command, "tandemctl rights grant ") && !slices.Contains(grants, command) {
 			grants = append(grants, command)
 		}
 	}

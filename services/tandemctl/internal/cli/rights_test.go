@@ -86,12 +86,12 @@ func (n *rightsNode) ListProcesses(
 		for _, topic := range topics {
 			p.Denials = append(p.Denials, &authzv1.Denial{
 				Account: "shop", Action: "Pub", Resource: "Topic:" + topic, Reason: rights.ErrDenied.Reason, Count: 2,
-				Address: "10.0.0.7:4000", LastTime: timestamppb.Now(), Remedy: "an admin grants it with: GRANT " + topic,
+				Address: "10.0.0.7:4000", LastTime: timestamppb.Now(), Remedy: "an admin grants it with: tandemctl rights grant " + topic,
 			})
 		}
 		return p
 	}
-	all := []*config.ProcessRights{process("configsync", n.addr, "orders"), process("proxy", "p:1", "orders", "granted")}
+	all := []*config.ProcessRights{process("configsync", n.addr, "orders", "*"), process("proxy", "p:1", "orders", "granted")}
 	all[0].Denials = append(all[0].Denials, &authzv1.Denial{Action: "Super", Remedy: "make it one with: PROMOTE"})
 	return &configsyncv1.ListProcessesResponse{Processes: all}, nil
 }
@@ -138,8 +138,9 @@ func TestCommandsAboutAccountsSendTheirChange(t *testing.T) {
 		"rights grant a --action All --resource * --deny --default --source " +
 			"::1": `grant{rules{resource:"*" actions:"All" ` +
 			`deny:true default_policy:true source_ips:"::1"}}`,
-		"rights revoke a --resource Group:g": `revoke{rules{resource:"Group:g" actions:"All"}}`,
-		"rights revoke a --all":              `revoke{rules{}}`,
+		"rights revoke a --resource Group:g":               `revoke{rules{resource:"Group:g" actions:"All"}}`,
+		"rights revoke a --resource Group:g --lift-denial": `revoke{rules{resource:"Group:g" actions:"All"} lift_denials:true}`,
+		"rights revoke a --all":                            `revoke{rules{}}`,
 	} {
 		want := &config.RightsChange{}
 		if err := prototext.Unmarshal([]byte(`account:"a" `+text), want); err != nil {
@@ -241,7 +242,8 @@ func TestDenialsAreSummedAndLeaveOutWhatWasGranted(t *testing.T) {
 	r, _ := startRightsNode(t).ctl("", "rights denials")
 	out := alignAddresses(r.out)
 	if r.code != exitOK || !strings.Contains(out, " 4 shop 10.0.0.7 ACCESS_DENIED Pub Topic:orders\n") ||
-		strings.Count(out, "GRANT orders") != 1 || strings.Contains(out, "granted") || strings.Contains(out, "PROMOTE") {
+		strings.Count(out, "rights grant orders") != 1 || strings.Contains(out, "grant *") ||
+		strings.Contains(out, "granted") || strings.Contains(out, "PROMOTE") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -255,5 +257,39 @@ func TestAnExportReplacesItsFileAndLeavesNoOther(t *testing.T) {
 		if all, _ := os.ReadDir(dir); err != nil || string(got) != text || len(all) != 1 {
 			t.Errorf("%q of %v: %v", got, all, err)
 		}
+	}
+}
+
+func TestAnImportWarnsOfWhatItCanUndo(t *testing.T) {
+	now := time.Now()
+	export := dated((&rights.Document{}).EncodeFile(), now.Add(-3*time.Hour))
+	if _, err := rights.DecodeFile(export); err != nil || !exportStart.Match(export) {
+		t.Fatalf("%s: %v", export, err)
+	}
+	added := []string{"left"}
+	for want, r := range map[string]*configsyncv1.ImportRightsResponse{
+		"older than the accounts of this cluster by 2 changes": {Added: added, LaterChanges: 2},
+		"undoes all newer changes":                             {Added: added, HomeWasEmpty: true},
+		"":                                                     {Kept: added, LaterChanges: 2},
+	} {
+		got := importWarning(r, ageOf(export, now))
+		if !strings.Contains(got, want) || strings.Contains(got, "was made 3") != (want != "") {
+			t.Errorf("%v: %q", r, got)
+		}
+	}
+}
+
+func TestNoTextSteersTheTerminal(t *testing.T) {
+	const text = "a\x1b[31m\u009b\u202e\nsecond\tline"
+	var out strings.Builder
+	table(&out, []string{"TAG"}, [][]string{{text}})
+	(&stream{w: &out, header: []string{"TAG"}, widths: []int{3}}).row(text)
+	if got := out.String(); strings.Count(got, "\n") != 4 {
+		t.Errorf("a cell breaks its row: %q", got)
+	}
+	say(&out, text)
+	sayf(&out, "%s", text)
+	if got := out.String(); strings.ContainsAny(got, "\x1b\u009b\u202e") {
+		t.Errorf("%q", got)
 	}
 }

@@ -1,0 +1,159 @@
+package rights
+
+import (
+	"iter"
+	"net/netip"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// A message can lie in another topic than it was sent to: it waits, or is a retry or a dead letter. This file makes
+// the rules about its own topic hold there too.
+
+// Message says where a stored message is, and what it is a copy of.
+type Message struct {
+	// Topic is the one in which it is stored, or for which it waits.
+	Topic string
+	// Origins are the topics that a retry or a dead letter names as its own; some are empty.
+	Origins [3]string
+}
+
+// MessageOf describes a message of a topic by its properties.
+func MessageOf(topic string, property func(name string) string) Message {
+	m := Message{Topic: topic}
+	if IsCopy(topic) {
+		m.Origins = [...]string{property("RETRY_TOPIC"), property("DLQ_ORIGIN_TOPIC"), property(rocketmq.PropertyFirstTopic)}
+	}
+	return m
+}
+
+// IsCopy reports whether a topic has retries or dead letters.
+func IsCopy(topic string) bool {
+	return strings.HasPrefix(topic, rocketmq.RetryPrefix) || strings.HasPrefix(topic, rocketmq.DeadLetterPrefix)
+}
+
+// splits yields each way to read the name after "%RETRY%" as group_topic.
+func splits(name string) iter.Seq2[string, string] {
+	return func(yield func(group, topic string) bool) {
+		for i := range len(name) {
+			if (name[i] == '_' || name[i] == '+') && !yield(name[:i], name[i+1:]) {
+				return
+			}
+		}
+	}
+}
+
+// DecideRead answers whether the caller may get a message by Sub, or in a lookup by Sub or Get. Beyond the right on the
+// topic that it is stored in, the topics that it is a copy of must not be Excepted. A retry of a sharing group needs
+// the right on its topic, and so does one that the caller only looks up.
+func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decision {
+	d := id.toRead(from, anyOf, m.Topic)
+	if !d.Allowed || id.super || !IsCopy(m.Topic) {
+		return d
+	}
+	for _, origin := range m.Origins {
+		if origin == "" {
+			continue
+		}
+		if own := id.toRead(from, anyOf, origin); own.Excepted() {
+			return own
+		}
+	}
+	name, retry := strings.CutPrefix(m.Topic, rocketmq.RetryPrefix)
+	if !retry {
+		return d
+	}
+	origin, whole := m.Origins[0], id.Decide(from, Sub, Group(name))
+	named := whole.Allowed && !whole.Rule.Resource.isPattern()
+	shared := false
+	for group, topic := range splits(name) {
+		if origin != "" && topic != origin {
+			continue
+		}
+		shared = true
+		if other := id.Decide(from, Sub, Group(group)); other.Excepted() && !named {
+			return other
+		}
+		if other := id.toRead(from, anyOf, topic); other.Excepted() {
+			return other
+		}
+	}
+	switch {
+	case origin == "", !shared && whole.Allowed:
+		return d
+	case !shared: // it is of the group with the whole name
+		if looks := id.Decide(from, anyOf, Group(name)); !looks.Allowed {
+			return looks
+		}
+	}
+	return id.toRead(from, anyOf, origin)
+}
+
+// toRead is Decide, but Get does not open what a more specific rule denies to Sub.
+func (id *Identity) toRead(from netip.Addr, anyOf Action, topic string) Decision {
+	on := Topic(topic)
+	d := id.Decide(from, anyOf, on)
+	if d.Allowed && d.Action != Sub && anyOf&Sub != 0 && !id.super && d.Resource == on {
+		if rule := id.match(plainAddress(from), anyOf, on); rule.Deny && rule.Actions&Sub != 0 {
+			return Decision{Action: Sub, Resource: on, Rule: rule}
+		}
+	}
+	return d
+}
+
+// Sharing says whether a group may be consuming a topic with leases, so that it reads "%RETRY%group_topic".
+type Sharing uint8
+
+// What is known about that.
+const (
+	NotSharing Sharing = iota // the group or the topic does not exist
+	MaybeSharing
+	IsSharing
+)
+
+// DecidePut answers whether the caller may put a message. For a retry or a dead letter it needs Sub on the topics that
+// this names as its own, and the rights of each further group that would get it as a message of another topic.
+func (id *Identity) DecidePut(from netip.Addr, m Message, sharing func(group, topic string) Sharing) Decision {
+	d := id.Decide(from, Pub, Topic(m.Topic))
+	if !d.Allowed || id.super || !IsCopy(m.Topic) {
+		return d
+	}
+	for _, origin := range m.Origins[:2] { // the first topic only takes rights away
+		if own := id.Decide(from, Sub|Pub, Topic(origin)); origin != "" && !own.Allowed {
+			return id.Decide(from, Sub, Topic(origin))
+		}
+	}
+	name, retry := strings.CutPrefix(m.Topic, rocketmq.RetryPrefix)
+	if !retry {
+		return d
+	}
+	origin := m.Origins[0]
+	if origin != "" && !strings.HasSuffix(name, "_"+origin) { // it is for the group with the whole name
+		if d = id.Decide(from, Sub, Group(name)); !d.Allowed {
+			return d
+		}
+	}
+	for group, topic := range splits(name) {
+		for _, on := range [...]Resource{Topic(topic), Group(group)} {
+			other := id.Decide(from, Sub, on)
+			if other.Allowed {
+				continue
+			}
+			if known := sharing(group, topic); known == IsSharing || known == MaybeSharing && other.Excepted() {
+				return other
+			}
+		}
+	}
+	return d
+}
+
+// Shares reports whether the caller has the rights of a group that consumes a topic, and reads this retry topic.
+func (id *Identity) Shares(from netip.Addr, retryTopic string, exists func(topic string) bool) bool {
+	for group, topic := range splits(strings.TrimPrefix(retryTopic, rocketmq.RetryPrefix)) {
+		if id.Decide(from, Sub, Group(group)).Allowed && id.Decide(from, Sub, Topic(topic)).Allowed && exists(topic) {
+			return true
+		}
+	}
+	return false
+}
