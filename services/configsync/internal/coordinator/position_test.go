@@ -205,7 +205,7 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 // idleStream is that of a peer which is sent nothing.
 type idleStream struct {
 	grpc.ServerStreamingServer[configsyncv1.FetchSnapshotResponse]
-	ctx context.Context
+	ctx context.Context //nolint:containedctx // a stream has one
 }
 
 func (s idleStream) Context() context.Context { return s.ctx }
