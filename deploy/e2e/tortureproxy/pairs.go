@@ -27,6 +27,7 @@ type pairs struct {
 	long, short time.Duration // of outages
 
 	writable        map[string]int32 // queues, by topic
+	hidden          int32            // queues of the topic normal that are no longer read
 	outages, killed cluster.Spans
 	proxiesKilled   cluster.Spans
 	remaps          []time.Time // when the FIFO topic got other queues

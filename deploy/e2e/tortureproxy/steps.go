@@ -185,6 +185,11 @@ func (p *pairs) restore(ctx context.Context, b *broker) error {
 
 // retire retires a broker group, and takes that back. A short scene does not wait until the group can be removed.
 func (p *pairs) retire(ctx context.Context, b *broker) error {
+	if p.hidden > 0 { // their messages would hold the removal up
+		if err := p.resizeBy(ctx, push.topic, p.hidden, 0); err != nil {
+			return err
+		}
+	}
 	p.remaps = append(p.remaps, time.Now())
 	command := []string{"retire", b.name, "--addr", p.nameServer, "--yes", "--force"}
 	wait := func(limit time.Duration) (over bool, _ error) {
@@ -274,6 +279,9 @@ func (p *pairs) resizeBy(ctx context.Context, topic string, read, write int32) e
 		p.remaps = append(p.remaps, time.Now())
 	}
 	read = min(max(p.facts.readable[topic]+read, 2), 8)
+	if topic == push.topic {
+		p.hidden = max(p.hidden+p.facts.readable[topic]-read, 0)
+	}
 	p.writable[topic] = min(max(p.writable[topic]+write, 2), read)
 	return p.resize(ctx, topic, read, p.writable[topic])
 }
