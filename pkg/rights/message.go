@@ -64,8 +64,8 @@ func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decisio
 	if !retry {
 		return d
 	}
-	origin, whole := m.Origins[0], id.Decide(from, Sub, Group(name))
-	named := whole.Allowed && !whole.Rule.Resource.isPattern()
+	origin, classic := m.Origins[0], id.Decide(from, Sub, Group(name))
+	named := classic.Allowed && !classic.Rule.Resource.isPattern()
 	shared := false
 	for group, topic := range splits(name) {
 		if origin != "" && topic != origin {
@@ -80,7 +80,7 @@ func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decisio
 		}
 	}
 	switch {
-	case origin == "", !shared && whole.Allowed:
+	case origin == "", !shared && classic.Allowed:
 		return d
 	case !shared: // it is of the group with the whole name
 		if looks := id.Decide(from, anyOf, Group(name)); !looks.Allowed {
