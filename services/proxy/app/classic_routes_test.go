@@ -236,8 +236,8 @@ func TestOrderConfIsTheTopicsOrder(t *testing.T) {
 
 func TestTheSendsOfAConnectionKeepTheirOrder(t *testing.T) {
 	t.Parallel()
-	const count = 600
-	c := newRig(t, "NORMAL").classic()
+	const count = 600 // they all come at once, and the last must not run out of time on a busy machine
+	c := newRig(t, "NORMAL", func(c *Config) { c.Classic.SendMsgTimeout = long }).classic()
 	var frames []byte
 	for i := range count {
 		body := strconv.Itoa(i)

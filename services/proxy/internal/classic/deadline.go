@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // sendTimes keeps the work on a send within the time of its client. All tries of a Java client's send share that
@@ -78,13 +79,16 @@ func (r *request) sharedID() string {
 // boundedFor returns the context of a request that has come now. A send that its client waits for has the client's
 // time.
 func (s *Server) boundedFor(r *request, now time.Time) (context.Context, context.CancelFunc) {
-	if !r.sends() || r.OneWay() {
+	if !r.sends() {
 		return bounded()
+	}
+	if r.OneWay() {
+		return context.WithTimeout(route.Untraced(context.Background()), max(requestTime, s.sendTimes.timeout-s.sendTimes.reserve()))
 	}
 	var deadline time.Time
 	deadline, r.firstTry = s.sendTimes.deadline(r, now)
 	if r.mayBeOneWay() { // its client may close the connection at once
-		return context.WithDeadline(context.Background(), deadline)
+		return context.WithDeadline(route.Untraced(context.Background()), deadline)
 	}
 	return context.WithDeadline(r.conn.awaitedSends, deadline)
 }
