@@ -31,7 +31,7 @@ const (
 	// copyTime bounds the put of a copy, and leaves a request time to confirm one that no slave has answered for.
 	copyTime = 1500 * time.Millisecond
 	// homeTime bounds the search for the original of a copy.
-	homeTime = 500 * time.Millisecond
+	homeTime = time.Second
 )
 
 // retryTopic creates a group and its retry topic where they are missing.
@@ -88,14 +88,19 @@ func (s *Server) retrySent(
 	if failed && m.GetReconsumeTimes() == 0 && level >= firstRetryLevel {
 		m.ReconsumeTimes = int32(level - firstRetryLevel + 1)
 	}
-	return s.retry(ctx, c, s.homeOf(ctx, m, l), group, m, func(limit int64) bool {
+	l, err := s.homeOf(ctx, m, l)
+	if err != nil {
+		return nil, err
+	}
+	return s.retry(ctx, c, l, group, m, func(limit int64) bool {
 		return int64(m.GetReconsumeTimes()) >= limit || failed && s.groups.orderly(group)
 	}, limit)
 }
 
 // homeOf returns the broker group that has the original of a copy and a master, else the one that the client has chosen
-// at random. Only there does a new master that lacks the copy go back to the original.
-func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *link) *link {
+// at random. Only there does a new master that lacks the copy go back to the original. After an error the client
+// tries again, and nothing is stored yet.
+func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *link) (*link, error) {
 	props := m.GetProperties()
 	req := &storagev1.GetByKeyRequest{
 		Topic: props[propRetryTopic], Key: props[record.PropertyUniqueKey], Unique: true, MaxMessages: 1,
@@ -106,14 +111,17 @@ func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *link) *l
 		if l == chosen || !l.Up() || req.GetTopic() == "" || req.GetKey() == "" {
 			continue
 		}
-		found, _ := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
-			return m.GetByKey(ctx, req) // after an error the copy is still stored
+		found, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+			return m.GetByKey(ctx, req)
 		})
 		if len(found.GetMessages()) > 0 {
-			return l
+			return l, nil
+		}
+		if err != nil && (ctx.Err() != nil || outage(err)) { // other errors last, as where there is no index
+			return nil, err
 		}
 	}
-	return chosen
+	return chosen, nil
 }
 
 // putCopy stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
