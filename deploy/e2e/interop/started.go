@@ -239,7 +239,8 @@ func (p *started) lives(ctx context.Context, foreign bool) error {
 		return err
 	}
 	for _, queues := range []int32{importedQueues + 1, importedQueues} { // the file is written anew, whatever a start does
-		if err := p.setQueues(ctx, queues); err != nil {
+		topic := &configclient.Topic{Name: importedTopic, ReadQueues: queues} // fewer write queues would leave a grace time
+		if _, err := p.config.Topics().Update(ctx, topic, []string{"read_queues"}, false, configclient.Condition{}); err != nil {
 			return err
 		}
 	}
