@@ -1,7 +1,6 @@
 package app
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -55,7 +54,7 @@ func TestADenialHoldsForRetriesAndDeadLetters(t *testing.T) {
 	r := newSecuredRig(t, "NORMAL")
 	name, admin := r.name.GetName(), r.may("Super").classic()
 	pair, dead := "%RETRY%"+name+"_"+name, "%DLQ%"+name
-	admin.call(0, 200, nil, fmt.Sprintf(`{"groupName":%q}`, name))
+	admin.call(0, 15, fields{"commitOffset": "0"}, "") // like a Go consumer, the group has no entry
 	r.must(r.broker.AddTopic(t.Context(), dead, "MIXED"))
 	barred := r.may("All Topic:*", "Sub Group:*")
 	barred.change(&config.RightsChange{Change: &configsyncv1.RightsChange_Grant{Grant: &configsyncv1.Rules{

@@ -22,7 +22,7 @@ func (c *Core) CheckCopies(ctx context.Context, who access.Caller, all ...*clien
 		return nil
 	}
 	sharing := func(group, topic string) rights.Sharing {
-		if _, err := c.Topic(ctx, topic); errors.Is(err, route.ErrNoTopic) || !c.HasGroup(ctx, group) {
+		if _, err := c.Topic(ctx, topic); errors.Is(err, route.ErrNoTopic) || !c.HasGroup(ctx, group, topic) {
 			return rights.NotSharing
 		}
 		if _, err := c.Topic(ctx, rocketmq.RetryPrefix+group); err == nil { // it has had classic members

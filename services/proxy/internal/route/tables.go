@@ -219,11 +219,19 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 		WithRemedy("create it: `tandemctl group create %s`; or set autoCreateSubscriptionGroup of the proxy", name)
 }
 
-// HasGroup reports whether a broker group has a consumer group, or may have it.
-func (c *Cluster) HasGroup(ctx context.Context, name string) bool {
+// HasGroup reports whether a broker group that is up may know a consumer group: by its entry, or by its offsets in a
+// topic, as Go consumers make no entry.
+func (c *Cluster) HasGroup(ctx context.Context, name, topic string) bool {
 	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
-		g, err := b.groups.get(ctx, name, c.at(b, current))
-		return g != nil || err != nil
+		if !b.Up() { // it gets no copy now
+			return false
+		}
+		if g, err := b.groups.get(ctx, name, current); g != nil || err != nil {
+			return true
+		}
+		offsets, err := b.tables.Offsets().Query(ctx, name, topic)
+		return len(offsets) > 0 || err != nil && errdefs.ClassOf(err) != errdefs.NotFound &&
+			errdefs.ClassOf(err) != errdefs.InvalidArgument
 	})
 }
 
