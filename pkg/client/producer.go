@@ -235,7 +235,7 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 	return err
 }
 
-// awaitTurn waits until a put may leave by a call of its own. The error is that of ctx, as gRPC reports it.
+// awaitTurn waits until a put may leave by a call of its own. It fails with the error of ctx in the form of gRPC.
 func awaitTurn(ctx context.Context, t *turn.Turn) error {
 	if err := t.Await(ctx, nil); err != nil {
 		return grpcx.FromStatus(grpcstatus.FromContextError(err).Err())

@@ -82,7 +82,7 @@ type putStream struct {
 	timeout, flush *durationpb.Duration
 	longestWait    time.Duration
 	next           uint64
-	topics         sync.Map // the names of those of which it has stored a message that had a turn
+	topics         sync.Map // the topics of which it has stored a message that had a turn
 }
 
 // mayPass is true until the stream has stored a message of the topic: a storage that is just learning of a topic, or

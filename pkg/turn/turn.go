@@ -8,7 +8,7 @@ import (
 // Queue names a line.
 type Queue struct{ Broker, Topic, ID string }
 
-// Lines are those of one sender. The zero value is empty. All methods may be called concurrently.
+// Lines order the puts of one sender. The zero value is empty. All methods may be called concurrently.
 type Lines struct {
 	mu   sync.Mutex // also guards the turns
 	last map[Queue]*Turn
@@ -66,12 +66,12 @@ func (t *Turn) Behind() bool {
 	return t.prev != nil
 }
 
-// AwaitFront waits until the put before t has left, on whichever way. The error is that of ctx.
+// AwaitFront waits until the put before t has left, on whichever way. It fails when ctx ends.
 func (t *Turn) AwaitFront(ctx context.Context) error {
 	return t.await(ctx, func(before any) bool { return before != nil })
 }
 
-// Await waits until the put may leave on a stream, or for nil by a call of its own. The error is that of ctx.
+// Await waits until the put may leave on a stream, or for nil by a call of its own. It fails when ctx ends.
 func (t *Turn) Await(ctx context.Context, stream any) error {
 	return t.await(ctx, func(before any) bool { return before == inLog{} || before != nil && before == stream })
 }

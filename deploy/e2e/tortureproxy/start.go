@@ -199,7 +199,7 @@ func (r *run) startClients(ctx context.Context) error {
 	return nil
 }
 
-// among returns those of some groups that the scene has.
+// among returns the given groups that the scene has.
 func (r *run) among(some ...group) []group {
 	return slices.DeleteFunc(slices.Clone(r.groups), func(g group) bool { return !slices.Contains(some, g) })
 }

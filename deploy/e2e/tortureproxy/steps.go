@@ -261,7 +261,7 @@ func (p *pairs) restartProxy(ctx context.Context, n *cluster.Node) error {
 	return p.AddProxy(ctx, n)
 }
 
-// killProxies kills those of both slaves, and so the slaves that are brokers.
+// killProxies kills the proxies of both slaves, and so the slaves that are brokers.
 func (p *pairs) killProxies(ctx context.Context) error {
 	var all []*faults.Process
 	for _, b := range p.brokers {

@@ -202,7 +202,7 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 	})
 }
 
-// idleStream is that of a peer which is sent nothing.
+// idleStream is the stream of a peer which is sent nothing.
 type idleStream struct {
 	grpc.ServerStreamingServer[configsyncv1.FetchSnapshotResponse]
 	ctx context.Context //nolint:containedctx // a stream has one
