@@ -234,6 +234,7 @@ func (c *Core) Bootstrap(now raft.Ticks) {
 // batch of inputs, ticks too: retries and batches are made here.
 func (c *Core) Ready() Ready {
 	c.clock(c.now)
+	c.tryRejoin()
 	c.learnOfFounding()
 	if c.role == Leader {
 		c.serveReads()

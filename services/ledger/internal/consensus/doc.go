@@ -68,7 +68,7 @@
 //
 // It becomes a voter again as follows. Every Heartbeat it asks all members for their terms (Rejoin). It waits until all have
 // answered, and a leader whose term is no lower than any of the answers has reported the end of its log. When its own log
-// matches up to that end, it saves a vote for that leader and is a voter.
+// matches up to that end and is on its disk, it saves a vote for that leader and is a voter.
 //
 // This is safe for two reasons:
 //

@@ -70,7 +70,6 @@ func (c *Core) onTruncate(m *raft.Message) raft.Reason {
 		c.truncateAfter(at.Index)
 	}
 	c.matched = max(c.matched, at.Index)
-	c.tryRejoin()
 	c.answer(m, raft.Message{Index: at.Index, End: c.log.Last, Commit: c.committed})
 	return raft.OK
 }
@@ -129,7 +128,6 @@ func (c *Core) accept(m *raft.Message, last, commit raft.Index) {
 		c.contradicts = ""
 	}
 	c.commitTo(commit)
-	c.tryRejoin()
 	c.answer(m, raft.Message{Index: c.matched, End: c.log.Last, Commit: c.committed})
 }
 

@@ -62,14 +62,18 @@ func (c *Core) onRejoinAnswer(m *raft.Message) raft.Reason {
 	if m.Leads && m.Term > c.leaderTerm {
 		c.leaderTerm, c.target, c.founds = m.Term, m.End, m.Founds
 	}
-	c.tryRejoin()
 	return raft.OK
 }
 
-// tryRejoin makes this node a voter once all members have reported their terms, and the log has all entries that a leader of no
-// lower term had after this node started. The node's vote in that term is for that leader, and its key is the record's.
+// tryRejoin makes this node a voter once all members have reported their terms, and its disk has all entries that a
+// leader of no lower term had after this node started. The node's vote in that term is for that leader, and its key is
+// the record's.
 func (c *Core) tryRejoin() {
 	if c.hard.Voter || c.leader == "" || c.leaderTerm != c.hard.Term || c.matched < c.target {
+		return
+	}
+	// A Ready saves the hard state first, so what earns the vote must have been saved by an earlier one.
+	if c.out.truncation != nil || c.out.stable < max(c.target, c.record().At.Index) {
 		return
 	}
 	self, named := c.record().Member(c.cfg.ID)

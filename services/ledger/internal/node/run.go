@@ -141,6 +141,11 @@ func (n *Node) carryOut(ctx context.Context, r *consensus.Ready) error {
 // save writes what must not be forgotten; all but the entries is durable when it returns.
 func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
 	if r.HardState != nil {
+		if n.o.Async && r.HardState.Voter && !n.Soft().Voter {
+			if err := n.log.Sync(); err != nil {
+				return fmt.Errorf("sync the entries that earn the vote: %w", err)
+			}
+		}
 		if err := n.retryWhileFull(ctx, func() error { return n.log.SaveHard(*r.HardState) }); err != nil {
 			return fmt.Errorf("save hard state: %w", err)
 		}
