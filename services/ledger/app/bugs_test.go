@@ -198,3 +198,27 @@ func TestCommitBeforeAnyEntry(t *testing.T) {
 		t.Errorf("%v", st)
 	}
 }
+
+// TestRemovalBesideAFullDisk: the full voter answers every heartbeat, but a group that needed it could commit nothing.
+func TestRemovalBesideAFullDisk(t *testing.T) {
+	t.Parallel()
+	g, admin := withSteadySpares(t, 0)
+	c, followers := newClient(t), others(g, leader(t, g))
+	full, healthy := followers[0], followers[1]
+	full.awaitCommit(c.put(g, "x").GetIndex())
+	full.mem.SetQuota(full.mem.Used())
+	defer full.mem.SetQuota(0)
+	c.putLarge(g, 12)
+	// Each heartbeat after the first dropped entry is answered as full. The floor shows that one has come back.
+	full.await("a full disk", func(st *ledgerv1.StatusResponse) bool { return st.GetReason() == "the disk is full" })
+	full.purgeUpTo(0)
+	healthy.awaitFirst(1)
+	_, err := leader(t, g).admin().ChangeMembers(t.Context(), &ledgerv1.ChangeMembersRequest{
+		Kind: ledgerv1.ChangeKind_CHANGE_KIND_REMOVE, Id: healthy.cfg.SelfID,
+	})
+	if r := reason(err); r != "NO_MAJORITY" && r != "CHANGE_PENDING" { // a new leader waits for answers first
+		t.Fatalf("the removal of the healthy follower: %v", err)
+	}
+	change(admin, ledgerv1.ChangeKind_CHANGE_KIND_REMOVE, full)
+	c.put(g, "later")
+}

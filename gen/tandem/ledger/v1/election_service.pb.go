@@ -341,7 +341,9 @@ type HeartbeatResponse struct {
 	// 0: nothing is said.
 	Silence int64 `protobuf:"varint,7,opt,name=silence,proto3" json:"silence,omitempty"`
 	// The follower's floor, which a new leader may not know yet.
-	Floor         int64 `protobuf:"varint,8,opt,name=floor,proto3" json:"floor,omitempty"`
+	Floor int64 `protobuf:"varint,8,opt,name=floor,proto3" json:"floor,omitempty"`
+	// The follower has no room for entries.
+	Full          bool `protobuf:"varint,9,opt,name=full,proto3" json:"full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -430,6 +432,13 @@ func (x *HeartbeatResponse) GetFloor() int64 {
 		return x.Floor
 	}
 	return 0
+}
+
+func (x *HeartbeatResponse) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
 }
 
 type ReadIndexRequest struct {
@@ -931,7 +940,7 @@ const file_tandem_ledger_v1_election_service_proto_rawDesc = "" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x12\n" +
 	"\x04sent\x18\x03 \x01(\x03R\x04sent\x12\x14\n" +
-	"\x05floor\x18\x04 \x01(\x03R\x05floor\"\x83\x02\n" +
+	"\x05floor\x18\x04 \x01(\x03R\x05floor\"\x97\x02\n" +
 	"\x11HeartbeatResponse\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x12\n" +
@@ -940,7 +949,8 @@ const file_tandem_ledger_v1_election_service_proto_rawDesc = "" +
 	"\x06commit\x18\x05 \x01(\x03R\x06commit\x122\n" +
 	"\arefused\x18\x06 \x01(\x0e2\x18.tandem.ledger.v1.ReasonR\arefused\x12\x18\n" +
 	"\asilence\x18\a \x01(\x03R\asilence\x12\x14\n" +
-	"\x05floor\x18\b \x01(\x03R\x05floor\"y\n" +
+	"\x05floor\x18\b \x01(\x03R\x05floor\x12\x12\n" +
+	"\x04full\x18\t \x01(\bR\x04full\"y\n" +
 	"\x10ReadIndexRequest\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x17\n" +
 	"\aread_id\x18\x02 \x01(\x04R\x06readId\x12\x14\n" +

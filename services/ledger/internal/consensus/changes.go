@@ -41,7 +41,7 @@ var (
 	ErrIsVoter      = errors.New("consensus: the member is a voter already")
 	ErrBehind       = errors.New("consensus: the member has not caught up")
 	ErrTooMany      = errors.New("consensus: the group or its record would be too large")
-	ErrNoMajority   = errors.New("consensus: no majority of the new voters answers")
+	ErrNoMajority   = errors.New("consensus: no majority of the new voters takes entries")
 	ErrIsLeader     = errors.New("consensus: the leader must hand over before it is removed")
 )
 
@@ -88,9 +88,9 @@ func (c *Core) plan(ch Change) (raft.Entry, error) {
 	switch {
 	case len(members) > maxPeers || payload == nil:
 		return raft.Entry{}, ErrTooMany
-	case !c.majorityAnswers(r) && c.now-c.leadsSince < c.cfg.ElectionMin: // the first answers may be on their way
+	case !c.couldCommit(r) && c.now-c.leadsSince < c.cfg.ElectionMin: // the first answers may be on their way
 		return raft.Entry{}, ErrUnsettled
-	case !c.majorityAnswers(r):
+	case !c.couldCommit(r):
 		return raft.Entry{}, ErrNoMajority
 	case ch.Kind == Remove && ch.ID == c.cfg.ID:
 		return raft.Entry{}, ErrIsLeader
@@ -131,15 +131,24 @@ func (c *Core) changed(ch Change) ([]raft.Member, error) {
 	return members, nil
 }
 
-// majorityAnswers says whether the voters of a record could commit it now.
-func (c *Core) majorityAnswers(r *raft.Record) bool {
-	answering := 0
+// couldCommit says whether a majority of a record's voters would take it now. No change can undo a record that is not
+// committed, and no entry is committed after it.
+func (c *Core) couldCommit(r *raft.Record) bool {
+	able := 0
 	for _, m := range r.Members {
-		if m.Voter && (m.ID == c.cfg.ID || c.answers(c.peer(m.ID))) {
-			answering++
+		if m.Voter && (m.ID == c.cfg.ID || c.takesEntries(c.peer(m.ID))) {
+			able++
 		}
 	}
-	return answering > r.Voters()/2
+	return able > r.Voters()/2
+}
+
+// SetFull says whether this node's disk lacks room for entries. Its answers to heartbeats report that to the leader.
+func (c *Core) SetFull(full bool) { c.full = full }
+
+// takesEntries says whether a follower answers, has room, and is not stuck for another reason.
+func (c *Core) takesEntries(d *member) bool {
+	return c.answers(d) && !d.Full && c.now-d.goalAt <= c.cfg.ElectionMin
 }
 
 // answers says whether a follower has lately answered this leader, with all that it has promised.
@@ -151,11 +160,11 @@ func (c *Core) answers(d *member) bool {
 type pace struct {
 	goal     raft.Index // the commit index at goalAt
 	goalAt   raft.Ticks
-	behindAt raft.Ticks // when it was last silent, or lacked what had been committed for ElectionMin
+	behindAt raft.Ticks // when it was last silent or full, or lacked what had been committed for ElectionMin
 }
 
 func (c *Core) notePace(d *member) {
-	if !c.answers(d) || c.now-d.goalAt > c.cfg.ElectionMin {
+	if !c.takesEntries(d) {
 		d.behindAt = c.now
 	}
 	if d.Match >= d.goal {
@@ -164,7 +173,9 @@ func (c *Core) notePace(d *member) {
 }
 
 // caughtUp says whether a follower has kept up for so long that commits may wait for it.
-func (c *Core) caughtUp(d *member) bool { return c.answers(d) && c.now-d.behindAt >= c.cfg.ElectionMax }
+func (c *Core) caughtUp(d *member) bool {
+	return c.takesEntries(d) && c.now-d.behindAt >= c.cfg.ElectionMax
+}
 
 // Enlisted returns the hard state with which this node can be added to a group of the given generation: under a new
 // key, for which it has promised nothing, so that it needs no rejoin. One that it has got before is kept. ok is false

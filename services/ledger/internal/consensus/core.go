@@ -122,7 +122,9 @@ func (c *Core) step(m *raft.Message) raft.Reason {
 		return c.onCommit(m)
 	case raft.Heartbeat:
 		c.RaiseFloor(m.Floor)
-		c.answer(m, raft.Message{End: c.log.Last, Commit: c.committed, Silence: c.cfg.ElectionMin, Floor: c.floor})
+		c.answer(m, raft.Message{
+			End: c.log.Last, Commit: c.committed, Silence: c.cfg.ElectionMin, Floor: c.floor, Full: c.full,
+		})
 		return raft.OK
 	case raft.TakeLeadership:
 		return c.onTakeLeadership()

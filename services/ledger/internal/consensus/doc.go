@@ -91,6 +91,7 @@
 //   - Every node takes pushes and grants votes whatever its own record says, as it may have missed a change. Only the
 //     side that counts looks at roles and keys.
 //   - A node stands only if its newest record names its id and key as a voter. The leader is never removed.
+//   - A change needs a majority of the new voters that answers, has room and keeps up. Nothing could undo it otherwise.
 //   - A non-voter gets committed entries only. Else it could hold the longest log, refuse a candidate whose record has
 //     promoted it, and not stand itself.
 //

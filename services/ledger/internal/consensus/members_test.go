@@ -160,3 +160,21 @@ func TestTooManyMembers(t *testing.T) {
 	b.lead()
 	b.want("add", b.change(Add, "z", 7), ErrTooMany)
 }
+
+// TestSceneChangeBesideAVoterThatTakesNothing: it answers every heartbeat, so only its word or its lag shows that the
+// record could never be committed.
+func TestSceneChangeBesideAVoterThatTakesNothing(t *testing.T) {
+	for _, reports := range []bool{true, false} {
+		c := newCluster(t, 3)
+		l := c.elect("a")
+		c.nodes["c"].c.SetFull(reports)
+		c.drop = func(m raft.Message) bool { return m.To == "c" && m.Type == raft.Append }
+		if !reports {
+			l.propose(1)
+		}
+		c.pass(300)
+		l.want("the removal of the healthy voter", l.change(Remove, "b", 0), ErrNoMajority)
+		l.want("the removal of the stuck voter", l.change(Remove, "c", 0), nil)
+		c.commits()
+	}
+}

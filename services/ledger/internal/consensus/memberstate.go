@@ -13,6 +13,8 @@ type memberState struct {
 	termStart raft.Index // leader: its no-op
 	floor     raft.Index // the entries before it are to be purged; at most committed+1
 
+	full bool // the disk has no room for entries
+
 	founding   bool       // the saved hard state says that this node is the founder
 	leadsSince raft.Ticks // leader
 

@@ -41,8 +41,8 @@ var changeErrors = map[error]*errdefs.Error{
 	consensus.ErrTooMany: errdefs.New(errdefs.FailedPrecondition, "TOO_MANY_MEMBERS",
 		"a group has 15 members at most, and their list must fit into a file of entries"),
 	consensus.ErrNoMajority: errdefs.New(errdefs.FailedPrecondition, "NO_MAJORITY",
-		"the voters that answer would be no majority after the change").
-		WithRemedy("bring the silent members back, or remove them first"),
+		"the voters that take entries would be no majority after the change").
+		WithRemedy("first mend or remove the members that are silent, full or behind: `tandemctl ledger member list`"),
 }
 
 // CheckChange returns the error that ChangeMembers would return now. consensus.ErrIsLeader: nothing is against the

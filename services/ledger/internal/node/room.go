@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// leastRoom is the free space that a node needs to take over leadership, bytes.
+	// leastRoom is the free space that a node needs to take over leadership or a list of members, bytes.
 	leastRoom = 4 << 10
 	// mostDoublings of RetryFull give the longest pause between two attempts to hand over leadership.
 	mostDoublings = 6
@@ -59,6 +59,14 @@ func (n *Node) lookAgain() error {
 		_ = n.look(1, n.room.need) // noted
 	}
 	return n.room.why
+}
+
+// lacksRoom reports whether a follower would drop the next entries. An empty log makes no file to find that out.
+func (n *Node) lacksRoom() bool {
+	if n.committed.Load() == int64(raft.NoIndex) {
+		return n.lookAgain() != nil
+	}
+	return n.look(1, max(leastRoom, n.room.need)) != nil
 }
 
 // refusesTransfer reports whether a message must not reach the core: a node with a full disk does not take over leadership. The

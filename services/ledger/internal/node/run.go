@@ -64,6 +64,9 @@ func (n *Node) turn(ctx context.Context) error {
 		return err
 	}
 	for i := range n.round.control {
+		if n.round.control[i].Type == raft.Heartbeat {
+			n.core.SetFull(n.lacksRoom())
+		}
 		if !n.refusesTransfer(&n.round.control[i]) {
 			n.core.Step(now, n.round.control[i])
 		}

@@ -206,6 +206,7 @@ func (d *decoder) floor(m *raft.Message, floor int64) error {
 func (d *decoder) heartbeatAnswer(r *ledgerv1.HeartbeatResponse) (raft.Message, error) {
 	m, err := d.voteAnswer(raft.HeartbeatAnswer, r.GetEnvelope(), r.GetRefused())
 	m.Round, m.Sent, m.Silence = r.GetRound(), raft.Ticks(r.GetSent()), raft.Ticks(r.GetSilence())
+	m.Full = r.GetFull()
 	if err == nil && m.Silence < 0 {
 		err = ErrBadMessage.WithField("silence").With("silence", r.GetSilence())
 	}

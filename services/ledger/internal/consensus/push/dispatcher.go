@@ -49,6 +49,7 @@ type Dispatcher struct {
 	LastAnswer raft.Ticks // last answer of a voter
 	answeredAt raft.Ticks // last answer to a push
 	Learner    bool
+	Full       bool        // it had no room for entries in the last round that it answered
 	Round      uint64      // last heartbeat round answered
 	Lease      raft.Ticks  // when the last heartbeat that was answered had been sent; earlier by what its silence is shorter
 	Refused    raft.Reason // by the last answer

@@ -128,6 +128,9 @@ func (d *Dispatcher) noteAnswer(v *View, m *raft.Message) {
 // HeartbeatAnswered takes the answer to a heartbeat, which also shows that a follower lost its log.
 func (d *Dispatcher) HeartbeatAnswered(v *View, m *raft.Message) {
 	d.noteAnswer(v, m)
+	if m.Round >= d.Round {
+		d.Full = m.Full
+	}
 	if !d.Learner {
 		d.Round = max(d.Round, m.Round)
 		short := v.Silence - max(0, m.Silence) // who is silent for less grants less

@@ -14,7 +14,7 @@ const (
 	Commit                                 // an Append without entries; moves only the commit index
 	CommitAnswer                           // as AppendAnswer
 	Heartbeat                              // Round, Sent echo; Floor
-	HeartbeatAnswer                        // End, Commit, Silence, Floor
+	HeartbeatAnswer                        // End, Commit, Silence, Floor, Full
 	PreVote                                // Term: the one asked for; Index, LogTerm: the log's end
 	PreVoteAnswer                          // granted: Term as asked for; Refused: the voter's Term
 	Vote                                   // Index, LogTerm: the log's end; Force: the leader wants it
@@ -68,6 +68,7 @@ type Message struct {
 	Refused Reason
 	Force   bool
 	Reset   bool
+	Full    bool // the sender has no room for entries
 	Leads   bool
 	Founds  bool // with Leads: as the founder of its generation
 	Removed bool // answers: a newer record than the receiver's is committed, and does not name it
