@@ -1,6 +1,10 @@
 package simtest
 
-import "github.com/tandemlog/tandem/services/ledger/internal/consensus"
+import (
+	"cmp"
+
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
+)
 
 // Scenes are schedules that chance alone would hardly find; what they act on is still up to the seed.
 
@@ -37,7 +41,10 @@ func (w *world) ambush(n *node, a action) {
 	w.net.heal()
 	w.net.usual()
 	w.quiet = w.now + 3*electMax // who has missed entries would not be elected
-	w.after(24, func() { w.ambushFrom(l, n, a) })
+	if w.uneven { // a node with the longer timeouts has the longer lease, and is hardly ever elected
+		w.transferTo(w.nodes[1], action{})
+	}
+	w.after(24, func() { w.ambushFrom(cmp.Or(w.leader(), l), n, a) })
 }
 
 func (w *world) ambushFrom(l, n *node, a action) {
@@ -47,7 +54,7 @@ func (w *world) ambushFrom(l, n *node, a action) {
 	w.cutLink(l, n)
 	isolate := func() {
 		w.net.cutNode(l.index, true, true)
-		w.probe(l, w.now+electMin)
+		w.probe(l, w.now+electMax)
 	}
 	if a.mode%2 == 0 {
 		w.when(2*electMax, func() bool { return n.soft.Role == consensus.PreCandidate }, isolate)
