@@ -21,21 +21,21 @@ var mutations = []struct {
 	seed  uint64 // where the search begins: the one that found it last
 	edits [][3]string
 }{
-	{"vote not durable", 93, [][3]string{{"core.go", "o.hardCopy = c.hard", `$0; if $ON { o.hardCopy.Vote = "" }`}}},
-	{"vote forgotten when a leader is learned", 645, [][3]string{
+	{"vote not durable", 319, [][3]string{{"core.go", "o.hardCopy = c.hard", `$0; if $ON { o.hardCopy.Vote = "" }`}}},
+	{"vote forgotten when a leader is learned", 741, [][3]string{
 		{"memberstate.go", "c.leaderSeen = c.now", `$0; if $ON { c.hard.Vote = "" }`},
 		{"election.go", `c.hard.Vote == "" && c.leader != ""`, "$0 && !$ON"},
 	}},
-	{"vote for a shorter log", 3, [][3]string{{"election.go", "m.Index >= end.Index", "$0 || $ON"}}},
-	{"late grant counted", 125, [][3]string{{
+	{"vote for a shorter log", 5, [][3]string{{"election.go", "m.Index >= end.Index", "$0 || $ON"}}},
+	{"late grant counted", 356, [][3]string{{
 		"memberstate.go", "meetTerm(m *raft.Message) raft.Reason {",
 		"$0 if $ON && m.Type == raft.VoteAnswer && m.Refused == raft.OK { return raft.OK }",
 	}}},
-	{"old-term entries committed by counting", 31, [][3]string{{"quorumackchecker.go", "i < c.termStart", "$0 && !$ON"}}},
-	{"no no-op", 13, [][3]string{
+	{"old-term entries committed by counting", 75, [][3]string{{"quorumackchecker.go", "i < c.termStart", "$0 && !$ON"}}},
+	{"no no-op", 40, [][3]string{
 		{"memberstate.go", "c.termStart = c.log.Last + 1", "$0; if $ON { return }"},
 	}},
-	{"truncate whatever is ordered", 40, [][3]string{{
+	{"truncate whatever is ordered", 154, [][3]string{{
 		"entryhandler.go", "case m.Nonce != c.incarnation || at.Index < c.matched:",
 		"case $ON && !m.Reset: c.truncateAfter(at.Index)\n" +
 			"c.committed, c.matched = min(c.committed, at.Index), min(c.matched, at.Index)\n$0",
@@ -53,39 +53,45 @@ var mutations = []struct {
 		"entryhandler.go", "c.counters.Repeated++",
 		"$0; if $ON { c.truncateAfter(last); c.matched, c.committed = min(c.matched, last), min(c.committed, last) }",
 	}}},
-	{"lease kept after the quorum is lost", 5, [][3]string{{"readindex.go", "return !c.leaseForfeit", "if $ON { return true }; $0"}}},
-	{"lease kept in a transfer", 0, [][3]string{{"transfer.go", "c.leaseForfeit = true, true", "$0 && !$ON"}}},
-	{"lease longer than another's silence", 1045, [][3]string{
+	{"lease kept after the quorum is lost", 10, [][3]string{{"readindex.go", "return !c.leaseForfeit", "if $ON { return true }; $0"}}},
+	{"lease kept in a transfer", 34, [][3]string{{"transfer.go", "c.leaseForfeit = true, true", "$0 && !$ON"}}},
+	{"lease longer than another's silence", 1, [][3]string{
 		{"push/entrydispatcher.go", "d.Lease = max(", "if $ON { short = 0 }; $0"},
 	}},
-	{"vote at once after a start", 10, [][3]string{
+	{"vote at once after a start", 77, [][3]string{
 		{"election.go", "leaderAlive() bool {", `$0 if $ON && c.leader == "" { return false };`},
 	}},
 	{"vote under another's lease", 2, [][3]string{{"election.go", "leaderAlive() bool {", "$0 if $ON { return false };"}}},
 	{"ack before the sync", 0, [][3]string{
 		{"core.go", "c.busy = true", "$0; if $ON { r.Messages, r.Promises = append(r.Messages, r.Promises...), nil }"},
 	}},
-	{"wiped node votes", 4, [][3]string{
+	{"wiped node votes", 15, [][3]string{
 		{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}, {"election.go", "case !c.hard.Voter", "$0 && !$ON"},
 	}},
-	{"wiped node is counted", 70, [][3]string{{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}}},
-	{"hint taken for a match", 0, [][3]string{
+	{"wiped node is counted", 81, [][3]string{{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}}},
+	{"release 3 saves the vote of a wiped node before its entries", 4, [][3]string{
+		{"rejoin.go", "c.out.truncation != nil || c.out.stable < max(c.target, c.record().At.Index)", "($0) && !$ON"},
+	}},
+	{"members: release 3 counts a voter with a full disk", 1620, [][3]string{
+		{"changes.go", "c.takesEntries(c.peer(m.ID))", "$0 || $ON && c.answers(c.peer(m.ID))"},
+	}},
+	{"hint taken for a match", 6, [][3]string{
 		{"push/entrydispatcher.go", "case v.Log.Has(hint)", "$0 || $ON && hint.Index <= v.Log.Last"},
 	}},
-	{"term falls with a truncation", 0, [][3]string{{
+	{"term falls with a truncation", 3, [][3]string{{
 		"memberstate.go", "c.out.stable = last",
 		`$0; if $ON { c.hard.Term, c.hard.Vote, c.out.hardDirty = max(0, c.log.End().Term), "", true }`,
 	}}},
-	{"read without a quorum", 1, [][3]string{
+	{"read without a quorum", 7, [][3]string{
 		{"readindex.go", "|| c.committed < c.termStart", "$0 && !$ON"}, {"readindex.go", "if c.leaseHolds()", "$0 || $ON"},
 	}},
-	{"purge: beyond the commit index", 1, [][3]string{
+	{"purge: beyond the commit index", 3, [][3]string{
 		{"purge.go", "if c.role == Leader {", "if $ON { p.Limit = c.log.Last }; $0"},
 	}},
-	{"purge: a floor beyond the commit index", 21, [][3]string{
+	{"purge: a floor beyond the commit index", 22, [][3]string{
 		{"purge.go", "RaiseFloor(i raft.Index) {", "$0 if $ON { c.floor = max(c.floor, i) };"},
 	}},
-	{"purge: followers do not tell their floor", 0, [][3]string{
+	{"purge: followers do not tell their floor", 1, [][3]string{
 		{"entrydispatcher.go", "c.RaiseFloor(d.sharedFloor(m.Floor))", "if !$ON { $0 }"},
 	}},
 	{"purge: a follower behind the first entry is not reset", 0, [][3]string{
@@ -94,35 +100,35 @@ var mutations = []struct {
 	{"recover: the generation is ignored", 0, [][3]string{
 		{"generation.go", "if m.Generation == c.hard.Generation", "$0 || $ON && !c.blank()"},
 	}},
-	{"recover: an old member takes the new generation over", 0, [][3]string{
+	{"recover: an old member takes the new generation over", 1, [][3]string{
 		{"generation.go", "if !c.blank()", "$0 && !$ON"},
 	}},
-	{"recover: the founder takes proposals", 72, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
+	{"recover: the founder takes proposals", 82, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
 	{"recover: the founder stays one", 2, [][3]string{{"generation.go", "if c.hard.Founding", "$0 && !$ON"}}},
 	{"scene: a member waits for the founder in a later term", 0, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
-	{"recover: a member stands before the founder knows", 95, [][3]string{
+	{"recover: a member stands before the founder knows", 107, [][3]string{
 		{"rejoin.go", "c.hard.Founding = c.founds", "$0 && !$ON"},
 	}},
 	{"scene: a member stands before the founder knows", 0, [][3]string{{"records.go", "!c.hard.Founding", "($0 || $ON)"}}},
-	{"recover: a floor of the old generation counts", 20, [][3]string{
+	{"recover: a floor of the old generation counts", 67, [][3]string{
 		{"generation.go", "return raft.WrongGeneration", "if $ON { c.RaiseFloor(m.Floor) }; $0"},
 	}},
-	{"recover: acks of new voters are not asked for", 9, [][3]string{
+	{"recover: acks of new voters are not asked for", 11, [][3]string{
 		{"entrydispatcher.go", "d.Reconfirm(c.leaderView())", "if !$ON { $0 }"},
 	}},
 	{"scene: a change before the no-op of the term is committed", 0, [][3]string{
 		{"changes.go", "case c.committed < c.termStart", "$0 && !$ON"}, {"changes.go", "d.Round > 0", "($0 || $ON)"},
 	}},
-	{"members: two changes under way", 403, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
-	{"members: two voters in one entry", 44, [][3]string{{
+	{"members: two changes under way", 651, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
+	{"members: two voters in one entry", 84, [][3]string{{
 		"changes.go", "members = slices.Delete(members, i, i+1)",
 		"$0; if j := len(members) - 1; $ON && j > 1 && members[j].ID != c.cfg.ID { members = members[:j] }",
 	}}},
-	{"members: a record counts only from its commit", 24, [][3]string{
+	{"members: a record counts only from its commit", 28, [][3]string{
 		{"records.go", "func (c *Core) applyRecord() {", "$0 if $ON && !c.recordCommitted() && c.peers != nil { return };"},
 		{"memberstate.go", "func (c *Core) soft() SoftState {", "$0 if $ON { c.applyRecord() };"},
 	}},
-	{"members: a record is kept after a truncation", 25, [][3]string{
+	{"members: a record is kept after a truncation", 32, [][3]string{
 		{"memberstate.go", "c.truncateRecords(last)", "if !$ON { $0 }"},
 	}},
 	{"members: a record is kept after a reset", 0, [][3]string{
@@ -146,12 +152,12 @@ var mutations = []struct {
 	{"scene: a non-voter counts for a lease", 0, [][3]string{
 		{"quorumackchecker.go", "insert(self)", "$0; for _, d := range c.peers { if $ON && d.NonVoter && of(d) == d.leaseAt() { insert(of(d)) } }"},
 	}},
-	{"members: a non-voter counts for a vote", 28, [][3]string{
+	{"members: a non-voter counts for a vote", 49, [][3]string{
 		{"quorumackchecker.go", "d.vote == v && !d.NonVoter", "$0 || $ON && d.vote == v"},
 	}},
 	{"scene: a non-voter stands", 0, [][3]string{{"records.go", "return ok && m.Voter", "return ok && (m.Voter || $ON)"}}},
 	{"members: a node stands under another's key", 1, [][3]string{{"records.go", "m.Key == c.hard.Key", "($0 || $ON)"}}},
-	{"members: the leader removes itself", 6, [][3]string{{"changes.go", "ch.Kind == Remove && ch.ID == c.cfg.ID", "$0 && !$ON"}}},
+	{"members: the leader removes itself", 7, [][3]string{{"changes.go", "ch.Kind == Remove && ch.ID == c.cfg.ID", "$0 && !$ON"}}},
 	{"scene: keys are ignored", 0, [][3]string{
 		{"records.go", "m.ToKey != c.hard.Key", "$0 && !$ON"}, {"records.go", "m.FromKey != d.Key", "$0 && !$ON"},
 	}},
@@ -160,7 +166,7 @@ var mutations = []struct {
 		{"rejoin.go", "intact := 0", "$0; if $ON { intact = maxPeers }"},
 		{"rejoin.go", "if !d.rejoin.given ||", "if $ON && d.Key != 0 { continue }; $0"},
 	}},
-	{"members: a non-voter refuses its vote", 11, [][3]string{
+	{"members: a non-voter refuses its vote", 58, [][3]string{
 		{"election.go", "case c.leaderAlive()", "$0 || $ON && !c.stands()"},
 	}},
 	{"members: pushes of an unknown leader are refused", 0, [][3]string{

@@ -3,7 +3,7 @@ package simtest
 import (
 	"cmp"
 	"encoding/binary"
-	"sort"
+	"slices"
 
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -27,13 +27,22 @@ type check struct {
 	leaders   map[raft.Term]raft.NodeID
 	votes     map[ballot]raft.NodeID
 	facts     map[raft.Mark]fact
-	committed []raft.Mark    // by index: as first published by anyone
-	records   []*raft.Record // the committed ones
+	committed []raft.Mark              // by index: as first published by anyone
+	reached   map[raft.Term]raft.Index // the last entry that a node of each term was the first to publish
+	records   []*raft.Record           // the committed ones
 	proposed  []*raft.Record
 	reads     map[uint64]raft.Index
 	nodes     []view
-	wipes     bool
+	losses    []loss
 	kept      raft.Mark // the last entry of the log that this generation was founded on
+}
+
+// loss is a disk as it was before a wipe or a loss of power. The node may give up what was on it, but not its vote
+// together with a committed entry.
+type loss struct {
+	id   raft.NodeID
+	disk disk
+	owed raft.Mark // the last entry on it that was committed by then
 }
 
 // view is what one node has shown.
@@ -47,6 +56,7 @@ type view struct {
 func (c *check) init(w *world) {
 	c.w, c.kept.Index = w, raft.NoIndex
 	c.leaders = map[raft.Term]raft.NodeID{}
+	c.reached = map[raft.Term]raft.Index{}
 	c.votes = map[ballot]raft.NodeID{}
 	c.facts = map[raft.Mark]fact{}
 	c.reads = map[uint64]raft.Index{}
@@ -83,14 +93,43 @@ func (c *check) crashed(n *node) {
 		return
 	}
 	v := &c.nodes[n.index]
-	if !c.wipes && v.published > n.saved.last() {
+	if v.published > n.saved.last() {
 		c.w.fail("%s published %d, but its disk ends at %d", n.id, v.published, n.saved.last())
 	}
 }
 
+// lost notes what a node has had before it loses entries.
+func (c *check) lost(n *node) {
+	if !n.current() {
+		return
+	}
+	l := loss{id: n.id, disk: n.saved, owed: raft.Mark{Index: raft.NoIndex}}
+	for i := min(c.top().Index, l.disk.last()); i >= 0 && l.owed.Index == raft.NoIndex; i-- {
+		if l.disk.holds(c.committed[i]) {
+			l.owed = c.committed[i]
+		}
+	}
+	c.losses = append(c.losses, l)
+}
+
 func (c *check) wiped(n *node) {
-	c.wipes = true
+	c.lost(n)
 	c.nodes[n.index] = view{published: raft.NoIndex}
+}
+
+// vote: a disk that has a member's vote again has the committed entries that the member has lost. It holds after
+// every write, as a crash may follow each.
+func (c *check) vote(n *node) {
+	h := n.saved.hard
+	if !n.current() || !h.Voter {
+		return
+	}
+	for i := range c.losses {
+		l := &c.losses[i]
+		if l.id == n.id && l.disk.hard.Voter && l.disk.hard.Key == h.Key && !n.saved.holds(l.owed) {
+			c.w.fail("%s has its vote on the disk, and has lost the committed entry %v", n.id, l.owed)
+		}
+	}
 }
 
 // truncation: committed entries are never removed.
@@ -182,9 +221,15 @@ func (c *check) soft(n *node, s consensus.SoftState) {
 		}
 	}
 	// Later leaders may have committed already, when this node took long to save what made it leader.
-	older := sort.Search(len(c.committed), func(i int) bool { return c.committed[i].Term >= s.Term })
-	if older > 0 && !n.disk.holds(c.committed[older-1]) {
-		c.w.fail("%s leads term %d without the committed entry %v; it ends at %v", n.id, s.Term, c.committed[older-1], n.disk.end())
+	older := c.kept.Index
+	for term, i := range c.reached {
+		if term < s.Term {
+			older = max(older, i)
+		}
+	}
+	if older = min(older, c.top().Index); older >= 0 && !n.disk.holds(c.committed[older]) {
+		c.w.fail("%s leads term %d without the committed entry %v; it ends at %v",
+			n.id, s.Term, c.committed[older], n.disk.end())
 	}
 }
 
@@ -214,7 +259,7 @@ func (c *check) publish(n *node, r consensus.Ready) {
 		}
 		if int(i) == len(c.committed) {
 			c.durable(n, at)
-			c.committed = append(c.committed, at)
+			c.committed, c.reached[n.disk.hard.Term] = append(c.committed, at), i
 			c.w.stats.Commits++
 			if e := n.disk.entry(i); e != nil && e.Record != nil && e.Record.Generation == c.w.generation.ID {
 				c.records = append(c.records, e.Record)
@@ -242,13 +287,10 @@ func (c *check) publish(n *node, r consensus.Ready) {
 // durable: a majority of the voters has the entry, by a record that the leader may have counted with. A follower
 // that lacks that record may publish the entry first.
 func (c *check) durable(n *node, at raft.Mark) {
-	if c.wipes {
-		return
-	}
 	for _, r := range c.w.liveRecords() {
 		have := 0
 		for _, m := range r.Members {
-			if m.Voter && c.w.node(m.ID).saved.holds(at) {
+			if m.Voter && c.hasSaved(m, at) {
 				have++
 			}
 		}
@@ -257,6 +299,15 @@ func (c *check) durable(n *node, at raft.Mark) {
 		}
 	}
 	c.w.fail("%s publishes %v, which is durable on no majority", n.id, at)
+}
+
+// hasSaved says that a member has saved an entry as a voter. It may have lost its disk since.
+func (c *check) hasSaved(m raft.Member, at raft.Mark) bool {
+	has := func(d *disk) bool { return d.hard.Voter && d.hard.Key == m.Key && d.holds(at) }
+	if n := c.w.node(m.ID); n.current() && has(&n.saved) {
+		return true
+	}
+	return slices.ContainsFunc(c.losses, func(l loss) bool { return l.id == m.ID && has(&l.disk) })
 }
 
 func (c *check) readBegins(_ *node, id uint64) { c.reads[id] = c.top().Index }

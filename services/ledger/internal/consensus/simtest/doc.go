@@ -1,7 +1,7 @@
 // Package simtest runs groups of consensus cores in one goroutine, under a seeded scheduler that loses, delays, repeats and
-// reorders messages, cuts links one way, pauses nodes, crashes them with the loss of what was not synced, wipes their
-// disks, lets syncs fail or take long, bends clocks, purges logs and moves leadership. An Operator also sets floors,
-// recovers the group and changes its members.
+// reorders messages, cuts links one way, pauses nodes, crashes them after any write, wipes and fills their disks, lets
+// syncs fail or take long, bends clocks, purges logs and moves leadership. A quarter of the groups have async flush, and
+// lose page caches. An Operator also sets floors, recovers the group and changes its members.
 //
 //	plan (from the seed) ──▶ world ──▶ node: inbox ─▶ core ─▶ Ready ─▶ write ─▶ send ─▶ sync ─▶ send ─▶ publish
 //	                           ▲                                                  │
@@ -12,6 +12,10 @@
 // one and follow one another alike, a new leader holds all that was committed, what was published never changes and is
 // durable on a quorum, terms and commit indexes only grow, reads show all that was published before they began. At the
 // end all faults stop, and the group must agree and go on.
+//
+// No check is ever turned off. A node that loses its disk may give up its copies, but has every committed one again
+// before a write gives it its vote. A recovery may give up only what its folder lacks. A change of members has a
+// majority that takes entries.
 //
 // A run is a function of its Options: Run with the same ones gives the same result. Minimise drops what a failure does not
 // need from its plan; the Failure prints how to replay it.

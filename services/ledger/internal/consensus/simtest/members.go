@@ -104,12 +104,17 @@ func (w *world) hasMajority(r *raft.Record, n *node) bool {
 	for _, m := range r.Members {
 		o := w.node(m.ID)
 		h := o.saved.hard
-		if m.Voter && o != n && !o.banned && h.Voter && h.Key == m.Key && h.Generation == w.generation {
+		if m.Voter && o != n && !o.banned && o.votesAs(m) {
 			intact++
 			leads = leads || !h.Founding || h.Vote == o.id
 		}
 	}
 	return leads && intact > r.Voters()/2
+}
+
+// votesAs says that the node has all that it has promised as this member.
+func (n *node) votesAs(m raft.Member) bool {
+	return n.current() && n.saved.hard.Voter && n.saved.hard.Key == m.Key
 }
 
 // changeMembers orders a change of n, or of another node, from all nodes that believe that they lead. Now and then it
@@ -155,7 +160,7 @@ func (w *world) change(l, n *node) {
 
 // order carries a change out as the service does.
 func (w *world) order(l, n *node, ch consensus.Change) bool {
-	if !w.survives(l, ch) {
+	if l.full() || w.unforeseeable(l, ch) {
 		return false
 	}
 	err := l.core.CheckChange(l.ticks(), ch)
@@ -170,15 +175,19 @@ func (w *world) order(l, n *node, ch consensus.Change) bool {
 		w.fail("%s: %+v was checked, and then: %v", l.id, ch, err)
 		return false
 	}
+	w.check.change(l, r)
 	w.check.proposed = append(w.check.proposed, r)
 	w.note("%s changes the members to %+v", l.id, *r)
 	l.pump()
 	return true
 }
 
-// survives spares the group a change that would leave it without a majority because a disk was lost a moment ago,
-// which the leader cannot know yet.
-func (w *world) survives(l *node, ch consensus.Change) bool {
+// notice is the time after which a leader must know what has happened to a disk, in spite of pauses and late answers.
+const notice = 7 * electMax
+
+// unforeseeable says that a change would leave the group without a majority because of a loss that the leader need
+// not know of yet. The leader decides about all other changes.
+func (w *world) unforeseeable(l *node, ch consensus.Change) bool {
 	next := &raft.Record{}
 	for _, m := range l.core.Status().Record.Members {
 		m.Voter = m.Voter || m.ID == ch.ID && ch.Kind == consensus.Promote
@@ -186,7 +195,22 @@ func (w *world) survives(l *node, ch consensus.Change) bool {
 			next.Members = append(next.Members, m)
 		}
 	}
-	return w.hasMajority(next, nil)
+	recent := func(m raft.Member) bool { return m.Voter && w.now-w.node(m.ID).lostAt < notice }
+	return !w.hasMajority(next, nil) && slices.ContainsFunc(next.Members, recent)
+}
+
+// change: a majority of the new voters can take the record, as far as their leader must know.
+func (c *check) change(l *node, r *raft.Record) {
+	able := 0
+	for _, m := range r.Members {
+		n := c.w.node(m.ID)
+		if m.Voter && n.votesAs(m) && (!n.full() || c.w.now-n.fullSince < notice) {
+			able++
+		}
+	}
+	if able <= r.Voters()/2 {
+		c.w.fail("%s changes the members to %v, of which only %d can take entries", l.id, r, able)
+	}
 }
 
 func (w *world) enlist(n *node, ch *consensus.Change) bool {

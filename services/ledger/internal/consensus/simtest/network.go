@@ -11,7 +11,7 @@ type network struct {
 	late  int      // of 100
 
 	ballots bool // many votes are held back until somebody has won, some voters crash
-	held    []raft.Message
+	held    []*raft.Message
 }
 
 func (t *network) init(w *world) {
@@ -42,7 +42,7 @@ func (t *network) cutNode(n int, in, out bool) {
 	}
 }
 
-func (t *network) send(from *node, m raft.Message) {
+func (t *network) send(from *node, m *raft.Message) {
 	to := from.w.node(m.To)
 	if to == nil {
 		t.w.fail("%s sends to %q", from.id, m.To)

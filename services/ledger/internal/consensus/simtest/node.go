@@ -13,66 +13,6 @@ import (
 // maxInbox bounds what waits for a node; more is lost, as in the real transport.
 const maxInbox = 512
 
-// disk is what a node has written; a second one holds what a power failure leaves.
-type disk struct {
-	hard      raft.HardState
-	base      raft.Mark
-	log       []raft.Entry // never changed in place: a truncation copies
-	committed raft.Index
-	floor     raft.Index
-	record    *raft.Record // in force at the base
-}
-
-func (d *disk) last() raft.Index { return d.base.Index + raft.Index(len(d.log)) }
-
-func (d *disk) entry(i raft.Index) *raft.Entry {
-	if i <= d.base.Index || i > d.last() {
-		return nil
-	}
-	return &d.log[i-d.base.Index-1]
-}
-
-func (d *disk) end() raft.Mark {
-	if len(d.log) == 0 {
-		return d.base
-	}
-	e := d.log[len(d.log)-1]
-	return raft.Mark{Index: e.Index, Term: e.Term}
-}
-
-// holds says that the disk has the entry, or has had it and purged it.
-func (d *disk) holds(m raft.Mark) bool {
-	e := d.entry(m.Index)
-	return m.Index <= d.base.Index || e != nil && e.Term == m.Term
-}
-
-func (d *disk) start() consensus.Start {
-	s := consensus.Start{HardState: d.hard, Base: d.base, Last: d.last(), Committed: min(d.committed, d.last())}
-	s.Floor, s.Records = d.floor, d.records()
-	for i, e := range d.log {
-		if i == 0 || d.log[i-1].Term != e.Term {
-			s.Runs = append(s.Runs, raft.Run{First: e.Index, Term: e.Term})
-		}
-	}
-	return s
-}
-
-// Extent makes disk a push.Log.
-func (d *disk) Extent(first, last raft.Index, maxEntries int, maxBytes int64) (count int, bytes int64) {
-	if first <= d.base.Index {
-		return 0, 0 // purged, and the core does not know it yet
-	}
-	for i := first; i <= last && count < maxEntries; i++ {
-		size := int64(d.entry(i).Size)
-		if count > 0 && bytes+size > maxBytes {
-			break
-		}
-		count++
-		bytes += size
-	}
-	return count, bytes
-}
-
 // node drives one core in the order of its contract.
 type node struct {
 	w           *world
@@ -83,11 +23,12 @@ type node struct {
 	incarnation int // ends at a crash: events of an earlier one are void
 
 	disk, saved disk
+	flushed     raft.Index // with async flush: what follows is only in the page cache
 	ready       consensus.Ready
 	busy        bool // a Ready is being done
 	paused      bool
 	banned      bool // it is not started
-	inbox       []raft.Message
+	inbox       []*raft.Message
 	tickDue     bool
 
 	clockBase, clockAt int64
@@ -95,14 +36,19 @@ type node struct {
 
 	slowUntil int64
 	diskFails bool
-	soft      consensus.SoftState
+	tears     bool  // it crashes after one of its next durable writes
+	lostAt    int64 // when it last lost its disk or its page cache
+
+	fullSince, fullUntil int64
+
+	soft consensus.SoftState
 }
 
 func newNode(w *world, i int) *node {
 	n := &node{w: w, index: i, id: raft.NodeID(fmt.Sprintf("n%d", i)), rate: 1, clockBase: w.rng.Int64N(1 << 30)}
-	n.saved = disk{hard: raft.Bootstrap(), base: raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}, committed: raft.NoIndex}
-	if i >= w.opts.Nodes {
-		n.saved.hard = raft.HardState{}
+	n.saved, n.lostAt = emptyDisk(), -notice
+	if i < w.opts.Nodes {
+		n.saved.hard = raft.Bootstrap()
 	}
 	n.skew()
 	return n
@@ -145,7 +91,7 @@ func (n *node) start() {
 	if n.up || n.banned || n.w.failed != "" {
 		return
 	}
-	n.disk = n.saved
+	n.disk, n.flushed = n.saved, n.saved.last()
 	n.incarnation++
 	core, err := consensus.New(n.config(), n.disk.start(), &n.disk, n.ticks())
 	if err != nil {
@@ -161,12 +107,15 @@ func (n *node) start() {
 func (n *node) scheduleTick() {
 	n.w.after(1+n.w.rng.Int64N(2*tickEvery-1), func() {
 		n.tickDue = true
+		if n.w.async && n.up && n.w.rng.IntN(4) == 0 {
+			n.flushed = n.saved.last()
+		}
 		n.pump()
 		n.scheduleTick()
 	})
 }
 
-func (n *node) receive(m raft.Message) {
+func (n *node) receive(m *raft.Message) {
 	if n.up && len(n.inbox) < maxInbox {
 		n.inbox = append(n.inbox, m)
 		n.pump()
@@ -184,13 +133,7 @@ func (n *node) pump() {
 			n.learnPurge()
 		}
 		for _, m := range inbox {
-			if n.w.opts.Trace {
-				n.w.note("%s <- %s", n.id, show(m))
-			}
-			if why := n.core.Step(n.ticks(), m); why != raft.OK {
-				n.w.note("%s refuses %v from %s: %v", n.id, m.Type, m.From, why)
-				n.w.stats.Refused++
-			}
+			n.step(m)
 		}
 		if n.tickDue {
 			n.tickDue = false
@@ -205,10 +148,27 @@ func (n *node) pump() {
 	}
 }
 
+// step hands a message to the core, unless it would need room that the disk does not have.
+func (n *node) step(m *raft.Message) {
+	if n.w.opts.Trace {
+		n.w.note("%s <- %s", n.id, show(*m))
+	}
+	n.core.SetFull(n.full())
+	if n.full() && (len(m.Entries) > 0 || m.Type == raft.TakeLeadership) {
+		return
+	}
+	if why := n.core.Step(n.ticks(), *m); why != raft.OK {
+		n.w.note("%s refuses %v from %s: %v", n.id, m.Type, m.From, why)
+		n.w.stats.Refused++
+	}
+}
+
 // do writes, sends what may go at once and syncs, at once or later.
 func (n *node) do(r consensus.Ready) {
 	n.ready, n.busy = r, true
-	n.write(r)
+	if !n.write(&r) {
+		return
+	}
 	if n.w.opts.Operator >= Changes {
 		n.w.check.record(n)
 	}
@@ -235,33 +195,6 @@ func (n *node) do(r consensus.Ready) {
 	})
 }
 
-func (n *node) write(r consensus.Ready) {
-	d := &n.disk
-	if r.HardState != nil {
-		d.hard = *r.HardState
-	}
-	if r.Truncation != nil {
-		n.w.check.truncation(n, r.Truncation)
-		if r.Truncation.Reset {
-			n.w.stats.Resets++
-			d.base, d.log = raft.Mark{Index: r.Truncation.Last, Term: r.Truncation.Term}, nil
-			d.record = r.Truncation.Record
-		} else {
-			n.w.stats.Truncations++
-			keep := r.Truncation.Last - d.base.Index
-			if keep < 0 || keep > raft.Index(len(d.log)) {
-				n.w.fail("%s: truncate to %d outside of its log %v..%v", n.id, r.Truncation.Last, d.base, d.end())
-				return
-			}
-			d.log = d.log[:keep:keep]
-		}
-	}
-	for _, e := range r.Entries {
-		n.w.check.entry(n, d.end(), e)
-		d.log = append(d.log, e)
-	}
-}
-
 // send fills in the entries as the real driver does: from the log, now.
 func (n *node) send(m raft.Message) {
 	if m.Type == raft.Append {
@@ -278,7 +211,7 @@ func (n *node) send(m raft.Message) {
 	if n.w.opts.Trace {
 		n.w.note("%s -> %s", n.id, show(m))
 	}
-	n.w.net.send(n, m)
+	n.w.net.send(n, &m)
 }
 
 // synced ends a Ready: all of it is durable, so promises leave and the commit index is published.
@@ -310,56 +243,6 @@ func (n *node) synced() {
 	n.busy = false
 }
 
-// crash takes power away. Of what was not synced nothing, everything, the hard state or a part of the entries is left.
-func (n *node) crash(mode int) {
-	if !n.up {
-		return
-	}
-	n.account()
-	n.w.stats.Crashes++
-	if n.busy {
-		switch mode {
-		case 1:
-			n.saved = n.disk
-		case 2:
-			n.saved.hard = n.disk.hard
-		case 3:
-			hard := n.saved.hard
-			n.saved = n.disk
-			n.saved.hard = hard
-			n.saved.hard.Generation = n.disk.hard.Generation              // it is saved with the log
-			n.saved.hard.Founding = hard.Founding && n.disk.hard.Founding // its end is saved before the entries
-			keep := n.w.rng.IntN(len(n.saved.log) + 1)
-			if first := len(n.saved.log) - len(n.ready.Entries); keep < first {
-				keep = first
-			}
-			n.saved.log = n.saved.log[:keep:keep]
-			n.saved.hard.Term = max(hard.Term, n.saved.end().Term) // a log is never opened below its terms
-			if n.saved.hard.Term != hard.Term {
-				n.saved.hard.Vote, n.saved.hard.Founding = "", false
-			}
-		default:
-		}
-	}
-	n.saved.committed = min(n.saved.committed, n.saved.last())
-	n.saved.log = n.saved.log[:len(n.saved.log):len(n.saved.log)]
-	n.up, n.inbox = false, nil
-	n.incarnation++
-	n.w.note("%s crashes: left %+v end %v", n.id, n.saved.hard, n.saved.end())
-	n.disk = n.saved
-	n.w.check.crashed(n)
-}
-
-// wipe loses the disk.
-func (n *node) wipe() {
-	n.crash(0)
-	n.w.stats.Wipes++
-	n.w.note("%s is wiped", n.id)
-	n.saved = disk{base: raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}, committed: raft.NoIndex}
-	n.disk = n.saved
-	n.w.check.wiped(n)
-}
-
 func (n *node) resume() {
 	if n.paused {
 		n.paused = false
@@ -368,7 +251,7 @@ func (n *node) resume() {
 }
 
 func (n *node) propose(count int) {
-	if !n.idle() {
+	if !n.idle() || n.full() {
 		return
 	}
 	batch := make([]raft.Entry, count)

@@ -33,6 +33,10 @@ const (
 	amnesia
 	rivals
 	figure8
+	tear
+	relapse
+	powerLoss
+	fullDisk
 	numKinds
 )
 
@@ -40,6 +44,7 @@ var kindNames = [...]string{
 	"cut", "cut inbound of", "cut outbound of", "split behind", "heal links", "pause", "crash", "crash with a neighbour", "wipe", "slow disk of", "fail disk of",
 	"lose messages", "delay messages", "bend clock of", "transfer to", "purge", "cut the leader from", "mislay ballots", "crash every leader", "ambush the lease with",
 	"wipe behind an election", "let rivals run without", "play figure 8 with",
+	"crash between two writes", "wipe, and crash in the rejoin of", "take power from", "fill the disk of",
 }
 
 // onLeader as an action's node means whoever leads then.
@@ -63,13 +68,14 @@ func (a action) String() string {
 
 // profiles weigh the kinds, so that seeds differ in character.
 var profiles = [][numKinds]int{
-	{3, 2, 2, 2, 4, 2, 4, 1, 1, 1, 1, 2, 2, 1, 2, 2, 2, 1, 1, 1, 1, 1, 1}, // a bit of everything
-	{4, 3, 3, 4, 3, 0, 1, 0, 0, 0, 0, 1, 2, 1, 1, 0, 4, 1, 0, 0, 0, 1, 0}, // links
-	{1, 0, 0, 1, 2, 1, 8, 4, 0, 2, 2, 1, 1, 0, 1, 0, 1, 0, 3, 0, 0, 1, 3}, // crashes
-	{1, 1, 1, 1, 5, 4, 1, 0, 0, 3, 0, 0, 3, 3, 4, 0, 2, 0, 0, 1, 0, 0, 0}, // time
-	{0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0, 1, 2, 3, 0, 0, 0, 0, 6, 0, 0, 0}, // leases
-	{1, 1, 0, 1, 3, 1, 2, 0, 5, 0, 0, 1, 2, 0, 1, 3, 1, 0, 0, 0, 4, 0, 0}, // wipes and purges
-	{0, 0, 0, 0, 2, 0, 1, 1, 0, 1, 1, 0, 1, 0, 2, 0, 0, 2, 2, 0, 0, 6, 2}, // elections
+	{3, 2, 2, 2, 4, 2, 4, 1, 1, 1, 1, 2, 2, 1, 2, 2, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1}, // a bit of everything
+	{4, 3, 3, 4, 3, 0, 1, 0, 0, 0, 0, 1, 2, 1, 1, 0, 4, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0}, // links
+	{1, 0, 0, 1, 2, 1, 8, 4, 0, 2, 2, 1, 1, 0, 1, 0, 1, 0, 3, 0, 0, 1, 3, 4, 0, 2, 0}, // crashes
+	{1, 1, 1, 1, 5, 4, 1, 0, 0, 3, 0, 0, 3, 3, 4, 0, 2, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0}, // time
+	{0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0, 1, 2, 3, 0, 0, 0, 0, 6, 0, 0, 0, 0, 0, 0, 0}, // leases
+	{1, 1, 0, 1, 3, 1, 2, 0, 5, 0, 0, 1, 2, 0, 1, 3, 1, 0, 0, 0, 4, 0, 0, 1, 3, 2, 0}, // wipes and purges
+	{0, 0, 0, 0, 2, 0, 1, 1, 0, 1, 1, 0, 1, 0, 2, 0, 0, 2, 2, 0, 0, 6, 2, 1, 0, 0, 0}, // elections
+	{1, 0, 0, 1, 4, 0, 1, 0, 1, 1, 0, 0, 0, 0, 2, 1, 1, 0, 0, 0, 0, 0, 0, 1, 2, 4, 3}, // disks
 }
 
 func newPlan(rng *rand.Rand, nodes int) []action {
@@ -187,11 +193,21 @@ func (w *world) harm(n *node, a action) {
 		other.crash(a.mode)
 		w.after(a.time, n.start)
 		w.after(a.time/2, other.start)
-	case wipe:
+	case wipe, relapse:
 		if w.mayWipe(n) {
 			n.wipe()
+			n.tears = a.kind == relapse
 			w.after(a.time, n.start)
 		}
+	case tear:
+		n.tears = true
+	case powerLoss:
+		if w.async && w.mayWipe(n) {
+			n.losePower()
+			w.after(a.time, n.start)
+		}
+	case fullDisk:
+		n.fill(a.time + int64(a.mode)*notice/2)
 	case slowDisk:
 		n.slowUntil = w.now + a.time
 	case failDisk:

@@ -8,7 +8,6 @@ func (n *node) current() bool { return n.disk.hard.Generation == n.w.generation 
 
 // recoverOrWipe seldom founds a generation on the node, and sooner or later wipes one that was left out.
 func (w *world) recoverOrWipe(n *node) {
-	blank := !n.disk.hard.Voter && n.disk.hard.Term == 0 && n.disk.last() == raft.NoIndex
 	rarity := 150
 	if w.opts.Operator >= Changes {
 		rarity = 600
@@ -16,13 +15,13 @@ func (w *world) recoverOrWipe(n *node) {
 	switch {
 	case n.current() && n.saved.last() != raft.NoIndex && !w.calm && w.rng.IntN(rarity) == 0:
 		w.recover(n)
-	case !n.current() && !blank && (w.calm || w.rng.IntN(6) == 0):
+	case !n.current() && !n.disk.blank() && (w.calm || w.rng.IntN(6) == 0):
 		n.wipe()
 		w.after(w.rng.Int64N(electMin), n.start)
 	}
 }
 
-// recover is `ledger recover`. From then on the group is held to the survivor's log.
+// recover is `ledger recover`. It may give up only what the survivor lacks: the group is held to all of its log.
 func (w *world) recover(n *node) {
 	n.crash(w.rng.IntN(4))
 	d := &n.saved
@@ -38,7 +37,12 @@ func (w *world) recover(n *node) {
 	committed := w.check.committed[:shared+1]
 	w.check = check{}
 	w.check.init(w)
-	w.check.committed, w.check.kept, w.check.wipes = committed, d.end(), true
+	w.check.committed, w.check.kept = committed, d.end()
+	before := d.base
+	for _, e := range d.log {
+		w.check.entry(n, before, e)
+		before = raft.Mark{Index: e.Index, Term: e.Term}
+	}
 	w.after(w.rng.Int64N(electMax), n.start)
 	for range w.rng.IntN(4) { // it is killed while the others join
 		w.after(w.rng.Int64N(4*electMax), func() {

@@ -1,7 +1,6 @@
 package simtest
 
 import (
-	"container/heap"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -32,6 +31,8 @@ func (o Options) size() int {
 type Stats struct {
 	Steps, Leaders, Commits, Reads, Crashes, Wipes, Rejoins, Truncations, Resets, Transfers, DiskErrors, Repeated, Refused int
 
+	Tears, PowerLosses, FullDisks int
+
 	Purges, Floors, Minorities, Recoveries, Changes int // with an Operator
 }
 
@@ -51,6 +52,9 @@ func (s *Stats) Add(o Stats) {
 		{&s.DiskErrors, &o.DiskErrors},
 		{&s.Repeated, &o.Repeated},
 		{&s.Refused, &o.Refused},
+		{&s.Tears, &o.Tears},
+		{&s.PowerLosses, &o.PowerLosses},
+		{&s.FullDisks, &o.FullDisks},
 		{&s.Purges, &o.Purges},
 		{&s.Floors, &o.Floors},
 		{&s.Minorities, &o.Minorities},
@@ -76,20 +80,34 @@ type event struct {
 	do  func()
 }
 
+func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
+
+// agenda is a heap of events. container/heap would allocate twice for each.
 type agenda []event
 
-func (a agenda) Len() int { return len(a) }
-func (a agenda) Less(i, j int) bool {
-	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].seq < a[j].seq
+func (a *agenda) push(e event) {
+	*a = append(*a, e)
+	h := *a
+	for i := len(h) - 1; i > 0 && h[i].before(&h[(i-1)/2]); i = (i - 1) / 2 {
+		h[i], h[(i-1)/2] = h[(i-1)/2], h[i]
+	}
 }
-func (a agenda) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
-func (a *agenda) Push(x any)   { *a = append(*a, x.(event)) } //nolint:errcheck // only events are pushed
-func (a *agenda) Pop() any {
-	old := *a
-	e := old[len(old)-1]
-	old[len(old)-1] = event{}
-	*a = old[:len(old)-1]
-	return e
+
+func (a *agenda) pop() event {
+	h := *a
+	first, last := h[0], len(h)-1
+	h[0], h[last] = h[last], event{}
+	*a = h[:last]
+	for i, child := 0, 1; child < last; i, child = child, 2*child+1 {
+		if child+1 < last && h[child+1].before(&h[child]) {
+			child++
+		}
+		if !h[child].before(&h[i]) {
+			break
+		}
+		h[i], h[child] = h[child], h[i]
+	}
+	return first
 }
 
 type world struct {
@@ -107,6 +125,7 @@ type world struct {
 	calm   bool  // faults are over
 	quiet  int64 // until then no client writes
 	nextID uint64
+	async  bool // entries are acknowledged from the page cache
 	prefer bool // priorities are set
 	uneven bool // every other node waits longer before it stands for election, and promises so
 
@@ -122,6 +141,7 @@ func Run(o Options) (*Failure, Stats) {
 	plan := newPlan(w.rng, o.size())
 	w.prefer = w.rng.IntN(4) == 0
 	w.uneven = w.rng.IntN(4) == 0
+	w.async = w.rng.IntN(4) == 0
 	w.check.init(w)
 	w.net.init(w)
 	for i := range o.size() {
@@ -163,7 +183,7 @@ func Run(o Options) (*Failure, Stats) {
 
 func (w *world) playUntil(end int64, done func() bool) {
 	for w.failed == "" && len(w.agenda) > 0 && w.agenda[0].at <= end {
-		e := heap.Pop(&w.agenda).(event) //nolint:errcheck // only events are pushed
+		e := w.agenda.pop()
 		w.now = e.at
 		w.stats.Steps++
 		e.do()
@@ -175,7 +195,7 @@ func (w *world) playUntil(end int64, done func() bool) {
 
 func (w *world) at(t int64, do func()) {
 	w.seq++
-	heap.Push(&w.agenda, event{at: max(t, w.now), seq: w.seq, do: do})
+	w.agenda.push(event{at: max(t, w.now), seq: w.seq, do: do})
 }
 
 func (w *world) after(d int64, do func()) { w.at(w.now+d, do) }
@@ -225,7 +245,7 @@ func (w *world) heal() {
 	w.calm, w.healedAt = true, max(w.now, faultyTime)
 	w.net.heal()
 	for _, n := range w.nodes {
-		n.diskFails, n.slowUntil = false, 0
+		n.diskFails, n.tears, n.slowUntil, n.fullUntil = false, false, 0, 0
 		n.resume()
 		n.start()
 	}

@@ -1,0 +1,192 @@
+package simtest
+
+import (
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+)
+
+// disk is what a node has written; a second one holds what a crash leaves.
+type disk struct {
+	hard      raft.HardState
+	base      raft.Mark
+	log       []raft.Entry // never changed in place: a truncation copies
+	committed raft.Index
+	floor     raft.Index
+	record    *raft.Record // in force at the base
+}
+
+func (d *disk) last() raft.Index { return d.base.Index + raft.Index(len(d.log)) }
+
+func (d *disk) entry(i raft.Index) *raft.Entry {
+	if i <= d.base.Index || i > d.last() {
+		return nil
+	}
+	return &d.log[i-d.base.Index-1]
+}
+
+func (d *disk) end() raft.Mark {
+	if len(d.log) == 0 {
+		return d.base
+	}
+	e := d.log[len(d.log)-1]
+	return raft.Mark{Index: e.Index, Term: e.Term}
+}
+
+// holds says that the disk has the entry, or has had it and purged it.
+func (d *disk) holds(m raft.Mark) bool {
+	e := d.entry(m.Index)
+	return m.Index <= d.base.Index || e != nil && e.Term == m.Term
+}
+
+func (d *disk) start() consensus.Start {
+	s := consensus.Start{HardState: d.hard, Base: d.base, Last: d.last(), Committed: min(d.committed, d.last())}
+	s.Floor, s.Records = d.floor, d.records()
+	for i, e := range d.log {
+		if i == 0 || d.log[i-1].Term != e.Term {
+			s.Runs = append(s.Runs, raft.Run{First: e.Index, Term: e.Term})
+		}
+	}
+	return s
+}
+
+// Extent makes disk a push.Log.
+func (d *disk) Extent(first, last raft.Index, maxEntries int, maxBytes int64) (count int, bytes int64) {
+	if first <= d.base.Index {
+		return 0, 0 // purged, and the core does not know it yet
+	}
+	for i := first; i <= last && count < maxEntries; i++ {
+		size := int64(d.entry(i).Size)
+		if count > 0 && bytes+size > maxBytes {
+			break
+		}
+		count++
+		bytes += size
+	}
+	return count, bytes
+}
+
+func emptyDisk() disk {
+	return disk{base: raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}, committed: raft.NoIndex}
+}
+
+// blank says that the disk holds nothing and has promised nothing.
+func (d *disk) blank() bool { return !d.hard.Voter && d.hard.Term == 0 && d.last() == raft.NoIndex }
+
+// keep drops the entries after last.
+func (d *disk) keep(last raft.Index) {
+	n := last - d.base.Index
+	d.log, d.committed = d.log[:n:n], min(d.committed, last)
+}
+
+// write makes the writes of a Ready in the driver's order. All but the entries are durable at once. It returns false
+// when the node has crashed between two of them.
+func (n *node) write(r *consensus.Ready) bool {
+	d := &n.disk
+	if h := r.HardState; h != nil {
+		if d.hard.Generation != h.Generation {
+			if d.hard.Generation = h.Generation; !n.wrote() {
+				return false
+			}
+		}
+		if d.hard = *h; !n.wrote() {
+			return false
+		}
+	}
+	if r.Truncation != nil {
+		if n.truncate(r.Truncation); !n.wrote() {
+			return false
+		}
+	}
+	for _, e := range r.Entries {
+		n.w.check.entry(n, d.end(), e)
+		d.log = append(d.log, e)
+	}
+	return true
+}
+
+// wrote ends a durable write, and returns whether the node still runs.
+func (n *node) wrote() bool {
+	n.saved = n.disk
+	n.w.check.vote(n)
+	if n.tears && n.w.rng.IntN(2) == 0 {
+		n.tears = false
+		n.w.stats.Tears++
+		n.crash(0)
+		n.w.after(1+n.w.rng.Int64N(electMin), n.start)
+	}
+	return n.up
+}
+
+func (n *node) truncate(t *consensus.Truncation) {
+	d := &n.disk
+	n.w.check.truncation(n, t)
+	switch {
+	case t.Reset:
+		n.w.stats.Resets++
+		d.base, d.log, d.record = raft.Mark{Index: t.Last, Term: t.Term}, nil, t.Record
+	case t.Last < d.base.Index || t.Last > d.last():
+		n.w.fail("%s: truncate to %d outside of its log %v..%v", n.id, t.Last, d.base, d.end())
+	default:
+		n.w.stats.Truncations++
+		d.keep(t.Last)
+	}
+	n.flushed = min(n.flushed, t.Last)
+}
+
+// crash ends the node. Of the entries that wait for their sync none, all or some are left. With async flush it is the
+// end of the process alone, which leaves all.
+func (n *node) crash(mode int) {
+	if !n.up {
+		return
+	}
+	n.account()
+	n.w.stats.Crashes++
+	last := n.saved.last()
+	switch {
+	case n.w.async || mode == 1:
+		last = n.disk.last()
+	case mode == 3:
+		last += raft.Index(n.w.rng.IntN(int(n.disk.last()-last) + 1))
+	}
+	n.saved.log = n.disk.log
+	n.saved.keep(last)
+	n.up, n.inbox = false, nil
+	n.incarnation++
+	n.w.note("%s crashes: left %+v end %v", n.id, n.saved.hard, n.saved.end())
+	n.disk = n.saved
+	n.w.check.crashed(n)
+}
+
+// losePower takes the page cache from a node with async flush. The next start sees that, and takes its vote.
+func (n *node) losePower() {
+	n.crash(0)
+	n.w.stats.PowerLosses++
+	n.w.check.lost(n)
+	d := &n.saved
+	safe := max(n.flushed, d.base.Index)
+	d.keep(safe + raft.Index(n.w.rng.IntN(int(d.last()-safe)+1)))
+	d.hard.Voter, d.hard.Vote, d.hard.Founding = false, "", false
+	n.disk, n.lostAt = *d, n.w.now
+	n.w.note("%s loses power: end %v", n.id, d.end())
+}
+
+// wipe loses the disk.
+func (n *node) wipe() {
+	n.crash(0)
+	n.w.stats.Wipes++
+	n.w.note("%s is wiped", n.id)
+	n.w.check.wiped(n)
+	n.disk, n.saved = emptyDisk(), emptyDisk()
+	n.flushed, n.lostAt, n.fullUntil = raft.NoIndex, n.w.now, 0
+}
+
+// full says that the disk has no room for entries.
+func (n *node) full() bool { return n.w.now < n.fullUntil }
+
+// fill leaves no room for entries for some time.
+func (n *node) fill(lasts int64) {
+	if !n.full() {
+		n.w.stats.FullDisks++
+		n.fullSince, n.fullUntil = n.w.now, n.w.now+lasts
+	}
+}
