@@ -46,7 +46,8 @@ type app struct {
 	rights    *authz.Guard
 	server    *grpcx.Server
 
-	newer atomic.Pointer[successor] // nil: no member has shown a newer generation
+	newer    atomic.Pointer[sighting] // the last node of a newer generation
+	claimant atomic.Pointer[sighting] // the last node outside of `peers` that took this empty one for a member
 }
 
 // build makes the service.
@@ -175,9 +176,9 @@ func (a *app) openNode() error {
 	}
 	a.transport, err = peer.New(peer.Options{
 		Group: c.Group, Self: raft.NodeID(c.SelfID), Members: c.members, Dial: a.dialer.Dial, CallTimeout: c.MinElectionTimeout,
-		MaxEntry:   a.maxEntry(), // what does not fit is refused to the leader, which reports it
-		Generation: a.checkGeneration,
-		Refused:    a.refused, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "peer"),
+		MaxEntry: a.maxEntry(), // what does not fit is refused to the leader, which reports it
+		Admit:    a.admit,
+		Refused:  a.refused, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "peer"),
 	}, a.log, a)
 	if err != nil {
 		return err

@@ -128,9 +128,11 @@ func hurry(group []*testNode) {
 	}
 	s := group[0]
 	s.t.Helper()
-	term := s.status().GetTerm()
+	st := s.status()
 	_, err := s.election().TakeLeadership(s.t.Context(), &ledgerv1.TakeLeadershipRequest{
-		Envelope: &ledgerv1.Envelope{Group: s.cfg.Group, From: group[1].cfg.SelfID, To: s.cfg.SelfID, Term: term},
+		Envelope: &ledgerv1.Envelope{
+			Group: s.cfg.Group, GroupId: st.GetGroupId(), From: group[1].cfg.SelfID, To: s.cfg.SelfID, Term: st.GetTerm(),
+		},
 	})
 	if err != nil {
 		s.t.Fatal(err)

@@ -20,7 +20,6 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 	"github.com/tandemlog/tandem/services/ledger/internal/peer"
-	"github.com/tandemlog/tandem/services/ledger/internal/rpc"
 )
 
 // maxAddress bounds host:port, bytes.
@@ -96,7 +95,7 @@ func (a *app) ListMembers(ctx context.Context) (*ledgerv1.ListMembersResponse, e
 		return nil, node.ErrNotLeader.With("leader", s.Leader)
 	}
 	list := &ledgerv1.ListMembersResponse{MembersIndex: int64(s.Record.At.Index), CommittedIndex: int64(s.Committed)}
-	for _, m := range rpc.EncodeMembers(s.Record) {
+	for _, m := range peer.EncodeMembers(s.Record) {
 		p := consensus.PeerStatus{Match: a.log.Last(), Answers: true, CaughtUp: true} // the leader itself
 		if i := slices.IndexFunc(s.Peers, func(p consensus.PeerStatus) bool { return string(p.ID) == m.GetId() }); i >= 0 {
 			p = s.Peers[i]
@@ -233,9 +232,18 @@ func (a *app) leave(ctx context.Context) error {
 // enlist has the node of a change checked and prepared, and returns its key.
 func (a *app) enlist(ctx context.Context, ch consensus.Change) (key raft.Key, err error) {
 	err = a.ask(ctx, ch.Address, func(ctx context.Context, admin ledgerv1.LedgerAdminServiceClient) error {
+		s := a.node.Soft()
+		st, err := admin.Status(ctx, &ledgerv1.StatusRequest{})
+		if err != nil {
+			return err
+		}
+		if s.Group.Settled && st.GroupId == nil {
+			return errOldRelease.WithMsg("its release knows no ids of groups, and this group has one").
+				With("version", st.GetVersion()).WithRemedy("upgrade it")
+		}
 		resp, err := admin.Enlist(ctx, &ledgerv1.EnlistRequest{
-			Group: a.cfg.Group, Id: string(ch.ID), Generation: peer.EncodeGeneration(a.node.Soft().Generation),
-			MaxEntrySize: int64(a.maxEntry()),
+			Group: a.cfg.Group, Id: string(ch.ID), Generation: peer.EncodeGeneration(s.Generation),
+			GroupId: s.Group.ID, GroupIdSettled: s.Group.Settled, MaxEntrySize: int64(a.maxEntry()),
 		})
 		key = raft.Key(resp.GetKey())
 		return err
@@ -254,7 +262,8 @@ func (a *app) Enlist(ctx context.Context, req *ledgerv1.EnlistRequest) (raft.Key
 	case req.GetMaxEntrySize() > int64(a.maxEntry()):
 		return 0, errSmallFiles.With("holds", a.maxEntry()).With("need", req.GetMaxEntrySize())
 	}
-	return a.node.Enlist(ctx, peer.DecodeGeneration(req.GetGeneration()))
+	group := raft.Identity{ID: req.GetGroupId(), Settled: req.GetGroupIdSettled() && req.GetGroupId() != 0}
+	return a.node.Enlist(ctx, group, peer.DecodeGeneration(req.GetGeneration()))
 }
 
 // checkMoved sees that the member itself answers at its new address. An empty node there would become its twin.
@@ -265,7 +274,7 @@ func (a *app) checkMoved(ctx context.Context, ch consensus.Change) error {
 	case err != nil:
 	case st.GetGroup() != a.cfg.Group || st.GetId() != string(ch.ID):
 		err = errOtherNode.With("got", st.GetId()).With("got_group", st.GetGroup())
-	case raft.Key(st.GetKey()) != m.Key || st.GetTerm() == 0 ||
+	case raft.Key(st.GetKey()) != m.Key || st.GetTerm() == 0 || identityOf(st).Excludes(a.node.Soft().Group) ||
 		peer.DecodeGeneration(st.GetGeneration()) != a.node.Soft().Generation:
 		err = errOtherNode.WithMsg("the node there does not have the member's folder").
 			WithRemedy("move the folder too, or remove the member and add the new node")

@@ -18,18 +18,10 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
-	"github.com/tandemlog/tandem/services/ledger/internal/entrylog"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
 
-// Errors of what operators order.
-var (
-	errGroupExists = errdefs.New(errdefs.FailedPrecondition, "GROUP_EXISTS", "a member has taken part in a group already; nothing was changed").
-			WithRemedy("a node that lost its disk needs no bootstrap: start it, it catches up from the others")
-	errWrongMember = errdefs.New(errdefs.FailedPrecondition, "WRONG_MEMBER", "another node answers at the address of a member; nothing was changed").
-			WithRemedy("compare selfId and group there with `peers` here")
-	errNoTarget = errdefs.New(errdefs.FailedPrecondition, "NO_TARGET", "no other member could take over now")
-)
+var errNoTarget = errdefs.New(errdefs.FailedPrecondition, "NO_TARGET", "no other member could take over now")
 
 // Transfer implements rpc.Operator.
 func (a *app) Transfer(ctx context.Context, to raft.NodeID) (raft.NodeID, raft.Term, error) {
@@ -84,68 +76,6 @@ func (a *app) handOver(ctx context.Context) error {
 	}
 	a.env.Logger.Info("leadership handed over", slog.String("to", string(to)), slog.Int64("term", int64(term)))
 	return nil
-}
-
-// Bootstrap implements rpc.Operator.
-func (a *app) Bootstrap(ctx context.Context, all bool) ([]raft.NodeID, error) {
-	self := raft.NodeID(a.cfg.SelfID)
-	if !all {
-		return []raft.NodeID{self}, a.bootstrapSelf(ctx)
-	}
-	if err := a.allEmpty(ctx); err != nil {
-		return nil, err
-	}
-	var ids []string
-	for _, id := range a.cfg.ids() {
-		ids = append(ids, string(id))
-	}
-	made, err := a.everyOther(ctx, func(ctx context.Context, _ raft.NodeID, client ledgerv1.LedgerAdminServiceClient) error {
-		_, err := client.Bootstrap(ctx, &ledgerv1.BootstrapRequest{Members: ids, NodeOnly: true})
-		return err
-	})
-	if err == nil || len(made) > 0 {
-		if own := a.bootstrapSelf(ctx); own == nil {
-			made = append(made, self)
-		} else if !isNotEmpty(own) {
-			err = errors.Join(err, own)
-		}
-	}
-	if err == nil {
-		a.env.Logger.Info("a new group was begun", slog.Any("members", made))
-	}
-	return made, err
-}
-
-// bootstrapSelf makes this node, if it is empty, a voter of a new group.
-func (a *app) bootstrapSelf(ctx context.Context) error {
-	if term := a.node.Soft().Term; term != 0 || a.log.Last() != raft.NoIndex {
-		return entrylog.ErrNotEmpty.With("last", a.log.Last()).With("term", term)
-	}
-	return a.node.Bootstrap(ctx)
-}
-
-// isNotEmpty: the first members of a new group were faster. This one catches up, as one does that was added empty.
-func isNotEmpty(err error) bool {
-	reason := errdefs.ReasonOf(err)
-	return reason == entrylog.ErrNotEmpty.Reason || reason == node.ErrBootstrapRace.Reason
-}
-
-// allEmpty asks all members whether they are who they should be and hold anything.
-func (a *app) allEmpty(ctx context.Context) error {
-	if s := a.node.Soft(); s.Term != 0 || a.log.Last() != raft.NoIndex {
-		return errGroupExists.With("member", a.cfg.SelfID).With("term", s.Term).With("last", a.log.Last())
-	}
-	_, err := a.everyOther(ctx, func(ctx context.Context, id raft.NodeID, client ledgerv1.LedgerAdminServiceClient) error {
-		st, err := client.Status(ctx, &ledgerv1.StatusRequest{})
-		if err == nil && (st.GetId() != string(id) || st.GetGroup() != a.cfg.Group) {
-			return errWrongMember.With("got", st.GetId()).With("got_group", st.GetGroup())
-		}
-		if err == nil && (st.GetTerm() != 0 || st.GetLastIndex() != int64(raft.NoIndex)) {
-			err = errGroupExists.With("member", st.GetId()).With("term", st.GetTerm()).With("last", st.GetLastIndex())
-		}
-		return err
-	})
-	return err
 }
 
 // everyOther calls do for each other member at the same time and returns those for which it succeeded.
@@ -208,6 +138,14 @@ func (a *app) problemOf(s *node.Status) (reason, remedy string) {
 		return "the node was removed from its group", "stop it; to add it again, start it with an empty folder"
 	case s.Key != 0 && s.Term == 0:
 		return "the node waits to be added to its group", "repeat `tandemctl ledger member add`"
+	case s.OtherPeers != "":
+		return fmt.Sprintf("the node gets no vote, as %s counts with other members than its `peers`", s.OtherPeers),
+			"give it the `peers` of the others; with a leader of this release it learns them by itself"
+	case a.claimedBy() != "":
+		return fmt.Sprintf("the node is empty, and %s takes it for a member of an existing group", a.claimedBy()),
+			"do not bootstrap: it joins as soon as that group has a leader. " + lostMajority
+	case s.Leader == "" && a.refusedBy(s.Record) != "":
+		return fmt.Sprintf("no leader is known, and a node of another group answers for %s", a.refusedBy(s.Record)), twoGroups
 	case !s.Voter && s.Term == 0 && s.Leader == "":
 		return "the node is empty and belongs to no group that has a leader",
 			"for a new group: tandemctl ledger bootstrap; for a new member: tandemctl ledger member add; " +

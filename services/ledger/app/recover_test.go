@@ -288,3 +288,50 @@ func TestRecoveryForgetsTheMembers(t *testing.T) {
 		})
 	}
 }
+
+// TestRecoveryWithOtherPeers: a member that keeps its old `peers` learns the new members from the recovered node.
+func TestRecoveryWithOtherPeers(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 4, briefStop)
+	peers := g[0].cfg.Peers
+	for _, s := range g {
+		s.cfg.Peers = peers[:3]
+	}
+	startAll(g[:3])
+	c := newClient(t)
+	g[0].awaitCommit(c.put(g, "old").GetIndex())
+	for _, s := range g[:3] {
+		s.crash()
+	}
+	g[0].cfg.Peers = []string{peers[0], peers[1], peers[3]}
+	g[3].cfg.Peers = g[0].cfg.Peers
+	g[0].recover().start()
+	startEmpty(g[1], g[3])
+	c.put(g, "new")
+	g[1].awaitReason("`peers` is not used, as it differs from the members of the group: n0, n1, n3")
+}
+
+// TestAdviceAfterTwoRecoveries gives up no folder, and ends when the second founder is wiped.
+func TestAdviceAfterTwoRecoveries(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3, briefStop)
+	startAll(g)
+	last := newClient(t).put(g, "x").GetIndex()
+	for _, s := range g {
+		s.awaitCommit(last)
+	}
+	for _, s := range g {
+		s.end()
+	}
+	older, newer := g[0].recover(), g[1].recover()
+	older.start()
+	newer.start()
+	if older.app.node.Soft().Generation.After(newer.app.node.Soft().Generation) { // both in one millisecond
+		older, newer = newer, older
+	}
+	if st := older.awaitReason("was recovered"); !strings.Contains(st.GetRemedy(), "compare their folders") {
+		t.Errorf("%v", st)
+	}
+	startEmpty(newer, g[2])
+	awaitReady(g...)
+}

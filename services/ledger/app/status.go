@@ -17,7 +17,6 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/peer"
-	"github.com/tandemlog/tandem/services/ledger/internal/rpc"
 )
 
 // started is when this process began.
@@ -67,18 +66,20 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 		PushRetries: int64(s.Counters.Retries), WindowStart: int64(a.appender.WindowStart()), //nolint:gosec // a counter
 		DiskFullTransfers: int64(s.HandedOver), //nolint:gosec // a counter
 		Floor:             int64(a.node.Purgeable().Floor), Generation: peer.EncodeGeneration(s.Generation),
-		Members: rpc.EncodeMembers(s.Record), MembersIndex: int64(s.Record.At.Index), Key: uint64(s.Key),
+		Members: peer.EncodeMembers(s.Record), MembersIndex: int64(s.Record.At.Index), Key: uint64(s.Key),
+		GroupId: new(s.Group.ID), GroupIdSettled: s.Group.Settled, ClaimedBy: string(a.claimedBy()),
 	}
 	if s.Async {
 		out.FlushMode = ledgerv1.FlushMode_FLUSH_MODE_ASYNC
 	}
 	for r, n := range s.Counters.Refused {
 		if n > 0 {
-			out.Refused[strings.TrimPrefix(ledgerv1.Reason(r).String(), "REASON_")] = int64(n) //nolint:gosec // a counter
+			out.Refused[strings.TrimPrefix(ledgerv1.Reason(r).String(), "REASON_")] += int64(n) //nolint:gosec // a counter
 		}
 	}
 	out.Reason, out.Remedy = a.problemOf(&s)
 	a.contradictions(out, &s)
+	a.unusedPeers(out, &s)
 	a.superseded(out, &s)
 	if free, err := a.fs.FreeSpace(c.StorePath); err == nil {
 		out.DiskFree = free

@@ -265,7 +265,10 @@ type HeartbeatRequest struct {
 	Round uint64 `protobuf:"varint,2,opt,name=round,proto3" json:"round,omitempty"`
 	Sent  int64  `protobuf:"varint,3,opt,name=sent,proto3" json:"sent,omitempty"`
 	// The entries before this index are to be purged: the leader's floor, as far as the follower is known to have the same log.
-	Floor         int64 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"`
+	Floor int64 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"`
+	// To a follower that may have no vote, while the members have never changed: who they are. It counts with these, not with its
+	// `peers`.
+	Peers         []*Member `protobuf:"bytes,5,rep,name=peers,proto3" json:"peers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -326,6 +329,13 @@ func (x *HeartbeatRequest) GetFloor() int64 {
 		return x.Floor
 	}
 	return 0
+}
+
+func (x *HeartbeatRequest) GetPeers() []*Member {
+	if x != nil {
+		return x.Peers
+	}
+	return nil
 }
 
 type HeartbeatResponse struct {
@@ -804,6 +814,7 @@ type TransferLeadershipRequest struct {
 	Target string `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
 	// Longest wait; unset: as long as the node tries (transferTimeout).
 	Timeout       *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Group         *GroupRef            `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -848,6 +859,13 @@ func (x *TransferLeadershipRequest) GetTarget() string {
 func (x *TransferLeadershipRequest) GetTimeout() *durationpb.Duration {
 	if x != nil {
 		return x.Timeout
+	}
+	return nil
+}
+
+func (x *TransferLeadershipRequest) GetGroup() *GroupRef {
+	if x != nil {
+		return x.Group
 	}
 	return nil
 }
@@ -935,12 +953,13 @@ const file_tandem_ledger_v1_election_service_proto_rawDesc = "" +
 	"\tlast_term\x18\x03 \x01(\x03R\blastTerm\"}\n" +
 	"\x0fPreVoteResponse\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x122\n" +
-	"\arefused\x18\x02 \x01(\x0e2\x18.tandem.ledger.v1.ReasonR\arefused\"\x8a\x01\n" +
+	"\arefused\x18\x02 \x01(\x0e2\x18.tandem.ledger.v1.ReasonR\arefused\"\xba\x01\n" +
 	"\x10HeartbeatRequest\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x12\n" +
 	"\x04sent\x18\x03 \x01(\x03R\x04sent\x12\x14\n" +
-	"\x05floor\x18\x04 \x01(\x03R\x05floor\"\x97\x02\n" +
+	"\x05floor\x18\x04 \x01(\x03R\x05floor\x12.\n" +
+	"\x05peers\x18\x05 \x03(\v2\x18.tandem.ledger.v1.MemberR\x05peers\"\x97\x02\n" +
 	"\x11HeartbeatResponse\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x12\n" +
@@ -973,10 +992,11 @@ const file_tandem_ledger_v1_election_service_proto_rawDesc = "" +
 	"\x06founds\x18\x05 \x01(\bR\x06founds\"O\n" +
 	"\x15TakeLeadershipRequest\x126\n" +
 	"\benvelope\x18\x01 \x01(\v2\x1a.tandem.ledger.v1.EnvelopeR\benvelope\"\x18\n" +
-	"\x16TakeLeadershipResponse\"h\n" +
+	"\x16TakeLeadershipResponse\"\x9a\x01\n" +
 	"\x19TransferLeadershipRequest\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x123\n" +
-	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"b\n" +
+	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x120\n" +
+	"\x05group\x18\x03 \x01(\v2\x1a.tandem.ledger.v1.GroupRefR\x05group\"b\n" +
 	"\x1aTransferLeadershipResponse\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -1020,7 +1040,9 @@ var file_tandem_ledger_v1_election_service_proto_goTypes = []any{
 	(*TransferLeadershipResponse)(nil), // 13: tandem.ledger.v1.TransferLeadershipResponse
 	(*Envelope)(nil),                   // 14: tandem.ledger.v1.Envelope
 	(Reason)(0),                        // 15: tandem.ledger.v1.Reason
-	(*durationpb.Duration)(nil),        // 16: google.protobuf.Duration
+	(*Member)(nil),                     // 16: tandem.ledger.v1.Member
+	(*durationpb.Duration)(nil),        // 17: google.protobuf.Duration
+	(*GroupRef)(nil),                   // 18: tandem.ledger.v1.GroupRef
 }
 var file_tandem_ledger_v1_election_service_proto_depIdxs = []int32{
 	14, // 0: tandem.ledger.v1.VoteRequest.envelope:type_name -> tandem.ledger.v1.Envelope
@@ -1030,34 +1052,36 @@ var file_tandem_ledger_v1_election_service_proto_depIdxs = []int32{
 	14, // 4: tandem.ledger.v1.PreVoteResponse.envelope:type_name -> tandem.ledger.v1.Envelope
 	15, // 5: tandem.ledger.v1.PreVoteResponse.refused:type_name -> tandem.ledger.v1.Reason
 	14, // 6: tandem.ledger.v1.HeartbeatRequest.envelope:type_name -> tandem.ledger.v1.Envelope
-	14, // 7: tandem.ledger.v1.HeartbeatResponse.envelope:type_name -> tandem.ledger.v1.Envelope
-	15, // 8: tandem.ledger.v1.HeartbeatResponse.refused:type_name -> tandem.ledger.v1.Reason
-	14, // 9: tandem.ledger.v1.ReadIndexRequest.envelope:type_name -> tandem.ledger.v1.Envelope
-	14, // 10: tandem.ledger.v1.ReadIndexResponse.envelope:type_name -> tandem.ledger.v1.Envelope
-	15, // 11: tandem.ledger.v1.ReadIndexResponse.refused:type_name -> tandem.ledger.v1.Reason
-	14, // 12: tandem.ledger.v1.RejoinRequest.envelope:type_name -> tandem.ledger.v1.Envelope
-	14, // 13: tandem.ledger.v1.RejoinResponse.envelope:type_name -> tandem.ledger.v1.Envelope
-	14, // 14: tandem.ledger.v1.TakeLeadershipRequest.envelope:type_name -> tandem.ledger.v1.Envelope
-	16, // 15: tandem.ledger.v1.TransferLeadershipRequest.timeout:type_name -> google.protobuf.Duration
-	0,  // 16: tandem.ledger.v1.ElectionService.Vote:input_type -> tandem.ledger.v1.VoteRequest
-	2,  // 17: tandem.ledger.v1.ElectionService.PreVote:input_type -> tandem.ledger.v1.PreVoteRequest
-	4,  // 18: tandem.ledger.v1.ElectionService.Heartbeat:input_type -> tandem.ledger.v1.HeartbeatRequest
-	6,  // 19: tandem.ledger.v1.ElectionService.ReadIndex:input_type -> tandem.ledger.v1.ReadIndexRequest
-	8,  // 20: tandem.ledger.v1.ElectionService.Rejoin:input_type -> tandem.ledger.v1.RejoinRequest
-	10, // 21: tandem.ledger.v1.ElectionService.TakeLeadership:input_type -> tandem.ledger.v1.TakeLeadershipRequest
-	12, // 22: tandem.ledger.v1.ElectionService.TransferLeadership:input_type -> tandem.ledger.v1.TransferLeadershipRequest
-	1,  // 23: tandem.ledger.v1.ElectionService.Vote:output_type -> tandem.ledger.v1.VoteResponse
-	3,  // 24: tandem.ledger.v1.ElectionService.PreVote:output_type -> tandem.ledger.v1.PreVoteResponse
-	5,  // 25: tandem.ledger.v1.ElectionService.Heartbeat:output_type -> tandem.ledger.v1.HeartbeatResponse
-	7,  // 26: tandem.ledger.v1.ElectionService.ReadIndex:output_type -> tandem.ledger.v1.ReadIndexResponse
-	9,  // 27: tandem.ledger.v1.ElectionService.Rejoin:output_type -> tandem.ledger.v1.RejoinResponse
-	11, // 28: tandem.ledger.v1.ElectionService.TakeLeadership:output_type -> tandem.ledger.v1.TakeLeadershipResponse
-	13, // 29: tandem.ledger.v1.ElectionService.TransferLeadership:output_type -> tandem.ledger.v1.TransferLeadershipResponse
-	23, // [23:30] is the sub-list for method output_type
-	16, // [16:23] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	16, // 7: tandem.ledger.v1.HeartbeatRequest.peers:type_name -> tandem.ledger.v1.Member
+	14, // 8: tandem.ledger.v1.HeartbeatResponse.envelope:type_name -> tandem.ledger.v1.Envelope
+	15, // 9: tandem.ledger.v1.HeartbeatResponse.refused:type_name -> tandem.ledger.v1.Reason
+	14, // 10: tandem.ledger.v1.ReadIndexRequest.envelope:type_name -> tandem.ledger.v1.Envelope
+	14, // 11: tandem.ledger.v1.ReadIndexResponse.envelope:type_name -> tandem.ledger.v1.Envelope
+	15, // 12: tandem.ledger.v1.ReadIndexResponse.refused:type_name -> tandem.ledger.v1.Reason
+	14, // 13: tandem.ledger.v1.RejoinRequest.envelope:type_name -> tandem.ledger.v1.Envelope
+	14, // 14: tandem.ledger.v1.RejoinResponse.envelope:type_name -> tandem.ledger.v1.Envelope
+	14, // 15: tandem.ledger.v1.TakeLeadershipRequest.envelope:type_name -> tandem.ledger.v1.Envelope
+	17, // 16: tandem.ledger.v1.TransferLeadershipRequest.timeout:type_name -> google.protobuf.Duration
+	18, // 17: tandem.ledger.v1.TransferLeadershipRequest.group:type_name -> tandem.ledger.v1.GroupRef
+	0,  // 18: tandem.ledger.v1.ElectionService.Vote:input_type -> tandem.ledger.v1.VoteRequest
+	2,  // 19: tandem.ledger.v1.ElectionService.PreVote:input_type -> tandem.ledger.v1.PreVoteRequest
+	4,  // 20: tandem.ledger.v1.ElectionService.Heartbeat:input_type -> tandem.ledger.v1.HeartbeatRequest
+	6,  // 21: tandem.ledger.v1.ElectionService.ReadIndex:input_type -> tandem.ledger.v1.ReadIndexRequest
+	8,  // 22: tandem.ledger.v1.ElectionService.Rejoin:input_type -> tandem.ledger.v1.RejoinRequest
+	10, // 23: tandem.ledger.v1.ElectionService.TakeLeadership:input_type -> tandem.ledger.v1.TakeLeadershipRequest
+	12, // 24: tandem.ledger.v1.ElectionService.TransferLeadership:input_type -> tandem.ledger.v1.TransferLeadershipRequest
+	1,  // 25: tandem.ledger.v1.ElectionService.Vote:output_type -> tandem.ledger.v1.VoteResponse
+	3,  // 26: tandem.ledger.v1.ElectionService.PreVote:output_type -> tandem.ledger.v1.PreVoteResponse
+	5,  // 27: tandem.ledger.v1.ElectionService.Heartbeat:output_type -> tandem.ledger.v1.HeartbeatResponse
+	7,  // 28: tandem.ledger.v1.ElectionService.ReadIndex:output_type -> tandem.ledger.v1.ReadIndexResponse
+	9,  // 29: tandem.ledger.v1.ElectionService.Rejoin:output_type -> tandem.ledger.v1.RejoinResponse
+	11, // 30: tandem.ledger.v1.ElectionService.TakeLeadership:output_type -> tandem.ledger.v1.TakeLeadershipResponse
+	13, // 31: tandem.ledger.v1.ElectionService.TransferLeadership:output_type -> tandem.ledger.v1.TransferLeadershipResponse
+	25, // [25:32] is the sub-list for method output_type
+	18, // [18:25] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_tandem_ledger_v1_election_service_proto_init() }

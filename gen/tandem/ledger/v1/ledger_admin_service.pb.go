@@ -536,6 +536,11 @@ type StatusResponse struct {
 	MembersIndex int64     `protobuf:"varint,35,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	// This node's key: see Envelope.
 	Key uint64 `protobuf:"fixed64,36,opt,name=key,proto3" json:"key,omitempty"`
+	// The id of its group, and whether that is settled: see Envelope. 0: none yet. Unset: the node runs one of releases 1 to 3.
+	GroupId        *uint64 `protobuf:"fixed64,37,opt,name=group_id,json=groupId,proto3,oneof" json:"group_id,omitempty"`
+	GroupIdSettled bool    `protobuf:"varint,38,opt,name=group_id_settled,json=groupIdSettled,proto3" json:"group_id_settled,omitempty"`
+	// Of an empty node: a node that `peers` does not name, and that has lately addressed this one as a member of its group.
+	ClaimedBy string `protobuf:"bytes,39,opt,name=claimed_by,json=claimedBy,proto3" json:"claimed_by,omitempty"`
 	// How this process checks its callers.
 	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -824,6 +829,27 @@ func (x *StatusResponse) GetKey() uint64 {
 	return 0
 }
 
+func (x *StatusResponse) GetGroupId() uint64 {
+	if x != nil && x.GroupId != nil {
+		return *x.GroupId
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetGroupIdSettled() bool {
+	if x != nil {
+		return x.GroupIdSettled
+	}
+	return false
+}
+
+func (x *StatusResponse) GetClaimedBy() string {
+	if x != nil {
+		return x.ClaimedBy
+	}
+	return ""
+}
+
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
 	if x != nil {
 		return x.Rights
@@ -925,7 +951,9 @@ type BootstrapRequest struct {
 	// Ids of all members: must be those that the node is configured with.
 	Members []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
 	// Only this node, without asking the others; from a member that carries out a Bootstrap.
-	NodeOnly      bool `protobuf:"varint,2,opt,name=node_only,json=nodeOnly,proto3" json:"node_only,omitempty"`
+	NodeOnly bool `protobuf:"varint,2,opt,name=node_only,json=nodeOnly,proto3" json:"node_only,omitempty"`
+	// With node_only: the id of the new group, unless the node has one from an earlier call. 0: its first leader draws one.
+	GroupId       uint64 `protobuf:"fixed64,3,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -974,10 +1002,19 @@ func (x *BootstrapRequest) GetNodeOnly() bool {
 	return false
 }
 
+func (x *BootstrapRequest) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
+}
+
 type BootstrapResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Members that are voters of the new group now.
-	Members       []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
+	Members []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
+	// The id that they have saved; 0: none yet.
+	GroupId       uint64 `protobuf:"fixed64,2,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1019,10 +1056,18 @@ func (x *BootstrapResponse) GetMembers() []string {
 	return nil
 }
 
+func (x *BootstrapResponse) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
+}
+
 type PurgeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// First index to keep: from 1 to the commit index + 1.
-	Before        int64 `protobuf:"varint,1,opt,name=before,proto3" json:"before,omitempty"`
+	Before        int64     `protobuf:"varint,1,opt,name=before,proto3" json:"before,omitempty"`
+	Group         *GroupRef `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1062,6 +1107,13 @@ func (x *PurgeRequest) GetBefore() int64 {
 		return x.Before
 	}
 	return 0
+}
+
+func (x *PurgeRequest) GetGroup() *GroupRef {
+	if x != nil {
+		return x.Group
+	}
+	return nil
 }
 
 type PurgeResponse struct {
@@ -1303,7 +1355,8 @@ type ChangeMembersRequest struct {
 	// host:port, for ADD and UPDATE only.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// That of ListMembers. MEMBERS_CHANGED where it is another by now: so no change is made twice, or on top of an unseen one.
-	MembersIndex  int64 `protobuf:"varint,4,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	MembersIndex  int64     `protobuf:"varint,4,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	Group         *GroupRef `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1364,6 +1417,13 @@ func (x *ChangeMembersRequest) GetMembersIndex() int64 {
 		return x.MembersIndex
 	}
 	return 0
+}
+
+func (x *ChangeMembersRequest) GetGroup() *GroupRef {
+	if x != nil {
+		return x.Group
+	}
+	return nil
 }
 
 type ChangeMembersResponse struct {
@@ -1434,9 +1494,12 @@ type EnlistRequest struct {
 	Id         string      `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Generation *Generation `protobuf:"bytes,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Largest entry that the leader's files can hold, bytes.
-	MaxEntrySize  int64 `protobuf:"varint,4,opt,name=max_entry_size,json=maxEntrySize,proto3" json:"max_entry_size,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MaxEntrySize int64 `protobuf:"varint,4,opt,name=max_entry_size,json=maxEntrySize,proto3" json:"max_entry_size,omitempty"`
+	// As in Envelope.
+	GroupId        uint64 `protobuf:"fixed64,5,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
+	GroupIdSettled bool   `protobuf:"varint,6,opt,name=group_id_settled,json=groupIdSettled,proto3" json:"group_id_settled,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *EnlistRequest) Reset() {
@@ -1495,6 +1558,20 @@ func (x *EnlistRequest) GetMaxEntrySize() int64 {
 		return x.MaxEntrySize
 	}
 	return 0
+}
+
+func (x *EnlistRequest) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
+}
+
+func (x *EnlistRequest) GetGroupIdSettled() bool {
+	if x != nil {
+		return x.GroupIdSettled
+	}
+	return false
 }
 
 type EnlistResponse struct {
@@ -1570,8 +1647,7 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\x11last_error_reason\x18\x0f \x01(\tR\x0flastErrorReason\x12B\n" +
 	"\x0flast_error_time\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12)\n" +
 	"\x10dropped_messages\x18\x11 \x01(\x03R\x0fdroppedMessages\x12\x16\n" +
-	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\xf7\n" +
-	"\n" +
+	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\xed\v\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -1617,22 +1693,30 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"generation\x122\n" +
 	"\amembers\x18\" \x03(\v2\x18.tandem.ledger.v1.MemberR\amembers\x12#\n" +
 	"\rmembers_index\x18# \x01(\x03R\fmembersIndex\x12\x10\n" +
-	"\x03key\x18$ \x01(\x06R\x03key\x124\n" +
+	"\x03key\x18$ \x01(\x06R\x03key\x12\x1e\n" +
+	"\bgroup_id\x18% \x01(\x06H\x00R\agroupId\x88\x01\x01\x12(\n" +
+	"\x10group_id_settled\x18& \x01(\bR\x0egroupIdSettled\x12\x1d\n" +
+	"\n" +
+	"claimed_by\x18' \x01(\tR\tclaimedBy\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x1a:\n" +
 	"\fRefusedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"K\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\v\n" +
+	"\t_group_id\"K\n" +
 	"\x12WatchStatusRequest\x125\n" +
 	"\binterval\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\binterval\"O\n" +
 	"\x13WatchStatusResponse\x128\n" +
-	"\x06status\x18\x01 \x01(\v2 .tandem.ledger.v1.StatusResponseR\x06status\"I\n" +
+	"\x06status\x18\x01 \x01(\v2 .tandem.ledger.v1.StatusResponseR\x06status\"d\n" +
 	"\x10BootstrapRequest\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x1b\n" +
-	"\tnode_only\x18\x02 \x01(\bR\bnodeOnly\"-\n" +
+	"\tnode_only\x18\x02 \x01(\bR\bnodeOnly\x12\x19\n" +
+	"\bgroup_id\x18\x03 \x01(\x06R\agroupId\"H\n" +
 	"\x11BootstrapResponse\x12\x18\n" +
-	"\amembers\x18\x01 \x03(\tR\amembers\"&\n" +
+	"\amembers\x18\x01 \x03(\tR\amembers\x12\x19\n" +
+	"\bgroup_id\x18\x02 \x01(\x06R\agroupId\"X\n" +
 	"\fPurgeRequest\x12\x16\n" +
-	"\x06before\x18\x01 \x01(\x03R\x06before\"F\n" +
+	"\x06before\x18\x01 \x01(\x03R\x06before\x120\n" +
+	"\x05group\x18\x02 \x01(\v2\x1a.tandem.ledger.v1.GroupRefR\x05group\"F\n" +
 	"\rPurgeResponse\x12\x14\n" +
 	"\x05floor\x18\x01 \x01(\x03R\x05floor\x12\x1f\n" +
 	"\vfirst_index\x18\x02 \x01(\x03R\n" +
@@ -1648,23 +1732,26 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\x13ListMembersResponse\x12:\n" +
 	"\amembers\x18\x01 \x03(\v2 .tandem.ledger.v1.MemberProgressR\amembers\x12#\n" +
 	"\rmembers_index\x18\x02 \x01(\x03R\fmembersIndex\x12'\n" +
-	"\x0fcommitted_index\x18\x03 \x01(\x03R\x0ecommittedIndex\"\x97\x01\n" +
+	"\x0fcommitted_index\x18\x03 \x01(\x03R\x0ecommittedIndex\"\xc9\x01\n" +
 	"\x14ChangeMembersRequest\x120\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1c.tandem.ledger.v1.ChangeKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12#\n" +
-	"\rmembers_index\x18\x04 \x01(\x03R\fmembersIndex\"\x8a\x01\n" +
+	"\rmembers_index\x18\x04 \x01(\x03R\fmembersIndex\x120\n" +
+	"\x05group\x18\x05 \x01(\v2\x1a.tandem.ledger.v1.GroupRefR\x05group\"\x8a\x01\n" +
 	"\x15ChangeMembersResponse\x122\n" +
 	"\amembers\x18\x01 \x03(\v2\x18.tandem.ledger.v1.MemberR\amembers\x12#\n" +
 	"\rmembers_index\x18\x02 \x01(\x03R\fmembersIndex\x12\x18\n" +
-	"\awarning\x18\x03 \x01(\tR\awarning\"\x99\x01\n" +
+	"\awarning\x18\x03 \x01(\tR\awarning\"\xde\x01\n" +
 	"\rEnlistRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12<\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12$\n" +
-	"\x0emax_entry_size\x18\x04 \x01(\x03R\fmaxEntrySize\"\"\n" +
+	"\x0emax_entry_size\x18\x04 \x01(\x03R\fmaxEntrySize\x12\x19\n" +
+	"\bgroup_id\x18\x05 \x01(\x06R\agroupId\x12(\n" +
+	"\x10group_id_settled\x18\x06 \x01(\bR\x0egroupIdSettled\"\"\n" +
 	"\x0eEnlistResponse\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key*l\n" +
 	"\x04Role\x12\x14\n" +
@@ -1741,6 +1828,7 @@ var file_tandem_ledger_v1_ledger_admin_service_proto_goTypes = []any{
 	(*Generation)(nil),            // 24: tandem.ledger.v1.Generation
 	(*Member)(nil),                // 25: tandem.ledger.v1.Member
 	(*v1.GuardStatus)(nil),        // 26: tandem.authz.v1.GuardStatus
+	(*GroupRef)(nil),              // 27: tandem.ledger.v1.GroupRef
 }
 var file_tandem_ledger_v1_ledger_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.ledger.v1.Follower.state:type_name -> tandem.ledger.v1.PushState
@@ -1757,30 +1845,32 @@ var file_tandem_ledger_v1_ledger_admin_service_proto_depIdxs = []int32{
 	26, // 11: tandem.ledger.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
 	21, // 12: tandem.ledger.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
 	6,  // 13: tandem.ledger.v1.WatchStatusResponse.status:type_name -> tandem.ledger.v1.StatusResponse
-	25, // 14: tandem.ledger.v1.MemberProgress.member:type_name -> tandem.ledger.v1.Member
-	14, // 15: tandem.ledger.v1.ListMembersResponse.members:type_name -> tandem.ledger.v1.MemberProgress
-	3,  // 16: tandem.ledger.v1.ChangeMembersRequest.kind:type_name -> tandem.ledger.v1.ChangeKind
-	25, // 17: tandem.ledger.v1.ChangeMembersResponse.members:type_name -> tandem.ledger.v1.Member
-	24, // 18: tandem.ledger.v1.EnlistRequest.generation:type_name -> tandem.ledger.v1.Generation
-	4,  // 19: tandem.ledger.v1.LedgerAdminService.Status:input_type -> tandem.ledger.v1.StatusRequest
-	7,  // 20: tandem.ledger.v1.LedgerAdminService.WatchStatus:input_type -> tandem.ledger.v1.WatchStatusRequest
-	9,  // 21: tandem.ledger.v1.LedgerAdminService.Bootstrap:input_type -> tandem.ledger.v1.BootstrapRequest
-	11, // 22: tandem.ledger.v1.LedgerAdminService.Purge:input_type -> tandem.ledger.v1.PurgeRequest
-	13, // 23: tandem.ledger.v1.LedgerAdminService.ListMembers:input_type -> tandem.ledger.v1.ListMembersRequest
-	16, // 24: tandem.ledger.v1.LedgerAdminService.ChangeMembers:input_type -> tandem.ledger.v1.ChangeMembersRequest
-	18, // 25: tandem.ledger.v1.LedgerAdminService.Enlist:input_type -> tandem.ledger.v1.EnlistRequest
-	6,  // 26: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
-	8,  // 27: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
-	10, // 28: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
-	12, // 29: tandem.ledger.v1.LedgerAdminService.Purge:output_type -> tandem.ledger.v1.PurgeResponse
-	15, // 30: tandem.ledger.v1.LedgerAdminService.ListMembers:output_type -> tandem.ledger.v1.ListMembersResponse
-	17, // 31: tandem.ledger.v1.LedgerAdminService.ChangeMembers:output_type -> tandem.ledger.v1.ChangeMembersResponse
-	19, // 32: tandem.ledger.v1.LedgerAdminService.Enlist:output_type -> tandem.ledger.v1.EnlistResponse
-	26, // [26:33] is the sub-list for method output_type
-	19, // [19:26] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	27, // 14: tandem.ledger.v1.PurgeRequest.group:type_name -> tandem.ledger.v1.GroupRef
+	25, // 15: tandem.ledger.v1.MemberProgress.member:type_name -> tandem.ledger.v1.Member
+	14, // 16: tandem.ledger.v1.ListMembersResponse.members:type_name -> tandem.ledger.v1.MemberProgress
+	3,  // 17: tandem.ledger.v1.ChangeMembersRequest.kind:type_name -> tandem.ledger.v1.ChangeKind
+	27, // 18: tandem.ledger.v1.ChangeMembersRequest.group:type_name -> tandem.ledger.v1.GroupRef
+	25, // 19: tandem.ledger.v1.ChangeMembersResponse.members:type_name -> tandem.ledger.v1.Member
+	24, // 20: tandem.ledger.v1.EnlistRequest.generation:type_name -> tandem.ledger.v1.Generation
+	4,  // 21: tandem.ledger.v1.LedgerAdminService.Status:input_type -> tandem.ledger.v1.StatusRequest
+	7,  // 22: tandem.ledger.v1.LedgerAdminService.WatchStatus:input_type -> tandem.ledger.v1.WatchStatusRequest
+	9,  // 23: tandem.ledger.v1.LedgerAdminService.Bootstrap:input_type -> tandem.ledger.v1.BootstrapRequest
+	11, // 24: tandem.ledger.v1.LedgerAdminService.Purge:input_type -> tandem.ledger.v1.PurgeRequest
+	13, // 25: tandem.ledger.v1.LedgerAdminService.ListMembers:input_type -> tandem.ledger.v1.ListMembersRequest
+	16, // 26: tandem.ledger.v1.LedgerAdminService.ChangeMembers:input_type -> tandem.ledger.v1.ChangeMembersRequest
+	18, // 27: tandem.ledger.v1.LedgerAdminService.Enlist:input_type -> tandem.ledger.v1.EnlistRequest
+	6,  // 28: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
+	8,  // 29: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
+	10, // 30: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
+	12, // 31: tandem.ledger.v1.LedgerAdminService.Purge:output_type -> tandem.ledger.v1.PurgeResponse
+	15, // 32: tandem.ledger.v1.LedgerAdminService.ListMembers:output_type -> tandem.ledger.v1.ListMembersResponse
+	17, // 33: tandem.ledger.v1.LedgerAdminService.ChangeMembers:output_type -> tandem.ledger.v1.ChangeMembersResponse
+	19, // 34: tandem.ledger.v1.LedgerAdminService.Enlist:output_type -> tandem.ledger.v1.EnlistResponse
+	28, // [28:35] is the sub-list for method output_type
+	21, // [21:28] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_tandem_ledger_v1_ledger_admin_service_proto_init() }
@@ -1789,6 +1879,7 @@ func file_tandem_ledger_v1_ledger_admin_service_proto_init() {
 		return
 	}
 	file_tandem_ledger_v1_member_proto_init()
+	file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

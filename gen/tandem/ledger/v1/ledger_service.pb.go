@@ -151,6 +151,7 @@ type AppendRequest struct {
 	Channel int32 `protobuf:"varint,2,opt,name=channel,proto3" json:"channel,omitempty"`
 	// Unset: a repeated append is stored twice.
 	Key           *IdempotenceKey `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	GroupId       uint64          `protobuf:"fixed64,4,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -204,6 +205,13 @@ func (x *AppendRequest) GetKey() *IdempotenceKey {
 		return x.Key
 	}
 	return nil
+}
+
+func (x *AppendRequest) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
 }
 
 type AppendResponse struct {
@@ -299,6 +307,7 @@ type AppendBatchRequest struct {
 	Bodies        [][]byte        `protobuf:"bytes,1,rep,name=bodies,proto3" json:"bodies,omitempty"`
 	Channel       int32           `protobuf:"varint,2,opt,name=channel,proto3" json:"channel,omitempty"`
 	Key           *IdempotenceKey `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	GroupId       uint64          `protobuf:"fixed64,4,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -352,6 +361,13 @@ func (x *AppendBatchRequest) GetKey() *IdempotenceKey {
 		return x.Key
 	}
 	return nil
+}
+
+func (x *AppendBatchRequest) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
 }
 
 type AppendBatchResponse struct {
@@ -453,7 +469,8 @@ type AppendStreamRequest struct {
 	AfterIndex int64  `protobuf:"varint,5,opt,name=after_index,json=afterIndex,proto3" json:"after_index,omitempty"`
 	// In the first request, which then has no bodies: the stream carries the Appends of many callers, who each wait for their own. The
 	// server answers it at once.
-	Shared        bool `protobuf:"varint,6,opt,name=shared,proto3" json:"shared,omitempty"`
+	Shared        bool   `protobuf:"varint,6,opt,name=shared,proto3" json:"shared,omitempty"`
+	GroupId       uint64 `protobuf:"fixed64,7,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -528,6 +545,13 @@ func (x *AppendStreamRequest) GetShared() bool {
 		return x.Shared
 	}
 	return false
+}
+
+func (x *AppendStreamRequest) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
 }
 
 type AppendStreamResponse struct {
@@ -798,6 +822,7 @@ type GetResponse struct {
 	CommittedIndex int64                  `protobuf:"varint,2,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation     *Generation            `protobuf:"bytes,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	MembersIndex   int64                  `protobuf:"varint,4,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	GroupId        uint64                 `protobuf:"fixed64,5,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -856,6 +881,13 @@ func (x *GetResponse) GetGeneration() *Generation {
 func (x *GetResponse) GetMembersIndex() int64 {
 	if x != nil {
 		return x.MembersIndex
+	}
+	return 0
+}
+
+func (x *GetResponse) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
 	}
 	return 0
 }
@@ -940,6 +972,7 @@ type GetRangeResponse struct {
 	CommittedIndex int64       `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation     *Generation `protobuf:"bytes,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	MembersIndex   int64       `protobuf:"varint,6,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	GroupId        uint64      `protobuf:"fixed64,7,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1012,6 +1045,13 @@ func (x *GetRangeResponse) GetGeneration() *Generation {
 func (x *GetRangeResponse) GetMembersIndex() int64 {
 	if x != nil {
 		return x.MembersIndex
+	}
+	return 0
+}
+
+func (x *GetRangeResponse) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
 	}
 	return 0
 }
@@ -1094,6 +1134,7 @@ type TailResponse struct {
 	CommittedIndex int64                  `protobuf:"varint,3,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation     *Generation            `protobuf:"bytes,4,opt,name=generation,proto3" json:"generation,omitempty"`
 	MembersIndex   int64                  `protobuf:"varint,5,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	GroupId        uint64                 `protobuf:"fixed64,6,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1163,6 +1204,13 @@ func (x *TailResponse) GetMembersIndex() int64 {
 	return 0
 }
 
+func (x *TailResponse) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
+}
+
 type GetBoundsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Consistency   Consistency            `protobuf:"varint,1,opt,name=consistency,proto3,enum=tandem.ledger.v1.Consistency" json:"consistency,omitempty"`
@@ -1224,6 +1272,7 @@ type GetBoundsResponse struct {
 	// The members as this node knows them, and the index of the entry that lists them. Both are unset while they have never changed.
 	MembersIndex  int64     `protobuf:"varint,9,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	Members       []*Member `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
+	GroupId       uint64    `protobuf:"fixed64,11,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1328,6 +1377,13 @@ func (x *GetBoundsResponse) GetMembers() []*Member {
 	return nil
 }
 
+func (x *GetBoundsResponse) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
+}
+
 var File_tandem_ledger_v1_ledger_service_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
@@ -1337,11 +1393,12 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\tclient_id\x18\x01 \x01(\fR\bclientId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1f\n" +
 	"\vafter_index\x18\x03 \x01(\x03R\n" +
-	"afterIndex\"q\n" +
+	"afterIndex\"\x8c\x01\n" +
 	"\rAppendRequest\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12\x18\n" +
 	"\achannel\x18\x02 \x01(\x05R\achannel\x122\n" +
-	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\xe2\x01\n" +
+	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\x12\x19\n" +
+	"\bgroup_id\x18\x04 \x01(\x06R\agroupId\"\xe2\x01\n" +
 	"\x0eAppendResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12\x1a\n" +
@@ -1350,11 +1407,12 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
-	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"z\n" +
+	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"\x95\x01\n" +
 	"\x12AppendBatchRequest\x12\x16\n" +
 	"\x06bodies\x18\x01 \x03(\fR\x06bodies\x12\x18\n" +
 	"\achannel\x18\x02 \x01(\x05R\achannel\x122\n" +
-	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\"\xfa\x01\n" +
+	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\x12\x19\n" +
+	"\bgroup_id\x18\x04 \x01(\x06R\agroupId\"\xfa\x01\n" +
 	"\x13AppendBatchResponse\x12\x18\n" +
 	"\aindexes\x18\x01 \x03(\x03R\aindexes\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12)\n" +
@@ -1363,7 +1421,7 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
-	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"\xb9\x01\n" +
+	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"\xd4\x01\n" +
 	"\x13AppendStreamRequest\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x16\n" +
 	"\x06bodies\x18\x02 \x03(\fR\x06bodies\x12\x18\n" +
@@ -1371,7 +1429,8 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\tclient_id\x18\x04 \x01(\fR\bclientId\x12\x1f\n" +
 	"\vafter_index\x18\x05 \x01(\x03R\n" +
 	"afterIndex\x12\x16\n" +
-	"\x06shared\x18\x06 \x01(\bR\x06shared\"\xd0\x02\n" +
+	"\x06shared\x18\x06 \x01(\bR\x06shared\x12\x19\n" +
+	"\bgroup_id\x18\a \x01(\x06R\agroupId\"\xd0\x02\n" +
 	"\x14AppendStreamResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\x03R\aindexes\x12'\n" +
@@ -1395,20 +1454,21 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12?\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xce\x01\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xe9\x01\n" +
 	"\vGetResponse\x123\n" +
 	"\x05entry\x18\x01 \x01(\v2\x1d.tandem.ledger.v1.LedgerEntryR\x05entry\x12'\n" +
 	"\x0fcommitted_index\x18\x02 \x01(\x03R\x0ecommittedIndex\x12<\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
-	"\rmembers_index\x18\x04 \x01(\x03R\fmembersIndex\"\xa6\x01\n" +
+	"\rmembers_index\x18\x04 \x01(\x03R\fmembersIndex\x12\x19\n" +
+	"\bgroup_id\x18\x05 \x01(\x06R\agroupId\"\xa6\x01\n" +
 	"\x0fGetRangeRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x1f\n" +
 	"\vmax_entries\x18\x02 \x01(\x05R\n" +
 	"maxEntries\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x03R\bmaxBytes\x12?\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\x97\x02\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xb2\x02\n" +
 	"\x10GetRangeResponse\x127\n" +
 	"\aentries\x18\x01 \x03(\v2\x1d.tandem.ledger.v1.LedgerEntryR\aentries\x12\x1d\n" +
 	"\n" +
@@ -1419,13 +1479,14 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
-	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"\xa2\x01\n" +
+	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\x12\x19\n" +
+	"\bgroup_id\x18\a \x01(\x06R\agroupId\"\xa2\x01\n" +
 	"\vTailRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x1f\n" +
 	"\vmax_entries\x18\x02 \x01(\x05R\n" +
 	"maxEntries\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x03R\bmaxBytes\x12?\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xf2\x01\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\x8d\x02\n" +
 	"\fTailResponse\x127\n" +
 	"\aentries\x18\x01 \x03(\v2\x1d.tandem.ledger.v1.LedgerEntryR\aentries\x12\x1d\n" +
 	"\n" +
@@ -1434,9 +1495,10 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x04 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
-	"\rmembers_index\x18\x05 \x01(\x03R\fmembersIndex\"S\n" +
+	"\rmembers_index\x18\x05 \x01(\x03R\fmembersIndex\x12\x19\n" +
+	"\bgroup_id\x18\x06 \x01(\x06R\agroupId\"S\n" +
 	"\x10GetBoundsRequest\x12?\n" +
-	"\vconsistency\x18\x01 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xc4\x03\n" +
+	"\vconsistency\x18\x01 \x01(\x0e2\x1d.tandem.ledger.v1.ConsistencyR\vconsistency\"\xdf\x03\n" +
 	"\x11GetBoundsResponse\x12\x1f\n" +
 	"\vfirst_index\x18\x01 \x01(\x03R\n" +
 	"firstIndex\x12'\n" +
@@ -1451,7 +1513,8 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"generation\x12#\n" +
 	"\rmembers_index\x18\t \x01(\x03R\fmembersIndex\x122\n" +
 	"\amembers\x18\n" +
-	" \x03(\v2\x18.tandem.ledger.v1.MemberR\amembers*_\n" +
+	" \x03(\v2\x18.tandem.ledger.v1.MemberR\amembers\x12\x19\n" +
+	"\bgroup_id\x18\v \x01(\x06R\agroupId*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +

@@ -44,6 +44,9 @@ const (
 //
 // After `ledger recover` answers carry the group's generation, and errors have its number, "." and its id in hex as `generation`
 // in the ErrorInfo's metadata. A client that has seen a generation must not use answers of an older one.
+//
+// `group_id` tells groups apart that have had the same address. Answers to reads have it once it is settled. An append that
+// names another one than the node's is refused with FAILED_PRECONDITION, reason WRONG_GROUP; with 0 it is for any group.
 type LedgerServiceClient interface {
 	// Append appends one entry and answers when it is committed.
 	Append(ctx context.Context, in *AppendRequest, opts ...grpc.CallOption) (*AppendResponse, error)
@@ -169,6 +172,9 @@ func (c *ledgerServiceClient) GetBounds(ctx context.Context, in *GetBoundsReques
 //
 // After `ledger recover` answers carry the group's generation, and errors have its number, "." and its id in hex as `generation`
 // in the ErrorInfo's metadata. A client that has seen a generation must not use answers of an older one.
+//
+// `group_id` tells groups apart that have had the same address. Answers to reads have it once it is settled. An append that
+// names another one than the node's is refused with FAILED_PRECONDITION, reason WRONG_GROUP; with 0 it is for any group.
 type LedgerServiceServer interface {
 	// Append appends one entry and answers when it is committed.
 	Append(context.Context, *AppendRequest) (*AppendResponse, error)

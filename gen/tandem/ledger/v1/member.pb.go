@@ -83,6 +83,10 @@ const (
 	Reason_REASON_WRONG_GENERATION Reason = 27
 	// A recovered group waits for its members. It is counted, and never sent.
 	Reason_REASON_FOUNDING Reason = 28
+	// The sender is of another group of the same name. It is counted, and never sent.
+	Reason_REASON_WRONG_GROUP Reason = 29
+	// The sender counts with other members. It is counted, and never sent.
+	Reason_REASON_PEERS_DIFFER Reason = 30
 )
 
 // Enum value maps for Reason.
@@ -117,6 +121,8 @@ var (
 		26: "REASON_PURGE_UNCOMMITTED",
 		27: "REASON_WRONG_GENERATION",
 		28: "REASON_FOUNDING",
+		29: "REASON_WRONG_GROUP",
+		30: "REASON_PEERS_DIFFER",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":        0,
@@ -148,6 +154,8 @@ var (
 		"REASON_PURGE_UNCOMMITTED":  26,
 		"REASON_WRONG_GENERATION":   27,
 		"REASON_FOUNDING":           28,
+		"REASON_WRONG_GROUP":        29,
+		"REASON_PEERS_DIFFER":       30,
 	}
 )
 
@@ -192,7 +200,7 @@ type Envelope struct {
 	Term int64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	// The sender is no voter yet: it lost its disk, or was added empty, and has not caught up. What it says is not counted.
 	Learner bool `protobuf:"varint,5,opt,name=learner,proto3" json:"learner,omitempty"`
-	// The sender's generation. Only an empty node takes a message of another one, and only of a newer one.
+	// The sender's generation. A message of another one is refused, unless one of the two nodes is empty.
 	Generation *Generation `protobuf:"bytes,6,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Keys distinguish a member from earlier ones with its id; the members that a group began with have 0. A request has the
 	// sender's own key and that of the receiver as the sender knows it. An answer has those of its request, swapped.
@@ -202,7 +210,15 @@ type Envelope struct {
 	// from a sender that the receiver does not know yet.
 	MembersIndex int64 `protobuf:"varint,9,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
 	// Of an answer: a newer list than the receiver's is committed, and does not name it.
-	Removed       bool `protobuf:"varint,10,opt,name=removed,proto3" json:"removed,omitempty"`
+	Removed bool `protobuf:"varint,10,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The random id that tells the sender's group from others of its name; 0: none yet, or one of releases 1 to 3. It is settled when
+	// all members have it. A message with another id than the receiver's is refused if either is settled, unless one of the two
+	// nodes is empty.
+	GroupId        uint64 `protobuf:"fixed64,11,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
+	GroupIdSettled bool   `protobuf:"varint,12,opt,name=group_id_settled,json=groupIdSettled,proto3" json:"group_id_settled,omitempty"`
+	// Of a voter whose members have never changed: FNV-1a of their ids in order, each followed by a zero byte, with the lowest bit
+	// set. 0: nothing is said. A voter refuses a message with another sum than its own.
+	PeersSum      uint64 `protobuf:"fixed64,13,opt,name=peers_sum,json=peersSum,proto3" json:"peers_sum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +323,90 @@ func (x *Envelope) GetRemoved() bool {
 	return false
 }
 
+func (x *Envelope) GetGroupId() uint64 {
+	if x != nil {
+		return x.GroupId
+	}
+	return 0
+}
+
+func (x *Envelope) GetGroupIdSettled() bool {
+	if x != nil {
+		return x.GroupIdSettled
+	}
+	return false
+}
+
+func (x *Envelope) GetPeersSum() uint64 {
+	if x != nil {
+		return x.PeersSum
+	}
+	return 0
+}
+
+// GroupRef names the group that an order is meant for, as Status has shown it. A node of another one answers WRONG_GROUP, and
+// changes nothing. Unset: whichever group the node is of.
+type GroupRef struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// 0: any.
+	Id            uint64      `protobuf:"fixed64,2,opt,name=id,proto3" json:"id,omitempty"`
+	Generation    *Generation `protobuf:"bytes,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupRef) Reset() {
+	*x = GroupRef{}
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupRef) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupRef) ProtoMessage() {}
+
+func (x *GroupRef) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupRef.ProtoReflect.Descriptor instead.
+func (*GroupRef) Descriptor() ([]byte, []int) {
+	return file_tandem_ledger_v1_member_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *GroupRef) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *GroupRef) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *GroupRef) GetGeneration() *Generation {
+	if x != nil {
+		return x.Generation
+	}
+	return nil
+}
+
 // Member is one node of a group.
 type Member struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -321,7 +421,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -333,7 +433,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_ledger_v1_member_proto_msgTypes[1]
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -346,7 +446,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_tandem_ledger_v1_member_proto_rawDescGZIP(), []int{1}
+	return file_tandem_ledger_v1_member_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Member) GetId() string {
@@ -388,7 +488,7 @@ type Generation struct {
 
 func (x *Generation) Reset() {
 	*x = Generation{}
-	mi := &file_tandem_ledger_v1_member_proto_msgTypes[2]
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -400,7 +500,7 @@ func (x *Generation) String() string {
 func (*Generation) ProtoMessage() {}
 
 func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_ledger_v1_member_proto_msgTypes[2]
+	mi := &file_tandem_ledger_v1_member_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -413,7 +513,7 @@ func (x *Generation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generation.ProtoReflect.Descriptor instead.
 func (*Generation) Descriptor() ([]byte, []int) {
-	return file_tandem_ledger_v1_member_proto_rawDescGZIP(), []int{2}
+	return file_tandem_ledger_v1_member_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Generation) GetNumber() uint64 {
@@ -448,7 +548,7 @@ var File_tandem_ledger_v1_member_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtandem/ledger/v1/member.proto\x12\x10tandem.ledger.v1\"\xa1\x02\n" +
+	"\x1dtandem/ledger/v1/member.proto\x12\x10tandem.ledger.v1\"\x83\x03\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -462,7 +562,16 @@ const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	"\x06to_key\x18\b \x01(\x06R\x05toKey\x12#\n" +
 	"\rmembers_index\x18\t \x01(\x03R\fmembersIndex\x12\x18\n" +
 	"\aremoved\x18\n" +
-	" \x01(\bR\aremoved\"H\n" +
+	" \x01(\bR\aremoved\x12\x19\n" +
+	"\bgroup_id\x18\v \x01(\x06R\agroupId\x12(\n" +
+	"\x10group_id_settled\x18\f \x01(\bR\x0egroupIdSettled\x12\x1b\n" +
+	"\tpeers_sum\x18\r \x01(\x06R\bpeersSum\"l\n" +
+	"\bGroupRef\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x06R\x02id\x12<\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
+	"generation\"H\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -472,7 +581,7 @@ const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x1b\n" +
 	"\tparent_id\x18\x03 \x01(\x04R\bparentId\x12!\n" +
-	"\fshared_index\x18\x04 \x01(\x03R\vsharedIndex*\xcf\x05\n" +
+	"\fshared_index\x18\x04 \x01(\x03R\vsharedIndex*\x80\x06\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12REASON_BAD_MESSAGE\x10\x01\x12\x17\n" +
@@ -504,7 +613,9 @@ const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	"\x11REASON_READS_FULL\x10\x19\x12\x1c\n" +
 	"\x18REASON_PURGE_UNCOMMITTED\x10\x1a\x12\x1b\n" +
 	"\x17REASON_WRONG_GENERATION\x10\x1b\x12\x13\n" +
-	"\x0fREASON_FOUNDING\x10\x1cB;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
+	"\x0fREASON_FOUNDING\x10\x1c\x12\x16\n" +
+	"\x12REASON_WRONG_GROUP\x10\x1d\x12\x17\n" +
+	"\x13REASON_PEERS_DIFFER\x10\x1eB;Z9github.com/tandemlog/tandem/gen/tandem/ledger/v1;ledgerv1b\x06proto3"
 
 var (
 	file_tandem_ledger_v1_member_proto_rawDescOnce sync.Once
@@ -519,20 +630,22 @@ func file_tandem_ledger_v1_member_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_ledger_v1_member_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_ledger_v1_member_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_tandem_ledger_v1_member_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_tandem_ledger_v1_member_proto_goTypes = []any{
 	(Reason)(0),        // 0: tandem.ledger.v1.Reason
 	(*Envelope)(nil),   // 1: tandem.ledger.v1.Envelope
-	(*Member)(nil),     // 2: tandem.ledger.v1.Member
-	(*Generation)(nil), // 3: tandem.ledger.v1.Generation
+	(*GroupRef)(nil),   // 2: tandem.ledger.v1.GroupRef
+	(*Member)(nil),     // 3: tandem.ledger.v1.Member
+	(*Generation)(nil), // 4: tandem.ledger.v1.Generation
 }
 var file_tandem_ledger_v1_member_proto_depIdxs = []int32{
-	3, // 0: tandem.ledger.v1.Envelope.generation:type_name -> tandem.ledger.v1.Generation
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	4, // 0: tandem.ledger.v1.Envelope.generation:type_name -> tandem.ledger.v1.Generation
+	4, // 1: tandem.ledger.v1.GroupRef.generation:type_name -> tandem.ledger.v1.Generation
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_tandem_ledger_v1_member_proto_init() }
@@ -546,7 +659,7 @@ func file_tandem_ledger_v1_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_ledger_v1_member_proto_rawDesc), len(file_tandem_ledger_v1_member_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

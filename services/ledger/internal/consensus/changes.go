@@ -26,7 +26,7 @@ type Change struct {
 	// one, is refused.
 	BasedOn raft.Index
 	ID      raft.NodeID
-	Key     raft.Key // Add: as Enlist returned it on that node
+	Key     raft.Key // Add: as Enlisted returned it on that node
 	Address string   // Add, Update
 }
 
@@ -177,23 +177,17 @@ func (c *Core) caughtUp(d *member) bool {
 	return c.takesEntries(d) && c.now-d.behindAt >= c.cfg.ElectionMax
 }
 
-// Enlisted returns the hard state with which this node can be added to a group of the given generation: under a new
-// key, for which it has promised nothing, so that it needs no rejoin. One that it has got before is kept. ok is false
-// when the node is not empty. The caller saves the state, and then calls Enlist.
-func (c *Core) Enlisted(g raft.Generation) (h raft.HardState, ok bool) {
+// Enlisted returns the hard state with which this node can be added to a group: under a new key, for which it has
+// promised nothing, so that it needs no rejoin. One that it has got from that group before is kept. ok is false when
+// the node is not empty. The caller saves the state, and then calls Begin.
+func (c *Core) Enlisted(group raft.Identity, g raft.Generation) (h raft.HardState, ok bool) {
 	h = c.hard
 	switch {
 	case h.Term != 0 || c.log.Last != raft.NoIndex || h.Voter && h.Key == 0 || h.Generation.After(g):
 		return h, false
-	case h.Key == 0 || h.Generation != g:
+	case h.Key == 0 || h.Generation != g || h.Group.Excludes(group):
 		h = raft.HardState{Voter: true, Key: raft.Key(c.cfg.Random.Uint64() | 1), Generation: g}
 	}
+	h.Group = group
 	return h, true
-}
-
-// Enlist takes over what Enlisted has returned.
-func (c *Core) Enlist(now raft.Ticks, h raft.HardState) {
-	c.clock(now)
-	c.hard = h
-	c.resetElection()
 }

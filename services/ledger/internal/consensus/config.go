@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -14,15 +15,14 @@ var (
 	ErrStart  = errors.New("consensus: state on disk contradicts itself")
 )
 
-// maxPeers bounds a group, so that quorums are counted in fixed arrays.
-const maxPeers = 15
+const maxPeers = raft.MaxMembers
 
 // Config of a Core. Every limit but CommitDelay must be positive.
 type Config struct {
 	push.Limits
 
 	ID    raft.NodeID
-	Peers []raft.NodeID // the members that the group began with; a node that is added has only itself
+	Peers []raft.NodeID // the members that the group began with; a node without a vote takes those of its leader
 	// Addresses of Peers, which go into the first record.
 	Addresses map[raft.NodeID]string
 	// Encode makes the payload of a record's entry; nil: it is too large. Only changes of members need it.
@@ -79,4 +79,13 @@ func (c *Config) check() error {
 		return ErrConfig
 	}
 	return nil
+}
+
+// founders returns Peers as a record.
+func (c *Config) founders() *raft.Record {
+	r := &raft.Record{}
+	for _, id := range slices.Sorted(slices.Values(c.Peers)) {
+		r.Members = append(r.Members, raft.Member{ID: id, Address: c.Addresses[id], Voter: true})
+	}
+	return r
 }

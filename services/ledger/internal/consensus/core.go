@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
@@ -32,6 +33,7 @@ type Core struct {
 
 // output gathers what the next Ready carries.
 type output struct {
+	learned    *raft.Record
 	hardDirty  bool
 	truncation *Truncation
 	pending    []raft.Entry // not on disk yet; the first is stable+1
@@ -63,6 +65,7 @@ func New(cfg Config, s Start, store push.Log, now raft.Ticks) (*Core, error) {
 	c.matched = raft.NoIndex
 	c.RaiseFloor(s.Floor)
 	c.out.stable, c.out.published = s.Last, raft.NoIndex
+	c.setFounders(cmp.Or(s.Learned, cfg.founders()))
 	c.loadRecords(s.Records)
 	c.forgetRejoin()
 	c.founding = c.isFounder()
@@ -86,7 +89,7 @@ func (c *Core) step(m *raft.Message) raft.Reason {
 	if r := c.admit(m); r != raft.OK {
 		return r
 	}
-	if r := c.meetGeneration(m); r != raft.OK {
+	if r := c.meetGroup(m); r != raft.OK {
 		return r
 	}
 	if m.Removed && m.RecordIndex > c.record().At.Index && c.leader == "" && c.log.Last != raft.NoIndex {
@@ -121,6 +124,7 @@ func (c *Core) step(m *raft.Message) raft.Reason {
 	case raft.Commit:
 		return c.onCommit(m)
 	case raft.Heartbeat:
+		c.learnFounders(m.Peers)
 		c.RaiseFloor(m.Floor)
 		c.answer(m, raft.Message{
 			End: c.log.Last, Commit: c.committed, Silence: c.cfg.ElectionMin, Floor: c.floor, Full: c.full,
@@ -224,14 +228,6 @@ func (c *Core) Propose(now raft.Ticks, batch []raft.Entry) (raft.Mark, raft.Reas
 	return first, raft.OK
 }
 
-// Bootstrap makes a node without a term and without entries a voter of a new group. The caller has saved
-// raft.Bootstrap(). As after a start, the node grants no vote for ElectionMin.
-func (c *Core) Bootstrap(now raft.Ticks) {
-	c.clock(now)
-	c.hard, c.leaderSeen = raft.Bootstrap(), c.now
-	c.resetElection()
-}
-
 // Ready hands out the work that has gathered. Nothing but Advance may be called until it is done. Call it after every
 // batch of inputs, ticks too: retries and batches are made here.
 func (c *Core) Ready() Ready {
@@ -239,12 +235,14 @@ func (c *Core) Ready() Ready {
 	c.tryRejoin()
 	c.learnOfFounding()
 	if c.role == Leader {
+		c.settleIdentity()
 		c.serveReads()
 		c.dispatch()
 	}
 	o := &c.out
 	r := Ready{
 		Truncation: o.truncation, Entries: o.pending, Messages: o.messages, Promises: o.promises, Committed: c.committed, Reads: o.reads, Alarms: c.alarms,
+		Learned: o.learned,
 	}
 	if o.hardDirty {
 		o.hardCopy = c.hard
@@ -261,7 +259,7 @@ func (c *Core) Ready() Ready {
 // Empty says that a Ready asks for nothing. Advance must be called all the same.
 func (c *Core) Empty(r *Ready) bool {
 	return r.HardState == nil && r.Truncation == nil && r.Soft == nil && len(r.Entries)+len(r.Messages)+len(r.Promises)+len(r.Reads)+len(r.Alarms) == 0 &&
-		r.Committed == c.out.published
+		r.Learned == nil && r.Committed == c.out.published
 }
 
 // Advance says that the last Ready was done: saved, sent and published.
@@ -271,7 +269,7 @@ func (c *Core) Advance() {
 	}
 	c.busy = false
 	o := &c.out
-	o.hardDirty, o.truncation, o.bytes = false, nil, 0
+	o.learned, o.hardDirty, o.truncation, o.bytes = nil, false, nil, 0
 	o.stable, o.published = c.log.Last, c.committed
 	clear(o.pending) // lets the payloads go
 	clear(o.messages)

@@ -23,7 +23,7 @@
 //     (CLOCK_BOOTTIME); clocks may differ in rate by half of LeaseMargin / ElectionMin. Messages come before ticks, so that a
 //     node that was paused handles waiting messages before it concludes that the leader is gone.
 //  2. Call Ready.
-//  3. Save: HardState, synced, for a log above its term is refused at start; then Truncation, synced; then write Entries.
+//  3. Save: Learned and HardState, synced, for a log above its term is refused at start; then Truncation, synced; then write Entries.
 //  4. Send Messages. They promise nothing, so followers work while this node syncs. An Append only names its entries. A transport
 //     that reads them later must drop the message if the log was truncated since.
 //  5. Sync. A failed write or sync ends the node: no retry, no Advance.
@@ -64,7 +64,7 @@
 // # Wiped nodes
 //
 // A node without a hard state is not a voter: its votes and acks from before it was wiped are unknown. Only an operator's
-// Bootstrap makes it a voter at once. Otherwise it follows, and nothing it answers counts for a quorum.
+// bootstrap makes it a voter at once. Otherwise it follows, and nothing it answers counts for a quorum.
 //
 // It becomes a voter again as follows. Every Heartbeat it asks all members for their terms (Rejoin). It waits until all have
 // answered, and a leader whose term is no lower than any of the answers has reported the end of its log. When its own log
@@ -78,6 +78,24 @@
 //     entry's. So the leader has all entries that the wiped node helped to commit.
 //
 // If more nodes are wiped than a quorum can spare, no leader is elected, and the operator decides.
+//
+// Its Config.Peers may be wrong. While no record says who the members are, the leader's heartbeats do, and it takes
+// no vote as long as a voter reports other members than those that it counts with. Voters that differ in this refuse
+// each other.
+//
+// # Identity
+//
+// Terms, indexes and ids mean nothing between two groups of one name, so every message has the raft.Identity of its
+// sender. A blank node takes that of the first leader which reaches it, and an added node gets it with its key.
+//
+// A bootstrap of running nodes gives all the same settled id. Every other group begins without one: that of an older
+// release, of DLedger, or of folders that were bootstrapped one by one. Its leader draws an id if it has none, and
+// followers save the id of their term's leader. The leader settles it when its record and its no-op are committed and
+// every member has shown the id as a voter in this term. Each later leader is one of them or has followed one, so no
+// other id is ever drawn or taken over. From then on a node with a term and another id, or none, is no member.
+//
+// A majority would not do: a member that was down could not be told from a node of another group. An older release
+// shows no id, so the id is not settled before the last member is upgraded.
 //
 // # Changes of members
 //
@@ -95,7 +113,7 @@
 //   - A non-voter gets committed entries only. Else it could hold the longest log, refuse a candidate whose record has
 //     promoted it, and not stand itself.
 //
-// A node that is added draws a Key (Enlist). It has promised nothing under it, so it needs no rejoin, and late answers
+// A node that is added draws a Key (Enlisted). It has promised nothing under it, so it needs no rejoin, and late answers
 // of an earlier member with its id do not count for it. A wiped node takes its key from the record when its rejoin
 // ends. For that the newest record must be committed, all its members must have answered, and a majority of its voters
 // must have done so with their promises intact. Else a leader that was cut off could revive an old group with members
@@ -124,6 +142,6 @@
 //
 // # What this package does not do
 //
-// No snapshots, and no change of members but by an operator. It does not check CRCs, groups or addresses, and does not
+// No snapshots, and no change of members but by an operator. It does not check CRCs, names or addresses, and does not
 // know what clients are answered. The simulation in simtest covers all of this.
 package consensus

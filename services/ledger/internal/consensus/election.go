@@ -183,6 +183,10 @@ func (c *Core) heartbeat() {
 	c.nextHeartbeat = c.now + c.cfg.Heartbeat
 	c.joinRound()
 	for _, d := range c.peers {
-		c.send(d.ID, raft.Message{Type: raft.Heartbeat, Round: c.round, Sent: c.now, Floor: d.sharedFloor(c.floor)})
+		m := raft.Message{Type: raft.Heartbeat, Round: c.round, Sent: c.now, Floor: d.sharedFloor(c.floor)}
+		if c.record().At.Index == 0 && !c.answers(d) {
+			m.Peers = c.founders
+		}
+		c.send(d.ID, m)
 	}
 }

@@ -11,12 +11,13 @@ type member struct {
 	pace
 	vote   vote
 	rejoin rejoinAnswer
+	hasID  bool // in this leadership it has shown the id of the group, as a voter
 }
 
 // begin forgets what an earlier leadership knew.
 func (d *member) begin(now raft.Ticks, end raft.Mark) {
 	d.Begin(now, end)
-	d.pace = pace{goalAt: now, behindAt: now}
+	d.pace, d.hasID = pace{goalAt: now, behindAt: now}, false
 }
 
 type vote uint8
@@ -38,6 +39,7 @@ func (c *Core) leaderView() *push.View {
 	v.Self, v.Term, v.Now, v.Log, v.Committed = c.cfg.ID, c.hard.Term, c.now, &c.log, c.committed
 	v.Limits, v.Silence, v.Store, v.Stable, v.Pending = &c.cfg.Limits, c.cfg.ElectionMin, c.store, c.out.stable, c.out.pending
 	v.Generation, v.Key, v.RecordIndex, v.BaseRecord = c.hard.Generation, c.hard.Key, c.record().At.Index, c.baseRecord()
+	v.Group, v.PeersSum = c.hard.Group, c.peersSum()
 	return v
 }
 
@@ -72,6 +74,7 @@ func (c *Core) onAnswer(m *raft.Message) raft.Reason {
 	case m.Sent < c.leadsSince: // a founder leads its term again after a restart, and counts rounds anew
 		return raft.StaleAnswer
 	}
+	d.hasID = d.hasID || !m.Learner && m.Group.ID == c.hard.Group.ID
 	d.HeartbeatAnswered(c.leaderView(), m)
 	d.Reconfirm(c.leaderView())
 	c.RaiseFloor(d.sharedFloor(m.Floor))

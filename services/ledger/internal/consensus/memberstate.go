@@ -32,6 +32,7 @@ func (c *Core) soft() SoftState {
 		Role: c.role, Term: c.hard.Term, Leader: c.leader, Transferee: c.transferee, Voter: c.hard.Voter,
 		Contradicts: c.contradicts, Generation: c.hard.Generation, Blank: c.blank(),
 		Record: c.record(), Key: c.hard.Key, Removed: c.removed, Founding: c.founding || c.hard.Founding,
+		Group: c.hard.Group, PeersSum: c.peersSum(),
 	}
 }
 
@@ -60,6 +61,7 @@ func (c *Core) meetTerm(m *raft.Message) raft.Reason {
 	}
 	c.leaderSeen = c.now
 	c.removed = false
+	c.followIdentity(m)
 	c.resetElection()
 	return raft.OK
 }
@@ -88,6 +90,7 @@ func (c *Core) becomeLeader() {
 // lead begins a leadership that knows nothing of its followers.
 func (c *Core) lead() {
 	c.leadsSince = c.now
+	c.drawIdentity()
 	c.role, c.leader, c.contradicts = Leader, c.cfg.ID, "" // the others contradict it from now on
 	c.transferee, c.leaseForfeit, c.spurned = "", false, 0
 	c.round, c.nextHeartbeat, c.nextPriority = 0, c.now, c.now+c.cfg.PriorityInterval

@@ -75,6 +75,15 @@ var mutations = []struct {
 	{"members: release 3 counts a voter with a full disk", 1620, [][3]string{
 		{"changes.go", "c.takesEntries(c.peer(m.ID))", "$0 || $ON && c.answers(c.peer(m.ID))"},
 	}},
+	{"successor: release 3 elects a removed node of an earlier group", 0, [][3]string{withoutIdentity}},
+	{"bootstrap: release 3 mixes a grown group with its founders' new one", 0, [][3]string{withoutIdentity}},
+	{"release 3 counts with the peers of a wiped node", 0, [][3]string{
+		{"records.go", "r == nil || c.hard.Voter", "$0 || $ON"}, {"records.go", "!c.hard.Voter || c.hard.Key != 0", "$0 || $ON"},
+	}},
+	{"an id is settled while a member lacks it", 0, [][3]string{{"identity.go", "if !d.hasID", "$0 && !$ON"}}},
+	{"scene: a wiped node votes before it has learned the members", 0, [][3]string{
+		{"rejoin.go", `c.otherPeers() != ""`, "$0 && !$ON"},
+	}},
 	{"hint taken for a match", 6, [][3]string{
 		{"push/entrydispatcher.go", "case v.Log.Has(hint)", "$0 || $ON && hint.Index <= v.Log.Last"},
 	}},
@@ -98,20 +107,26 @@ var mutations = []struct {
 		{"push/entrydispatcher.go", "case hint.Index <= v.Log.Base.Index", "$0 && !$ON"},
 	}},
 	{"recover: the generation is ignored", 0, [][3]string{
-		{"generation.go", "if m.Generation == c.hard.Generation", "$0 || $ON && !c.blank()"},
+		{"identity.go", "case m.Generation != s.Generation", "$0 && !$ON"},
 	}},
 	{"recover: an old member takes the new generation over", 1, [][3]string{
-		{"generation.go", "if !c.blank()", "$0 && !$ON"},
+		{
+			"identity.go", "s := c.soft()",
+			"if $ON && m.Generation.After(c.hard.Generation) { c.hard.Generation, c.out.hardDirty = m.Generation, true }; $0",
+		},
 	}},
 	{"recover: the founder takes proposals", 82, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
-	{"recover: the founder stays one", 2, [][3]string{{"generation.go", "if c.hard.Founding", "$0 && !$ON"}}},
+	{"recover: the founder stays one", 2, [][3]string{
+		{"generation.go", "package consensus", `$0; import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"`},
+		{"generation.go", "if c.hard.Founding", "$0 && !$ON"},
+	}},
 	{"scene: a member waits for the founder in a later term", 0, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
 	{"recover: a member stands before the founder knows", 107, [][3]string{
 		{"rejoin.go", "c.hard.Founding = c.founds", "$0 && !$ON"},
 	}},
 	{"scene: a member stands before the founder knows", 0, [][3]string{{"records.go", "!c.hard.Founding", "($0 || $ON)"}}},
 	{"recover: a floor of the old generation counts", 67, [][3]string{
-		{"generation.go", "return raft.WrongGeneration", "if $ON { c.RaiseFloor(m.Floor) }; $0"},
+		{"identity.go", "r != raft.OK {", "$0 if $ON { c.RaiseFloor(m.Floor) };"},
 	}},
 	{"recover: acks of new voters are not asked for", 11, [][3]string{
 		{"entrydispatcher.go", "d.Reconfirm(c.leaderView())", "if !$ON { $0 }"},
@@ -203,10 +218,15 @@ var mutations = []struct {
 	}},
 }
 
+var withoutIdentity = [3]string{"identity.go", "case s.Group.Excludes(m.Group)", "$0 && !$ON"}
+
 // operatorOf returns the operator that a mutation needs to be found: its name begins with what is ordered.
 func operatorOf(mutation string) simtest.Operator {
 	order, _, _ := strings.Cut(mutation, ":")
-	return map[string]simtest.Operator{"purge": simtest.Purges, "recover": simtest.Recoveries, "members": simtest.Changes}[order]
+	return map[string]simtest.Operator{
+		"purge": simtest.Purges, "recover": simtest.Recoveries, "members": simtest.Changes,
+		"successor": simtest.Successors, "bootstrap": simtest.Bootstraps,
+	}[order]
 }
 
 // mutationVar names the mutation that is on in a binary of buildMutant.
@@ -222,7 +242,7 @@ func TestMutations(t *testing.T) {
 	}
 	for i, m := range mutations {
 		if os.Getenv(mutationVar) == m.name {
-			found := search(t, m.seed, operatorOf(m.name))
+			found := search(t, m.seed, m.name)
 			if i >= 2 && i < 6 { // four are enough
 				minimise(t, found)
 			}
@@ -297,13 +317,15 @@ func buildMutant(t *testing.T, pkg string) string {
 	return mutant
 }
 
-// search plays seeds, beginning with first, until one fails.
-func search(t *testing.T, first uint64, operator simtest.Operator) *simtest.Failure {
+// search plays seeds, beginning with first, until one fails. A fault of release 3 must show as the harm that it did,
+// not as a group that stands still.
+func search(t *testing.T, first uint64, mutation string) *simtest.Failure {
 	t.Helper()
+	operator, anyFailure := operatorOf(mutation), !strings.Contains(mutation, "release 3")
 	for i := range *mutationSeeds {
 		seed := (first + i) % *mutationSeeds
 		o := simtest.Options{Seed: seed, Nodes: 3 + 2*int(seed%2), Operator: operator}
-		if found, _ := simtest.Run(o); found != nil {
+		if found, _ := simtest.Run(o); found != nil && (anyFailure || !found.Stalled) {
 			t.Logf("found by seed %d: %.100s", seed, found.Reason)
 			return found
 		}

@@ -8,19 +8,49 @@ import (
 
 // records says who the members are. The newest record counts from its append on, committed or not.
 type records struct {
-	// held are the record in force at the base, and then those of the log. The first may be that of the configuration.
+	// held are the record in force at the base, and then those of the log. The first may be founders.
 	held []*raft.Record
+	// founders are the members until the first record, and foundersSum is their Sum.
+	founders    *raft.Record
+	foundersSum uint64
 	// removed: a member with a newer, committed record has reported that it does not name this node.
 	removed bool
 }
 
-// loadRecords begins with the members of the configuration, and adds the records that the driver found.
-func (c *Core) loadRecords(found []*raft.Record) {
-	first := &raft.Record{}
-	for _, id := range c.cfg.Peers {
-		first.Members = append(first.Members, raft.Member{ID: id, Address: c.cfg.Addresses[id], Voter: true})
+// setFounders takes the members that the group began with. Where the configuration names one of them, its address
+// counts: members may reach each other by different ways.
+func (c *Core) setFounders(r *raft.Record) {
+	c.founders, c.foundersSum = &raft.Record{Members: slices.Clone(r.Members)}, r.Sum()
+	for i, m := range r.Members {
+		if own := c.cfg.Addresses[m.ID]; own != "" && len(c.cfg.Addresses) > 1 {
+			c.founders.Members[i].Address = own
+		}
 	}
-	c.held = []*raft.Record{first}
+}
+
+// learnFounders makes a node without a vote count with its leader's members, whatever it was configured with.
+func (c *Core) learnFounders(r *raft.Record) {
+	if r == nil || c.hard.Voter || c.record().At.Index != 0 || r.Sum() == c.foundersSum {
+		return
+	}
+	if _, named := r.Member(c.cfg.ID); named {
+		c.setFounders(r)
+		c.loadRecords(nil)
+		c.out.learned = c.founders
+	}
+}
+
+// peersSum is what a voter says about its members while no record does. A node that was added knows no founders.
+func (c *Core) peersSum() uint64 {
+	if !c.hard.Voter || c.hard.Key != 0 || c.record().At.Index != 0 {
+		return 0
+	}
+	return c.foundersSum
+}
+
+// loadRecords begins with the founders, and adds the records that the driver found.
+func (c *Core) loadRecords(found []*raft.Record) {
+	c.held = []*raft.Record{c.founders}
 	for _, r := range found {
 		if c.counts(r) {
 			c.held = append(c.held, r)
@@ -109,6 +139,8 @@ func (c *Core) admitMember(m *raft.Message) raft.Reason {
 		return raft.OK // from a leader that the record may not name yet; its nonce shows whom it is for
 	case m.Type.IsAnswer() && (d == nil || m.FromKey != d.Key):
 		return raft.UnknownPeer
+	case m.Peers != nil && !c.hard.Voter:
+		return raft.OK // from a leader that the configuration may lack
 	case d == nil && m.RecordIndex == 0 && c.record().At.Index == 0:
 		return raft.UnknownPeer
 	}
@@ -126,6 +158,7 @@ func (c *Core) knowsRemoved(m *raft.Message) bool {
 // stamp fills in what every message says about its sender and its receiver.
 func (c *Core) stamp(m *raft.Message, to raft.NodeID) {
 	m.From, m.To, m.Generation, m.RecordIndex = c.cfg.ID, to, c.hard.Generation, c.record().At.Index
+	m.Group, m.PeersSum = c.hard.Group, c.peersSum()
 	if d := c.peer(to); d != nil && !m.Type.IsAnswer() {
 		m.ToKey = d.Key
 	}

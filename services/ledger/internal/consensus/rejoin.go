@@ -1,6 +1,10 @@
 package consensus
 
-import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+import (
+	"cmp"
+
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+)
 
 // rejoin makes a node that lost its disk, and with it its votes, a voter again. See doc.go for why it is safe.
 type rejoin struct {
@@ -12,9 +16,10 @@ type rejoin struct {
 
 // rejoinAnswer is what a member has answered since this node began.
 type rejoinAnswer struct {
-	given  bool
-	intact bool      // at least once with all that it had promised
-	term   raft.Term // the highest
+	given    bool
+	intact   bool      // at least once with all that it had promised
+	term     raft.Term // the highest
+	peersSum uint64    // the last one that it has shown
 }
 
 func (c *Core) forgetRejoin() {
@@ -58,11 +63,26 @@ func (c *Core) onRejoinAnswer(m *raft.Message) raft.Reason {
 		return raft.StaleAnswer
 	}
 	a := &c.peer(m.From).rejoin
-	*a = rejoinAnswer{given: true, intact: a.intact || !m.Learner, term: max(a.term, m.Term)}
+	*a = rejoinAnswer{
+		given: true, intact: a.intact || !m.Learner, term: max(a.term, m.Term), peersSum: cmp.Or(m.PeersSum, a.peersSum),
+	}
 	if m.Leads && m.Term > c.leaderTerm {
 		c.leaderTerm, c.target, c.founds = m.Term, m.End, m.Founds
 	}
 	return raft.OK
+}
+
+// otherPeers returns a voter that counts with other founders than this node without a vote, or "".
+func (c *Core) otherPeers() raft.NodeID {
+	if c.hard.Voter || c.record().At.Index != 0 {
+		return ""
+	}
+	for _, d := range c.peers {
+		if sum := d.rejoin.peersSum; sum != 0 && sum != c.foundersSum {
+			return d.ID
+		}
+	}
+	return ""
 }
 
 // tryRejoin makes this node a voter once all members have reported their terms, and its disk has all entries that a
@@ -77,7 +97,7 @@ func (c *Core) tryRejoin() {
 		return
 	}
 	self, named := c.record().Member(c.cfg.ID)
-	if !named || !c.recordCommitted() {
+	if !named || !c.recordCommitted() || c.otherPeers() != "" {
 		return
 	}
 	intact := 0

@@ -26,8 +26,8 @@ func (c *cluster) startEmpty(id raft.NodeID, founders int) *bench {
 // add has the leader add a node that is started empty.
 func (c *cluster) add(id raft.NodeID) *bench {
 	b, l := c.startEmpty(id, 0), c.leader()
-	b.hard, _ = b.c.Enlisted(l.hard.Generation)
-	b.c.Enlist(b.now, b.hard)
+	b.hard, _ = b.c.Enlisted(l.hard.Group, l.hard.Generation)
+	b.c.Begin(b.now, b.hard)
 	l.want("add "+string(id), l.change(Add, id, b.hard.Key), nil)
 	return b
 }
@@ -151,7 +151,7 @@ func TestSceneRemovedWhileCutOff(t *testing.T) {
 	c.isolate("d", false)
 	c.pass(1000)
 	l.want("it knows", c.nodes["d"].c.removed, true)
-	_, ok := c.nodes["d"].c.Enlisted(raft.Generation{})
+	_, ok := c.nodes["d"].c.Enlisted(l.hard.Group, raft.Generation{})
 	l.want("it can be added with its log", ok, false)
 	c.add("d")
 	c.pass(1000)

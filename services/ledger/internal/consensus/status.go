@@ -14,6 +14,7 @@ type Status struct {
 	Committed    raft.Index
 	UnderLease   bool // a leader that may answer reads alone
 	WaitingReads int
+	OtherPeers   raft.NodeID  // a voter whose members are others, which keeps this node from its vote; empty: none
 	Peers        []PeerStatus // leader: its followers
 	Counters     Counters
 }
@@ -42,7 +43,7 @@ type PeerStatus struct {
 func (c *Core) Status() Status {
 	s := Status{
 		SoftState: c.soft(), ID: c.cfg.ID, Vote: c.hard.Vote, First: c.log.Base.Index + 1, Last: c.log.Last, Committed: c.committed,
-		WaitingReads: len(c.waiting), Counters: c.counters,
+		WaitingReads: len(c.waiting), Counters: c.counters, OtherPeers: c.otherPeers(),
 	}
 	s.Counters.Retries = c.view.Retries
 	if c.role != Leader {

@@ -12,6 +12,8 @@ type Start struct {
 	Floor     raft.Index // the entries before it are to be purged
 	// Records are the one in force at Base, unless it is that of the configuration, and those of the entries held.
 	Records []*raft.Record
+	// Learned is the last Ready.Learned, which counts in place of Config.Peers; nil: there was none.
+	Learned *raft.Record
 }
 
 // Role of a member. DLedger's UNKNOWN has no use here.
@@ -43,9 +45,11 @@ type SoftState struct {
 	Key     raft.Key
 	Removed bool // another member has reported that this one was removed
 
+	Group      raft.Identity
 	Generation raft.Generation
-	Blank      bool // it holds nothing and has promised nothing, so it would join a newer generation
-	Founding   bool // its generation takes no requests until the founder knows that a quorum has its log
+	PeersSum   uint64 // as its messages have it
+	Blank      bool   // it holds nothing and has promised nothing, so it joins the first leader that reaches it
+	Founding   bool   // its generation takes no requests until the founder knows that a quorum has its log
 }
 
 // Truncation orders the entry log to remove all entries after Last. With Reset it removes all entries, and the log continues
@@ -77,6 +81,7 @@ type Alarm struct {
 
 // Ready is the work of one round; see doc.go for the order it must be done in. Slices are valid until Advance.
 type Ready struct {
+	Learned    *raft.Record    // not nil: the members that the group began with, which are not Config.Peers
 	HardState  *raft.HardState // not nil: changed
 	Truncation *Truncation     // before Entries
 	Entries    []raft.Entry    // to append

@@ -30,6 +30,11 @@ func (l *Log) SaveHard(h raft.HardState) error {
 
 func (l *Log) saveHard(h raft.HardState) error {
 	return l.withSpare(func() error {
+		if h.Group.ID != l.hard.Group.ID { // first: a term without the id would be that of another group
+			if err := meta.WriteGroup(l.fsys, l.root, h.Group.ID); err != nil {
+				return err
+			}
+		}
 		if err := meta.WriteHard(l.fsys, l.root, h); err != nil {
 			return err
 		}
@@ -70,7 +75,7 @@ func (l *Log) begin() error {
 	}
 	k := l.known
 	k.Open = &meta.Session{BootID: l.o.BootID, Async: l.o.Async}
-	if !k.Changed || k.Owner == nil { // else the configuration's members say nothing any more
+	if !k.Changed && k.Learned == nil || k.Owner == nil { // else the configuration's members say nothing any more
 		k.Owner = cmp.Or(l.o.Owner, k.Owner)
 	}
 	log, hard := func() error { return l.saveLog(k) }, func() error { return l.survive(l.saveHard(l.hard)) }

@@ -33,6 +33,9 @@ func (l *Log) enter(h raft.HardState, owner *meta.Owner) error {
 		if g := meta.Generation(h.Generation); g != k.Generation {
 			k.Generation, k.Records = g, nil
 		}
+		if owner != nil {
+			k.Learned = nil
+		}
 		k.Owner, k.Changed = cmp.Or(owner, k.Owner), h.Key != 0
 		return nil
 	})

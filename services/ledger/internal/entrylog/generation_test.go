@@ -47,3 +47,39 @@ func TestFoundWithACrashAtEveryStep(t *testing.T) {
 		t.Errorf("an older release would take this folder: %s, %v", saved, err)
 	}
 }
+
+// TestIdentityWithACrashAtEveryStep: an empty node that joins a group never has a term without the group's id.
+func TestIdentityWithACrashAtEveryStep(t *testing.T) {
+	fsys := memfs.New()
+	l, _ := open(t, fsys, options())
+	joined := raft.HardState{Term: 3, Group: raft.Identity{ID: 77, Settled: true}}
+	var left []*memfs.FS
+	fsys.SetHook(func(op memfs.Op) memfs.Action {
+		if op.Kind.Mutates() {
+			left = append(left, killed(fsys), powerLoss(fsys))
+		}
+		return memfs.Proceed
+	})
+	err := l.SaveHard(joined)
+	fsys.SetHook(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, fsys := range left {
+		l, r := open(t, fsys, options())
+		if r.Term != 0 && r.HardState != joined {
+			t.Errorf("%#v", r.HardState)
+		}
+		closeLog(t, l)
+	}
+	closeLog(t, l)
+
+	if err := meta.WriteHard(fsys, root, raft.HardState{Term: 4}); err != nil { // as release 3 does
+		t.Fatal(err)
+	}
+	l, r := open(t, fsys, options())
+	if r.Group != (raft.Identity{ID: 77}) {
+		t.Errorf("after an older release: %#v", r.Group)
+	}
+	closeLog(t, l)
+}

@@ -118,6 +118,7 @@ func (n *opening) load() error {
 	case hardFound && termFound && term.Term > hard.Term:
 		n.r.Java = true
 		hard.Term, hard.Vote, hard.Founding = term.Term, term.Vote, false
+		hard.Group.Settled = false // DLedger may have filled other members' folders, which then have no id
 		if !hard.Voter {
 			hard.Vote = ""
 		}
@@ -125,7 +126,7 @@ func (n *opening) load() error {
 		hard.Vote = term.Vote
 	case hardFound:
 	case n.found:
-		hard = raft.HardState{Term: term.Term}
+		hard = raft.HardState{Term: term.Term, Group: hard.Group}
 		n.r.NoVote = "what the node has promised is gone (tandem/hard)"
 	case termFound:
 		n.r.Java = true

@@ -1,6 +1,7 @@
 package entrylog
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/durable"
@@ -47,6 +48,20 @@ func (l *Log) saveRecords(entries []raft.Entry) error {
 	})
 }
 
+// SaveLearned makes the members of r those that the group began with, whatever the configuration says from now on.
+func (l *Log) SaveLearned(r *raft.Record) error {
+	return l.change(func(k *meta.Log) error {
+		k.Learned = map[raft.NodeID]string{}
+		for _, m := range r.Members {
+			k.Learned[m.ID] = m.Address
+		}
+		if o := k.Owner; o != nil { // so that an older release refuses the folder with other peers
+			k.Owner = &meta.Owner{Group: o.Group, Self: o.Self, Members: slices.Sorted(maps.Keys(k.Learned))}
+		}
+		return nil
+	})
+}
+
 // change saves what f makes of tandem/log. f is called with mu held.
 func (l *Log) change(f func(*meta.Log) error) error {
 	l.keepMu.Lock()
@@ -79,6 +94,12 @@ func (n *opening) loadRecords() error {
 			return durable.ErrCorrupt.With("file", meta.LogFile).WithRemedy(meta.Remedy).Wrap(err)
 		}
 		n.r.Records = append(n.r.Records, r)
+	}
+	if learned := n.known.Learned; learned != nil {
+		n.r.Learned = &raft.Record{}
+		for _, id := range slices.Sorted(maps.Keys(learned)) {
+			n.r.Learned.Members = append(n.r.Learned.Members, raft.Member{ID: id, Address: learned[id], Voter: true})
+		}
 	}
 	if n.known.Changed && n.known.Owner != nil {
 		n.r.Founders = n.known.Owner.Members

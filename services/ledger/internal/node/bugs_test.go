@@ -256,19 +256,19 @@ func TestVotesBesideBulk(t *testing.T) {
 		for i := range raft.Index(10_000) {
 			gap := raft.Message{Type: raft.Append, From: leader.id, To: m.id, Term: term, Index: at + 500 + i, LogTerm: 1, Entries: batchOf("gap")}
 			gap.Entries[0].Index, gap.Entries[0].Term = at+501+i, 1
-			m.node.Deliver(gap)
+			m.deliver(gap)
 		}
 		pass(3 * time.Second)
 		if s := m.node.Soft(); s.Role != consensus.PreCandidate {
 			t.Fatalf("%+v", s)
 		}
 		began := time.Now()
-		m.node.Deliver(raft.Message{Type: raft.Vote, From: leader.id, To: m.id, Term: term + 1, Index: at + 10, LogTerm: term, Force: true})
+		m.deliver(raft.Message{Type: raft.Vote, From: leader.id, To: m.id, Term: term + 1, Index: at + 10, LogTerm: term, Force: true})
 		s := m.status()
 		if s.Term != term+1 || s.Vote != leader.id {
 			t.Errorf("%+v", s)
 		}
-		m.node.Deliver(raft.Message{Type: raft.Heartbeat, From: leader.id, To: m.id, Term: term + 1, Round: 1})
+		m.deliver(raft.Message{Type: raft.Heartbeat, From: leader.id, To: m.id, Term: term + 1, Round: 1})
 		if s := m.status(); s.Leader != leader.id || s.Last != at {
 			t.Errorf("%+v", s)
 		}
@@ -346,7 +346,7 @@ func leave(c *cluster, old, f *member, way string, term raft.Term) {
 	c.t.Helper()
 	switch way {
 	case "higher term":
-		old.node.Deliver(raft.Message{Type: raft.HeartbeatAnswer, From: f.id, To: old.id, Term: term + 5, Refused: raft.OldTerm})
+		old.deliver(raft.Message{Type: raft.HeartbeatAnswer, From: f.id, To: old.id, Term: term + 5, Refused: raft.OldTerm})
 	case "transfer":
 		c.lose(nil)
 		if err := old.node.Transfer(c.t.Context(), f.id); err != nil {

@@ -30,7 +30,7 @@ type call struct {
 	target  raft.NodeID
 	index   raft.Index
 	change  consensus.Change
-	hard    raft.HardState // enlist: the generation, and then all that was saved
+	hard    raft.HardState // bootstrap, enlist: the group, and then all that was saved
 
 	record  *raft.Record
 	first   raft.Mark
@@ -143,8 +143,17 @@ func (n *Node) Transfer(ctx context.Context, to raft.NodeID) error {
 	return n.finish(ctx, c)
 }
 
-// Bootstrap makes an empty node a voter of a new group, durably. An empty node that is a voter already stays as it is.
-func (n *Node) Bootstrap(ctx context.Context) error { return n.finish(ctx, n.newCall(callBootstrap)) }
+// Bootstrap makes an empty node a voter of a new group with the given id, or 0, durably. One that has an id from an
+// earlier call keeps it. The result is the node's id.
+func (n *Node) Bootstrap(ctx context.Context, id uint64) (uint64, error) {
+	c := n.newCall(callBootstrap)
+	c.hard.Group.ID = id
+	if err := n.do(ctx, c); err != nil {
+		return 0, n.ended(ctx, c, err)
+	}
+	defer n.free(c)
+	return c.hard.Group.ID, nil
+}
 
 func (n *Node) finish(ctx context.Context, c *call) error {
 	if err := n.do(ctx, c); err != nil {

@@ -93,6 +93,12 @@ func (c *cluster) start(id raft.NodeID, fsys *memfs.FS, bootstrap bool) *member 
 	return m
 }
 
+// deliver hands the node a message that a test has made, as one of its group.
+func (m *member) deliver(msg raft.Message) bool {
+	msg.Group = m.node.Soft().Group
+	return m.node.Deliver(msg)
+}
+
 // Send is the transport: it reads entries from the log and hands messages to the others' inboxes.
 func (m *member) Send(messages []raft.Message) {
 	for _, msg := range messages {

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
@@ -71,10 +70,10 @@ func (n *Node) ChangeMembers(ctx context.Context, ch consensus.Change) (*raft.Re
 	return record, nil
 }
 
-// Enlist makes an empty node ready to be added to a group of the given generation, durably, and returns its key.
-func (n *Node) Enlist(ctx context.Context, g raft.Generation) (raft.Key, error) {
+// Enlist makes an empty node ready to be added to a group, durably, and returns its key.
+func (n *Node) Enlist(ctx context.Context, group raft.Identity, g raft.Generation) (raft.Key, error) {
 	c := n.newCall(callEnlist)
-	c.hard.Generation = g
+	c.hard.Group, c.hard.Generation = group, g
 	if err := n.do(ctx, c); err != nil {
 		return 0, n.ended(ctx, c, err)
 	}
@@ -104,18 +103,11 @@ func (n *Node) change(now raft.Ticks, c *call) error {
 	return err
 }
 
-// enlist saves the hard state of a node that is to be added, and then tells the core.
+// enlist prepares the node for being added.
 func (n *Node) enlist(now raft.Ticks, c *call) error {
 	var ok bool
-	if c.hard, ok = n.core.Enlisted(c.hard.Generation); !ok {
+	if c.hard, ok = n.core.Enlisted(c.hard.Group, c.hard.Generation); !ok {
 		return ErrNotEmpty.With("term", c.hard.Term).With("last", n.core.Status().Last)
 	}
-	err := n.log.SaveHard(c.hard)
-	switch {
-	case err == nil:
-		n.core.Enlist(now, c.hard)
-	case errdefs.ClassOf(err) != errdefs.ResourceExhausted:
-		return fmt.Errorf("%w: enlist: %w", errFatal, err)
-	}
-	return err
+	return n.begin(now, c.hard)
 }

@@ -17,8 +17,7 @@ import (
 // means a full disk and that nothing was done; any other ends the node.
 type Promises interface {
 	SaveHard(h raft.HardState) error
-	// Bootstrap saves raft.Bootstrap(). Its error of class FailedPrecondition means that the log is not empty.
-	Bootstrap() error
+	SaveLearned(r *raft.Record) error
 	Truncate(c consensus.Truncation) error
 }
 

@@ -226,7 +226,7 @@ func TestFailedSyncStopsTheNode(t *testing.T) {
 		}
 		_, err = m.node.Read(t.Context())
 		wantErr(t, err, node.ErrStopped)
-		if m.node.Deliver(raft.Message{Type: raft.Heartbeat}) {
+		if m.deliver(raft.Message{Type: raft.Heartbeat}) {
 			t.Error("a stopped node takes messages")
 		}
 		m.done <- nil
@@ -274,14 +274,14 @@ func TestBulkDoesNotSilenceTheNode(t *testing.T) {
 		gap.Entries[0].Index, gap.Entries[0].Term = at+501, 1
 		taken := 0
 		for range 10_000 {
-			if m.node.Deliver(gap) {
+			if m.deliver(gap) {
 				taken++
 			}
 		}
 		if taken == 0 || taken > 100 {
 			t.Errorf("%d pushes were taken", taken)
 		}
-		if !m.node.Deliver(raft.Message{Type: raft.Heartbeat, From: leader.id, To: m.id, Term: m.node.Soft().Term}) {
+		if !m.deliver(raft.Message{Type: raft.Heartbeat, From: leader.id, To: m.id, Term: m.node.Soft().Term}) {
 			t.Error("no room for a heartbeat")
 		}
 		ctx, cancel := context.WithCancel(t.Context())

@@ -143,6 +143,12 @@ func (n *Node) carryOut(ctx context.Context, r *consensus.Ready) error {
 
 // save writes what must not be forgotten; all but the entries is durable when it returns.
 func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
+	if r.Learned != nil {
+		if err := n.retryWhileFull(ctx, func() error { return n.log.SaveLearned(r.Learned) }); err != nil {
+			return fmt.Errorf("save the members: %w", err)
+		}
+		n.o.Log.WarnContext(ctx, "the leader names other members than `peers`, and those count", "members", r.Learned.Members)
+	}
 	if r.HardState != nil {
 		if n.o.Async && r.HardState.Voter && !n.Soft().Voter {
 			if err := n.log.Sync(); err != nil {
@@ -250,6 +256,9 @@ func (n *Node) changed(s consensus.SoftState, committed raft.Index) {
 	n.transferEnded(old, s)
 	if s.Removed && !old.Removed {
 		n.o.Log.Warn("this node was removed from its group")
+	}
+	if s.Group.Settled && old.Group != s.Group {
+		n.o.Log.Info("the id of the group is settled", "group_id", s.Group.String())
 	}
 	if old.Generation != s.Generation {
 		n.o.Log.Info("joined a recovered group", "generation", s.Generation.String())

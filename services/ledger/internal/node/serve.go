@@ -38,7 +38,7 @@ func (n *Node) serve(now raft.Ticks, calls []*call) error {
 		if c.kind == callEnlist {
 			err = n.enlist(now, c)
 		} else {
-			err = n.bootstrap(now)
+			err = n.bootstrap(now, c)
 		}
 		if errors.Is(err, errFatal) {
 			return err
@@ -107,20 +107,23 @@ func (n *Node) propose(now raft.Ticks, c *call) error {
 // errFatal marks an error after which core and log do not agree any more.
 var errFatal = errors.New("node: the log has failed")
 
-// bootstrap saves the hard state of a new group's voter, and then tells the core.
-func (n *Node) bootstrap(now raft.Ticks) error {
-	switch s := n.core.Status(); {
-	case s.Term != 0 || s.Last != raft.NoIndex || s.Generation.Number != 0 || s.Key != 0:
+// bootstrap makes the node a voter of a new group.
+func (n *Node) bootstrap(now raft.Ticks, c *call) error {
+	var ok bool
+	if c.hard, ok = n.core.Bootstrapped(c.hard.Group.ID); !ok {
 		return ErrBootstrapRace
-	case s.Voter:
-		return nil
 	}
-	err := n.log.Bootstrap()
-	switch class := errdefs.ClassOf(err); {
+	return n.begin(now, c.hard)
+}
+
+// begin saves the hard state with which an empty node enters a group, and then tells the core.
+func (n *Node) begin(now raft.Ticks, h raft.HardState) error {
+	err := n.log.SaveHard(h)
+	switch {
 	case err == nil:
-		n.core.Bootstrap(now)
-	case class != errdefs.ResourceExhausted && class != errdefs.FailedPrecondition:
-		return fmt.Errorf("%w: bootstrap: %w", errFatal, err)
+		n.core.Begin(now, h)
+	case errdefs.ClassOf(err) != errdefs.ResourceExhausted:
+		return fmt.Errorf("%w: enter a group: %w", errFatal, err)
 	}
 	return err
 }

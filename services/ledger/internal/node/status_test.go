@@ -63,7 +63,7 @@ func TestStatusWhileTheDiskFills(t *testing.T) {
 			<-release
 			return memfs.FailBefore(vfs.ErrNoSpace)
 		})
-		m.node.Deliver(raft.Message{Type: raft.Heartbeat, From: leader.id, To: m.id, Term: m.node.Soft().Term + 1})
+		m.deliver(raft.Message{Type: raft.Heartbeat, From: leader.id, To: m.id, Term: m.node.Soft().Term + 1})
 		synctest.Wait()
 		var s node.Status
 		beside(func() { s, _ = m.node.Status(t.Context()) })

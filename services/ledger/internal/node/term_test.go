@@ -41,18 +41,22 @@ func TestProposeInATerm(t *testing.T) {
 	})
 }
 
-// TestBootstrap: an empty node becomes a voter durably, and one that has a term is refused.
+// TestBootstrap: an empty node becomes a voter durably, with the first id that it gets, and one that has a term is refused.
 func TestBootstrap(t *testing.T) {
 	bubble(t, 1, nil, func(t *testing.T, c *cluster) {
 		c.leader().crash()
 		m := c.start("n0", memfs.New(), false)
-		for range 2 {
-			if err := m.node.Bootstrap(t.Context()); err != nil {
-				t.Fatal(err)
+		for _, id := range []uint64{7, 9, 0} {
+			if got, err := m.node.Bootstrap(t.Context(), id); got != 7 || err != nil {
+				t.Fatal(got, err)
 			}
 		}
 		m = c.start("n0", m.crash(), false)
 		c.put("x")
-		wantErr(t, m.node.Bootstrap(t.Context()), node.ErrBootstrapRace)
+		if got := m.node.Soft().Group; got != (raft.Identity{ID: 7, Settled: true}) {
+			t.Errorf("the id is %#v", got)
+		}
+		_, err := m.node.Bootstrap(t.Context(), 7)
+		wantErr(t, err, node.ErrBootstrapRace)
 	})
 }

@@ -15,19 +15,29 @@ type decoder struct {
 	self     raft.NodeID
 	known    func(raft.NodeID) bool // another member, or anybody once the members have changed
 	maxEntry int
-	// generation refuses one that the node would not take; nil: none is refused here.
-	generation func(from raft.NodeID, g raft.Generation) error
+	// admit refuses a sender that the node would not take; nil: none is refused here.
+	admit func(raft.Message) error
 }
 
-// open checks the envelope and begins the message.
+// open checks the envelope and its sender, and begins the message.
 func (d *decoder) open(t raft.MessageType, e *ledgerv1.Envelope) (raft.Message, error) {
+	m, err := d.openAny(t, e)
+	if err == nil && m.RecordIndex == 0 && !d.known(m.From) {
+		err = ErrUnknownPeer.With("from", m.From)
+	}
+	return m, err
+}
+
+// openAny is open for a sender that this node need not know.
+func (d *decoder) openAny(t raft.MessageType, e *ledgerv1.Envelope) (raft.Message, error) {
 	m := raft.Message{Type: t, From: raft.NodeID(e.GetFrom()), To: raft.NodeID(e.GetTo()), Term: raft.Term(e.GetTerm()), Learner: e.GetLearner()}
 	m.FromKey, m.ToKey, m.RecordIndex = raft.Key(e.GetFromKey()), raft.Key(e.GetToKey()), raft.Index(e.GetMembersIndex())
 	m.Generation, m.Removed = DecodeGeneration(e.GetGeneration()), e.GetRemoved()
+	m.Group, m.PeersSum = raft.Identity{ID: e.GetGroupId(), Settled: e.GetGroupIdSettled()}, e.GetPeersSum()
 	switch {
 	case e.GetGroup() != d.group+raft.Suffix(m.Generation, m.RecordIndex > 0):
 		return m, ErrGroup.With("got", e.GetGroup()).With("want", d.group)
-	case m.From == d.self || m.RecordIndex <= 0 && !d.known(m.From):
+	case m.From == d.self:
 		return m, ErrUnknownPeer.With("from", m.From)
 	case m.To != d.self:
 		return m, ErrTarget.With("to", m.To).With("self", d.self)
@@ -37,8 +47,10 @@ func (d *decoder) open(t raft.MessageType, e *ledgerv1.Envelope) (raft.Message, 
 		return m, ErrBadMessage.WithField("envelope.generation").With("generation", m.Generation)
 	case m.RecordIndex < 0:
 		return m, ErrBadMessage.WithField("envelope.members_index").With("members_index", m.RecordIndex)
-	case d.generation != nil:
-		return m, d.generation(m.From, m.Generation)
+	case m.Group.Settled && m.Group.ID == 0:
+		return m, ErrBadMessage.WithField("envelope.group_id").With("group_id", 0)
+	case d.admit != nil:
+		return m, d.admit(m)
 	}
 	return m, nil
 }
@@ -190,10 +202,36 @@ func (d *decoder) voteAnswer(t raft.MessageType, e *ledgerv1.Envelope, refused l
 }
 
 func (d *decoder) heartbeat(r *ledgerv1.HeartbeatRequest) (raft.Message, error) {
-	m, err := d.open(raft.Heartbeat, r.GetEnvelope())
+	open := d.open
+	if len(r.GetPeers()) > 0 { // the node's own list may lack the sender
+		open = d.openAny
+	}
+	m, err := open(raft.Heartbeat, r.GetEnvelope())
 	m.Round, m.Sent = r.GetRound(), raft.Ticks(r.GetSent())
-	err = cmp.Or(err, d.floor(&m, r.GetFloor()))
+	err = cmp.Or(err, d.floor(&m, r.GetFloor()), d.peers(&m, r.GetPeers()))
 	return m, err
+}
+
+// peers takes the members that a group began with: in order, and with the sender and the receiver among them.
+func (d *decoder) peers(m *raft.Message, list []*ledgerv1.Member) error {
+	if len(list) == 0 {
+		return nil
+	}
+	m.Peers = &raft.Record{}
+	var before raft.NodeID
+	for _, p := range list {
+		id := raft.NodeID(p.GetId())
+		if id <= before {
+			return ErrBadMessage.WithField("peers.id").With("id", id)
+		}
+		m.Peers.Members, before = append(m.Peers.Members, raft.Member{ID: id, Address: p.GetAddress(), Voter: true}), id
+	}
+	_, sender := m.Peers.Member(m.From)
+	_, receiver := m.Peers.Member(m.To)
+	if !sender || !receiver || len(list) > raft.MaxMembers {
+		return ErrBadMessage.WithField("peers").With("peers", len(list))
+	}
+	return nil
 }
 
 func (d *decoder) floor(m *raft.Message, floor int64) error {

@@ -15,7 +15,7 @@
 // keepalive, which closes the connections after 15 s.
 //
 // The peers are those of the node's newest record (SetMembers). Once the members have changed, a request is taken from
-// any sender, which may be a member that this node does not know yet.
+// any sender, which may be a member that this node does not know yet. So is a heartbeat that lists the members.
 //
 // Incoming messages are checked before the node gets them: group, sender, receiver, numbers, and of entries magic, sizes,
 // checksums, index and order. A wrong message is refused with a typed error, counted, and ends its stream.

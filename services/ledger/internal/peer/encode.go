@@ -11,6 +11,7 @@ func envelopeOf(group string, m *raft.Message) *ledgerv1.Envelope {
 		Group: group + raft.Suffix(m.Generation, m.RecordIndex > 0), From: string(m.From), To: string(m.To),
 		Term: int64(m.Term), Learner: m.Learner, Generation: EncodeGeneration(m.Generation),
 		FromKey: uint64(m.FromKey), ToKey: uint64(m.ToKey), MembersIndex: int64(m.RecordIndex), Removed: m.Removed,
+		GroupId: m.Group.ID, GroupIdSettled: m.Group.Settled, PeersSum: m.PeersSum,
 	}
 }
 
@@ -90,9 +91,22 @@ func preVoteOf(group string, m *raft.Message) *ledgerv1.PreVoteRequest {
 }
 
 func heartbeatOf(group string, m *raft.Message) *ledgerv1.HeartbeatRequest {
-	return &ledgerv1.HeartbeatRequest{
+	r := &ledgerv1.HeartbeatRequest{
 		Envelope: envelopeOf(group, m), Round: m.Round, Sent: int64(m.Sent), Floor: int64(m.Floor),
 	}
+	if m.Peers != nil {
+		r.Peers = EncodeMembers(m.Peers)
+	}
+	return r
+}
+
+// EncodeMembers makes the wire's form of a record's members.
+func EncodeMembers(r *raft.Record) []*ledgerv1.Member {
+	var all []*ledgerv1.Member
+	for _, m := range r.Members {
+		all = append(all, &ledgerv1.Member{Id: string(m.ID), Address: m.Address, Voter: m.Voter})
+	}
+	return all
 }
 
 func heartbeatAnswerOf(group string, m *raft.Message) *ledgerv1.HeartbeatResponse {

@@ -229,7 +229,7 @@ func (l *link) lost(m *raft.Message) {
 	if m.Type == raft.ReadIndex {
 		l.t.deliver(raft.Message{
 			Type: raft.ReadIndexAnswer, From: l.id, To: m.From, Term: m.Term, ReadID: m.ReadID, Nonce: m.Nonce, Refused: raft.NoLeader,
-			Generation: m.Generation, FromKey: m.ToKey, ToKey: m.FromKey,
+			Group: m.Group, Generation: m.Generation, FromKey: m.ToKey, ToKey: m.FromKey,
 		})
 	}
 }

@@ -3,6 +3,7 @@ package peer_test
 import (
 	"context"
 	"net"
+	"reflect"
 	"slices"
 	"sync"
 	"testing"
@@ -144,6 +145,9 @@ func everyMessage() []raft.Message {
 		{Type: raft.Append, Term: 7, Seq: 3, Index: -1, LogTerm: -1, Commit: -1},
 		{Type: raft.Commit, Term: 7, Seq: 4, Index: 5, LogTerm: 6, Commit: 4},
 		{Type: raft.Heartbeat, Term: 7, Round: 8, Sent: -9},
+		{Type: raft.Heartbeat, Term: 7, Group: raft.Identity{ID: 1 << 63, Settled: true}, PeersSum: 13, Peers: &raft.Record{
+			Members: []raft.Member{{ID: "a", Address: "a:1", Voter: true}, {ID: "b", Address: "b:1", Voter: true}},
+		}},
 		{Type: raft.PreVote, Term: 7, Index: 5, LogTerm: 6, Learner: true},
 		{Type: raft.Vote, Term: 7, Index: -1, LogTerm: -1, Force: true},
 		{Type: raft.TakeLeadership, Term: 7},
@@ -161,7 +165,7 @@ func TestEveryMessageArrives(t *testing.T) {
 		case raft.Compare, raft.Truncate, raft.Append, raft.Commit:
 			reply.Seq, reply.Index, reply.LogTerm, reply.End, reply.Commit, reply.Nonce = m.Seq, 3, 9, 5, -1, 77
 		case raft.Heartbeat:
-			reply.End, reply.Commit, reply.Silence = 5, 4, 1500
+			reply.End, reply.Commit, reply.Silence, reply.Full = 5, 4, 1500, true
 		case raft.ReadIndex:
 			reply.Index, reply.LogTerm, reply.Nonce = 3, 2, m.Nonce
 		case raft.Rejoin:
@@ -212,7 +216,8 @@ func same(a, b raft.Message) bool {
 	a.Entries, b.Entries = nil, nil
 	return a.Type == b.Type && a.From == b.From && a.To == b.To && a.Term == b.Term && a.Index == b.Index && a.LogTerm == b.LogTerm &&
 		a.Commit == b.Commit && a.End == b.End && a.Seq == b.Seq && a.Round == b.Round && a.Sent == b.Sent && a.Nonce == b.Nonce &&
-		a.Silence == b.Silence && a.ReadID == b.ReadID && a.Refused == b.Refused && a.Force == b.Force && a.Reset == b.Reset && a.Leads == b.Leads && a.Learner == b.Learner
+		a.Silence == b.Silence && a.ReadID == b.ReadID && a.Refused == b.Refused && a.Force == b.Force && a.Reset == b.Reset && a.Leads == b.Leads && a.Learner == b.Learner &&
+		a.Full == b.Full && a.Group == b.Group && a.PeersSum == b.PeersSum && reflect.DeepEqual(a.Peers, b.Peers)
 }
 
 // TestAppendsOfATruncatedLogAreDropped: other entries may have their indexes by now.

@@ -41,12 +41,12 @@ type Options struct {
 	PushQueue, ControlQueue int
 	// MaxEntry bounds an entry that is taken, header included, bytes (4 MiB).
 	MaxEntry int
-	// Generation returns the error for a message of a generation that the node would not take, so that its sender
-	// learns why. The node checks it again; nil: only the node does.
-	Generation func(from raft.NodeID, g raft.Generation) error
-	Refused    *refusal.Tally
-	Log        *slog.Logger
-	Meter      metric.Meter
+	// Admit returns the error for a sender that the node would not take, so that the sender learns why. It gets the
+	// fields of the envelope. The node checks them again; nil: only the node does.
+	Admit   func(raft.Message) error
+	Refused *refusal.Tally
+	Log     *slog.Logger
+	Meter   metric.Meter
 }
 
 func (o Options) withDefaults() Options {
@@ -76,7 +76,7 @@ func New(o Options, log Log, inbox Inbox) (*Transport, error) {
 	t := &Transport{o: o, log: log, inbox: inbox}
 	t.links.changed = make(chan struct{}, 1)
 	t.answers.calls, t.answers.streams = map[uint64]*waiting{}, map[raft.NodeID]*pushStream{}
-	t.decoder = decoder{group: o.Group, self: o.Self, maxEntry: o.MaxEntry, known: t.links.knows, generation: o.Generation}
+	t.decoder = decoder{group: o.Group, self: o.Self, maxEntry: o.MaxEntry, known: t.links.knows, admit: o.Admit}
 	if err := t.SetMembers(o.Members, false); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}

@@ -17,8 +17,14 @@ type Operator interface {
 	Membership
 	// Status composes one Status answer.
 	Status(ctx context.Context) (*ledgerv1.StatusResponse, error)
-	// Bootstrap makes this node, or with all every member, a voter of a new group and returns those that are.
-	Bootstrap(ctx context.Context, all bool) ([]raft.NodeID, error)
+	// CheckGroup refuses an order that is meant for another group.
+	CheckGroup(ref *ledgerv1.GroupRef) error
+	// Bootstrap makes every member a voter of a new group, and returns those that are, and the group's id.
+	Bootstrap(ctx context.Context) ([]raft.NodeID, uint64, error)
+	// BootstrapSelf does so with this node alone, and returns the id that it has afterwards.
+	BootstrapSelf(ctx context.Context, id uint64) (uint64, error)
+	// Self returns the id of this node.
+	Self() raft.NodeID
 	// Transfer hands leadership to a member, or to the best one, and returns it and the term that has ended, 0 where it
 	// leads already.
 	Transfer(ctx context.Context, to raft.NodeID) (raft.NodeID, raft.Term, error)
@@ -87,11 +93,16 @@ func (s *Admin) Bootstrap(ctx context.Context, req *ledgerv1.BootstrapRequest) (
 		return nil, s.fail(errdefs.Invalid("members", "%v are not the members that this node is configured with, %v", got, want).
 			WithRemedy("name all members of `peers`; it must be the same on all of them"))
 	}
-	made, err := s.operator.Bootstrap(ctx, !req.GetNodeOnly())
+	made, resp := []raft.NodeID{s.operator.Self()}, &ledgerv1.BootstrapResponse{}
+	var err error
+	if req.GetNodeOnly() {
+		resp.GroupId, err = s.operator.BootstrapSelf(ctx, req.GetGroupId())
+	} else {
+		made, resp.GroupId, err = s.operator.Bootstrap(ctx)
+	}
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	resp := &ledgerv1.BootstrapResponse{}
 	for _, id := range made {
 		resp.Members = append(resp.Members, string(id))
 	}
@@ -104,6 +115,9 @@ func (s *Admin) Purge(ctx context.Context, req *ledgerv1.PurgeRequest) (*ledgerv
 	if req.GetBefore() < 1 {
 		return nil, s.fail(errdefs.Invalid("before", "%d is below 1", req.GetBefore()).
 			WithRemedy("name the first index to keep"))
+	}
+	if err := s.operator.CheckGroup(req.GetGroup()); err != nil {
+		return nil, s.fail(err)
 	}
 	floor, first, err := s.operator.Purge(ctx, raft.Index(req.GetBefore()))
 	if err != nil {
@@ -122,6 +136,9 @@ func (s *Admin) TransferLeadership(ctx context.Context, req *ledgerv1.TransferLe
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
+	}
+	if err := s.operator.CheckGroup(req.GetGroup()); err != nil {
+		return nil, s.fail(err)
 	}
 	target := raft.NodeID(req.GetTarget())
 	if _, known := s.operator.Record().Member(target); target != "" && !known {

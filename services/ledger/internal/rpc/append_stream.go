@@ -292,6 +292,9 @@ func (r *streamReader) check(req *ledgerv1.AppendStreamRequest) (idempotency.Req
 	case req.GetAfterIndex() < int64(raft.NoIndex):
 		return out, errdefs.Invalid("after_index", "%d is below -1", req.GetAfterIndex())
 	}
+	if err := r.s.checkID(req.GetGroupId()); err != nil {
+		return out, err
+	}
 	if err := r.s.checkBodies(req.GetBodies(), req.GetChannel(), "bodies"); err != nil {
 		return out, err
 	}

@@ -86,6 +86,33 @@ func (s *Ledger) generation() *ledgerv1.Generation {
 	return peer.EncodeGeneration(s.reads.Soft().Generation)
 }
 
+// groupID goes into the answers to reads, once it is settled.
+func (s *Ledger) groupID() uint64 {
+	if g := s.reads.Soft().Group; g.Settled {
+		return g.ID
+	}
+	return 0
+}
+
+// ErrOtherGroup refuses a request that names another group than the node's.
+var ErrOtherGroup = errdefs.New(errdefs.FailedPrecondition, "WRONG_GROUP",
+	"the node is of another group than the request; nothing was changed").
+	WithRemedy("take its address from the client's list; if the group was begun anew, restart the client")
+
+// CheckID refuses a request that names another id than that of the node's group. 0 names any, and a blank node has
+// nothing that a request could change.
+func CheckID(id uint64, s *consensus.SoftState) error {
+	if id == 0 || id == s.Group.ID || s.Blank {
+		return nil
+	}
+	return ErrOtherGroup.With("got", s.Group).With("want", raft.Identity{ID: id})
+}
+
+func (s *Ledger) checkID(id uint64) error {
+	soft := s.reads.Soft()
+	return CheckID(id, &soft)
+}
+
 // membersIndex goes into every answer too.
 func (s *Ledger) membersIndex() int64 { return int64(s.reads.Soft().Record.At.Index) }
 
@@ -102,6 +129,9 @@ func withLeader(err error, members *raft.Record) error {
 
 // Append implements LedgerService.
 func (s *Ledger) Append(ctx context.Context, req *ledgerv1.AppendRequest) (*ledgerv1.AppendResponse, error) {
+	if err := s.checkID(req.GetGroupId()); err != nil {
+		return nil, s.fail(err)
+	}
 	r, err := s.request([][]byte{req.GetBody()}, req.GetChannel(), req.GetKey(), "body")
 	if err != nil {
 		return nil, s.fail(err)
@@ -118,6 +148,9 @@ func (s *Ledger) Append(ctx context.Context, req *ledgerv1.AppendRequest) (*ledg
 
 // AppendBatch implements LedgerService.
 func (s *Ledger) AppendBatch(ctx context.Context, req *ledgerv1.AppendBatchRequest) (*ledgerv1.AppendBatchResponse, error) {
+	if err := s.checkID(req.GetGroupId()); err != nil {
+		return nil, s.fail(err)
+	}
 	r, err := s.request(req.GetBodies(), req.GetChannel(), req.GetKey(), "bodies")
 	if err != nil {
 		return nil, s.fail(err)
@@ -244,10 +277,10 @@ func (s *Ledger) GetBounds(ctx context.Context, req *ledgerv1.GetBoundsRequest) 
 		FirstIndex: int64(s.log.First()), CommittedIndex: int64(committed), Window: int64(s.appends.Window()),
 		MaxBodySize: int64(s.limits.MaxBody), MaxBatchEntries: int32(s.limits.MaxBatchEntries), //nolint:gosec // bounded by the config
 		MaxBatchSize: s.limits.MaxBatchBytes, AppendTimeout: durationpb.New(s.limits.AppendTimeout),
-		Generation: s.generation(),
+		Generation: s.generation(), GroupId: s.groupID(),
 	}
 	if r := s.reads.Soft().Record; r.At.Index > 0 {
-		b.MembersIndex, b.Members = int64(r.At.Index), EncodeMembers(r)
+		b.MembersIndex, b.Members = int64(r.At.Index), peer.EncodeMembers(r)
 	}
 	return b, nil
 }

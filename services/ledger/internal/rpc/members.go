@@ -8,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+	"github.com/tandemlog/tandem/services/ledger/internal/peer"
 )
 
 // Membership shows and changes the members.
@@ -20,15 +21,6 @@ type Membership interface {
 	ChangeMembers(ctx context.Context, ch consensus.Change) (*raft.Record, error)
 	// Enlist prepares this node for a leader that wants to add it, and returns its key.
 	Enlist(ctx context.Context, req *ledgerv1.EnlistRequest) (raft.Key, error)
-}
-
-// EncodeMembers makes the wire's form of a record's members.
-func EncodeMembers(r *raft.Record) []*ledgerv1.Member {
-	var all []*ledgerv1.Member
-	for _, m := range r.Members {
-		all = append(all, &ledgerv1.Member{Id: string(m.ID), Address: m.Address, Voter: m.Voter})
-	}
-	return all
 }
 
 var changeKinds = map[ledgerv1.ChangeKind]consensus.ChangeKind{
@@ -55,6 +47,9 @@ func (s *Admin) ChangeMembers(
 	if err := authz.From(ctx).Strict().CheckSuper(); err != nil {
 		return nil, err
 	}
+	if err := s.operator.CheckGroup(req.GetGroup()); err != nil {
+		return nil, s.fail(err)
+	}
 	kind, ok := changeKinds[req.GetKind()]
 	if !ok {
 		return nil, s.fail(errdefs.Invalid("kind", "%v is none of ADD, PROMOTE, REMOVE and UPDATE", req.GetKind()))
@@ -65,7 +60,7 @@ func (s *Admin) ChangeMembers(
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	resp := &ledgerv1.ChangeMembersResponse{Members: EncodeMembers(r), MembersIndex: int64(r.At.Index)}
+	resp := &ledgerv1.ChangeMembersResponse{Members: peer.EncodeMembers(r), MembersIndex: int64(r.At.Index)}
 	if r.Voters() == 2 {
 		resp.Warning = "the group has two voters: each append needs both, so it stops when either does"
 	}

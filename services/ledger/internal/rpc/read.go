@@ -53,6 +53,7 @@ func (s *Ledger) Get(ctx context.Context, req *ledgerv1.GetRequest) (*ledgerv1.G
 	}
 	return &ledgerv1.GetResponse{
 		Entry: r.out[0], CommittedIndex: int64(committed), Generation: s.generation(), MembersIndex: s.membersIndex(),
+		GroupId: s.groupID(),
 	}, nil
 }
 
@@ -70,7 +71,7 @@ func (s *Ledger) GetRange(ctx context.Context, req *ledgerv1.GetRangeRequest) (*
 	}
 	return &ledgerv1.GetRangeResponse{
 		Entries: r.out, NextIndex: int64(r.next), FirstIndex: int64(s.log.First()), CommittedIndex: int64(r.to),
-		Generation: s.generation(), MembersIndex: s.membersIndex(),
+		Generation: s.generation(), MembersIndex: s.membersIndex(), GroupId: s.groupID(),
 	}, nil
 }
 
@@ -94,7 +95,7 @@ func (s *Ledger) Tail(req *ledgerv1.TailRequest, stream grpc.ServerStreamingServ
 			}
 			if err := stream.Send(&ledgerv1.TailResponse{
 				Entries: r.out, NextIndex: int64(r.next), CommittedIndex: int64(r.to),
-				Generation: s.generation(), MembersIndex: s.membersIndex(),
+				Generation: s.generation(), MembersIndex: s.membersIndex(), GroupId: s.groupID(),
 			}); err != nil {
 				return err
 			}

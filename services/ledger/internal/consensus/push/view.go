@@ -26,7 +26,9 @@ type Log interface {
 type View struct {
 	Self        raft.NodeID
 	Term        raft.Term
+	Group       raft.Identity
 	Generation  raft.Generation
+	PeersSum    uint64
 	Key         raft.Key
 	RecordIndex raft.Index   // of the newest record
 	BaseRecord  *raft.Record // in force at the base; nil: that of the configuration
@@ -46,6 +48,7 @@ type View struct {
 func (v *View) send(to *Dispatcher, m raft.Message) {
 	m.From, m.To, m.Term, m.Generation = v.Self, to.ID, v.Term, v.Generation
 	m.FromKey, m.ToKey, m.RecordIndex = v.Key, to.Key, v.RecordIndex
+	m.Group, m.PeersSum = v.Group, v.PeersSum
 	v.Out = append(v.Out, m)
 }
 

@@ -35,7 +35,7 @@ func Suffix(g Generation, changed bool) string {
 // the term last, and is committed up to the given index. Only an operator's explicit order may write it.
 func (h HardState) Recovered(self NodeID, id uint64, last Term, committed Index) HardState {
 	return HardState{
-		Term: max(h.Term, last) + 1, Vote: self, Voter: true, Founding: true,
+		Term: max(h.Term, last) + 1, Vote: self, Voter: true, Founding: true, Group: h.Group,
 		Generation: Generation{Number: h.Generation.Number + 1, ID: id, Parent: h.Generation.ID, Shared: committed},
 	}
 }

@@ -13,7 +13,7 @@ const (
 	AppendAnswer                           // Index: my log equals yours up to it, durably; End, Commit. Refused: Index, LogTerm as in CompareAnswer
 	Commit                                 // an Append without entries; moves only the commit index
 	CommitAnswer                           // as AppendAnswer
-	Heartbeat                              // Round, Sent echo; Floor
+	Heartbeat                              // Round, Sent echo; Floor, Peers
 	HeartbeatAnswer                        // End, Commit, Silence, Floor, Full
 	PreVote                                // Term: the one asked for; Index, LogTerm: the log's end
 	PreVoteAnswer                          // granted: Term as asked for; Refused: the voter's Term
@@ -41,7 +41,10 @@ type Message struct {
 	From, To NodeID
 	Term     Term // of the sender
 
+	Group      Identity   // of the sender
 	Generation Generation // of the sender
+	PeersSum   uint64     // Record.Sum of a voter whose members have never changed; else 0
+	Peers      *Record    // Heartbeat: the members, if they have never changed and the receiver may have no vote
 	// Keys: of a request the sender's own, and the receiver's as the sender's record has it. An answer swaps them.
 	FromKey, ToKey Key
 	RecordIndex    Index   // of the sender's newest record; 0: its members have never changed
@@ -89,6 +92,9 @@ func (t MessageType) Answer() MessageType { return answers[t] }
 
 // IsAnswer says that t answers a request.
 func (t MessageType) IsAnswer() bool { return t != TakeLeadership && answers[t] == 0 }
+
+// FromBlank says that the sender holds nothing and has promised nothing.
+func (m *Message) FromBlank() bool { return m.Learner && m.Term == 0 }
 
 // FromLeader says that only a leader of m.Term sends m.
 func (m *Message) FromLeader() bool {

@@ -35,6 +35,8 @@ const (
 	PurgeUncommitted         // only committed entries may be purged
 	WrongGeneration          // the sender's log has another history
 	Founding                 // a recovered group has no quorum of voters yet
+	WrongGroup               // the sender is of another group of the same name
+	PeersDiffer              // the sender counts with other members
 	NumReasons
 )
 
@@ -44,7 +46,8 @@ var reasonTexts = [...]string{
 	"committed entries differ", "truncation below the commit index", "truncation is out of date", "commit index beyond the end", "too many unsaved bytes",
 	"a leader is alive", "vote is given", "log is older", "node has not caught up yet", "proposal malformed", "too many uncommitted entries",
 	"leadership is being transferred", "target cannot take over now", "too many reads wait", "purge beyond the commit index",
-	"sender is of another generation", "recovered group waits for its members", "?",
+	"sender is of another generation", "recovered group waits for its members", "sender is of another group",
+	"sender counts with other members", "?",
 }
 
 func (r Reason) String() string { return reasonTexts[min(int(r), len(reasonTexts)-1)] }

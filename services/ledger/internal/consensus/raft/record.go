@@ -2,8 +2,12 @@ package raft
 
 import (
 	"fmt"
+	"hash/fnv"
 	"slices"
 )
+
+// MaxMembers bounds a group, so that quorums are counted in fixed arrays.
+const MaxMembers = 15
 
 // Key distinguishes a member from all others that had or will have its id. The members that a group or a generation
 // began with have 0.
@@ -34,6 +38,15 @@ func (r *Record) Member(id NodeID) (m Member, ok bool) {
 		return r.Members[i], true
 	}
 	return Member{}, false
+}
+
+// Sum is the same for records with the same ids, and never 0.
+func (r *Record) Sum() uint64 {
+	h := fnv.New64a()
+	for _, m := range r.Members {
+		_, _ = h.Write(append([]byte(m.ID), 0)) // a hash does not fail
+	}
+	return h.Sum64() | 1
 }
 
 // Voters counts the members that decide.

@@ -53,6 +53,7 @@ type HardState struct {
 	Voter bool   // false on a node that was wiped or added empty, until it has caught up; see doc.go
 
 	Key        Key // under which it has promised all this
+	Group      Identity
 	Generation Generation
 	// Founding: Vote has founded the generation, and leads Term without an election until a quorum has its log. Any
 	// other node does not stand until it knows that this is over.

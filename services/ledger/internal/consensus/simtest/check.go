@@ -34,6 +34,7 @@ type check struct {
 	reads     map[uint64]raft.Index
 	nodes     []view
 	losses    []loss
+	settled   uint64    // the id of the group; 0: none is settled yet
 	kept      raft.Mark // the last entry of the log that this generation was founded on
 }
 

@@ -13,6 +13,8 @@ type disk struct {
 	committed raft.Index
 	floor     raft.Index
 	record    *raft.Record // in force at the base
+	learned   *raft.Record
+	group     int // number of the bootstrap that it descends from; no core sees it
 }
 
 func (d *disk) last() raft.Index { return d.base.Index + raft.Index(len(d.log)) }
@@ -40,7 +42,7 @@ func (d *disk) holds(m raft.Mark) bool {
 
 func (d *disk) start() consensus.Start {
 	s := consensus.Start{HardState: d.hard, Base: d.base, Last: d.last(), Committed: min(d.committed, d.last())}
-	s.Floor, s.Records = d.floor, d.records()
+	s.Floor, s.Records, s.Learned = d.floor, d.records(), d.learned
 	for i, e := range d.log {
 		if i == 0 || d.log[i-1].Term != e.Term {
 			s.Runs = append(s.Runs, raft.Run{First: e.Index, Term: e.Term})
@@ -82,9 +84,20 @@ func (d *disk) keep(last raft.Index) {
 // when the node has crashed between two of them.
 func (n *node) write(r *consensus.Ready) bool {
 	d := &n.disk
+	if r.Learned != nil {
+		n.w.stats.Learned++
+		if d.learned = r.Learned; !n.wrote() {
+			return false
+		}
+	}
 	if h := r.HardState; h != nil {
 		if d.hard.Generation != h.Generation {
 			if d.hard.Generation = h.Generation; !n.wrote() {
+				return false
+			}
+		}
+		if d.hard.Group.ID != h.Group.ID {
+			if d.hard.Group = (raft.Identity{ID: h.Group.ID}); !n.wrote() {
 				return false
 			}
 		}
@@ -108,6 +121,7 @@ func (n *node) write(r *consensus.Ready) bool {
 func (n *node) wrote() bool {
 	n.saved = n.disk
 	n.w.check.vote(n)
+	n.w.check.identity(n)
 	if n.tears && n.w.rng.IntN(2) == 0 {
 		n.tears = false
 		n.w.stats.Tears++
@@ -178,6 +192,7 @@ func (n *node) wipe() {
 	n.w.check.wiped(n)
 	n.disk, n.saved = emptyDisk(), emptyDisk()
 	n.flushed, n.lostAt, n.fullUntil = raft.NoIndex, n.w.now, 0
+	n.choosePeers()
 }
 
 // full says that the disk has no room for entries.

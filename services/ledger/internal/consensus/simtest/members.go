@@ -45,15 +45,11 @@ func (w *world) found(nodes []*node) {
 	}
 }
 
-// configure gives a founder the list of all founders, and a spare only itself.
+// configure gives a node its peers.
 func (n *node) configure(c *consensus.Config) {
-	members := n.w.founders.Members
-	if _, ok := n.w.founders.Member(n.id); !ok {
-		members = []raft.Member{{ID: n.id, Address: string(n.id)}}
-	}
-	c.Addresses = map[raft.NodeID]string{}
-	for _, m := range members {
-		c.Peers, c.Addresses[m.ID] = append(c.Peers, m.ID), m.Address
+	c.Peers, c.Addresses = n.peers, map[raft.NodeID]string{}
+	for _, id := range n.peers {
+		c.Addresses[id] = string(id)
 	}
 	c.Encode = func(*raft.Record) []byte {
 		n.w.nextID++
@@ -167,7 +163,7 @@ func (w *world) order(l, n *node, ch consensus.Change) bool {
 	if err == consensus.ErrIsLeader { //nolint:errorlint // the core wraps nothing
 		w.transferTo(w.nodes[w.rng.IntN(len(w.nodes))], action{})
 	}
-	if err != nil || ch.Kind == consensus.Add && !w.enlist(n, &ch) {
+	if err != nil || ch.Kind == consensus.Add && !w.enlist(l, n, &ch) {
 		return false
 	}
 	r, err := l.core.ChangeMembers(l.ticks(), ch)
@@ -213,14 +209,15 @@ func (c *check) change(l *node, r *raft.Record) {
 	}
 }
 
-func (w *world) enlist(n *node, ch *consensus.Change) bool {
+func (w *world) enlist(l, n *node, ch *consensus.Change) bool {
 	if !n.idle() || !w.isFree(n) {
 		return false
 	}
-	h, ok := n.core.Enlisted(w.generation)
+	h, ok := n.core.Enlisted(l.soft.Group, w.generation)
 	if ok {
-		n.disk.hard, n.saved.hard, ch.Key = h, h, h.Key
-		n.core.Enlist(n.ticks(), h)
+		n.disk.hard, n.disk.group, ch.Key = h, w.group, h.Key
+		n.saved = n.disk
+		n.core.Begin(n.ticks(), h)
 		w.note("%s is enlisted: %+v", n.id, h)
 	}
 	return ok

@@ -2,6 +2,12 @@ package simtest
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
+// packet is a message, and what only the simulation knows of it.
+type packet struct {
+	raft.Message
+	group int // of the sender's disk
+}
+
 // network carries messages, badly.
 type network struct {
 	w     *world
@@ -11,7 +17,7 @@ type network struct {
 	late  int      // of 100
 
 	ballots bool // many votes are held back until somebody has won, some voters crash
-	held    []*raft.Message
+	held    []*packet
 }
 
 func (t *network) init(w *world) {
@@ -42,7 +48,7 @@ func (t *network) cutNode(n int, in, out bool) {
 	}
 }
 
-func (t *network) send(from *node, m *raft.Message) {
+func (t *network) send(from *node, m *packet) {
 	to := from.w.node(m.To)
 	if to == nil {
 		t.w.fail("%s sends to %q", from.id, m.To)

@@ -27,8 +27,10 @@ type node struct {
 	ready       consensus.Ready
 	busy        bool // a Ready is being done
 	paused      bool
-	banned      bool // it is not started
-	inbox       []*raft.Message
+	banned      bool          // it is not started
+	old         bool          // it runs a release that knows no identity
+	peers       []raft.NodeID // of its configuration
+	inbox       []*packet
 	tickDue     bool
 
 	clockBase, clockAt int64
@@ -47,9 +49,6 @@ type node struct {
 func newNode(w *world, i int) *node {
 	n := &node{w: w, index: i, id: raft.NodeID(fmt.Sprintf("n%d", i)), rate: 1, clockBase: w.rng.Int64N(1 << 30)}
 	n.saved, n.lostAt = emptyDisk(), -notice
-	if i < w.opts.Nodes {
-		n.saved.hard = raft.Bootstrap()
-	}
 	n.skew()
 	return n
 }
@@ -91,6 +90,10 @@ func (n *node) start() {
 	if n.up || n.banned || n.w.failed != "" {
 		return
 	}
+	if n.old && n.w.rng.IntN(2) == 0 {
+		n.w.stats.Upgrades++
+		n.old, n.saved.hard.Group = false, raft.Identity{}
+	}
 	n.disk, n.flushed = n.saved, n.saved.last()
 	n.incarnation++
 	core, err := consensus.New(n.config(), n.disk.start(), &n.disk, n.ticks())
@@ -115,7 +118,7 @@ func (n *node) scheduleTick() {
 	})
 }
 
-func (n *node) receive(m *raft.Message) {
+func (n *node) receive(m *packet) {
 	if n.up && len(n.inbox) < maxInbox {
 		n.inbox = append(n.inbox, m)
 		n.pump()
@@ -149,17 +152,25 @@ func (n *node) pump() {
 }
 
 // step hands a message to the core, unless it would need room that the disk does not have.
-func (n *node) step(m *raft.Message) {
+func (n *node) step(p *packet) {
+	m := p.Message
 	if n.w.opts.Trace {
-		n.w.note("%s <- %s", n.id, show(*m))
+		n.w.note("%s <- %s", n.id, show(m))
+	}
+	if n.old {
+		forOldRelease(&m)
 	}
 	n.core.SetFull(n.full())
 	if n.full() && (len(m.Entries) > 0 || m.Type == raft.TakeLeadership) {
 		return
 	}
-	if why := n.core.Step(n.ticks(), *m); why != raft.OK {
+	blank := n.disk.blank() && n.core.Status().Blank
+	if why := n.core.Step(n.ticks(), m); why != raft.OK {
 		n.w.note("%s refuses %v from %s: %v", n.id, m.Type, m.From, why)
 		n.w.stats.Refused++
+	}
+	if blank && !n.core.Status().Blank {
+		n.disk.group = p.group
 	}
 }
 
@@ -211,7 +222,13 @@ func (n *node) send(m raft.Message) {
 	if n.w.opts.Trace {
 		n.w.note("%s -> %s", n.id, show(m))
 	}
-	n.w.net.send(n, &m)
+	if n.old {
+		forOldRelease(&m)
+	}
+	if !m.Group.Settled && !m.FromBlank() {
+		n.w.unsettledAt = n.w.now
+	}
+	n.w.net.send(n, &packet{m, n.disk.group})
 }
 
 // synced ends a Ready: all of it is durable, so promises leave and the commit index is published.

@@ -19,6 +19,10 @@ const (
 	Recoveries
 	// Changes adds, promotes and removes members, with two spare nodes. It recovers less often.
 	Changes
+	// Successors wipes all members and bootstraps a new group of the same name. Removed nodes keep their disks.
+	Successors
+	// Bootstraps wipes only the founders before it does so. The members that were added go on.
+	Bootstraps
 )
 
 // operate does what is due at one node, now and again.
@@ -29,6 +33,9 @@ func (w *world) operate() {
 	}
 	if w.opts.Operator >= Changes && !w.calm {
 		w.changeMembers(n)
+	}
+	if w.opts.Operator >= Successors && !w.calm && len(w.check.records) > 1 && w.rng.IntN(60) == 0 {
+		w.beginAnew()
 	}
 	if n.current() && n.up && !n.paused && !n.busy {
 		switch dice := w.rng.IntN(24); {
@@ -108,6 +115,7 @@ func (w *world) withoutMinority() {
 		progress := func() bool { top := w.check.top(); return top.Index > before.Index+64 }
 		w.playUntil(w.now+healTime, progress)
 		if w.failed == "" && !progress() {
+			w.stalled = true
 			w.fail("a majority makes no progress in %d ticks:%s", healTime, w.describe())
 		}
 	}

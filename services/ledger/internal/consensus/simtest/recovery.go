@@ -2,9 +2,11 @@ package simtest
 
 import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
-// current says that the node is of the newest generation. Nothing is promised about the others, but they must do that
-// generation no harm.
-func (n *node) current() bool { return n.disk.hard.Generation == n.w.generation }
+// current says that the node is of the newest group and generation. Nothing is promised about the others, but they
+// must do that one no harm.
+func (n *node) current() bool {
+	return n.disk.group == n.w.group && n.disk.hard.Generation == n.w.generation
+}
 
 // recoverOrWipe seldom founds a generation on the node, and sooner or later wipes one that was left out.
 func (w *world) recoverOrWipe(n *node) {
@@ -12,10 +14,14 @@ func (w *world) recoverOrWipe(n *node) {
 	if w.opts.Operator >= Changes {
 		rarity = 600
 	}
+	patience := 6
+	if n.disk.group != w.group {
+		patience = 24
+	}
 	switch {
 	case n.current() && n.saved.last() != raft.NoIndex && !w.calm && w.rng.IntN(rarity) == 0:
 		w.recover(n)
-	case !n.current() && !n.disk.blank() && (w.calm || w.rng.IntN(6) == 0):
+	case !n.current() && !n.disk.blank() && (w.calm || w.rng.IntN(patience) == 0):
 		n.wipe()
 		w.after(w.rng.Int64N(electMin), n.start)
 	}
@@ -28,9 +34,10 @@ func (w *world) recover(n *node) {
 	shared := max(d.committed, d.base.Index)
 	w.stats.Recoveries++
 	d.hard = d.hard.Recovered(n.id, uint64(w.now), d.end().Term, shared)
-	d.record = nil
+	d.record, d.learned = nil, nil
 	n.disk = *d
 	w.refound(n)
+	n.peers = w.founderIDs()
 	w.generation, w.ordered = d.hard.Generation, d.floor
 	w.note("%s is recovered: %+v end %v", n.id, d.hard, d.end())
 
@@ -54,8 +61,8 @@ func (w *world) recover(n *node) {
 	}
 }
 
-// refound gives the new generation the survivor and the first others as members. Empty nodes are started with that
-// configuration now, the others when they are wiped.
+// refound gives the new generation the survivor and the first others as members. Only the survivor's configuration
+// says so.
 func (w *world) refound(survivor *node) {
 	if w.opts.Operator < Changes {
 		return
@@ -67,10 +74,4 @@ func (w *world) refound(survivor *node) {
 		}
 	}
 	w.found(founders)
-	for _, n := range w.nodes {
-		if n.disk.last() == raft.NoIndex {
-			n.crash(0)
-			w.after(1, n.start)
-		}
-	}
 }

@@ -41,7 +41,7 @@ func (w *world) ambush(n *node, a action) {
 	w.net.heal()
 	w.net.usual()
 	w.quiet = w.now + 3*electMax // who has missed entries would not be elected
-	if w.uneven { // a node with the longer timeouts has the longer lease, and is hardly ever elected
+	if w.uneven {                // a node with the longer timeouts has the longer lease, and is hardly ever elected
 		w.transferTo(w.nodes[1], action{})
 	}
 	w.after(24, func() { w.ambushFrom(cmp.Or(w.leader(), l), n, a) })

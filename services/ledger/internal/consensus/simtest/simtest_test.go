@@ -39,7 +39,8 @@ func TestSimulation(t *testing.T) {
 			}
 			t.Logf("%d seeds: %+v", *seeds, sum)
 			if least := min(sum.Leaders, sum.Commits, sum.Reads, sum.Crashes, sum.Wipes, sum.Rejoins, sum.Truncations, sum.Resets, sum.Transfers,
-				sum.DiskErrors, sum.Repeated, sum.Tears, sum.PowerLosses, sum.FullDisks); *seeds >= 50 && least == 0 {
+				sum.DiskErrors, sum.Repeated, sum.Tears, sum.PowerLosses, sum.FullDisks,
+				sum.Upgrades, sum.Learned); *seeds >= 50 && least == 0 {
 				t.Errorf("something was never exercised: %+v", sum)
 			}
 		})
@@ -61,15 +62,16 @@ func TestSimulationWithRecoveries(t *testing.T) {
 	}
 }
 
-// TestSimulationWithChanges plays as many.
+// TestSimulationWithChanges plays as many. Half of them go on to a new group, once the members have changed.
 func TestSimulationWithChanges(t *testing.T) {
-	if sum := play(t, simtest.Changes); min(sum.Changes, sum.Recoveries, sum.Purges, sum.Resets, sum.Minorities) == 0 {
+	sum := play(t, simtest.Changes, simtest.Successors, simtest.Changes, simtest.Bootstraps)
+	if min(sum.Changes, sum.Recoveries, sum.Purges, sum.Resets, sum.Minorities, sum.Bootstraps) == 0 {
 		t.Errorf("something was never exercised: %+v", sum)
 	}
 }
 
-// play plays seeds with an operator, on 3 and 5 nodes in turn.
-func play(t *testing.T, operator simtest.Operator) (sum simtest.Stats) {
+// play plays seeds with the operators in turn, each on 3 and 5 nodes.
+func play(t *testing.T, operators ...simtest.Operator) (sum simtest.Stats) {
 	t.Helper()
 	if *seed != 0 {
 		t.Skip("-sim.seed names one seed, which TestReplay plays")
@@ -79,6 +81,7 @@ func play(t *testing.T, operator simtest.Operator) (sum simtest.Stats) {
 		count = min(count, 25)
 	}
 	for s := *first; s < *first+count; s++ {
+		operator := operators[s/2%uint64(len(operators))]
 		f, stats := simtest.Run(simtest.Options{Seed: s, Nodes: 3 + 2*int(s%2), Operator: operator})
 		if f != nil {
 			t.Fatalf("seed %d: %v", s, simtest.Minimise(f, 200))

@@ -31,9 +31,9 @@ func (o Options) size() int {
 type Stats struct {
 	Steps, Leaders, Commits, Reads, Crashes, Wipes, Rejoins, Truncations, Resets, Transfers, DiskErrors, Repeated, Refused int
 
-	Tears, PowerLosses, FullDisks int
+	Tears, PowerLosses, FullDisks, Upgrades, Learned int
 
-	Purges, Floors, Minorities, Recoveries, Changes int // with an Operator
+	Purges, Floors, Minorities, Recoveries, Changes, Bootstraps int // with an Operator
 }
 
 // Add sums up.
@@ -55,6 +55,9 @@ func (s *Stats) Add(o Stats) {
 		{&s.Tears, &o.Tears},
 		{&s.PowerLosses, &o.PowerLosses},
 		{&s.FullDisks, &o.FullDisks},
+		{&s.Upgrades, &o.Upgrades},
+		{&s.Learned, &o.Learned},
+		{&s.Bootstraps, &o.Bootstraps},
 		{&s.Purges, &o.Purges},
 		{&s.Floors, &o.Floors},
 		{&s.Minorities, &o.Minorities},
@@ -111,28 +114,31 @@ func (a *agenda) pop() event {
 }
 
 type world struct {
-	opts   Options
-	rng    *rand.Rand
-	now    int64
-	seq    int
-	agenda agenda
-	nodes  []*node
-	net    network
-	check  check
-	stats  Stats
-	trace  []string
-	failed string
-	calm   bool  // faults are over
-	quiet  int64 // until then no client writes
-	nextID uint64
-	async  bool // entries are acknowledged from the page cache
-	prefer bool // priorities are set
-	uneven bool // every other node waits longer before it stands for election, and promises so
+	opts    Options
+	rng     *rand.Rand
+	now     int64
+	seq     int
+	agenda  agenda
+	nodes   []*node
+	net     network
+	check   check
+	stats   Stats
+	trace   []string
+	failed  string
+	stalled bool  // the failure is that the group does not go on
+	calm    bool  // faults are over
+	quiet   int64 // until then no client writes
+	nextID  uint64
+	async   bool // entries are acknowledged from the page cache
+	prefer  bool // priorities are set
+	uneven  bool // every other node waits longer before it stands for election, and promises so
 
-	generation raft.Generation // the newest
-	founders   *raft.Record    // the members of its configuration
-	healedAt   int64
-	ordered    raft.Index // highest floor that a node has accepted from the operator
+	group       int             // counts the bootstraps
+	unsettledAt int64           // when a node with promises last sent a message without a settled id
+	generation  raft.Generation // the newest
+	founders    *raft.Record    // the members of its configuration
+	healedAt    int64
+	ordered     raft.Index // highest floor that a node has accepted from the operator
 }
 
 // Run plays one seed. The result is nil when nothing was found.
@@ -142,16 +148,8 @@ func Run(o Options) (*Failure, Stats) {
 	w.prefer = w.rng.IntN(4) == 0
 	w.uneven = w.rng.IntN(4) == 0
 	w.async = w.rng.IntN(4) == 0
-	w.check.init(w)
 	w.net.init(w)
-	for i := range o.size() {
-		w.nodes = append(w.nodes, newNode(w, i))
-	}
-	w.found(w.nodes[:o.Nodes])
-	for _, n := range w.nodes {
-		n.start()
-		n.scheduleTick()
-	}
+	w.begin()
 	for i, a := range plan {
 		if o.Keep == nil || slices.Contains(o.Keep, i) {
 			w.at(a.at, func() { w.perform(i, a) })
@@ -169,6 +167,7 @@ func Run(o Options) (*Failure, Stats) {
 		w.heal()
 		w.playUntil(w.healedAt+healTime, w.agreed)
 		if w.failed == "" && !w.agreed() {
+			w.stalled = true
 			w.fail("the group does not agree %d ticks after all faults ended:%s", healTime, w.describe())
 		}
 	}
@@ -178,7 +177,32 @@ func Run(o Options) (*Failure, Stats) {
 	if w.failed == "" {
 		return nil, w.stats
 	}
-	return &Failure{opts: o, Reason: w.failed, Step: w.stats.Steps, Time: w.now, plan: plan, trace: w.trace}, w.stats
+	return &Failure{
+		opts: o, Reason: w.failed, Stalled: w.stalled, Step: w.stats.Steps, Time: w.now,
+		plan: plan, trace: w.trace,
+	}, w.stats
+}
+
+// begin starts the first group. Some get their id from the bootstrap, some from their leader, and some after an upgrade.
+func (w *world) begin() {
+	const withID, withoutID, oldRelease = 0, 1, 2
+	how := w.rng.IntN(oldRelease + 1)
+	if how == oldRelease && w.opts.Operator >= Changes { // a core that is alone would settle an id
+		how = withoutID
+	}
+	for i := range w.opts.size() {
+		w.nodes = append(w.nodes, newNode(w, i))
+	}
+	w.found(w.nodes[:w.opts.Nodes])
+	for _, n := range w.nodes {
+		n.old = how == oldRelease
+		n.choosePeers()
+	}
+	w.bootstrap(how == withID)
+	for _, n := range w.nodes {
+		n.start()
+		n.scheduleTick()
+	}
 }
 
 func (w *world) playUntil(end int64, done func() bool) {
@@ -242,6 +266,9 @@ func (w *world) leader() *node {
 // heal ends all faults.
 func (w *world) heal() {
 	w.note("all faults end")
+	if !w.calm {
+		w.after(0, w.wipeMisled)
+	}
 	w.calm, w.healedAt = true, max(w.now, faultyTime)
 	w.net.heal()
 	for _, n := range w.nodes {
@@ -251,7 +278,7 @@ func (w *world) heal() {
 	}
 }
 
-// agreed says that all nodes vote, hold the same and have committed it, some of it in the calm.
+// agreed says that all nodes vote, have an id, hold the same and have committed it, some of it in the calm.
 func (w *world) agreed() bool {
 	l := w.leader()
 	if !w.calm || l == nil || w.now < w.healedAt+healTime/8 {
@@ -261,6 +288,7 @@ func (w *world) agreed() bool {
 	for _, n := range w.members() {
 		t := n.core.Status()
 		if !n.up || !n.current() || !t.Voter || t.Leader != l.id || t.Term != s.Term ||
+			!t.Group.Settled && !w.hasOldRelease() ||
 			t.Committed < s.Committed-64 || t.Committed < w.check.published(l) {
 			return false
 		}

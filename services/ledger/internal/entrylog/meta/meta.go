@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,9 +16,10 @@ import (
 
 // Names below the folder of a node.
 const (
-	Dir      = "tandem"
-	hardFile = Dir + "/hard"
-	LogFile  = Dir + "/log"
+	Dir       = "tandem"
+	hardFile  = Dir + "/hard"
+	groupFile = Dir + "/group"
+	LogFile   = Dir + "/log"
 )
 
 type hardJSON struct {
@@ -27,6 +29,13 @@ type hardJSON struct {
 
 	Founding bool     `json:"founding,omitempty"`
 	Key      raft.Key `json:"key,string,omitempty"`
+	Group    uint64   `json:"group,string,omitempty"` // the id, once it is settled
+}
+
+// groupJSON has the id of the group, settled or not. An older release leaves this file alone and drops the id from
+// tandem/hard, so a folder that it has used still fits its group, whether that has kept the id or not.
+type groupJSON struct {
+	ID uint64 `json:"id,string"`
 }
 
 // Remedy is what to do about a broken file.
@@ -72,6 +81,9 @@ type Log struct {
 	// Records are the one in force at Base and those after it. Each is saved before its entry is written, so one whose
 	// entry the log does not have is void.
 	Records []Record `json:"records,omitempty"`
+	// Learned are the addresses of the members that the group began with, where a leader has named others than the
+	// configuration. Owner.Members are their ids.
+	Learned map[raft.NodeID]string `json:"learned,omitempty"`
 }
 
 // Record is a copy of an entry that lists the members.
@@ -106,14 +118,28 @@ func ReadHard(fsys vfs.FS, root string) (h raft.HardState, ok bool, err error) {
 	if err == nil && ok && (j.Term < 0 || j.Vote != "" && !j.Voter || j.Founding && j.Vote == "") {
 		err = broken(hardFile).With("term", j.Term)
 	}
-	return raft.HardState{Term: j.Term, Vote: j.Vote, Voter: j.Voter, Founding: j.Founding, Key: j.Key}, ok, err
+	var g groupJSON
+	if err == nil {
+		_, err = read(fsys, root, groupFile, &g)
+	}
+	h = raft.HardState{Term: j.Term, Vote: j.Vote, Voter: j.Voter, Founding: j.Founding, Key: j.Key}
+	h.Group = raft.Identity{ID: cmp.Or(j.Group, g.ID), Settled: j.Group != 0}
+	return h, ok, err
 }
 
-// WriteHard replaces what the node has promised, but for its generation; it is durable on return.
+// WriteHard replaces what the node has promised, but for its generation and an id that is not settled; it is durable
+// on return.
 func WriteHard(fsys vfs.FS, root string, h raft.HardState) error {
-	return write(fsys, root, hardFile, hardJSON{
-		Term: h.Term, Vote: h.Vote, Voter: h.Voter, Founding: h.Founding, Key: h.Key,
-	})
+	j := hardJSON{Term: h.Term, Vote: h.Vote, Voter: h.Voter, Founding: h.Founding, Key: h.Key}
+	if h.Group.Settled {
+		j.Group = h.Group.ID
+	}
+	return write(fsys, root, hardFile, j)
+}
+
+// WriteGroup replaces the id of the group; it is durable on return.
+func WriteGroup(fsys vfs.FS, root string, id uint64) error {
+	return write(fsys, root, groupFile, groupJSON{id})
 }
 
 // ReadLog returns what is known of the log; ok is false when there is no such file.

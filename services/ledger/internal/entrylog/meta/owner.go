@@ -24,18 +24,18 @@ var ErrOwner = errdefs.New(errdefs.FailedPrecondition, "FOLDER_OF_ANOTHER", "the
 func ReadLogOf(fsys vfs.FS, root string, o *Owner) (Log, bool, error) {
 	l, ok, err := ReadLog(fsys, root)
 	if err == nil && o != nil && l.Owner != nil {
-		err = l.Owner.differs(o, l.Changed)
+		err = l.Owner.differs(o, l.Changed || l.Learned != nil)
 	}
 	return l, ok, err
 }
 
-func (o *Owner) differs(is *Owner, changed bool) error {
+func (o *Owner) differs(is *Owner, anyPeers bool) error {
 	switch {
 	case o.Group != is.Group:
 		return ErrOwner.WithField("group").With("folder", o.Group).With("config", is.Group)
 	case o.Self != is.Self:
 		return ErrOwner.WithField("selfId").With("folder", o.Self).With("config", is.Self)
-	case !changed && !slices.Equal(o.Members, is.Members):
+	case !anyPeers && !slices.Equal(o.Members, is.Members):
 		return ErrOwner.WithField("peers").With("folder", o.Members).With("config", is.Members)
 	}
 	return nil
