@@ -91,12 +91,14 @@ type Transferred = ledgerv1.TransferLeadershipResponse
 func (c *Client) Transfer(ctx context.Context, target string) (*Transferred, error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
-	n, err := c.nodes.Find(ctx)
+	n, err := c.leaderFor(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	for hop := 0; ; hop++ {
-		resp, err := n.Election.TransferLeadership(ctx, &ledgerv1.TransferLeadershipRequest{Target: target})
+		resp, err := n.Election.TransferLeadership(ctx, &ledgerv1.TransferLeadershipRequest{
+			Target: target, Group: c.nodes.Ref(),
+		})
 		if err == nil {
 			return resp, nil
 		}
@@ -109,4 +111,20 @@ func (c *Client) Transfer(ctx context.Context, target string) (*Transferred, err
 			return nil, err
 		}
 	}
+}
+
+// leaderFor finds the leader for an order, after making sure of the group; see group.Set.Confirm for most.
+func (c *Client) leaderFor(ctx context.Context, most bool) (*group.Node, error) {
+	unsure := c.nodes.Confirm(ctx, most)
+	if errors.Is(unsure, ErrGroupUnclear) {
+		return nil, unsure
+	}
+	n, err := c.nodes.Find(ctx) // its error says why no node has shown the group
+	if err == nil && unsure != nil {
+		err = c.nodes.Confirm(ctx, most)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return n, nil
 }

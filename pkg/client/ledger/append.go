@@ -107,7 +107,9 @@ func (a *Appender) append(ctx context.Context, body []byte) (*Result, error) {
 	}
 	var result *Result
 	t.f = func(ctx context.Context, n *group.Node, key *ledgerv1.IdempotenceKey, opt grpc.CallOption) (int64, error) {
-		resp, err := n.Ledger.Append(ctx, &ledgerv1.AppendRequest{Body: body, Channel: a.o.Channel, Key: key}, opt)
+		resp, err := n.Ledger.Append(ctx, &ledgerv1.AppendRequest{
+			Body: body, Channel: a.o.Channel, Key: key, GroupId: a.c.nodes.ID(),
+		}, opt)
 		result = resp
 		return resp.GetCommittedIndex(), err
 	}
@@ -127,7 +129,9 @@ func (a *Appender) AppendBatch(ctx context.Context, bodies [][]byte) (*BatchResu
 	var result *BatchResult
 	t := &try{a: a, began: time.Now()}
 	t.f = func(ctx context.Context, n *group.Node, key *ledgerv1.IdempotenceKey, opt grpc.CallOption) (int64, error) {
-		resp, err := n.Ledger.AppendBatch(ctx, &ledgerv1.AppendBatchRequest{Bodies: bodies, Channel: a.o.Channel, Key: key}, opt)
+		resp, err := n.Ledger.AppendBatch(ctx, &ledgerv1.AppendBatchRequest{
+			Bodies: bodies, Channel: a.o.Channel, Key: key, GroupId: a.c.nodes.ID(),
+		}, opt)
 		if err == nil && len(resp.GetIndexes()) != len(bodies) {
 			return -1, errdefs.Newf(errdefs.Unknown, "", "%d indexes for %d entries", len(resp.GetIndexes()), len(bodies))
 		}

@@ -32,6 +32,10 @@ var (
 	// ErrOldGeneration: the node was left out of a recovery of the group, which this client has seen. Its answer was
 	// not used.
 	ErrOldGeneration = group.ErrOldGeneration
+	// ErrWrongGroup: the node is of another group than the client. It has changed nothing, and its answer was not used.
+	ErrWrongGroup = group.ErrWrongGroup
+	// ErrGroupUnclear: the addresses do not show which group an order is meant for. Nothing was changed.
+	ErrGroupUnclear = group.ErrGroupUnclear
 	// ErrGenerationChanged ends a Tail: the group was recovered, and entries that were read may be others now.
 	// `shared`, if it is given, is the last index that is known to be unchanged.
 	ErrGenerationChanged = errdefs.New(errdefs.FailedPrecondition, "GENERATION_CHANGED",
@@ -53,7 +57,7 @@ func needsNewIndex(err error) bool { return errors.Is(err, ErrWindowPassed) || g
 // judge is attempt.Judge with the ledger's words: an append goes on to another node where this one does not lead.
 func judge(err error, left bool) attempt.Verdict {
 	switch reason := errdefs.ReasonOf(err); reason {
-	case ErrNotLeader.Reason, ErrNoLeader.Reason:
+	case ErrNotLeader.Reason, ErrNoLeader.Reason, ErrWrongGroup.Reason:
 		return attempt.TryAgain
 	case ErrAppendUnknown.Reason:
 		return attempt.Unknown

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -43,6 +44,7 @@ var (
 func (c *Client) Members(ctx context.Context) (list *Members, err error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
+	c.nodes.Choose(ctx)
 	err = c.atLeader(ctx, func(n *group.Node) (err error) {
 		try, cancel := context.WithTimeout(ctx, c.o.TryTimeout)
 		defer cancel()
@@ -57,9 +59,21 @@ func (c *Client) Members(ctx context.Context) (list *Members, err error) {
 func (c *Client) ChangeMembers(ctx context.Context, change *Change) (done *Changed, err error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
+	if err := c.nodes.Confirm(ctx, false); errors.Is(err, ErrGroupUnclear) {
+		return nil, err
+	}
 	maybe := false // an earlier try may have come through
 	err = c.atLeader(ctx, func(n *group.Node) (err error) {
-		done, err = n.Admin.ChangeMembers(ctx, change)
+		if c.nodes.Ref() == nil { // no node had answered
+			if err := c.nodes.Confirm(ctx, false); err != nil {
+				return err
+			}
+		}
+		named := &Change{
+			Kind: change.GetKind(), Id: change.GetId(), Address: change.GetAddress(), MembersIndex: change.GetMembersIndex(),
+			Group: cmp.Or(change.GetGroup(), c.nodes.Ref()),
+		}
+		done, err = n.Admin.ChangeMembers(ctx, named)
 		err = nodes.Explain(err, n.Addr)
 		maybe = maybe || err != nil && judge(err, true) == attempt.Unknown
 		return err
@@ -114,7 +128,8 @@ func (c *Client) atLeader(ctx context.Context, f func(*group.Node) error) error 
 		switch err = nodes.Explain(f(n), n.Addr); {
 		case errdefs.ClassOf(err) == errdefs.Unimplemented:
 			return ErrOldRelease.With("address", n.Addr)
-		case err == nil, errors.Is(err, ErrMembersChanged), judge(err, true) == attempt.NotStored:
+		case err == nil, errors.Is(err, ErrMembersChanged), errors.Is(err, ErrGroupUnclear),
+			judge(err, true) == attempt.NotStored:
 			return err
 		}
 		n, err = retry.Next(ctx, n, err)

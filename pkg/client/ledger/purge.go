@@ -18,17 +18,18 @@ type Purged = ledgerv1.PurgeResponse
 
 // Purge makes all members remove their entries before the given index, which is at most the commit index + 1. It cannot
 // be undone, and may be repeated. The leader decides; without one, any node that knows the entries to be committed
-// does. Members that are down purge when they are back, those of a release without purges never.
+// does. Members that are down purge when they are back, those of a release without purges never. ErrGroupUnclear: the
+// addresses show several groups, or most of them are neither answered by the group nor named by it.
 func (c *Client) Purge(ctx context.Context, before int64) (*Purged, error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
 	var done *Purged
-	leader, err := c.nodes.Find(ctx)
-	if nodes.IsWrongService(err) {
+	leader, err := c.leaderFor(ctx, true)
+	if nodes.IsWrongService(err) || errors.Is(err, ErrGroupUnclear) || err != nil && c.nodes.Ref() == nil {
 		return nil, err
 	}
 	if err == nil {
-		if done, err = purgeAt(ctx, leader, before); err != nil {
+		if done, err = c.purgeAt(ctx, leader, before); err != nil {
 			return nil, err
 		}
 	}
@@ -36,7 +37,10 @@ func (c *Client) Purge(ctx context.Context, before int64) (*Purged, error) {
 	others := c.others(leader)
 	answers, errs := make([]*Purged, len(others)), make([]error, len(others))
 	c.each(ctx, others, func(ctx context.Context, i int, n *group.Node) {
-		answers[i], errs[i] = purgeAt(ctx, n, before)
+		// A node of an older release would purge for any group.
+		if errs[i] = c.nodes.AskMember(ctx, n.Addr).Err; errs[i] == nil {
+			answers[i], errs[i] = c.purgeAt(ctx, n, before)
+		}
 	})
 	if done != nil {
 		return done, nil
@@ -52,8 +56,8 @@ func (c *Client) Purge(ctx context.Context, before int64) (*Purged, error) {
 	return nil, err
 }
 
-func purgeAt(ctx context.Context, n *group.Node, before int64) (*Purged, error) {
-	resp, err := n.Admin.Purge(ctx, &ledgerv1.PurgeRequest{Before: before})
+func (c *Client) purgeAt(ctx context.Context, n *group.Node, before int64) (*Purged, error) {
+	resp, err := n.Admin.Purge(ctx, &ledgerv1.PurgeRequest{Before: before, Group: c.nodes.Ref()})
 	if errdefs.ClassOf(err) == errdefs.Unimplemented {
 		return nil, ErrOldRelease.With("address", n.Addr)
 	}

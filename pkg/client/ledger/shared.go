@@ -62,6 +62,7 @@ func (s *sharedStream) LeastTime() time.Duration { return 0 }
 func (s *sharedStream) Encode(bodies [][]byte) (any, error) {
 	req := &ledgerv1.AppendStreamRequest{
 		Sequence: s.next, Bodies: bodies, Channel: s.channel, ClientId: s.id, AfterIndex: s.c.committed.Load(),
+		GroupId: s.c.nodes.ID(),
 	}
 	encoded := new(grpc.PreparedMsg)
 	if err := encoded.Encode(s.stream, req); err != nil {

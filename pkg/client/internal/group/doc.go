@@ -7,7 +7,8 @@
 //	guess ──accepted──▶ leader ──NOT_LEADER──▶ the address that it names
 //	                           ──no answer──▶ survey ─▶ a leader, or one that they name ─▶ ErrNoLeader
 //
-// Once a node has shown a generation, answers of older ones are errors: see Generations.
+// Once a node has shown a generation, answers of older ones are errors: see Generations. So are answers of
+// another group, once the client has chosen the one that most of its addresses show.
 //
 // What this package does not do: it makes no append and does not know what a failure means for one.
 package group

@@ -17,7 +17,8 @@ import (
 // ErrOldGeneration replaces the answer of a member that was left out of a recovery.
 var ErrOldGeneration = errdefs.New(errdefs.Unavailable, "OLD_GENERATION",
 	"the node is of a generation before the group's last recovery").
-	WithRemedy("stop that node and start it empty; if the whole group was begun anew, restart this program")
+	WithRemedy("stop that node, and see `ledger recover -h` before it starts empty; " +
+		"if the whole group was begun anew, restart this program")
 
 // Generations knows the newest generation of a group that any node has shown.
 type Generations struct {
@@ -88,16 +89,22 @@ func IsOldIndex(err error) bool {
 	return e != nil && e.Class == errdefs.InvalidArgument && e.Field == afterIndex && e.Meta["generation"] != ""
 }
 
-// checkedConn passes on only answers of the newest generation, and learns of new members from them.
+// checkedConn passes on only answers of the client's group and its newest generation, and learns of new members from
+// them.
 type checkedConn struct {
-	conn        grpc.ClientConnInterface
-	generations *Generations
-	members     *members
+	conn grpc.ClientConnInterface
+	addr string
+	set  *Set
 }
 
 func (c checkedConn) judge(ctx context.Context, reply any, err error) error {
-	if err = c.generations.judge(reply, err); err == nil {
-		c.members.note(ctx, c.conn, reply)
+	if r, ok := reply.(interface{ GetGroupId() uint64 }); ok && err == nil && r.GetGroupId() != 0 {
+		if err := c.set.admit(ctx, c.addr, r.GetGroupId()); err != nil {
+			return err
+		}
+	}
+	if err = c.set.Generations.judge(reply, err); err == nil {
+		c.set.members.note(ctx, c.conn, reply)
 	}
 	return err
 }

@@ -31,6 +31,7 @@ type Set struct {
 	*nodes.Set[*Node, *ledgerv1.StatusResponse]
 	Generations *Generations
 	members     *members
+	identity    *identity
 }
 
 // Node is a connection to one member.
@@ -47,12 +48,16 @@ type reply = nodes.Reply[*Node, *ledgerv1.StatusResponse]
 // New makes a set of at least one address; connections are made when they are first needed. With fixed it learns of
 // no new members. For forget see Generations.
 func New(addresses []string, fixed bool, dialer *grpcx.Dialer, forget func()) (Set, error) {
-	generations, known := &Generations{Forget: forget}, &members{seeds: slices.Clone(addresses), fixed: fixed}
-	set, err := nodes.New(addresses, dialer, nodes.Kind[*Node, *ledgerv1.StatusResponse]{
+	s := Set{
+		Generations: &Generations{Forget: forget}, members: &members{seeds: slices.Clone(addresses), fixed: fixed},
+		identity: &identity{},
+	}
+	var err error
+	s.Set, err = nodes.New(addresses, dialer, nodes.Kind[*Node, *ledgerv1.StatusResponse]{
 		Example: "node, such as 127.0.0.1:20911", Timeout: surveyTimeout,
 		New: func(addr string, conn *grpc.ClientConn) *Node {
 			return &Node{
-				Addr: addr, Ledger: ledgerv1.NewLedgerServiceClient(checkedConn{conn, generations, known}),
+				Addr: addr, Ledger: ledgerv1.NewLedgerServiceClient(checkedConn{conn, addr, &s}),
 				Admin: ledgerv1.NewLedgerAdminServiceClient(conn), Election: ledgerv1.NewElectionServiceClient(conn),
 			}
 		},
@@ -60,25 +65,31 @@ func New(addresses []string, fixed bool, dialer *grpcx.Dialer, forget func()) (S
 			return n.Admin.Status(ctx, &ledgerv1.StatusRequest{})
 		},
 	})
-	return Set{set, generations, known}, err
+	return s, err
+}
+
+// asked returns all known addresses, that of the node that got the last appends, and the given ones.
+func (s Set) asked(more ...string) []string {
+	all := s.Candidates()
+	for _, addr := range slices.Concat(s.Known(), more) {
+		if !slices.Contains(all, addr) {
+			all = append(all, addr)
+		}
+	}
+	return all
 }
 
 // Find asks all addresses, and the node that got the last appends, who leads, and notes it. Once a majority has answered, and
 // the leader among these is of the newest term, it does not wait for the others.
 func (s Set) Find(ctx context.Context) (*Node, error) {
-	asked := s.Candidates()
-	for _, addr := range s.Known() {
-		if !slices.Contains(asked, addr) {
-			asked = append(asked, addr)
-		}
-	}
+	asked := s.asked()
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
 	answers := make(chan reply, len(asked))
 	for _, addr := range asked {
-		all.Go(func() { answers <- s.Ask(ctx, addr) })
+		all.Go(func() { answers <- s.AskMember(ctx, addr) })
 	}
 	var got []reply
 	for range asked {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 )
 
@@ -29,6 +30,25 @@ func TestLedgerPurge(t *testing.T) {
 		r := ledgerCtl(t, g, tc.stdin, strings.Fields(tc.args)...)
 		if r.code != tc.code || !strings.Contains(r.out+r.err, tc.says) {
 			t.Errorf("%s: %+v", tc.args, r)
+		}
+	}
+}
+
+// TestLedgerOfTwoGroups: orders are refused, and status says why.
+func TestLedgerOfTwoGroups(t *testing.T) {
+	g := clienttest.StartLedger(t, 3)
+	ledgerCtl(t, g, "", "append", "--count", "5", "--number", "x")
+	g.OnStatus(func(n *clienttest.LedgerNode, st *ledgerv1.StatusResponse) {
+		st.GroupId, st.GroupIdSettled = new(uint64(7)), true
+		if n == g.Nodes[0] {
+			st.GroupId = new(uint64(9))
+		}
+	})
+	for args, says := range map[string]string{
+		"purge --before 3 -y": "several groups", "transfer n1": "several groups", "status": "different groups of one name",
+	} {
+		if r := ledgerCtl(t, g, "", strings.Fields(args)...); r.code != exitFailed || !strings.Contains(r.err, says) {
+			t.Errorf("%s: %+v", args, r)
 		}
 	}
 }

@@ -31,6 +31,9 @@ func (a *app) ledgerStatusCommand() *cobra.Command {
 				return members.run(ctx, every)
 			}
 			views, err := members.once(ctx)
+			if err == nil {
+				err = oneGroup(views)
+			}
 			if err == nil && slices.ContainsFunc(views, func(m diagnosis.Member) bool {
 				return m.Status.GetReason() != "" || len(diagnosis.LinkFaults(m.Status, time.Now())) > 0
 			}) {
@@ -39,6 +42,31 @@ func (a *app) ledgerStatusCommand() *cobra.Command {
 			return err
 		})
 	})
+}
+
+// oneGroup is the error for nodes that have one name of a group, and different ids.
+func oneGroup(all []diagnosis.Member) error {
+	for _, a := range all {
+		for _, b := range all {
+			s, o := a.Status, b.Status
+			if s.GetGroup() == o.GetGroup() && s.GetGroupIdSettled() && o.GetTerm() > 0 && s.GetGroupId() != o.GetGroupId() {
+				return ledger.ErrGroupUnclear.WithMsg("%s and %s are of different groups of one name", a.Addr, b.Addr).
+					WithRemedy("stop the nodes of the group that you do not use, and keep their folders")
+			}
+		}
+	}
+	return nil
+}
+
+// groupOf is the name of a node's group, and its id.
+func groupOf(s *ledger.NodeStatus) string {
+	switch {
+	case s.GetGroupIdSettled():
+		return fmt.Sprintf("%s, id %016x", s.GetGroup(), s.GetGroupId())
+	case s.GetGroupId() != 0:
+		return s.GetGroup() + ", id not settled"
+	}
+	return s.GetGroup()
 }
 
 // contradicts is the error of a node that has committed other entries than another member.
@@ -54,7 +82,7 @@ func (p page) member(m diagnosis.Member) {
 		return
 	}
 	s := m.Status
-	sayf(p.w, "%s  %s  %s  (group %s, %s)\n", m.Addr, s.GetId(), standing(s), s.GetGroup(), p.build(s.GetVersion(), s.GetStartedAt()))
+	sayf(p.w, "%s  %s  %s  (group %s, %s)\n", m.Addr, s.GetId(), standing(s), groupOf(s), p.build(s.GetVersion(), s.GetStartedAt()))
 	if s.GetReason() != "" {
 		p.reason(s.GetReason(), s.GetRemedy())
 	}

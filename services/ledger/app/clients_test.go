@@ -1,0 +1,58 @@
+package app
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/client/ledger"
+)
+
+// TestAddressOfAnotherGroup: a client's first address goes to the leader of another ledger, which nothing of the client
+// may change.
+func TestAddressOfAnotherGroup(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"test", "other"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g, ctx := newGroup(t, 3, briefStop), t.Context()
+			startAll(g)
+			newClient(t).put(g, "own")
+			awaitID(g...)
+			early := goClient(t, g[2], g[0], g[1])
+			if _, err := early.Bounds(ctx, ledger.Local); err != nil {
+				t.Fatal(err)
+			}
+			g[2].end()
+			other := newGroup(t, 1, func(c *Config) { c.Group, c.Peers, c.Listen = name, nil, g[2].cfg.Listen })
+			startAll(other)
+			last := newClient(t).putLarge(other, 3)
+			awaitID(other...)
+
+			late := goClient(t, g[2], g[0], g[1])
+			for _, c := range []*ledger.Client{early, late} {
+				done, err := c.Appender(ledger.AppenderOptions{}).Append(ctx, []byte("new"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if e, err := c.Get(ctx, done.GetIndex(), ledger.Linearizable); err != nil || string(e.GetBody()) != "new" {
+					t.Errorf("%.40v, %v", e, err)
+				}
+			}
+			_, purge := late.Purge(ctx, 2)
+			_, transfer := late.Transfer(ctx, "")
+			_, change := tryChange(late, ledger.RemoveMember, g[0])
+			errs := []error{purge, transfer, change}
+			if slices.ContainsFunc(errs, func(err error) bool { return !errors.Is(err, ledger.ErrGroupUnclear) }) {
+				t.Errorf("orders of a client that has never seen one group: %v", errs)
+			}
+			if _, err := early.Purge(ctx, 2); err != nil {
+				t.Error(err)
+			}
+			g[0].awaitFirst(2)
+			if st := other[0].status(); st.GetFloor() != 0 || st.GetLastIndex() != last {
+				t.Errorf("%v", st)
+			}
+		})
+	}
+}
