@@ -1,8 +1,10 @@
 package playground
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
@@ -21,7 +23,7 @@ func (p *Playground) awaitLedger(ctx context.Context) error {
 	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
 	return p.await(ctx, "not all nodes followed a leader in time", func(string) (string, error) {
 		all := diagnosis.Ask(ctx, c)
-		now := groupProgress(all)
+		now := groupProgress(stillMembers(all))
 		if now != "" && newGroup(all) {
 			return p.bootstrap(ctx, c)
 		}
@@ -59,8 +61,23 @@ func (p *Playground) bootstrap(ctx context.Context, c *ledger.Client) (string, e
 	}
 }
 
-// groupProgress says what the group is waiting for, or nothing.
+// stillMembers leaves out the nodes that the newest list of members does not name: they follow no leader any more.
+func stillMembers(all []diagnosis.Member) []diagnosis.Member {
+	newest := slices.MaxFunc(all, func(a, b diagnosis.Member) int {
+		return cmp.Compare(a.Status.GetMembersIndex(), b.Status.GetMembersIndex())
+	}).Status
+	return slices.DeleteFunc(slices.Clone(all), func(m diagnosis.Member) bool {
+		named := func(o *ledgerv1.Member) bool { return o.GetId() == m.Status.GetId() }
+		return m.Err == nil && newest.GetMembersIndex() > 0 && !slices.ContainsFunc(newest.GetMembers(), named)
+	})
+}
+
+// groupProgress says what the playground's members are waiting for, or nothing. Members that were added by hand are
+// not waited for.
 func groupProgress(all []diagnosis.Member) string {
+	runs := func(id string) bool {
+		return slices.ContainsFunc(all, func(m diagnosis.Member) bool { return m.Status.GetId() == id })
+	}
 	leader := false
 	for _, m := range all {
 		switch {
@@ -69,11 +86,12 @@ func groupProgress(all []diagnosis.Member) string {
 		case m.Status.GetLeader() == "" || !m.Status.GetVoter():
 			return "no leader yet"
 		case m.Status.GetRole() != ledgerv1.Role_ROLE_LEADER:
+			leader = leader || !runs(m.Status.GetLeader())
 			continue
 		}
 		leader = true
 		for _, f := range m.Status.GetFollowers() {
-			if !f.GetConnected() || f.GetState() != ledgerv1.PushState_PUSH_STATE_APPEND {
+			if runs(f.GetId()) && (!f.GetConnected() || f.GetState() != ledgerv1.PushState_PUSH_STATE_APPEND) {
 				return f.GetId() + " does not follow yet"
 			}
 		}
