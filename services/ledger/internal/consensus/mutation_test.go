@@ -21,26 +21,26 @@ var mutations = []struct {
 	seed  uint64 // where the search begins: the one that found it last
 	edits [][3]string
 }{
-	{"vote not durable", 319, [][3]string{{"core.go", "o.hardCopy = c.hard", `$0; if $ON { o.hardCopy.Vote = "" }`}}},
-	{"vote forgotten when a leader is learned", 741, [][3]string{
+	{"vote not durable", 559, [][3]string{{"core.go", "o.hardCopy = c.hard", `$0; if $ON { o.hardCopy.Vote = "" }`}}},
+	{"vote forgotten when a leader is learned", 17, [][3]string{
 		{"memberstate.go", "c.leaderSeen = c.now", `$0; if $ON { c.hard.Vote = "" }`},
 		{"election.go", `c.hard.Vote == "" && c.leader != ""`, "$0 && !$ON"},
 	}},
 	{"vote for a shorter log", 5, [][3]string{{"election.go", "m.Index >= end.Index", "$0 || $ON"}}},
-	{"late grant counted", 356, [][3]string{{
+	{"late grant counted", 922, [][3]string{{
 		"memberstate.go", "meetTerm(m *raft.Message) raft.Reason {",
 		"$0 if $ON && m.Type == raft.VoteAnswer && m.Refused == raft.OK { return raft.OK }",
 	}}},
 	{"old-term entries committed by counting", 75, [][3]string{{"quorumackchecker.go", "i < c.termStart", "$0 && !$ON"}}},
-	{"no no-op", 40, [][3]string{
+	{"no no-op", 60, [][3]string{
 		{"memberstate.go", "c.termStart = c.log.Last + 1", "$0; if $ON { return }"},
 	}},
-	{"truncate whatever is ordered", 154, [][3]string{{
+	{"truncate whatever is ordered", 165, [][3]string{{
 		"entryhandler.go", "case m.Nonce != c.incarnation || at.Index < c.matched:",
 		"case $ON && !m.Reset: c.truncateAfter(at.Index)\n" +
 			"c.committed, c.matched = min(c.committed, at.Index), min(c.matched, at.Index)\n$0",
 	}}},
-	{"commit index beyond what matches", 3, [][3]string{
+	{"commit index beyond what matches", 4, [][3]string{
 		{"memberstate.go", "commitTo(i raft.Index) {", "$0 if $ON { c.committed = max(c.committed, min(i, c.log.Last)) };"},
 		{
 			"entryhandler.go", "onCommit(m *raft.Message) raft.Reason {",
@@ -53,7 +53,7 @@ var mutations = []struct {
 		"entryhandler.go", "c.counters.Repeated++",
 		"$0; if $ON { c.truncateAfter(last); c.matched, c.committed = min(c.matched, last), min(c.committed, last) }",
 	}}},
-	{"lease kept after the quorum is lost", 10, [][3]string{{"readindex.go", "return !c.leaseForfeit", "if $ON { return true }; $0"}}},
+	{"lease kept after the quorum is lost", 17, [][3]string{{"readindex.go", "return !c.leaseForfeit", "if $ON { return true }; $0"}}},
 	{"lease kept in a transfer", 34, [][3]string{{"transfer.go", "c.leaseForfeit = true, true", "$0 && !$ON"}}},
 	{"lease longer than another's silence", 1, [][3]string{
 		{"push/entrydispatcher.go", "d.Lease = max(", "if $ON { short = 0 }; $0"},
@@ -65,22 +65,22 @@ var mutations = []struct {
 	{"ack before the sync", 0, [][3]string{
 		{"core.go", "c.busy = true", "$0; if $ON { r.Messages, r.Promises = append(r.Messages, r.Promises...), nil }"},
 	}},
-	{"wiped node votes", 15, [][3]string{
+	{"wiped node votes", 25, [][3]string{
 		{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}, {"election.go", "case !c.hard.Voter", "$0 && !$ON"},
 	}},
-	{"wiped node is counted", 81, [][3]string{{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}}},
-	{"release 3 saves the vote of a wiped node before its entries", 4, [][3]string{
+	{"wiped node is counted", 106, [][3]string{{"core.go", "m.Learner = !c.hard.Voter", "$0 && !$ON"}}},
+	{"release 3 saves the vote of a wiped node before its entries", 37, [][3]string{
 		{"rejoin.go", "c.out.truncation != nil || c.out.stable < max(c.target, c.record().At.Index)", "($0) && !$ON"},
 	}},
-	{"members: release 3 counts a voter with a full disk", 1620, [][3]string{
+	{"members: release 3 counts a voter with a full disk", 1689, [][3]string{
 		{"changes.go", "c.takesEntries(c.peer(m.ID))", "$0 || $ON && c.answers(c.peer(m.ID))"},
 	}},
-	{"successor: release 3 elects a removed node of an earlier group", 0, [][3]string{withoutIdentity}},
-	{"bootstrap: release 3 mixes a grown group with its founders' new one", 0, [][3]string{withoutIdentity}},
+	{"successor: release 3 elects a removed node of an earlier group", 7, [][3]string{withoutIdentity}},
+	{"bootstrap: release 3 mixes a grown group with its founders' new one", 2, [][3]string{withoutIdentity}},
 	{"release 3 counts with the peers of a wiped node", 0, [][3]string{
 		{"records.go", "r == nil || c.hard.Voter", "$0 || $ON"}, {"records.go", "!c.hard.Voter || c.hard.Key != 0", "$0 || $ON"},
 	}},
-	{"an id is settled while a member lacks it", 0, [][3]string{{"identity.go", "if !d.hasID", "$0 && !$ON"}}},
+	{"an id is settled while a member lacks it", 1, [][3]string{{"identity.go", "if !d.hasID", "$0 && !$ON"}}},
 	{"scene: a wiped node votes before it has learned the members", 0, [][3]string{
 		{"rejoin.go", `c.otherPeers() != ""`, "$0 && !$ON"},
 	}},
@@ -115,17 +115,17 @@ var mutations = []struct {
 			"if $ON && m.Generation.After(c.hard.Generation) { c.hard.Generation, c.out.hardDirty = m.Generation, true }; $0",
 		},
 	}},
-	{"recover: the founder takes proposals", 82, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
+	{"recover: the founder takes proposals", 100, [][3]string{{"core.go", "case c.founding", "$0 && !$ON"}}},
 	{"recover: the founder stays one", 2, [][3]string{
 		{"generation.go", "package consensus", `$0; import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"`},
 		{"generation.go", "if c.hard.Founding", "$0 && !$ON"},
 	}},
 	{"scene: a member waits for the founder in a later term", 0, [][3]string{{"memberstate.go", "c.endFounding()", "if !$ON { $0 }"}}},
-	{"recover: a member stands before the founder knows", 107, [][3]string{
+	{"recover: a member stands before the founder knows", 239, [][3]string{
 		{"rejoin.go", "c.hard.Founding = c.founds", "$0 && !$ON"},
 	}},
 	{"scene: a member stands before the founder knows", 0, [][3]string{{"records.go", "!c.hard.Founding", "($0 || $ON)"}}},
-	{"recover: a floor of the old generation counts", 67, [][3]string{
+	{"recover: a floor of the old generation counts", 109, [][3]string{
 		{"identity.go", "r != raft.OK {", "$0 if $ON { c.RaiseFloor(m.Floor) };"},
 	}},
 	{"recover: acks of new voters are not asked for", 11, [][3]string{
@@ -318,14 +318,14 @@ func buildMutant(t *testing.T, pkg string) string {
 }
 
 // search plays seeds, beginning with first, until one fails. A fault of release 3 must show as the harm that it did,
-// not as a group that stands still.
+// not as an alarm or a group that stands still.
 func search(t *testing.T, first uint64, mutation string) *simtest.Failure {
 	t.Helper()
 	operator, anyFailure := operatorOf(mutation), !strings.Contains(mutation, "release 3")
 	for i := range *mutationSeeds {
 		seed := (first + i) % *mutationSeeds
 		o := simtest.Options{Seed: seed, Nodes: 3 + 2*int(seed%2), Operator: operator}
-		if found, _ := simtest.Run(o); found != nil && (anyFailure || !found.Stalled) {
+		if found, _ := simtest.Run(o); found != nil && (anyFailure || !found.Lossless) {
 			t.Logf("found by seed %d: %.100s", seed, found.Reason)
 			return found
 		}

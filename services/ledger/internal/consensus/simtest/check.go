@@ -278,6 +278,7 @@ func (c *check) publish(n *node, r consensus.Ready) {
 	}
 	v.published = r.Committed
 	for _, a := range r.Alarms {
+		c.w.lossless = c.w.lossless || c.w.failed == ""
 		c.w.fail("%s: alarm: %v from %s at %d, committed %d", n.id, a.Reason, a.From, a.Index, a.Committed)
 	}
 	for _, s := range r.Reads {

@@ -8,13 +8,13 @@ import (
 
 // Failure is a broken promise, with all that is needed to see it again.
 type Failure struct {
-	Reason  string
-	Stalled bool // nothing was lost, but the group did not go on
-	Step    int
-	Time    int64
-	opts    Options
-	plan    []action
-	trace   []string
+	Reason   string
+	Lossless bool // the group stood still or raised an alarm, before anything was lost
+	Step     int
+	Time     int64
+	opts     Options
+	plan     []action
+	trace    []string
 }
 
 // Options are those of the run that failed.

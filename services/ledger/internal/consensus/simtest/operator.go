@@ -115,7 +115,7 @@ func (w *world) withoutMinority() {
 		progress := func() bool { top := w.check.top(); return top.Index > before.Index+64 }
 		w.playUntil(w.now+healTime, progress)
 		if w.failed == "" && !progress() {
-			w.stalled = true
+			w.lossless = true
 			w.fail("a majority makes no progress in %d ticks:%s", healTime, w.describe())
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
 // Scenes are schedules that chance alone would hardly find; what they act on is still up to the seed.
@@ -166,4 +167,26 @@ func (w *world) figure8() {
 		w.after(8*electMax, two.start)
 	})
 	w.after(8*electMax, one.start)
+}
+
+// falseMajority wipes a follower, and gives it peers that name only the leader and one more. When it has its vote it
+// becomes the leader, and is left alone with one of these.
+func (w *world) falseMajority() {
+	l := w.leader()
+	if l == nil || w.calm || w.hasOldRelease() {
+		return
+	}
+	n, third := w.nodes[(l.index+1)%len(w.nodes)], w.nodes[(l.index+2)%len(w.nodes)]
+	if !w.mayWipe(n) {
+		return
+	}
+	w.net.heal()
+	w.net.usual()
+	n.wipe()
+	n.peers = []raft.NodeID{l.id, n.id, third.id}
+	n.start()
+	w.when(4*electMax, func() bool { return n.up && n.soft.Voter }, func() {
+		w.after(electMin/2, func() { w.transferTo(n, action{}) })
+		w.when(electMax, func() bool { return w.leader() == n }, func() { w.split(n.index) })
+	})
 }

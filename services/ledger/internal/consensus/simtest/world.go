@@ -114,24 +114,24 @@ func (a *agenda) pop() event {
 }
 
 type world struct {
-	opts    Options
-	rng     *rand.Rand
-	now     int64
-	seq     int
-	agenda  agenda
-	nodes   []*node
-	net     network
-	check   check
-	stats   Stats
-	trace   []string
-	failed  string
-	stalled bool  // the failure is that the group does not go on
-	calm    bool  // faults are over
-	quiet   int64 // until then no client writes
-	nextID  uint64
-	async   bool // entries are acknowledged from the page cache
-	prefer  bool // priorities are set
-	uneven  bool // every other node waits longer before it stands for election, and promises so
+	opts     Options
+	rng      *rand.Rand
+	now      int64
+	seq      int
+	agenda   agenda
+	nodes    []*node
+	net      network
+	check    check
+	stats    Stats
+	trace    []string
+	failed   string
+	lossless bool  // see Failure
+	calm     bool  // faults are over
+	quiet    int64 // until then no client writes
+	nextID   uint64
+	async    bool // entries are acknowledged from the page cache
+	prefer   bool // priorities are set
+	uneven   bool // every other node waits longer before it stands for election, and promises so
 
 	group       int             // counts the bootstraps
 	unsettledAt int64           // when a node with promises last sent a message without a settled id
@@ -155,6 +155,9 @@ func Run(o Options) (*Failure, Stats) {
 			w.at(a.at, func() { w.perform(i, a) })
 		}
 	}
+	if o.Seed%16 == 3 && o.Operator == NoOperator {
+		w.at(2*electMax, w.falseMajority)
+	}
 	w.client()
 	if o.Operator != NoOperator {
 		w.operate()
@@ -167,7 +170,7 @@ func Run(o Options) (*Failure, Stats) {
 		w.heal()
 		w.playUntil(w.healedAt+healTime, w.agreed)
 		if w.failed == "" && !w.agreed() {
-			w.stalled = true
+			w.lossless = true
 			w.fail("the group does not agree %d ticks after all faults ended:%s", healTime, w.describe())
 		}
 	}
@@ -178,7 +181,7 @@ func Run(o Options) (*Failure, Stats) {
 		return nil, w.stats
 	}
 	return &Failure{
-		opts: o, Reason: w.failed, Stalled: w.stalled, Step: w.stats.Steps, Time: w.now,
+		opts: o, Reason: w.failed, Lossless: w.lossless, Step: w.stats.Steps, Time: w.now,
 		plan: plan, trace: w.trace,
 	}, w.stats
 }
