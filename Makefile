@@ -74,11 +74,11 @@ failover-scenes: build ## Automatic failover of three and five storages, one kin
 	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -scenes $(SCENES)
 
 .PHONY: torture-ledger
-torture-ledger: build ## Whole ledgers killed, frozen, cut off and with a full disk under load; histories checked (DURATION=10m SEED=n).
+torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: ledger-scenes
-ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded from releases 1 and 2, and takes 20 million entries into 1 GiB (SCENES=replace,upgrade1,upgrade2,purge; only by name: upgrade3).
+ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded from releases 1 to 3, and takes 20 million entries into 1 GiB (SCENES=replace,upgrade1,upgrade2,upgrade3,purge).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-proxy

@@ -1,7 +1,8 @@
 // Command tortureledger runs whole ledgers as processes and mistreats them: three nodes are killed with -9 and stopped with SIGSTOP,
 // the links between them are cut, held in one direction or both, and delayed, one of them finds its disk full,
 // leadership is handed over, a member is removed and added again empty, and the log is purged, also beyond the end of a
-// node that is down, while eight clients append and read.
+// node that is down. Members are wiped and killed while they rejoin, and nodes of an earlier group of the same name start at
+// their addresses. Meanwhile eight clients append and read.
 //
 //	clients ──▶ n0 ◀─ a proxy for each ─▶ n1 ◀── clients
 //	             ▲     pair and way        ▲
@@ -30,8 +31,9 @@
 //	replace             all three nodes are replaced under a client that was given only their addresses. No append fails,
 //	                    and its tail reads each entry once
 //	upgrade1, upgrade2  under the same load, a group of that release is upgraded node by node. A change of members is
-//	                    refused until the last one is; then a member is replaced. It needs the Git history
-//	upgrade3            the same from release 3, which refuses no change. It is played only by name
+//	                    refused until the last one is; then the group gets an id, and a member is replaced. It needs
+//	                    the Git history
+//	upgrade3            the same from release 3, which refuses no change.
 //	purge               -entries go through a log of -limit MiB while a follower is stopped. Files and memory stay bounded
 //	                    and the rate holds; the follower comes back by itself, and a restart is ready within 2 s
 //

@@ -19,6 +19,10 @@ func (t *torture) inflict(ctx context.Context, f rounds.Fault) {
 		count(string(f.Kind) + " (not done: no tmpfs may be mounted)")
 		return
 	}
+	if (f.Kind == wipe || f.Kind == relapse || f.Kind == replace) && t.diskLost.Swap(true) {
+		count(string(f.Kind) + " (not done: a group spares one disk at a time)")
+		return
+	}
 	count(string(f.Kind))
 	switch f.Kind {
 	case kill, killTwo, killAll:
@@ -50,6 +54,10 @@ func (t *torture) inflict(ctx context.Context, f rounds.Fault) {
 		c.start(id)
 	case replace:
 		t.beginReplacing(ctx, id)
+	case wipe, relapse:
+		t.fail(c.loseDisk(ctx, f, id))
+	case intrude:
+		t.fail(c.intrude(ctx, id, f.Lasts))
 	case fullDisk:
 		c.nodes[0].Excuse(true)
 		_ = c.disk.Fill() // heal reports what is wrong with the disk
@@ -64,10 +72,19 @@ func (t *torture) inflict(ctx context.Context, f rounds.Fault) {
 	}
 }
 
+// fail notes what has gone wrong during a fault, if anything has.
+func (t *torture) fail(err error) {
+	t.bookMu.Lock()
+	defer t.bookMu.Unlock()
+	t.badLog = errors.Join(t.badLog, err)
+}
+
 // purge writes what a node has committed into the book, and then has the group purge it.
 func (t *torture) purge(ctx context.Context, id int) {
 	t.bookMu.Lock()
 	defer t.bookMu.Unlock()
+	t.group.folders.RLock() // the node at the address is the member
+	defer t.group.folders.RUnlock()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	st, err := t.group.admin(id).Status(ctx, &ledgerv1.StatusRequest{})

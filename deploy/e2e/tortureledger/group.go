@@ -38,16 +38,20 @@ type group struct {
 	conns []*grpc.ClientConn
 	disk  *faults.Disk // of n0; nil: its disk is that of all
 
-	folders sync.RWMutex // no node is started while a folder is wiped
+	earlier     []*faults.Process // the nodes of a group that had the same addresses; one runs at a time
+	earlierLast int64             // their last entry
+
+	folders sync.RWMutex // no node is started while a folder is wiped, or an earlier node has its address
 }
 
 // newGroup starts three nodes, with files so small that rounds fill several, and waits until they have a leader. With
-// small, n0 has a disk of its own that can be filled, if one may be mounted. The group ends with its launcher.
-func newGroup(ctx context.Context, l *cluster.Launcher, t timing, small bool) (_ *group, err error) {
+// tortured there was an earlier group, and n0 has a disk of its own that can be filled, if one may be mounted. The group
+// ends with its launcher.
+func newGroup(ctx context.Context, l *cluster.Launcher, t timing, tortured bool) (_ *group, err error) {
 	c := &group{Launcher: l, timing: t, nodes: l.Ledger(l.Dir, "group=torture",
 		"mappedFileSizeForEntryData=256KiB", "mappedFileSizeForEntryIndex=32KiB", fmt.Sprint("minElectionTimeout=", t.least),
 		fmt.Sprint("maxElectionTimeout=", t.most), fmt.Sprint("heartBeatTimeInterval=", t.heartbeat))}
-	if small {
+	if tortured {
 		if c.disk, err = l.Mount(c.nodes[0].Dir, faults.SmallDisk); err != nil && !errors.Is(err, faults.ErrNoDisk) {
 			return nil, err
 		}
@@ -62,6 +66,11 @@ func newGroup(ctx context.Context, l *cluster.Launcher, t timing, small bool) (_
 			return nil, err
 		}
 		c.conns = append(c.conns, conn)
+	}
+	if tortured {
+		if err := c.foundEarlier(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if err = l.Bootstrap(ctx, c.nodes); err == nil {
 		_, err = c.atRest(ctx)

@@ -23,12 +23,16 @@ const (
 	purge    rounds.Kind = "purge at"                // all that it has committed
 	outrun   rounds.Kind = "purge beyond the end of" // it is killed meanwhile, and must begin anew
 	replace  rounds.Kind = "remove, wipe and add"
+	wipe     rounds.Kind = "wipe"
+	relapse  rounds.Kind = "wipe, and kill -9 in the rejoin of" // while it copies, and when its disk has the vote
+	intrude  rounds.Kind = "a node of an earlier group in the place of"
 )
 
 func (*torture) Plan(r rounds.Dice) rounds.Plan {
 	weighted := []rounds.Kind{
 		kill, kill, kill, kill, killTwo, killAll, freeze, freeze, usurp, usurp, usurp, cutOff, cutOff, isolate, isolate, isolate,
 		deafen, deafen, mute, mute, slow, transfer, transfer, fullDisk, purge, purge, outrun, replace,
+		wipe, relapse, relapse, intrude, intrude,
 	}
 	p := rounds.Plan{Lasts: r.Millis(3000, 8000)}
 	for range 2 + r.IntN(6) {

@@ -25,7 +25,7 @@ func TestPlanIsReplayable(t *testing.T) {
 	if reflect.DeepEqual(newPlan(7, 1), newPlan(8, 1)) {
 		t.Error("another seed makes the same plan")
 	}
-	if len(kinds) != 15 {
-		t.Errorf("of 15 kinds of faults these came: %v", kinds)
+	if len(kinds) != 18 {
+		t.Errorf("of 18 kinds of faults these came: %v", kinds)
 	}
 }

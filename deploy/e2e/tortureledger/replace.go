@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -23,11 +21,11 @@ type replacement struct {
 	wiped bool
 }
 
-// beginReplacing replaces a member as far as the other faults allow, once in a round. The round's end does the rest.
+// beginReplacing replaces a member as far as the other faults allow. The round's end does the rest.
 func (t *torture) beginReplacing(ctx context.Context, id int) {
-	if r := (&replacement{c: t.group, id: id}); t.replacing.CompareAndSwap(nil, r) {
-		_ = r.finish(ctx, 3*time.Second) // called again when all is healed
-	}
+	r := &replacement{c: t.group, id: id}
+	t.replacing.Store(r)
+	_ = r.finish(ctx, 3*time.Second) // called again when all is healed
 }
 
 func (r *replacement) finish(ctx context.Context, limit time.Duration) error {
@@ -64,7 +62,8 @@ func (r *replacement) step(ctx context.Context, admin *ledger.Client) (done bool
 	})
 	switch {
 	case i < 0 && !r.wiped:
-		return false, r.wipe()
+		r.wiped = true
+		return false, r.c.wipe(r.id)
 	case i < 0:
 		change.Kind, change.Address = ledger.AddMember, n.Addr
 	case !r.wiped:
@@ -79,21 +78,4 @@ func (r *replacement) step(ctx context.Context, admin *ledger.Client) (done bool
 		r.wiped = false
 	}
 	return false, err
-}
-
-func (r *replacement) wipe() error {
-	defer r.c.start(r.id)
-	r.c.folders.Lock()
-	defer r.c.folders.Unlock()
-	n := r.c.nodes[r.id]
-	n.Kill()
-	var errs []error
-	for _, pattern := range []string{"data", "index", "tandem", "currterm*", "checkpoint*"} { // not what fills the disk
-		names, _ := filepath.Glob(filepath.Join(n.Dir, pattern)) // the patterns are sound
-		for _, name := range names {
-			errs = append(errs, os.RemoveAll(name))
-		}
-	}
-	r.wiped = true
-	return errors.Join(errs...)
 }

@@ -27,9 +27,10 @@ type torture struct {
 	carried []op // appends of unknown fate that are not in the log yet
 
 	bookMu sync.Mutex // guards book and badLog while faults are inflicted
-	badLog error      // what was wrong with entries that were read before a purge
+	badLog error      // what was wrong during the faults, such as entries that were read before a purge
 
 	replacing atomic.Pointer[replacement] // of this round; nil: none
+	diskLost  atomic.Bool                 // in this round
 }
 
 func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, _ int) (err error) {
@@ -48,6 +49,7 @@ func (t *torture) Round(ctx context.Context, round int, p rounds.Plan) (string, 
 func (t *torture) check(ctx context.Context, round int, p rounds.Plan) (*verdict, error) {
 	c, b, h := t.group, t.book, newHistory(t.carried)
 	from := b.next()
+	t.diskLost.Store(false)
 	l, err := startLoad(ctx, c, h, t.errors.Count, t.Began, round, p.Lasts)
 	if err != nil {
 		return &verdict{}, err

@@ -33,11 +33,10 @@ func playScenes(ctx context.Context, r *rounds.Run, list string, size purgeSize)
 		{"replace", (*scene).replaceAll},
 		{"upgrade1", func(s *scene, ctx context.Context) error { return s.upgrade(ctx, "495fd2d", true) }},
 		{"upgrade2", func(s *scene, ctx context.Context) error { return s.upgrade(ctx, "a6b26c9", true) }},
+		{"upgrade3", func(s *scene, ctx context.Context) error { return s.upgrade(ctx, "49120c69", false) }},
 		{"purge", func(s *scene, ctx context.Context) error { return s.purge(ctx, size) }},
 	}
 	chosen := all
-	all = append(all, // only by name
-		play{"upgrade3", func(s *scene, ctx context.Context) error { return s.upgrade(ctx, "49120c69", false) }})
 	if list != "all" {
 		chosen = nil
 		for name := range strings.SplitSeq(list, ",") {
@@ -162,6 +161,9 @@ func (s *scene) upgrade(ctx context.Context, commit string, fixedMembers bool) e
 	}
 	return s.underClients(ctx, copies+1, func(ctx context.Context, i int) error {
 		if i == copies {
+			if err := s.awaitID(ctx); err != nil {
+				return err
+			}
 			return s.replace(ctx, 0)
 		}
 		if fixedMembers {
@@ -181,6 +183,22 @@ func (s *scene) upgrade(ctx context.Context, commit string, fixedMembers bool) e
 		}
 		return s.awaitReady(ctx, n)
 	})
+}
+
+// awaitID waits until all members have the same settled id.
+func (s *scene) awaitID(ctx context.Context) error {
+	var id uint64
+	err := s.Await(ctx, "the id of the group", func() bool {
+		id = status(ctx, s.nodes[0]).GetGroupId()
+		return !slices.ContainsFunc(s.nodes, func(m *cluster.Member) bool {
+			st := status(ctx, m)
+			return !st.GetGroupIdSettled() || st.GetGroupId() != id
+		})
+	})
+	if err == nil {
+		fmt.Printf("the group has got the id %016x\n", id)
+	}
+	return err
 }
 
 // refusesChange checks that extra cannot be added while only so many nodes are upgraded.
