@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/check"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog"
+	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
 )
 
 // checkCommand is `ledger check`.
@@ -29,7 +30,7 @@ func checkCommand() service.Command[Config] {
 }
 
 var errDamaged = errdefs.New(errdefs.DataLoss, "DAMAGED", "the folder is damaged").
-	WithRemedy("move it away and start the node empty: it copies the log from the group and votes again when it has caught up")
+	WithRemedy(meta.Remedy)
 
 const checkUsage = `Checks the entries, the index and the promises in DIR (default: storePath) of a stopped ledger or DLedger node and changes nothing.
 -json writes one JSON object a line. Exit code: 0 sound; 1 damaged; 2 the command line is wrong, or DIR holds no ledger; 3 it was

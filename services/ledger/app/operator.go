@@ -161,7 +161,8 @@ func (a *app) problemOf(s *node.Status) (reason, remedy string) {
 		return reason, remedy
 	case s.Founding:
 		return "the recovered group waits for its members",
-			"start the recovered node, and all others empty; they copy its log. If it is lost, recover again"
+			"start the recovered node, and all others on empty folders; keep their old ones. " +
+				"If the recovered node is lost, compare all folders and recover again: `ledger recover -h`"
 	case s.Leader == "":
 		return "no leader is known",
 			"an election takes a moment; a majority of the members must be up and reach each other. " + lostMajority

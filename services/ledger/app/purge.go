@@ -27,7 +27,8 @@ func (c *Config) checkLogSize(file int64) error {
 	}
 	return errdefs.Invalid("maxLogSize", "%v is less than two files of entries, of %v each",
 		c.MaxLogSize, service.Size(file)).
-		WithRemedy("raise it, or start the node empty with a smaller mappedFileSizeForEntryData")
+		WithRemedy("raise it; if the other members have a leader, the node can start empty with a smaller " +
+			"mappedFileSizeForEntryData")
 }
 
 func (a *app) openPurger() error {

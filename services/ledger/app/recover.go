@@ -2,6 +2,7 @@ package app
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -10,6 +11,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,17 +25,18 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
 )
 
-const recoverArgs = "[-dry-run] [-yes]"
+const recoverArgs = "[-dry-run] [-yes] [FOLDER...]"
 
 const recoverUsage = `usage: ledger [flags] recover ` + recoverArgs + `
 
 Makes a new group from the folder of one stopped node (storePath), after a majority has lost its disks or its votes.
 Entries that only other members had are lost, acknowledged ones too. The new group has the members of peers.
 
-  1. Stop all members. Run this with -dry-run on each that has a folder: it only shows what the folder holds.
-  2. Run it on the one whose last entry has the highest term, and among those the highest index. It asks first,
-     unless -yes is given.
-  3. Move the folders of all others away. Start all members, with no bootstrap.
+  1. Stop all members. Run this with -dry-run, and name the folders of the others, or copies of them. It says which
+     has most, and what a recovery gives up. Without FOLDER it shows only what this folder holds.
+  2. Run it for the folder that has most. It asks first, unless -yes is given, and refuses if a FOLDER has more.
+  3. Start all members with no bootstrap, the others on empty folders. Keep their old folders until the new group
+     serves and has all that you need.
 
 Exit code: 0 done, or shown; 1 the folder is damaged; 2 the command line is wrong, or the folder holds no ledger;
 3 refused, or not confirmed.
@@ -42,7 +45,7 @@ Exit code: 0 done, or shown; 1 the folder is damaged; 2 the command line is wron
 const recoverWarning = `
 The new group keeps all these entries, committed or not, and has the members %s.
 Entries that only other members had are lost, acknowledged ones too.
-All other old members must be wiped or kept off for good: a majority of them could still elect a leader of the old log.
+Keep the folders of all other old members, but start no node on them: a majority could elect a leader of the old log.
 Programs with a client of release 1 or 2 must be restarted.
 `
 
@@ -87,17 +90,21 @@ func (r *recovery) run(ctx context.Context, args []string) error {
 	if errors.Is(err, flag.ErrHelp) {
 		return errors.Join(r.say(recoverUsage), err)
 	}
-	if err == nil && flags.NArg() > 0 {
-		err = fmt.Errorf("unexpected %q: the folder is that of storePath", flags.Arg(0))
+	if i := slices.IndexFunc(flags.Args(), func(a string) bool { return strings.HasPrefix(a, "-") }); i >= 0 {
+		err = cmp.Or(err, fmt.Errorf("%s must come before the folders", flags.Arg(i)))
 	}
 	if err != nil {
 		return errdefs.Invalid("recover", "%v; usage: ledger [flags] recover %s", err, recoverArgs)
+	}
+	others, err := r.readOthers(ctx, flags.Args())
+	if err != nil {
+		return err
 	}
 	log, found, err := r.open()
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.recover(ctx, log, found), log.Close())
+	return errors.Join(r.recover(ctx, log, found, others), log.Close())
 }
 
 // open opens the folder as a start does, except that it may have had other members.
@@ -124,22 +131,28 @@ func (r *recovery) open() (*entrylog.Log, *entrylog.Recovery, error) {
 	return log, found, nil
 }
 
-func (r *recovery) recover(ctx context.Context, log *entrylog.Log, found *entrylog.Recovery) error {
+func (r *recovery) recover(
+	ctx context.Context, log *entrylog.Log, found *entrylog.Recovery, others []*check.Content,
+) error {
 	c := r.cfg
 	if found.Last == raft.NoIndex {
 		return errNothingToKeep.With("folder", c.StorePath)
 	}
-	lastTerm := found.Base.Term
-	if n := len(found.Runs); n > 0 {
-		lastTerm = found.Runs[n-1].Term
+	own := &check.Content{
+		Dir: c.StorePath, Name: c.Group, Self: raft.NodeID(c.SelfID), Hard: found.HardState, Committed: found.Committed,
+		Log: raft.Lineage{Base: found.Base, Runs: found.Runs, Last: found.Last},
 	}
-	err := r.say("%s of group %s in %s, generation %d\n  last entry: term %d, index %d\n  first entry: index %d\n"+
-		"  known as committed: up to index %d\n",
-		c.SelfID, c.Group, c.StorePath, found.Generation.Number, lastTerm, found.Last, log.First(), found.Committed)
-	if err != nil || r.dryRun {
+	report, most, err := compare(own, others)
+	if err == nil {
+		err = r.say("%s", report)
+	}
+	switch {
+	case err != nil || r.dryRun:
 		return err
+	case most != own:
+		return errFolderBehind.With("folder", most.Dir)
 	}
-	if err := r.othersStopped(ctx, found.Records); err != nil {
+	if err := r.othersStopped(ctx, found); err != nil {
 		return err
 	}
 	if err := r.confirm(ctx); err != nil {
@@ -152,7 +165,7 @@ func (r *recovery) recover(ctx context.Context, log *entrylog.Log, found *entryl
 	next := "Start it."
 	if len(c.members) > 1 {
 		next = "Start it, and all other members with empty folders and no bootstrap; " +
-			"appends are taken once they have the log."
+			"appends are taken once they have the log.\nKeep their old folders until then."
 	}
 	return r.say("%s has founded generation %v of group %s.\n%s\n", c.SelfID, g, c.Group, next)
 }
@@ -165,11 +178,13 @@ func generationID() uint64 {
 
 // othersStopped refuses a recovery while another member answers and is not empty. That one which does not answer is
 // really stopped, only the operator can know.
-func (r *recovery) othersStopped(ctx context.Context, records []*raft.Record) error {
+func (r *recovery) othersStopped(ctx context.Context, found *entrylog.Recovery) error {
 	c := new(*r.cfg)
 	c.members = maps.Clone(c.members)
-	if n := len(records); n > 0 { // the old group had other members than `peers` says
-		maps.Copy(c.members, addressesOf(records[n-1]))
+	if n := len(found.Records); n > 0 { // the old group had other members than `peers` says
+		maps.Copy(c.members, addressesOf(found.Records[n-1]))
+	} else if found.Learned != nil {
+		maps.Copy(c.members, addressesOf(found.Learned))
 	}
 	dialer, err := c.commandDialer()
 	if err != nil {
@@ -180,7 +195,8 @@ func (r *recovery) othersStopped(ctx context.Context, records []*raft.Record) er
 	others := &app{cfg: c, dialer: dialer}
 	_, err = others.everyOther(ctx, func(ctx context.Context, _ raft.NodeID, a ledgerv1.LedgerAdminServiceClient) error {
 		st, _ := a.Status(ctx, &ledgerv1.StatusRequest{}) // no answer is what is hoped for
-		if st.GetGroup() == c.Group && (st.GetVoter() || st.GetTerm() > 0) {
+		other := st.GetGroupIdSettled() && found.Group.Settled && st.GetGroupId() != found.Group.ID
+		if st.GetGroup() == c.Group && !other && (st.GetVoter() || st.GetTerm() > 0) {
 			return errMemberRuns.With("leader", st.GetLeader()).With("last", st.GetLastIndex())
 		}
 		return nil

@@ -11,7 +11,9 @@ import (
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
+	"github.com/tandemlog/tandem/services/ledger/internal/peer"
 )
 
 // tryRecover runs `ledger recover` on the node's folder with an answer, and returns what it printed.
@@ -237,7 +239,8 @@ func TestRecoverRefuses(t *testing.T) {
 	refused("no", "n\n", "NOT_CONFIRMED")
 	refused("no answer", "", "NOT_CONFIRMED")
 	refused("a wrong flag", "y\n", "INVALID_FIELD", "-force")
-	refused("a folder", "y\n", "INVALID_FIELD", "/data")
+	refused("a folder that is not there", "y\n", "NO_LEDGER", "/data")
+	refused("a flag after a folder", "y\n", "INVALID_FIELD", s.cfg.StorePath, "-dry-run")
 	group := s.cfg.Group
 	s.cfg.Group = "other"
 	refused("another group", "y\n", "FOLDER_OF_ANOTHER")
@@ -334,4 +337,67 @@ func TestAdviceAfterTwoRecoveries(t *testing.T) {
 	}
 	startEmpty(newer, g[2])
 	awaitReady(g...)
+}
+
+// TestRecoverComparesFolders: n0 was recovered and is lost, and n1 has copied half of its log. n2 has the complete log,
+// of the generation before.
+func TestRecoverComparesFolders(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3, briefStop)
+	other := newGroup(t, 1)
+	half, complete := g[1], g[2]
+	for i, s := range slices.Concat(g, other) {
+		s.fs, s.cfg.StorePath = g[0].fs, fmt.Sprint("/folder", i)
+	}
+	startAll(other)
+	startAll(g)
+	c := newClient(t)
+	first := c.put(g, "copied").GetIndex()
+	last := c.put(g, "not copied").GetIndex()
+	c.put(other, "x")
+	awaitID(other...)
+	awaitID(g...)
+	other[0].end()
+	for _, s := range g {
+		s.awaitCommit(last)
+	}
+	for _, s := range g {
+		s.end()
+	}
+	founder := g[0].recover().start().status()
+	entries, _, release, err := g[0].app.log.View(0, int(first)+1, 1<<20)
+	entries = slices.Clone(entries)
+	if release(); err != nil {
+		t.Fatal(err)
+	}
+	g[0].end()
+	half.cfg.StorePath = "/half"
+	generation := peer.DecodeGeneration(founder.GetGeneration())
+	half.start().mustPush(&ledgerv1.PushServiceAppendRequest{
+		Index: -1, LogTerm: -1, Commit: -1, Entries: entries, Envelope: &ledgerv1.Envelope{
+			Group: "test" + raft.Suffix(generation, false), From: "n0", To: "n1", Term: founder.GetTerm(),
+			Generation: founder.GetGeneration(), GroupId: founder.GetGroupId(),
+		},
+	}, first, first, -1)
+	half.end()
+
+	says := func(out string, parts ...string) {
+		t.Helper()
+		for _, part := range parts {
+			if !strings.Contains(out, part) {
+				t.Errorf("no %q in:\n%s", part, out)
+			}
+		}
+	}
+	out, _ := half.tryRecover("", "-dry-run")
+	says(out, "NOT COMPLETE")
+	out, err = half.tryRecover("", "-yes", "/half", "/folder2")
+	wantReason(t, "a recovery from half a copy", err, "FOLDER_BEHIND")
+	says(out, "/folder2 has most", fmt.Sprintf("from /half gives up\n  the entries %d to", first+1), "known as committed")
+	_, err = complete.tryRecover("", "-yes", "/folder3")
+	wantReason(t, "a folder of another group of the name", err, "FOLDER_OF_ANOTHER")
+	out, err = complete.tryRecover("", "-yes", "/half")
+	if says(out, "from /folder2 gives up no entry", "has founded"); err != nil {
+		t.Error(err)
+	}
 }

@@ -50,26 +50,39 @@ type Report struct {
 // Folder checks the folder root; emit gets each finding as it is met. The error says why the check could not be made, or is
 // that of emit.
 func Folder(ctx context.Context, fsys vfs.FS, root string, emit func(Finding) error) (Report, error) {
-	c := &check{ctx: ctx, fsys: still{fsys}, root: root, emit: emit, javaEnd: raft.NoIndex, r: Report{Last: raft.NoIndex, Committed: raft.NoIndex}}
-	if _, err := fsys.Stat(filepath.Join(root, "data")); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return c.r, ErrNoFolder.With("folder", root)
-		}
-		return c.r, fmt.Errorf("look for entries: %w", err)
+	c := newCheck(ctx, fsys, root, emit)
+	err := c.run()
+	return c.r, err
+}
+
+func newCheck(ctx context.Context, fsys vfs.FS, root string, emit func(Finding) error) *check {
+	return &check{
+		ctx: ctx, fsys: still{fsys}, root: root, emit: emit, javaEnd: raft.NoIndex,
+		r:    Report{Last: raft.NoIndex, Committed: raft.NoIndex},
+		read: raft.Lineage{Base: raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}, Last: raft.NoIndex},
 	}
-	lock, err := fsys.LockShared(filepath.Join(root, meta.Dir, "lock"))
+}
+
+func (c *check) run() error {
+	if _, err := c.fsys.Stat(filepath.Join(c.root, "data")); err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return ErrNoFolder.With("folder", c.root)
+		}
+		return fmt.Errorf("look for entries: %w", err)
+	}
+	lock, err := c.fsys.LockShared(filepath.Join(c.root, meta.Dir, "lock"))
 	switch {
 	case err == nil:
 		defer func() { _ = lock.Close() }() // nothing was written
 	case !errors.Is(err, fs.ErrNotExist): // DLedger has no lock
-		return c.r, err
+		return err
 	}
 	for _, step := range []func() error{c.state, c.files, c.entries} {
 		if err := step(); err != nil {
-			return c.r, errors.Join(err, c.close())
+			return errors.Join(err, c.close())
 		}
 	}
-	return c.r, c.close()
+	return c.close()
 }
 
 // still is a file system in which nothing is removed.
@@ -93,6 +106,7 @@ type check struct {
 	hardFound bool
 	javaEnd   raft.Index // the last entry that DLedger has noted, in a folder that is its own
 	data, idx *mappedfile.Queue
+	read      raft.Lineage // of the entries that could be read
 }
 
 func (c *check) close() error {
@@ -206,6 +220,9 @@ func (c *check) entries() error {
 	c.r.First = base.Index + 1
 	res, err := recovery.Walk(c.data.Files(), base, c.visit)
 	c.r.Last, c.r.Bytes = res.End.Index, res.Scanned
+	if read, ok := raft.NewLineage(base.Mark(), res.Runs, res.End.Index); ok {
+		c.read = read
+	}
 	switch {
 	case errors.Is(err, recovery.ErrDamaged), errors.Is(err, entry.ErrUnsupported):
 		return c.damage("entry", res.End.Index+1, res.End.Pos, "%v", err)

@@ -35,7 +35,7 @@ var (
 				WithRemedy("none is needed: it catches up with that group")
 	// ErrFounding: this node has founded a new generation, and no majority has its log yet. Nothing was done.
 	ErrFounding = errdefs.New(errdefs.Unavailable, "GROUP_INCOMPLETE", "the recovered group waits for its members").
-			WithRetry(retrySoon).WithRemedy("start all other members empty")
+			WithRetry(retrySoon).WithRemedy("start all other members on empty folders, and keep their old ones")
 	// ErrReadLost: the answer to a read did not come in time.
 	ErrReadLost = errdefs.New(errdefs.Unavailable, "READ_LOST", "no leader confirmed the read in time").WithRetry(retrySoon)
 	// ErrStopped: the node has ended; its cause, if there is one, is what ended it.

@@ -38,8 +38,9 @@ type groupJSON struct {
 	ID uint64 `json:"id,string"`
 }
 
-// Remedy is what to do about a broken file.
-const Remedy = "move the node's folder away and start it empty: it joins again without a vote until it has caught up"
+// Remedy is what to do about a damaged folder. It may still be the best copy.
+const Remedy = "keep the folder. If the other members have a leader, start the node empty, and it copies their log; " +
+	"if not, see `ledger recover -h`"
 
 // Point is a place between two entries: entry Index of Term ends before offset Pos.
 type Point struct {

@@ -14,7 +14,7 @@ import (
 // ErrDamaged says that an entry that was durable cannot be read any more, or is gone; `index` is the first such one. Truncating
 // the log there would forget what this node has acknowledged.
 var ErrDamaged = errdefs.New(errdefs.DataLoss, "LOG_DAMAGED", "the log is damaged in its middle").
-	WithRemedy("move the node's folder away and start it empty: it copies the log from the group and votes again when it has caught up")
+	WithRemedy(meta.Remedy)
 
 // Result is what Walk found.
 type Result struct {

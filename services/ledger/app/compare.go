@@ -1,0 +1,120 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/ledger/internal/check"
+	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
+)
+
+var errFolderBehind = errdefs.New(errdefs.FailedPrecondition, "FOLDER_BEHIND", "another folder has more").
+	WithRemedy("recover from that one; to give it up, leave it out of the command")
+
+// readOthers reads the folders to compare with, and changes nothing in them. It leaves out this node's, and empty ones.
+func (r *recovery) readOthers(ctx context.Context, dirs []string) ([]*check.Content, error) {
+	own, _ := filepath.Abs(r.cfg.StorePath) // without it the folder is compared with itself
+	var others []*check.Content
+	for _, dir := range dirs {
+		if abs, err := filepath.Abs(dir); err == nil && abs == own {
+			continue
+		}
+		found, err := check.Read(ctx, r.fs, dir)
+		if errors.Is(err, check.ErrNoFolder) && r.isEmpty(dir) {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", dir, err)
+		}
+		others = append(others, found)
+	}
+	return others, nil
+}
+
+// isEmpty tells the folder of a wiped node from a path that was mistyped.
+func (r *recovery) isEmpty(dir string) bool {
+	names, err := r.fs.ReadDir(dir)
+	if err == nil && len(names) > 0 {
+		_, err = r.fs.Stat(filepath.Join(dir, meta.Dir))
+	}
+	return err == nil
+}
+
+// compare says what the folders hold, and what a recovery gives up. It returns the one that has most.
+func compare(own *check.Content, others []*check.Content) (report string, most *check.Content, err error) {
+	report, most = describe(own), own
+	for _, o := range others {
+		// A folder from before its group had an id has none.
+		if o.Name != "" && o.Name != own.Name ||
+			o.Hard.Group.Excludes(own.Hard.Group) && o.Hard.Group.ID != 0 && own.Hard.Group.ID != 0 {
+			return "", nil, meta.ErrOwner.With("folder", o.Dir).With("group", o.Name).With("group_id", o.Hard.Group).
+				WithRemedy("name only folders of this group")
+		}
+		if report += describe(o); !o.Damaged && o.HasMore(most) {
+			most = o
+		}
+	}
+	if len(others) == 0 {
+		return report + "No other folder was compared: name them after the flags to see which has most.\n", most, nil
+	}
+	all := append([]*check.Content{own}, others...)
+	report += fmt.Sprintf("\n%s has most.\n%s", most.Dir, givenUp(most, all))
+	if most != own {
+		report += givenUp(own, all)
+	}
+	return report, most, nil
+}
+
+// describe says what one folder holds.
+func describe(c *check.Content) string {
+	var b strings.Builder
+	if c.Name != "" {
+		fmt.Fprintf(&b, "%s of group %s in ", c.Self, c.Name)
+	}
+	g, end := c.Hard.Generation, c.Log.End()
+	fmt.Fprintf(&b, "%s, generation %d\n  last entry: term %d, index %d\n  first entry: index %d\n",
+		c.Dir, g.Number, end.Term, end.Index, c.Log.Base.Index+1)
+	fmt.Fprintf(&b, "  known as committed: up to index %d\n", c.Committed)
+	switch {
+	case c.Damaged:
+		b.WriteString("  DAMAGED: it cannot be recovered from; see `ledger check`\n")
+	case g.Number > 0 && c.Log.Last < g.Shared:
+		fmt.Fprintf(&b, "  NOT COMPLETE: it was still copying a log that is committed up to index %d at least\n", g.Shared)
+	case !c.Hard.Voter:
+		b.WriteString("  MAY NOT BE COMPLETE: the node has no vote, as it has lost entries and has not caught up since\n")
+	case c.Hard.Founding:
+		b.WriteString("  it has no append of this generation, so a folder of the generation before may have more\n")
+	}
+	return b.String()
+}
+
+// givenUp says which entries of the other folders a recovery from one of them gives up.
+func givenUp(from *check.Content, all []*check.Content) string {
+	var b strings.Builder
+	for _, o := range all {
+		first, last := max(from.Common(o), o.Log.Base.Index)+1, o.End().Index
+		if o.Log.Base.Index > from.Log.Last { // it has purged some of them
+			first = from.Log.Last + 1
+		}
+		if first > last {
+			continue
+		}
+		fmt.Fprintf(&b, "  the entries %d to %d of %s: %s\n", first, last, o.Dir, committedPart(first, o.Committed))
+	}
+	if b.Len() == 0 {
+		return fmt.Sprintf("A recovery from %s gives up no entry of these folders.\n", from.Dir)
+	}
+	return fmt.Sprintf("A recovery from %s gives up\n%s", from.Dir, &b)
+}
+
+func committedPart(first, committed raft.Index) string {
+	if committed < first {
+		return "not known as committed, but they may have been acknowledged"
+	}
+	return fmt.Sprintf("%d of them are known as committed", committed-first+1)
+}
