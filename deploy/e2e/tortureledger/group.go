@@ -45,8 +45,8 @@ type group struct {
 }
 
 // newGroup starts three nodes, with files so small that rounds fill several, and waits until they have a leader. With
-// tortured there was an earlier group, and n0 has a disk of its own that can be filled, if one may be mounted. The group
-// ends with its launcher.
+// tortured there was an earlier group, and n0 has a disk of its own that can be filled, if one may be mounted. The
+// group ends with its launcher.
 func newGroup(ctx context.Context, l *cluster.Launcher, t timing, tortured bool) (_ *group, err error) {
 	c := &group{Launcher: l, timing: t, nodes: l.Ledger(l.Dir, "group=torture",
 		"mappedFileSizeForEntryData=256KiB", "mappedFileSizeForEntryIndex=32KiB", fmt.Sprint("minElectionTimeout=", t.least),

@@ -48,10 +48,10 @@
 //
 // # Which group
 //
-// An old address may have a node of another group by now. A client chooses the group that most of its addresses show, when
-// it first reads, appends or gives an order. It stays with that group: its appends and orders name it, and answers of
-// other groups are not used. If the addresses showed several groups then, Purge, ChangeMembers and Transfer are refused
-// with ErrGroupUnclear for as long as they do.
+// An old address may have a node of another group by now. A client chooses the group that most of its addresses show,
+// when it first reads, appends or gives an order. It stays with that group: its appends and orders name it, and answers
+// of other groups are not used. If the addresses showed several groups then, Purge, ChangeMembers and Transfer are
+// refused with ErrGroupUnclear for as long as they do.
 //
 // # After a recovery
 //

@@ -197,7 +197,9 @@ func (s *Sender) request(number uint64, waiting []*item) (*ledgerv1.AppendStream
 	if n := s.limits.GetMaxBatchSize(); n > 0 {
 		bound = int(min(int64(bound), n))
 	}
-	req := &ledgerv1.AppendStreamRequest{Sequence: number, Channel: s.a.o.Channel, ClientId: s.id, GroupId: s.a.c.nodes.ID()}
+	req := &ledgerv1.AppendStreamRequest{
+		Sequence: number, Channel: s.a.o.Channel, ClientId: s.id, GroupId: s.a.c.nodes.ID(),
+	}
 	now := s.a.c.committed.Load()
 	for size := 0; len(req.Bodies) < len(waiting) && len(req.Bodies) < most; {
 		i := waiting[len(req.Bodies)]

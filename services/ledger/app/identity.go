@@ -28,7 +28,7 @@ var (
 	errOtherID    = peer.ErrGroup.WithMsg("the two nodes are of different groups of one name").WithRemedy(twoGroups)
 	errGeneration = errdefs.New(errdefs.FailedPrecondition, "WRONG_GENERATION",
 		"the two members are of different generations").WithRemedy(twoHistories)
-	errPeersDiffer = errdefs.New(errdefs.FailedPrecondition, "PEERS_DIFFER", "the two voters began with different `peers`").
+	errPeersDiffer = errdefs.New(errdefs.FailedPrecondition, "PEERS_DIFFER", "the two voters have different `peers`").
 			WithRemedy("stop the one with the wrong list, keep its folder, and start it empty: it learns the members")
 )
 

@@ -105,10 +105,10 @@ func choose(before *choice, seeds []string, got []reply) *choice {
 func countOwn(seeds []string, group, got []reply) (n int) {
 	for _, addr := range seeds {
 		i := slices.IndexFunc(got, func(r reply) bool { return r.Err == nil && r.Node.Addr == addr })
-		names := func(r reply) bool {
-			return slices.ContainsFunc(r.Status.GetFollowers(), func(f *ledgerv1.Follower) bool { return f.GetAddress() == addr })
-		}
-		if i < 0 && slices.ContainsFunc(group, names) || i >= 0 && (isBlank(got[i].Status) || slices.Contains(group, got[i])) {
+		isAt := func(f *ledgerv1.Follower) bool { return f.GetAddress() == addr }
+		names := func(r reply) bool { return slices.ContainsFunc(r.Status.GetFollowers(), isAt) }
+		answers := i >= 0 && (isBlank(got[i].Status) || slices.Contains(group, got[i]))
+		if answers || i < 0 && slices.ContainsFunc(group, names) {
 			n++
 		}
 	}

@@ -23,7 +23,8 @@
 //     (CLOCK_BOOTTIME); clocks may differ in rate by half of LeaseMargin / ElectionMin. Messages come before ticks, so that a
 //     node that was paused handles waiting messages before it concludes that the leader is gone.
 //  2. Call Ready.
-//  3. Save: Learned and HardState, synced, for a log above its term is refused at start; then Truncation, synced; then write Entries.
+//  3. Save: Learned and HardState, synced, for a log above its term is refused at start; then Truncation, synced;
+//     then write Entries.
 //  4. Send Messages. They promise nothing, so followers work while this node syncs. An Append only names its entries. A transport
 //     that reads them later must drop the message if the log was truncated since.
 //  5. Sync. A failed write or sync ends the node: no retry, no Advance.
@@ -94,7 +95,7 @@
 // every member has shown the id as a voter in this term. Each later leader is one of them or has followed one, so no
 // other id is ever drawn or taken over. From then on a node with a term and another id, or none, is no member.
 //
-// A majority would not do: a member that was down could not be told from a node of another group. An older release
+// A majority would not do: a member that was down would look like a node of another group. An older release
 // shows no id, so the id is not settled before the last member is upgraded.
 //
 // # Changes of members
@@ -113,8 +114,8 @@
 //   - A non-voter gets committed entries only. Else it could hold the longest log, refuse a candidate whose record has
 //     promoted it, and not stand itself.
 //
-// A node that is added draws a Key (Enlisted). It has promised nothing under it, so it needs no rejoin, and late answers
-// of an earlier member with its id do not count for it. A wiped node takes its key from the record when its rejoin
+// A node that is added draws a Key (Enlisted). It has promised nothing under it, so it needs no rejoin, and late
+// answers of an earlier member with its id do not count for it. A wiped node takes the record's key when its rejoin
 // ends. For that the newest record must be committed, all its members must have answered, and a majority of its voters
 // must have done so with their promises intact. Else a leader that was cut off could revive an old group with members
 // that were removed and wiped since.

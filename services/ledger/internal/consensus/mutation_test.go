@@ -77,7 +77,7 @@ var mutations = []struct {
 	}},
 	{"successor: release 3 elects a removed node of an earlier group", 7, [][3]string{withoutIdentity}},
 	{"bootstrap: release 3 mixes a grown group with its founders' new one", 2, [][3]string{withoutIdentity}},
-	{"release 3 counts with the peers of a wiped node", 0, [][3]string{
+	{"release 3 counts with the peers of a wiped node", 3, [][3]string{
 		{"records.go", "r == nil || c.hard.Voter", "$0 || $ON"}, {"records.go", "!c.hard.Voter || c.hard.Key != 0", "$0 || $ON"},
 	}},
 	{"an id is settled while a member lacks it", 1, [][3]string{{"identity.go", "if !d.hasID", "$0 && !$ON"}}},

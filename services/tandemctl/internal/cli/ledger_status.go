@@ -82,7 +82,8 @@ func (p page) member(m diagnosis.Member) {
 		return
 	}
 	s := m.Status
-	sayf(p.w, "%s  %s  %s  (group %s, %s)\n", m.Addr, s.GetId(), standing(s), groupOf(s), p.build(s.GetVersion(), s.GetStartedAt()))
+	sayf(p.w, "%s  %s  %s  (group %s, %s)\n",
+		m.Addr, s.GetId(), standing(s), groupOf(s), p.build(s.GetVersion(), s.GetStartedAt()))
 	if s.GetReason() != "" {
 		p.reason(s.GetReason(), s.GetRemedy())
 	}

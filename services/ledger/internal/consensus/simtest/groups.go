@@ -69,7 +69,7 @@ func (w *world) beginAnew() {
 			w.after(1+w.rng.Int64N(electMin), n.start)
 		}
 	}
-	// Two groups without a settled id cannot be told apart.
+	// Two groups without a settled id look alike.
 	unsettled := w.now-w.unsettledAt < notice || slices.ContainsFunc(w.nodes, func(n *node) bool {
 		return !n.disk.blank() && !n.disk.hard.Group.Settled
 	})

@@ -186,7 +186,7 @@ func Run(o Options) (*Failure, Stats) {
 	}, w.stats
 }
 
-// begin starts the first group. Some get their id from the bootstrap, some from their leader, and some after an upgrade.
+// begin starts the first group. It gets its id from the bootstrap, from its leader, or after an upgrade.
 func (w *world) begin() {
 	const withID, withoutID, oldRelease = 0, 1, 2
 	how := w.rng.IntN(oldRelease + 1)
