@@ -75,9 +75,9 @@ var mutations = []struct {
 	{"members: release 3 counts a voter with a full disk", 1689, [][3]string{
 		{"changes.go", "c.takesEntries(c.peer(m.ID))", "$0 || $ON && c.answers(c.peer(m.ID))"},
 	}},
-	{"successor: release 3 elects a removed node of an earlier group", 7, [][3]string{withoutIdentity}},
-	{"bootstrap: release 3 mixes a grown group with its founders' new one", 2, [][3]string{withoutIdentity}},
-	{"release 3 counts with the peers of a wiped node", 3, [][3]string{
+	{"successor: release 3 elects a removed node of an earlier group", 17, [][3]string{withoutIdentity}},
+	{"bootstrap: release 3 mixes a grown group with its founders' new one", 10, [][3]string{withoutIdentity}},
+	{"release 3 counts with the peers of a wiped node", 19, [][3]string{
 		{"records.go", "r == nil || c.hard.Voter", "$0 || $ON"}, {"records.go", "!c.hard.Voter || c.hard.Key != 0", "$0 || $ON"},
 	}},
 	{"an id is settled while a member lacks it", 1, [][3]string{{"identity.go", "if !d.hasID", "$0 && !$ON"}}},
