@@ -84,9 +84,9 @@ func describe(c *check.Content) string {
 	case c.Damaged:
 		b.WriteString("  DAMAGED: it cannot be recovered from; see `ledger check`\n")
 	case g.Number > 0 && c.Log.Last < g.Shared:
-		fmt.Fprintf(&b, "  NOT COMPLETE: it was still copying a log that is committed up to index %d at least\n", g.Shared)
+		fmt.Fprintf(&b, "  WARNING: not complete; it was copying a log that is committed up to index %d\n", g.Shared)
 	case !c.Hard.Voter:
-		b.WriteString("  MAY NOT BE COMPLETE: the node has no vote, as it has lost entries and has not caught up since\n")
+		b.WriteString("  WARNING: it may not be complete; the node has lost entries, and has not caught up since\n")
 	case c.Hard.Founding:
 		b.WriteString("  it has no append of this generation, so a folder of the generation before may have more\n")
 	}

@@ -390,7 +390,7 @@ func TestRecoverComparesFolders(t *testing.T) {
 		}
 	}
 	out, _ := half.tryRecover("", "-dry-run")
-	says(out, "NOT COMPLETE")
+	says(out, "WARNING: not complete")
 	out, err = half.tryRecover("", "-yes", "/half", "/folder2")
 	wantReason(t, "a recovery from half a copy", err, "FOLDER_BEHIND")
 	says(out, "/folder2 has most", fmt.Sprintf("from /half gives up\n  the entries %d to", first+1), "known as committed")
