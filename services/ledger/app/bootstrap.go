@@ -146,6 +146,9 @@ func (a *app) checkEmpty(id raft.NodeID, st *ledgerv1.StatusResponse) error {
 		return errWrongMember.With("got", st.GetId()).With("got_group", st.GetGroup())
 	case st.GetTerm() != 0 || st.GetLastIndex() != int64(raft.NoIndex):
 		return errGroupExists.With("member", id).With("term", st.GetTerm()).With("last", st.GetLastIndex())
+	case st.GetKey() != 0:
+		return errGroupExists.WithMsg("it waits to be added to another group; nothing was changed").With("member", id).
+			WithRemedy("start it with an empty folder")
 	case st.GetClaimedBy() != "":
 		return errClaimed.With("member", id).With("claimed_by", st.GetClaimedBy())
 	case len(st.GetMembers()) > 0 && !slices.EqualFunc(st.GetMembers(), a.cfg.ids(), sameID):

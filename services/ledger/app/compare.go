@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -62,8 +63,11 @@ func compare(own *check.Content, others []*check.Content) (report string, most *
 	if len(others) == 0 {
 		return report + "No other folder was compared: name them after the flags to see which has most.\n", most, nil
 	}
-	all := append([]*check.Content{own}, others...)
-	report += fmt.Sprintf("\n%s has most.\n%s", most.Dir, givenUp(most, all))
+	all, among := append([]*check.Content{own}, others...), ""
+	if slices.ContainsFunc(others, func(o *check.Content) bool { return o.Damaged }) {
+		among = " of the folders that are not damaged"
+	}
+	report += fmt.Sprintf("\n%s has most%s.\n%s", most.Dir, among, givenUp(most, all))
 	if most != own {
 		report += givenUp(own, all)
 	}
@@ -82,7 +86,7 @@ func describe(c *check.Content) string {
 	fmt.Fprintf(&b, "  known as committed: up to index %d\n", c.Committed)
 	switch {
 	case c.Damaged:
-		b.WriteString("  DAMAGED: it cannot be recovered from; see `ledger check`\n")
+		fmt.Fprintf(&b, "  DAMAGED: it had entries up to index %d, and cannot be recovered from; see `ledger check`\n", c.Had)
 	case g.Number > 0 && c.Log.Last < g.Shared:
 		fmt.Fprintf(&b, "  WARNING: not complete; it was copying a log that is committed up to index %d\n", g.Shared)
 	case !c.Hard.Voter:
@@ -97,14 +101,17 @@ func describe(c *check.Content) string {
 func givenUp(from *check.Content, all []*check.Content) string {
 	var b strings.Builder
 	for _, o := range all {
-		first, last := max(from.Common(o), o.Log.Base.Index)+1, o.End().Index
-		if o.Log.Base.Index > from.Log.Last { // it has purged some of them
+		end, committed := o.Beside(from)
+		first, last := max(from.Common(o), o.Log.Base.Index)+1, end.Index
+		if o.Damaged {
+			last = o.Had
+		}
+		if o.Log.Base.Index > from.Log.Last || o.Damaged && first > o.Log.Last { // purged or unreadable: not compared
 			first = from.Log.Last + 1
 		}
-		if first > last {
-			continue
+		if first <= last {
+			fmt.Fprintf(&b, "  the entries %d to %d of %s: %s\n", first, last, o.Dir, committedPart(first, committed))
 		}
-		fmt.Fprintf(&b, "  the entries %d to %d of %s: %s\n", first, last, o.Dir, committedPart(first, o.Committed))
 	}
 	if b.Len() == 0 {
 		return fmt.Sprintf("A recovery from %s gives up no entry of these folders.\n", from.Dir)

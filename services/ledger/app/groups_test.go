@@ -136,6 +136,23 @@ func TestBootstrapWithOtherPeers(t *testing.T) {
 	}
 }
 
+// TestBootstrapOfAnEnlistedNode would give the new group the id of the one that was to add the node.
+func TestBootstrapOfAnEnlistedNode(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3)
+	startEmpty(g...)
+	_, err := g[1].admin().Enlist(t.Context(), &ledgerv1.EnlistRequest{
+		Group: "test", Id: "n1", GroupId: 77, GroupIdSettled: true,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = g[0].tryBootstrapAll(t.Context())
+	if wantReason(t, "bootstrap", err, "GROUP_EXISTS"); g[0].status().GetGroupId() != 0 {
+		t.Error("another node has got an id")
+	}
+}
+
 // TestRequestsForAnotherGroup change nothing, and those that name no group are served.
 func TestRequestsForAnotherGroup(t *testing.T) {
 	t.Parallel()

@@ -25,7 +25,9 @@ const (
 
 // Errors for senders that the node does not take.
 var (
-	errOtherID    = peer.ErrGroup.WithMsg("the two nodes are of different groups of one name").WithRemedy(twoGroups)
+	errOtherID = peer.ErrGroup.WithMsg("the two nodes are of different groups of one name").WithRemedy(twoGroups)
+	errNoID    = peer.ErrGroup.WithMsg("the sender has no id of a group, and this group has one").
+			WithRemedy("if it is a member that runs an older release, upgrade it. Else " + twoGroups)
 	errGeneration = errdefs.New(errdefs.FailedPrecondition, "WRONG_GENERATION",
 		"the two members are of different generations").WithRemedy(twoHistories)
 	errPeersDiffer = errdefs.New(errdefs.FailedPrecondition, "PEERS_DIFFER", "the two voters have different `peers`").
@@ -52,6 +54,9 @@ func (a *app) admit(m raft.Message) error {
 	}
 	switch s.Refuses(&m) {
 	case raft.WrongGroup:
+		if m.Group.ID == 0 {
+			return errNoID.With("want", s.Group)
+		}
 		return errOtherID.With("got", m.Group).With("want", s.Group)
 	case raft.PeersDiffer:
 		return errPeersDiffer.With("members", idsOf(s.Record))

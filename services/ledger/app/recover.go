@@ -107,9 +107,11 @@ func (r *recovery) run(ctx context.Context, args []string) error {
 	return errors.Join(r.recover(ctx, log, found, others), log.Close())
 }
 
-// open opens the folder as a start does, except that it may have had other members.
+// open opens the folder as a start does, except that it may have had other members. It reads all entries, since the
+// new group has no other copy of them.
 func (r *recovery) open() (*entrylog.Log, *entrylog.Recovery, error) {
 	dir, o := r.cfg.StorePath, r.cfg.logOptions()
+	o.Verify = true
 	folder, err := lookAt(r.fs, dir)
 	if err != nil {
 		return nil, nil, err

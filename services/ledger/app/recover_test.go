@@ -1,9 +1,11 @@
 package app
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -400,4 +402,39 @@ func TestRecoverComparesFolders(t *testing.T) {
 	if says(out, "from /folder2 gives up no entry", "has founded"); err != nil {
 		t.Error(err)
 	}
+}
+
+// TestRecoverBesideADamagedFolder: its entries count as given up, and no group is founded on it.
+func TestRecoverBesideADamagedFolder(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3, briefStop)
+	for i, s := range g {
+		s.fs, s.cfg.StorePath = g[0].fs, fmt.Sprint("/folder", i)
+	}
+	startAll(g)
+	behind, damaged, c := g[0], g[1], newClient(t)
+	c.put(g, "to be damaged")
+	shared := c.put(g, "shared").GetIndex()
+	behind.awaitCommit(shared)
+	behind.end()
+	last := c.put(g[1:], "only at the others").GetIndex()
+	damaged.awaitCommit(last)
+	damaged.end()
+	g[2].end()
+	file, err := damaged.fs.OpenFile("/folder1/data/00000000000000000000", os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	head := make([]byte, 1024)
+	_, errRead := file.ReadAt(head, 0)
+	_, errWrite := file.WriteAt([]byte("T"), int64(bytes.Index(head, []byte("to be damaged"))))
+	if err := errors.Join(errRead, errWrite, file.Close()); err != nil {
+		t.Fatal(err)
+	}
+	out, err := behind.tryRecover("", "-dry-run", "/folder1")
+	if want := fmt.Sprintf("to %d of /folder1: ", last); err != nil || !strings.Contains(out, want) {
+		t.Errorf("no %q in:\n%s%v", want, out, err)
+	}
+	_, err = damaged.tryRecover("", "-yes")
+	wantReason(t, "a recovery from a damaged folder", err, "LOG_DAMAGED")
 }

@@ -20,6 +20,9 @@ import (
 var ErrNoFolder = errdefs.New(errdefs.InvalidArgument, "NO_LEDGER", "the folder holds no ledger").
 	WithRemedy("name the folder of a node: storePath, or DLedger's dledger-<id>")
 
+// promisesGone is a damage after which a node starts, without a vote.
+const promisesGone = "tandem/hard is gone: what the node has promised is not known"
+
 // Finding is one thing that was met.
 type Finding struct {
 	Note   bool   // nothing is lost by it
@@ -153,7 +156,7 @@ func (c *check) state() error {
 	case c.hardFound && !c.found:
 		return c.damage("state", raft.NoIndex, -1, "%s is gone although tandem/hard is there", meta.LogFile)
 	case !c.hardFound && c.found:
-		return c.damage("state", raft.NoIndex, -1, "tandem/hard is gone: what the node has promised is not known")
+		return c.damage("state", raft.NoIndex, -1, promisesGone)
 	case !c.hardFound && termFound: // DLedger's
 		c.hard = raft.HardState{Term: term.Term, Vote: term.Vote, Voter: true}
 		if p, ok, err := meta.ReadCheckpoint(c.fsys, c.root); err == nil && ok {

@@ -2,6 +2,7 @@ package check
 
 import (
 	"context"
+	"slices"
 	"sort"
 
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -15,35 +16,35 @@ type Content struct {
 	Self      raft.NodeID // likewise
 	Hard      raft.HardState
 	Log       raft.Lineage // with Damaged: the entries before the damage
-	Committed raft.Index
-	Damaged   bool
+	Committed raft.Index   // with Damaged it may be beyond Log
+	Damaged   bool         // no node starts on the folder
+	Had       raft.Index   // with Damaged: the last entry that is known to have been in it
 }
 
 // Read checks a folder as Folder does, and returns what it holds.
 func Read(ctx context.Context, fsys vfs.FS, root string) (*Content, error) {
-	c := newCheck(ctx, fsys, root, func(Finding) error { return nil })
+	found := &Content{Dir: root}
+	c := newCheck(ctx, fsys, root, func(f Finding) error {
+		found.Damaged = found.Damaged || !f.Note && f.Kind != "index" && f.Detail != promisesGone
+		return nil
+	})
 	if err := c.run(); err != nil {
 		return nil, err
 	}
-	found := &Content{Dir: root, Hard: c.hard, Log: c.read, Committed: min(c.r.Committed, c.read.Last)}
-	found.Hard.Generation, found.Damaged = raft.Generation(c.log.Generation), c.r.Damages > 0
+	found.Hard, found.Log, found.Committed = c.hard, c.read, c.r.Committed
+	found.Hard.Generation, found.Had = raft.Generation(c.log.Generation), max(c.log.Mark.Index, c.javaEnd, c.read.Last)
+	if !found.Damaged {
+		found.Committed = min(found.Committed, c.read.Last)
+	}
 	if o := c.log.Owner; o != nil {
 		found.Name, found.Self = o.Group, o.Self
 	}
 	return found, nil
 }
 
-// End returns the last entry, but for the no-op of a recovery that has never served.
-func (c *Content) End() raft.Mark {
-	if c.Hard.Founding {
-		return c.Log.Floor(raft.Mark{Index: c.Log.Last, Term: c.Hard.Term - 1})
-	}
-	return c.Log.End()
-}
-
-// Common returns the last index up to which two logs have the same terms. What one has purged is taken to be the
+// sameTerms returns the last index up to which two logs have the same terms. What one has purged is taken to be the
 // other's too.
-func (c *Content) Common(o *Content) raft.Index {
+func (c *Content) sameTerms(o *Content) raft.Index {
 	from, to := max(c.Log.Base.Index, o.Log.Base.Index), min(c.Log.Last, o.Log.Last)
 	if from > to {
 		return to
@@ -55,12 +56,53 @@ func (c *Content) Common(o *Content) raft.Index {
 	return from + raft.Index(same) - 1
 }
 
-// supersedes says that c is of a newer generation than o, and may have entries which that generation has acknowledged.
-// A mere copy of a part of the older log has none.
+// ownTerms returns the runs that may be of c's own generation, and not of the one that it was recovered from.
+func (c *Content) ownTerms() []raft.Run {
+	shared := c.Hard.Generation.Shared
+	return slices.DeleteFunc(slices.Clone(c.Log.Runs), func(r raft.Run) bool {
+		return r.First <= shared || r.Term == c.Log.Base.Term && c.Log.Base.Index <= shared
+	})
+}
+
+// lastAppend returns the last entry before the no-ops at the end of a recovered log. Each term begins with a no-op.
+func (c *Content) lastAppend() raft.Mark {
+	end := c.Log.End()
+	for _, r := range slices.Backward(c.ownTerms()) {
+		if r.First == end.Index && r.Term != c.Log.Base.Term {
+			end = c.Log.Floor(raft.Mark{Index: end.Index - 1, Term: end.Term})
+		}
+	}
+	return end
+}
+
+// supersedes says that c is of a newer generation than o, and may have appends which that generation has acknowledged.
+// A mere copy of the older log has none, and neither has a recovery that has never served.
 func (c *Content) supersedes(o *Content) bool {
-	g := c.Hard.Generation
-	return g.After(o.Hard.Generation) && !c.Hard.Founding && c.Log.Last > g.Shared &&
-		(c.Hard.Voter || c.Common(o) < c.Log.Last)
+	last, own := c.lastAppend().Index, c.ownTerms()
+	appended := c.Log.Base.Index > c.Hard.Generation.Shared || len(own) > 0 && last >= own[0].First
+	return c.Hard.Generation.After(o.Hard.Generation) && !c.Hard.Founding && appended &&
+		(c.Hard.Voter || last > c.sameTerms(o))
+}
+
+// Common returns the last index up to which two logs have the same entries. Two generations can both have a term, with
+// other entries in it.
+func (c *Content) Common(o *Content) raft.Index {
+	if o.supersedes(c) {
+		c, o = o, c
+	}
+	if own := c.ownTerms(); c.supersedes(o) && len(own) > 0 && c.Log.Base.Index <= c.Hard.Generation.Shared {
+		return min(c.sameTerms(o), own[0].First-1)
+	}
+	return c.sameTerms(o)
+}
+
+// Beside returns the last entry and the commit index of c as they count in a comparison with o: without what a
+// recovery has added that has never served.
+func (c *Content) Beside(o *Content) (end raft.Mark, committed raft.Index) {
+	if g := c.Hard.Generation; g.After(o.Hard.Generation) && !c.supersedes(o) {
+		return c.lastAppend(), min(c.Committed, g.Shared)
+	}
+	return c.Log.End(), c.Committed
 }
 
 // HasMore says whether a recovery from c keeps more than one from o.
@@ -68,9 +110,10 @@ func (c *Content) HasMore(o *Content) bool {
 	if own, other := c.supersedes(o), o.supersedes(c); own || other {
 		return own
 	}
-	if common := c.Common(o); (c.Committed > common) != (o.Committed > common) {
-		return c.Committed > common
+	own, ownCommitted := c.Beside(o)
+	other, otherCommitted := o.Beside(c)
+	if common := c.Common(o); (ownCommitted > common) != (otherCommitted > common) {
+		return ownCommitted > common
 	}
-	own, other := c.End(), o.End()
 	return own.Term > other.Term || own.Term == other.Term && own.Index > other.Index
 }

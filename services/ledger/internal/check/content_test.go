@@ -35,6 +35,9 @@ func TestWhichFolderHasMore(t *testing.T) {
 		"than a copy beyond what is shared": {complete, content(copying, 1, 1, 1, 1), 2},
 		"purged, than half a copy":          {purged, content(copying, 1, 1, 1, 1), 2},
 		"than a recovery that never served": {content(old, 1, 1, 1, 1), content(founder, 1, 1, 1, 3), 1},
+		"than a copy of that":               {complete, content(copying, 2, 1, 1, 3), 1},
+		"than a trial with two starts":      {complete, content(served, 3, 1, 1, 3, 4), 1},
+		"both generations have a term":      {content(served, 3, 1, 1, 3, 3), content(old, 4, 1, 1, 3, 3, 3), 1},
 		"a recovery that has served":        {content(served, 3, 1, 1, 3, 3), complete, 1},
 		"the same after a loss of power":    {content(copying, 3, 1, 1, 3, 3), complete, 1},
 	} {

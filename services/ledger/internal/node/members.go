@@ -19,7 +19,7 @@ var (
 				WithRemedy("see `tandemctl ledger member list`")
 	// ErrNotEmpty says that the node cannot be added to a group.
 	ErrNotEmpty = errdefs.New(errdefs.FailedPrecondition, "NOT_EMPTY", "the node has taken part in a group already").
-			WithRemedy("start it with an empty folder and no bootstrap")
+			WithRemedy("keep its folder, and start it with an empty one and no bootstrap")
 )
 
 // changeErrors are the core's refusals in the words of the API.
