@@ -55,8 +55,10 @@ func plainAddress(from netip.Addr) netip.Addr {
 
 // Excepted reports whether a rule denies the resource by its name or a prefix. A denial of everything of a type says no
 // more than that there is no rule.
-func (d Decision) Excepted() bool {
-	return !d.Allowed && d.Rule != nil && d.Rule.Resource.Kind != AnyKind && d.Rule.Resource.Name != "*"
+func (d Decision) Excepted() bool { return !d.Allowed && d.Rule.excepts() }
+
+func (r *Rule) excepts() bool {
+	return r != nil && r.Deny && r.Resource.Kind != AnyKind && r.Resource.Name != "*"
 }
 
 // onRetryTopic decides for the name after "%RETRY%", which is "group" or "group_topic". Names may have "_" themselves,
@@ -97,12 +99,17 @@ func (id *Identity) byRules(from netip.Addr, anyOf Action, on Resource) Decision
 	return denied
 }
 
-// match returns the most specific rule about any of the actions, or nil.
+// match returns the most specific rule about any of the actions, or nil. A denial of everything does not hide a Default
+// denial by name, which holds in more places.
 func (id *Identity) match(from netip.Addr, anyOf Action, on Resource) *Rule {
-	if rule := id.policies[0].match(from, anyOf, on); rule != nil {
-		return rule
+	custom := id.policies[0].match(from, anyOf, on)
+	if custom != nil && (!custom.Deny || custom.excepts()) {
+		return custom
 	}
-	return id.policies[1].match(from, anyOf, on)
+	if fallback := id.policies[1].match(from, anyOf, on); custom == nil || fallback.excepts() {
+		return fallback
+	}
+	return custom
 }
 
 func (p *policy) match(from netip.Addr, action Action, on Resource) *Rule {

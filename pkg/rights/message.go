@@ -80,7 +80,7 @@ func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decisio
 		}
 	}
 	switch {
-	case origin == "", !shared && classic.Allowed:
+	case origin == "", !shared && named:
 		return d
 	case !shared: // it is of the group with the whole name
 		if looks := id.Decide(from, anyOf, Group(name)); !looks.Allowed {
@@ -94,10 +94,12 @@ func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decisio
 func (id *Identity) toRead(from netip.Addr, anyOf Action, topic string) Decision {
 	on := Topic(topic)
 	d := id.Decide(from, anyOf, on)
-	if d.Allowed && d.Action != Sub && anyOf&Sub != 0 && !id.super && d.Resource == on {
-		if rule := id.match(plainAddress(from), anyOf, on); rule.Deny && rule.Actions&Sub != 0 {
-			return Decision{Action: Sub, Resource: on, Rule: rule}
-		}
+	if !d.Allowed || anyOf&Sub == 0 || anyOf == Sub || id.super {
+		return d
+	}
+	rule := id.match(plainAddress(from), anyOf, on)
+	if rule != nil && rule.Deny && rule.Actions&Sub != 0 && (d.Resource == on || rule.excepts()) {
+		return Decision{Action: Sub, Resource: on, Rule: rule}
 	}
 	return d
 }
@@ -119,12 +121,16 @@ func (id *Identity) DecidePut(from netip.Addr, m Message, sharing func(group, to
 	if !d.Allowed || id.super || !IsCopy(m.Topic) {
 		return d
 	}
-	for _, origin := range m.Origins[:2] { // the first topic only takes rights away
+	name, retry := strings.CutPrefix(m.Topic, rocketmq.RetryPrefix)
+	claimed := m.Origins[:2] // the first topic only takes rights away
+	if retry {
+		claimed = claimed[:1] // it is delivered as a message of that topic, whichever dead letter it once was
+	}
+	for _, origin := range claimed {
 		if own := id.Decide(from, Sub|Pub, Topic(origin)); origin != "" && !own.Allowed {
 			return id.Decide(from, Sub, Topic(origin))
 		}
 	}
-	name, retry := strings.CutPrefix(m.Topic, rocketmq.RetryPrefix)
 	if !retry {
 		return d
 	}

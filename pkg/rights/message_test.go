@@ -2,6 +2,7 @@ package rights
 
 import (
 	"errors"
+	"flag"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -40,6 +41,10 @@ func TestReadingMessages(t *testing.T) {
 		{"dead letters by name", "Sub Topic:%DLQ%g;default deny All Topic:*", Sub, copyIn("%DLQ%g", "t"), true},
 		{"a lookup past a denial of Sub", "All Topic:*;deny Sub Topic:t", Sub | Get, copyIn("t"), false},
 		{"a more specific Get", "Get Topic:t;deny Sub Topic:*", Sub | Get, copyIn("t"), true},
+		{"a lookup past a denied retry topic", "Get Topic:*;Sub Group:g;deny Sub Topic:%RETRY%g", Sub | Get, copyIn("%RETRY%g"), false},
+		{"any group, and no right on the topic", "Sub Group:*", Sub, copyIn("%RETRY%g", "t"), false},
+		{"all topics denied", "Sub Group:*;deny Sub Topic:*", Sub, copyIn("%RETRY%g", "t"), false},
+		{"a Default denial under a wider one", "Sub Topic:%DLQ%g;deny Sub Topic:*;default deny Sub Topic:t", Sub, copyIn("%DLQ%g", "t"), false},
 		{"a denied retry topic", "Sub Group:*;deny All Topic:%RETRY%*", Sub, copyIn("%RETRY%g", "t"), false},
 	} {
 		if d := identity(strings.Split(c.rules, ";")...).DecideRead(netip.Addr{}, c.anyOf, c.m); d.Allowed != c.want {
@@ -62,6 +67,7 @@ func TestPuttingCopies(t *testing.T) {
 		{"for none", "Sub Group:g_t;Sub Topic:u", copyIn("%RETRY%g_t", "u"), NotSharing, true},
 		{"by the pair", "Sub Group:g;Sub Topic:t", copyIn("%RETRY%g_t", "t"), IsSharing, true},
 		{"by the pair, for the other", "Sub Group:g;Sub Topic:*", copyIn("%RETRY%g_t", "u"), IsSharing, false},
+		{"the retry of a dead letter", "Sub Group:g;Sub Topic:%DLQ%h", copyIn("%RETRY%g", "%DLQ%h", "t", "t"), NotSharing, true},
 		{"denied dead letters", "Sub Group:g;deny Pub Topic:%DLQ%g", copyIn("%DLQ%g"), NotSharing, false},
 	} {
 		sharing := func(string, string) Sharing { return c.sharing }
@@ -97,10 +103,12 @@ func allowed(a *Account) (all []bool) {
 	return all
 }
 
+var rounds = flag.Int("rights.rounds", 100, "accounts that TestRevokeAndDenyNeverAllowMore changes")
+
 func TestRevokeAndDenyNeverAllowMore(t *testing.T) {
 	random := rand.New(rand.NewPCG(33, 1))
 	names := []string{"a", "b", "a_b", "*", "a*", "%RETRY%*", "%RETRY%a_b", "%DLQ%a"}
-	for range 100 {
+	for range *rounds {
 		var a Account
 		for range 12 {
 			r := Rule{

@@ -32,6 +32,17 @@ const PropertyResent = "TANDEM_RESENT"
 // PropertyFirstTopic of a copy of a retry or a dead letter names the topic that the message was first in.
 const PropertyFirstTopic = "TANDEM_FIRST_TOPIC"
 
+// DropFalseOrigins removes from the properties of a copy each other origin than the ordinary topic that it is from.
+// A producer can set them, and rights and resends would go by them.
+func DropFalseOrigins(props map[string]string) {
+	from := props["RETRY_TOPIC"]
+	for _, name := range [...]string{"DLQ_ORIGIN_TOPIC", PropertyFirstTopic} {
+		if from != "" && from[0] != '%' && props[name] != from {
+			delete(props, name)
+		}
+	}
+}
+
 // Topics that RocketMQ keeps for itself (TopicValidator).
 const (
 	TopicAutoCreate          = "TBW102"

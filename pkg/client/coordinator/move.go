@@ -182,6 +182,7 @@ func addOrigin(props map[string]string, d Delivery, retry bool) {
 		props[rocketmq.PropertyFirstTopic] = cmp.Or(props[rocketmq.PropertyFirstTopic], props[propertyRetryTopic])
 	}
 	props[propertyRetryTopic] = m.GetTopic()
+	rocketmq.DropFalseOrigins(props)
 	if !retry {
 		props["DLQ_ORIGIN_TOPIC"], props["DLQ_ORIGIN_MESSAGE_ID"] = m.GetTopic(), id
 	}

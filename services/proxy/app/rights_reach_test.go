@@ -76,7 +76,23 @@ func TestADenialHoldsForRetriesAndDeadLetters(t *testing.T) {
 		c.call(16, 310, send, "forged")
 	}
 	c.call(16, 310, with(c.sendFields(), "b", pair), "forged")
+	c = r.may("Sub Group:*").classic()
+	c.call(0, 310, with(c.sendFields(), "b", "%RETRY%"+name), "as if the group had classic members")
+	c.call(16, 310, with(c.sendFields(), "b", pair), "forged")
 	r.expect(v2.Code_FORBIDDEN)(barred.receive(&request{
 		MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: dead}}, LongPollingTimeout: durationpb.New(long),
 	}))
+}
+
+func TestAProducerCannotNameAnotherOrigin(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, "NORMAL")
+	c, dead := r.may("Super").classic(), "%DLQ%"+r.name.GetName()
+	offset := offsetOf(c.put("x", "DLQ_ORIGIN_TOPIC=other", "TANDEM_FIRST_TOPIC=other"))
+	c.eventually(33, fields{"offset": offset}, "", succeeds)
+	c.call(0, 36, fields{"offset": offset, "delayLevel": "-1", "group": r.name.GetName()}, "")
+	pull := with(pullFields(0, long), "topic", dead, "consumerGroup", "reader")
+	if got := c.call(0, 11, pull, ""); len(c.records(got)) != 1 || strings.Contains(string(got.body), "other") {
+		t.Errorf("the dead letter is %q", got.body)
+	}
 }

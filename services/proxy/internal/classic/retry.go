@@ -68,6 +68,7 @@ func (s *Server) retry(
 	maps.DeleteFunc(m.GetProperties(), func(name, _ string) bool {
 		return name != record.PropertyDelay && record.SteersPut(name)
 	})
+	rocketmq.DropFalseOrigins(m.GetProperties())
 	if m.Topic = topic; exhausted(limit) {
 		m.Topic = rocketmq.DeadLetterPrefix + name
 		delete(m.GetProperties(), record.PropertyDelay)
@@ -182,7 +183,7 @@ func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
 	props[propOriginID] = cmp.Or(props[propOriginID], id)
 	props[record.PropertyDelay] = itoa(cmp.Or(level, firstRetryLevel+attempts))
 	// The caller may read the message, so what is left to check is who else would get the copy.
-	if err := s.core.CheckCopies(ctx, r.who, &client.Message{Topic: rocketmq.RetryPrefix + group}); err != nil {
+	if err := s.core.CheckRetry(ctx, r.who, group); err != nil {
 		return answer{}, err
 	}
 	_, err = s.retry(ctx, r.conn, l, group, &client.Message{

@@ -21,19 +21,33 @@ func (c *Core) CheckCopies(ctx context.Context, who access.Caller, all ...*clien
 	if !rights.IsCopy(all[0].GetTopic()) || who.Unrestricted() {
 		return nil
 	}
-	sharing := func(group, topic string) rights.Sharing {
-		if _, err := c.Topic(ctx, topic); errors.Is(err, route.ErrNoTopic) || !c.HasGroup(ctx, group, topic) {
-			return rights.NotSharing
-		}
-		if _, err := c.Topic(ctx, rocketmq.RetryPrefix+group); err == nil { // it has had classic members
-			return rights.MaybeSharing
-		}
-		return rights.IsSharing
-	}
 	for _, m := range all {
-		if err := who.CheckPut(Described(m.GetTopic(), m), sharing); err != nil {
+		copied := Described(m.GetTopic(), m)
+		if err := who.CheckPut(copied, c.sharing(ctx, copied.Origins[0] != "")); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// CheckRetry checks who else would get the retry that the proxy makes for a classic group.
+func (c *Core) CheckRetry(ctx context.Context, who access.Caller, group string) error {
+	if who.Unrestricted() {
+		return nil
+	}
+	return who.CheckPut(rights.Message{Topic: rocketmq.RetryPrefix + group}, c.sharing(ctx, true))
+}
+
+// sharing returns what is known of groups for the put of a copy. No classic consumer puts one without an origin, and
+// any group that shares would take it for its own.
+func (c *Core) sharing(ctx context.Context, hasOrigin bool) func(group, topic string) rights.Sharing {
+	return func(group, topic string) rights.Sharing {
+		if _, err := c.Topic(ctx, topic); errors.Is(err, route.ErrNoTopic) || !c.HasGroup(ctx, group, topic) {
+			return rights.NotSharing
+		}
+		if _, err := c.Topic(ctx, rocketmq.RetryPrefix+group); err == nil && hasOrigin { // it has had classic members
+			return rights.MaybeSharing
+		}
+		return rights.IsSharing
+	}
 }

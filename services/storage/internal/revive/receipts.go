@@ -108,6 +108,7 @@ func (p pending) retry(v *record.View) (record.Draft, error) {
 		return d, nil
 	}
 	d.Topic = receipt.Retry.Topic(p.Group, p.Topic)
+	d.Properties = record.AppendProperty(d.Properties, propRetryTopic, p.Topic) // the name can mean two groups
 	return d, record.CheckTopic(d.Topic)
 }
 

@@ -49,7 +49,8 @@ func TestACopyIsAPlainMessage(t *testing.T) {
 	}
 	for from, to := range map[string]string{"T": "%RETRY%g_T", "%RETRY%g+T": "%RETRY%g+T"} {
 		d, err := pending{popped: popped{Group: "g", Topic: from}}.retry(v)
-		if err != nil || d.Topic != to || d.SysFlag != 1 || d.ReconsumeTimes != 3 || string(d.Properties) != "TAGS\x01a\x02" {
+		props := "TAGS\x01a\x02" + map[string]string{"T": "RETRY_TOPIC\x01T\x02"}[from]
+		if err != nil || d.Topic != to || d.SysFlag != 1 || d.ReconsumeTimes != 3 || string(d.Properties) != props {
 			t.Errorf("%+v, %v", d, err)
 		}
 	}
