@@ -150,6 +150,30 @@ func TestRoutesWhileABrokerGroupIsDown(t *testing.T) {
 	c.awaitRoute(unknown, "broker-a:4:6")
 }
 
+// A copy in another broker group than its original would be lost by a forced promotion there.
+func TestACopyIsRefusedWhileItsOriginalCannotBeLookedFor(t *testing.T) {
+	t.Parallel()
+	second, both := withSecondGroup(t)
+	r := newRigAt(t, ownGroup(t), "NORMAL", both)
+	topic, c := r.name.GetName(), r.classic()
+	r.must(second.AddTopic(r.ctx(), topic, "NORMAL"))
+	c.awaitRoute(topic, "broker-a:4:6 broker-b:4:6")
+	c.call(0, 310, with(c.sendFields("UNIQ_KEY=ID"), "n", "broker-a"), "fails")
+	c.eventually(12, fields{"key": "ID", "maxNum": "1", "_UNIQUE_KEY_QUERY": "true"}, "", succeeds)
+	given := with(c.sendFields("UNIQ_KEY=ID", "RETRY_TOPIC="+topic), "n", "broker-b", "b", "%RETRY%"+topic, "j", "16")
+
+	home := r.broker.Nodes[0].Storage()
+	home.Freeze(true)
+	refused := c.begin(310, given, "fails")()
+	if home.Freeze(false); succeeds(refused) {
+		t.Fatal("the copy is stored in the other broker group")
+	}
+	c.eventually(12, fields{"key": "ID", "maxNum": "1", "_UNIQUE_KEY_QUERY": "true"}, "", succeeds)
+	c.awaitRoute(topic, "broker-a:4:6 broker-b:4:6")
+	c.call(0, 310, given, "fails")
+	r.bodiesIn("%DLQ%"+topic, 1)
+}
+
 func TestSendsByAnOldRouteAreStored(t *testing.T) {
 	t.Parallel()
 	for route, change := range map[string]*config.Topic{
