@@ -134,12 +134,12 @@ var mutations = []struct {
 	{"scene: a change before the no-op of the term is committed", 0, [][3]string{
 		{"changes.go", "case c.committed < c.termStart", "$0 && !$ON"}, {"changes.go", "d.Round > 0", "($0 || $ON)"},
 	}},
-	{"members: two changes under way", 651, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
-	{"members: two voters in one entry", 84, [][3]string{{
+	{"members: two changes under way", 662, [][3]string{{"changes.go", "case !c.recordCommitted()", "$0 && !$ON"}}},
+	{"members: two voters in one entry", 89, [][3]string{{
 		"changes.go", "members = slices.Delete(members, i, i+1)",
 		"$0; if j := len(members) - 1; $ON && j > 1 && members[j].ID != c.cfg.ID { members = members[:j] }",
 	}}},
-	{"members: a record counts only from its commit", 28, [][3]string{
+	{"members: a record counts only from its commit", 38, [][3]string{
 		{"records.go", "func (c *Core) applyRecord() {", "$0 if $ON && !c.recordCommitted() && c.peers != nil { return };"},
 		{"memberstate.go", "func (c *Core) soft() SoftState {", "$0 if $ON { c.applyRecord() };"},
 	}},
@@ -152,7 +152,7 @@ var mutations = []struct {
 	{"members: records are lost at a restart", 0, [][3]string{
 		{"core.go", "c.loadRecords(s.Records)", "if $ON { s.Records = nil }; $0"},
 	}},
-	{"members: the base's record is lost at a purge", 3, [][3]string{
+	{"members: the base's record is lost at a purge", 4, [][3]string{
 		{"records.go", "c.held[1].At.Index <= c.log.Base.Index", "($0 || $ON)"},
 	}},
 	{"members: a reset sends the newest record", 0, [][3]string{
@@ -167,12 +167,12 @@ var mutations = []struct {
 	{"scene: a non-voter counts for a lease", 0, [][3]string{
 		{"quorumackchecker.go", "insert(self)", "$0; for _, d := range c.peers { if $ON && d.NonVoter && of(d) == d.leaseAt() { insert(of(d)) } }"},
 	}},
-	{"members: a non-voter counts for a vote", 49, [][3]string{
+	{"members: a non-voter counts for a vote", 51, [][3]string{
 		{"quorumackchecker.go", "d.vote == v && !d.NonVoter", "$0 || $ON && d.vote == v"},
 	}},
 	{"scene: a non-voter stands", 0, [][3]string{{"records.go", "return ok && m.Voter", "return ok && (m.Voter || $ON)"}}},
 	{"members: a node stands under another's key", 1, [][3]string{{"records.go", "m.Key == c.hard.Key", "($0 || $ON)"}}},
-	{"members: the leader removes itself", 7, [][3]string{{"changes.go", "ch.Kind == Remove && ch.ID == c.cfg.ID", "$0 && !$ON"}}},
+	{"members: the leader removes itself", 9, [][3]string{{"changes.go", "ch.Kind == Remove && ch.ID == c.cfg.ID", "$0 && !$ON"}}},
 	{"scene: keys are ignored", 0, [][3]string{
 		{"records.go", "m.ToKey != c.hard.Key", "$0 && !$ON"}, {"records.go", "m.FromKey != d.Key", "$0 && !$ON"},
 	}},
@@ -181,7 +181,7 @@ var mutations = []struct {
 		{"rejoin.go", "intact := 0", "$0; if $ON { intact = maxPeers }"},
 		{"rejoin.go", "if !d.rejoin.given ||", "if $ON && d.Key != 0 { continue }; $0"},
 	}},
-	{"members: a non-voter refuses its vote", 58, [][3]string{
+	{"members: a non-voter refuses its vote", 82, [][3]string{
 		{"election.go", "case c.leaderAlive()", "$0 || $ON && !c.stands()"},
 	}},
 	{"members: pushes of an unknown leader are refused", 0, [][3]string{
