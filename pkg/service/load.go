@@ -43,6 +43,7 @@ type settings struct {
 	docs    map[string]string // what keys mean
 	foreign map[string]string // keys of others, and what takes their place
 	notes   []note
+	unseen  error // an invisible character of a file that was read, which may explain why a value is refused later
 
 	takesProperties, isProperties bool       // of the service; of its file
 	properties                    []Property // that are no keys of the service
@@ -150,11 +151,11 @@ func (s *settings) reportInvisible(file, text string) {
 		what := fmt.Sprintf("column %d has %s (%U)", utf8.RuneCountInString(found[0]), name, r)
 		const remedy = "remove it, or type a plain space"
 		place := fmt.Sprintf("%s:%d", file, i+1)
+		e := ErrConfigFile.WithMsg("%s", what).WithRemedy(remedy).With(sourceKey, place)
 		if len(s.errs) == 0 {
-			s.notes = append(s.notes, note{slog.LevelWarn, place + ": " + what + "; " + remedy})
+			s.notes, s.unseen = append(s.notes, note{slog.LevelWarn, place + ": " + what + "; " + remedy}), e
 			return
 		}
-		e := ErrConfigFile.WithMsg("%s", what).WithRemedy(remedy).With(sourceKey, place)
 		s.errs = slices.Insert(s.errs, 0, error(e))
 		return
 	}

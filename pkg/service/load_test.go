@@ -2,6 +2,7 @@ package service
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -33,6 +34,19 @@ func TestInvisibleFaultsOfAFile(t *testing.T) {
 			if !strings.Contains(*got, want) || want == "" && *got != "" {
 				t.Errorf("%q: got %q, want %q", tc.text, *got, want)
 			}
+		}
+	}
+}
+
+func TestAddressesInAListWithinBraces(t *testing.T) {
+	cfg, _, err := loadTest(t, "ha: {peers: [broker-a/127.0.0.1:10911, b:2,10.0.0.1:3 , '[::1]:4', http://c:5]}", nil, nil)
+	want := []string{"broker-a/127.0.0.1:10911", "b:2", "10.0.0.1:3", "[::1]:4", "http://c:5"}
+	if err != nil || !slices.Equal(cfg.HA.Peers, want) {
+		t.Errorf("%q, %v", cfg.HA.Peers, err)
+	}
+	for _, item := range []string{"a: 1", "{a:1}", "a:[1]", "a:"} {
+		if cfg, _, err := loadTest(t, "ha: {peers: ["+item+"]}", nil, nil); err == nil {
+			t.Errorf("%s is read as %q", item, cfg.HA.Peers)
 		}
 	}
 }

@@ -229,7 +229,7 @@ func loadConfig[C any](spec *Spec[C], cfg *C, s *settings, flags *flagValues, p 
 	if spec.Derive != nil {
 		err := spec.Derive(cfg, Deriver{s})
 		if err := cmp.Or(errors.Join(s.errs...), err); err != nil { // a value that was not taken may have caused err
-			return s.withSources(err)
+			return errors.Join(s.withSources(err), s.unseen)
 		}
 	}
 	var errs []error
@@ -242,7 +242,10 @@ func loadConfig[C any](spec *Spec[C], cfg *C, s *settings, flags *flagValues, p 
 	if spec.Validate != nil {
 		errs = append(errs, spec.Validate(cfg))
 	}
-	return s.withSources(errors.Join(errs...))
+	if err := errors.Join(errs...); err != nil {
+		return errors.Join(s.withSources(err), s.unseen)
+	}
+	return nil
 }
 
 func envPrefix(name string) string { return "TANDEM_" + envName(name) + "_" }

@@ -3,6 +3,7 @@ package service
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -37,6 +38,7 @@ func isProperties(file, text string) bool {
 func (s *settings) loadProperties(file, text string) {
 	s.isProperties = true
 	for _, p := range s.parseProperties(file, text) {
+		p.Value = s.meantValue(p)
 		section, _, _ := strings.Cut(p.Key, ".")
 		switch f := s.byKey[p.Key]; {
 		case f != nil && p.Value == "" && isList(f.v.Type()): // the entries of a YAML list would pass for other keys
@@ -49,6 +51,33 @@ func (s *settings) loadProperties(file, text string) {
 			s.properties = append(s.properties, p)
 		}
 	}
+}
+
+var (
+	// decorated matches a value with the quotes around it and the comment after it, if it has such.
+	decorated = regexp.MustCompile(`(?s)^(?:"([^"]*)"|'([^']*)'|([^#]*?))\s*(?:#.*)?$`)
+	// freeText matches the keys of paths and secrets, in which any character can be meant.
+	freeText = regexp.MustCompile(`(?i)path|password|secret|credentials|(dir|file|home|key)$`)
+	// percent matches the keys that count in percent.
+	percent = regexp.MustCompile(`(^|\.)disk\w+Ratio$`)
+)
+
+// meantValue returns a value without its quotes, its comment and its percent sign. To Java these are part of the value,
+// so a path or a secret keeps them, and either choice gets a note. No note has the value.
+func (s *settings) meantValue(p Property) string {
+	value := strings.Join(decorated.FindStringSubmatch(p.Value)[1:], "")
+	if percent.MatchString(p.Key) {
+		value = strings.TrimSpace(strings.TrimSuffix(value, "%"))
+	}
+	if value == p.Value {
+		return value
+	}
+	text := "is read without its comment, quotes or percent sign; RocketMQ keeps them, and may have used another value"
+	if freeText.MatchString(p.Key) {
+		value, text = p.Value, "keeps its # or quotes, as in RocketMQ; remove them unless they are part of the value"
+	}
+	s.notes = append(s.notes, note{slog.LevelWarn, fmt.Sprintf("%s: %+q %s", p.Source, p.Key, text)})
+	return value
 }
 
 // parseProperties returns the last line of each key, as Java does. The library knows no line numbers, so it is given

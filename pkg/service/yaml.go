@@ -9,6 +9,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
 )
 
 // yamlReader sets fields from a YAML tree.
@@ -177,8 +178,23 @@ func (y *yamlReader) list(n ast.Node, v reflect.Value, key string) {
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(seq.Values), len(seq.Values)))
 	for i, one := range seq.Values {
-		y.into(one, v.Index(i), fmt.Sprintf("%s[%d]", key, i))
+		y.into(rejoined(one), v.Index(i), fmt.Sprintf("%s[%d]", key, i))
 	}
+}
+
+// rejoined returns an item such as host:port as the text that it is. Within braces, the parser takes it for a map
+// although no space follows its colon.
+func rejoined(item ast.Node) ast.Node {
+	m, ok := item.(*ast.MappingNode)
+	if !ok || len(m.Values) != 1 || m.Start.Type == token.MappingStartType {
+		return item
+	}
+	pair := m.Values[0]
+	host, port := pair.Key.GetToken(), pair.Value.GetToken()
+	if _, ok := scalarText(pair.Value); !ok || !strings.HasPrefix(port.Origin, port.Value) {
+		return item
+	}
+	return ast.String(token.String(host.Value+":"+port.Value, "", host.Position))
 }
 
 // scalarText returns a scalar as it was written, without quotes.

@@ -79,6 +79,17 @@ func (b *brokerConf) number(key string, least, most int64) int64 {
 	return 0
 }
 
+// ratio returns the value of a line within bounds, with a note if that changes what the storage gets.
+func (b *brokerConf) ratio(key string, least, most int64) int64 {
+	written := b.number(key, 0, math.MaxInt32)
+	taken := min(max(written, least), most)
+	if taken != written && b.has(key) && !b.d.IsSet("storage."+key) {
+		b.d.Note(slog.LevelWarn, "%s: %s is %d, as %d is not within %d and %d", b.byKey[key].Source, key, taken, written,
+			least, most)
+	}
+	return taken
+}
+
 // translate takes the keys that do not depend on the node's place in its group.
 func (b *brokerConf) translate(m machine) error {
 	if err := b.checkText(); err != nil {
@@ -195,7 +206,7 @@ func (b *brokerConf) translateRetention() {
 	const age, when = "fileReservedTime", "deleteWhen"
 	const expired, forced, force = "diskMaxUsedSpaceRatio", "diskSpaceCleanForciblyRatio", "cleanFileForciblyEnable"
 	if b.used[force] = true; !b.has(force) || b.is(force, "true") {
-		b.set("storage."+forced, min(max(b.number(forced, 0, math.MaxInt32), 30), 85), forced)
+		b.set("storage."+forced, b.ratio(forced, 30, 85), forced)
 		b.set("storage."+forced, 85, force)
 	}
 	if !b.d.IsSet("storage."+forced) && !b.has(force) {
@@ -210,7 +221,7 @@ func (b *brokerConf) translateRetention() {
 	case b.c.Storage.FileReservedTime != 0:
 		most := int64(cmp.Or(b.c.Storage.DiskSpaceCleanForciblyRatio, 95))
 		b.set("storage."+when, b.byKey[when].Value, when)
-		b.set("storage."+expired, min(max(b.number(expired, 0, math.MaxInt32), 10), most), expired)
+		b.set("storage."+expired, b.ratio(expired, 10, most), expired)
 		if b.c.Storage.DeleteWhen != "" {
 			b.assume("storage."+expired, min(75, most), expired+" is "+strconv.FormatInt(min(75, most), 10))
 		}

@@ -43,6 +43,29 @@ func TestBrokerConfIsTranslated(t *testing.T) {
 		has(t, "proxy.listen=:9000", "storage.flushDiskType=ASYNC_FLUSH")
 }
 
+func TestBrokerConfAsPeopleWriteIt(t *testing.T) {
+	const without, keeps = "is read without its comment", "keeps its # or quotes"
+	for _, tc := range []struct{ line, want, note string }{
+		{"listenPort=20911 # not the usual", "storage.listen=:20911", `broker.conf:2: "listenPort" ` + without},
+		{"flushDiskType = 'SYNC_FLUSH'#safe", "storage.flushDiskType=SYNC_FLUSH", without},
+		{`brokerName="b"`, "storage.brokerName=b", without},
+		{"proxy.listen=:9000 # own key", "proxy.listen=:9000", without},
+		{"diskMaxUsedSpaceRatio=75% # of the disk", "storage.diskMaxUsedSpaceRatio=75", without},
+		{"storePathRootDir=/data/#1", "storage.storePathRootDir=/data/#1", keeps},
+		{"storePathRootDir=/data # fast", "storage.storePathRootDir=/data # fast", keeps},
+		{"diskMaxUsedSpaceRatio=99", "storage.diskMaxUsedSpaceRatio=95", "diskMaxUsedSpaceRatio is 95, as 99 is not"},
+		{"diskSpaceCleanForciblyRatio=90", "storage.diskSpaceCleanForciblyRatio=85", "is 85, as 90 is not within 30 and 85"},
+	} {
+		l := load(t, "broker.conf", "fileReservedTime=48\n"+tc.line)
+		if l.has(t, tc.want); !strings.Contains(l.notes, tc.note) {
+			t.Errorf("%s: the notes lack %q:\n%s", tc.line, tc.note, l.notes)
+		}
+	}
+	if l := load(t, "broker.conf", masterConf+"diskMaxUsedSpaceRatio=88"); strings.Contains(l.notes, "broker.conf:") {
+		t.Errorf("notes about plain lines:\n%s", l.notes)
+	}
+}
+
 func TestBrokerConfOfASlaveFollowsRocketMQ(t *testing.T) {
 	load(t, "broker.conf", "brokerRole=SLAVE\nbrokerId=2\nhaMasterAddress=old:10912").has(t, "storage.brokerId=2",
 		"storage.master.address=old:10912", "storage.master.legacy=true", "configsync.master.address=old:10911")
@@ -86,7 +109,9 @@ func TestBrokerConfThatCannotBeHonoured(t *testing.T) {
 		{"nodes=mq-1,mq-2\nbrokerRole=SLAVE", "brokerRole", "the first of nodes"},
 		{"nodes=mq-0,mq-1\nbrokerId=0", "brokerId", "has place 1"},
 		{"nodes=mq-0,mq-1\nlistenPort=20911", "listenPort", "mq-1:10911"},
-		{"listenPort=10911 # the usual", "listenPort", "no whole number"},
+		{"listenPort=10911 the usual", "listenPort", "no whole number"},
+		{`aclEnable="true" # on`, "aclEnable", "cannot be honoured"},
+		{"telemetry.sampleRatio=1%", "telemetry.sampleRatio", "no number"},
 		{"storePathRootDirs=/data", "storePathRootDirs", "did you mean storePathRootDir?"},
 		{"storage.flushDiskTyp=SYNC_FLUSH", "storage.flushDiskTyp", "storage.flushDiskType"},
 	} {

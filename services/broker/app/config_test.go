@@ -112,3 +112,11 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 		t.Error(keys, err)
 	}
 }
+
+func TestARefusedValueNamesItsNoBreakSpace(t *testing.T) {
+	for _, text := range []string{"brokerName: b\u00a0\n", "nodes: [mq-0,\u00a0mq-1]\n"} {
+		if err := load(t, "b.yaml", text).err; err == nil || !strings.Contains(err.Error(), "a no-break space") {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
