@@ -2,6 +2,9 @@ package aclimport
 
 import (
 	"errors"
+	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -31,9 +34,7 @@ func ReadPlain(name string, data []byte, asWritten bool) (*Accounts, error) {
 	f := &plainFile{reader: reader{name: name}, asWritten: asWritten, lines: map[string]int{}}
 	if root := f.parse(data); root != nil {
 		top := f.fields(root, "a plain_acl.yml", "accounts", "globalWhiteRemoteAddresses", "dataVersion")
-		for _, v := range f.list(top["globalWhiteRemoteAddresses"], "globalWhiteRemoteAddresses") {
-			f.whiteList(v)
-		}
+		f.whiteList(top["globalWhiteRemoteAddresses"], "globalWhiteRemoteAddresses")
 		for _, v := range f.list(top["accounts"], "accounts") {
 			f.account(v)
 		}
@@ -41,7 +42,7 @@ func ReadPlain(name string, data []byte, asWritten bool) (*Accounts, error) {
 			f.fail(root.line, "name a file that has `accounts:` with at least one accessKey", "the file has no accounts")
 		}
 	}
-	if len(f.errs) > 0 {
+	if f.reportInvisible(data); len(f.errs) > 0 {
 		return nil, errors.Join(f.errs...)
 	}
 	return &f.Accounts, nil
@@ -55,13 +56,40 @@ func ReadCredentials(name string, data []byte) (c remoting.Credentials, _ error)
 			c.AccessKey, c.SecretKey = f.word(top, "accessKey", root.line), f.word(top, "secretKey", root.line)
 		}
 	}
+	f.reportInvisible(data)
 	return c, errors.Join(f.errs...)
 }
 
-func (f *plainFile) whiteList(v *value) {
-	if v != nil && !v.empty() {
-		f.notef("line %d: the white list %q is not imported: callers from there need a key now, or the account %s "+
-			"needs rules with --source", v.line, v.text, rights.Anonymous)
+// invisible matches a line up to a character that looks like a space, or like nothing. Comments may have them.
+var invisible = regexp.MustCompile(`^[^#]*?([^\P{Zs} ]|\p{Cf})`)
+
+// reportInvisible names the first such character: as an error where the file has others, which it may explain.
+func (f *plainFile) reportInvisible(data []byte) {
+	for i, line := range strings.Split(Text(data), "\n") {
+		found := invisible.FindStringSubmatch(line)
+		if found == nil {
+			continue
+		}
+		what := fmt.Sprintf("an invisible character (%U)", []rune(found[1])[0])
+		if found[1] == "\u00a0" {
+			what = "a no-break space (U+00A0)"
+		}
+		if len(f.errs) == 0 {
+			f.notef("line %d has %s, which is taken as part of its value", i+1, what)
+			return
+		}
+		e := ErrFile.WithMsg("%s:%d: the line has %s", f.name, i+1, what).WithRemedy("remove it, or type a plain space")
+		f.errs = slices.Insert(f.errs, 0, error(e))
+		return
+	}
+}
+
+func (f *plainFile) whiteList(list *value, key string) {
+	for _, v := range f.list(list, key) {
+		if !v.empty() {
+			f.notef("line %d: the white list %q is not imported: callers from there need a key now, or the account %s "+
+				"needs rules with --source", v.line, v.text, rights.Anonymous)
+		}
 	}
 }
 
@@ -103,7 +131,7 @@ func (f *plainFile) account(v *value) {
 		f.refuse(line, err)
 	}
 	f.lines[a.Name] = line
-	f.whiteList(fields["whiteRemoteAddress"])
+	f.whiteList(fields["whiteRemoteAddress"], "whiteRemoteAddress")
 	defaults := map[rights.Kind]rights.Action{
 		rights.TopicKind: f.permission(fields["defaultTopicPerm"]),
 		rights.GroupKind: f.permission(fields["defaultGroupPerm"]),

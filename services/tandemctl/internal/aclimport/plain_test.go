@@ -91,6 +91,18 @@ func TestTheSampleAsPeopleSaveIt(t *testing.T) {
 	}
 }
 
+func TestNotesNameWhatTheyAreAbout(t *testing.T) {
+	notes := strings.Join(read(t, "accounts:\n- accessKey: shop-service\n  secretKey: hidden-secret\u00a0\n"+
+		"  whiteRemoteAddress:\n  - 10.0.0.1\n  - 10.0.1.*\n").Notes, "\n")
+	for _, want := range []string{
+		`line 5: the white list "10.0.0.1"`, `line 6: the white list "10.0.1.*"`, "line 3 has a no-break space",
+	} {
+		if !strings.Contains(notes, want) || strings.Contains(notes, `""`) {
+			t.Errorf("want %q in:\n%s", want, notes)
+		}
+	}
+}
+
 func TestWhatIsRefusedNamesItsLineAndNoSecret(t *testing.T) {
 	const head = "accounts:\n- accessKey: shop-service\n"
 	const account = head + "  secretKey: hidden-secret\n"
@@ -116,6 +128,8 @@ func TestWhatIsRefusedNamesItsLineAndNoSecret(t *testing.T) {
 		{account + account[len("accounts:\n"):], `:4: the account "shop-service" is on line 2 too`, ""},
 		{account + "---\n" + account, ":5: a second YAML document", ""},
 		{head + "\tsecretKey: hidden-secret", ":3: this line is not valid YAML", ""},
+		{head + "  secretKey:\u00a0hidden-secret", ":3: the line has a no-break space (U+00A0)", ""},
+		{head + "\u200b  secretKey: hidden-secret", ":3: the line has an invisible character (U+200B)", ""},
 		{head + "  secretKey:hidden-secret", ":3: ", ""},
 		{head + "  secretKey: @hidden-secret", ":3: ", ""},
 		{head + "  secretKey: *hidden-secret", ":3: ", ""},
