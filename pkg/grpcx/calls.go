@@ -81,7 +81,7 @@ func (s *Server) trackStream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 	go func() {
 		defer s.calls.end(info.FullMethod)
 		GrowStack()
-		done <- next(srv, &trackedStream{ServerStream: ss, ctx: ctx, cancel: cancel, done: done})
+		done <- next(srv, &trackedStream{ServerStream: ss, ctx: ctx, cancel: cancel, done: done, decode: s.decode})
 	}()
 	select {
 	case err := <-done:
@@ -101,6 +101,24 @@ type trackedStream struct {
 	cancel context.CancelCauseFunc
 	done   chan<- error
 	ended  sync.Once
+
+	decode  *decoder
+	release func() // gives back the memory of the last request; nil: it holds none
+}
+
+// RecvMsg holds the memory of a request until the next one is asked for, or the stream ends.
+func (t *trackedStream) RecvMsg(request any) error {
+	if t.release != nil {
+		t.release()
+		t.release = nil
+	}
+	held, err := t.decode.receive(t.ctx, t.ServerStream.RecvMsg, request)
+	if held > 0 {
+		release := sync.OnceFunc(func() { t.decode.release(held) })
+		stop := context.AfterFunc(t.ctx, release)
+		t.release = func() { stop(); release() }
+	}
+	return err
 }
 
 func (t *trackedStream) Context() context.Context { return t.ctx }

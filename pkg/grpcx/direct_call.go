@@ -53,6 +53,9 @@ func (c *directCall) pack(m any) (any, error) {
 
 // unpack makes m the message that was packed. That of an uncopied method is moved: the sender must be done with it.
 func unpack(packed, m any) error {
+	if u, ok := m.(*undecoded); ok { // a request from this process is not counted
+		m = u.request
+	}
 	b, encoded := packed.([]byte)
 	if !encoded {
 		reflect.ValueOf(m).Elem().Set(reflect.ValueOf(packed).Elem())

@@ -120,17 +120,26 @@ func (m *memory) sizeOf(msg any) int64 {
 
 // take waits for room for the largest message: how large one is shows when it is there. Its errors are for the client.
 func (m *memory) take(ctx context.Context, of *semaphore.Weighted) (*hold, error) {
-	if !of.TryAcquire(m.largest) {
-		ctx, cancel := context.WithTimeout(ctx, memoryWait)
-		defer cancel()
-		if of.Acquire(ctx, m.largest) != nil {
-			return nil, ToStatus(ErrNoMemory)
-		}
+	if err := acquire(ctx, of, m.largest); err != nil {
+		return nil, err
 	}
 	h := &hold{of: of}
 	h.bytes.Store(m.largest)
 	h.stalled = time.AfterFunc(m.stall, func() { h.keep(0) })
 	return h, nil
+}
+
+// acquire waits for n bytes. Its error is for the client.
+func acquire(ctx context.Context, of *semaphore.Weighted, n int64) error {
+	if of.TryAcquire(n) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, memoryWait)
+	defer cancel()
+	if of.Acquire(ctx, n) != nil {
+		return ToStatus(ErrNoMemory)
+	}
+	return nil
 }
 
 // hold is what a call has of the memory for messages.

@@ -120,6 +120,7 @@ type Server struct {
 	meters *instruments
 	calls  *calls
 	memory *memory // nil: no limit
+	decode *decoder
 	direct *direct
 	other  diverting
 	// refused is why the guard has refused services. Serve returns it.
@@ -152,6 +153,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	s := &Server{
 		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(), other: other,
 		cut: make(chan struct{}), memory: newMemory(o.MemoryLimit, o.MaxMessage, cmp.Or(o.StallTime, stallTime)),
+		decode: newDecoder(o.MemoryLimit),
 	}
 	s.draining, s.drain = context.WithCancelCause(context.Background())
 	if o.WatchLateAnswers {
@@ -160,6 +162,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	s.stop, s.direct = sync.OnceValue(s.shutdown), newDirect(s)
 	opts := []grpc.ServerOption{
 		grpc.Creds(creds),
+		grpc.ForceServerCodecV2(newCodec()),
 		grpc.ChainUnaryInterceptor(s.unaryInterceptors()...),
 		grpc.ChainStreamInterceptor(s.streamInterceptors()...),
 		grpc.NumStreamWorkers(warmStacks), // a new goroutine a call, which is what happens beyond these, copies its stack as it grows
@@ -198,7 +201,7 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, impl any) {
 			return
 		}
 	}
-	s.grpc.RegisterService(d, impl)
+	s.grpc.RegisterService(s.decode.bound(d), impl)
 	s.direct.register(d, impl, s.opts.Uncopied)
 }
 
