@@ -18,6 +18,8 @@ telemetry:
   logFormat: text
   # address of metrics, health and pprof; empty: none
   debugListen: "127.0.0.1:20913"
+  # /metrics, which has no login, leaves out the series that name a topic or a consumer group
+  hideNames: false
   # service.instance.id; empty: made of host and process
   instance: ""
   # bounds the last flush of telemetry; 0: 2s

@@ -51,6 +51,8 @@ type Config struct {
 	LogFormat string `yaml:"logFormat"`
 	// DebugListen is the address of metrics, health and pprof; empty: none.
 	DebugListen string `yaml:"debugListen"`
+	// HideNames keeps the series that name a topic or a consumer group from /metrics. A collector still gets them.
+	HideNames bool `yaml:"hideNames"`
 	// Instance is service.instance.id; empty: made of host and process.
 	Instance string `yaml:"instance"`
 	// ShutdownTimeout bounds the last flush; 0: 2 s.
@@ -74,6 +76,7 @@ var Docs = map[string]string{ //nolint:gochecknoglobals // a table
 	"logLevel":        "info, debug, warn or error",
 	"logFormat":       "text or json",
 	"debugListen":     "address of metrics, health and pprof; empty: none",
+	"hideNames":       "/metrics, which has no login, leaves out the series that name a topic or a consumer group",
 	"instance":        "service.instance.id; empty: made of host and process",
 	"shutdownTimeout": "bounds the last flush of telemetry; 0: 2s",
 }

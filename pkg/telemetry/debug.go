@@ -9,10 +9,13 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 )
 
 const (
@@ -69,7 +72,8 @@ func (t *Telemetry) serveDebug(ctx context.Context) error {
 
 func (t *Telemetry) debugHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{Registry: t.registry}))
+	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.GathererFunc(t.gather),
+		promhttp.HandlerOpts{Registry: t.registry}))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", t.serveReady)
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
@@ -82,6 +86,19 @@ func (t *Telemetry) debugHandler() http.Handler {
 		answer(w, http.StatusOK, "/metrics\n/healthz\n/readyz\n/debug/pprof/")
 	})
 	return mux
+}
+
+// gather returns what /metrics shows.
+func (t *Telemetry) gather() ([]*dto.MetricFamily, error) {
+	all, err := t.registry.Gather()
+	if !t.nameless {
+		return all, err
+	}
+	isName := func(l *dto.LabelPair) bool { return l.GetName() == "topic" || l.GetName() == "consumer_group" }
+	hasName := func(m *dto.Metric) bool { return slices.ContainsFunc(m.GetLabel(), isName) }
+	return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool {
+		return slices.ContainsFunc(f.GetMetric(), hasName)
+	}), err
 }
 
 func (t *Telemetry) serveReady(w http.ResponseWriter, r *http.Request) {

@@ -52,6 +52,7 @@ type Telemetry struct {
 	tracing  func(service string) *sdktrace.TracerProvider // as above
 	meters   *sdkmetric.MeterProvider
 	registry *prometheus.Registry
+	nameless bool         // see Config.HideNames
 	debug    net.Listener // nil without debug listener
 	ready    atomic.Pointer[func(context.Context) error]
 
@@ -69,6 +70,7 @@ func Open(ctx context.Context, service, version string, c Config) (*Telemetry, e
 		Logger:   NewLogger(&c),
 		budget:   c.ShutdownTimeout,
 		registry: prometheus.NewRegistry(),
+		nameless: c.HideNames,
 	}
 	t.budget = cmp.Or(t.budget, DefaultShutdown)
 	t.log = t.Logger.With(slog.String("component", "telemetry"))

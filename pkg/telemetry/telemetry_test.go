@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/propagation"
 	metricscollector "go.opentelemetry.io/proto/otlp/collector/metrics/v1"
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
@@ -356,6 +358,32 @@ func TestDebugListener(t *testing.T) {
 	}
 	if _, err := net.Dial("tcp", tel.DebugAddr().String()); err == nil {
 		t.Error("the debug listener still listens")
+	}
+}
+
+func TestMetricsHideNamesOnRequest(t *testing.T) {
+	for _, hide := range []bool{false, true} {
+		tel := open(t, telemetry.Config{DebugListen: "127.0.0.1:0", HideNames: hide})
+		for label, value := range map[string]string{"topic": "salaries", "consumer_group": "payroll", "reason": "other"} {
+			counter, _ := tel.MeterProvider.Meter("test").Int64Counter("by." + label)
+			counter.Add(t.Context(), 1, metric.WithAttributes(attribute.String(label, value)))
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- tel.Run(ctx) }()
+		resp, err := http.Get("http://" + tel.DebugAddr().String() + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		for text, want := range map[string]bool{"salaries": !hide, "payroll": !hide, `reason="other"`: true} {
+			if strings.Contains(string(body), text) != want {
+				t.Errorf("with hideNames %v, %s is shown: %v", hide, text, !want)
+			}
+		}
+		cancel()
+		<-done
 	}
 }
 
