@@ -24,8 +24,8 @@ type Decision struct {
 // the Default policy. Of these the most specific decides: a name, the longest prefix, the type, "*". No rule: denied.
 //
 // A retry topic is its group, and Sub on the group covers reading, writing and creating it. Sub on a group also covers
-// writing and creating its dead-letter topic, but not reading it. A denial of such a topic by its name or a prefix
-// holds against the right on the group.
+// writing and creating its dead-letter topic, but not reading it; asked for any right on that topic, Get on the group
+// counts too. A denial of such a topic by its name or a prefix holds against the right on the group.
 func (id *Identity) Decide(from netip.Addr, anyOf Action, on Resource) Decision {
 	if id.super {
 		return Decision{Allowed: true, Action: anyOf.first(), Resource: on}
@@ -39,7 +39,7 @@ func (id *Identity) Decide(from netip.Addr, anyOf Action, on Resource) Decision 
 		return id.onRetryTopic(from, anyOf, name)
 	}
 	if group, ok := strings.CutPrefix(on.Name, rocketmq.DeadLetterPrefix); ok && !d.Allowed && anyOf&(Pub|Create) != 0 {
-		if member := id.byRules(from, Sub, Group(group)); member.Allowed || anyOf&^(Pub|Create) == 0 {
+		if member := id.byRules(from, Sub|anyOf&Get, Group(group)); member.Allowed || anyOf&^(Pub|Create) == 0 {
 			return member
 		}
 	}

@@ -44,11 +44,26 @@ func splits(name string) iter.Seq2[string, string] {
 	}
 }
 
+// Retried returns the topic whose retries a sharing group has in a stored topic; "" if it has none there.
+func Retried(group, stored string) string {
+	if name, retry := strings.CutPrefix(stored, rocketmq.RetryPrefix); retry {
+		for first, topic := range splits(name) {
+			if first == group {
+				return topic
+			}
+		}
+	}
+	return ""
+}
+
 // DecideRead answers whether the caller may get a message by Sub, or in a lookup by Sub or Get. Beyond the right on the
 // topic that it is stored in, the topics that it is a copy of must not be Excepted. A retry of a sharing group needs
-// the right on its topic, and so does one that the caller only looks up.
+// the right on its topic, and so does a retry or a dead letter that the caller looks up by Get on the group.
 func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decision {
 	d := id.toRead(from, anyOf, m.Topic)
+	if !d.Allowed && !d.Excepted() && anyOf&Get != 0 && id.OwnsDeadLetters(from, m.Topic) {
+		return id.byOrigins(from, anyOf, m, d)
+	}
 	if !d.Allowed || id.super || !IsCopy(m.Topic) {
 		return d
 	}
@@ -88,6 +103,27 @@ func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decisio
 		}
 	}
 	return id.toRead(from, anyOf, origin)
+}
+
+// OwnsDeadLetters reports whether a topic has the dead letters of a group on which the caller has Get.
+func (id *Identity) OwnsDeadLetters(from netip.Addr, topic string) bool {
+	group, dead := strings.CutPrefix(topic, rocketmq.DeadLetterPrefix)
+	return dead && id.Decide(from, Get, Group(group)).Allowed && !id.Decide(from, Get, Topic(topic)).Excepted()
+}
+
+// byOrigins allows a copy if the caller may read each topic that it names. If it does not name the topic that it was
+// first sent to, the answer is d.
+func (id *Identity) byOrigins(from netip.Addr, anyOf Action, m Message, d Decision) Decision {
+	for _, origin := range m.Origins {
+		switch own := id.toRead(from, anyOf, origin); {
+		case origin == "":
+		case !own.Allowed:
+			return own
+		case !IsCopy(origin):
+			d = own
+		}
+	}
+	return d
 }
 
 // toRead is Decide, but Get does not open what a more specific rule denies to Sub.

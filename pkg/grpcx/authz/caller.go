@@ -259,6 +259,9 @@ func (c *Caller) May(anyOf rights.Action, on rights.Resource) bool {
 	return c == nil || !c.enforced() || c.decide(c.find(), right{anyOf, on}).Allowed
 }
 
+// MayWatch is May for Get on the server's cluster, which shows all names.
+func (c *Caller) MayWatch() bool { return c == nil || c.May(rights.Get, rights.Cluster(c.g.o.Cluster)) }
+
 // Hold is Check for a right that the call needs as long as it lasts: see Watch.
 func (c *Caller) Hold(anyOf rights.Action, on rights.Resource) error {
 	c.Checks()

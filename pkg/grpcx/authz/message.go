@@ -12,6 +12,28 @@ func (c *Caller) CheckRead(anyOf rights.Action, m rights.Message, what string) e
 	return c.conceal(c.take(d), d.Action, d.Resource, what)
 }
 
+// MayRead is CheckRead without a trace, as May is for Check.
+func (c *Caller) MayRead(anyOf rights.Action, m rights.Message) bool {
+	if id := c.Identity(); id != nil && c.enforced() {
+		c.Checks()
+		return id.DecideRead(c.from.Addr(), anyOf, m).Allowed
+	}
+	return c.May(anyOf, rights.Topic(m.Topic))
+}
+
+// OwnsDeadLetters is that of the caller's identity; false without one.
+func (c *Caller) OwnsDeadLetters(topic string) bool {
+	id := c.Identity()
+	return id != nil && id.OwnsDeadLetters(c.from.Addr(), topic)
+}
+
+// SeesIn reports whether what is shown about a group may name a topic that the group reads. The name of a retry topic
+// can have that of another topic in it.
+func (c *Caller) SeesIn(group, topic string) bool {
+	retried := rights.Retried(group, topic)
+	return c.May(See, rights.Topic(topic)) && (retried == "" || c.May(See, rights.Topic(retried)))
+}
+
 // CheckPut is Check of Pub for a message that may be a retry or a dead letter: see rights.Identity.DecidePut.
 func (c *Caller) CheckPut(m rights.Message, sharing func(group, topic string) rights.Sharing) error {
 	id := c.Identity()

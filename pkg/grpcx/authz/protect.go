@@ -125,6 +125,9 @@ func (m *method) checkRequest(c *Caller, req any, hold bool) error {
 			continue
 		}
 		err := eachName(msg.ProtoReflect(), n.Path, func(name string) error {
+			if m.DeadLetters && c.OwnsDeadLetters(name) {
+				return nil
+			}
 			r := right{n.AnyOf, rights.Resource{Kind: n.Kind, Name: name}}
 			if name == "" && c.enforced() && !c.decide(c.find(), r).Allowed { // no grant would help
 				return errdefs.Invalid(n.field(), "is empty")

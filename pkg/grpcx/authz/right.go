@@ -36,6 +36,7 @@ type Right struct {
 	Super, Node bool
 	Strict      bool
 	ByHandler   bool
+	DeadLetters bool // those of the caller's groups need no right on their topic
 	Needs       []Need
 }
 
@@ -71,6 +72,8 @@ func parseRight(text string, request protoreflect.MessageDescriptor) (Right, err
 			r.Node = true
 		case clause == "strict":
 			r.Strict = true
+		case clause == "own dead letters":
+			r.DeadLetters = true
 		case strings.HasPrefix(clause, "handler: "):
 			r.ByHandler = true
 		default:

@@ -75,6 +75,10 @@ func (g *guarded) table() *rightstest.Table {
 			"MessageService.GetByOffset": {
 				Needs: on(rights.TopicKind, rights.Sub|rights.Get), Request: &storagev1.GetByOffsetRequest{Offset: stored.GetOffset()},
 			},
+			"MessageService.GetHeads": {
+				Needs: seeTopic, Request: &storagev1.GetHeadsRequest{Positions: []*client.Position{{Topic: "orders"}}},
+				Lists: "store_timestamp",
+			},
 			"MessageService.ListQueues":  {Needs: seeTopic, Request: &storagev1.ListQueuesRequest{}, Lists: "orders"},
 			"MessageService.WatchQueues": {Needs: seeTopic, Request: &storagev1.WatchQueuesRequest{}, Lists: "orders"},
 			"DeliveryService.EndTransaction": {Needs: pub, Request: &storagev1.EndTransactionRequest{
@@ -96,6 +100,9 @@ func (g *guarded) table() *rightstest.Table {
 				Settlements: []*configsyncv1.Settlement{{Handle: handle, Outcome: configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED}},
 			}},
 			"CoordinatorService.PrepareCopy": {Needs: sub, Request: &configsyncv1.PrepareCopyRequest{Handle: handle}},
+			"CoordinatorService.ListDeadLetterQueues": {
+				Needs: seeGroup, Request: &configsyncv1.ListDeadLetterQueuesRequest{Group: "shop"},
+			},
 		},
 	}
 }

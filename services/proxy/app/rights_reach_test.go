@@ -96,3 +96,22 @@ func TestAProducerCannotNameAnotherOrigin(t *testing.T) {
 		t.Errorf("the dead letter is %q", got.body)
 	}
 }
+
+func TestAGroupDoesNotShowTheTopicsOfOthers(t *testing.T) {
+	t.Parallel()
+	r := newSecuredRig(t, "NORMAL")
+	name := r.name.GetName()
+	member := r.may("Super").classic().join("TAG", "*")
+	member.awaitMembers(member.id)
+	for grant, shown := range map[string]bool{"Get Topic:$": true, "Get Cluster:*": true, "Get Topic:other": false} {
+		c := r.may("Get Group:$", grant).classic()
+		if body := string(c.call(0, 203, nil, "").body); strings.Contains(body, `"topic":"`+name) != shown {
+			t.Errorf("with %s: %s", grant, body)
+		}
+		if !shown {
+			if a := c.call(16, 307, fields{"clientId": member.id}, ""); strings.Contains(a.Remark, name) {
+				t.Errorf("the denial names the topic: %s", a.Remark)
+			}
+		}
+	}
+}

@@ -183,7 +183,7 @@ func TestRepliesAndQuestionsReachOnlyTheirAccount(t *testing.T) {
 	replied := replier.begin(325, replier.sendFields("REPLY_TO_CLIENT="+to), "answer")
 	answers(asker, 326)
 	replier.is(0, replied())
-	tool := r.may(getGroup).classic()
+	tool := r.may(getGroup, getTopic).classic()
 	status := tool.begin(307, fields{"clientId": replier.id}, "")
 	answers(replier, 307)
 	tool.is(0, status())

@@ -68,7 +68,7 @@ type CoordinatorServiceClient interface {
 	AlignStart(ctx context.Context, in *AlignStartRequest, opts ...grpc.CallOption) (*AlignStartResponse, error)
 	// Leave removes a member. Its renewed leases end within 3 s; acknowledgements are still taken.
 	Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveResponse, error)
-	// DescribeGroup lists a group's members and its messages in flight.
+	// DescribeGroup lists a group's members and its messages in flight, in the topics that the caller may see.
 	DescribeGroup(ctx context.Context, in *DescribeGroupRequest, opts ...grpc.CallOption) (*DescribeGroupResponse, error)
 	// GetProgress says how far each group that reads a queue has got with one of its messages.
 	GetProgress(ctx context.Context, in *GetProgressRequest, opts ...grpc.CallOption) (*GetProgressResponse, error)
@@ -310,7 +310,7 @@ type CoordinatorServiceServer interface {
 	AlignStart(context.Context, *AlignStartRequest) (*AlignStartResponse, error)
 	// Leave removes a member. Its renewed leases end within 3 s; acknowledgements are still taken.
 	Leave(context.Context, *LeaveRequest) (*LeaveResponse, error)
-	// DescribeGroup lists a group's members and its messages in flight.
+	// DescribeGroup lists a group's members and its messages in flight, in the topics that the caller may see.
 	DescribeGroup(context.Context, *DescribeGroupRequest) (*DescribeGroupResponse, error)
 	// GetProgress says how far each group that reads a queue has got with one of its messages.
 	GetProgress(context.Context, *GetProgressRequest) (*GetProgressResponse, error)

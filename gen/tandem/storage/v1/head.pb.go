@@ -220,7 +220,7 @@ func (x *GetHeadsRequest) GetPositions() []*QueuePosition {
 // MessageHead identifies a message. Texts have their first 256 bytes.
 type MessageHead struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Milliseconds since 1970; 0: the node has no readable message there.
+	// Milliseconds since 1970; 0: the node has no message there that the caller may read.
 	StoreTimestamp int64 `protobuf:"varint,1,opt,name=store_timestamp,json=storeTimestamp,proto3" json:"store_timestamp,omitempty"`
 	// UNIQ_KEY.
 	MessageId      string `protobuf:"bytes,2,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`

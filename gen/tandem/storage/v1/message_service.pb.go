@@ -2395,19 +2395,19 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x19GET_STATUS_NO_NEW_MESSAGE\x10\x03\x12\x1f\n" +
 	"\x1bGET_STATUS_OFFSET_TOO_SMALL\x10\x04\x12\x1e\n" +
 	"\x1aGET_STATUS_OFFSET_OVERFLOW\x10\x05\x12\x17\n" +
-	"\x13GET_STATUS_NO_QUEUE\x10\x062\xf9\f\n" +
+	"\x13GET_STATUS_NO_QUEUE\x10\x062\xb8\r\n" +
 	"\x0eMessageService\x12\x8f\x01\n" +
 	"\x03Put\x12\x1d.tandem.storage.v1.PutRequest\x1a\x1e.tandem.storage.v1.PutResponse\"I\x92\xf5\x18Ehandler: Pub on the topic and its light queues, Create on a new topic\x12h\n" +
 	"\bPutBatch\x12\".tandem.storage.v1.PutBatchRequest\x1a#.tandem.storage.v1.PutBatchResponse\"\x13\x92\xf5\x18\x0fhandler: as Put\x12\x81\x01\n" +
-	"\tPutStream\x12#.tandem.storage.v1.PutStreamRequest\x1a$.tandem.storage.v1.PutStreamResponse\"%\x92\xf5\x18!handler: as Put, for each message(\x010\x01\x12[\n" +
-	"\x03Get\x12\x1d.tandem.storage.v1.GetRequest\x1a\x1e.tandem.storage.v1.GetResponse\"\x15\x92\xf5\x18\x11Sub Topic:{topic}\x12m\n" +
+	"\tPutStream\x12#.tandem.storage.v1.PutStreamRequest\x1a$.tandem.storage.v1.PutStreamResponse\"%\x92\xf5\x18!handler: as Put, for each message(\x010\x01\x12m\n" +
+	"\x03Get\x12\x1d.tandem.storage.v1.GetRequest\x1a\x1e.tandem.storage.v1.GetResponse\"'\x92\xf5\x18#Sub Topic:{topic}; own dead letters\x12m\n" +
 	"\aGetMany\x12!.tandem.storage.v1.GetManyRequest\x1a\".tandem.storage.v1.GetManyResponse\"\x1b\x92\xf5\x18\x17Sub Topic:{reads.topic}\x12o\n" +
 	"\tGetStream\x12#.tandem.storage.v1.GetStreamRequest\x1a$.tandem.storage.v1.GetStreamResponse\"\x15\x92\xf5\x18\x11Sub Topic:{topic}0\x01\x12\x88\x01\n" +
 	"\vGetByOffset\x12%.tandem.storage.v1.GetByOffsetRequest\x1a&.tandem.storage.v1.GetByOffsetResponse\"*\x92\xf5\x18&handler: Sub/Get on the record's topic\x12n\n" +
 	"\bGetByKey\x12\".tandem.storage.v1.GetByKeyRequest\x1a#.tandem.storage.v1.GetByKeyResponse\"\x19\x92\xf5\x18\x15Sub/Get Topic:{topic}\x12j\n" +
 	"\n" +
-	"FindTopics\x12$.tandem.storage.v1.FindTopicsRequest\x1a%.tandem.storage.v1.FindTopicsResponse\"\x0f\x92\xf5\x18\vGet Cluster\x12d\n" +
-	"\bGetHeads\x12\".tandem.storage.v1.GetHeadsRequest\x1a#.tandem.storage.v1.GetHeadsResponse\"\x0f\x92\xf5\x18\vGet Cluster\x12y\n" +
+	"FindTopics\x12$.tandem.storage.v1.FindTopicsRequest\x1a%.tandem.storage.v1.FindTopicsResponse\"\x0f\x92\xf5\x18\vGet Cluster\x12\x90\x01\n" +
+	"\bGetHeads\x12\".tandem.storage.v1.GetHeadsRequest\x1a#.tandem.storage.v1.GetHeadsResponse\";\x92\xf5\x187handler: Get on the cluster, or Sub/Get on each message\x12y\n" +
 	"\n" +
 	"ListQueues\x12$.tandem.storage.v1.ListQueuesRequest\x1a%.tandem.storage.v1.ListQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic\x12~\n" +
 	"\vWatchQueues\x12%.tandem.storage.v1.WatchQueuesRequest\x1a&.tandem.storage.v1.WatchQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic0\x01\x12v\n" +

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -17,6 +19,12 @@ import (
 func (c *Coordinator) ListDeadLetterQueues(
 	ctx context.Context, req *configsyncv1.ListDeadLetterQueuesRequest,
 ) (*configsyncv1.ListDeadLetterQueuesResponse, error) {
+	who := authz.From(ctx)
+	if who.Checks(); req.GetGroup() != "" {
+		if err := who.Check(authz.See, rights.Group(req.GetGroup())); err != nil {
+			return nil, err
+		}
+	}
 	s, err := c.serving(ctx)
 	if req.GetGroup() != "" {
 		err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()))
@@ -25,6 +33,9 @@ func (c *Coordinator) ListDeadLetterQueues(
 		return nil, err
 	}
 	queues, err := s.deadLetterQueues(ctx, req.GetGroup(), storage.NewTopicEnds(s.o.Storage))
+	queues = slices.DeleteFunc(queues, func(q *configsyncv1.DeadLetterQueue) bool {
+		return !who.May(authz.See, rights.Group(q.GetGroup()))
+	})
 	return &configsyncv1.ListDeadLetterQueuesResponse{Queues: queues, Epoch: s.epoch}, err
 }
 

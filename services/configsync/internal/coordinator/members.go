@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -122,7 +123,32 @@ func (c *Coordinator) DescribeGroup(
 	if at := s.committers.last(req.GetGroup()); at > 0 {
 		resp.SinceCommit = duration(s.now() - at)
 	}
+	if who := authz.From(ctx); !who.MayWatch() {
+		resp = withoutTopics(resp, func(topic string) bool { return !who.SeesIn(req.GetGroup(), topic) })
+	}
 	return resp, nil
+}
+
+// withoutTopics returns a description without all that names a hidden topic.
+func withoutTopics(
+	d *configsyncv1.DescribeGroupResponse, hidden func(string) bool,
+) *configsyncv1.DescribeGroupResponse {
+	d = proto.CloneOf(d) // it shares subscriptions with the members
+	d.Queues, d.Tallies = dropTopics(d.GetQueues(), hidden), dropTopics(d.GetTallies(), hidden)
+	d.LockedQueues = slices.DeleteFunc(d.GetLockedQueues(), func(l *configsyncv1.LockedQueue) bool {
+		return hidden(l.GetQueue().GetTopic())
+	})
+	for _, m := range d.GetMembers() {
+		m.Subscriptions = dropTopics(m.GetSubscriptions(), hidden)
+	}
+	for _, p := range d.GetPullers() {
+		p.Subscriptions = dropTopics(p.GetSubscriptions(), hidden)
+	}
+	return d
+}
+
+func dropTopics[T interface{ GetTopic() string }](all []T, hidden func(string) bool) []T {
+	return slices.DeleteFunc(all, func(x T) bool { return hidden(x.GetTopic()) })
 }
 
 func (g *group) describe(now int64) *configsyncv1.DescribeGroupResponse {

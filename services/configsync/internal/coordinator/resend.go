@@ -11,7 +11,9 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -103,7 +105,7 @@ func (s *session) planResends(
 			r.refuse("the topic %s no longer has it", topic)
 		default:
 			bytes += int(found[0].GetSize())
-			if err := readers.plan(r, found[0], req.GetQueueId()); err != nil {
+			if err := readers.plan(authz.From(ctx), r, found[0], req.GetQueueId()); err != nil {
 				return nil, err
 			}
 		}
@@ -233,7 +235,7 @@ func (ps *pullers) kinds(name string) (some, retrying bool) {
 }
 
 // plan makes the copy of a dead letter, or refuses it. An error is one for all dead letters of the group.
-func (rs *retryReaders) plan(r *resend, m *storagev1.StoredMessage, queue int32) error {
+func (rs *retryReaders) plan(who *authz.Caller, r *resend, m *storagev1.StoredMessage, queue int32) error {
 	props := m.GetMessage().GetProperties()
 	origin := cmp.Or(props[propertyDeadTopic], props[propertyRetryTopic])
 	if origin == "" && len(rs.topics) == 1 {
@@ -249,12 +251,16 @@ func (rs *retryReaders) plan(r *resend, m *storagev1.StoredMessage, queue int32)
 	switch other := rs.otherReader(origin); {
 	case entry.ValidateTopicName(origin) != nil:
 		r.refuse("it does not name the topic that it is from")
+	case !who.May(authz.See, rights.Topic(origin)):
+		r.refuse("it is from a topic on which the account has no right")
 	case !rs.classic && !rs.offsets[origin]:
 		r.refuse("it is from the topic %s, which the group does not read", origin)
 	case len(r.GetTopic()) > rocketmq.MaxTopic:
 		r.refuse("the name of its retry topic would have more than %d characters", rocketmq.MaxTopic)
 	case readQueues(rs.s.o.Tables.Snapshot(entry.Topics).Topic(r.GetTopic())) == 0:
 		r.refuse("the topic %s may not be read", r.GetTopic())
+	case other != "" && !who.May(authz.See, rights.Group(other)):
+		r.refuse("another group reads %s too, and would get it", r.GetTopic())
 	case other != "":
 		r.refuse("the group %s reads %s too, and would get it", other, r.GetTopic())
 	default:

@@ -54,23 +54,26 @@ func (s *Server) consumerConnections(ctx context.Context, r *request) (answer, e
 		return answer{}, r.err
 	}
 	described, err := s.describe(ctx, group)
+	sees := func(topic string) bool { return r.who.SeesIn(group, topic) }
 	switch {
 	case err != nil:
 		return answer{}, err
 	case len(described.GetPullers()) > 0:
-		return jsonAnswer(shownPullers(described.GetPullers()))
+		return jsonAnswer(shownPullers(described.GetPullers(), sees))
 	case len(described.GetMembers()) > 0:
-		return jsonAnswer(shownMembers(described.GetMembers()))
+		return jsonAnswer(shownMembers(described.GetMembers(), sees))
 	}
 	return answer{code: consumerNotOnline, remark: fmt.Sprintf("the consumer group[%s] not online", group)}, nil
 }
 
-func shownPullers(pullers []*configsyncv1.Puller) object {
+func shownPullers(pullers []*configsyncv1.Puller, sees func(topic string) bool) object {
 	connections, subscriptions, model := []object{}, object{}, "CLUSTERING"
 	for _, p := range pullers {
 		connections = append(connections, connection(p.GetClientId(), p.GetAddress(), p.GetLanguage(), p.GetVersion()))
 		for _, sub := range p.GetSubscriptions() {
-			subscriptions[sub.GetTopic()] = shownSubscription(sub.GetTopic(), sub.GetExpression(), sub.GetSql())
+			if sees(sub.GetTopic()) {
+				subscriptions[sub.GetTopic()] = shownSubscription(sub.GetTopic(), sub.GetExpression(), sub.GetSql())
+			}
 		}
 	}
 	if pullers[0].GetBroadcasting() {
@@ -82,12 +85,14 @@ func shownPullers(pullers []*configsyncv1.Puller) object {
 	}
 }
 
-func shownMembers(members []*configsyncv1.GroupMember) object {
+func shownMembers(members []*configsyncv1.GroupMember, sees func(topic string) bool) object {
 	connections, subscriptions := []object{}, object{}
 	for _, m := range members {
 		connections = append(connections, connection(m.GetClientId(), m.GetAddress(), "OTHER", unknownVersion))
 		for _, sub := range m.GetSubscriptions() {
-			subscriptions[sub.GetTopic()] = object{"topic": sub.GetTopic(), "subString": sub.GetFilter()}
+			if sees(sub.GetTopic()) {
+				subscriptions[sub.GetTopic()] = object{"topic": sub.GetTopic(), "subString": sub.GetFilter()}
+			}
 		}
 	}
 	return object{
@@ -122,7 +127,27 @@ func (s *Server) isGRPCMember(ctx context.Context, group, id string) bool {
 		!slices.ContainsFunc(described.GetPullers(), puller)
 }
 
+// checkSeesTopics refuses a caller that may not see all topics of a group's classic members.
+func (s *Server) checkSeesTopics(ctx context.Context, r *request) error {
+	group := r.group("consumerGroup")
+	if r.err != nil || r.who.MayWatch() {
+		return r.err
+	}
+	described, err := s.describe(ctx, group)
+	for _, p := range described.GetPullers() {
+		for _, sub := range p.GetSubscriptions() {
+			if topic := rights.Topic(sub.GetTopic()); !r.sees(topic) {
+				return r.who.CheckFound(rights.Get, topic, "a topic of the group")
+			}
+		}
+	}
+	return err
+}
+
 func (s *Server) runningInfo(ctx context.Context, r *request) (answer, error) {
+	if err := s.checkSeesTopics(ctx, r); err != nil { // the member's answer names them, in a form of its own
+		return answer{}, err
+	}
 	// It stops the application's threads for a moment.
 	stacks := r.Fields["jstackEnable"] == "true" && s.mayChange() &&
 		r.who.May(rights.Update, rights.Group(r.Fields["consumerGroup"]))

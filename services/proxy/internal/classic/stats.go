@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -66,7 +65,7 @@ func (r *request) lagsAt(ctx context.Context, l *link, group string, topics []st
 	}
 	slices.Sort(found)
 	for _, topic := range slices.Compact(found) {
-		if !r.sees(rights.Topic(topic)) {
+		if !r.who.SeesIn(group, topic) {
 			continue
 		}
 		t, err := r.conn.s.core.Topic(ctx, topic)

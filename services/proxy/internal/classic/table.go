@@ -230,7 +230,7 @@ func toolRequests() []kind {
 		},
 		{
 			code: 203, name: "GET_CONSUMER_CONNECTION_LIST", handle: (*Server).consumerConnections,
-			right: onGroup(authz.See, "consumerGroup"),
+			right: onGroup(authz.See, "consumerGroup").and(filtered),
 			about: "`consumerConnection`: the members at all proxies",
 		},
 		{
@@ -244,7 +244,7 @@ func toolRequests() []kind {
 		},
 		{
 			code: 307, name: "GET_CONSUMER_RUNNING_INFO", handle: (*Server).runningInfo,
-			right: onGroup(rights.Get, "consumerGroup"), about: "`consumerStatus`",
+			right: onGroup(rights.Get, "consumerGroup").and("any right on its topics"), about: "`consumerStatus`",
 		},
 	}
 }

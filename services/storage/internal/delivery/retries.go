@@ -32,7 +32,7 @@ func (s *Service) Retries(ctx context.Context, group string) (all []Retries, _ e
 		r := &all[len(all)-1]
 		r.Messages, r.NextDue = r.Messages+l.Messages, min(r.NextDue, l.Due)
 		// A damaged record is counted all the same; its delivery reports it.
-		head, _ := s.store.Head(rocketmq.TopicSchedule, int32(l.First.Queue-waiting.Levels), l.First.QueueOffset)
+		head, _ := s.store.Head(rocketmq.TopicSchedule, int32(l.First.Queue-waiting.Levels), l.First.QueueOffset, nil)
 		if at := head.StoreTimestamp; at > 0 && (r.Oldest.StoreTimestamp == 0 || at < r.Oldest.StoreTimestamp) {
 			r.Oldest, r.OldestDue = head, l.Due
 		}

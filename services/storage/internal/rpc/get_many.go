@@ -29,7 +29,7 @@ func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*
 	}
 	resp, used := &storagev1.GetManyResponse{}, 0
 	for _, read := range req.GetReads() {
-		result, size, err := s.get(ctx, who, read, used, room-used)
+		result, size, err := s.get(ctx, who, rights.Sub, read, used, room-used)
 		if err == nil {
 			resp.Results = append(resp.Results, result)
 		} else if len(resp.GetResults()) == 0 {
@@ -46,7 +46,7 @@ func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*
 // get makes one read for a reply that has so many bytes of records already, and returns the bytes that it adds.
 // room is what the caller's quota leaves.
 func (s *Message) get(
-	ctx context.Context, who *authz.Caller, req *storagev1.GetRequest, used, room int,
+	ctx context.Context, who *authz.Caller, anyOf rights.Action, req *storagev1.GetRequest, used, room int,
 ) (*storagev1.GetResponse, int, error) {
 	g, err := s.getOf(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), req.GetTagFilter(),
 		req.GetMaxMessages(), req.GetMaxBytes())
@@ -60,7 +60,7 @@ func (s *Message) get(
 	g.MaxBytes = min(g.MaxBytes, g.HardBytes, room)
 	r, err := s.store.Get(ctx, g)
 	if err == nil {
-		err = checkRecords(who, rights.Sub, g.Topic, r.Records...)
+		err = checkRecords(who, anyOf, g.Topic, r.Records...)
 	}
 	if err != nil {
 		return nil, 0, err

@@ -6,6 +6,9 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -27,12 +30,16 @@ func (s *Message) GetHeads(ctx context.Context, req *storagev1.GetHeadsRequest) 
 	if n := len(req.GetPositions()); n == 0 || n > maxHeads {
 		return nil, errdefs.Invalid("positions", "has %d, not 1 to %d", n, maxHeads)
 	}
-	resp := &storagev1.GetHeadsResponse{}
+	resp, who := &storagev1.GetHeadsResponse{}, authz.From(ctx)
+	watches := who.MayWatch()
 	for _, at := range req.GetPositions() {
 		if err := ctx.Err(); err != nil { // old messages come from the disk
 			return nil, err
 		}
-		h, err := s.store.Head(at.GetTopic(), at.GetQueueId(), at.GetQueueOffset())
+		h, err := s.store.Head(at.GetTopic(), at.GetQueueId(), at.GetQueueOffset(), func(v *record.View) bool {
+			return watches || who.May(authz.See, rights.Topic(at.GetTopic())) &&
+				who.MayRead(rights.Sub|rights.Get, described(at.GetTopic(), v))
+		})
 		if err != nil {
 			return nil, err
 		}

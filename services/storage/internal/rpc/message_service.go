@@ -41,7 +41,7 @@ type Reader interface {
 	CheckQueued(r *store.Record) error
 	GetByKey(ctx context.Context, g *store.KeyGet) (found []store.Record, more bool, err error)
 	FindTopics(ctx context.Context, messageID string) ([]string, error)
-	Head(topic string, queueID int32, queueOffset int64) (store.Head, error)
+	Head(topic string, queueID int32, queueOffset int64, shown func(*record.View) bool) (store.Head, error)
 	ListQueues(topic string, after store.QueueInfo, below int64, limit int) ([]store.QueueInfo, error)
 	WatchQueues(ctx context.Context, changed func([]store.QueueInfo) error) error
 	SearchOffset(topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
@@ -142,12 +142,15 @@ func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) 
 
 // Get implements MessageService.
 func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	who := authz.From(ctx)
+	who, anyOf := authz.From(ctx), rights.Sub
+	if who.OwnsDeadLetters(req.GetTopic()) { // they are looked up, each by the right on its own topic
+		anyOf |= rights.Get
+	}
 	room, err := awaitRoom(ctx, who)
 	if err != nil {
 		return nil, err
 	}
-	resp, _, err := s.get(ctx, who, req, 0, room)
+	resp, _, err := s.get(ctx, who, anyOf, req, 0, room)
 	return resp, err
 }
 

@@ -142,20 +142,28 @@ func checkRecords(who *authz.Caller, anyOf rights.Action, topic string, records 
 	if !waits && anyOf == rights.Sub && !rights.IsCopy(topic) || who.Unrestricted() {
 		return nil
 	}
+	what := "the topic of the message"
+	if waits {
+		what = "the topic of a message that waits"
+	}
 	for i := range records {
-		property := func(name string) string {
-			value, _ := records[i].View.Property(name)
-			return string(value)
-		}
-		to, what := topic, "the topic of the message"
-		if waits {
-			to, what = cmp.Or(property("REAL_TOPIC"), topic), "the topic of a message that waits"
-		}
-		if err := who.CheckRead(anyOf, rights.MessageOf(to, property), what); err != nil {
+		if err := who.CheckRead(anyOf, described(topic, &records[i].View), what); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// described returns a record in a queue of a topic as rights see it.
+func described(topic string, v *record.View) rights.Message {
+	property := func(name string) string {
+		value, _ := v.Property(name)
+		return string(value)
+	}
+	if rocketmq.IsInternalTopic(topic) {
+		topic = cmp.Or(property("REAL_TOPIC"), topic)
+	}
+	return rights.MessageOf(topic, property)
 }
 
 // checkRecord checks the right to read a record that was found by its offset. Any producer can put bytes that look like

@@ -461,4 +461,6 @@ func (*recorder) WatchQueues(context.Context, func([]store.QueueInfo) error) err
 
 func (*recorder) FindTopics(context.Context, string) ([]string, error) { return nil, nil }
 
-func (*recorder) Head(string, int32, int64) (store.Head, error) { return store.Head{}, nil }
+func (*recorder) Head(string, int32, int64, func(*record.View) bool) (store.Head, error) {
+	return store.Head{}, nil
+}

@@ -24,8 +24,9 @@ type Head struct {
 
 const maxHeadText = 256
 
-// Head returns that of the message at a queue offset; none where no readable, undamaged message is there.
-func (s *Store) Head(topic string, queueID int32, queueOffset int64) (Head, error) {
+// Head returns that of the message at a queue offset; none where no readable, undamaged message is there, or
+// where shown, which may be nil, refuses it.
+func (s *Store) Head(topic string, queueID int32, queueOffset int64, shown func(*record.View) bool) (Head, error) {
 	q := s.queues.Lookup(topic, queueID)
 	if q == nil || queueOffset < q.Min() || queueOffset >= q.Max() {
 		return Head{}, nil
@@ -47,12 +48,12 @@ func (s *Store) Head(topic string, queueID int32, queueOffset int64) (Head, erro
 		return Head{}, fmtQueue(err, q, queueOffset)
 	}
 	defer release()
-	return headOf(b), nil
+	return headOf(b, shown), nil
 }
 
-func headOf(b []byte) Head {
+func headOf(b []byte, shown func(*record.View) bool) Head {
 	var v record.View
-	if record.Decode(b, &v) != nil {
+	if record.Decode(b, &v) != nil || shown != nil && !shown(&v) {
 		return Head{}
 	}
 	text := func(name string) string {

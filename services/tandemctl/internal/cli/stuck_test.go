@@ -39,6 +39,10 @@ func TestStuckGroups(t *testing.T) {
 		manyGroups(s)
 		oneBrokerGroupDown(s)
 	})
+	t.Run("team", func(t *testing.T) {
+		t.Parallel()
+		aTeamAndItsGroup(securedStage(t, bin))
+	})
 	t.Run("failover", func(t *testing.T) {
 		t.Parallel()
 		// With a short timeout, a busy machine would change the master before the test does.

@@ -46,7 +46,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 			break
 		}
 		if req.GetGroup() != "" && group != req.GetGroup() || deletion.IsMark(topic, group) ||
-			!who.May(authz.See, rights.Group(group)) || !who.May(authz.See, rights.Topic(topic)) {
+			!who.May(authz.See, rights.Group(group)) || !who.SeesIn(group, topic) {
 			continue
 		}
 		waiting := retries.of(ctx, topic, group)
