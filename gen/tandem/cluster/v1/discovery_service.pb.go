@@ -187,8 +187,10 @@ type Node struct {
 	// The nodes of the same service in its broker group, as far as it knows them.
 	Peers []string `protobuf:"bytes,6,rep,name=peers,proto3" json:"peers,omitempty"`
 	// The config sync node of a storage, or the storage of a config sync node; empty: it knows none.
-	Beside        string `protobuf:"bytes,7,opt,name=beside,proto3" json:"beside,omitempty"`
-	Master        bool   `protobuf:"varint,8,opt,name=master,proto3" json:"master,omitempty"`
+	Beside string `protobuf:"bytes,7,opt,name=beside,proto3" json:"beside,omitempty"`
+	Master bool   `protobuf:"varint,8,opt,name=master,proto3" json:"master,omitempty"`
+	// As in its status.
+	LogId         uint64 `protobuf:"fixed64,9,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +279,13 @@ func (x *Node) GetMaster() bool {
 		return x.Master
 	}
 	return false
+}
+
+func (x *Node) GetLogId() uint64 {
+	if x != nil {
+		return x.LogId
+	}
+	return 0
 }
 
 // Proxy is what a proxy reports of itself.
@@ -579,7 +588,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.tandem.cluster.v1.NodeKindR\x04kind\x12+\n" +
 	"\x04node\x18\x02 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\x122\n" +
-	"\aproxies\x18\x03 \x03(\v2\x18.tandem.cluster.v1.ProxyR\aproxies\"\xf5\x01\n" +
+	"\aproxies\x18\x03 \x03(\v2\x18.tandem.cluster.v1.ProxyR\aproxies\"\x8c\x02\n" +
 	"\x04Node\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -590,7 +599,8 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\aaddress\x18\x05 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05peers\x18\x06 \x03(\tR\x05peers\x12\x16\n" +
 	"\x06beside\x18\a \x01(\tR\x06beside\x12\x16\n" +
-	"\x06master\x18\b \x01(\bR\x06master\"\x9d\x02\n" +
+	"\x06master\x18\b \x01(\bR\x06master\x12\x15\n" +
+	"\x06log_id\x18\t \x01(\x06R\x05logId\"\x9d\x02\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
 	"\x06listen\x18\x02 \x01(\tR\x06listen\x12\x18\n" +

@@ -96,7 +96,9 @@ type Caller struct {
 	// gRPC address of the caller; a master asks it back for offsets that are ahead of its own.
 	Address string `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`
 	// The caller is about to lead in `epoch`: a node of a lower epoch takes no changes any more, and has saved all when it answers.
-	Opening       bool `protobuf:"varint,7,opt,name=opening,proto3" json:"opening,omitempty"`
+	Opening bool `protobuf:"varint,7,opt,name=opening,proto3" json:"opening,omitempty"`
+	// As in the caller's status. A node that has another one refuses (WRONG_GROUP), unless one of them is 0.
+	LogId         uint64 `protobuf:"fixed64,8,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -178,6 +180,13 @@ func (x *Caller) GetOpening() bool {
 		return x.Opening
 	}
 	return false
+}
+
+func (x *Caller) GetLogId() uint64 {
+	if x != nil {
+		return x.LogId
+	}
+	return 0
 }
 
 type CheckRequest struct {
@@ -826,7 +835,7 @@ var File_tandem_configsync_v1_config_sync_service_proto protoreflect.FileDescrip
 
 const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/config_sync_service.proto\x12\x14tandem.configsync.v1\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xc1\x01\n" +
+	".tandem/configsync/v1/config_sync_service.proto\x12\x14tandem.configsync.v1\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xd8\x01\n" +
 	"\x06Caller\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -835,7 +844,8 @@ const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x19\n" +
 	"\bany_role\x18\x05 \x01(\bR\aanyRole\x12\x18\n" +
 	"\aaddress\x18\x06 \x01(\tR\aaddress\x12\x18\n" +
-	"\aopening\x18\a \x01(\bR\aopening\"\xc1\x01\n" +
+	"\aopening\x18\a \x01(\bR\aopening\x12\x15\n" +
+	"\x06log_id\x18\b \x01(\x06R\x05logId\"\xc1\x01\n" +
 	"\fCheckRequest\x124\n" +
 	"\x06caller\x18\x01 \x01(\v2\x1c.tandem.configsync.v1.CallerR\x06caller\x12>\n" +
 	"\bversions\x18\x02 \x03(\v2\".tandem.configsync.v1.TableVersionR\bversions\x12\x16\n" +

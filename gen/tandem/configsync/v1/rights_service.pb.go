@@ -2077,9 +2077,11 @@ func (x *FollowRightsResponse) GetOffer() *RightsOffer {
 }
 
 type FetchRightsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Caller        *ProcessRights         `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
-	LeadingEpoch  int64                  `protobuf:"varint,2,opt,name=leading_epoch,json=leadingEpoch,proto3" json:"leading_epoch,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Caller       *ProcessRights         `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
+	LeadingEpoch int64                  `protobuf:"varint,2,opt,name=leading_epoch,json=leadingEpoch,proto3" json:"leading_epoch,omitempty"`
+	// As in Caller.
+	LogId         uint64 `protobuf:"fixed64,3,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2124,6 +2126,13 @@ func (x *FetchRightsRequest) GetCaller() *ProcessRights {
 func (x *FetchRightsRequest) GetLeadingEpoch() int64 {
 	if x != nil {
 		return x.LeadingEpoch
+	}
+	return 0
+}
+
+func (x *FetchRightsRequest) GetLogId() uint64 {
+	if x != nil {
+		return x.LogId
 	}
 	return 0
 }
@@ -2335,10 +2344,11 @@ const file_tandem_configsync_v1_rights_service_proto_rawDesc = "" +
 	"\vknown_epoch\x18\x02 \x01(\x03R\n" +
 	"knownEpoch\"O\n" +
 	"\x14FollowRightsResponse\x127\n" +
-	"\x05offer\x18\x01 \x01(\v2!.tandem.configsync.v1.RightsOfferR\x05offer\"v\n" +
+	"\x05offer\x18\x01 \x01(\v2!.tandem.configsync.v1.RightsOfferR\x05offer\"\x8d\x01\n" +
 	"\x12FetchRightsRequest\x12;\n" +
 	"\x06caller\x18\x01 \x01(\v2#.tandem.configsync.v1.ProcessRightsR\x06caller\x12#\n" +
-	"\rleading_epoch\x18\x02 \x01(\x03R\fleadingEpoch\"z\n" +
+	"\rleading_epoch\x18\x02 \x01(\x03R\fleadingEpoch\x12\x15\n" +
+	"\x06log_id\x18\x03 \x01(\x06R\x05logId\"z\n" +
 	"\x13FetchRightsResponse\x127\n" +
 	"\x05offer\x18\x01 \x01(\v2!.tandem.configsync.v1.RightsOfferR\x05offer\x12*\n" +
 	"\x11knows_of_document\x18\x02 \x01(\bR\x0fknowsOfDocument2\xcd\b\n" +

@@ -232,6 +232,9 @@ type PromiseRequest struct {
 	Id uint64 `protobuf:"fixed64,5,opt,name=id,proto3" json:"id,omitempty"`
 	// ha.required of the caller, by which it confirms puts in that epoch; 0: it is no sync master, or a version that does not say.
 	Required int32 `protobuf:"varint,9,opt,name=required,proto3" json:"required,omitempty"`
+	// The first epoch of the caller's log. A peer with the log of another group promises nothing (UNRELATED_LOG).
+	// Unset or zero: the caller has none, or its version does not say.
+	FirstEpoch *Epoch `protobuf:"bytes,12,opt,name=first_epoch,json=firstEpoch,proto3" json:"first_epoch,omitempty"`
 	// The caller is a candidate by itself, not by an operator's order: the peer promises only if it votes for it.
 	Automatic bool `protobuf:"varint,6,opt,name=automatic,proto3" json:"automatic,omitempty"`
 	// Newest epoch that the caller has in its log or has promised.
@@ -316,6 +319,13 @@ func (x *PromiseRequest) GetRequired() int32 {
 		return x.Required
 	}
 	return 0
+}
+
+func (x *PromiseRequest) GetFirstEpoch() *Epoch {
+	if x != nil {
+		return x.FirstEpoch
+	}
+	return nil
 }
 
 func (x *PromiseRequest) GetAutomatic() bool {
@@ -1621,7 +1631,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05Epoch\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x06R\x02id\"\xc7\x02\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\x82\x03\n" +
 	"\x0ePromiseRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1629,7 +1639,9 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\anode_id\x18\x03 \x01(\x03R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x0e\n" +
 	"\x02id\x18\x05 \x01(\x06R\x02id\x12\x1a\n" +
-	"\brequired\x18\t \x01(\x05R\brequired\x12\x1c\n" +
+	"\brequired\x18\t \x01(\x05R\brequired\x129\n" +
+	"\vfirst_epoch\x18\f \x01(\v2\x18.tandem.storage.v1.EpochR\n" +
+	"firstEpoch\x12\x1c\n" +
 	"\tautomatic\x18\x06 \x01(\bR\tautomatic\x12\x1f\n" +
 	"\vknown_epoch\x18\a \x01(\x03R\n" +
 	"knownEpoch\x12\x1d\n" +
@@ -1821,32 +1833,33 @@ var file_tandem_storage_v1_replication_service_proto_goTypes = []any{
 	(*QueueStart)(nil),            // 17: tandem.storage.v1.QueueStart
 }
 var file_tandem_storage_v1_replication_service_proto_depIdxs = []int32{
-	2,  // 0: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	4,  // 1: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	6,  // 2: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
-	0,  // 3: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
-	2,  // 4: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
-	1,  // 5: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
-	2,  // 6: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	4,  // 7: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	17, // 8: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
-	3,  // 9: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
-	9,  // 10: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
-	11, // 11: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
-	7,  // 12: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
-	13, // 13: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
-	15, // 14: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
-	5,  // 15: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
-	10, // 16: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
-	12, // 17: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
-	8,  // 18: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
-	14, // 19: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
-	16, // 20: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
-	15, // [15:21] is the sub-list for method output_type
-	9,  // [9:15] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	2,  // 0: tandem.storage.v1.PromiseRequest.first_epoch:type_name -> tandem.storage.v1.Epoch
+	2,  // 1: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	4,  // 2: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	6,  // 3: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
+	0,  // 4: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
+	2,  // 5: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
+	1,  // 6: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
+	2,  // 7: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	4,  // 8: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	17, // 9: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
+	3,  // 10: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
+	9,  // 11: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
+	11, // 12: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
+	7,  // 13: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
+	13, // 14: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
+	15, // 15: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
+	5,  // 16: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
+	10, // 17: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
+	12, // 18: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
+	8,  // 19: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
+	14, // 20: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
+	16, // 21: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
+	16, // [16:22] is the sub-list for method output_type
+	10, // [10:16] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_replication_service_proto_init() }

@@ -838,6 +838,9 @@ type StatusResponse struct {
 	DiskUsed int64 `protobuf:"varint,38,opt,name=disk_used,json=diskUsed,proto3" json:"disk_used,omitempty"`
 	// On a master whose epoch this process has begun.
 	Succession *Succession `protobuf:"bytes,39,opt,name=succession,proto3" json:"succession,omitempty"`
+	// Identifies the log of the broker group: the id of its first epoch. Groups with the same names differ in it.
+	// 0: the log has never had a message, or the version does not say.
+	LogId uint64 `protobuf:"fixed64,40,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	// How this process checks its callers.
 	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1117,6 +1120,13 @@ func (x *StatusResponse) GetSuccession() *Succession {
 		return x.Succession
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetLogId() uint64 {
+	if x != nil {
+		return x.LogId
+	}
+	return 0
 }
 
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
@@ -2531,7 +2541,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\x84\x0e\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\x9b\x0e\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2577,7 +2587,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\tdisk_used\x18& \x01(\x03R\bdiskUsed\x12=\n" +
 	"\n" +
 	"succession\x18' \x01(\v2\x1d.tandem.storage.v1.SuccessionR\n" +
-	"succession\x124\n" +
+	"succession\x12\x15\n" +
+	"\x06log_id\x18( \x01(\x06R\x05logId\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
