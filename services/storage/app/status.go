@@ -72,6 +72,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeId: a.cfg.BrokerID,
 		Role: rpc.Role(st.Role), Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy,
 		Epochs: rpc.Epochs(st.Lineage.Epochs), PromisedEpoch: st.Lineage.Promised.Number, Whole: st.Lineage.Complete(),
+		LogId:           st.Lineage.Epochs.LogID(a.log.End()),
 		RequiredInForce: rpc.RequiredInForce(st.Lineage.Required),
 		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(started), Version: a.env.Version,
 	}

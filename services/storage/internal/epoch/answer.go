@@ -84,6 +84,9 @@ func (w disabledRules) decideAnswer(o Own, a FollowAnswer) Plan {
 		p.FileSize = a.FileSize
 	}
 	p.Next = o.Lineage
+	if a.Epochs.Excludes(a.End, o.Lineage.Epochs.First()) {
+		p.Next = Emptied(p.Next) // it was complete in another group
+	}
 	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) || !slices.Equal(o.Path, a.Path)
 	p.Next.Epochs, p.Next.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
 	if p.Truncate || p.Reset {
@@ -107,6 +110,9 @@ func (w disabledRules) checkAnswer(l Lineage, o Own, a FollowAnswer) (Plan, bool
 	}
 	if a.Epochs.Check() != nil || a.First < 0 || a.End < a.First {
 		return refused(ReasonBadAnswer, "the upstream's offsets or epochs contradict themselves: check its tandem/lineage file"), true
+	}
+	if l.Epochs.Excludes(o.End, a.Epochs.First()) && o.ComparedTo != NothingEqual {
+		return refused(ReasonUnrelated, refuseUnrelated(a.Epochs, l.Epochs).Remedy), true
 	}
 	if a.FileSize <= 0 || o.FileSize != 0 && o.FileSize != a.FileSize {
 		return refused(ReasonFileSize, "the upstream's log files have another size: rebuild this slave in an empty folder"), true

@@ -13,6 +13,10 @@
 // epoch (Part). History that RocketMQ wrote is epoch 0, is in no list and has no identity: it is compared by checksums
 // (Compare). A log's rank is the highest epoch whose start it has reached, then its length (Rank).
 //
+// The first epoch identifies the log of a group. Nodes with the same names and another first epoch, as of another
+// cluster or from before a restore, do not count for each other, promise each other nothing, and do not follow
+// each other (Unrelated).
+//
 //	         N - required complete nodes respond, none with a
 //	         newer epoch; its own log ranks best
 //	starting ────────────────────────────────────────────▶ writable master

@@ -87,6 +87,7 @@ type contact struct {
 	ownEnd   int64     // of this node's log, then
 	upstream int64     // of this node, then
 	missed   bool      // a later heartbeat got no answer
+	foreign  bool      // or the answer of a node with an unrelated log
 	followed time.Time // it followed this node and kept up
 	served   time.Time // it served as master
 	epoch    int64     // of which it was master then
@@ -203,7 +204,7 @@ func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
 	if h.NodeID == e.promisedTo && copying && e.rules.enabled(ruleCopying) {
 		e.promised = latest(e.promised, sent)
 	}
-	c.PeerState, c.at, c.ownEnd, c.upstream, c.missed = h, sent, s.End, s.Upstream, false
+	c.PeerState, c.at, c.ownEnd, c.upstream, c.missed, c.foreign = h, sent, s.End, s.Upstream, false, false
 }
 
 // Responds reports whether the last answer of the peer is current.

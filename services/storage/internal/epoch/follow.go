@@ -45,7 +45,7 @@ const (
 	ReasonTooManySlaves = "TOO_MANY_SLAVES"
 )
 
-// NothingEqual in ComparedTo: the slave has compared and found not one equal byte.
+// NothingEqual in ComparedTo: the slave has found not one equal byte, or has the log of another group, and gives it up.
 const NothingEqual = -1
 
 // FollowRequest is a slave's question. Offsets and sizes are in bytes.
@@ -147,6 +147,8 @@ func checkRequest(u Upstream, r FollowRequest) (FollowAnswer, bool) {
 		return refuse(ReasonCycle, "node %d already follows node %d: let one of them follow the master", u.NodeID, r.NodeID), true
 	case r.First < 0 || r.End < r.First || r.Epochs.Check() != nil:
 		return refuse(ReasonBadRequest, "offsets or epochs of the request contradict themselves: check the slave's tandem/lineage file"), true
+	case r.unrelated(u):
+		return refuseUnrelated(u.Lineage.Epochs, r.Epochs), true
 	case epochOutOfRange(r.HighestEpoch().Number, Top(u.Lineage, nil)):
 		return refuse(ReasonEpochTooFar, "the slave knows of epoch %d, the upstream of none above %d: look at the epochs of all nodes with `tandemctl status`, then promote one of those with the highest",
 			r.HighestEpoch().Number, Top(u.Lineage, nil)), true

@@ -57,7 +57,7 @@ func TestDecideFollow(t *testing.T) {
 		{"parted before the slave's first", func(_ *Upstream, r *FollowRequest) {
 			r.Epochs, r.Promised, r.First = r.Epochs[:1], Key{1, 1}, 600
 		}, ActionReset, 200, "", false},
-		{"nothing common", func(_ *Upstream, r *FollowRequest) { r.Epochs, r.Promised = List{{1, 0, 9}}, Key{1, 9} }, ActionReset, 200, "", false},
+		{"nothing common", func(_ *Upstream, r *FollowRequest) { r.Epochs, r.Promised = List{{1, 0, 9}}, Key{1, 9} }, ActionRefuse, 0, ReasonUnrelated, false},
 		{"tail differs", func(u *Upstream, _ *FollowRequest) { u.Tail = TailDiffers }, ActionCompare, 800, "", false},
 		{"tail differs, compared", func(u *Upstream, r *FollowRequest) { u.Tail, r.ComparedTo = TailDiffers, 650 }, ActionTruncate, 650, "", false},
 		{"tail differs, nothing equal", func(u *Upstream, r *FollowRequest) { u.Tail, r.ComparedTo = TailDiffers, NothingEqual }, ActionReset, 200, "", false},

@@ -102,10 +102,10 @@ func Less(a, b Rank) bool {
 }
 
 // appendEpoch returns the list of a log that a new epoch begins on at end: entries that start at or past it have no bytes
-// and would make older epochs seem to end there, so they go.
+// and would make older epochs seem to end there, so they go. The first one stays if it starts at end: see First.
 func (w disabledRules) appendEpoch(l List, end int64, p Key) List {
 	n := len(l)
-	for n > 0 && l[n-1].Start >= end {
+	for n > 1 && l[n-1].Start >= end || n == 1 && l[0].Start > end {
 		n--
 		if !w.enabled(ruleDropEmpty) {
 			break

@@ -10,6 +10,8 @@ type PromiseRequest struct {
 	Epoch               Key
 	// Required is the caller's ha.required; 0: it is to be no sync master, or of release 1.
 	Required int
+	// First is the first epoch of the caller's log; zero: it has none, or is of release 3.
+	First Entry
 
 	// The other fields are set with ha.failover only, by Elector.Request.
 

@@ -95,8 +95,10 @@ func (e *Elector) obstacle(s Self) string {
 	return ReasonNoQuorum
 }
 
-// Missed records a heartbeat without an answer. Elections go by time; Readiness shows it at once.
-func (e *Elector) Missed(peer int) { e.peers[peer].missed = true }
+// Missed records a heartbeat without an answer that counts. Elections go by time; Readiness shows it at once.
+func (e *Elector) Missed(peer int, unrelated bool) {
+	e.peers[peer].missed, e.peers[peer].foreign = true, unrelated
+}
 
 func (e *Elector) absent(s Self, peer int) bool { return !e.Responds(s, peer) || e.peers[peer].missed }
 
@@ -161,6 +163,8 @@ func (e *Elector) remedy(s Self, reason string) string {
 	parts := []string{obstacleRemedies[reason]}
 	for i, addr := range e.Peers {
 		switch c := &e.peers[i]; {
+		case c.foreign:
+			parts = append(parts, addr+" has the log of another group ("+ReasonUnrelated+"): "+RemedyUnrelated)
 		case e.absent(s, i):
 			parts = append(parts, "no answer from "+addr)
 		case !c.Ballot.On:

@@ -129,6 +129,7 @@ func (s *simState) put(m, acks int) bool {
 	}
 	last := n.lin.Epochs.Last()
 	x := simRecord{stat: simOther, at: m, off: n.end, key: last.ID, acks: acks, required: n.required}
+	x.log, x.givenUp = n.lin.Epochs.First(), last.Number <= s.forced && last.ID != s.forcedID
 	x.outvoted = acks < n.required && s.rivalled(last)
 	if s.inSync(m) >= acks {
 		x.stat = simPending
@@ -297,6 +298,7 @@ func (s *simState) settle() {
 	for i := range s.n {
 		s.apply(simAct{what: "restart", a: i})
 	}
+	s.keepOneLog()
 	stuck, tries := false, 0
 	for range 80 {
 		progress := false
@@ -428,29 +430,28 @@ func (s *simState) replicate(m int) (progress bool) {
 
 // settled holds P2, P3 and P5 against a quiet cluster.
 func (s *simState) settled(m int) {
-	p := &s.n[m]
+	p, all := &s.n[m], true
 	for i := range s.n {
 		n := &s.n[i]
 		same := i == m || n.link == m && n.end == p.end
 		for k := max(n.first, p.first); same && k < p.end; k++ {
 			same = n.log[k] == p.log[k]
 		}
-		if !same {
-			if s.c.keep >= simRecords {
-				s.viol = "P5: settled, but a node does not follow or its log differs"
-			}
+		if !same && s.c.keep >= simRecords {
+			s.viol = "P5: settled, but a node does not follow or its log differs"
 			return
 		}
+		all = all && same // else its rollback folder is too small
 	}
 	for i := range s.n {
-		if got := s.n[i].lin.Required; got != (Required{p.required, p.required}) {
+		if got := s.n[i].lin.Required; all && got != (Required{p.required, p.required}) {
 			s.viol = fmt.Sprintf("P5: settled, but node %d goes by %v, the master's ha.required is %d", i, got, p.required)
 		}
 	}
 	for r := range s.recs {
 		x := &s.rec[r]
 		switch {
-		case p.has(r), s.forced:
+		case p.has(r), x.givenUp:
 		case x.promised():
 			s.viol = "P2: a PUT_OK record is not in the settled master's log"
 		case x.seen && s.c.refuse && x.lost <= x.required && !x.expired:

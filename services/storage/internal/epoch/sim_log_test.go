@@ -1,5 +1,7 @@
 package epoch
 
+import "fmt"
+
 // truncateTo is the log's Truncate or Reset after Rollback, in favour of what node u serves; false: what goes does not fit.
 func (s *simState) truncateTo(i, u int, p Plan) bool {
 	n, t := &s.n[i], p.At
@@ -64,7 +66,35 @@ func (s *simState) retain(i, all int) bool {
 
 // promised reports whether the record must be somewhere.
 func (x *simRecord) promised() bool {
-	return x.stat == simOK && x.lost <= x.acks && !x.expired && !x.outvoted
+	return x.stat == simOK && x.lost <= x.acks && !x.expired && !x.outvoted && !x.givenUp
+}
+
+// giveUp notes what node m gives up when it begins an epoch by force.
+func (s *simState) giveUp(m int, epoch Key) {
+	if epoch.Number >= s.forced {
+		s.forced, s.forcedID = epoch.Number, epoch.ID
+	}
+	for r := range s.recs {
+		s.rec[r].givenUp = s.rec[r].givenUp || !s.n[m].has(r)
+	}
+}
+
+// keepOneLog is the remedy of UNRELATED_LOG: the operator keeps the best log, and empties the nodes with another one.
+func (s *simState) keepOneLog() {
+	best := s.best()
+	for i := range s.n {
+		if s.related(best, i) {
+			continue
+		}
+		if !s.newLog {
+			s.viol = fmt.Sprintf("P5: nodes %d and %d of one group take their logs for unrelated", best, i)
+		}
+		for r := range s.recs {
+			s.rec[r].givenUp = s.rec[r].givenUp || s.rec[r].log == s.n[i].lin.Epochs.First()
+		}
+		s.apply(simAct{what: "wipe", a: i})
+		s.apply(simAct{what: "restart", a: i})
+	}
 }
 
 // epochBegins notes which records with few acks the new epoch of m did not know of.
@@ -83,7 +113,7 @@ func (s *simState) epochBegins(m int) {
 		}
 	}
 	for r := range s.recs {
-		if !s.forced && s.rec[r].promised() && !s.n[m].has(r) {
+		if s.rec[r].promised() && !s.n[m].has(r) {
 			s.viol = "P2: a new epoch begins without a PUT_OK record"
 		}
 	}

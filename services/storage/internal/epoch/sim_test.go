@@ -21,7 +21,8 @@ import (
 // of it are lost (with fewer than `required` acks: unless an epoch began whose master had found no copy); P3 no reader sees a
 // record that vanishes (with refuse; without it: a PUT_OK one); P4 nothing is truncated without being kept; P5 it settles without an
 // operator's step that no reason names; P6 Readable goes back only at a restart or a truncation. What retention has removed anywhere
-// may vanish; P2 and P3 do not bind who has forced a promotion.
+// may vanish; so may what a forced promotion has given up: the records that its log lacks, and those that masters of no
+// higher epoch take later.
 
 const (
 	simMost    = 5 // nodes
@@ -95,6 +96,9 @@ type simRecord struct {
 	// expired: retention has removed a copy. outvoted: it was put with fewer acks than required, and an epoch has begun that
 	// had found no copy.
 	expired, outvoted bool
+	// givenUp: by a forced promotion, or by an operator who keeps another log. log is the first epoch of its log.
+	givenUp bool
+	log     Entry
 }
 
 type simState struct {
@@ -107,7 +111,9 @@ type simState struct {
 	rec         [simRecords]simRecord
 	begun       []Key // all epochs
 	stop        int   // records after which a copy is interrupted, -1: never
-	forced      bool
+	forced      int64 // the highest epoch that was begun by force
+	forcedID    ID
+	newLog      bool // an epoch has begun on a node that had none
 	truncations uint64
 	resets      uint64
 	viol        string
@@ -200,11 +206,16 @@ func (s *simState) ownState(j int) PeerState {
 	}
 }
 
+// related reports whether the answers of two nodes count for each other.
+func (s *simState) related(a, b int) bool {
+	return !Unrelated(s.n[a].lin.Epochs, s.n[a].end, s.n[b].lin.Epochs, s.n[b].end)
+}
+
 // poll asks all peers that m reaches.
 func (s *simState) poll(m int) []PeerState {
 	s.polled = s.polled[:0]
 	for j := range s.n {
-		if s.reach(m, j) {
+		if s.reach(m, j) && s.related(m, j) {
 			s.polled = append(s.polled, s.ownState(j))
 		}
 	}
@@ -282,6 +293,9 @@ func (s *simState) round(m int, st LeadState, p Key, mask, half int) (LeadDecisi
 			return LeadDecision{}, true
 		}
 		half--
+		if s.n[j].lin.Epochs.Excludes(s.n[j].end, s.n[m].lin.Epochs.First()) {
+			continue
+		}
 		d := s.w.decidePromise(s.n[j].lin, PromiseRequest{Epoch: p, Required: s.n[m].required}, nil)
 		if d.StepDown && (s.w.enabled(rulePromise) || st.Promote) {
 			s.stepDown(j)
@@ -295,7 +309,9 @@ func (s *simState) round(m int, st LeadState, p Key, mask, half int) (LeadDecisi
 		}
 		h := s.ownState(j)
 		h.Accepted = d.Accepted
-		s.polled = append(s.polled, h)
+		if s.related(m, j) {
+			s.polled = append(s.polled, h)
+		}
 	}
 	st.Peers, st.Asked = s.polled, p
 	return s.w.decideLead(st), false
@@ -306,6 +322,7 @@ func (s *simState) leadNow(m int, d LeadDecision) {
 	if n.sync {
 		n.synced = n.end
 	}
+	s.newLog = s.newLog || len(n.lin.Epochs) == 0
 	n.lin = s.w.opened(n.lin, n.end, d, RoleSyncMaster)
 	if s.w.enabled(ruleDropNew) {
 		s.dropSlaves(m)
@@ -352,7 +369,9 @@ func (s *simState) promote(t, mask, half int, force bool) bool {
 			if !s.reach(t, j) {
 				return false
 			}
-			st.Peers = append(st.Peers, s.ownState(j))
+			if s.related(t, j) {
+				st.Peers = append(st.Peers, s.ownState(j))
+			}
 		}
 	}
 	d := s.w.decideLead(st)
@@ -362,8 +381,10 @@ func (s *simState) promote(t, mask, half int, force bool) bool {
 	if d.Action != LeadAsk {
 		return false
 	}
-	s.forced = s.forced || force
 	if d, _ = s.round(t, st, d.Epoch, mask, half); d.Action == LeadNow {
+		if force {
+			s.giveUp(t, d.Epoch)
+		}
 		s.leadNow(t, d)
 	}
 	return true
@@ -576,7 +597,7 @@ func (s *simState) check() {
 		}
 	}
 	for r := range s.recs {
-		if !s.forced && s.rec[r].promised() && !s.somewhere(r) {
+		if s.rec[r].promised() && !s.somewhere(r) {
 			s.viol = "P2: a PUT_OK record is on no node"
 			return
 		}

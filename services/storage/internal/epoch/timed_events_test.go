@@ -120,10 +120,14 @@ func (n *timedNode) recover() {
 	n.start()
 }
 
-// wipe restarts the node on a new disk, unless a node is empty or leaves: that is more than the group survives.
+// wipe restarts the node on a new disk, unless a node leaves, or no other one has a log and knows the newest epoch.
+// A record counts its lost copies, so the checks know what several wipes may cost.
 func (n *timedNode) wipe() {
-	lost := func(p *timedNode) bool { return p.lin.Empty || p.lin.Role == RoleUnset || !n.w.after.members.has(p.id) }
-	if !slices.ContainsFunc(n.w.nodes, lost) {
+	leaves := func(p *timedNode) bool { return p.lin.Role == RoleUnset || !n.w.after.members.has(p.id) }
+	knows := func(p *timedNode) bool {
+		return p != n && len(p.lin.Epochs) > 0 && p.lin.HighestEpoch().Number >= n.w.newest
+	}
+	if !slices.ContainsFunc(n.w.nodes, leaves) && slices.ContainsFunc(n.w.nodes, knows) {
 		n.loseFrom(0)
 		n.lin = Lineage{}
 		n.start()

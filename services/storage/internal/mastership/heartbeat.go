@@ -3,6 +3,7 @@ package mastership
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -55,7 +56,7 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 // request asks a peer to promise key, or with the zero key for its state.
 func (m *Manager) request(key epoch.Key) epoch.PromiseRequest {
 	r := m.set.Self
-	r.Epoch = key
+	r.Epoch, r.First = key, m.State().Lineage.Epochs.First()
 	m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.Request(s, r) })
 	return r
 }
@@ -117,12 +118,12 @@ func (m *Manager) beat(ctx context.Context, peer int) {
 		call, cancel := context.WithTimeout(ctx, 2*m.elector.Interval())
 		h, err := m.set.Promise(call, addr, m.request(epoch.Key{}))
 		cancel()
-		if err = cmp.Or(err, h.Check()); err == nil {
+		if err = cmp.Or(err, m.set.check(h)); err == nil {
 			m.set.Seen.Store(h.NodeID, true)
 			m.consult(func(e *epoch.Elector, s epoch.Self) { e.Observe(s, peer, sent, h) })
 			m.review()
 		} else {
-			m.consult(func(e *epoch.Elector, _ epoch.Self) { e.Missed(peer) })
+			m.consult(func(e *epoch.Elector, _ epoch.Self) { e.Missed(peer, errors.Is(err, ErrUnrelated)) })
 		}
 		switch {
 		case err == nil && !responded:

@@ -72,6 +72,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
 		replicator: replicator, process: uint64(randomID()), ticks: newSignal(), st: State{upstreamID: epoch.None},
 	}
+	m.set.Related = m.checkRelated
 	next, err := m.load()
 	if err != nil {
 		return nil, err

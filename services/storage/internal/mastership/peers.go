@@ -23,6 +23,8 @@ type peerSet struct {
 	Timeout time.Duration
 	// Seen are the node ids of Others that have responded, for Has.
 	Seen *sync.Map
+	// Related returns an error for the answer of a node with the log of another group; nil: there is no such check.
+	Related func(epoch.PeerState) error
 }
 
 // N is the size of the set, this node included.
@@ -69,7 +71,7 @@ func (s peerSet) sort(states []epoch.PeerState, errs []error) round {
 	for i, h := range states {
 		err := errs[i]
 		if err == nil {
-			err = h.Check()
+			err = s.check(h)
 		}
 		if err == nil && slices.Contains(ids, h.NodeID) {
 			err = fmt.Errorf("its node id %d is taken", h.NodeID)
@@ -85,6 +87,14 @@ func (s peerSet) sort(states []epoch.PeerState, errs []error) round {
 		r.Peers, r.From = append(r.Peers, h), append(r.From, s.Others[i])
 	}
 	return r
+}
+
+// check returns why an answer does not count.
+func (s peerSet) check(h epoch.PeerState) error {
+	if err := h.Check(); err != nil || s.Related == nil {
+		return err
+	}
+	return s.Related(h)
 }
 
 // Has reports whether the node with this address and id is a member of the set. A member that uses another address is

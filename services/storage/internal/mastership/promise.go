@@ -15,6 +15,24 @@ var ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongC
 	"the caller belongs to another cluster or broker").
 	WithRemedy("check cluster, brokerName and ha.peers")
 
+// ErrUnrelated says that a node has the names of this group, and another log. Metadata: logs, the ids of both.
+var ErrUnrelated = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonUnrelated,
+	"the two nodes have the logs of different groups").WithRemedy(epoch.RemedyUnrelated)
+
+func unrelated(a, b epoch.Entry) error {
+	return ErrUnrelated.With("logs", fmt.Sprintf("%016x,%016x", a.ID, b.ID))
+}
+
+// checkRelated refuses the answer of a peer with the log of another group. A slave with allowDataLoss may follow it.
+func (m *Manager) checkRelated(h epoch.PeerState) error {
+	own := m.State().Lineage
+	yields := m.o.AllowDataLoss && !own.Role.Master() && h.WritableMaster
+	if !yields && epoch.Unrelated(own.Epochs, m.log.End(), h.Epochs, h.End) {
+		return unrelated(own.Epochs.First(), h.Epochs.First())
+	}
+	return nil
+}
+
 // ErrTooFar says that no promotion can have led to the epoch that a caller wants promised. Metadata: epoch, known.
 var ErrTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar,
 	"the epoch lies too far above every one that this node and its peers know of").
@@ -53,6 +71,9 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 
 // promise promises the epoch of r if the lineage and the peers' states allow it.
 func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h epoch.PeerState, err error) {
+	if r.Epoch.Number > 0 && m.lin.Epochs.Excludes(m.log.End(), r.First) {
+		return h, unrelated(r.First, m.lin.Epochs.First())
+	}
 	refused := ""
 	if r.Automatic {
 		refused = "ha.failover is off"

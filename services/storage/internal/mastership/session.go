@@ -17,9 +17,6 @@ import (
 // reasonRollbackFull is the reason of the log's error when a range does not fit into the rollback folder.
 const reasonRollbackFull = epoch.ReasonRollbackFull
 
-// reasonUnrelated: the slave has the log of another group.
-const reasonUnrelated = "UNRELATED_LOG"
-
 // refusal is an upstream's REFUSE or REVOKE, or a slave's own word against an answer.
 type refusal struct{ err *errdefs.Error }
 
@@ -71,6 +68,9 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
 			fs.Close()
 		}
 		switch {
+		case p.Reason == epoch.ReasonUnrelated && m.o.AllowDataLoss && !why.copying && compared == 0:
+			compared = epoch.NothingEqual
+			continue
 		case p.Refused:
 			return refusalOf(p.Reason, p.Remedy)
 		case gone:
@@ -224,8 +224,8 @@ func (m *Manager) compare(ctx context.Context, addr string, p epoch.Plan) (int64
 		return equal, nil
 	}
 	if !m.o.AllowDataLoss {
-		return 0, refusalOf(reasonUnrelated, "not one record is the same: this folder belongs to another log. Start in an empty folder; "+
-			"only where what is here may go, set allowDataLoss")
+		return 0, refusalOf(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
+			"Start in an empty folder; only where what is here may go, set allowDataLoss")
 	}
 	return epoch.NothingEqual, nil
 }

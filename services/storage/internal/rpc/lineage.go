@@ -19,9 +19,13 @@ func Epochs(l epoch.List) []*storagev1.Epoch {
 func epochsFromWire(es []*storagev1.Epoch) (epoch.List, error) {
 	l := make(epoch.List, len(es))
 	for i, e := range es {
-		l[i] = epoch.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: epoch.ID(e.GetId())}
+		l[i] = entryFromWire(e)
 	}
 	return l, l.Check()
+}
+
+func entryFromWire(e *storagev1.Epoch) epoch.Entry {
+	return epoch.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: epoch.ID(e.GetId())}
 }
 
 func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
@@ -81,7 +85,7 @@ func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: uint64(p.Epoch.ID),
 		Required:  int32(p.Required), //nolint:gosec // a handful of slaves
 		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
-		Members: p.Members,
+		Members: p.Members, FirstEpoch: Epochs(epoch.List{p.First})[0],
 	}
 }
 
@@ -90,7 +94,7 @@ func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
 		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetId())}, Required: int(r.GetRequired()),
 		Automatic: r.GetAutomatic(), Known: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
-		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(),
+		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: entryFromWire(r.GetFirstEpoch()),
 	}
 }
 

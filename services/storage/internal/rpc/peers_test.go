@@ -37,7 +37,7 @@ func TestPeersLoseNothing(t *testing.T) {
 	}
 	promise := epoch.PromiseRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epoch.Key{Number: 4, ID: 9}, Required: 2,
-		Automatic: true, Known: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2},
+		Automatic: true, Known: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2}, First: list[0],
 	}
 	follow := epoch.FollowRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 10,
