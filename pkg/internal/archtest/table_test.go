@@ -126,7 +126,7 @@ func table() map[string]string {
 		"services/configsync/internal/registry":          "table table/entry table/chunk table/jsonfile registry/disk registry/journal durable vfs watermark",
 		"services/configsync/internal/registry/disk":     "table table/entry rocketmq/fastjson table/chunk table/jsonfile registry/journal durable vfs",
 		"services/configsync/internal/registry/journal":  "vfs",
-		"services/configsync/internal/accounts":          "grpcx grpcx/authz grpcx/authz/follow rights watermark backoff gen",
+		"services/configsync/internal/accounts":          "lineage grpcx grpcx/authz grpcx/authz/follow rights watermark backoff gen",
 		"services/configsync/internal/lineage":           "durable vfs",
 		"services/configsync/internal/deletion":          "registry storage table table/entry rocketmq",
 		"services/configsync/internal/inflight":          "packed",

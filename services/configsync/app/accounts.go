@@ -18,7 +18,7 @@ func (a *app) openAccounts() error {
 			TLS: c.TLS.TLS(), FS: a.fs, Copy: filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir, follow.CopyName),
 			Log: a.env.Logger,
 		},
-		Peers: c.others(), Role: a.role, Acks: a.putAcks, Dial: a.conns.Get,
+		Peers: c.others(), Role: a.role, Acks: a.putAcks, Dial: a.conns.Get, LogID: a.logID,
 	})
 	configsyncv1.RegisterRightsServiceServer(a.server, a.accounts)
 	return nil

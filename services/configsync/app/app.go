@@ -41,6 +41,7 @@ type app struct {
 	conns    *grpcx.Conns
 	source   source
 	queues   *storage.Queues // nil: no storage
+	logID    *lineage.LogID  // the same
 	syncer   *syncer.Syncer
 	role     *role.Manager
 	masters  *upstream.Masters
@@ -153,9 +154,10 @@ func (a *app) openStorage() error {
 	if err != nil {
 		return err
 	}
+	a.logID = lineage.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
 	a.source = storage.NewLink(storage.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
-		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Log: a.env.Logger,
+		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, LogID: a.logID, Log: a.env.Logger,
 	}, conn)
 	a.queues = storage.NewQueues(conn)
 	return nil
@@ -169,6 +171,7 @@ func (a *app) openRole() error {
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
 		SaveLineage: lineages.Save, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
+		LogID: a.logID,
 	}, a.registry, a.client)
 	if err := a.newMasters(); err != nil {
 		return err
@@ -196,7 +199,7 @@ func (a *app) openCoordinator() (err error) {
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.Master, Dial: a.conns.Get,
 		Unpolled: func() []string { return a.role.State().Unpolled }, Deletions: a.marks,
-		NodeID: c.BrokerID, MasterLost: a.syncer.Lost,
+		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 	}
 	if a.queues != nil {
@@ -244,6 +247,7 @@ func (a *app) openServer() error {
 	}
 	a.sync = rpc.NewSync(rpc.Self{
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
+		LogID: a.logID,
 	}, a.registry, a.role, a.role)
 	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
 	configsyncv1.RegisterTopicServiceServer(a.server, rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role))

@@ -24,8 +24,9 @@ type fakeStorage struct {
 	storagev1.UnimplementedMessageServiceServer
 	storagev1.UnimplementedDeliveryServiceServer
 
-	id   int64
-	addr string
+	id    int64
+	addr  string
+	logID uint64
 
 	mu      sync.Mutex
 	master  bool
@@ -98,6 +99,7 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 		st.Epochs = []*storagev1.Epoch{{Epoch: f.epoch, StartOffset: 1000, Id: 7}}
 	}
 	st.Watermarks = &storagev1.Watermarks{ReadableOffset: 1000, DispatchedOffset: 1000, WrittenOffset: 1000}
+	st.LogId = f.logID
 	if f.elects {
 		st.Failover = &storagev1.FailoverStatus{}
 	}

@@ -16,7 +16,8 @@ import (
 type oracle struct {
 	acked   map[string]acked           // topics by name, as last answered
 	deleted map[string][]entry.Version // when they were deleted
-	unsure  map[string]bool            // nothing is promised about these
+	unsure  map[string]bool            // nothing is promised about these, until their next change is acknowledged
+	sure    map[string]entry.Version   // the version of that change
 	offsets map[string]entry.QueueOffset
 	delays  map[int32]entry.Delay
 	top     int64 // the last epoch that was judged
@@ -55,6 +56,7 @@ type promised struct {
 func newOracle() oracle {
 	return oracle{
 		acked: map[string]acked{}, deleted: map[string][]entry.Version{}, unsure: map[string]bool{},
+		sure:    map[string]entry.Version{},
 		offsets: map[string]entry.QueueOffset{}, delays: map[int32]entry.Delay{}, periods: map[int64]*period{},
 	}
 }
@@ -195,7 +197,8 @@ func (w *world) compare(id int, before, now *table.Table) {
 			if last, known := w.acked[e.Key]; known && !last.created {
 				deleted = true
 			}
-			if !ok && !w.unsure[e.Key] && !deleted {
+			unsure := w.unsure[e.Key] || now.Version().Compare(w.sure[e.Key]) < 0
+			if !ok && !unsure && !deleted {
 				w.t.Errorf("node %d has lost topic %s: %v, before %v", id, e.Key, now.Version(), before.Version())
 			}
 		case *entry.Offsets:
@@ -231,6 +234,9 @@ func (w *world) judge() {
 			if _, there := r.topics.Get(name); there == last.created || w.unsure[name] || last.version.State >= r.epoch {
 				continue
 			}
+			if name == "Base" && w.hasTopics() {
+				w.t.Errorf("schedule %d: epoch %d began without the tables that a node still has", w.seed, r.epoch)
+			}
 			w.unsure[name] = true
 			for _, i := range r.polled {
 				a := r.answers[i]
@@ -255,12 +261,47 @@ func (w *world) answered(n *simNode, name string, created bool, err error, epoch
 	case n.dead.Load() || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, registry.ErrFaulted):
 		w.unsure[name] = true // it may have happened
 	case err != nil:
-	case epoch < w.top, n.forgot: // a former master, or one whose disk was too full to save the higher epoch
+	case epoch < max(w.top, n.forgot): // a former master, or one whose disk has not kept the higher epoch
 		w.unsure[name] = true
 	default:
-		w.acked[name] = acked{created, version}
+		if w.acked[name] = (acked{created, version}); w.unsure[name] {
+			delete(w.unsure, name)
+			w.sure[name] = version
+		}
 		if !created {
 			w.deleted[name] = append(w.deleted[name], version)
+		}
+	}
+}
+
+// has reports whether some node's table fits.
+func (w *world) has(k entry.Kind, fits func(*table.Table) bool) bool {
+	return slices.ContainsFunc(w.nodes[:], func(n *simNode) bool { return n.seen[k] != nil && fits(n.seen[k]) })
+}
+
+// hasTopics reports whether some node has the topic that all nodes began with.
+func (w *world) hasTopics() bool {
+	return w.has(entry.Topics, func(t *table.Table) bool { _, there := t.Get("Base"); return there })
+}
+
+// giveUpLastCopies ends the promises about what no node has any more after a wipe.
+func (w *world) giveUpLastCopies() {
+	for name, last := range w.acked {
+		if !w.has(entry.Topics, func(t *table.Table) bool { return t.Version().Compare(last.version) >= 0 }) {
+			w.unsure[name] = true
+		}
+	}
+	for key, q := range w.offsets {
+		topic, group, _ := entry.SplitOffsetKey(key)
+		covers := func(t *table.Table) bool { h, ok := t.Offset(topic, group, 0); return ok && h.Join(q) == h }
+		if !w.has(entry.ConsumerOffsets, covers) {
+			delete(w.offsets, key)
+		}
+	}
+	for level, d := range w.delays {
+		covers := func(t *table.Table) bool { h, ok := t.Delay(level); return ok && *h.Join(&d) == h }
+		if !w.has(entry.DelayOffsets, covers) {
+			delete(w.delays, level)
 		}
 	}
 }

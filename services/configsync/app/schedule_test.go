@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -32,8 +33,9 @@ import (
 )
 
 // TestRandomSchedules runs three complete nodes without sockets and on virtual time. They go through crashes at any step of saving, full
-// disks, changes of the master that not all nodes learn of, broken links, and lost, damaged and repeated answers. No node's table loses
-// an entry, and no offset goes back without a reset. In the end all nodes have the same tables, with everything that was acknowledged.
+// and lost disks, changes of the master that not all nodes learn of, broken links, and lost, damaged and repeated
+// answers. No node's table loses an entry, and no offset goes back without a reset. In the end all nodes have
+// the same tables, with everything that was acknowledged.
 // In every other schedule new epochs truncate the log: no offset ever skips a message. In the others none is lowered.
 func TestRandomSchedules(t *testing.T) {
 	t.Parallel()
@@ -54,13 +56,13 @@ func TestRandomSchedules(t *testing.T) {
 	}
 	t.Logf("%d schedules: %+v", count, all)
 	if all.Opened < count || all.Polled < all.Opened || all.Full < count/2 || all.Crashed < count/2 ||
-		all.Changes < 5*count || all.Unsure > all.Topics/2 || all.Lowered < count/4 {
+		all.Changes < 5*count || all.Unsure > all.Topics/2 || all.Lowered < count/4 || all.Wiped < count/4 {
 		t.Errorf("the schedules do not show what they should: %+v", all)
 	}
 }
 
 // counts say what the schedules were made of.
-type counts struct{ Opened, Polled, Crashed, InWrite, Full, Changes, Topics, Unsure, Offsets, Lowered int }
+type counts struct{ Opened, Polled, Crashed, InWrite, Full, Wiped, Changes, Topics, Unsure, Offsets, Lowered int }
 
 func (c *counts) add(o *counts) {
 	c.Opened += o.Opened
@@ -68,6 +70,7 @@ func (c *counts) add(o *counts) {
 	c.Crashed += o.Crashed
 	c.InWrite += o.InWrite
 	c.Full += o.Full
+	c.Wiped += o.Wiped
 	c.Changes += o.Changes
 	c.Topics += o.Topics
 	c.Unsure += o.Unsure
@@ -107,8 +110,8 @@ type simNode struct {
 	dead     atomic.Bool // it crashed in the middle of something
 	left     *memfs.FS   // what that left
 	full     bool        // its disk
-	wasFull  bool        // once
-	forgot   bool        // a restart forgot an epoch that a peer had reported
+	fullIn   int64       // the last epoch in which it was
+	forgot   int64       // the highest epoch that a peer had reported, and that a restart or a wipe forgot
 }
 
 // simParts are a running process.
@@ -220,10 +223,10 @@ func (n *simNode) start() {
 	n.mu.Lock()
 	n.live = p
 	if epochs.Epoch() < n.promised.epoch {
-		if !n.wasFull {
+		if n.fullIn < n.promised.epoch {
 			n.w.t.Errorf("schedule %d: node %d promised epoch %d, and knows only %d after a restart", n.w.seed, n.id, n.promised.epoch, epochs.Epoch())
 		}
-		n.promised, n.forgot = promised{}, true
+		n.promised, n.forgot = promised{}, max(n.forgot, n.promised.epoch)
 	}
 	n.mu.Unlock()
 	n.w.found(n, p.registry.Snapshot(entry.Topics))
@@ -259,7 +262,12 @@ func (n *simNode) crashSoon() {
 // fill leaves no room on the node's disk, or makes room again.
 func (n *simNode) fill(full bool) {
 	n.w.note("disk", "node", n.id, "full", full)
-	n.full, n.wasFull = full, n.wasFull || full
+	if full {
+		n.fullIn = math.MaxInt64
+	} else if n.full {
+		n.fullIn = n.w.epoch
+	}
+	n.full = full
 	n.fs.SetQuota(0)
 	if full {
 		n.w.counts.Full++
@@ -292,6 +300,22 @@ func (n *simNode) kill() {
 	n.dead.Store(false)
 }
 
+// wipe gives the node a new disk. Its storage keeps the log, and begins another epoch if it is the master.
+func (n *simNode) wipe() {
+	w := n.w
+	n.kill()
+	w.judge()
+	w.note("wipe", "node", n.id)
+	w.counts.Wiped++
+	n.fs, n.seen = memfs.New(), map[entry.Kind]*table.Table{}
+	n.fill(false)
+	n.promised, n.forgot = promised{}, max(n.forgot, n.promised.epoch)
+	w.giveUpLastCopies()
+	if n.role.Role().Master {
+		w.promote(n.id, false)
+	}
+}
+
 // promote gives the next epoch to a node. Some schedules keep it from the other nodes.
 func (w *world) promote(to int, dark bool) {
 	w.epoch++
@@ -305,7 +329,7 @@ func (w *world) promote(to int, dark bool) {
 	w.nodes[to].mu.Lock()
 	w.nodes[to].promised = promised{} // its own epoch is the higher one
 	w.nodes[to].mu.Unlock()
-	w.nodes[to].role.set(storage.Role{Master: true, Epoch: w.epoch, Lineage: w.logs.begin(w.epoch)})
+	w.nodes[to].role.set(storage.Role{Master: true, Epoch: w.epoch, Lineage: w.logs.begin(w.epoch), LogID: 7})
 }
 
 // act does something on a node that leads.
@@ -384,6 +408,10 @@ func (w *world) step() {
 		n.fill(!n.full)
 	case 6:
 		w.net.deaf[n.id].Store(!w.net.deaf[n.id].Load())
+	case 7:
+		if w.seed%4 < 2 {
+			n.wipe()
+		}
 	default:
 		for range 1 + w.dice(4) {
 			w.act(w.nodes[w.dice(3)])

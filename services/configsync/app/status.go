@@ -41,7 +41,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.Unsaved()),
 		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(started), Version: a.env.Version, Rights: a.rights.Status(),
-		StandIn: a.groups.StandIn(),
+		StandIn: a.groups.StandIn(), LogId: a.logID.Get(),
 	}
 	mixed := a.groups.Mixed()
 	out.MixedGroups = mixed[:min(len(mixed), maxMixedGroups)]
@@ -60,6 +60,7 @@ func (a *app) describe() *clusterv1.Node {
 	return &clusterv1.Node{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID, StartedAt: timestamppb.New(started),
 		Address: c.Advertise, Peers: c.Peers, Beside: c.Storage.Address, Master: a.role.State().Writable,
+		LogId: a.logID.Get(),
 	}
 }
 

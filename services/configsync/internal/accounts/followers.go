@@ -175,6 +175,9 @@ func (k *Keeper) FetchRights(
 	if addr := req.GetCaller().GetAddress(); !slices.Contains(k.o.Peers, addr) {
 		return nil, errdefs.Invalid("caller.address", "%q is not among this node's peers", addr)
 	}
+	if err := k.o.LogID.Admit(req.GetLogId()); err != nil {
+		return nil, err
+	}
 	if err := k.o.Role.Promise(ctx, req.GetCaller().GetAddress(), req.GetLeadingEpoch()); err != nil {
 		return nil, err
 	}

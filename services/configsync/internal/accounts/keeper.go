@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 )
 
 // Role is the node's role in its broker group.
@@ -34,6 +35,7 @@ type Options struct {
 	Follow follow.Options
 	Peers  []string // the other nodes of this broker group
 	Role   Role
+	LogID  *lineage.LogID
 	// Acks returns how many slaves a put needs.
 	Acks func(context.Context) (int, error)
 	Dial func(addr string) (*grpc.ClientConn, error)

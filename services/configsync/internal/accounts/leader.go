@@ -94,7 +94,7 @@ type survey struct {
 func (t *term) poll(ctx context.Context) (s survey) {
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
-	req := &configsyncv1.FetchRightsRequest{Caller: t.copy.Report(), LeadingEpoch: t.epoch}
+	req := &configsyncv1.FetchRightsRequest{Caller: t.copy.Report(), LeadingEpoch: t.epoch, LogId: t.o.LogID.Get()}
 	answers := make([]*configsyncv1.FetchRightsResponse, len(t.o.Peers))
 	var all sync.WaitGroup
 	for i, addr := range t.o.Peers {

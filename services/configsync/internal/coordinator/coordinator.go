@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -70,6 +71,7 @@ type Storage interface {
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
+	LogID               *lineage.LogID
 	Role                Role
 	Tables              Tables
 	Deletions           Deletions

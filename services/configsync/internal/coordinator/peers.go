@@ -35,6 +35,9 @@ func (c *Coordinator) FetchSnapshot(
 	if req.GetCluster() != c.o.Cluster || req.GetBrokerName() != c.o.BrokerName {
 		return errdefs.Invalid("broker_name", "this node is of broker %s in cluster %s", c.o.BrokerName, c.o.Cluster)
 	}
+	if err := c.o.LogID.Admit(req.GetLogId()); err != nil {
+		return err
+	}
 	if s := c.session.Load(); s != nil {
 		if s.standsIn() && !req.GetWait() { // the caller is the next coordinator
 			c.slaveSince.Store(new(time.Now()))
@@ -99,7 +102,7 @@ func (c *Coordinator) fetch(ctx context.Context, addr string, silence time.Durat
 	defer silent.Stop()
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
 		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: own.epoch(), Version: own.version,
-		Wait: silence > fetchWait, Format: format,
+		Wait: silence > fetchWait, Format: format, LogId: c.o.LogID.Get(),
 	})
 	var data []byte
 	for err == nil && len(data) <= maxSnapshot {

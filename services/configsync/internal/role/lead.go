@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -75,6 +76,16 @@ func (m *Manager) checkSuperseded(r storage.Role) error {
 	return nil
 }
 
+// checkHasTables returns ErrNoTables where this node may have lost its disk, and a silent peer has the only tables.
+// That peer would replace them by the ones that this node begins.
+func (m *Manager) checkHasTables(r storage.Role) error {
+	silent := slices.DeleteFunc(slices.Clone(m.o.Peers), func(p string) bool { return !m.pending(p) })
+	if r.LogID == 0 || len(silent) == 0 || !m.tables.Snapshot(entry.Topics).Version().IsZero() {
+		return nil
+	}
+	return ErrNoTables.WithRemedy("start %s, or take nodes that are gone out of `peers`", strings.Join(silent, " or "))
+}
+
 // supersede ends the current period: the node leads in no epoch below this one, and follows.
 func (m *Manager) supersede(epoch int64) {
 	m.mu.Lock()
@@ -88,7 +99,7 @@ func (m *Manager) supersede(epoch int64) {
 // kinds of offsets that were not complete when the node began to take over.
 func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOffsets, broken []entry.Kind) error {
 	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups), m.checkSuperseded(r))
-	if err != nil {
+	if err = cmp.Or(err, m.checkHasTables(r)); err != nil {
 		return err
 	}
 	if err := m.o.Lineages.Save(r.Lineage); err != nil {

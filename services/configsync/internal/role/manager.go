@@ -98,6 +98,9 @@ var (
 	// ErrSuperseded: there is a higher epoch. A peer is about to lead in it, or the tables carry it.
 	ErrSuperseded = errdefs.New(errdefs.FailedPrecondition, "OUTLIVED", "there is a higher epoch than this node's").
 			WithRemedy("nothing to do: this node follows its master. Without a storage, set a higher epoch to make it lead")
+	// ErrNoTables: the node is empty beside a storage that is not, and has not polled all peers.
+	ErrNoTables = errdefs.New(errdefs.Unavailable, "NO_TABLES",
+		"this node has no tables although its storage has messages, and a silent peer may have them")
 	// ErrEpochTooFar: no number of promotions can have led to the epoch that a caller names.
 	ErrEpochTooFar = errdefs.New(errdefs.OutOfRange, "EPOCH_TOO_FAR", "the epoch is too far above the highest one that this node knows").
 			WithRemedy("find out who calls in the name of this peer")

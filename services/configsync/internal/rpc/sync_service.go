@@ -56,6 +56,7 @@ type Self struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Address             string
+	LogID               *lineage.LogID
 	// WatchGap is the shortest time between two transfers of a watch stream (100 ms): changes in between go together.
 	WatchGap time.Duration
 }
@@ -92,6 +93,9 @@ var (
 func (s *Sync) admit(c *configsyncv1.Caller) (epoch int64, over <-chan struct{}, err error) {
 	if c.GetCluster() != s.self.Cluster || c.GetBrokerName() != s.self.BrokerName {
 		return 0, nil, errWrongGroup.With("cluster", s.self.Cluster).With("broker_name", s.self.BrokerName)
+	}
+	if err := s.self.LogID.Admit(c.GetLogId()); err != nil {
+		return 0, nil, errdefs.As(err).With("address", s.self.Address)
 	}
 	epoch, over, err = s.role.LeadingEpoch()
 	switch {

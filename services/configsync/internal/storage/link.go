@@ -44,6 +44,7 @@ type Role struct {
 	// Log is the lineage of the storage's log in any role, and Readable how far readers see that log, bytes.
 	Log      lineage.List
 	Readable int64
+	LogID    uint64 // 0: the log has never had a message, or the storage is of release 3
 	// Succession is that of a master's epoch; nil: not known.
 	Succession *storagev1.Succession
 	Failover   bool // ha.failover
@@ -58,9 +59,10 @@ func (r Role) Continues(epoch int64) bool {
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string        // of this node, which the storage is given
-	Interval            time.Duration // between two answers of the storage (250 ms)
-	Timeout             time.Duration // silence after which the role is gone (3 s)
+	Address             string         // of this node, which the storage is given
+	Interval            time.Duration  // between two answers of the storage (250 ms)
+	Timeout             time.Duration  // silence after which the role is gone (3 s)
+	LogID               *lineage.LogID // gets what the storage reports
 	Log                 *slog.Logger
 }
 
@@ -143,7 +145,9 @@ func (l *Link) watch(ctx context.Context, silence *time.Timer) error {
 		stalled.Reset(l.o.Timeout)
 		silence.Reset(l.o.Timeout)
 		l.fail(nil)
-		l.set(l.roleOf(resp.GetStatus()))
+		r := l.roleOf(resp.GetStatus())
+		l.o.LogID.Set(r.LogID)
+		l.set(r)
 	}
 }
 
@@ -175,7 +179,7 @@ func (l *Link) roleOf(st *storagev1.StatusResponse) Role {
 	}
 	r := Role{
 		Epoch: st.GetPromisedEpoch(), Readable: st.GetWatermarks().GetReadableOffset(),
-		Succession: st.GetSuccession(), Failover: st.GetFailover() != nil,
+		Succession: st.GetSuccession(), Failover: st.GetFailover() != nil, LogID: st.GetLogId(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {

@@ -42,6 +42,7 @@ type Options struct {
 	Timeout             time.Duration // longest silence of a node that is asked (10 s)
 	// MinBackoff and MaxBackoff bound the pause after a failure (100 ms, 10 s).
 	MinBackoff, MaxBackoff time.Duration
+	LogID                  *lineage.LogID
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
 	// SaveLineage saves the lineage of a master's epoch.
@@ -245,5 +246,6 @@ func (s *Syncer) checkEpoch(epoch int64) error {
 func (s *Syncer) caller(anyRole bool) *configsyncv1.Caller {
 	return &configsyncv1.Caller{
 		Cluster: s.o.Cluster, BrokerName: s.o.BrokerName, NodeId: s.o.NodeID, Epoch: s.Epoch(), AnyRole: anyRole, Address: s.o.Address,
+		LogId: s.o.LogID.Get(),
 	}
 }
