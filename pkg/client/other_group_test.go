@@ -45,3 +45,25 @@ func TestAStorageOfAnotherGroupIsNeverUsed(t *testing.T) {
 		}
 	}
 }
+
+// A slave names its upstream also where that refuses it.
+func TestTheOnlyAddressNamesAMasterOfAnotherGroup(t *testing.T) {
+	t.Parallel()
+	for name, differ := range map[string]func(*storagev1.StatusResponse){
+		"another name": func(s *storagev1.StatusResponse) { s.BrokerName = "broker-b" },
+		"another log":  func(s *storagev1.StatusResponse) { s.LogId = 2 },
+	} {
+		slave, other := clienttest.Start(t, clienttest.Options{Slave: true}), clienttest.Start(t, clienttest.Options{})
+		slave.SetMaster(false, other.Addr())
+		slave.OnStatus(func(s *storagev1.StatusResponse) { s.LogId = 1 })
+		other.OnStatus(differ)
+		c, ctx := dial(t, client.Options{}, slave), within(t, time.Minute)
+		_, err := c.Producer(client.ProducerOptions{RetryFor: -1}).Put(ctx, message(1))
+		if err == nil || len(bodies(other)) > 0 {
+			t.Errorf("%s: %v; the other group has %v", name, err, bodies(other))
+		}
+		if _, err := c.FindMaster(ctx); err == nil || !strings.Contains(err.Error(), other.Addr()+" is not used") {
+			t.Errorf("%s: FindMaster: %v", name, err)
+		}
+	}
+}

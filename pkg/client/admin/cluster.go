@@ -171,8 +171,12 @@ func (c *Cluster) Brokers() []*Broker {
 	return slices.DeleteFunc(c.everyBroker(), func(b *Broker) bool { return c.o.Broker != "" && b.Name != c.o.Broker })
 }
 
-// Broker returns the broker group of that name. For "" it returns the only one of Brokers, or ErrSeveralBrokers.
+// Broker returns the broker group of that name. For "" it returns the only one of Brokers, or ErrSeveralBrokers, or
+// ErrMixedClusters.
 func (c *Cluster) Broker(name string) (*Broker, error) {
+	if err := c.Layout().mixed; err != nil && name == "" {
+		return nil, err
+	}
 	if chosen := c.Brokers(); name == "" && len(chosen) == 1 {
 		return chosen[0], nil
 	}

@@ -36,6 +36,8 @@ const maxAsked = 4096
 //   - A proxy, or nodes of several groups, lead to every broker group that a running proxy lists.
 //   - Where a node does not answer at the address that it advertises, as behind a port mapping, only the given
 //     addresses of its group are used.
+//   - A node of another group or log is left out where only its peers name it, or a proxy that does not use it. Where
+//     the addresses themselves lead to different clusters, changes fail with ErrMixedClusters.
 //
 // It fails only if none of the addresses answers.
 func Discover(ctx context.Context, addresses []string, o Options) (Layout, error) {

@@ -19,7 +19,8 @@ type Layout struct {
 	// misses no node. They may be another group's, or slaves outside of its ha.peers: no node names either kind.
 	Unplaced []string
 
-	from []string // the addresses that have led to it
+	from  []string // the addresses that have led to it
+	mixed error    // ErrMixedClusters, or nil
 }
 
 // Nodes are the addresses of one broker group. The given ones come first, then the master's.
@@ -62,6 +63,8 @@ type placedGroup struct {
 	name    string
 	id      groupID
 	members []member
+	proxies []*clusterv1.Proxy // that list it
+	log     uint64             // of its given and listed nodes; a node that they name must have it too
 }
 
 // placing sorts the answers of a survey into broker groups. It is made anew after each answer, and calls no node.
@@ -72,6 +75,8 @@ type placing struct {
 	groups    []*placedGroup
 	unplaced  []string
 	named     []string // all addresses that the answers lead to
+	reporters []string // the config sync nodes whose reports of proxies count
+	misplaced error
 }
 
 func (s *survey) place() *placing {
@@ -85,11 +90,31 @@ func (s *survey) place() *placing {
 
 func (s *survey) isProxy(addr string) bool { return s.answers[addr].GetKind() == proxyKind }
 
+// placeAs takes reports of proxies only from members: a node of another cluster at an old address would lead to all
+// broker groups of that one.
 func (s *survey) placeAs(clustered bool) *placing {
-	p := &placing{survey: s, clustered: clustered}
+	for reporters := []string(nil); ; {
+		p := s.placeBy(clustered, reporters)
+		for _, g := range p.groups {
+			for _, m := range g.members {
+				if m.kind == configKind && len(m.said.GetProxies()) > 0 {
+					reporters = appendNew(reporters, m.addr)
+				}
+			}
+		}
+		if len(reporters) == len(p.reporters) {
+			return p
+		}
+	}
+}
+
+func (s *survey) placeBy(clustered bool, reporters []string) *placing {
+	p := &placing{survey: s, clustered: clustered, reporters: reporters}
 	if clustered {
-		for _, r := range s.routes() {
-			p.addRoute(r)
+		for _, proxy := range p.proxies() {
+			for _, r := range proxy.GetRoutes() {
+				p.addRoute(proxy, r)
+			}
 		}
 	}
 	for _, addr := range s.given {
@@ -115,24 +140,22 @@ func (s *survey) placeAs(clustered bool) *placing {
 	return p
 }
 
-// routes are the broker groups of the proxies that answer, and then of those that report to config sync nodes.
-func (s *survey) routes() (all []*clusterv1.Route) {
+// proxies are those that answer, and then those that report to config sync nodes.
+func (p *placing) proxies() (all []*clusterv1.Proxy) {
 	var reports []*clusterv1.Proxy
-	for _, addr := range s.given {
-		if s.isProxy(addr) {
-			for _, proxy := range s.answers[addr].GetProxies() {
-				all = append(all, proxy.GetRoutes()...)
-			}
+	for _, addr := range p.given {
+		if p.isProxy(addr) {
+			all = append(all, p.answers[addr].GetProxies()...)
 		}
 	}
-	for addr, said := range s.answers {
-		if said.GetKind() == configKind && (!slices.Contains(s.also, addr) || s.besideGiven(addr)) {
-			reports = append(reports, said.GetProxies()...)
+	for _, addr := range p.reporters {
+		if !slices.Contains(p.also, addr) || p.besideGiven(addr) {
+			reports = append(reports, p.answers[addr].GetProxies()...)
 		}
 	}
 	for _, proxy := range newestReports(reports) {
 		if proxy.GetAge().AsDuration() <= proxySilence {
-			all = append(all, proxy.GetRoutes()...)
+			all = append(all, proxy)
 		}
 	}
 	return all
@@ -152,18 +175,23 @@ func (p *placing) byName(name string) *placedGroup {
 	return p.groups[i]
 }
 
-// addRoute adds a broker group of a proxy. Its nodes are those with its name, or else like most of those listed.
-func (p *placing) addRoute(r *clusterv1.Route) {
+// addRoute adds a broker group of a proxy. Its nodes are those with its name, or else like most of those that the
+// proxy uses.
+func (p *placing) addRoute(proxy *clusterv1.Proxy, r *clusterv1.Route) {
+	refused := func(addr string) bool { return slices.Contains(r.GetRefused(), addr) }
+	storages := slices.DeleteFunc(slices.Clone(r.GetStorages()), refused)
+	configSyncs := slices.DeleteFunc(slices.Clone(r.GetConfigSyncs()), refused)
 	var id groupID
+	var at string // a node of it
 	votes := map[groupID]int{}
-	for _, addr := range slices.Concat(r.GetStorages(), r.GetConfigSyncs()) {
+	for _, addr := range slices.Concat(storages, configSyncs) {
 		if said := p.answers[addr]; said.GetNode() != nil {
 			votes[idOf(said)]++
 			if idOf(said).name == r.GetName() && !r.GetUnnamed() {
 				votes[idOf(said)] += maxAsked
 			}
 			if votes[idOf(said)] > votes[id] {
-				id = idOf(said)
+				id, at = idOf(said), addr
 			}
 		}
 	}
@@ -172,11 +200,14 @@ func (p *placing) addRoute(r *clusterv1.Route) {
 		name = cmp.Or(id.name, name)
 	}
 	g := p.byName(name)
-	g.id = cmp.Or(g.id, id)
-	for _, addr := range r.GetStorages() {
+	g.id, g.proxies = cmp.Or(g.id, id), append(g.proxies, proxy)
+	if at != "" && id != g.id {
+		p.misplace(at, id, g)
+	}
+	for _, addr := range storages {
 		p.add(g, addr, storageKind, false)
 	}
-	for _, addr := range r.GetConfigSyncs() {
+	for _, addr := range configSyncs {
 		p.add(g, addr, configKind, false)
 	}
 }
@@ -215,7 +246,10 @@ func (p *placing) add(g *placedGroup, addr string, kind clusterv1.NodeKind, give
 	}
 	p.named = append(p.named, addr)
 	m := member{addr, kind, given, p.answers[addr]}
-	if m.said != nil && (m.said.GetKind() != kind || idOf(m.said) != g.id) {
+	if m.said.GetKind() == kind && idOf(m.said) != g.id && slices.Contains(p.given, addr) {
+		p.misplace(addr, idOf(m.said), g)
+	}
+	if m.said != nil && (m.said.GetKind() != kind || idOf(m.said) != g.id || m.otherLog(g.log)) {
 		return
 	}
 	i := slices.IndexFunc(g.members, func(o member) bool {
@@ -241,6 +275,7 @@ func (p *placing) expand(g *placedGroup) {
 		g.members = slices.DeleteFunc(g.members, func(m member) bool { return !m.given })
 		return
 	}
+	g.log = g.first(hasLog).logID()
 	for i := 0; i < len(g.members); i++ { // the list grows
 		m := g.members[i]
 		for _, peer := range m.said.GetNode().GetPeers() {
@@ -252,7 +287,11 @@ func (p *placing) expand(g *placedGroup) {
 
 // silentElsewhere reports whether a proxy lists a silent given address under another group than the nodes that answer.
 func (p *placing) silentElsewhere() bool {
-	return slices.ContainsFunc(p.routes(), func(r *clusterv1.Route) bool {
+	var routes []*clusterv1.Route
+	for _, proxy := range p.proxies() {
+		routes = append(routes, proxy.GetRoutes()...)
+	}
+	return slices.ContainsFunc(routes, func(r *clusterv1.Route) bool {
 		listed := slices.Concat(r.GetStorages(), r.GetConfigSyncs())
 		ours := func(addr string) bool { return len(p.groups) > 0 && p.groups[0].kindOf(addr) != 0 }
 		silent := func(addr string) bool { return p.answers[addr] == nil && slices.Contains(p.given, addr) }
@@ -324,7 +363,7 @@ func (g *placedGroup) misses(kind clusterv1.NodeKind) bool {
 }
 
 func (p *placing) layout() Layout {
-	l := Layout{Clustered: p.clustered, Unplaced: p.unplaced, from: p.entries}
+	l := Layout{Clustered: p.clustered, Unplaced: p.unplaced, from: p.entries, mixed: p.mixed()}
 	for _, addr := range p.given {
 		if p.isProxy(addr) {
 			l.Proxies = append(l.Proxies, addr)

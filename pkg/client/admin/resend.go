@@ -65,7 +65,7 @@ func (r ResendResult) Total() (sum Resent) {
 // and properties, and get all their attempts anew. Each broker group remembers in its log what it has sent, so a call
 // that has failed or was interrupted can be repeated, and sends no message twice.
 func (c *Cluster) Resend(ctx context.Context, q DeadLetterQuery, o ResendOptions) (ResendResult, error) {
-	if err := q.check(); err != nil {
+	if err := cmp.Or(q.check(), c.Layout().mixed); err != nil {
 		return ResendResult{}, err
 	}
 	var mu sync.Mutex // guards the following

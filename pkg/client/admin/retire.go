@@ -81,6 +81,9 @@ type retiring struct {
 }
 
 func (c *Cluster) retiring(ctx context.Context, name string, o RetireOptions) (*retiring, error) {
+	if err := c.Layout().mixed; err != nil {
+		return nil, err
+	}
 	b, err := c.Broker(name)
 	if err != nil {
 		return nil, err

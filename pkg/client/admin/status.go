@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // Status is a cluster at one moment.
@@ -99,6 +100,9 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 	s.Ledger = askAll(ctx, c, &all, "ledger", c.o.Ledger, ledgerStatus)
 	all.Wait()
 	s.At = time.Now()
+	if e := errdefs.As(c.Layout().mixed); e != nil {
+		s.fault("", "", e.Msg, e.Remedy)
+	}
 	for i := range s.Brokers {
 		s.Brokers[i].outline(storages[i])
 		s.examineBroker(&s.Brokers[i], storages[i])

@@ -188,6 +188,9 @@ func (t Table[E]) plan(ctx context.Context, e E, fields []string) []*step[E] {
 
 // Create adds an entry to the broker groups. In a cluster, a group that has the same entry already counts as done.
 func (t Table[E]) Create(ctx context.Context, e E, o ChangeOptions) ([]In[Change[E]], error) {
+	if err := t.c.Layout().mixed; err != nil {
+		return nil, err
+	}
 	steps := t.plan(ctx, e, nil)
 	for _, s := range steps {
 		s.create = true
@@ -197,6 +200,9 @@ func (t Table[E]) Create(ctx context.Context, e E, o ChangeOptions) ([]In[Change
 
 // Update sets the named fields of an entry. A broker group that lacks the entry fails only if no other has it.
 func (t Table[E]) Update(ctx context.Context, e E, fields []string, o ChangeOptions) ([]In[Change[E]], error) {
+	if err := t.c.Layout().mixed; err != nil {
+		return nil, err
+	}
 	steps := t.plan(ctx, e, fields)
 	model := slices.IndexFunc(steps, func(s *step[E]) bool { return s.before != nil })
 	for _, s := range steps {
@@ -278,6 +284,9 @@ func sameJSON(a, b string) bool {
 
 // Delete removes an entry, and returns the broker groups that had it. One that lacks it fails only if no other has it.
 func (t Table[E]) Delete(ctx context.Context, name string, o ChangeOptions) ([]string, error) {
+	if err := t.c.Layout().mixed; err != nil {
+		return nil, err
+	}
 	done, err := whereFound(Each(ctx, t.c, withConfig(func(ctx context.Context, c *config.Client) (bool, error) {
 		if t.c.Clustered() { // a read fails at once where no node answers
 			if _, err := t.of(c).Get(ctx, name); err != nil {
@@ -321,6 +330,9 @@ type OffsetReset struct {
 // Reset sets the offsets of a consumer group in a topic. A broker group without queues of the topic fails only if no
 // other has any. A request that names a queue or an offset concerns one broker group: else it is ErrSeveralBrokers.
 func (c *Cluster) Reset(ctx context.Context, req *config.ResetRequest) ([]In[OffsetReset], error) {
+	if err := c.Layout().mixed; err != nil {
+		return nil, err
+	}
 	if _, byNumber := req.GetTo().(*configsyncv1.ResetRequest_Offset); byNumber || req.QueueId != nil {
 		if _, err := c.Broker(""); err != nil {
 			return nil, err

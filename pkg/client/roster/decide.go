@@ -25,6 +25,8 @@ type Report struct {
 	// Alive is, on a master storage, how many nodes it has links with, itself included; else 0.
 	// Size is how many its group has; 0: unknown.
 	Alive, Size int
+	// LogID distinguishes groups that have the same names; 0 fits all of them.
+	LogID uint64
 }
 
 // entry is a listed address.
@@ -37,6 +39,7 @@ type entry struct {
 // verdict is what the reports so far say.
 type verdict struct {
 	group Group
+	log   uint64
 	// certain: no answer of the silent addresses would change the group. unsure: no node is to be used yet.
 	certain, unsure bool
 }
@@ -76,6 +79,26 @@ func (o Options) decide(listed []entry, reports map[string]Report) (v verdict) {
 	return v
 }
 
+// chooseLog chooses among the logs that the group's nodes report, as decide does among names. On a tie the log that is
+// in use stays.
+func (v verdict) chooseLog(listed []entry, reports map[string]Report, inUse uint64) verdict {
+	votes, order, silent := map[uint64]int{}, []uint64{inUse}, false
+	for _, e := range listed {
+		r, known := reports[e.addr]
+		if silent = silent || !known; r.Group == v.group && r.LogID != 0 {
+			votes[r.LogID]++
+			order = append(order, r.LogID)
+		}
+	}
+	for _, id := range order {
+		if votes[id] > votes[v.log] {
+			v.log = id
+		}
+	}
+	v.certain = v.certain && (len(votes) < 2 || !silent)
+	return v
+}
+
 // explainsSilence reports whether the listed storages that have never answered can be nodes of g: its master knows
 // of at least as many that are away. The master need not be listed, as a slave may have named it.
 func explainsSilence(g Group, listed []entry, reports map[string]Report) bool {
@@ -110,6 +133,10 @@ func (v verdict) refusal(addr string, r Report) error {
 	case r.Group != v.group:
 		e = ErrOtherGroup.WithMsg("the node belongs to %s of cluster %s, not to %s of cluster %s",
 			r.BrokerName, r.Cluster, v.group.BrokerName, v.group.Cluster)
+	case r.LogID != 0 && v.log != 0 && r.LogID != v.log:
+		e = ErrOtherGroup.WithMsg("the node has the names of the group, but the log %016x, not %016x", r.LogID, v.log).
+			WithRemedy("take its address from the list; if the group was made anew, start all of its nodes, " +
+				"or restart this program")
 	case v.unsure:
 		e = ErrUnsure.WithMsg("the node belongs to %s, and the listed nodes that are silent may be of another group",
 			r.BrokerName)

@@ -66,11 +66,15 @@ func (r *Roster) Add(addr string, storage bool, ask Ask) {
 func (r *Roster) Note(addr string, report Report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if old, known := r.reports[addr]; known && old == report || len(r.listed) < 2 {
+	if old, known := r.reports[addr]; known && old == report || len(r.listed) == 0 {
 		return
 	}
 	r.reports[addr] = report
-	r.verdict = r.o.decide(r.listed, r.reports)
+	inUse := uint64(0)
+	if r.surveyed.Load() {
+		inUse = r.verdict.log
+	}
+	r.verdict = r.o.decide(r.listed, r.reports).chooseLog(r.listed, r.reports, inUse)
 	refusals := make(map[string]error, len(r.reports))
 	for addr, report := range r.reports {
 		refusals[addr] = r.verdict.refusal(addr, report)
@@ -90,13 +94,21 @@ func (r *Roster) Admit(ctx context.Context, addr string, ask Ask) error {
 	if err, known := (*r.refusals.Load())[addr]; known {
 		return err
 	}
-	if len(r.entries()) < 2 {
+	switch listed := r.entries(); {
+	case len(listed) == 0, len(listed) == 1 && listed[0].addr == addr:
 		return nil
+	case len(listed) == 1 && !r.knows(listed[0].addr): // it has named addr
+		_ = listed[0].ask(ctx) // without its answer every group fits
 	}
 	if err := ask(ctx); err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // the call says what service it is
 		return err
 	}
 	return r.Refusal(addr)
+}
+
+func (r *Roster) knows(addr string) bool {
+	_, known := (*r.refusals.Load())[addr]
+	return known
 }
 
 func (r *Roster) entries() []entry {

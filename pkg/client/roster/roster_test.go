@@ -17,13 +17,16 @@ var errDead = errors.New("dead")
 
 // admitted lists a node for each word and returns, for each, + where it is used, - where it is of another group, ? where
 // that is unsure, and x where it does not answer. A word is the brokerName, then for a master ALIVE/SIZE. With ~ before
-// it the node answers late, with ! never; with = before that it is a config sync node.
+// it the node answers late, with ! never; with = before that it is a config sync node. After # comes the id of its log.
 func admitted(t *testing.T, o roster.Options, nodes string) (marks string) {
 	r := roster.New(o)
 	var asks []roster.Ask
 	for i, word := range strings.Fields(nodes) {
 		addr, rest := fmt.Sprint(i), strings.TrimLeft(word, "=~!")
 		report := roster.Report{Group: roster.Group{Cluster: "c", BrokerName: rest[:1]}}
+		if _, log, ok := strings.Cut(word, "#"); ok {
+			report.LogID = uint64(log[0])
+		}
 		fmt.Sscanf(rest[1:], "%d/%d", &report.Alive, &report.Size)
 		asks = append(asks, func(ctx context.Context) error {
 			if strings.Contains(word, "!") || strings.Contains(word, "~") && !backoff.Sleep(ctx, 900*time.Millisecond) {
@@ -61,6 +64,8 @@ func TestWhichNodesAreUsed(t *testing.T) {
 		{"one address is not asked", plain, "!a", "+"},
 		{"the wrong one is listed first", plain, "b a a", "-++"},
 		{"the wrong one answers first", plain, "b ~a ~a", "-++"},
+		{"another log answers first", plain, "a#2 a#1 ~a#1", "-++"},
+		{"an empty node fits each log", plain, "a a#1 a#2", "++-"},
 		{"a tie", plain, "~b a", "+-"},
 		{"only one answers", plain, "!a !a b3/3", "xx+"},
 		{"the name beats a majority", named, "b b b ~a", "---+"},
@@ -106,5 +111,24 @@ func TestASilentNodeDelaysOnlyAnOpenDecision(t *testing.T) {
 				t.Errorf("%s: %v after %v, want %v", nodes, err, time.Since(began), want)
 			}
 		})
+	}
+}
+
+func TestAnAddressGetsANodeOfAnotherLog(t *testing.T) {
+	r := roster.New(roster.Options{})
+	note := func(addr string, log uint64) {
+		r.Note(addr, roster.Report{Group: roster.Group{BrokerName: "a"}, LogID: log})
+	}
+	for _, addr := range []string{"x", "y"} {
+		r.Add(addr, true, func(context.Context) error { note(addr, 1); return nil })
+	}
+	if err := r.Survey(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if note("x", 2); !errors.Is(r.Refusal("x"), roster.ErrOtherGroup) || r.Refusal("y") != nil {
+		t.Errorf("one node: %v, %v", r.Refusal("x"), r.Refusal("y"))
+	}
+	if note("y", 2); r.Refusal("x") != nil || r.Refusal("y") != nil {
+		t.Errorf("the group was restored: %v, %v", r.Refusal("x"), r.Refusal("y"))
 	}
 }

@@ -88,6 +88,8 @@ func (g gate) NewStream(
 func ReportOf[S interface {
 	GetCluster() string
 	GetBrokerName() string
+	GetLogId() uint64
 }](st S) roster.Report {
-	return roster.Report{Group: roster.Group{Cluster: st.GetCluster(), BrokerName: st.GetBrokerName()}}
+	group := roster.Group{Cluster: st.GetCluster(), BrokerName: st.GetBrokerName()}
+	return roster.Report{Group: group, LogID: st.GetLogId()}
 }
