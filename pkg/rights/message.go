@@ -15,7 +15,8 @@ import (
 type Message struct {
 	// Topic is the one in which it is stored, or for which it waits.
 	Topic string
-	// Origins are the topics that a retry or a dead letter names as its own; some are empty.
+	// Origins are the topics that a retry or a dead letter names as its own; some are empty. In a light queue, the
+	// first is the topic of the record.
 	Origins [3]string
 }
 
@@ -64,7 +65,7 @@ func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decisio
 	if !d.Allowed && !d.Excepted() && anyOf&Get != 0 && id.OwnsDeadLetters(from, m.Topic) {
 		return id.byOrigins(from, anyOf, m, d)
 	}
-	if !d.Allowed || id.super || !IsCopy(m.Topic) {
+	if !d.Allowed || id.super {
 		return d
 	}
 	for _, origin := range m.Origins {

@@ -70,7 +70,7 @@ func (rs ruleSet) forbids(topic, in string) bool {
 	case rs.allows("Topic:"+topic, "Sub", "Get"):
 		return false
 	case retry: // of a classic group, unless it can be that of a sharing one
-		return strings.HasSuffix(group, "_"+topic) || !rs.allows("Group:"+group, "Sub")
+		return strings.HasSuffix(group, "_"+topic) || rs["Group:"+group] == nil || !rs.allows("Group:"+group, "Sub")
 	}
 	return !strings.HasPrefix(in, "%DLQ%") || !rs.allows("Topic:"+in, "Sub", "Get")
 }
@@ -314,7 +314,8 @@ func (w *world) receiveAll(user *rig, own string, rules ruleSet) (returned int) 
 }
 
 func newWorld(t *testing.T) *world {
-	group, err := startSecured(t.TempDir(), cluster.Services, "messageDelayLevel=1s 2h", "transactionTimeOut=1h")
+	group, err := startSecured(t.TempDir(), cluster.Services, "messageDelayLevel=1s 2h", "transactionTimeOut=1h",
+		"enableLmq=true")
 	if group != nil {
 		t.Cleanup(func() { group.Close() })
 	}
@@ -341,9 +342,30 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
+// checkLightQueue puts a message into a light queue too, where the denial of its topic must hold.
+func (w *world) checkLightQueue() {
+	const light = "%LMQ%x"
+	m := marked("b")
+	m.Properties = map[string]string{"INNER_MULTI_DISPATCH": light}
+	_, err := w.broker.Client.Producer(client.ProducerOptions{}).Put(w.ctx(), m)
+	w.must(err)
+	for _, denied := range []string{"Topic:c", "Topic:b"} {
+		user := w.may("Sub Topic:*", "Sub Group:*")
+		user.change(&config.RightsChange{Change: &configsyncv1.RightsChange_Grant{Grant: &configsyncv1.Rules{
+			Rules: []*config.Rule{{Resource: denied, Actions: []string{"Sub"}, Deny: true}},
+		}}})
+		want := map[string]string{"Topic:c": m.GetTag(), "Topic:b": "access is denied"}[denied]
+		get := w.ways(user, "light")["Get"]
+		w.must(w.broker.Await(w.ctx(), "the answer "+want, func() bool {
+			return strings.Contains(fmt.Sprint(get(&specimen{stored: light})), want)
+		}))
+	}
+}
+
 func TestNoRequestReturnsAMessageOfADeniedTopic(t *testing.T) {
 	t.Parallel()
 	w, random := newWorld(t), rand.New(rand.NewPCG(33, 2))
+	w.checkLightQueue()
 	served := map[string]bool{} // to a Super account
 	for way, ask := range w.ways(w.admin.rig, "own") {
 		for _, m := range w.specimens {

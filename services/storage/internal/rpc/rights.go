@@ -139,7 +139,7 @@ func countRead(who *authz.Caller, records ...store.Record) (size int) {
 // the topics in which messages wait or are copies, and must not show those of a topic that another rule denies.
 func checkRecords(who *authz.Caller, anyOf rights.Action, topic string, records ...store.Record) error {
 	waits := rocketmq.IsInternalTopic(topic)
-	if !waits && anyOf == rights.Sub && !rights.IsCopy(topic) || who.Unrestricted() {
+	if !waits && anyOf == rights.Sub && !rights.IsCopy(topic) && !record.IsLight(topic) || who.Unrestricted() {
 		return nil
 	}
 	what := "the topic of the message"
@@ -147,7 +147,14 @@ func checkRecords(who *authz.Caller, anyOf rights.Action, topic string, records 
 		what = "the topic of a message that waits"
 	}
 	for i := range records {
-		if err := who.CheckRead(anyOf, described(topic, &records[i].View), what); err != nil {
+		view := &records[i].View
+		if record.IsLight(topic) { // that view states the light queue as its topic
+			view = new(record.View)
+			if err := record.Decode(records[i].Bytes, view); err != nil {
+				return err
+			}
+		}
+		if err := who.CheckRead(anyOf, described(topic, view), what); err != nil {
 			return err
 		}
 	}
@@ -159,6 +166,9 @@ func described(topic string, v *record.View) rights.Message {
 	property := func(name string) string {
 		value, _ := v.Property(name)
 		return string(value)
+	}
+	if record.IsLight(topic) {
+		return rights.Message{Topic: topic, Origins: [3]string{string(v.Topic)}}
 	}
 	if rocketmq.IsInternalTopic(topic) {
 		topic = cmp.Or(property("REAL_TOPIC"), topic)
