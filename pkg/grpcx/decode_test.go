@@ -47,7 +47,8 @@ func TestARequestOfEmptyElementsIsRefusedUndecoded(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	err := exchange(openDuplex(t, client), req)
 	runtime.ReadMemStats(&after)
-	if took := after.TotalAlloc - before.TotalAlloc; errdefs.ReasonOf(err) != grpcx.ReasonMessageTooLarge || took > 10*size {
+	took := after.TotalAlloc - before.TotalAlloc
+	if errdefs.ReasonOf(err) != grpcx.ReasonMessageTooLarge || took > 10*size {
 		t.Errorf("4 MiB took %d MiB, and were answered with %v", took>>20, err)
 	}
 }

@@ -105,7 +105,9 @@ func randomRules(random *rand.Rand, own string) ruleSet {
 			add(resource, random.IntN(3) > 0, actions()...)
 		}
 	}
-	for _, resource := range []string{"Group:a", "Group:a_b", "Group:a*", "Topic:%DLQ%a", "Topic:%DLQ%*", "Topic:%RETRY%a*"} {
+	for _, resource := range []string{
+		"Group:a", "Group:a_b", "Group:a*", "Topic:%DLQ%a", "Topic:%DLQ%*", "Topic:%RETRY%a*",
+	} {
 		if random.IntN(4) == 0 {
 			deny := random.IntN(4) == 0
 			if deny || !strings.Contains(resource, "%RETRY%") { // rights on retries are granted on their group

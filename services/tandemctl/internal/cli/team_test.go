@@ -65,7 +65,8 @@ func aTeamAndItsGroup(s *stage) {
 		"owner": {"All Group:billing*", "Sub Topic:orders"}, "viewer": {"Get Group:billing", "Get Topic:orders"},
 		"member": {"Sub Group:billing", "Sub Topic:orders"},
 	} {
-		s.must(s.groups[0].AddAccount(s.t.Context(), &config.Account{Name: name, Rules: cluster.Grants(grants...)}, teamSecret))
+		account := &config.Account{Name: name, Rules: cluster.Grants(grants...)}
+		s.must(s.groups[0].AddAccount(s.t.Context(), account, teamSecret))
 	}
 	s.topic("orders")
 	s.topic("salaries")
