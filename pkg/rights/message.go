@@ -81,7 +81,7 @@ func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decisio
 		return d
 	}
 	origin, classic := m.Origins[0], id.Decide(from, Sub, Group(name))
-	named := classic.Allowed && !classic.Rule.Resource.isPattern()
+	named := classic.Allowed && id.grantsByName(plainAddress(from), Group(name))
 	shared := false
 	for group, topic := range splits(name) {
 		if origin != "" && topic != origin {
@@ -104,6 +104,17 @@ func (id *Identity) DecideRead(from netip.Addr, anyOf Action, m Message) Decisio
 		}
 	}
 	return id.toRead(from, anyOf, origin)
+}
+
+// grantsByName reports whether a rule of either policy allows Sub on exactly this resource. If only the deciding rule
+// counted, the revocation of a pattern could uncover such a rule, and allow more.
+func (id *Identity) grantsByName(from netip.Addr, on Resource) bool {
+	for i := range id.policies {
+		if rule := id.policies[i].names[on]; rule != nil && !rule.Deny && rule.holds(from, Sub) {
+			return true
+		}
+	}
+	return false
 }
 
 // OwnsDeadLetters reports whether a topic has the dead letters of a group on which the caller has Get.

@@ -48,6 +48,7 @@ func TestReadingMessages(t *testing.T) {
 		{"a more specific Get", "Get Topic:t;deny Sub Topic:*", Sub | Get, copyIn("t"), true},
 		{"a lookup past a denied retry topic", "Get Topic:*;Sub Group:g;deny Sub Topic:%RETRY%g", Sub | Get, copyIn("%RETRY%g"), false},
 		{"any group, and no right on the topic", "Sub Group:*", Sub, copyIn("%RETRY%g", "t"), false},
+		{"its name under a pattern", "Sub Group:*;default Sub Group:g", Sub, copyIn("%RETRY%g", "t"), true},
 		{"all topics denied", "Sub Group:*;deny Sub Topic:*", Sub, copyIn("%RETRY%g", "t"), false},
 		{"a Default denial under a wider one", "Sub Topic:%DLQ%g;deny Sub Topic:*;default deny Sub Topic:t", Sub, copyIn("%DLQ%g", "t"), false},
 		{"a denied retry topic", "Sub Group:*;deny All Topic:%RETRY%*", Sub, copyIn("%RETRY%g", "t"), false},
