@@ -73,7 +73,7 @@ func TestLogin(t *testing.T) {
 	b.awaitText("tbody", "orders")
 	b.visit("/messages?topic=orders")
 	b.shows("tbody", "body of orders")
-	for _, path := range []string{"/", "/topics?system=1", "/groups", "/message?offset=0"} {
+	for _, path := range []string{"/", "/topics?system=1", "/groups", "/dead-letters", "/message?offset=0"} {
 		if b.open(path); strings.Contains(b.text("body"), "salaries") {
 			t.Errorf("%s shows the topic of another account:\n%s", path, b.text("body"))
 		}
@@ -81,10 +81,10 @@ func TestLogin(t *testing.T) {
 	if b.open("/messages?topic=salaries"); b.count("tbody tr") > 0 || b.count(".notice") == 0 {
 		t.Errorf("a search without the right shows:\n%s", b.text("body"))
 	}
-	if status := b.open("/dead-letters"); status != 403 {
+	if status := b.open("/dead-letters?group=payroll"); status != 403 {
 		t.Errorf("dead letters without the right: status %d", status)
 	}
-	b.shows(".notice", "shop lacks Get on Cluster", "tandemctl rights grant")
+	b.shows(".notice", "shop lacks", "Group:payroll", "tandemctl rights grant")
 	b.shoot("denied")
 	b.visit("/topics")
 	gone := &configsyncv1.RightsChange_Delete{Delete: &configsyncv1.DeleteAccount{}}
