@@ -60,6 +60,9 @@ func (r *rig) export(ctx context.Context, tree, ref string) (*revision, error) {
 			return nil, err
 		}
 	}
+	if _, err := os.Stat(filepath.Join(dir, "pkg/grpcx/authz")); err == nil {
+		return newRevision(r, ref, dir), nil
+	}
 	const noAccounts = "package main\n\nfunc logIn(any, string, string) {}\n"
 	return newRevision(r, ref, dir), os.WriteFile(filepath.Join(dir, loadProgram, "account.go"), []byte(noAccounts), 0o644)
 }

@@ -5,5 +5,5 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
-// logIn gives the client an account. For an older revision, the bench replaces this file.
+// logIn gives the client an account. For a revision without accounts, the bench replaces this file.
 func logIn(o *client.Options, account, secret string) { o.Credentials = authz.Account(account, secret) }
