@@ -53,7 +53,7 @@ func TestTable(t *testing.T) {
 			if slices.Contains([]string{anything, anyPkg, own, gen}, word) {
 				continue
 			}
-			if !known("pkg/"+word) && !known(serviceOf(from)+"/internal/"+word) && !known(harnesses+"/"+word) {
+			if !known(word) && !known("pkg/"+word) && !known(serviceOf(from)+"/internal/"+word) && !known(harnesses+"/"+word) {
 				t.Errorf("%s: %q is no package of the table", from, word)
 			}
 		}

@@ -193,16 +193,16 @@ func allows(word, from, target string) bool {
 	if under(from, harnesses) && target == harnesses+"/"+word {
 		return true
 	}
-	return target == "pkg/"+word
+	return target == "pkg/"+word || target == word
 }
 
 // harnesses run whole binaries.
 const harnesses = "deploy/e2e"
 
-// serviceOf returns services/NAME, or nothing for a package outside of services.
+// serviceOf returns services/NAME, or nothing for a package that belongs to no single service.
 func serviceOf(p string) string {
 	parts := strings.Split(p, "/")
-	if len(parts) < 2 || parts[0] != "services" {
+	if len(parts) < 2 || parts[0] != "services" || parts[1] == "internal" {
 		return ""
 	}
 	return "services/" + parts[1]

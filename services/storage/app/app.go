@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -23,6 +24,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	groupnode "github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
@@ -50,27 +52,28 @@ type app struct {
 
 	slaveLogs slaveLogs
 
-	folder   *guard.Guard
-	damage   *damage.Registry
-	log      *commitlog.Log
-	recovery *commitlog.Recovery
-	queues   *queue.Set
-	dispatch *derived.Dispatcher
-	master   *replication.Master
-	slave    *replication.Slave
-	dialer   *grpcx.Dialer
-	topics   *topics.View
-	peers    *rpc.Peers
-	role     *mastership.Manager
-	store    *store.Store
-	delivery *delivery.Service
-	waiting  *derived.Feed
-	handback *delivery.Handback
-	syncConn *grpc.ClientConn   // to the config sync node; nil: there is none
-	cleaner  *retention.Cleaner // nil: retention is off
-	rights   *authz.Guard
-	server   *grpcx.Server
-	built    bool
+	folder    *guard.Guard
+	damage    *damage.Registry
+	log       *commitlog.Log
+	recovery  *commitlog.Recovery
+	queues    *queue.Set
+	dispatch  *derived.Dispatcher
+	master    *replication.Master
+	slave     *replication.Slave
+	dialer    *grpcx.Dialer
+	topics    *topics.View
+	peers     *rpc.Peers
+	role      *mastership.Manager
+	store     *store.Store
+	delivery  *delivery.Service
+	waiting   *derived.Feed
+	handback  *delivery.Handback
+	syncConn  *grpc.ClientConn   // to the config sync node; nil: there is none
+	cleaner   *retention.Cleaner // nil: retention is off
+	rights    *authz.Guard
+	server    *grpcx.Server
+	inProcess *rpc.InProcess
+	built     bool
 
 	configLink *configlink.Link
 
@@ -117,7 +120,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "dispatch", Run: a.runDispatch},
 		{Name: "replication", Run: func(ctx context.Context) error { return a.master.Run(ctx, haLn) }},
 		{Name: "role", Run: a.role.Run},
-		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, grpcLn) }},
+		{Name: "grpc", Run: func(ctx context.Context) error { return a.serve(ctx, grpcLn) }},
 		{Name: "puts", Run: a.lastPuts},
 	}
 	if a.cfg.ConfigSync.Address != "" {
@@ -413,6 +416,7 @@ func (a *app) openServer() error {
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
 	messages.EpochID = a.role.EpochID
 	storagev1.RegisterMessageServiceServer(a.server, messages)
+	a.inProcess = &rpc.InProcess{Service: messages}
 	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})
 	repairer, err := a.newRepairer()
 	if err != nil {
@@ -423,6 +427,14 @@ func (a *app) openServer() error {
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server, rpc.NewReplication(a.role).WithStarts(a.queueStarts))
 	return nil
+}
+
+// serve answers calls until ctx ends: over gRPC, and from the proxy of this process.
+func (a *app) serve(ctx context.Context, ln net.Listener) error {
+	withdraw := groupnode.Offer(a.env.Direct(a.cfg.Advertise), a.inProcess)
+	defer withdraw()
+	defer context.AfterFunc(ctx, withdraw)()
+	return a.server.Serve(ctx, ln)
 }
 
 // requestRoom is what a request has besides its bodies at most, bytes.
