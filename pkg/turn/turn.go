@@ -66,6 +66,16 @@ func (t *Turn) Behind() bool {
 	return t.prev != nil
 }
 
+// IsNext reports whether the put before t is in the log, or has ended.
+func (t *Turn) IsNext() bool {
+	if !t.taken() {
+		return true
+	}
+	t.lines.mu.Lock()
+	defer t.lines.mu.Unlock()
+	return t.prev == nil || t.prev.way == inLog{}
+}
+
 // AwaitFront waits until the put before t has left, on whichever way. It fails when ctx ends.
 func (t *Turn) AwaitFront(ctx context.Context) error {
 	return t.await(ctx, func(before any) bool { return before != nil })
@@ -104,7 +114,7 @@ func (t *Turn) Queued(stream any) {
 	}
 	t.lines.mu.Lock()
 	defer t.lines.mu.Unlock()
-	if !t.repeated { // else the news may be of an earlier try
+	if !t.repeated && t.way != (inLog{}) { // else the news is late, or of an earlier try
 		t.way = stream
 		t.next.nudge()
 	}

@@ -19,14 +19,26 @@ func (r *Reader) String() (string, error) {
 
 // Text reads a string, or another value as Raw returns it.
 func (r *Reader) Text() (string, error) {
-	switch c := r.peek(); {
-	case c == '"':
+	if r.peek() == '"' {
 		return r.String()
-	case '0' <= c && c <= '9':
-		digits, err := r.number()
-		return string(digits), err
 	}
 	return r.Raw()
+}
+
+// AppendText is Text that appends to dst.
+func (r *Reader) AppendText(dst []byte) (_ []byte, err error) {
+	var text []byte
+	switch c := r.peek(); {
+	case c == '"':
+		scratch := dst[len(dst):] // escapes are resolved where the text goes
+		text, err = r.str(&scratch)
+	case '0' <= c && c <= '9':
+		text, err = r.number()
+	default:
+		raw, err := r.Raw()
+		return append(dst, raw...), err
+	}
+	return append(dst, text...), err
 }
 
 // str reads a string. The result lies in the text, or in scratch where escapes had to be resolved; with a nil scratch it is

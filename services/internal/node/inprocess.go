@@ -1,9 +1,18 @@
 package node
 
-import "sync"
+import (
+	"context"
+	"sync"
+
+	"github.com/tandemlog/tandem/pkg/client"
+)
 
 // Storage is what a storage offers to the proxy of its process.
-type Storage interface{}
+type Storage interface {
+	// Append is one try of Appender.Append. It fails with ErrNotStored, or else the outcome is unknown. It stops waiting
+	// for the disk when replaced is closed.
+	Append(ctx context.Context, p Put, replaced <-chan struct{}) ([]*client.Result, error)
+}
 
 // offered has the running storages of this process, by their advertised addresses.
 var offered sync.Map

@@ -88,7 +88,7 @@ func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate
 	cluster, err := route.New(ctx, route.Options{
 		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessage: c.maxMessage(),
 		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, Queues: c.DefaultTopicQueueNums,
-		Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
+		Traced: c.Telemetry.Traced(), Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
 	})
 	if err != nil {
 		return nil, err

@@ -120,6 +120,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "dispatch", Run: a.runDispatch},
 		{Name: "replication", Run: func(ctx context.Context) error { return a.master.Run(ctx, haLn) }},
 		{Name: "role", Run: a.role.Run},
+		{Name: "appends", Run: a.inProcess.RunAppends},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.serve(ctx, grpcLn) }},
 		{Name: "puts", Run: a.lastPuts},
 	}
@@ -416,7 +417,7 @@ func (a *app) openServer() error {
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
 	messages.EpochID = a.role.EpochID
 	storagev1.RegisterMessageServiceServer(a.server, messages)
-	a.inProcess = &rpc.InProcess{Service: messages}
+	a.inProcess = rpc.NewInProcess(messages)
 	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})
 	repairer, err := a.newRepairer()
 	if err != nil {

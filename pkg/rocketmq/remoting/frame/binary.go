@@ -34,9 +34,9 @@ func (c *cursor) i16() int32 {
 	return int32(int16(binary.BigEndian.Uint16(b))) //nolint:gosec // two's complement
 }
 
-func parseBinary(header []byte) (*Command, error) {
+func (p *Parser) parseBinary(header []byte, c *Command) error {
 	in := &cursor{rest: header}
-	c := &Command{Encoding: Binary, Code: in.i16()}
+	*c = Command{Encoding: Binary, Code: in.i16()}
 	if b := in.bytes(1); b != nil {
 		c.Language = Language(b[0])
 	}
@@ -44,20 +44,16 @@ func parseBinary(header []byte) (*Command, error) {
 	c.Remark = string(in.bytes(int(in.i32())))
 	fields := cursor{rest: in.bytes(int(in.i32()))}
 	if in.short || len(in.rest) > 0 {
-		return nil, ErrHeader.With("length", len(header)).With("behind", len(in.rest))
+		return ErrHeader.With("length", len(header)).With("behind", len(in.rest))
 	}
 	for len(fields.rest) > 0 {
-		key := string(fields.bytes(int(fields.i16())))
-		value := string(fields.bytes(int(fields.i32())))
+		p.add(fields.bytes(int(fields.i16())))
+		p.add(fields.bytes(int(fields.i32())))
 		if fields.short {
-			return nil, ErrHeader.WithMsg("an extension field is not complete")
+			return ErrHeader.WithMsg("an extension field is not complete")
 		}
-		if c.Fields == nil {
-			c.Fields = make(map[string]string, usualFields)
-		}
-		c.Fields[key] = value
 	}
-	return c, nil
+	return nil
 }
 
 func appendBinary(b []byte, c *Command) []byte {
@@ -69,10 +65,9 @@ func appendBinary(b []byte, c *Command) []byte {
 	b = appendText32(b, c.Remark)
 	at := len(b)
 	b = append(b, 0, 0, 0, 0)
-	for _, name := range c.sortedNames(make([]string, 0, usualFields)) {
-		b = binary.BigEndian.AppendUint16(b, uint16(len(name))) //nolint:gosec // see Append
-		b = append(b, name...)
-		b = appendText32(b, c.Fields[name])
+	for _, f := range c.SortedFields(make([]Field, 0, usualFields)) {
+		b = binary.BigEndian.AppendUint16(b, uint16(len(f.Name)))
+		b = appendText32(append(b, f.Name...), f.Value)
 	}
 	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-at-4)) //nolint:gosec // a header is small
 	return b

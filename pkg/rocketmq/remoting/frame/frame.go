@@ -2,7 +2,6 @@ package frame
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -93,18 +92,7 @@ type Command struct {
 	Flag     int32
 	Remark   string
 	Fields   map[string]string // extFields; nil: none
-}
-
-// usualFields is room for those of a send or a pull.
-const usualFields = 14
-
-// sortedNames appends those of the fields to an empty slice, which the caller can have on its stack.
-func (c *Command) sortedNames(names []string) []string {
-	for name := range c.Fields {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
+	List     []Field           // further extFields, for a caller that spares the map; no name is in both
 }
 
 // Response reports whether the command answers one.
@@ -115,10 +103,13 @@ func (c *Command) OneWay() bool { return c.Flag&FlagOneWay != 0 }
 
 // Parse reads a header.
 func Parse(e Encoding, header []byte) (*Command, error) {
-	if e == Binary {
-		return parseBinary(header)
+	var p Parser
+	c := new(Command)
+	if err := p.Parse(e, header, c); err != nil {
+		return nil, err
 	}
-	return parseJSON(header)
+	c.Fields = p.Map()
+	return c, nil
 }
 
 // Append appends the frame of c up to its body of bodySize bytes, which the caller sends after it. In a binary header Code

@@ -1,6 +1,7 @@
 package frame
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -179,6 +180,7 @@ func TestLanguages(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add(byte(0), []byte(`{"code":43,"flag":0,"language":"GO","opaque":1,"serializeTypeCurrentRPC":"JSON","version":0,"extFields":{"k":"v"},"remark":"x"}`))
 	f.Add(byte(0), []byte(`{"code":"21","extFields":{0:"x"}}`))
+	f.Add(byte(0), []byte(`{"extFields":{"a":"1","\u0062":"x\u0001y","a":2,"c":{"d":[]}},"language":"G\u004f","code":3}`))
 	f.Add(byte(1), Append(nil, &Command{Encoding: Binary, Code: 1, Remark: "r", Fields: map[string]string{"k": "v"}}, 0)[PrefixSize:])
 	f.Fuzz(func(t *testing.T, kind byte, header []byte) {
 		c, err := Parse(Encoding(kind%2), header)
@@ -191,6 +193,15 @@ func FuzzParse(f *testing.F) {
 		again, _, err := parse(encode(c, "body"))
 		if err != nil || !equal(c, again) {
 			t.Fatalf("%q: %+v became %+v, %v", header, c, again, err)
+		}
+		var used Parser
+		var listed Command
+		for _, h := range [][]byte{[]byte(`{"code":1,"extFields":{"left":"over"}}`), header} {
+			err = used.Parse(c.Encoding, h, &listed)
+		}
+		listed.List = used.List()
+		if err != nil || !bytes.Equal(encode(&listed, ""), encode(c, "")) {
+			t.Fatalf("%q: %+v is listed as %+v, %v", header, c, listed, err)
 		}
 	})
 }

@@ -6,35 +6,34 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 )
 
-func parseJSON(header []byte) (*Command, error) {
-	c := &Command{Encoding: JSON, Language: Other}
+func (p *Parser) parseJSON(header []byte, c *Command) error {
+	*c = Command{Encoding: JSON, Language: Other}
 	r := fastjson.NewReader(header)
 	hasCode := false
 	err := r.Object(func(key []byte) error {
-		name := string(key)
 		if r.Null() {
 			return nil
 		}
-		switch name {
+		switch string(key) {
 		case "code":
 			hasCode = true
-			return number(r, &c.Code)
+			return p.number(r, &c.Code)
 		case "flag":
-			return number(r, &c.Flag)
+			return p.number(r, &c.Flag)
 		case "opaque":
-			return number(r, &c.Opaque)
+			return p.number(r, &c.Opaque)
 		case "version":
-			return number(r, &c.Version)
+			return p.number(r, &c.Version)
 		case "language":
-			text, err := r.Text()
-			c.Language = languageOf(text)
+			text, err := p.passingText(r)
+			c.Language = languageOf(string(text))
 			return err
 		case "remark":
 			var err error
 			c.Remark, err = r.Text()
 			return err
 		case "extFields":
-			return c.readFields(r)
+			return p.readFields(r)
 		default:
 			return r.Skip()
 		}
@@ -44,20 +43,27 @@ func parseJSON(header []byte) (*Command, error) {
 	}
 	switch {
 	case err != nil:
-		return nil, ErrHeader.Wrap(err)
+		return ErrHeader.Wrap(err)
 	case !hasCode:
-		return nil, ErrHeader.WithMsg("a header without a code")
+		return ErrHeader.WithMsg("a header without a code")
 	}
-	return c, nil
+	return nil
+}
+
+// passingText reads a value that is no field. The result is valid until the next read.
+func (p *Parser) passingText(r *fastjson.Reader) ([]byte, error) {
+	text, err := r.AppendText(p.text)
+	p.text = text[:len(p.text)]
+	return text[len(p.text):], err
 }
 
 // number reads a number, or a string that is one.
-func number(r *fastjson.Reader, into *int32) error {
-	text, err := r.Text()
+func (p *Parser) number(r *fastjson.Reader, into *int32) error {
+	text, err := p.passingText(r)
 	if err != nil {
 		return err
 	}
-	n, err := strconv.ParseInt(text, 10, 32)
+	n, err := strconv.ParseInt(string(text), 10, 32)
 	if err != nil {
 		return r.Shape("%.40s is no number of 32 bits", text)
 	}
@@ -65,21 +71,17 @@ func number(r *fastjson.Reader, into *int32) error {
 	return nil
 }
 
-func (c *Command) readFields(r *fastjson.Reader) error {
-	fields := make(map[string]string, usualFields)
-	err := r.Object(func(key []byte) error {
-		name := string(key)
+func (p *Parser) readFields(r *fastjson.Reader) error {
+	p.reset()
+	return r.Object(func(key []byte) (err error) {
 		if r.Null() {
 			return nil
 		}
-		var err error
-		fields[name], err = r.Text()
+		p.add(key)
+		p.text, err = r.AppendText(p.text)
+		p.ends = append(p.ends, len(p.text))
 		return err
 	})
-	if len(fields) > 0 {
-		c.Fields = fields
-	}
-	return err
 }
 
 // appendJSON writes the properties in the order of their names, as fastjson does.
@@ -95,11 +97,11 @@ func appendJSON(b []byte, c *Command) []byte {
 		w.String(s)
 	}
 	integer("code", c.Code)
-	if len(c.Fields) > 0 {
+	if len(c.Fields)+len(c.List) > 0 {
 		w.Key("extFields")
 		w.Begin()
-		for _, name := range c.sortedNames(make([]string, 0, usualFields)) {
-			text(name, c.Fields[name])
+		for _, f := range c.SortedFields(make([]Field, 0, usualFields)) {
+			text(f.Name, f.Value)
 		}
 		w.End()
 	}

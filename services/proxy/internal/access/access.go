@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/proxy/internal/signature"
 )
 
@@ -77,11 +78,11 @@ func (p *Peer) ByHeader(method, authorization, dateTime string) Caller {
 }
 
 // ByFields returns who sends a classic request. Each is verified, as a signature covers only its own body.
-func (p *Peer) ByFields(method string, fields map[string]string, body []byte) Caller {
+func (p *Peer) ByFields(method string, header *frame.Command, body []byte) Caller {
 	if p == nil {
 		return Caller{}
 	}
-	signed, err := signature.ParseFields(fields, body)
+	signed, err := signature.ParseFields(header, body)
 	return p.bySignature(method, &signed, err)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/proxy/internal/signature"
 )
 
@@ -74,10 +75,10 @@ func TestOnlyACallerWithoutCredentialsIsAnonymous(t *testing.T) {
 	expect(t, "without the account", p.signedBy("", ""), rights.ErrNoCredentials)
 	g.install(rights.Anonymous)
 	expect(t, "empty keys", p.signedBy("", ""), nil)
-	expect(t, "no fields", p.ByFields("test", nil, nil), nil)
+	expect(t, "no fields", p.ByFields("test", &frame.Command{}, nil), nil)
 	expect(t, "an unknown account", p.signedBy("app", "secret"), rights.ErrBadCredentials)
 	expect(t, "an account without a secret", p.signedBy(rights.Anonymous, ""), rights.ErrBadCredentials)
-	expect(t, "no signature", p.ByFields("test", map[string]string{"AccessKey": "app"}, nil), signature.ErrMalformed)
+	expect(t, "no signature", p.ByFields("test", &frame.Command{Fields: map[string]string{"AccessKey": "app"}}, nil), signature.ErrMalformed)
 }
 
 func TestNoAccountCanNameAnothersClient(t *testing.T) {

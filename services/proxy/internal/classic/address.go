@@ -93,7 +93,7 @@ func (r *request) links() []*link {
 	if len(s.links) == 1 {
 		return s.links
 	}
-	name := cmp.Or(r.Fields["bname"], r.Fields["n"], r.Fields["brokerName"])
+	name := cmp.Or(r.Field("bname"), r.Field("n"), r.Field("brokerName"))
 	if l := cmp.Or(s.link(name), r.conn.only); l != nil && (name == "" || name == l.Name) {
 		return []*link{l}
 	}

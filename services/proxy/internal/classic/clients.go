@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/node"
 )
 
 // maxNote is the largest frame that goes to another proxy, bytes.
@@ -209,7 +210,9 @@ func (l *link) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
 func (s *Server) reply(ctx context.Context, r *request) (answer, error) {
 	n, now := r.sendNames(), itoa(time.Now().UnixMilli())
 	props, err := parseProperties(r.Fields[n.properties])
-	if r.fail(err); checkClientID(props[propReplyTo]) != nil {
+	r.fail(err)
+	replyTo := node.DecodeProperties(props)[propReplyTo]
+	if checkClientID(replyTo) != nil {
 		r.fail(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
 	}
 	host := r.conn.storeHost(r.links()[0])
@@ -225,7 +228,7 @@ func (s *Server) reply(ctx context.Context, r *request) (answer, error) {
 	if err := r.who.Send(ctx, 1, len(r.body)+len(r.Fields[n.properties])); err != nil {
 		return answer{}, err
 	}
-	a, err := s.ask(ctx, props[propReplyTo], parcel{&frame.Command{Code: pushReply, Fields: fields}, r.body})
+	a, err := s.ask(ctx, replyTo, parcel{&frame.Command{Code: pushReply, Fields: fields}, r.body})
 	if err == nil && code(a.Code) != success {
 		err = refuse(systemError, "the client has refused the reply: %.256s", a.Remark)
 	}

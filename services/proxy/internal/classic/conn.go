@@ -19,7 +19,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 const (
@@ -36,6 +35,8 @@ const (
 	requestCost = 8 << 10            // the stack of its goroutine
 	fieldCost   = 64                 // besides its text
 	piece       = 256 << 10
+	// smallHeader bounds the headers that are parsed with memory of the connection, and for a send without a map.
+	smallHeader = 2 << 10
 	// A connection with pullBacklog of unwritten answers reads no messages, and with maxBacklog no requests.
 	pullBacklog = 1 << 20
 	maxBacklog  = 16 << 20
@@ -50,7 +51,9 @@ type conn struct {
 	nc      net.Conn
 	only    *link // the broker group of its port; nil: any
 	local   netip.AddrPort
-	remote  string // ip:port, or empty
+	from    netip.AddrPort
+	remote  string       // from as text, or empty
+	parser  frame.Parser // of the reader
 	peer    *access.Peer
 	reads   chan struct{}
 	closed  chan struct{}
@@ -60,9 +63,9 @@ type conn struct {
 	routeDenied, routeUnknown atomic.Int64 // when a route was last denied, and last not known; Unix ns
 
 	lines turn.Lines // of its sends
-	// awaitedSends is the context of the sends that the client waits for.
-	awaitedSends context.Context //nolint:containedctx // it has the life of the connection
-	abandonSends context.CancelFunc
+	// abandonSends ends the sends that the client waits for. The others outlive the connection.
+	awaitedSends, otherSends sendContexts
+	abandonSends             context.CancelFunc
 
 	presences map[string]*presence // by consumer group; groups.mu guards it and introduced
 	// introduced is set by the first heartbeat.
@@ -104,12 +107,13 @@ func (s *signal) fire() {
 
 func newConn(s *Server, nc net.Conn, only *link) *conn {
 	c := &conn{
-		s: s, nc: nc, only: only, local: addrOf(nc.LocalAddr()),
+		s: s, nc: nc, only: only, local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}),
 	}
-	c.awaitedSends, c.abandonSends = context.WithCancel(route.Untraced(context.Background()))
-	if remote := addrOf(nc.RemoteAddr()); remote.IsValid() {
-		c.remote = remote.String()
+	c.otherSends.parent = context.Background()
+	c.awaitedSends.parent, c.abandonSends = context.WithCancel(context.Background())
+	if c.from.IsValid() {
+		c.remote = c.from.String()
 	}
 	var state *tls.ConnectionState
 	if secured, ok := nc.(*tls.Conn); ok {
@@ -261,7 +265,7 @@ func (c *conn) readHeader(in *bufio.Reader) (_ *frame.Command, bodySize int, _ e
 			return nil, 0, err
 		}
 		defer in.Discard(size) //nolint:errcheck // they are in the buffer
-		header, err := frame.Parse(p.Encoding, start[frame.PrefixSize:])
+		header, err := c.parseHeader(p.Encoding, start[frame.PrefixSize:])
 		return header, p.Body, err
 	}
 	if !c.take(2 * p.Header) {
@@ -271,11 +275,31 @@ func (c *conn) readHeader(in *bufio.Reader) (_ *frame.Command, bodySize int, _ e
 	return remoting.ReadHeader(in, maxFrame)
 }
 
+// parseHeader gives a usual send its fields as a list. Other requests get a map, whose strings may be kept one by one.
+func (c *conn) parseHeader(e frame.Encoding, text []byte) (*frame.Command, error) {
+	if len(text) > smallHeader {
+		return frame.Parse(e, text)
+	}
+	header := new(frame.Command)
+	if err := c.parser.Parse(e, text, header); err != nil {
+		return nil, err
+	}
+	if isSend(header.Code) && !header.Response() {
+		header.List = c.parser.List()
+	} else {
+		header.Fields = c.parser.Map()
+	}
+	return header, nil
+}
+
 // readBody takes memory as the bytes arrive, and returns how much. Where there is none, the request is refused.
 func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err error) {
 	need := requestCost + len(r.Remark)
 	for name, value := range r.Fields {
 		need += fieldCost + len(name) + len(value)
+	}
+	for _, f := range r.List {
+		need += fieldCost + len(f.Name) + len(f.Value)
 	}
 	for {
 		n := min(size-len(r.body), max(piece, len(r.body)))

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // sendTimes keeps the work on a send within the time of its client. All tries of a Java client's send share that
@@ -69,7 +68,7 @@ func (s *sendTimes) fail(r *request, first time.Time) {
 
 // sharedID returns the id of a send whose tries share their time, else "". Other clients give each try its own.
 func (r *request) sharedID() string {
-	_, rest, _ := strings.Cut("\x02"+r.Fields[r.sendNames().properties], "\x02"+record.PropertyUniqueKey+"\x01")
+	_, rest, _ := strings.Cut("\x02"+r.Field(r.sendNames().properties), "\x02"+record.PropertyUniqueKey+"\x01")
 	if id, _, _ := strings.Cut(rest, "\x02"); r.Language == frame.Java && len(id) <= maxID {
 		return id
 	}
@@ -83,14 +82,38 @@ func (s *Server) boundedFor(r *request, now time.Time) (context.Context, context
 		return bounded()
 	}
 	if r.OneWay() {
-		return context.WithTimeout(route.Untraced(context.Background()), max(requestTime, s.sendTimes.timeout-s.sendTimes.reserve()))
+		return r.conn.otherSends.within(now, max(requestTime, s.sendTimes.timeout-s.sendTimes.reserve())), func() {}
+	}
+	contexts := &r.conn.awaitedSends
+	if r.mayBeOneWay() { // its client may close the connection at once
+		contexts = &r.conn.otherSends
 	}
 	var deadline time.Time
 	deadline, r.firstTry = s.sendTimes.deadline(r, now)
-	if r.mayBeOneWay() { // its client may close the connection at once
-		return context.WithDeadline(route.Untraced(context.Background()), deadline)
+	return contexts.within(now, deadline.Sub(now)), func() {}
+}
+
+// sendContexts lets the sends that come at about the same time share a context, and so a timer.
+type sendContexts struct {
+	parent context.Context //nolint:containedctx // it has the life of the connection
+	last   atomic.Pointer[sendContext]
+}
+
+type sendContext struct {
+	ctx      context.Context    //nolint:containedctx // it is handed to the next sends
+	cancel   context.CancelFunc // not called: a send may use ctx until its deadline
+	deadline time.Time
+}
+
+// within returns a context that ends after limit, or up to a 64th of it earlier.
+func (s *sendContexts) within(now time.Time, limit time.Duration) context.Context {
+	deadline := now.Add(limit)
+	if last := s.last.Load(); last != nil && !last.deadline.After(deadline) && deadline.Sub(last.deadline) < limit/64 {
+		return last.ctx
 	}
-	return context.WithDeadline(r.conn.awaitedSends, deadline)
+	ctx, cancel := context.WithDeadline(s.parent, deadline)
+	s.last.Store(&sendContext{ctx, cancel, deadline})
+	return ctx
 }
 
 // timedSend is send, and notes a failure for the client's next try.

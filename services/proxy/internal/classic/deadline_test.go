@@ -10,6 +10,23 @@ import (
 
 func pass(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // fake time
 
+func TestSendsOfAMomentShareAContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 640 * time.Millisecond
+		contexts := &sendContexts{parent: t.Context()}
+		first := contexts.within(time.Now(), limit)
+		pass(9 * time.Millisecond)
+		if contexts.within(time.Now(), limit) != first {
+			t.Error("a send of the same moment has a context of its own")
+		}
+		for _, own := range []time.Duration{limit + 2*time.Millisecond, limit / 2} {
+			if deadline, _ := contexts.within(time.Now(), own).Deadline(); time.Until(deadline) != own {
+				t.Errorf("a send of %v gets %v", own, time.Until(deadline))
+			}
+		}
+	})
+}
+
 func TestAllTriesOfASendAreAnsweredWithinItsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		times, began := &sendTimes{timeout: 3 * time.Second}, time.Now()

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/node"
 )
 
 // Properties (RocketMQ: MessageConst).
@@ -36,27 +37,40 @@ const (
 	maxBatch  = 4096 // messages
 )
 
-// parseProperties leaves out what only the storage may set, and what would make a put slower without changing it.
-func parseProperties(text string) (map[string]string, error) {
+// fewProperties is how many are checked for a repeated name without a map.
+const fewProperties = 16
+
+// parseProperties leaves out what only the storage may set, and what would make a put slower without changing it. Of a
+// repeated name the last value counts.
+func parseProperties(text string) ([]byte, error) {
 	if len(text) > record.MaxProperties || !utf8.ValidString(text) {
 		return nil, errdefs.Invalid("properties", "are no UTF-8, or longer than %d bytes", record.MaxProperties)
 	}
-	props := map[string]string{}
+	props, names, mayRepeat := make([]byte, 0, len(text)+1), make([]string, 0, fewProperties), false
 	for pair := range strings.SplitSeq(text, "\x02") {
 		switch name, value, _ := strings.Cut(pair, "\x01"); {
 		case name == "", value == "", name == rocketmq.PropertySender, name == "TANDEM_DUE_MS":
 		case name == record.PropertyWait && value != "false":
 		case name == record.PropertyDelay && (value == "0" || value[0] == '-'):
-		default:
-			props[name] = value
+		case strings.Contains(value, "\x01"):
+			return nil, errdefs.Invalid("properties", "the value of %.64q has the byte 01", name)
+		case name != record.PropertyCRC32:
+			props = record.AppendProperty(props, name, value)
+			mayRepeat = mayRepeat || len(names) == fewProperties || slices.Contains(names, name)
+			if !mayRepeat {
+				names = append(names, name)
+			}
 		}
+	}
+	if mayRepeat {
+		props = node.EncodeProperties(node.DecodeProperties(props))
 	}
 	return props, nil
 }
 
 // parseBatch reads the messages of a batch. Each is: its size, two unused numbers, its flag, its body and its
 // properties, the last two after their lengths.
-func parseBatch(body []byte) (messages []*client.Message, _ error) {
+func parseBatch(body []byte) (messages []node.Message, _ error) {
 	const head, propsLength = 20, 2
 	for at := 0; at < len(body) || at == 0; {
 		item := body[at:]
@@ -76,7 +90,7 @@ func parseBatch(body []byte) (messages []*client.Message, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		messages = append(messages, &client.Message{
+		messages = append(messages, node.Message{
 			Flag: int32(binary.BigEndian.Uint32(item[12:])), Body: item[head : head+bodySize], Properties: props,
 		})
 		at += int(size)

@@ -5,7 +5,6 @@ import (
 	"compress/gzip"
 	"compress/zlib"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"testing"
 	"unicode/utf8"
@@ -26,8 +25,8 @@ func batchItem(body, props string) []byte {
 func TestBatches(t *testing.T) {
 	good := append(batchItem("one", "KEYS\x01k\x02WAIT\x01true\x02"), batchItem("two", "")...)
 	got, err := parseBatch(good)
-	if err != nil || len(got) != 2 || string(got[1].GetBody()) != "two" || got[0].GetFlag() != 7 ||
-		fmt.Sprint(got[0].GetProperties()) != "map[KEYS:k]" {
+	if err != nil || len(got) != 2 || string(got[1].Body) != "two" || got[0].Flag != 7 ||
+		string(got[0].Properties) != "KEYS\x01k\x02" {
 		t.Fatalf("%v, %v", got, err)
 	}
 	changed := func(at int, to byte) []byte {
@@ -47,6 +46,28 @@ func TestBatches(t *testing.T) {
 	}
 }
 
+func TestPropertiesOfASend(t *testing.T) {
+	var many, sorted string
+	for i := range fewProperties + 1 {
+		pair := string(rune('a'+i)) + "\x01v\x02"
+		many, sorted = pair+many, sorted+pair
+	}
+	for text, want := range map[string]string{
+		"b\x011\x02a\x012":                               "b\x011\x02a\x012\x02",
+		"a\x011\x02b\x012\x02a\x013\x02":                 "a\x013\x02b\x012\x02",
+		"a\x01old\x02" + many:                            sorted,
+		"__CRC32#\x011\x02WAIT\x01true\x02a\x01\x02\x02": "",
+		"WAIT\x01false\x02DELAY\x010":                    "WAIT\x01false\x02",
+	} {
+		if got, err := parseProperties(text); string(got) != want || err != nil {
+			t.Errorf("%q becomes %q, %v", text, got, err)
+		}
+	}
+	if _, err := parseProperties("a\x01b\x01c"); errdefs.ClassOf(err) != errdefs.InvalidArgument {
+		t.Errorf("a value with a separator: %v", err)
+	}
+}
+
 // FuzzBatch: what is taken can be marshalled, as one message that cannot would break a stream that others share.
 func FuzzBatch(f *testing.F) {
 	f.Add(append(batchItem("one", "TAGS\x01a\x02DELAY\x01-1"), batchItem("two", "\x01\x02\x02")...))
@@ -56,7 +77,7 @@ func FuzzBatch(f *testing.F) {
 			t.Fatal("a batch without messages")
 		}
 		for _, m := range messages {
-			if _, err := proto.Marshal(m); err != nil {
+			if _, err := proto.Marshal(m.Proto()); err != nil {
 				t.Fatal(err)
 			}
 		}

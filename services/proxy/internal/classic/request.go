@@ -49,6 +49,7 @@ type answer struct {
 	code   code
 	remark string
 	fields map[string]string
+	list   []frame.Field // further fields; the answer to a send has no map
 	body   []byte
 }
 
@@ -56,7 +57,7 @@ func (r *request) fail(err error) { r.err = cmp.Or(r.err, err) }
 
 // text reads a field that is required.
 func (r *request) text(name string) string {
-	value := r.Fields[name]
+	value := r.Field(name)
 	if value == "" || !utf8.ValidString(value) {
 		r.fail(errdefs.Invalid(name, "is missing, or no UTF-8"))
 	}
@@ -65,9 +66,9 @@ func (r *request) text(name string) string {
 
 // number reads a field that is required.
 func (r *request) number(name string, least, most int64) int64 {
-	n, err := strconv.ParseInt(r.Fields[name], 10, 64)
+	n, err := strconv.ParseInt(r.Field(name), 10, 64)
 	if err != nil || n < least || n > most {
-		r.fail(errdefs.Invalid(name, "%.40q is not a number from %d to %d", r.Fields[name], least, most))
+		r.fail(errdefs.Invalid(name, "%.40q is not a number from %d to %d", r.Field(name), least, most))
 		return least
 	}
 	return n
@@ -75,7 +76,7 @@ func (r *request) number(name string, least, most int64) int64 {
 
 // optional reads a number that may be left out.
 func (r *request) optional(name string, absent int64) int64 {
-	if r.Fields[name] == "" {
+	if r.Field(name) == "" {
 		return absent
 	}
 	return r.number(name, math.MinInt64, math.MaxInt64)
@@ -88,19 +89,19 @@ func (r *request) int32(name string) int32 {
 func (r *request) offset(name string) int64 { return r.number(name, 0, math.MaxInt64) }
 
 func (r *request) topic(name string) string {
-	r.fail(checkTopic(r.Fields[name]))
-	return r.Fields[name]
+	r.fail(checkTopic(r.Field(name)))
+	return r.Field(name)
 }
 
 func (r *request) group(name string) string {
-	r.fail(core.CheckGroup(r.Fields[name]))
-	return r.Fields[name]
+	r.fail(core.CheckGroup(r.Field(name)))
+	return r.Field(name)
 }
 
 // readTopic is topic for a request that reads, or moves a reader.
 func (r *request) readTopic(name string) string {
-	r.fail(checkReadTopic(r.Fields[name]))
-	return r.Fields[name]
+	r.fail(checkReadTopic(r.Field(name)))
+	return r.Field(name)
 }
 
 func (r *request) queue() queue {

@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -135,7 +136,7 @@ func (l *link) putCopy(ctx context.Context, c *conn, group string, m *client.Mes
 	// The copy would get the traceparent of route.Untraced.
 	put, cancel := context.WithTimeout(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), copyTime)
 	defer cancel()
-	results, err := l.put(put, 0, route.Batch{Messages: []*client.Message{m}}, l.serving.Load().StandIn != nil)
+	results, err := l.put(put, 0, route.Batch{Messages: []node.Message{node.MessageOf(m)}}, l.serving.Load().StandIn != nil)
 	if err != nil {
 		return nil, err
 	}

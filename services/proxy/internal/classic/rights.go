@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
@@ -56,7 +56,7 @@ var (
 var (
 	aRouter = right{"any right on the topic", (*request).checkRoute}
 	aSender = right{"Pub on the topic; Create if it creates the topic", func(r *request) error {
-		return r.needTopic(rights.Pub, r.Fields[r.sendNames().topic])
+		return r.needTopic(rights.Pub, r.Field(r.sendNames().topic))
 	}}
 	aPuller = right{"Sub on the group and on the topic; for TOOLS_CONSUMER, Sub or Get on the topic", func(r *request) error {
 		group, topic := r.Fields["consumerGroup"], r.Fields["topic"]
@@ -183,12 +183,12 @@ func (r *request) needBoth(anyOf rights.Action, group, topic string) error {
 }
 
 // needLightQueues checks Pub on each light queue that the messages enter. The storage does not, as a node calls it.
-func (r *request) needLightQueues(messages []*client.Message) error {
+func (r *request) needLightQueues(messages []node.Message) error {
 	if r.who.Unrestricted() {
 		return nil
 	}
 	for _, m := range messages {
-		for name := range strings.SplitSeq(m.GetProperties()[record.PropertyInnerMultiDispatch], ",") {
+		for name := range strings.SplitSeq(m.Property(record.PropertyInnerMultiDispatch), ",") {
 			if name == "" {
 				continue
 			}

@@ -10,13 +10,14 @@ import (
 	"strings"
 
 	"go.opentelemetry.io/otel/propagation"
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -45,36 +46,39 @@ func (r *request) sendNames() *sendNames {
 }
 
 // sends reports whether a request stores messages of a producer.
-func (r *request) sends() bool {
-	return r.Code == sendWithLongNames || r.Code == sendWithShortNames || r.Code == sendBatch
+func (r *request) sends() bool { return isSend(r.Code) }
+
+func isSend(code int32) bool {
+	return code == sendWithLongNames || code == sendWithShortNames || code == sendBatch
 }
 
 // takeTurn is called by the connection's reader, so the sends to a queue are stored in their order of arrival.
 func (r *request) takeTurn() {
 	n := r.sendNames()
-	q := turn.Queue{Broker: cmp.Or(r.Fields["n"], r.Fields["bname"]), Topic: r.Fields[n.topic], ID: r.Fields[n.queueID]}
+	q := turn.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
 	r.conn.lines.Take(q, &r.turn)
 }
 
-// messages reads those of a send.
-func (r *request) messages() (messages []*client.Message) {
+// messages reads the messages of a send.
+func (r *request) messages() (messages []node.Message) {
 	n, err := r.sendNames(), error(nil)
 	if len(r.body) > r.conn.s.o.MaxBody {
 		r.fail(errdefs.Invalid("body", "has %d bytes, more than the %d allowed", len(r.body), r.conn.s.o.MaxBody).
 			WithRemedy("split or compress it, or raise maxMessageSize"))
 		return nil
 	}
-	if r.Code == sendBatch || r.Fields[n.batch] == "true" || r.Fields[n.batch] == "1" { // the C++ library writes 1
+	if batch := r.Field(n.batch); r.Code == sendBatch || batch == "true" || batch == "1" { // the C++ library writes 1
 		messages, err = parseBatch(r.body)
 	} else {
-		messages = []*client.Message{{Body: r.body, Flag: r.int32(n.flag)}}
-		messages[0].Properties, err = parseProperties(r.Fields[n.properties])
+		messages = []node.Message{{Body: r.body, Flag: r.int32(n.flag)}}
+		messages[0].Properties, err = parseProperties(r.Field(n.properties))
 	}
 	r.fail(err)
 	topic, sysFlag, born := r.topic(n.topic), r.int32(n.sysFlag)&bodyFlags, max(0, r.optional(n.born, 0))
 	attempts := int32(min(max(r.optional(n.attempts, 0), 0), 1<<30))
-	for _, m := range messages {
-		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.remote, attempts
+	for i := range messages {
+		m := &messages[i]
+		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.from, attempts
 	}
 	return messages
 }
@@ -91,35 +95,34 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if err := cmp.Or(r.needLightQueues(messages), s.core.CheckCopies(ctx, r.who, messages...)); err != nil {
 		return answer{}, err
 	}
-	if err := r.who.Send(ctx, len(messages), len(r.body)+len(r.Fields[n.properties])); err != nil {
+	if err := r.who.Send(ctx, len(messages), len(r.body)+len(r.Field(n.properties))); err != nil {
 		return answer{}, err
 	}
-	ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{}) // a put may begin a trace
-	first := messages[0]
-	if s.o.Traced { // or go on with that of the application
-		ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier(first.GetProperties()))
+	first := &messages[0]
+	if s.o.Traced { // a put begins a trace, or goes on with the application's
+		ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier(node.DecodeProperties(first.Properties)))
 	}
-	if isRetry(first.GetTopic()) && len(messages) == 1 { // a consumer whose send back has failed
-		group := strings.TrimPrefix(first.GetTopic(), rocketmq.RetryPrefix)
-		result, err := s.retrySent(ctx, r.conn, l, group, first, maxAttempts)
+	if isRetry(first.Topic) && len(messages) == 1 { // a consumer whose send back has failed
+		group := strings.TrimPrefix(first.Topic, rocketmq.RetryPrefix)
+		result, err := s.retrySent(ctx, r.conn, l, group, first.Proto(), maxAttempts)
 		if err != nil {
 			return answer{}, err
 		}
-		return sent(r.conn, l, first.GetTopic(), []*client.Result{result})
+		return sent(r.conn, l, first.Topic, []*client.Result{result})
 	}
-	t, queueID, refusal := s.destination(ctx, r.who, l, first.GetTopic(), queueID, queues)
+	t, queueID, refusal := s.destination(ctx, r.who, l, first.Topic, queueID, queues)
 	if refusal != nil && !r.OneWay() {
 		return answer{}, refusal
 	}
-	batch := route.Batch{Messages: messages, Timed: timed(first)}
-	if batch.Half = strings.EqualFold(first.GetProperties()[record.PropertyTransactionMessage], "true"); batch.Half {
+	batch := route.Batch{Messages: messages, Turn: &r.turn, Timed: timed(first)}
+	batch.Half = strings.EqualFold(first.Property(record.PropertyTransactionMessage), "true")
+	if batch.Half {
 		r.speaksForClient()
-		s.beginTransaction(r.conn, first, r.Fields[n.group])
+		s.beginTransaction(r.conn, first, r.Field(n.group))
 	}
-	if id := first.GetProperties()[propReplyTo]; id != "" && len(id) <= maxID { // it may not have sent a heartbeat yet
-		first.GetProperties()[propReplyTo] = s.introduce(r, id) // the reply repeats it
+	if id := first.Property(propReplyTo); id != "" && len(id) <= maxID { // it may not have sent a heartbeat yet
+		first.SetProperty(propReplyTo, s.introduce(r, id)) // the reply repeats it
 	}
-	ctx = turn.With(ctx, &r.turn)
 	if r.OneWay() {
 		return answer{}, l.putOneWay(ctx, t, queueID, batch, refusal)
 	}
@@ -130,17 +133,17 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return sent(r.conn, l, first.GetTopic(), results)
+	return sent(r.conn, l, first.Topic, results)
 }
 
 // needsItsQueue reports whether a batch had better fail than go to another broker group.
 func needsItsQueue(batch route.Batch) bool {
-	return batch.Half || batch.Messages[0].GetProperties()[propGoShardingKey] != ""
+	return batch.Half || batch.Messages[0].Property(propGoShardingKey) != ""
 }
 
 // divert stores a batch in another broker group, even if the time of its request is over.
 func (l *link) divert(ctx context.Context, t route.Topic, queueID int32, batch route.Batch) ([]*client.Result, error) {
-	turn.From(ctx).End()
+	batch.Turn.End()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
 	defer cancel()
 	results, err := l.s.core.Divert(ctx, t, l.Broker, queueID, batch)
@@ -174,7 +177,6 @@ func (l *link) putOneWay(ctx context.Context, t route.Topic, queueID int32, batc
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), requestTime) //nolint:fatcontext // twice at most
 		defer cancel()
-		batch = batch.Clone()
 	}
 	if err == nil && !client.Stored(results[0].GetStatus()) {
 		return putError(results[0])
@@ -182,9 +184,15 @@ func (l *link) putOneWay(ctx context.Context, t route.Topic, queueID int32, batc
 	return err
 }
 
-func timed(m *client.Message) bool {
-	p := m.GetProperties()
-	return cmp.Or(p[record.PropertyTimerDeliverMs], p[record.PropertyTimerDelayMs], p[record.PropertyTimerDelaySec]) != ""
+func timed(m *node.Message) (is bool) {
+	record.EachProperty(m.Properties, func(name, _ []byte) bool {
+		switch string(name) {
+		case record.PropertyTimerDeliverMs, record.PropertyTimerDelayMs, record.PropertyTimerDelaySec:
+			is = true
+		}
+		return !is
+	})
+	return is
 }
 
 // destination returns the topic and the queue of a send. The topic is also returned with a refusal.
@@ -236,9 +244,10 @@ func (s *Server) createTopic(ctx context.Context, l *link, t route.Topic, topic 
 func (l *link) put(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
 	results, err := l.Put(ctx, queueID, batch, elsewhere)
 	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
-		props := batch.Messages[0].GetProperties()
-		if _, invalid := strconv.ParseUint(props[record.PropertyDelay], 10, 31); invalid == nil {
-			props[record.PropertyDelay] = e.Meta["max"]
+		m := batch.Messages[0]
+		if _, invalid := strconv.ParseUint(m.Property(record.PropertyDelay), 10, 31); invalid == nil {
+			m.SetProperty(record.PropertyDelay, e.Meta["max"])
+			batch.Messages = append([]node.Message{m}, batch.Messages[1:]...)
 			results, err = l.Put(ctx, queueID, batch, elsewhere)
 		}
 	}
@@ -271,21 +280,25 @@ func sent(c *conn, l *link, topic string, results []*client.Result) (answer, err
 	default:
 		return a, putError(first)
 	}
-	ids, host := make([]string, len(results)), c.storeHost(l)
-	for i, r := range results {
-		ids[i] = record.OffsetMessageID(host, r.GetOffset())
+	host := c.storeHost(l)
+	ids := make([]string, 0, 1) // on the stack, unless it is a batch
+	for _, r := range results {
+		ids = append(ids, record.OffsetMessageID(host, r.GetOffset()))
 	}
-	a.fields = map[string]string{
-		"msgId": strings.Join(ids, ","), "queueId": itoa(first.GetQueueId()),
-		"queueOffset": itoa(max(0, first.GetQueueOffset())), propRegion: region, "TRACE_ON": "true",
+	a.list = []frame.Field{
+		{Name: propRegion, Value: region},
+		{Name: "TRACE_ON", Value: "true"},
+		{Name: "msgId", Value: strings.Join(ids, ",")},
+		{Name: "queueId", Value: itoa(first.GetQueueId())},
+		{Name: "queueOffset", Value: itoa(max(0, first.GetQueueOffset()))},
 	}
 	if first.GetTransactionId() != "" {
-		a.fields["transactionId"] = first.GetMessageId()
+		a.list = append(a.list, frame.Field{Name: "transactionId", Value: first.GetMessageId()})
 	}
 	if handle := first.GetRecallHandle(); handle != "" {
 		// Clients read the broker group from RocketMQ's form, where the last word is a message id.
 		text := strings.Join([]string{"v1", topic, l.Name, "0", handle}, " ")
-		a.fields["recallHandle"] = base64.URLEncoding.EncodeToString([]byte(text))
+		a.list = append(a.list, frame.Field{Name: "recallHandle", Value: base64.URLEncoding.EncodeToString([]byte(text))})
 	}
 	return a, nil
 }

@@ -195,7 +195,7 @@ func (s *Server) handle(k *kind, r *request) (a answer) {
 	defer cancel()
 	err := r.refused
 	if err == nil {
-		r.kind, r.who = k, r.conn.peer.ByFields(k.name, r.Fields, r.body)
+		r.kind, r.who = k, r.conn.peer.ByFields(k.name, r.Command, r.body)
 		err = r.authorize()
 	}
 	switch {

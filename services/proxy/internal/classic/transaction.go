@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -14,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -60,11 +62,11 @@ func validProducers(group string) bool {
 }
 
 // beginTransaction makes a half message one that this connection is asked about.
-func (s *Server) beginTransaction(c *conn, m *client.Message, group string) {
-	props := m.GetProperties()
-	if group = cmp.Or(props[propProducers], group); validProducers(group) {
-		props[propProducers] = group
-		props[rocketmq.PropertySender] = s.changeProducers(c, func(gs []string) []string { return append(gs, group) })
+func (s *Server) beginTransaction(c *conn, m *node.Message, group string) {
+	group = cmp.Or(m.Property(propProducers), strings.Clone(group)) // it is kept, and not the whole header
+	if validProducers(group) {
+		m.SetProperty(propProducers, group)
+		m.SetProperty(rocketmq.PropertySender, s.changeProducers(c, func(gs []string) []string { return append(gs, group) }))
 	}
 }
 
@@ -144,10 +146,11 @@ func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	results, err := l.put(ctx, int32(queueID)%max(share.Writable, 1), route.Batch{Messages: []*client.Message{{
+	half := node.MessageOf(&client.Message{
 		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
-	}}}, false)
+	})
+	results, err := l.put(ctx, int32(queueID)%max(share.Writable, 1), route.Batch{Messages: []node.Message{half}}, false)
 	if err == nil && results[0].GetStatus() != client.StatusOK {
 		err = putError(results[0])
 	}

@@ -44,7 +44,7 @@ func (c *conn) answer(r *request, a answer) (mustWrite bool) {
 	defer c.mu.Unlock()
 	return c.queue(&frame.Command{
 		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse,
-		Remark: a.remark, Fields: a.fields,
+		Remark: a.remark, Fields: a.fields, List: a.list,
 	}, a.body)
 }
 

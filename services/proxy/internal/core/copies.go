@@ -7,6 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -17,12 +18,12 @@ func Described(topic string, m *client.Message) rights.Message {
 }
 
 // CheckCopies checks the right to put messages if they are retries or dead letters.
-func (c *Core) CheckCopies(ctx context.Context, who access.Caller, all ...*client.Message) error {
-	if !rights.IsCopy(all[0].GetTopic()) || who.Unrestricted() {
+func (c *Core) CheckCopies(ctx context.Context, who access.Caller, all ...node.Message) error {
+	if !rights.IsCopy(all[0].Topic) || who.Unrestricted() {
 		return nil
 	}
 	for _, m := range all {
-		copied := Described(m.GetTopic(), m)
+		copied := rights.MessageOf(m.Topic, m.Property)
 		if err := who.CheckPut(copied, c.sharing(ctx, copied.Origins[0] != "")); err != nil {
 			return err
 		}

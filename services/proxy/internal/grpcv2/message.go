@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -85,47 +84,6 @@ func liftProperties(m *v2.Message) {
 			sys.OrphanedTransactionRecoveryDuration = &durationpb.Duration{Seconds: min(seconds, int64(maxRecovery.Seconds()))}
 		}
 	}
-}
-
-// incoming returns a checked message as the storage takes it. It takes over the map of the user properties.
-func incoming(m *v2.Message, from, sender string) *client.Message {
-	sys, props := m.GetSystemProperties(), m.GetUserProperties()
-	if props == nil {
-		props = map[string]string{}
-	}
-	// A record cannot hold an empty name or value; RocketMQ drops such a pair too.
-	maps.DeleteFunc(props, func(name, value string) bool { return name == "" || value == "" || internal(name) })
-	set := func(name, value string) {
-		if value != "" {
-			props[name] = value
-		}
-	}
-	set(propID, sys.GetMessageId())
-	set(propBornHost, sys.GetBornHost())
-	set(propGroup, sys.GetMessageGroup())
-	set(propTraceContext, sys.GetTraceContext())
-	if at := sys.GetDeliveryTimestamp(); at != nil {
-		set(propDeliverAt, strconv.FormatInt(max(1, at.AsTime().UnixMilli()), 10))
-	}
-	if sys.GetMessageType() == v2.MessageType_TRANSACTION {
-		set(propHalf, "true")
-		set(propProducers, m.GetTopic().GetName())
-		set(rocketmq.PropertySender, sender)
-		if seconds := sys.GetOrphanedTransactionRecoveryDuration().GetSeconds(); seconds > 0 {
-			set(propRecovery, strconv.FormatInt(seconds, 10))
-		}
-	}
-	out := &client.Message{
-		Topic: m.GetTopic().GetName(), Body: m.GetBody(), Properties: props, Tag: sys.GetTag(), BornHost: from,
-		Keys: strings.Fields(strings.Join(sys.GetKeys(), " ")), // a space in a key separates two, as in RocketMQ
-	}
-	if born := sys.GetBornTimestamp(); born.IsValid() {
-		out.BornTimestamp = max(0, born.AsTime().UnixMilli())
-	}
-	if sys.GetBodyEncoding() == v2.Encoding_GZIP {
-		out.SysFlag = flagCompressed
-	}
-	return out
 }
 
 // outgoing returns a record as consumers get it, without what belongs to one delivery.

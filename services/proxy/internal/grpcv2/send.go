@@ -9,9 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
-	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -50,7 +50,7 @@ func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendRe
 		err = who.Send(ctx, len(messages), proto.Size(&v2.SendMessageRequest{Messages: messages}))
 	}
 	if err == nil && rights.IsCopy(messages[0].GetTopic().GetName()) { // its clients cannot name an origin
-		err = s.core.CheckCopies(ctx, access.From(ctx), &client.Message{Topic: messages[0].GetTopic().GetName()})
+		err = s.core.CheckCopies(ctx, access.From(ctx), node.Message{Topic: messages[0].GetTopic().GetName()})
 	}
 	var t route.Topic
 	for i := 0; i < len(parts) && err == nil; i++ {
@@ -89,7 +89,7 @@ func (s *Server) store(
 	ctx context.Context, t route.Topic, p part, messages []*v2.Message, entries []*v2.SendResultEntry,
 ) error {
 	batch := route.Batch{Key: p.group, Timed: p.kind == v2.MessageType_DELAY, Half: p.kind == v2.MessageType_TRANSACTION}
-	from, sender := peerAddress(ctx), ""
+	from, sender := bornHost(ctx), ""
 	if batch.Half {
 		sender = ownID(ctx)
 		s.core.Producers.BeganTransaction(sender, t.Name)

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/node"
 )
 
 // This file is for clients that choose the broker group and the queue themselves.
@@ -65,14 +66,17 @@ const lastTryTime = 250 * time.Millisecond
 // Put stores a batch in a queue of the group. It waits for a master, unless the group is Gone, or is Down and the
 // sender can go elsewhere.
 func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bool) ([]*client.Result, error) {
-	p := b.waiting(batch)
+	retries := node.EvenIfUnknown
+	if batch.Timed {
+		retries = node.WhileNotStored
+	}
 	if b.Down() && (elsewhere || b.Gone()) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lastTryTime)
 		defer cancel()
-		p = b.failFast
+		retries = node.Never
 	}
-	_, results, err := b.put(ctx, p, queue, batch)
+	results, err := b.put(ctx, retries, queue, batch)
 	switch {
 	case err == nil || !b.Down() || Final(nil, err) || ofTopic(err):
 		return results, err
@@ -103,7 +107,7 @@ func OfQueue(err error) bool {
 // of a failure. The batches for one queue of from stay together, as the client may have chosen that by a key.
 func (c *Cluster) Divert(ctx context.Context, t Topic, from *Broker, queue int32, batch Batch) ([]*client.Result, error) {
 	t.Shares = slices.DeleteFunc(slices.Clone(t.Shares), func(s Share) bool { return s.Broker == from })
-	_, results, err := c.spread(ctx, t, uint32(max(queue, 0)), batch.Clone())
+	_, results, err := c.spread(ctx, t, uint32(max(queue, 0)), batch)
 	if err == nil && client.Stored(results[0].GetStatus()) {
 		c.diverted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/internal/node"
 )
 
 // avoidFor is how long a broker group that has failed a send gets none that another group can take.
@@ -41,6 +42,8 @@ type Options struct {
 	// CreateTopics and CreateGroups add unknown names to the tables; a topic gets Queues queues in each broker group.
 	CreateTopics, CreateGroups bool
 	Queues                     int32
+	// Traced says that spans are exported.
+	Traced bool
 
 	Log    *slog.Logger
 	Tracer trace.TracerProvider
@@ -50,15 +53,15 @@ type Options struct {
 // Broker is a broker group: a master, its slaves, and their config sync nodes.
 type Broker struct {
 	Name string
-	// Producer waits for a master, and stores a message at most once.
+	// Producer ends transactions and recalls messages.
 	Producer *client.Producer
 	// Coordinator receives and acknowledges for consumer groups.
 	Coordinator *coordinator.Client
 
 	storage   *client.Client
 	tables    *config.Client
-	resending *client.Producer // waits for a master, and sends again if the outcome is unknown
-	failFast  *client.Producer // fails at once without a master
+	appender  node.Appender
+	inProcess node.InProcessAppender
 	topics    cache[config.Topic]
 	groups    cache[config.Group]
 	started   sync.Map // the subscriptions for which AlignStart has nothing more to do
@@ -165,14 +168,17 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	if err != nil {
 		return nil, errors.Join(err, storage.Close(), tables.Close())
 	}
-	return &Broker{
+	b := &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
-		Producer:  storage.Producer(client.ProducerOptions{}),
-		resending: storage.Producer(client.ProducerOptions{Resend: true}),
-		failFast:  storage.Producer(client.ProducerOptions{RetryFor: -1}),
-		topics:    cache[config.Topic]{fetch: tables.Topics().Get, spawn: c.spawn},
-		groups:    cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
-	}, nil
+		Producer: storage.Producer(client.ProducerOptions{}),
+		appender: node.AppendOverGRPC(storage),
+		topics:   cache[config.Topic]{fetch: tables.Topics().Get, spawn: c.spawn},
+		groups:   cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
+	}
+	if !c.o.Traced { // the spans of a put are those of its calls
+		b.inProcess.Else, b.appender = b.appender, &b.inProcess
+	}
+	return b, nil
 }
 
 // Untraced returns a context whose calls begin no trace, here or in the services that answer them.

@@ -12,22 +12,22 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/node"
 )
 
 var errNotWritable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic has no writable queue")
 
-// routed is what Message.Routed points to, so that a send allocates nothing for it.
-var routed = true
-
 // Batch is messages that are stored together, in one queue.
 type Batch struct {
-	Messages []*client.Message
+	Messages []node.Message
+	// Turn keeps the batch behind earlier ones of its sender; nil: it has no order.
+	Turn *turn.Turn
 	// Key orders the messages with all others of that key; empty: no order.
 	Key string
 	// A Timed message that may be stored is not sent again: a recall would miss one copy. A Half message is, but only to
@@ -59,44 +59,34 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 		results, err := b.Put(ctx, queue, batch, false)
 		return b, results, err
 	}
-	turn := c.turns[xxhash.Sum64String(t.Name)%uint64(len(c.turns))].Add(1)
+	round := c.turns[xxhash.Sum64String(t.Name)%uint64(len(c.turns))].Add(1)
 	if len(t.Shares) == 1 {
-		b, queue := nth(t.Shares, int32(turn%uint32(queues(t.Shares))))
+		b, queue := nth(t.Shares, int32(round%uint32(queues(t.Shares))))
 		results, err := b.Put(ctx, queue, batch, false)
 		return b, results, err
 	}
-	return c.spread(ctx, t, turn, batch)
+	return c.spread(ctx, t, round, batch)
 }
 
 // spread tries the broker groups, the healthiest first. While none has a master it goes round, and waits at none,
 // unless all were Gone when the send came.
-func (c *Cluster) spread(ctx context.Context, t Topic, turn uint32, batch Batch) (*Broker, []*client.Result, error) {
+func (c *Cluster) spread(ctx context.Context, t Topic, round uint32, batch Batch) (*Broker, []*client.Result, error) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: 200 * time.Millisecond}
 	hopeless := !slices.ContainsFunc(t.Shares, func(s Share) bool { return s.targets > 0 && !s.Gone() })
 	for left := t.Shares; ; {
 		shares := usable(left)
-		b, queue := nth(shares, int32(turn%uint32(queues(shares))))
+		b, queue := nth(shares, int32(round%uint32(queues(shares))))
 		results, again, err := b.try(ctx, queue, batch, len(shares) > 1)
 		if !again {
 			return b, results, err
 		}
-		batch = batch.Clone()
 		left = slices.DeleteFunc(slices.Clone(left), func(s Share) bool { return s.Broker == b || !s.Up() })
 		if queues(left) > 0 {
 			c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
-		} else if left, turn = t.Shares, rand.Uint32(); err == nil || ofTopic(err) || hopeless || !pause.Wait(ctx) {
+		} else if left, round = t.Shares, rand.Uint32(); err == nil || ofTopic(err) || hopeless || !pause.Wait(ctx) {
 			return b, results, err
 		}
 	}
-}
-
-// Clone returns a batch for another put: a storage of this process that hangs may still read the messages.
-func (b Batch) Clone() Batch {
-	b.Messages = slices.Clone(b.Messages)
-	for i, m := range b.Messages {
-		b.Messages[i] = proto.CloneOf(m)
-	}
-	return b
 }
 
 // ofTopic reports whether a storage has refused the topic, which has just changed there.
@@ -141,7 +131,7 @@ func (b *Broker) try(
 		part, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
-	_, results, err = b.put(part, b.failFast, queue, batch)
+	results, err = b.put(part, node.Never, queue, batch)
 	stored := errors.Is(err, client.ErrOutcomeUnknown)
 	switch {
 	case ctx.Err() != nil || errdefs.ClassOf(err) == errdefs.InvalidArgument,
@@ -160,37 +150,24 @@ func (b *Broker) try(
 	return results, !stored || !batch.Timed && !batch.Half, err
 }
 
-func (b *Broker) waiting(batch Batch) *client.Producer {
-	if batch.Timed {
-		return b.Producer
-	}
-	return b.resending
-}
-
-// A storage learns of a new topic shortly after config sync: so often, a put that it refuses is tried again.
+// A storage may learn of a new topic after config sync, so a put that it refuses for that is tried again.
 const (
 	newTopicTries = 20
 	newTopicPause = 50 * time.Millisecond
 )
 
 func (b *Broker) put(
-	ctx context.Context, p *client.Producer, queue int32, batch Batch,
-) (_ *Broker, results []*client.Result, err error) {
-	for _, m := range batch.Messages {
-		m.QueueId, m.Routed = &queue, &routed
-	}
+	ctx context.Context, retries node.Retries, queue int32, batch Batch,
+) (results []*client.Result, err error) {
 	for range newTopicTries {
-		if len(batch.Messages) > 1 {
-			results, err = p.PutBatch(ctx, batch.Messages)
-		} else {
-			results = make([]*client.Result, 1)
-			results[0], err = p.Put(ctx, batch.Messages[0])
-		}
+		results, err = b.appender.Append(ctx, node.Put{
+			Messages: batch.Messages, Queue: queue, Retries: retries, Turn: batch.Turn,
+		})
 		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !backoff.Sleep(ctx, newTopicPause) {
 			break
 		}
 	}
-	return b, results, err
+	return results, err
 }
 
 // queues counts the queues that sends go to.

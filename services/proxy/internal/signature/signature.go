@@ -7,11 +7,11 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"hash"
-	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
 // ErrMalformed is a signature that cannot be read. It quotes nothing of it.
@@ -33,7 +33,7 @@ type Signed struct {
 
 	sum      [sha1.Size]byte
 	dateTime string
-	fields   map[string]string
+	header   *frame.Command // nil for a gRPC call
 	body     []byte
 }
 
@@ -75,13 +75,13 @@ func ParseHeader(authorization, dateTime string) (Signed, error) {
 }
 
 // ParseFields is ParseHeader for a classic request. The result refers to its arguments.
-func ParseFields(fields map[string]string, body []byte) (Signed, error) {
-	s := Signed{AccessKey: fields[accessKeyField], fields: fields, body: body}
+func ParseFields(header *frame.Command, body []byte) (Signed, error) {
+	s := Signed{AccessKey: header.Field(accessKeyField), header: header, body: body}
 	if s.AccessKey == "" {
 		return s, nil
 	}
 	var sum [sha1.Size + 1]byte // what the last four letters can hold
-	if text := fields[signatureField]; len(text) == base64.StdEncoding.EncodedLen(len(s.sum)) {
+	if text := header.Field(signatureField); len(text) == base64.StdEncoding.EncodedLen(len(s.sum)) {
 		if n, err := base64.StdEncoding.Decode(sum[:], []byte(text)); err == nil && n == len(s.sum) {
 			copy(s.sum[:], sum[:])
 			return s, nil
@@ -96,10 +96,10 @@ type Verifier struct{ idle atomic.Pointer[scratch] }
 
 // scratch is what one verification works with.
 type scratch struct {
-	keyed [2]keyedHash // for the secrets of a rotation
-	names []string
-	text  []byte
-	sum   [sha1.Size]byte
+	keyed  [2]keyedHash // for the secrets of a rotation
+	fields []frame.Field
+	text   []byte
+	sum    [sha1.Size]byte
 }
 
 type keyedHash struct {
@@ -125,7 +125,8 @@ func (v *Verifier) Verify(s *Signed, secrets [][]byte) (secret []byte) {
 			secret = secrets[i]
 		}
 	}
-	if clear(w.names); cap(w.text) <= maxKept && cap(w.names) <= maxKept/16 {
+	clear(w.fields)
+	if cap(w.text) <= maxKept && cap(w.fields) <= maxKept/32 {
 		v.idle.Store(w)
 	}
 	return secret
@@ -145,7 +146,7 @@ func (w *scratch) matches(s *Signed, mac hash.Hash) bool {
 		return true
 	}
 	for _, name := range unsigned {
-		if s.fields[name] != "" && w.signs(s, mac, name) {
+		if s.header != nil && s.header.Field(name) != "" && w.signs(s, mac, name) {
 			return true
 		}
 	}
@@ -153,15 +154,14 @@ func (w *scratch) matches(s *Signed, mac hash.Hash) bool {
 }
 
 func (w *scratch) signs(s *Signed, mac hash.Hash, without string) bool {
-	w.names, w.text = w.names[:0], append(w.text[:0], s.dateTime...)
-	for name := range s.fields {
-		if name != signatureField && (name != without || without == "") {
-			w.names = append(w.names, name)
-		}
+	w.fields, w.text = w.fields[:0], append(w.text[:0], s.dateTime...)
+	if s.header != nil {
+		w.fields = s.header.SortedFields(w.fields)
 	}
-	slices.Sort(w.names)
-	for _, name := range w.names {
-		w.text = append(w.text, s.fields[name]...)
+	for _, f := range w.fields {
+		if f.Name != signatureField && (f.Name != without || without == "") {
+			w.text = append(w.text, f.Value...)
+		}
 	}
 	mac.Reset()
 	mac.Write(w.text)

@@ -10,6 +10,8 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
 // HMAC-SHA1's example: this text with the secret "key".
@@ -92,7 +94,7 @@ func TestFieldsOfAllClients(t *testing.T) {
 		"21 bytes":           {exampleFields("Signature", exampleBase64[:27]+"A"), "the lazy dog", false, true},
 		"no Base64":          {exampleFields("Signature", "!"+exampleBase64[1:]), "the lazy dog", false, true},
 	} {
-		s, err := ParseFields(tc.fields, []byte(tc.body))
+		s, err := ParseFields(&frame.Command{Fields: tc.fields}, []byte(tc.body))
 		if signed := err == nil && v.Verify(&s, secrets("key")) != nil; signed != tc.signed || (err != nil) != tc.malformed {
 			t.Errorf("%s: signed %v, %v", name, signed, err)
 		}
@@ -102,7 +104,7 @@ func TestFieldsOfAllClients(t *testing.T) {
 // A Verifier that has seen one account must not accept its secret for the next.
 func TestBothSecretsOfARotationSign(t *testing.T) {
 	var v Verifier
-	s, _ := ParseFields(exampleFields(), []byte("the lazy dog"))
+	s, _ := ParseFields(&frame.Command{Fields: exampleFields()}, []byte("the lazy dog"))
 	for _, tc := range []struct {
 		secrets [][]byte
 		signed  bool
@@ -127,8 +129,9 @@ func TestBothSecretsOfARotationSign(t *testing.T) {
 func TestVerifyingAllocatesNothing(t *testing.T) {
 	var v Verifier
 	fields, body, known := exampleFields(), []byte("the lazy dog"), secrets("new", "key")
+	header := &frame.Command{Fields: fields}
 	if n := testing.AllocsPerRun(100, func() {
-		s, _ := ParseFields(fields, body)
+		s, _ := ParseFields(header, body)
 		v.Verify(&s, known)
 	}); n > 0 {
 		t.Errorf("%v allocations", n)
@@ -164,12 +167,12 @@ func FuzzFields(f *testing.F) {
 		right := sum("key", text+string(body))
 		fields := map[string]string{accessKeyField: "app", name: value, signatureField: base64.StdEncoding.EncodeToString(right)}
 		var v Verifier
-		if s, err := ParseFields(fields, body); err != nil || v.Verify(&s, secrets("key")) == nil {
+		if s, err := ParseFields(&frame.Command{Fields: fields}, body); err != nil || v.Verify(&s, secrets("key")) == nil {
 			t.Fatalf("the right signature is refused: %v", err)
 		}
 		fields = maps.Clone(fields)
 		fields[signatureField] = other
-		s, err := ParseFields(fields, body)
+		s, err := ParseFields(&frame.Command{Fields: fields}, body)
 		if err == nil && !bytes.Equal(s.sum[:], right) && v.Verify(&s, secrets("other")) != nil {
 			t.Fatal("a wrong signature is accepted")
 		}
@@ -186,7 +189,7 @@ func BenchmarkClassicSend(b *testing.B) {
 			var v Verifier
 			body, known := make([]byte, size), secrets("key")
 			for b.Loop() {
-				s, _ := ParseFields(fields, body)
+				s, _ := ParseFields(&frame.Command{Fields: fields}, body)
 				v.Verify(&s, known)
 			}
 		})

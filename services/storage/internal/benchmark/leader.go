@@ -108,7 +108,7 @@ func (p *process) fill(ctx context.Context, args *worker.Args, a *worker.Answer)
 		for j := range batch {
 			batch[j].QueueID = i % queues
 		}
-		if _, err := p.leader.store.PutBatch(ctx, batch, store.Wait{}); err != nil {
+		if _, err := p.leader.store.BeginBatch(ctx, batch, store.Wait{}); err != nil {
 			return err
 		}
 		messages += len(batch)

@@ -130,6 +130,14 @@ func resultOf(r *store.Result) *storagev1.PutResult {
 	return out
 }
 
+func resultsOf(rs []store.Result) []*storagev1.PutResult {
+	out := make([]*storagev1.PutResult, len(rs))
+	for i := range rs {
+		out[i] = resultOf(&rs[i])
+	}
+	return out
+}
+
 func setResult(out *storagev1.PutResult, r *store.Result) {
 	out.Status, out.Offset, out.Size = storagev1.PutStatus(r.Status), r.Offset, r.Size
 	out.QueueId, out.QueueOffset = r.QueueID, r.QueueOffset

@@ -26,7 +26,7 @@ type Store interface {
 	Prepare(topic string) func(context.Context)
 	Begin(ctx context.Context, m *store.Message, w store.Wait) (store.Pending, error)
 	Finish(ctx context.Context, p *store.Pending) (store.Result, error)
-	PutBatch(ctx context.Context, ms []store.Message, w store.Wait) ([]store.Result, error)
+	BeginBatch(ctx context.Context, ms []store.Message, w store.Wait) (store.Pending, error)
 	// SlaveTimeout is the longest wait for slaves of a put that asks for none.
 	SlaveTimeout() time.Duration
 	Reader
@@ -128,15 +128,15 @@ func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) 
 	if req.GetEarlyHeader() {
 		w.Early = earlyHeader{ctx}
 	}
-	rs, err := s.store.PutBatch(ctx, ms, w)
+	p, err := s.store.BeginBatch(ctx, ms, w)
+	if err == nil {
+		_, err = s.store.Finish(ctx, &p)
+	}
 	if err != nil {
 		return nil, err
 	}
-	resp := &storagev1.PutBatchResponse{Results: make([]*storagev1.PutResult, len(rs))}
-	for i := range rs {
-		resp.Results[i] = resultOf(&rs[i])
-	}
-	linkTrace(ctx, len(rs) == 1, resp.Results...)
+	resp := &storagev1.PutBatchResponse{Results: resultsOf(p.Batch)}
+	linkTrace(ctx, len(ms) == 1, resp.Results...)
 	return resp, nil
 }
 

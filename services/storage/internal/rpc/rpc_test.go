@@ -60,9 +60,9 @@ func (r *recorder) Finish(_ context.Context, p *store.Pending) (store.Result, er
 	return p.Result, nil
 }
 
-func (r *recorder) PutBatch(_ context.Context, ms []store.Message, _ store.Wait) ([]store.Result, error) {
+func (r *recorder) BeginBatch(_ context.Context, ms []store.Message, _ store.Wait) (store.Pending, error) {
 	r.begun = append(r.begun, ms...)
-	return make([]store.Result, len(ms)), nil
+	return store.Pending{Batch: make([]store.Result, len(ms))}, nil
 }
 
 func (r *recorder) Get(_ context.Context, g *store.Get) (store.GetResult, error) {

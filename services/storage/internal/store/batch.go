@@ -12,43 +12,39 @@ import (
 // MaxBatch is the largest number of messages in a batch.
 const MaxBatch = 4096
 
-// PutBatch appends messages of one topic and queue, all or none, side by side in one file, and waits for all of them as
-// one. Results are in the order of the messages; errors are as with Put, with the number of the message at fault.
-func (s *Store) PutBatch(ctx context.Context, ms []Message, w Wait) ([]Result, error) {
+// BeginBatch is Begin for messages of one topic and queue: it appends all or none, side by side in one file. Finish
+// waits for them as one, and completes Pending.Batch. An error names the number of the message at fault.
+func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (p Pending, err error) {
 	if err := s.checkBatch(ms); err != nil {
-		return nil, err
+		return Pending{}, err
 	}
-	sc := scratchPool.Get().(*scratch) //nolint:errcheck,forcetypeassert // the pool holds nothing else
+	sc := scratchPool.Get().(*scratch) //nolint:errcheck // the pool holds nothing else
 	defer putScratch(sc)
-	var p Pending
-	results, err := s.encodeBatch(ctx, ms, sc, &p)
-	if err != nil {
-		return nil, err
+	if p.Batch, err = s.encodeBatch(ctx, ms, sc, &p); err != nil {
+		return Pending{}, err
 	}
 	if err := s.plan(ctx, &p, w, ms[0].Properties); err != nil {
-		return nil, err
+		return Pending{}, err
 	}
 	if err := s.append(ctx, &p, &sc.batch, ms[0].Topic); err != nil {
-		return nil, err
+		return Pending{}, err
 	}
 	w.appended(&p)
-	r, err := s.Finish(ctx, &p)
-	if err != nil {
-		return nil, err
-	}
-	offset := r.Offset
-	for i := range results {
-		id := results[i].MessageID
-		results[i] = r
-		results[i].MessageID = id
-		if r.Offset < 0 {
-			continue
+	return p, nil
+}
+
+// completeBatch gives each message of a batch the result of the first, at its own place.
+func (p *Pending) completeBatch() {
+	offset := p.Offset
+	for i, own := range p.Batch {
+		r := &p.Batch[i]
+		*r = p.Result
+		r.MessageID = own.MessageID
+		if p.Offset >= 0 {
+			r.Offset, r.QueueOffset, r.Size = offset, p.QueueOffset+int64(i), own.Size
+			offset += int64(own.Size)
 		}
-		results[i].Offset, results[i].QueueOffset = offset, r.QueueOffset+int64(i)
-		results[i].Size = int32(len(sc.batch.Records[i])) //nolint:gosec // bounded by Limits
-		offset += int64(results[i].Size)
 	}
-	return results, nil
 }
 
 func (s *Store) checkBatch(ms []Message) error {
@@ -96,6 +92,7 @@ func (s *Store) encodeBatch(ctx context.Context, ms []Message, sc *scratch, p *P
 	from := 0
 	for i, end := range ends {
 		sc.batch.Records[i] = sc.rec[from:end:end]
+		results[i].Size = int32(end - from)
 		from = end
 	}
 	return results, nil

@@ -14,6 +14,7 @@ import (
 // (class DataLoss): after an error of another class the message is not stored.
 func (s *Store) Finish(ctx context.Context, p *Pending) (Result, error) {
 	err := s.finish(ctx, p)
+	p.completeBatch()
 	return p.Result, err
 }
 

@@ -84,6 +84,8 @@ type Result struct {
 // Pending is a message that is in the log and whose result is not known yet.
 type Pending struct {
 	Result
+	// Batch has the result of each message after BeginBatch and Finish.
+	Batch []Result
 
 	next int64 // end of what must be flushed and acked, bytes
 	acks int

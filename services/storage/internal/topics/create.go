@@ -68,6 +68,9 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 		return err
 	}
 	if !v.o.AutoCreate {
+		if v.justCreated(ctx, topic) {
+			return nil
+		}
 		return ErrNotFound.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`; or set autoCreateTopicEnable", topic)
 	}
 	bound, cancel := context.WithTimeout(ctx, v.o.CreateTimeout)
@@ -104,10 +107,7 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 func (v *View) checkCreator(ctx context.Context, topic string) (exists bool, err error) {
 	who := authz.From(ctx)
 	if !who.May(rights.Create, rights.Topic(topic)) {
-		conn, err := v.conns.Get(v.o.Address)
-		if err == nil {
-			_, err = configsyncv1.NewTopicServiceClient(conn).GetTopic(ctx, &configsyncv1.GetTopicRequest{Name: topic})
-		}
+		err := v.inTable(ctx, topic)
 		if err == nil {
 			return true, v.await(ctx, topic, nil)
 		}
@@ -116,6 +116,23 @@ func (v *View) checkCreator(ctx context.Context, topic string) (exists bool, err
 		}
 	}
 	return false, who.Check(rights.Create, rights.Topic(topic))
+}
+
+// inTable returns nil if the local configsync has the topic, which the view may not have yet.
+func (v *View) inTable(ctx context.Context, topic string) error {
+	conn, err := v.conns.Get(v.o.Address)
+	if err == nil {
+		_, err = configsyncv1.NewTopicServiceClient(conn).GetTopic(ctx, &configsyncv1.GetTopicRequest{Name: topic})
+	}
+	return err
+}
+
+// justCreated reports whether a topic is in the table after all, and has then waited for the view: a program that has
+// created a topic may put to it at once.
+func (v *View) justCreated(ctx context.Context, topic string) bool {
+	ctx, cancel := context.WithTimeout(ctx, v.o.CreateTimeout)
+	defer cancel()
+	return v.State().Current && v.inTable(ctx, topic) == nil && v.await(ctx, topic, nil) == nil
 }
 
 // Prepare returns what creates a topic that WriteQueues would create, before anybody waits for it; nil: there is nothing to do.

@@ -74,6 +74,18 @@ func TestCreateIsForTheMaster(t *testing.T) {
 	})
 }
 
+// A program that has created a topic may put to it at once, also where puts create none.
+func TestAPutWaitsForATopicThatWasJustCreated(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t, true, func(o *topics.Options) { o.AutoCreate = false })
+		r.fake.OnGet = func(name string) error {
+			time.AfterFunc(time.Millisecond, func() { r.fake.Set(topic(name, 7, 7, 6)) })
+			return nil
+		}
+		r.wantQueues("new", 7)
+	})
+}
+
 // TestCreatesAreBounded: more topics at once than there is room for are refused, and cost the configsync nothing.
 func TestCreatesAreBounded(t *testing.T) {
 	bubble(t, func(t *testing.T) {

@@ -14,7 +14,8 @@
 //	                    Where the storage chooses the queue, it takes one that is both
 //	in its grace time   a put that follows a route also gets the write queues from before the last change (GraceQueue)
 //	not in the table    a put has it created with the default queue count through TopicService, on the configsync that leads, and
-//	                    waits until the view has it (AutoCreate), or is refused with ErrNotFound; a get is not judged, as what was
+//	                    waits until the view has it (AutoCreate), or is refused with ErrNotFound unless the configsync has just
+//	                    got it; a get is not judged, as what was
 //	                    put before a topic was deleted stays readable
 //	no table yet        config/topics.json in the storage's folder counts (Saved): queues of puts, and permissions. Every other legal
 //	                    topic has the default queue count, and everybody may write and read: a storage starts and works without

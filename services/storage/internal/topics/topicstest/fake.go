@@ -27,6 +27,9 @@ type Fake struct {
 	configsyncv1.UnimplementedConfigSyncServiceServer
 	configsyncv1.UnimplementedTopicServiceServer
 
+	// OnGet answers GetTopic; nil: there is no such topic. It is set before the first call.
+	OnGet func(name string) error
+
 	mu      sync.Mutex
 	table   map[string]chunk.Topic
 	version chunk.Version
@@ -296,4 +299,12 @@ func (f *Fake) transfer(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 		}
 	}
 	return d, f.changed
+}
+
+// GetTopic implements TopicService.
+func (f *Fake) GetTopic(_ context.Context, req *configsyncv1.GetTopicRequest) (*configsyncv1.GetTopicResponse, error) {
+	if f.OnGet == nil {
+		return nil, errdefs.New(errdefs.NotFound, "ENTRY_NOT_FOUND", "there is no such entry")
+	}
+	return &configsyncv1.GetTopicResponse{}, f.OnGet(req.GetName())
 }

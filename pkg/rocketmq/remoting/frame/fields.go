@@ -1,0 +1,81 @@
+package frame
+
+import (
+	"slices"
+	"strings"
+)
+
+// Field is an extension field of a header.
+type Field struct{ Name, Value string }
+
+// usualFields is room for the fields of a send or a pull.
+const usualFields = 16
+
+// Field returns the value of a field in Fields or in List, or "".
+func (c *Command) Field(name string) string {
+	for i := range c.List {
+		if c.List[i].Name == name {
+			return c.List[i].Value
+		}
+	}
+	return c.Fields[name]
+}
+
+// SortedFields returns Fields and List together, sorted by name, in the memory of room if that is enough.
+func (c *Command) SortedFields(room []Field) []Field {
+	all := append(room[:0], c.List...)
+	for name, value := range c.Fields {
+		all = append(all, Field{name, value})
+	}
+	slices.SortFunc(all, func(a, b Field) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+// Parser reads one header after the other with the same memory. The zero value is ready.
+type Parser struct {
+	text []byte // names and values in turn
+	ends []int  // of each of them in text
+}
+
+// Parse reads a header into c, except for its fields, which Map or List then returns.
+func (p *Parser) Parse(e Encoding, header []byte, c *Command) error {
+	p.reset()
+	if e == Binary {
+		return p.parseBinary(header, c)
+	}
+	return p.parseJSON(header, c)
+}
+
+func (p *Parser) reset() { p.text, p.ends = p.text[:0], p.ends[:0] }
+
+func (p *Parser) add(nameOrValue []byte) {
+	p.text = append(p.text, nameOrValue...)
+	p.ends = append(p.ends, len(p.text))
+}
+
+// Map returns the fields of the last header, or nil for none. Of a repeated name the last value counts.
+func (p *Parser) Map() map[string]string {
+	if len(p.ends) == 0 {
+		return nil
+	}
+	fields := make(map[string]string, min(len(p.ends)/2, 4*usualFields))
+	for i, at := 0, 0; i < len(p.ends); i, at = i+2, p.ends[i+1] {
+		fields[string(p.text[at:p.ends[i]])] = string(p.text[p.ends[i]:p.ends[i+1]])
+	}
+	return fields
+}
+
+// List is Map without a map. It is for small headers: its time grows with the square of their fields, and all its
+// strings share one allocation.
+func (p *Parser) List() []Field {
+	text, list := string(p.text), make([]Field, 0, len(p.ends)/2)
+	for i, at := 0, 0; i < len(p.ends); i, at = i+2, p.ends[i+1] {
+		f := Field{text[at:p.ends[i]], text[p.ends[i]:p.ends[i+1]]}
+		if earlier := slices.IndexFunc(list, func(other Field) bool { return other.Name == f.Name }); earlier >= 0 {
+			list[earlier] = f
+		} else {
+			list = append(list, f)
+		}
+	}
+	return list
+}

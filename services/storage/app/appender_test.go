@@ -1,0 +1,275 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	groupnode "github.com/tandemlog/tandem/services/internal/node"
+)
+
+// countingAppender counts the puts that go over gRPC.
+type countingAppender struct {
+	groupnode.Appender
+	puts atomic.Int64
+}
+
+func (c *countingAppender) Append(ctx context.Context, p groupnode.Put) ([]*client.Result, error) {
+	c.puts.Add(1)
+	return c.Appender.Append(ctx, p)
+}
+
+// appenderRig is one of the two implementations of Appender, before a broker group.
+type appenderRig struct {
+	groupnode.Appender
+	t         *testing.T
+	inProcess *groupnode.InProcessAppender // nil: the other implementation
+	overGRPC  *countingAppender
+}
+
+// withBothAppenders runs a test against each implementation. start starts nodes, the first in the appender's process.
+func withBothAppenders(t *testing.T, test func(t *testing.T, start func(nodes ...*node) *appenderRig)) {
+	t.Parallel()
+	for name, inProcess := range map[string]bool{"in the process": true, "over gRPC": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, func(nodes ...*node) *appenderRig {
+				var addresses []string
+				nodes[0].inBroker = inProcess
+				for _, n := range nodes {
+					addresses = append(addresses, n.start().cfg.Listen)
+				}
+				nodes[0].awaitWritable().awaitSlaves(int32(len(nodes) - 1))
+				c, err := client.Dial(t.Context(), client.Options{Addresses: addresses})
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { _ = c.Close() })
+				r := &appenderRig{t: t, overGRPC: &countingAppender{Appender: groupnode.AppendOverGRPC(c)}}
+				r.Appender = r.overGRPC
+				if inProcess {
+					r.inProcess = &groupnode.InProcessAppender{Else: r.overGRPC}
+					r.inProcess.SetMaster(addresses[0])
+					r.Appender = r.inProcess
+				}
+				return r
+			})
+		})
+	}
+}
+
+const appendedTopic = "appended"
+
+func putOf(bodies ...string) (p groupnode.Put) {
+	for _, body := range bodies {
+		p.Messages = append(p.Messages, groupnode.Message{Topic: appendedTopic, Body: []byte(body)})
+	}
+	return p
+}
+
+func (r *appenderRig) mustAppend(p groupnode.Put) []*client.Result {
+	r.t.Helper()
+	ctx, cancel := context.WithTimeout(r.t.Context(), testkit.Patience)
+	defer cancel()
+	results, err := r.Append(ctx, p)
+	if err != nil || len(results) != len(p.Messages) || results[0].GetStatus() != client.StatusOK {
+		r.t.Fatalf("%v, %v", results, err)
+	}
+	return results
+}
+
+// wantNoCalls fails the test if the implementation in the process has used gRPC.
+func (r *appenderRig) wantNoCalls() {
+	r.t.Helper()
+	if n := r.overGRPC.puts.Load(); r.inProcess != nil && n > 0 {
+		r.t.Errorf("%d puts went over gRPC", n)
+	}
+}
+
+func TestAnAppenderStoresAllOfAMessage(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		g := group(t, syncMaster, 1)
+		r := start(g...)
+		props := map[string]string{"TAGS": "a", "KEYS": "k l", "UNIQ_KEY": "id", "größe": "1"}
+		one := r.mustAppend(groupnode.Put{Messages: []groupnode.Message{{
+			Topic: appendedTopic, Flag: 7, SysFlag: 1, ReconsumeTimes: 3, BornTimestamp: 1234, Body: []byte("one"),
+			BornHost: netip.MustParseAddrPort("[2001:db8::1]:7"), Properties: groupnode.EncodeProperties(props),
+		}}})[0]
+		batch := r.mustAppend(putOf("two", "three"))
+		g[1].awaitQueued(appendedTopic, 3)
+		stored := g[1].queued(appendedTopic)
+		for i, result := range append([]*client.Result{one}, batch...) {
+			m := stored[i]
+			if result.GetOffset() != m.GetOffset() || result.GetSize() != m.GetSize() || result.GetAckedSlaves() != 1 ||
+				result.GetQueueOffset() != int64(i) || result.GetMessageId() != m.GetMessage().GetProperties()["UNIQ_KEY"] {
+				t.Errorf("the result %v is for %v", result, m)
+			}
+		}
+		m := stored[0].GetMessage()
+		if !maps.Equal(m.GetProperties(), props) || m.GetFlag() != 7 || m.GetSysFlag()&1 == 0 ||
+			m.GetBornTimestamp() != 1234 || stored[0].GetBornHost() != "[2001:db8::1]:7" || stored[0].GetReconsumeTimes() != 3 {
+			t.Errorf("stored as %v", stored[0])
+		}
+		g[1].wantBodies(appendedTopic, "one", "two", "three")
+		r.wantNoCalls()
+	})
+}
+
+func TestAnAppenderNamesWhatItRefuses(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		n := alone(t)
+		r, beyond := start(n), putOf("x")
+		beyond.Queue = 1000
+		for field, p := range map[string]groupnode.Put{
+			"message.queue_id": beyond, "message.body": putOf(strings.Repeat("x", int(n.cfg.MaxMessageSize)+1)),
+		} {
+			_, err := r.Append(t.Context(), p)
+			if e := errdefs.As(err); e == nil || e.Class != errdefs.InvalidArgument || e.Field != field {
+				t.Errorf("%s: %v", field, err)
+			}
+		}
+		if end := n.end64(); end != 0 {
+			t.Errorf("the log has %d bytes", end)
+		}
+	})
+}
+
+// Every seventh put is refused, which the puts behind it must not pass or overtake.
+func TestAnAppenderKeepsTheTurns(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		g := group(t, syncMaster, 1)
+		r := start(g...)
+		var lines turn.Lines
+		var all sync.WaitGroup
+		var want []string
+		for i := range 30 {
+			p, refused := putOf(fmt.Sprint(i)), i%7 == 6
+			p.Turn = new(turn.Turn)
+			lines.Take(turn.Queue{}, p.Turn)
+			if refused {
+				p.Queue = 1000
+			} else {
+				want = append(want, fmt.Sprint(i))
+			}
+			all.Go(func() {
+				defer p.Turn.End()
+				if _, err := r.Append(t.Context(), p); refused != (errdefs.ClassOf(err) == errdefs.InvalidArgument) {
+					t.Errorf("put %d: %v", i, err)
+				}
+			})
+		}
+		all.Wait()
+		g[0].awaitQueued(appendedTopic, len(want))
+		g[0].wantBodies(appendedTopic, want...)
+	})
+}
+
+func TestAnAppenderFollowsTheMaster(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		g := group(t, syncMaster, 1)
+		r := start(g...)
+		r.mustAppend(putOf("old"))
+		if _, err := g[1].promote(false); err != nil {
+			t.Fatal(err)
+		}
+		g[1].awaitSlaves(1)
+		r.mustAppend(putOf("new")) // before SetMaster
+		g[1].awaitQueued(appendedTopic, 2)
+		g[1].wantBodies(appendedTopic, "old", "new")
+	})
+}
+
+func hangInTheLog(t *testing.T, disk *memfs.FS) *testkit.Hang {
+	return testkit.HangOn(t, disk, func(op memfs.Op) bool {
+		return op.Kind == memfs.KindWritev && strings.Contains(op.Name, "commitlog")
+	})
+}
+
+func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		n := alone(t, func(c *Config) { c.FlushDiskType = syncFlush }) // appends are writes then, not stores to a map
+		disk := n.inMemory()
+		r := start(n)
+		r.mustAppend(putOf("before"))
+		hang := hangInTheLog(t, disk)
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() {
+			p := putOf("hung")
+			p.Retries = groupnode.EvenIfUnknown
+			_, err := r.Append(ctx, p)
+			ended <- err
+		}()
+		hang.Await()
+		cancel()
+		hang.Meanwhile("the end of the put", func() error {
+			if err := <-ended; !errors.Is(err, client.ErrOutcomeUnknown) {
+				t.Errorf("the put ends with %v", err)
+			}
+			return nil
+		})
+		hang.End()
+		r.mustAppend(putOf("after"))
+		n.awaitQueued(appendedTopic, 3)
+		n.wantBodies(appendedTopic, "before", "hung", "after")
+		r.wantNoCalls()
+	})
+}
+
+// A put that waits behind a hung one is not stored later, and neither waits when another master is found.
+func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
+	t.Parallel()
+	hung, other := alone(t, func(c *Config) { c.FlushDiskType = syncFlush }), alone(t).start().awaitWritable()
+	disk := hung.inMemory()
+	hung.inBroker = true
+	hung.start().awaitWritable()
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{other.cfg.Listen}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	a := &groupnode.InProcessAppender{Else: groupnode.AppendOverGRPC(c)}
+	a.SetMaster(hung.cfg.Listen)
+	r := &appenderRig{Appender: a, t: t}
+	r.mustAppend(putOf("before"))
+
+	hang, first := hangInTheLog(t, disk), make(chan error)
+	go func() {
+		_, err := a.Append(t.Context(), putOf("hung"))
+		first <- err
+	}()
+	hang.Await()
+	hang.Meanwhile("the puts", func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		if _, err := a.Append(ctx, putOf("late")); errdefs.ClassOf(err) != errdefs.DeadlineExceeded ||
+			errors.Is(err, client.ErrOutcomeUnknown) {
+			t.Errorf("the put behind it ends with %v", err)
+		}
+		a.SetMaster(other.cfg.Listen)
+		if err := <-first; !errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, groupnode.ErrReplaced) {
+			t.Errorf("the hung put ends with %v", err)
+		}
+		_, err := a.Append(t.Context(), putOf("elsewhere"))
+		return err
+	})
+	hang.End()
+	a.SetMaster(hung.cfg.Listen)
+	r.mustAppend(putOf("after"))
+	hung.awaitQueued(appendedTopic, 3)
+	hung.wantBodies(appendedTopic, "before", "hung", "after")
+	other.awaitQueued(appendedTopic, 1)
+	other.wantBodies(appendedTopic, "elsewhere")
+}

@@ -1,0 +1,134 @@
+package rpc
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+// A disk that hangs holds the goroutine that writes to it. So callers do not write: they queue their puts for the one
+// goroutine of RunAppends, and can leave at any time. The queue also keeps the order of arrival, and the puts that
+// gather in it reach the log together, so that they share a wake-up of replication.
+
+// maxQueuedPuts bounds that queue. A further put is not taken.
+const maxQueuedPuts = 4096
+
+// queuedPut is a put on its way to the log.
+type queuedPut struct {
+	node.Put
+	ctx context.Context //nolint:containedctx // of the caller, who waits
+	// claimed is set by whoever comes first: RunAppends, which then appends, or the caller, who leaves.
+	claimed  atomic.Bool
+	appended chan error // capacity 1
+	pending  store.Pending
+}
+
+var queuedPuts = sync.Pool{New: func() any { return &queuedPut{appended: make(chan error, 1)} }}
+
+// Append implements node.Storage.
+func (s *InProcess) Append(ctx context.Context, p node.Put, replaced <-chan struct{}) ([]*storagev1.PutResult, error) {
+	// The creation of a topic would hold up the queue.
+	if s.Service.store.Prepare(p.Messages[0].Topic) != nil || p.Turn.Await(ctx, s) != nil {
+		return nil, node.ErrNotStored
+	}
+	q := queuedPuts.Get().(*queuedPut) //nolint:errcheck // the pool holds nothing else
+	q.Put, q.ctx = p, ctx
+	select {
+	case s.puts <- q:
+	default:
+		return nil, node.ErrNotStored
+	}
+	p.Turn.Queued(s)
+	if err := q.await(replaced); err != nil {
+		return nil, err
+	}
+	results, err := s.finish(ctx, &q.pending)
+	*q = queuedPut{appended: q.appended}
+	queuedPuts.Put(q)
+	return results, err
+}
+
+// await waits until the put is in the log, or the store has given it a status.
+func (q *queuedPut) await(replaced <-chan struct{}) (err error) {
+	select {
+	case err = <-q.appended:
+		return err
+	case <-q.ctx.Done():
+		err = q.ctx.Err()
+	case <-replaced:
+		err = node.ErrReplaced
+	}
+	if q.claimed.CompareAndSwap(false, true) {
+		return node.ErrNotStored
+	}
+	return err
+}
+
+// finish waits for the flush and the slaves.
+func (s *InProcess) finish(ctx context.Context, p *store.Pending) ([]*storagev1.PutResult, error) {
+	first, err := s.Service.store.Finish(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if p.Batch != nil {
+		return resultsOf(p.Batch), nil
+	}
+	one := new(struct { // a single allocation
+		list   [1]*storagev1.PutResult
+		result storagev1.PutResult
+	})
+	one.list[0] = &one.result
+	setResult(&one.result, &first)
+	return one.list[:], nil
+}
+
+// RunAppends writes the queued puts to the log until ctx ends.
+func (s *InProcess) RunAppends(ctx context.Context) error {
+	for m := new(store.Message); ; {
+		select {
+		case q := <-s.puts:
+			if q.claimed.CompareAndSwap(false, true) {
+				q.appended <- s.begin(q, m)
+				*m = store.Message{}
+			}
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// begin appends a put. m is memory for its message.
+func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
+	if !q.Turn.IsNext() { // the put before it was refused
+		return node.ErrNotStored
+	}
+	if w := (store.Wait{Acks: -1}); len(q.Messages) == 1 {
+		*m = storeMessage(&q.Messages[0], q.Queue)
+		q.pending, err = s.Service.store.Begin(q.ctx, m, w)
+	} else {
+		batch := make([]store.Message, len(q.Messages))
+		for i := range batch {
+			batch[i] = storeMessage(&q.Messages[i], q.Queue)
+		}
+		q.pending, err = s.Service.store.BeginBatch(q.ctx, batch, w)
+	}
+	if err != nil && errdefs.ClassOf(err) != errdefs.DataLoss { // a log that has failed may hold a part
+		return node.ErrNotStored
+	}
+	if q.pending.Status == store.PutOK {
+		q.Turn.Appended()
+	}
+	return err
+}
+
+func storeMessage(m *node.Message, queue int32) store.Message {
+	return store.Message{
+		Topic: m.Topic, QueueID: queue, Routed: true, Flag: m.Flag, SysFlag: m.SysFlag, BornTimestamp: m.BornTimestamp,
+		BornHost: m.BornHost, ReconsumeTimes: m.ReconsumeTimes, Body: m.Body, Properties: m.Properties,
+	}
+}
