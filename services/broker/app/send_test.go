@@ -77,7 +77,7 @@ func TestSendsOfAConnectionAreStoredInTheirOrder(t *testing.T) {
 
 // It counts for the whole process, so it does not run in parallel.
 func TestAllocationsOfAClassicSend(t *testing.T) {
-	const most = 24
+	const most = 22
 	r := startReadRig(t, true)
 	r.awaitMasterFound(t)
 	c, request := r.pullClient(), sendFrame(0)

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"google.golang.org/grpc/status"
@@ -10,22 +12,25 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Errors of Storage.Append.
 var (
 	// ErrNotStored says that the storage has not taken a put. The same put over gRPC says why, or finds the master.
 	ErrNotStored = errors.New("the storage of this process has not taken the put")
-	// ErrReplaced ends the wait for a disk that hangs with a put.
+	// ErrReplaced says that another master was found while the storage had a put.
 	ErrReplaced = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable,
-		grpcx.UnreachableText+"the node's disk does not answer, and another node is master")
+		grpcx.UnreachableText+"the node has not confirmed the put, and another node is master")
 )
 
 // InProcessAppender hands puts to the storage of this process while that is the master, and else to another Appender.
 type InProcessAppender struct {
 	// Else takes what the storage of this process does not.
-	Else   Appender
-	master atomic.Pointer[foundMaster]
+	Else Appender
+	// Refusal returns why a node must not be used, as it belongs to another broker group, or nil.
+	Refusal func(addr string) error
+	master  atomic.Pointer[foundMaster]
 }
 
 type foundMaster struct {
@@ -48,27 +53,39 @@ func (a *InProcessAppender) SetMaster(addr string) {
 // Append implements Appender.
 func (a *InProcessAppender) Append(ctx context.Context, p Put) ([]*client.Result, error) {
 	master := a.master.Load()
-	if master == nil {
-		return a.Else.Append(ctx, p)
-	}
-	local := storageAt(master.addr)
-	if local == nil {
+	local := a.storageOf(master)
+	if local == nil || p.Retries == EvenIfUnknown && slices.ContainsFunc(p.Messages, lacksID) {
 		return a.Else.Append(ctx, p)
 	}
 	results, err := local.Append(ctx, p, master.replaced)
-	switch {
-	case err == nil:
+	if err == nil && (p.Retries != EvenIfUnknown || results[0].GetStatus() == client.StatusOK || a.master.Load() == master) {
 		return results, nil
+	}
+	p.Turn.Repeat()
+	switch {
 	case errors.Is(err, ErrNotStored):
-		p.Turn.Repeat()
 		return a.Else.Append(ctx, p)
 	case ctx.Err() != nil:
 		err = grpcx.FromStatus(status.FromContextError(ctx.Err()).Err())
-	case p.Retries == EvenIfUnknown:
-		p.Turn.Repeat()
-		if again, failure := a.Else.Append(ctx, p); failure == nil && client.Stored(again[0].GetStatus()) {
+	case p.Retries == EvenIfUnknown: // also what a replaced master has stored and not confirmed
+		again, failure := a.Else.Append(ctx, p)
+		if failure == nil && client.Stored(again[0].GetStatus()) {
 			return again, nil
 		}
 	}
-	return nil, client.ErrOutcomeUnknown.Wrap(err)
+	return nil, client.ErrOutcomeUnknown.Wrap(cmp.Or(err, error(ErrReplaced)))
+}
+
+// storageOf returns the master if it is in this process and may be used, else nil.
+func (a *InProcessAppender) storageOf(master *foundMaster) Storage {
+	if master == nil || a.Refusal(master.addr) != nil {
+		return nil
+	}
+	return storageAt(master.addr)
+}
+
+// lacksID reports whether each storage would give the message an id of its own. pkg/client gives all copies the same.
+func lacksID(m Message) bool {
+	_, has := record.FindProperty(m.Properties, record.PropertyUniqueKey)
+	return !has
 }

@@ -10,7 +10,7 @@ import (
 // Storage is what a storage offers to the proxy of its process.
 type Storage interface {
 	// Append is one try of Appender.Append. It fails with ErrNotStored, or else the outcome is unknown. It stops waiting
-	// for the disk when replaced is closed.
+	// for the append when replaced is closed.
 	Append(ctx context.Context, p Put, replaced <-chan struct{}) ([]*client.Result, error)
 }
 

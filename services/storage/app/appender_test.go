@@ -37,6 +37,7 @@ type appenderRig struct {
 	t         *testing.T
 	inProcess *groupnode.InProcessAppender // nil: the other implementation
 	overGRPC  *countingAppender
+	refusal   error // of the node in the process
 }
 
 // withBothAppenders runs a test against each implementation. start starts nodes, the first in the appender's process.
@@ -60,7 +61,7 @@ func withBothAppenders(t *testing.T, test func(t *testing.T, start func(nodes ..
 				r := &appenderRig{t: t, overGRPC: &countingAppender{Appender: groupnode.AppendOverGRPC(c)}}
 				r.Appender = r.overGRPC
 				if inProcess {
-					r.inProcess = &groupnode.InProcessAppender{Else: r.overGRPC}
+					r.inProcess = &groupnode.InProcessAppender{Else: r.overGRPC, Refusal: func(string) error { return r.refusal }}
 					r.inProcess.SetMaster(addresses[0])
 					r.Appender = r.inProcess
 				}
@@ -191,6 +192,20 @@ func TestAnAppenderFollowsTheMaster(t *testing.T) {
 	})
 }
 
+// Over gRPC the roster refuses a node of another broker group, and copies of a message get the same id.
+func TestAnAppenderLeavesTheRestToGRPC(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		r, withoutID := start(alone(t)), putOf("x")
+		withoutID.Retries = groupnode.EvenIfUnknown
+		r.mustAppend(withoutID)
+		r.refusal = errors.New("it belongs to another broker group")
+		r.mustAppend(putOf("y"))
+		if n := r.overGRPC.puts.Load(); n != 2 {
+			t.Errorf("%d of 2 puts went over gRPC", n)
+		}
+	})
+}
+
 func hangInTheLog(t *testing.T, disk *memfs.FS) *testkit.Hang {
 	return testkit.HangOn(t, disk, func(op memfs.Op) bool {
 		return op.Kind == memfs.KindWritev && strings.Contains(op.Name, "commitlog")
@@ -208,7 +223,7 @@ func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
 		ended := make(chan error)
 		go func() {
 			p := putOf("hung")
-			p.Retries = groupnode.EvenIfUnknown
+			p.Retries, p.Messages[0].Properties = groupnode.EvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
 			_, err := r.Append(ctx, p)
 			ended <- err
 		}()
@@ -240,7 +255,7 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	a := &groupnode.InProcessAppender{Else: groupnode.AppendOverGRPC(c)}
+	a := &groupnode.InProcessAppender{Else: groupnode.AppendOverGRPC(c), Refusal: func(string) error { return nil }}
 	a.SetMaster(hung.cfg.Listen)
 	r := &appenderRig{Appender: a, t: t}
 	r.mustAppend(putOf("before"))

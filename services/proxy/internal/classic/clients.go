@@ -209,9 +209,8 @@ func (l *link) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
 // reply passes the reply to a request on to the client that waits for it.
 func (s *Server) reply(ctx context.Context, r *request) (answer, error) {
 	n, now := r.sendNames(), itoa(time.Now().UnixMilli())
-	props, err := parseProperties(r.Fields[n.properties])
-	r.fail(err)
-	replyTo := node.DecodeProperties(props)[propReplyTo]
+	r.fail(checkProperties(r.Fields[n.properties]))
+	replyTo := node.DecodeProperties([]byte(r.Fields[n.properties]))[propReplyTo]
 	if checkClientID(replyTo) != nil {
 		r.fail(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
 	}

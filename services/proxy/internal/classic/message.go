@@ -40,11 +40,18 @@ const (
 // fewProperties is how many are checked for a repeated name without a map.
 const fewProperties = 16
 
+func checkProperties(text string) error {
+	if len(text) > record.MaxProperties || !utf8.ValidString(text) {
+		return errdefs.Invalid("properties", "are no UTF-8, or longer than %d bytes", record.MaxProperties)
+	}
+	return nil
+}
+
 // parseProperties leaves out what only the storage may set, and what would make a put slower without changing it. Of a
 // repeated name the last value counts.
 func parseProperties(text string) ([]byte, error) {
-	if len(text) > record.MaxProperties || !utf8.ValidString(text) {
-		return nil, errdefs.Invalid("properties", "are no UTF-8, or longer than %d bytes", record.MaxProperties)
+	if err := checkProperties(text); err != nil {
+		return nil, err
 	}
 	props, names, mayRepeat := make([]byte, 0, len(text)+1), make([]string, 0, fewProperties), false
 	for pair := range strings.SplitSeq(text, "\x02") {

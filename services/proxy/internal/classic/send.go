@@ -74,7 +74,8 @@ func (r *request) messages() (messages []node.Message) {
 		messages[0].Properties, err = parseProperties(r.Field(n.properties))
 	}
 	r.fail(err)
-	topic, sysFlag, born := r.topic(n.topic), r.int32(n.sysFlag)&bodyFlags, max(0, r.optional(n.born, 0))
+	topic := strings.Clone(r.topic(n.topic)) // tables keep the name, and must not keep the whole header
+	sysFlag, born := r.int32(n.sysFlag)&bodyFlags, max(0, r.optional(n.born, 0))
 	attempts := int32(min(max(r.optional(n.attempts, 0), 0), 1<<30))
 	for i := range messages {
 		m := &messages[i]

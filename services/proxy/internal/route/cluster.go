@@ -176,7 +176,8 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		groups:   cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
 	if !c.o.Traced { // the spans of a put are those of its calls
-		b.inProcess.Else, b.appender = b.appender, &b.inProcess
+		b.inProcess.Else, b.inProcess.Refusal = b.appender, r.Refusal
+		b.appender = &b.inProcess
 	}
 	return b, nil
 }

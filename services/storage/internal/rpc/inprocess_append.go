@@ -32,8 +32,7 @@ var queuedPuts = sync.Pool{New: func() any { return &queuedPut{appended: make(ch
 
 // Append implements node.Storage.
 func (s *InProcess) Append(ctx context.Context, p node.Put, replaced <-chan struct{}) ([]*storagev1.PutResult, error) {
-	// The creation of a topic would hold up the queue.
-	if s.Service.store.Prepare(p.Messages[0].Topic) != nil || p.Turn.Await(ctx, s) != nil {
+	if p.Turn.Await(ctx, s) != nil {
 		return nil, node.ErrNotStored
 	}
 	q := queuedPuts.Get().(*queuedPut) //nolint:errcheck // the pool holds nothing else
@@ -64,7 +63,12 @@ func (q *queuedPut) await(replaced <-chan struct{}) (err error) {
 		err = node.ErrReplaced
 	}
 	if q.claimed.CompareAndSwap(false, true) {
+		q.Put, q.ctx = node.Put{}, nil // the queue of a hung disk must not keep the bodies
 		return node.ErrNotStored
+	}
+	select {
+	case err = <-q.appended:
+	default:
 	}
 	return err
 }
@@ -104,7 +108,13 @@ func (s *InProcess) RunAppends(ctx context.Context) error {
 
 // begin appends a put. m is memory for its message.
 func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
-	if !q.Turn.IsNext() { // the put before it was refused
+	defer func() {
+		if p := recover(); p != nil {
+			err = errdefs.Newf(errdefs.Internal, "PANIC", "the put failed inside the storage: %v", p)
+		}
+	}()
+	// The put before it may have been refused. An unknown topic would hold up the queue while it is looked for.
+	if !q.Turn.IsNext() || s.Service.store.Prepare(q.Messages[0].Topic) != nil {
 		return node.ErrNotStored
 	}
 	if w := (store.Wait{Acks: -1}); len(q.Messages) == 1 {

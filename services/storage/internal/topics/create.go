@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -68,7 +69,7 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 		return err
 	}
 	if !v.o.AutoCreate {
-		if v.justCreated(ctx, topic) {
+		if wait && v.justCreated(ctx, topic) {
 			return nil
 		}
 		return ErrNotFound.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`; or set autoCreateTopicEnable", topic)
@@ -130,7 +131,8 @@ func (v *View) inTable(ctx context.Context, topic string) error {
 // justCreated reports whether a topic is in the table after all, and has then waited for the view: a program that has
 // created a topic may put to it at once.
 func (v *View) justCreated(ctx context.Context, topic string) bool {
-	ctx, cancel := context.WithTimeout(ctx, v.o.CreateTimeout)
+	const patience = time.Second // a configsync that hangs holds up each put to a missing topic for that long
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	return v.State().Current && v.inTable(ctx, topic) == nil && v.await(ctx, topic, nil) == nil
 }
