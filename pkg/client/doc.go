@@ -24,7 +24,7 @@
 // alone, and one of more than 16 KiB, with a sampled trace or gRPC metadata, is a call by itself. A stream goes to one
 // node and carries puts that wait for the same acks; a topic that has to be created holds up no other put. With less
 // time than the storage gives its slaves a put shares a stream whose wait for them is shorter: it ends up to an eighth
-// of the time earlier than that of a call by itself.
+// of the time earlier than the wait of a call by itself.
 //
 // # The sender's stream
 //
@@ -39,9 +39,9 @@
 //
 // # Which node
 //
-// Puts go to the writable master: the node that last accepted, the one that a NOT_MASTER error names, or the writable master with
-// the highest epoch among the addresses (and the upstreams of the slaves found there; FindMaster names it). Reads go to the first address
-// that answers, those of old messages to a slave that the master names. Admin speaks to exactly one node.
+// Puts go to the writable master: the node that last accepted, the one that a NOT_MASTER error names, or the writable
+// master with the highest epoch among the addresses and their upstreams (FindMaster names it). Reads go to the first
+// address that answers; reads of old messages go to a slave that the master names. Admin speaks to exactly one node.
 //
 // A node whose puts and reads bring nothing for about a second is asked for its status. If it is silent or cut off
 // from a group with ha.failover, and another node is master, these calls end as if the connection had broken.
@@ -50,7 +50,7 @@
 //
 // Packages below this one: config for topics, groups and offsets, consumer for consuming as a group, ledger for a ledger.
 //
-// What this package does not do: it keeps no consumer offsets (package consumer does), starts no goroutine outside Run, Stream, a call of
-// yours and gRPC itself but those of shared streams, which end a second after the last put, and of that question,
-// and compresses nothing.
+// What this package does not do: it keeps no consumer offsets (package consumer does), and compresses nothing. Outside
+// Run, Stream, a call of yours and gRPC itself, it starts goroutines only for shared streams, which end a second after
+// the last put, and to ask a silent node for its status.
 package client

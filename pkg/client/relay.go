@@ -33,8 +33,8 @@ func (p *Producer) Relay(ask func(id string, check *Check) bool) *Relay {
 	return &Relay{p: p, ask: ask, wake: make(chan struct{}, 1), live: map[string][]string{}}
 }
 
-// Set makes a producer live, or changes its groups. It is asked about its own transactions, and about those of its
-// groups whose sender is not live.
+// Set makes a producer live, or changes its groups. It is asked about its own transactions, and about the transactions
+// of its groups whose sender is not live.
 func (r *Relay) Set(id string, groups []string) {
 	r.change(id, func() { r.live[id] = slices.Clone(groups) })
 }

@@ -23,7 +23,7 @@ type Outcome struct {
 }
 
 // Sender puts many messages, in order, over one stream. Its Run does the work; Producer.Stream runs one for the length of a
-// function. All methods may be called concurrently; the order is that of the calls to Send.
+// function. All methods may be called concurrently; messages keep the order of the calls to Send.
 type Sender struct {
 	p    *Producer
 	core *stream.Sender[pending, *Result, storagev1.PutStreamRequest, storagev1.PutStreamResponse]
@@ -59,8 +59,8 @@ func (p *Producer) Sender() *Sender {
 	})}
 }
 
-// Stream runs a Sender while f uses it and returns when every message has its outcome. The error is f's, or that of the
-// stream; those of single messages go to their callbacks only.
+// Stream runs a Sender while f uses it and returns when every message has its outcome. The error is f's or the
+// stream's. Errors of single messages go to their callbacks only.
 func (p *Producer) Stream(ctx context.Context, f func(*Sender) error) error {
 	return stream.Use(ctx, p.Sender(), f)
 }

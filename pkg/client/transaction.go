@@ -161,7 +161,7 @@ func (c *checker) listen(ctx context.Context, n *nodes.Node) error {
 }
 
 func (c *checker) end(ctx context.Context, check *Check, d Decision) error {
-	ctx, cancel := context.WithTimeout(ctx, c.p.c.o.Timeout) // a deadline of ctx is that of the whole loop
+	ctx, cancel := context.WithTimeout(ctx, c.p.c.o.Timeout) // a deadline of ctx limits the whole loop
 	defer cancel()
 	return c.p.EndTransaction(ctx, c.o.Group, check.GetTransactionId(), d)
 }

@@ -63,7 +63,7 @@ func WriteChecked(fsys vfs.FS, name string, data []byte) error {
 }
 
 // ReadChecked returns the data of the last WriteChecked, or of the one before when the file is broken or gone. The error
-// is ErrCorrupt when neither is valid, fs.ErrNotExist when neither is there, else that of the disk.
+// is ErrCorrupt when neither is valid, fs.ErrNotExist when neither is there, else the disk's error.
 func ReadChecked(fsys vfs.FS, name string) ([]byte, Source, error) {
 	data, mainErr := readSealed(fsys, name)
 	if mainErr == nil {

@@ -166,7 +166,7 @@ func As(err error) *Error {
 	return e
 }
 
-// ClassOf returns the class of err: its own, or that of a context error, else Unknown.
+// ClassOf returns the class of err: its own, or the class of a context error, else Unknown.
 func ClassOf(err error) Class {
 	if e := As(err); e != nil {
 		return e.Class

@@ -26,7 +26,7 @@ func withProxyHeader(raw net.Conn) net.Conn {
 
 type balancedConn struct{ *proxyproto.Conn }
 
-// claimedAddr is the address in a header, and that of whoever has sent the header.
+// claimedAddr is the address that a header claims, together with the address of the header's sender.
 type claimedAddr struct {
 	net.Addr
 	by net.Addr

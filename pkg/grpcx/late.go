@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// gRPC forgets a call once its answer is written, although that may still lie in the buffers of a slow link. A client
+// gRPC forgets a call once its answer is written, although that may still lie in a slow network's buffers. A client
 // that gives up meanwhile resets the HTTP/2 stream, and gRPC ignores that frame. This file looks for it.
 
 // Of HTTP/2, RFC 9113.
@@ -25,7 +25,7 @@ const (
 )
 
 const (
-	// maxWatched bounds the calls of a connection that are remembered; a slow link carries fewer within a deadline.
+	// maxWatched bounds the calls of a connection that are remembered; a slow network carries fewer within a deadline.
 	maxWatched = 128
 	// deadlineSlack is how long before the server's deadline a client's own may end: the time that its request took.
 	deadlineSlack = time.Second
@@ -133,7 +133,7 @@ func (c *watchedConn) reset(stream uint64) {
 		c.calls = slices.Delete(c.calls, i, i+1)
 	}
 	c.mu.Unlock()
-	// An earlier reset is that of a client which has read all that it wants.
+	// A reset well before the deadline comes from a client that has read all that it wants.
 	if call.late != nil && time.Until(call.deadline) < deadlineSlack {
 		call.late()
 	}

@@ -100,8 +100,8 @@ func (in *instruments) tlsReloadFailed() { in.reloads.Add(context.Background(), 
 
 var numbers = regexp.MustCompile("[0-9]+")
 
-// handshakeFailed counts each failure and reports one of a kind, that is of a text but for its numbers, a minute: port
-// scanners come by often, and shall not hide a node that is locked out.
+// handshakeFailed counts each failure, and logs each kind once a minute, so that frequent port scanners do not hide a
+// node that is locked out. Failures are of one kind if their texts differ only in numbers.
 func (in *instruments) handshakeFailed(raw net.Conn, err error) {
 	in.handshakes.Add(context.Background(), 1)
 	const maxKinds = 8

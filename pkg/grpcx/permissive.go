@@ -21,7 +21,7 @@ import (
 // tlsHandshake is the first byte that a TLS client sends.
 const tlsHandshake = 0x16
 
-// serverCredentials are those of o.TLS and o.Permissive.
+// serverCredentials returns the credentials that o.TLS and o.Permissive ask for.
 func serverCredentials(o ServerOptions, m *instruments) (credentials.TransportCredentials, error) {
 	creds, err := transportCredentials(o.TLS, true, o.Log, m)
 	switch {

@@ -62,10 +62,10 @@ type ServerOptions struct {
 	TLS        TLS
 	Log        *slog.Logger // nil: none
 	MaxMessage int          // bytes of an encoded message in either direction; 0: DefaultMaxMessage
-	// LargeRequests and LargeReplies are the full names of unary methods that have such. Where the process has a memory limit
-	// (GOMEMLIMIT), only so many are under way as there is memory for; the others wait, or get ErrNoMemory.
+	// LargeRequests and LargeReplies list, by full name, the unary methods with large requests or replies. Under a
+	// memory limit (GOMEMLIMIT) only as many run as there is memory for; the others wait, or get ErrNoMemory.
 	LargeRequests, LargeReplies []string
-	// StallTime is after what such a message no longer keeps others waiting if its client is slow; 0: 2 s.
+	// StallTime is how long a slow client's large message may keep other calls waiting for memory; 0: 2 s.
 	StallTime time.Duration
 	// SlowCall is the duration from which a unary call is logged although it succeeded; 0: 1 s, negative: never.
 	SlowCall time.Duration

@@ -203,7 +203,7 @@ func (q *Queue) DropBefore(offset int64) (int, error) {
 
 // Unlink removes the first file durably if it ends at or before offset and is not the last one; otherwise it returns
 // nil. It waits for no lease: the file stays readable, and keeps its space, until the caller closes it. The caller has
-// to do so also when the file comes with an error, which is that of the sync.
+// to do so also when the file comes with an error, which means that the folder's sync has failed.
 func (q *Queue) Unlink(offset int64) (*File, error) {
 	files := q.Files()
 	if len(files) < 2 || files[0].End() > offset {

@@ -2,7 +2,7 @@ package mappedfile
 
 import "github.com/tandemlog/tandem/pkg/errdefs"
 
-// Errors of this package. Those of the file system come through wrapped.
+// Errors of this package. Errors of the file system come through wrapped.
 var (
 	// ErrSize: a file is longer or shorter than the others, or than the configured size.
 	ErrSize = errdefs.New(errdefs.FailedPrecondition, "FILE_SIZE", "a file has another length than it must have")

@@ -35,7 +35,7 @@ func ParseName(name string) (int64, bool) {
 
 // Options are the settings of a Queue.
 type Options struct {
-	// FileSize is the length of every file in bytes; 0: that of the files that exist, or DefaultSize.
+	// FileSize is the length of every file in bytes; 0: the length of the files that exist, or DefaultSize.
 	FileSize int64
 	// DefaultSize is the file size of an empty folder when FileSize is 0.
 	DefaultSize int64
@@ -103,7 +103,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Queue, error) {
 
 type found struct{ start, size int64 }
 
-// scan lists the files in the order of their offsets, which is that of their names.
+// scan lists the files in the order of their offsets, which is also the order of their names.
 func (q *Queue) scan() ([]found, error) {
 	infos, err := q.fsys.ReadDir(q.dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -125,7 +125,7 @@ func (a *Account) find(isDefault bool, resource Resource) int {
 	return slices.IndexFunc(a.Rules, func(r Rule) bool { return r.Default == isDefault && r.Resource == resource })
 }
 
-// SetRule adds the rule, or replaces that of the same policy and resource, as RocketMQ's createAcl does.
+// SetRule adds the rule, or replaces the rule with the same policy and resource, as RocketMQ's createAcl does.
 func (a *Account) SetRule(rule Rule) {
 	if i := a.find(rule.Default, rule.Resource); i >= 0 {
 		a.Rules[i] = rule

@@ -20,8 +20,8 @@ type Decision struct {
 // Decide answers whether the caller, at this address, may do at least one of the actions to the resource. It allocates
 // nothing. A caller without an IP address counts as one on 127.0.0.1.
 //
-// The order is RocketMQ's. Super passes. The matching rules of the Custom policy count, or if there are none, those of
-// the Default policy. Of these the most specific decides: a name, the longest prefix, the type, "*". No rule: denied.
+// The order is RocketMQ's. Super passes. The Custom policy's matching rules count, or if there are none, the Default
+// policy's. Of these the most specific decides: a name, the longest prefix, the type, "*". No rule: denied.
 //
 // A retry topic is its group, and Sub on the group covers reading, writing and creating it. Sub on a group also covers
 // writing and creating its dead-letter topic, but not reading it; asked for any right on that topic, Get on the group

@@ -22,7 +22,7 @@ const (
 type Version struct {
 	// ID is chosen at random with the first version, and tells the documents of different clusters apart.
 	ID string `json:"id"`
-	// Epoch is that of the leader which made the version; Counter grows with each change.
+	// Epoch is the epoch of the leader that made the version; Counter grows with each change.
 	Epoch   uint64 `json:"epoch"`
 	Counter uint64 `json:"counter"`
 }
@@ -35,8 +35,8 @@ func (v Version) Compare(other Version) int {
 // Document holds all accounts of a cluster. One that others can see is never changed: Change makes the next.
 type Document struct {
 	Version Version `json:"version"`
-	// Home is the broker group that takes changes. Its epoch plus EpochBase is that of the versions which it makes, so
-	// that these go on growing after an import into another group.
+	// Home is the broker group that takes changes. Its epoch plus EpochBase is the epoch of the versions which it
+	// makes, so that these go on growing after an import into another group.
 	Home      string `json:"home,omitempty"`
 	EpochBase uint64 `json:"epochBase,omitempty"`
 	// Accounts are sorted by name.

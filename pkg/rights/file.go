@@ -35,8 +35,8 @@ func DecodeFile(file []byte) (*Document, error) {
 	return Decode(data.Bytes())
 }
 
-// Replaces reports whether a process that has held, which may be nil, takes v instead. A version without an ID is that
-// of a cluster which has no accounts yet, and replaces nothing else.
+// Replaces reports whether a process that has the version held, which may be nil, takes v instead. A version without an
+// ID comes from a cluster that has no accounts yet, and replaces no other kind of version.
 func (v Version) Replaces(held *Version) bool {
 	return held == nil || v.ID != "" && (held.ID == "" || held.ID == v.ID && v.Compare(*held) > 0)
 }

@@ -10,7 +10,7 @@ type Snapshot struct {
 	keys         *Keys
 	document     *Document
 	accounts     map[string]*Identity
-	certificates map[string]*Identity // nil: that of a disabled account
+	certificates map[string]*Identity // nil: the certificate's account is disabled
 	secrets      map[string]bool
 	unreadable   []string
 	until        time.Time // the next end of an overlap; zero: none
@@ -109,8 +109,8 @@ func (s *Snapshot) ByName(name string) (*Identity, error) {
 	return nil, ErrBadCredentials
 }
 
-// WithoutToken returns the account of a caller that sent no credentials: that of the first of the names in its verified
-// certificate which has one, or else Anonymous. If that account is disabled, the caller does not become another.
+// WithoutToken returns the account of a caller that sent no credentials. The first name in its verified certificate
+// that has an account decides; without one it is Anonymous. If that account is disabled, the caller is refused.
 func (s *Snapshot) WithoutToken(certificateNames ...string) (*Identity, error) {
 	if s.document == nil {
 		return nil, ErrNotLoaded

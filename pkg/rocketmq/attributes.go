@@ -19,7 +19,7 @@ type Attribute struct {
 	Lacks string
 }
 
-// TopicAttributes returns those of topics.
+// TopicAttributes returns the attributes of topics.
 func TopicAttributes() Attributes {
 	return Attributes{
 		"message.type": {
@@ -33,7 +33,7 @@ func TopicAttributes() Attributes {
 	}
 }
 
-// GroupAttributes returns those of consumer groups.
+// GroupAttributes returns the attributes of consumer groups.
 func GroupAttributes() Attributes {
 	all := Attributes{
 		"consume.from":    {Values: []string{"earliest", "latest"}},

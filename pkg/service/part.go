@@ -8,7 +8,7 @@ import (
 )
 
 // Part returns the Env of one of n services that this one runs in its process. They stop one after the other, so each
-// gets an equal share of the time for that. Its closes run with those of e.
+// gets an equal share of the time for that. What it has to close is closed together with e.
 func (e *Env) Part(name string, n int) *Env {
 	share := e.ActorBudget() / time.Duration(n)
 	return &Env{

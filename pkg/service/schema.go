@@ -34,7 +34,7 @@ func fieldsOf(v reflect.Value, prefix string) []*field {
 		switch {
 		case name == "-" || (!sf.IsExported() && !sf.Anonymous):
 			continue
-		case sf.Type == reflect.TypeFor[Common]() && prefix != "": // a part has that of its process
+		case sf.Type == reflect.TypeFor[Common]() && prefix != "": // a part uses its process's Common
 			continue
 		case sf.Anonymous && name == "" && sf.Type.Kind() == reflect.Struct:
 			out = append(out, fieldsOf(v.Field(i), prefix)...)

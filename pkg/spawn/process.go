@@ -127,8 +127,8 @@ func (p *Process) Finish(ctx context.Context) error {
 	return nil
 }
 
-// inOrder reports whether SIGTERM ended a process as it should: with status 0, with that of a JVM, or by the signal itself, where
-// the process did not listen to signals yet.
+// inOrder reports whether SIGTERM ended a process as it should: with status 0, with a JVM's status, or by the signal
+// itself, where the process did not listen to signals yet.
 func inOrder(s *os.ProcessState) bool {
 	const jvm = 128 + int(syscall.SIGTERM)
 	status, ok := s.Sys().(syscall.WaitStatus)

@@ -40,7 +40,7 @@ type Config struct {
 	// OTEL_METRICS_EXPORTER, or else Exporter.
 	TracesExporter  string `yaml:"tracesExporter"`
 	MetricsExporter string `yaml:"metricsExporter"`
-	// Endpoint of the OTLP collector (gRPC): host:port is plain text, http:// and https:// say so. Empty: that of
+	// Endpoint of the OTLP collector (gRPC): host:port is plain text, http:// and https:// say so. Empty: the value of
 	// OTEL_EXPORTER_OTLP_ENDPOINT, or of the variables for TRACES and METRICS alone.
 	Endpoint string `yaml:"endpoint"`
 	// SampleRatio is the part of the traces that begin here that is recorded, 0 to 1; the sampling of a caller is followed.

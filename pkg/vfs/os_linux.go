@@ -314,7 +314,7 @@ func (m *osMapping) Restore(off, n int64) error {
 	return m.file.do("mmap", func(fd int) error { return m.replace(fd, off, n) })
 }
 
-// replace maps the pages of [off, off+n) anew: those of fd, or zeros.
+// replace maps the pages of [off, off+n) anew, from fd or as zeros.
 func (m *osMapping) replace(fd int, off, n int64) error {
 	if m.mem == nil {
 		return &fs.PathError{Op: "mmap", Path: m.name, Err: fs.ErrClosed}

@@ -206,7 +206,7 @@ func protection(write bool) int {
 	return unix.PROT_READ
 }
 
-// remap replaces the pages of mem that hold [off, off+n) by those of fd, or where fd is -1 by zeros that cannot be stored to.
+// remap replaces the pages of mem that hold [off, off+n) by fd's pages or, where fd is -1, by read-only zeros.
 func remap(mem []byte, fd int, off, n int64, write bool) error {
 	page := int64(os.Getpagesize())
 	end := min(off+n, int64(len(mem)))

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Errors of every FS. Others are those of package io/fs (ErrNotExist, ErrExist, ErrPermission).
+// Errors of every FS. Other errors come from package io/fs (ErrNotExist, ErrExist, ErrPermission).
 var (
 	// ErrNoSpace: the disk, the quota or the inodes are used up. Nothing that was reported done is touched.
 	ErrNoSpace = errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no space left on the disk")

@@ -166,7 +166,7 @@ func (c *Cluster) everyBroker() []*Broker {
 	return slices.Clone(c.all)
 }
 
-// Brokers returns the broker groups that calls act on, by name: all, or that of Options.Broker.
+// Brokers returns the broker groups that calls act on, by name: all of them, or the one in Options.Broker.
 func (c *Cluster) Brokers() []*Broker {
 	return slices.DeleteFunc(c.everyBroker(), func(b *Broker) bool { return c.o.Broker != "" && b.Name != c.o.Broker })
 }

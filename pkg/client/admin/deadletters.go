@@ -165,7 +165,7 @@ type deadQueue struct {
 	co     *coordinator.Client
 	epoch  int64
 	chosen []span // ascending
-	// ids has those of a query's ids that the queue has within its times, resent or not, by queue offset.
+	// ids maps queue offsets to the query's ids that the queue has within the query's times, resent or not.
 	ids map[int64]string
 }
 

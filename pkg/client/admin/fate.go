@@ -88,7 +88,7 @@ func (p Progress) NextDelivery(now time.Time) string {
 type GroupState struct {
 	Group string `json:"group"`
 	Progress
-	// Resent says that it was a dead letter before. The state is that of its copy.
+	// Resent says that the message was a dead letter before. The state then describes the resent copy.
 	Resent bool `json:"resent,omitempty"`
 }
 

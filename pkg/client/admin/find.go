@@ -19,7 +19,7 @@ const (
 	maxRead      = 1024 // messages of one call
 )
 
-// Search says which messages to find: those with an ID, those of a Topic with a Key, or all of a Topic.
+// Search says which messages to find: by ID, by Topic and Key, or all messages of a Topic.
 type Search struct {
 	// Topic may be empty with an ID. Then the retries and dead letters of the message are found too.
 	Topic   string

@@ -26,14 +26,14 @@ type GroupDescription struct {
 	// listed each, by address.
 	Members     []GroupMember `json:"members"`
 	MemberCount int           `json:"memberCount"`
-	// Queues are those of its topics and retry topics, by topic, broker group and queue.
+	// Queues lists the queues of the group's topics and retry topics, by topic, broker group and queue.
 	Queues []GroupQueue `json:"queues"`
 	Lag    int64        `json:"lag"`
 	// WaitingRetries is the part of Lag that classic consumers have failed on, and that waits for its delay.
 	WaitingRetries int64 `json:"waitingRetries"`
 	// Oldest is when the oldest message of the lag was stored; zero without lag.
 	Oldest time.Time `json:"oldest,omitzero"`
-	// Filtered counts what the filters of sharing members have dropped. That of classic consumers is not counted.
+	// Filtered counts what the filters of sharing members have dropped. Classic consumers' filters are not counted.
 	Filtered int64 `json:"filtered"`
 	// Removed counts what retention has removed before the group finished it.
 	Removed int64 `json:"removed"`
@@ -124,7 +124,7 @@ type Unfinished struct {
 }
 
 // DescribeGroup asks all broker groups about a consumer group, and says why it is stuck if it is. With a *PartialError
-// the description is that of the others; it is nil if none has answered.
+// the description covers the broker groups that have answered; it is nil if none has answered.
 func (c *Cluster) DescribeGroup(ctx context.Context, group string) (*GroupDescription, error) {
 	if err := checkGroup(group); err != nil {
 		return nil, err

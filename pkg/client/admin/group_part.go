@@ -18,7 +18,7 @@ import (
 const (
 	// sampled is how many of a topic's last messages show which tags it has, in each broker group.
 	sampled = 1024
-	// So many of the last retries of classic consumers are looked for among so many of the last messages of each delay.
+	// The last sampledRetries retries of classic consumers are sought in each delay's last sampledDelays messages.
 	sampledRetries, sampledDelays = 256, 256
 )
 
@@ -240,7 +240,7 @@ func (p *groupPart) filteredTopics() (topics []string) {
 	return topics[:min(len(topics), most)]
 }
 
-// followRetries finds those of the last retries, by id with their attempts, that have failed once more. The lag names
+// followRetries finds which of the last retries (attempts by message id) have failed once more. The lag names
 // only the oldest one that waits. This only adds to the diagnosis, so a read that is refused is no failure.
 func (p *groupPart) followRetries(ctx context.Context, r *client.Reader, retries map[string]int32) {
 	if len(retries) == 0 {

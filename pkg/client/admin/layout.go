@@ -13,7 +13,7 @@ type Layout struct {
 	Clustered bool
 	// Brokers are sorted by name.
 	Brokers []Nodes
-	// Proxies are those of the given addresses at which a proxy answers.
+	// Proxies are the given addresses at which a proxy answers.
 	Proxies []string
 	// Unplaced are given addresses that are silent and are taken for nodes of the only broker group, although that
 	// misses no node. They may be another group's, or slaves outside of its ha.peers: no node names either kind.
@@ -348,7 +348,7 @@ func (g *placedGroup) knowsItsSize() bool {
 	})
 }
 
-// misses reports whether an address that no node names can be that of a silent node of the group.
+// misses reports whether an address that no node names can belong to a silent node of the group.
 func (g *placedGroup) misses(kind clusterv1.NodeKind) bool {
 	size, placed, otherNames := 0, 0, false
 	for _, m := range g.members {

@@ -66,9 +66,9 @@ type LagSum struct {
 	Most    int64  `json:"most,string"` // of one queue
 	// Removed counts the messages that retention has removed before the group finished them.
 	Removed int64 `json:"removed,string,omitempty"`
-	// Hidden counts those of Lag that lie in queues which consumers may not read.
+	// Hidden counts the messages in Lag that lie in queues which consumers may not read.
 	Hidden int64 `json:"hidden,string,omitempty"`
-	// WaitingRetries counts those of Lag that classic consumers have failed on, and that wait for their delay.
+	// WaitingRetries counts the messages in Lag that classic consumers have failed on, and that wait for their delay.
 	WaitingRetries int64 `json:"waitingRetries,string,omitempty"`
 	// RetriesUnknown says that the storage cannot count them now, so that Lag lacks them.
 	RetriesUnknown bool `json:"retriesUnknown,omitempty"`

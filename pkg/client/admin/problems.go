@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// examineBroker adds the problems of a broker group: first those of all of it, then those of each node.
+// examineBroker adds the problems of a broker group: first the group's own problems, then each node's.
 func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 	if !slices.ContainsFunc(storages, responded) && !slices.ContainsFunc(b.ConfigSyncs, responded) {
 		s.examineDown(b, storages)

@@ -27,14 +27,14 @@ type Status struct {
 	Proxies []ProxyStatus
 	// Ledger has the members of Options.Ledger, in that order. The leader's Followers have each member's lag.
 	Ledger []diagnosis.Member
-	// Problems are in the order of the broker groups; those of proxies, tables and the ledger follow.
+	// Problems are in the order of the broker groups; the problems of proxies, tables and the ledger follow.
 	Problems []Problem
 }
 
 // BrokerStatus is a broker group at one moment.
 type BrokerStatus struct {
 	Name string
-	// Master is the address of the storage that accepts writes, Leader that of the config sync node; empty: none does.
+	// Master and Leader are the addresses of the storage and the config sync node that accept writes; empty: none.
 	Master, Leader string
 	// Epoch is the newest in any of its logs.
 	Epoch int64

@@ -115,7 +115,7 @@ func whereFound[T any](found []In[T], err error) ([]In[T], error) {
 type ChangeOptions struct {
 	// Etag that the entry must have; 0: any.
 	Etag uint64
-	// Create makes Update add the entry where it is missing, like that of another broker group if there is one.
+	// Create makes Update add a missing entry, modelled on another broker group's entry if there is one.
 	Create bool
 	// Force changes the queues of a FIFO topic although messages of it wait.
 	Force bool

@@ -25,7 +25,7 @@ var (
 type Options struct {
 	// Slave makes it begin as a slave, without a master to name.
 	Slave bool
-	// Epoch is that of its last epoch; 0: 1.
+	// Epoch is the number of the storage's last epoch; 0: 1.
 	Epoch int64
 	// Addr is where it listens; empty: a free loopback port.
 	Addr string

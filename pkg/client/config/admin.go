@@ -132,8 +132,8 @@ send:
 	return resp.GetResults(), nodes.Explain(timer.Cause(err), a.n.addr)
 }
 
-// Diff compares the node's tables with those of the node at address, as the node reaches it; no kinds: all. f is called with at most
-// limit differences (0: 1,000), the summaries count all.
+// Diff compares the node's tables with the tables of the node at address, as the node reaches it. No kinds means all. f
+// is called with at most limit differences (0: 1,000); the summaries count all of them.
 func (a *Admin) Diff(ctx context.Context, address string, limit int32, kinds []Kind, f func(*Difference) error) ([]*DiffSummary, error) {
 	var sums []*DiffSummary
 	add := func(resp *configsyncv1.DiffResponse) error {

@@ -24,6 +24,6 @@
 //
 // Requests and answers are the generated types of tandem.configsync.v1: their comments say what each field means.
 //
-// What this package does not do: it has no CommitStream, as CommitBatch carries 1,024 offsets; it starts no goroutine but those of
-// a call, and it caches nothing.
+// What this package does not do: it has no CommitStream, as CommitBatch carries 1,024 offsets. No goroutine outlives
+// its call, and nothing is cached.
 package config

@@ -17,7 +17,7 @@ type (
 	DelayOffset = configsyncv1.DelayOffset
 )
 
-// Offsets are those of consumer groups and delay levels. All methods may be called concurrently.
+// Offsets reads and changes the offsets of consumer groups and delay levels. It is safe for concurrent use.
 type Offsets struct {
 	routes[configsyncv1.OffsetServiceClient]
 	c *Client

@@ -51,7 +51,7 @@ func (b *buffer) end(err error) {
 	signal(b.came)
 }
 
-// take waits for messages and returns at most limit; the error is that of ctx, or, behind the last message, that of end.
+// take waits for messages and returns at most limit. It fails with ctx's error or, after the last message, with end's.
 func (b *buffer) take(ctx context.Context, limit int) ([]*Message, error) {
 	for ctx.Err() == nil {
 		b.mu.Lock()

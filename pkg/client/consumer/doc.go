@@ -3,9 +3,9 @@
 //
 // # Shared
 //
-// Members made by NewShared share the messages through the group coordinator, at least once each. One that fails comes
-// again after a pause, and at last goes to the topic %DLQ%group. Those of a member that dies go to the others after 20
-// s.
+// Members made by NewShared share the messages through the group coordinator, at least once each. A message that fails
+// comes again after a pause, and at last goes to the topic %DLQ%group. If a member dies, the others get its messages
+// after 20 s.
 //
 // # Consumer
 //

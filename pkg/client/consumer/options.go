@@ -54,8 +54,8 @@ type Options struct {
 	// only.
 	IgnoreCommitted bool
 
-	// Each is called with each message, or Batch with some of one queue that follow each other; exactly one of the two is set. They
-	// are called for several queues at once. ctx ends with that of Run, and when the queue's offset is reset.
+	// Each is called with each message, or Batch with consecutive messages of one queue; set exactly one of them. They
+	// are called for several queues at once. ctx ends with Run's context, and when the queue's offset is reset.
 	Each  func(ctx context.Context, m *Message) error
 	Batch func(ctx context.Context, ms []*Message) error
 	// MaxBatch is how many messages Batch gets at most; 0: 32.

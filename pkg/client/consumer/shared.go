@@ -27,7 +27,7 @@ type Coordinator interface {
 	Leave(ctx context.Context, group, clientID string) error
 }
 
-// SharedOptions are those of a member that shares a topic with the rest of its group. All members need the same
+// SharedOptions configure a member that shares a topic with the rest of its group. All members need the same
 // Filter, Ordered and MaxAttempts.
 type SharedOptions struct {
 	Group string

@@ -149,7 +149,7 @@ func (a *Appender) AppendBatch(ctx context.Context, bodies [][]byte) (*BatchResu
 // call is one try at a node; it returns the reported commit index.
 type call func(context.Context, *group.Node, *ledgerv1.IdempotenceKey, grpc.CallOption) (int64, error)
 
-// spanOptions are those of the span of an append of n entries.
+// spanOptions returns the options for the span of an append of n entries.
 func spanOptions(n int) []trace.SpanStartOption {
 	return []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindProducer), trace.WithAttributes(
 		attribute.String("messaging.system", "tandem"), attribute.String("messaging.operation.name", "append"),

@@ -61,7 +61,7 @@
 //
 // Entries and statuses are the generated types of tandem.ledger.v1: their comments say what each field means.
 //
-// What this package does not do: it starts no goroutine outside Run, Stream, a call of yours and gRPC itself but those of shared
-// streams, which end a second after the last append. It keeps no id after an
-// Appender or Sender has ended, so a restarted program's appends are new ones.
+// What this package does not do: outside Run, Stream, a call of yours and gRPC itself, it starts goroutines only for
+// shared streams, which end a second after the last append. It keeps no id after an Appender or Sender has ended, so a
+// restarted program's appends are new ones.
 package ledger

@@ -15,9 +15,9 @@ import (
 
 // Types of the calls about members.
 type (
-	// Members are those of a group, as its leader sees them.
+	// Members lists the members of a group, as its leader sees them.
 	Members = ledgerv1.ListMembersResponse
-	// Change is the change of one member. Its MembersIndex is that of the Members which it was decided on.
+	// Change is the change of one member. Its MembersIndex names the list of Members on which it was decided.
 	Change = ledgerv1.ChangeMembersRequest
 	// Changed has the members after a change.
 	Changed = ledgerv1.ChangeMembersResponse

@@ -18,7 +18,7 @@ type Purged = ledgerv1.PurgeResponse
 
 // Purge makes all members remove their entries before the given index, which is at most the commit index + 1. It cannot
 // be undone, and may be repeated. The leader decides; without one, any node that knows the entries to be committed
-// does. Members that are down purge when they are back, those of a release without purges never. ErrGroupUnclear: the
+// does. Members that are down purge when they are back, unless their release has no purges. ErrGroupUnclear: the
 // addresses show several groups, or most of them are neither answered by the group nor named by it.
 func (c *Client) Purge(ctx context.Context, before int64) (*Purged, error) {
 	ctx, cancel := c.bounded(ctx)

@@ -30,7 +30,7 @@ type Outcome struct {
 }
 
 // Sender appends many entries, in order, over one stream. Its Run does the work; Appender.Stream runs one for the length of a
-// function. It has an id of its own. All methods may be called concurrently; the order is that of the calls to Send.
+// function. It has an id of its own. It is safe for concurrent use; entries keep the order of Send calls.
 type Sender struct {
 	a      *Appender
 	id     []byte // nil with NoKey
@@ -69,8 +69,8 @@ func (a *Appender) Sender() *Sender {
 	return s
 }
 
-// Stream runs a Sender while f uses it and returns when every entry has its outcome. The error is f's, or that of the stream;
-// those of single entries go to their callbacks only.
+// Stream runs a Sender while f uses it and returns when every entry has its outcome. The error is f's or the stream's.
+// Errors of single entries go to their callbacks only.
 func (a *Appender) Stream(ctx context.Context, f func(*Sender) error) error {
 	return stream.Use(ctx, a.Sender(), f)
 }

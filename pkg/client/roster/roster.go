@@ -25,7 +25,7 @@ type Options struct {
 	Name string
 	// NameIsDefault: the operator has not chosen Name, so it only breaks a tie.
 	NameIsDefault bool
-	// OtherNames are those of groups that the caller lists elsewhere. One of them is taken only with a majority.
+	// OtherNames names groups that the caller lists elsewhere. Such a group is chosen only with a majority.
 	OtherNames []string
 }
 
@@ -117,7 +117,7 @@ func (r *Roster) entries() []entry {
 	return r.listed
 }
 
-// Survey asks all addresses, unless one of them has answered an earlier survey. The error is that of ctx.
+// Survey asks all addresses, unless one of them has answered an earlier survey. It fails only when ctx ends.
 func (r *Roster) Survey(ctx context.Context) error {
 	if r.surveyed.Load() || len(r.entries()) < 2 {
 		return nil

@@ -25,7 +25,7 @@ type line struct {
 	Resource string    `json:"resource,omitempty"`
 	Change   string    `json:"change,omitempty"`
 	Decision string    `json:"decision"`
-	// Reason is that of a denial, or of the error with which an allowed call has failed.
+	// Reason says why the call was denied, or why an allowed call has failed.
 	Reason  string `json:"reason,omitempty"`
 	Count   int64  `json:"count,omitempty"`
 	Version string `json:"version"` // of the document: epoch.counter
@@ -47,7 +47,7 @@ func (c *Caller) AuditChangeFor(account, address, change string, err error) {
 	}
 }
 
-// AuditCall writes an admin call of another protocol to the audit log. Those of Tandem's gRPC are written already.
+// AuditCall writes an admin call of another protocol to the audit log. Tandem's gRPC calls are written already.
 func (c *Caller) AuditCall(resource string, err error) {
 	if c != nil {
 		c.logCall(c.logName(c.find()), clip(resource), err)

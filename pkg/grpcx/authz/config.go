@@ -37,7 +37,7 @@ type Section struct {
 // DefaultSection has rights off.
 func DefaultSection() Section { return Section{Mode: Off} }
 
-// WithDocs returns the descriptions of a service's keys together with those of its Section.
+// WithDocs returns the descriptions of a service's keys together with the descriptions of its Section's keys.
 func WithDocs(docs map[string]string) map[string]string {
 	all := map[string]string{
 		"rights.mode":    "off: every caller may do everything; audit: denials are logged and the calls served; enforce",

@@ -10,8 +10,8 @@
 // allows everything, and no handler is wrapped.
 //
 // In mode audit a denial is counted and logged, and the call is served. Without a document only nodes and root pass.
-// A new document ends the streams that have lost their account, their secret or a right. Those of nodes last until one
-// side ends them.
+// A new document ends the streams that have lost their account, their secret or a right. Streams of nodes last until
+// one side ends them.
 //
 // What this package does not do: it does not fetch or save documents, and does not compare their versions. Quotas and
 // denials are counted per Guard, not per cluster.

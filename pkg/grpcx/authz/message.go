@@ -21,14 +21,14 @@ func (c *Caller) MayRead(anyOf rights.Action, m rights.Message) bool {
 	return c.May(anyOf, rights.Topic(m.Topic))
 }
 
-// OwnsDeadLetters is that of the caller's identity; false without one.
+// OwnsDeadLetters reports whether a topic holds the dead letters of a group on which the caller's identity has Get.
 func (c *Caller) OwnsDeadLetters(topic string) bool {
 	id := c.Identity()
 	return id != nil && id.OwnsDeadLetters(c.from.Addr(), topic)
 }
 
 // SeesIn reports whether what is shown about a group may name a topic that the group reads. The name of a retry topic
-// can have that of another topic in it.
+// can contain another topic's name.
 func (c *Caller) SeesIn(group, topic string) bool {
 	retried := rights.Retried(group, topic)
 	return c.May(See, rights.Topic(topic)) && (retried == "" || c.May(See, rights.Topic(retried)))

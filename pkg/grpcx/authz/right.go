@@ -36,7 +36,7 @@ type Right struct {
 	Super, Node bool
 	Strict      bool
 	ByHandler   bool
-	DeadLetters bool // those of the caller's groups need no right on their topic
+	DeadLetters bool // dead letters of the caller's groups need no right on their topic
 	Needs       []Need
 }
 

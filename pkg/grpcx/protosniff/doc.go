@@ -5,5 +5,5 @@
 //	                                                     └── differ: report(raw, why), once
 //
 // What this package does not do: it refuses and delays no connection. It says nothing of a connection that closes before 24 bytes
-// have come, as that of a port check does. Failed TLS handshakes are reported by package grpcx.
+// have come, as a port check's connection does. Failed TLS handshakes are reported by package grpcx.
 package protosniff

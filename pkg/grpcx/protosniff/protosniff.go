@@ -12,8 +12,8 @@ import (
 // preface is what an HTTP/2 client says first.
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// Credentials are those of a plain-text server. report is called at most once a connection, by the goroutine that reads it, and
-// must not block.
+// Credentials returns the credentials of a plain-text server. report is called at most once a connection, by the
+// goroutine that reads it, and must not block.
 func Credentials(report func(raw net.Conn, why error)) credentials.TransportCredentials {
 	return &plain{insecure.NewCredentials(), report}
 }

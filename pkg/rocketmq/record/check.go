@@ -76,7 +76,7 @@ const (
 
 // CheckOptions says what Check looks at beyond the lengths.
 type CheckOptions struct {
-	CRC     bool // the body's checksum, and that of the entire record where it carries `__CRC32#`
+	CRC     bool // the body's checksum, and the entire record's where it carries `__CRC32#`
 	Offset  bool // the record's own PHYSICALOFFSET must be its place
 	FileEnd bool // the window ends where the file ends: a blank record must fill it exactly
 }

@@ -38,7 +38,7 @@ func (v *View) sums(rec []byte, sealed bool) (body, record uint32) {
 }
 
 // reserveCRC writes the property over the record's last bytes. Where Stamp will correct the checksum instead of computing
-// it, that of the unstamped record is put in.
+// it, the checksum of the unstamped record is put in.
 func reserveCRC(rec []byte) {
 	tail := rec[len(rec)-CRCSize:]
 	copy(tail, crcPrefix)
@@ -126,7 +126,7 @@ var zeroBytes = func() (t [31]uint32) {
 	return t
 }()
 
-// mulCRC multiplies two polynomials modulo that of crc32.IEEE, bits reversed.
+// mulCRC multiplies two polynomials modulo the polynomial of crc32.IEEE, bits reversed.
 func mulCRC(a, b uint32) uint32 {
 	var p uint32
 	for range 32 {

@@ -22,7 +22,7 @@ var (
 	// ErrNewerFormat: records that no known version of RocketMQ writes.
 	ErrNewerFormat = refusal("NEWER_FORMAT", "the log has records of a format that this version of Tandem does not know").
 			WithRemedy("use a newer version of Tandem, or leave the folder to the broker that wrote it")
-	// ErrDLedgerMode: the log of the broker is that of its DLedger node.
+	// ErrDLedgerMode: the broker keeps its log in its DLedger node.
 	ErrDLedgerMode = refusal("DLEDGER_MODE", "the broker keeps its log in DLedger (enableDLegerCommitLog), which only RocketMQ can go on with").
 			WithRemedy("leave the folder to the broker, and give Tandem an empty one; where the broker is no longer in that mode, move the DLedger folder away")
 	// ErrQueuesInRocksDB: storeType=defaultRocksDB.

@@ -134,7 +134,7 @@ func (e *evidence) meet(magic uint32, at int64) {
 	}
 }
 
-// Magics of a record: RocketMQ's MESSAGE_MAGIC_CODE, the one for long topics, and that of the rest of a file.
+// Magics of a record: RocketMQ's MESSAGE_MAGIC_CODE, the magic for long topics, and the magic of a file's unused rest.
 const (
 	magicV1    = 0xDAA320A7
 	magicV2    = 0xDAA320AB

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-// row reads a row of files as one: that of a log or of a queue. At most one file is open at a time.
+// row reads the files of a log or a queue as if they were one file. At most one of them is open at a time.
 type row struct {
 	dir   dir
 	files []file

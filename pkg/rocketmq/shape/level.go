@@ -60,7 +60,7 @@ func (d dir) holdsStore() bool {
 	return err == nil
 }
 
-// isLedger reports whether the folder is that of a DLedger node; where its name says so already, any file of a log is enough.
+// isLedger reports whether the folder belongs to a DLedger node. If its name says so already, any log file is enough.
 func (d dir) isLedger(named bool) bool {
 	data, dataErr := d.sub("data").files()
 	index, indexErr := d.sub("index").files()

@@ -131,7 +131,7 @@ type file struct{ start, size int64 }
 
 func (f file) end() int64 { return f.start + f.size }
 
-// files lists those of the folder that are not empty, in the order of their offsets.
+// files lists the folder's files that are not empty, in the order of their offsets.
 func (d dir) files() ([]file, error) {
 	infos, err := d.list()
 	if err != nil {

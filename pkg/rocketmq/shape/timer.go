@@ -11,8 +11,8 @@ const (
 	timerBlank = 16 // at the end of a file
 )
 
-// countTimed counts the timer's messages: those of its log that are not due before the second that it reads next, and those of its
-// queue that are not in its log yet.
+// countTimed counts the timer's messages: the messages in its log that are not due before the second that it reads
+// next, and the messages in its queue that are not in its log yet.
 func (s *store) countTimed() error {
 	if !s.sub(queuesDir).has(timerTopic) {
 		return nil
@@ -86,7 +86,7 @@ func (s *store) timerLog(now int64) (last int64, err error) {
 	return last, nil
 }
 
-// popHashes are those of the topics of pop, whose receipts wait in the timer too.
+// popHashes returns the hashes of pop's topics, whose receipts wait in the timer too.
 func (s *store) popHashes() (map[uint32]bool, error) {
 	topics, err := Topics(s.fsys, s.path)
 	all := map[uint32]bool{}

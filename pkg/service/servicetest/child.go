@@ -54,7 +54,7 @@ func End(t testing.TB, cmd *exec.Cmd, s syscall.Signal) error {
 	return cmd.Wait() //nolint:wrapcheck // says enough
 }
 
-// Settings are the -set flags that make the configuration std that of c, a pointer to the same struct.
+// Settings returns the -set flags that turn the configuration std into c. Both point to the same type of struct.
 func Settings(c, std any) []string {
 	var args []string
 	var walk func(prefix string, have, std reflect.Value)

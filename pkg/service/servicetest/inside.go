@@ -23,7 +23,7 @@ type Running struct {
 	over chan struct{}
 }
 
-// Serve starts a service and returns when it is built. The error is that of its build, after which nothing runs.
+// Serve starts a service and returns when it is built. If build fails, it returns that error and nothing runs.
 func Serve(name string, c service.Common, build func(*service.Env) ([]service.Actor, error)) (*Running, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	tel, err := telemetry.Open(ctx, "tandem-"+name, "test", c.Telemetry)

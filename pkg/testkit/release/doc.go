@@ -21,5 +21,5 @@
 //     services/{storage,ledger,broker}/app/testdata/golden/releaseN-SERVICE.tar.gz, beside a text for Stored, and
 //     export its tables to services/configsync/app/testdata/releaseN. A ledger whose members change keeps their
 //     addresses, which the test's nodes dial: give it the ports 1 to 5 of loopback, in a network namespace.
-//  5. Add it to the scenes in deploy/e2e/tortureledger, and to README.md, CONTRIBUTING.md and UPGRADE.md.
+//  5. Add it to the scenes in deploy/e2e/tortureledger, to CONTRIBUTING.md, and to the table in UPGRADE.md.
 package release

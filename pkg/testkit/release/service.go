@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 )
 
-// KeepService compares commands, flags, keys, variables and exit codes of a service. variable is that of servicetest.Command, cfg the
-// configuration with its defaults.
+// KeepService compares commands, flags, keys, variables and exit codes of a service. variable is the environment
+// variable that servicetest.Command takes; cfg is the configuration with its defaults.
 func KeepService(t *testing.T, name, variable string, cfg any) {
 	t.Helper()
 	help, err := servicetest.Run(t, variable, "-help")

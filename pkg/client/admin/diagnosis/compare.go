@@ -41,7 +41,7 @@ type Log interface {
 // CompareOptions say what Compare compares.
 type CompareOptions struct {
 	From    int64         // -1: the first offset that both logs have
-	Until   string        // "end" of the longer log, "min" for that of the shorter, or an offset
+	Until   string        // "end" of the longer log, "min" for the shorter log's end, or an offset
 	Wait    time.Duration // for the shorter log to grow to Until
 	Stretch int64         // bytes under one checksum
 

@@ -206,7 +206,7 @@ func (n *Node) leads() error {
 	return errNotMaster.With("master", g.Nodes[g.leader].Addr())
 }
 
-// pageSize is that of lists unless asked otherwise: small, so that there is more than one page.
+// pageSize is the default size of a list's pages. It is small, so that there is more than one page.
 const pageSize = 2
 
 // page cuts a page out of sorted names; a token is the last name of the page before.

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// ReasonStalled is that of a stream that fell silent.
+// ReasonStalled is the reason of the error that ends a silent stream.
 const ReasonStalled = "STREAM_STALLED"
 
 // Answered reports whether an error was made by a storage, and not by gRPC or the connection.

@@ -68,7 +68,7 @@ func New(addresses []string, fixed bool, dialer *grpcx.Dialer, forget func()) (S
 	return s, err
 }
 
-// asked returns all known addresses, that of the node that got the last appends, and the given ones.
+// asked returns all known addresses, the address of the node that got the last appends, and the given ones.
 func (s Set) asked(more ...string) []string {
 	all := s.Candidates()
 	for _, addr := range slices.Concat(s.Known(), more) {

@@ -100,8 +100,8 @@ func choose(before *choice, seeds []string, got []reply) *choice {
 	return c
 }
 
-// countOwn counts the addresses that speak for a group: those of its nodes and of blank ones, and silent ones that it
-// names as members.
+// countOwn counts the addresses that speak for a group: addresses at which one of its nodes or a blank node answers,
+// and silent addresses that the group names as members.
 func countOwn(seeds []string, group, got []reply) (n int) {
 	for _, addr := range seeds {
 		i := slices.IndexFunc(got, func(r reply) bool { return r.Err == nil && r.Node.Addr == addr })

@@ -103,6 +103,6 @@ func (m *members) take(a memberAnswer) {
 	m.known.Store(list)
 }
 
-// Known returns the addresses that the set was made with, and then those of members that were added since. They must
-// not be changed.
+// Known returns the addresses that the set was made with, and then the addresses of members that were added since. They
+// must not be changed.
 func (s Set) Known() []string { return s.members.addresses() }

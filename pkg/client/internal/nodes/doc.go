@@ -1,5 +1,5 @@
-// Package nodes keeps the connections of a client to the nodes of a service and finds the one that takes changes. Storages
-// are those of one broker.
+// Package nodes keeps the connections of a client to the nodes of a service and finds the node that takes changes. All
+// storages of a set belong to one broker group.
 //
 // That node is a guess until it has accepted a change: the first address, then whatever Moved says. Search asks all addresses
 // at once for their status, and once more the nodes that these name; the one with the highest epoch wins, so that an old

@@ -49,7 +49,7 @@ type Set[N comparable, S any] struct {
 	closed bool
 }
 
-// New makes a set of at least one address; the first one is taken to be that of the node that takes changes. Connections
+// New makes a set of at least one address; it assumes that the first one takes changes. Connections
 // are made when they are first needed.
 func New[N comparable, S any](addresses []string, dialer *grpcx.Dialer, kind Kind[N, S]) (*Set[N, S], error) {
 	if len(addresses) == 0 {
@@ -91,7 +91,7 @@ func (s *Set[N, S]) Close() error {
 // Addresses returns the addresses that the set was made with. They must not be changed.
 func (s *Set[N, S]) Addresses() []string { return s.addresses }
 
-// Candidates returns the addresses, and that of the node that took the last change where it is another one.
+// Candidates returns the addresses, plus the address that took the last change if it is not among them.
 func (s *Set[N, S]) Candidates() []string {
 	all := slices.Clone(s.addresses)
 	if last := s.Chosen(); !slices.Contains(all, last) {
@@ -160,7 +160,7 @@ type Reply[N, S any] struct {
 	Err    error
 }
 
-// Ask asks the node at addr for its status. That of a node of another broker group is an error.
+// Ask asks the node at addr for its status. An answer from another broker group is an error.
 func (s *Set[N, S]) Ask(ctx context.Context, addr string) Reply[N, S] {
 	return s.sift(addr, s.status(ctx, addr))
 }

@@ -224,7 +224,7 @@ func (s Storages) search(ctx context.Context) (*Node, []Reply[*Node, *storagev1.
 		func(st *storagev1.StatusResponse) string { return st.GetUpstream().GetAddress() })
 }
 
-// noMaster says of each node, in one sentence, why it takes no puts. The remedy is that of the first master that is not
+// noMaster says of each node, in one sentence, why it takes no puts. The remedy comes from the first master that is not
 // writable.
 func noMaster(replies []Reply[*Node, *storagev1.StatusResponse]) error {
 	remedy := ""

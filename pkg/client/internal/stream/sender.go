@@ -34,7 +34,7 @@ type Options[V, R, Req, Resp any] struct {
 	Resend             bool // what may have been stored is sent again
 	Renumber           bool // items are counted from 1 on each stream, not by their Sequence
 
-	// Request makes a request of the first items that wait, and returns how many they are; number is that of the first.
+	// Request makes a request of the first waiting items, and returns their count. number is the first item's number.
 	Request func(number uint64, waiting []*Item[V, R]) (*Req, int)
 	// Renew is called before something is sent on a stream that carries nothing, and again when it has returned true;
 	// may be nil.
@@ -90,7 +90,7 @@ func New[V, R, Req, Resp any](o Options[V, R, Req, Resp]) *Sender[V, R, Req, Res
 	}
 }
 
-// Use runs s while f uses it and returns when everything sent has its outcome. The error is f's, or that of Run.
+// Use runs s while f uses it and returns when everything sent has its outcome. The error is f's or Run's.
 func Use[S interface {
 	Run(ctx context.Context) error
 	Close()
@@ -255,8 +255,8 @@ func (s *Sender[V, R, Req, Resp]) takeFront(n int) []*Item[V, R] {
 	return front
 }
 
-// report hands items their outcomes, in order, and then lets who awaits them go on. err is that of those without an
-// answer.
+// report hands the items their outcomes, in order, and then wakes the callers that wait for them. Items without an
+// answer fail with err.
 func (s *Sender[V, R, Req, Resp]) report(items []*Item[V, R], err error) {
 	if len(items) == 0 {
 		return

@@ -109,14 +109,14 @@ func (f *Follower) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var links sync.WaitGroup
-	defer links.Wait()
+	var streams sync.WaitGroup
+	defer streams.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var logged map[string]bool
 	for again := true; again; again = backoff.Sleep(ctx, checkInterval) {
 		for _, s := range f.sources.update(ctx, f.listed(), !f.o.OnlyListed) {
-			links.Go(func() { f.link(s.ctx, dialer, s) })
+			streams.Go(func() { f.followSource(s.ctx, dialer, s) })
 		}
 		if f.o.Section.File != "" {
 			f.readFile()

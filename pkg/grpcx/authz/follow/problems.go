@@ -23,7 +23,7 @@ var (
 	// ErrFile: rights.file cannot be used.
 	ErrFile = errdefs.New(errdefs.FailedPrecondition, "RIGHTS_FILE_REFUSED", "rights.file is not used").
 		WithRemedy("write it again with `tandemctl rights export`")
-	// ErrOtherID: a source has accounts that were created apart from those of this process.
+	// ErrOtherID: a source has accounts that were created apart from this process's accounts.
 	ErrOtherID = errdefs.New(errdefs.FailedPrecondition, "RIGHTS_OTHER_ID", "the source has accounts of another origin").
 			WithRemedy("give all broker groups the same rights.home; then stop the processes that have the wrong accounts, " +
 			"and remove their files tandem/rights and config/tandem/rights")
@@ -69,7 +69,7 @@ func withoutRemedy(err error) error {
 	return err
 }
 
-// SetProblem adds a problem of the leader to those of the process; nil: it has none.
+// SetProblem adds a problem of the leader to the process's problems; nil: it has none.
 func (f *Follower) SetProblem(err error) {
 	f.sources.mu.Lock()
 	defer f.sources.mu.Unlock()

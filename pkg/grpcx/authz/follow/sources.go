@@ -25,7 +25,7 @@ type sources struct {
 // source is one config sync node.
 type source struct {
 	address string
-	ctx     context.Context //nolint:containedctx // of its link
+	ctx     context.Context //nolint:containedctx // of its stream
 	end     context.CancelFunc
 	began   time.Time
 
@@ -36,7 +36,7 @@ type source struct {
 	refused  error    // why its document is not taken
 }
 
-// update ends the links that are no longer wanted, and returns the sources that need one. With named, the nodes that
+// update ends the streams that are no longer wanted, and returns the sources that need one. With named, the nodes that
 // the listed ones name are followed too: a storage then still learns of a revocation when its config sync node is down.
 func (s *sources) update(ctx context.Context, listed []string, named bool) (added []*source) {
 	s.mu.Lock()

@@ -16,7 +16,7 @@ import (
 const (
 	// Wait is how long a source holds back an answer that has no news.
 	Wait = time.Second
-	// silence ends a stream. It leaves time for a document on a slow link.
+	// silence ends a stream. It leaves time for a document on a slow network.
 	silence            = 10 * time.Second
 	minPause, maxPause = 20 * time.Millisecond, 400 * time.Millisecond
 	maxDenials         = 256 // in a report
@@ -24,8 +24,8 @@ const (
 
 var errSilent = errdefs.New(errdefs.Unavailable, "RIGHTS_SOURCE_SILENT", "the source has fallen silent")
 
-// link follows one source until ctx ends.
-func (f *Follower) link(ctx context.Context, dialer *grpcx.Dialer, s *source) {
+// followSource follows one source until ctx ends.
+func (f *Follower) followSource(ctx context.Context, dialer *grpcx.Dialer, s *source) {
 	conn, err := dialer.Dial(s.address)
 	if err != nil {
 		f.lost(s, err)
