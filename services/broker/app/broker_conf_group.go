@@ -76,7 +76,7 @@ func (b *brokerConf) translateSingle() {
 	case strings.EqualFold(b.c.Storage.BrokerRole, slave):
 		b.set("storage.brokerId", b.number("brokerId", 1, math.MaxInt64), "brokerId")
 		b.translateMaster()
-	case b.is("brokerId", "0"): // that of every master, whatever the file says
+	case b.is("brokerId", "0"): // every master's id, whatever the file says
 		b.used["brokerId"] = true
 	}
 	if strings.EqualFold(b.c.Storage.BrokerRole, syncMaster) && !b.d.IsSet("storage.ha.peers") {
@@ -121,7 +121,7 @@ func (b *brokerConf) translateMember(self node, place int) {
 	}
 	b.set("storage.listen", node{host: b.byKey["bindAddress"].Value, port: self.port}.address(0), "bindAddress")
 
-	// Were the order of nodes not that of the files, a slave's log would become the master's.
+	// If the order of nodes contradicted the roles in the files, a slave's log would become the master's.
 	const order = "list the master first in nodes; remove brokerId from a file that all nodes share"
 	id, role := b.number("brokerId", 0, math.MaxInt64), b.role()
 	switch {

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 )
 
-// How far the other ports of a node lie from that of its storage, as with the defaults of the services.
+// How far the other ports of a node lie from its storage's port, as with the defaults of the services.
 const (
 	storagePort     = 10911
 	toReplication   = 10912 - storagePort

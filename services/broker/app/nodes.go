@@ -21,7 +21,7 @@ type node struct {
 	listenOn string // the host of its listeners; empty: all interfaces
 }
 
-// parseNodes reads the list. shifts are where the ports of a node lie, counted from that of its storage.
+// parseNodes reads the list. shifts are where the ports of a node lie, counted from its storage's port.
 func parseNodes(entries []string, shifts []int) ([]node, error) {
 	var all []node
 	for i, entry := range entries {
@@ -79,7 +79,7 @@ func (n node) everywhere() bool {
 	return n.host == "" || ip.IsUnspecified()
 }
 
-// address is that of the port which lies shift from the storage's.
+// address returns the node's address with the storage's port plus shift.
 func (n node) address(shift int) string { return net.JoinHostPort(n.host, strconv.Itoa(n.port+shift)) }
 
 func (n node) listen(shift int) string { return node{host: n.listenOn, port: n.port}.address(shift) }
