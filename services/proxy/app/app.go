@@ -113,8 +113,8 @@ func newAnnouncer(
 	return a
 }
 
-// limitUnsent keeps the system from taking megabytes for a slow link, which would hide from a receive that its answer
-// is late. The limit is set on each connection, as those of Go's multipath listener do not inherit it.
+// limitUnsent keeps the system from buffering megabytes for a slow client, which would hide from a receive that its
+// answer is late. The limit is set on each connection, as Go's multipath listener does not pass it on.
 type limitUnsent struct{ net.Listener }
 
 func (l limitUnsent) Accept() (net.Conn, error) {

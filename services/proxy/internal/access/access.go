@@ -39,7 +39,7 @@ type Peer struct {
 	verifier signature.Verifier
 }
 
-// Peer returns that of a connection. The state is nil without TLS.
+// Peer returns the peer of a connection. The state is nil without TLS.
 func (g *Gate) Peer(remote net.Addr, state *tls.ConnectionState) *Peer {
 	if !g.On() {
 		return nil
@@ -117,7 +117,7 @@ func (p *Peer) caller(method, claimed string, proof authz.Proof) Caller {
 	return Caller{p.gate.NewCaller(method, p.from, claimed, proof), p.gate, claimed}
 }
 
-// Caller is who makes a request. The zero value is that of a proxy whose rights are off, and may do everything.
+// Caller is who makes a request. The zero value serves a proxy whose rights are off, and may do everything.
 type Caller struct {
 	*authz.Caller
 	gate    *Gate
