@@ -155,7 +155,7 @@ func (a *app) openStorage() error {
 		return err
 	}
 	a.logID = lineage.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
-	a.source = storage.NewLink(storage.Options{
+	a.source = storage.NewWatcher(storage.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
 		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, LogID: a.logID, Log: a.env.Logger,
 	}, conn)

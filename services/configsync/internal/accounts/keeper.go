@@ -25,7 +25,7 @@ type Role interface {
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	// Epoch is the highest epoch that the node knows of.
 	Epoch() int64
-	// Promise returns when Epoch is at least that of a peer which is about to lead.
+	// Promise returns once Epoch has reached the epoch of a peer that is about to lead.
 	Promise(ctx context.Context, peer string, epoch int64) error
 }
 
@@ -94,7 +94,7 @@ func (k *Keeper) Home() (isHome, leads bool) {
 
 const (
 	upkeepInterval = 100 * time.Millisecond
-	// patience is how long the leader's failures are taken for those of a group that starts.
+	// patience is how long the leader's failures are put down to a group that is still starting.
 	patience = 5 * time.Second
 )
 

@@ -29,7 +29,7 @@ type loss struct {
 	count      int64
 }
 
-// losses are those of all groups, also of the ones that commit offsets by themselves. Its lock is taken last.
+// losses holds the losses of all groups, also of groups that commit offsets by themselves. Its lock is taken last.
 type losses struct {
 	mu       sync.Mutex
 	all      map[groupQueue]loss

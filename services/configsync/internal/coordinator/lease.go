@@ -31,8 +31,8 @@ type waiter struct {
 	member *member // may be nil
 	lease  *inflight.Lease
 	runs   []*configsyncv1.LeasedRun
-	repeat bool          // they are those of an earlier request
-	got    time.Time     // the runs
+	repeat bool          // the runs repeat the answer to an earlier request
+	got    time.Time     // when it got the runs
 	place  *list.Element // nil: it does not wait
 	woken  chan struct{}
 }

@@ -127,7 +127,7 @@ func (s *session) leftBySharers(name string, topics []string) (all []leftover) {
 	return all
 }
 
-// leftByPullers returns what %RETRY%group has, if the group is that of its sharing members.
+// leftByPullers returns what %RETRY%group has, if the group now belongs to its sharing members.
 func (s *session) leftByPullers(name string) []leftover {
 	stored := rocketmq.RetryPrefix + name
 	if s.now() < gatherTime || s.pullers.serve(name) || !s.hasMembers(name) {

@@ -22,7 +22,7 @@ const (
 	lingerTime = 40_000
 )
 
-// pullers are the consumers that divide queues among themselves. Its lock is taken before that of a group.
+// pullers are the consumers that divide queues among themselves. Its lock is taken before a group's lock.
 type pullers struct {
 	hasMembers func(group string) bool
 	log        *slog.Logger
@@ -65,7 +65,7 @@ func newPullers(hasMembers func(string) bool, log *slog.Logger) *pullers {
 	return &pullers{hasMembers: hasMembers, log: log, groups: map[string]*pullGroup{}, relays: map[*relay]bool{}}
 }
 
-// serve reports whether a group is that of its pullers, so that sharing members get nothing. It takes no lock.
+// serve reports whether a group belongs to its pullers, so that sharing members get nothing. It takes no lock.
 func (ps *pullers) serve(group string) bool {
 	_, served := ps.served.Load(group)
 	return served

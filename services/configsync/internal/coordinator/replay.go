@@ -16,7 +16,7 @@ import (
 
 // Times, milliseconds.
 const (
-	// callerTimeout is how long a caller counts among those of a subscription after its last call.
+	// callerTimeout is how long a caller counts among a subscription's callers after its last call.
 	callerTimeout = 30_000
 	// replayWait is how long ordered queues wait for a caller that may have crashed too. Its members report by
 	// themselves meanwhile, and each report about an unknown delivery begins the wait anew.
@@ -28,7 +28,7 @@ const (
 // unknownCaller stands for all callers that keep no reports.
 const unknownCaller = 0
 
-// maxCallers bounds those of a subscription; further ones count as unknown.
+// maxCallers bounds the callers of a subscription; further ones count as unknown.
 const maxCallers = 1024
 
 var errReplay = errdefs.New(errdefs.Unavailable, "REPLAY_REPORTS", "the coordinator has started after a crash").

@@ -22,7 +22,7 @@ const (
 	maxResends     = 256
 	maxResendBytes = 4 << 20 // the last message may add to it
 
-	// The dead letters of sharing members have these properties, those of pullers do not.
+	// The dead letters of sharing members have these properties; the dead letters of pullers do not.
 	propertyDeadTopic, propertyDeadID = "DLQ_ORIGIN_TOPIC", "DLQ_ORIGIN_MESSAGE_ID"
 
 	resent       = configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT
@@ -176,7 +176,7 @@ type retryReaders struct {
 	s       *session
 	group   string
 	offsets map[string]bool // the topics in which it has an offset
-	topics  []string        // those of them that are no retry topics
+	topics  []string        // these topics without the retry topics
 	classic bool            // it reads %RETRY%group
 	sharing bool            // it reads %RETRY%group_topic
 	refusal string          // why it reads neither

@@ -67,7 +67,7 @@ func (s *session) restore(ctx context.Context) error {
 			return err
 		}
 	}
-	if from.delivery > 0 { // far above the numbers that a crash has lost, and those of other sessions from this snapshot
+	if from.delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
 		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40)) //nolint:gosec // unique, not secret
 	}
 	return nil

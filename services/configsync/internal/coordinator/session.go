@@ -38,7 +38,7 @@ type session struct {
 	dismiss  func() // ends a session that stands in; nil where the node leads
 	lineage  lineage.List
 	issuers  map[int64]issuer // by epoch
-	unlisted map[int64]issuer // those of them that lineage lacks
+	unlisted map[int64]issuer // the issuers that lineage lacks
 	restored int64            // version of the snapshot that it began with
 	crashed  bool             // that snapshot was not the last state of its coordinator
 	replayed sync.Map         // the callers that have repeated their reports since

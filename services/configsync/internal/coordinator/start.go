@@ -183,7 +183,7 @@ func (s *session) starts(ctx context.Context, topic string, start configsyncv1.S
 	return starts, nil
 }
 
-// goBack lowers starts to the first messages that were stored since a time, but not to those of a deleted topic.
+// goBack lowers starts to the first messages that were stored since a time, but not to a deleted topic's messages.
 func (s *session) goBack(ctx context.Context, topic string, starts map[int32]int64, since int64) error {
 	firsts, err := s.starts(ctx, topic, earliest)
 	if err != nil {

@@ -22,7 +22,7 @@ type tally struct {
 	matched  bool   // it has passed a message
 }
 
-// tallies are those of the groups that have dropped any message, maxCount at most. They outlive subscriptions: a
+// tallies has the counts of at most maxCount groups that have dropped a message. They outlive subscriptions: a
 // consumer with a wrong filter may be long gone when someone asks where the messages are. Its lock is taken last.
 type tallies struct {
 	mu  sync.Mutex
@@ -33,7 +33,7 @@ type tallies struct {
 func (sub *subscription) noteFiltered(n int64, source receipt.Source) {
 	g := sub.g
 	g.s.events[eventFiltered].Add(n)
-	if source == receipt.Original { // a retry topic can have those of another group
+	if source == receipt.Original { // a retry topic can hold another group's messages
 		g.filtered += n
 		g.s.tallies.add(groupTopic{g.name, sub.topic()}, sub.filter, n, sub.matched)
 	}

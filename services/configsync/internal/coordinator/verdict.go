@@ -89,7 +89,7 @@ func (s situation) missedReset(c *configsyncv1.PositionClaim) bool {
 	switch {
 	case s.at.Epoch == 0, c.GetCommitted() == offset && c.GetNext() == offset:
 		return false
-	case c.GetBroadcaster() != "" && !s.untouched: // the offset is that of consumers which commit
+	case c.GetBroadcaster() != "" && !s.untouched: // the offset belongs to consumers that commit
 		return false
 	case basis != nil && basis.GetHistory() == s.history:
 		return basis.GetResetEpoch() < s.at.Epoch

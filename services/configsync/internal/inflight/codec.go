@@ -14,7 +14,7 @@ import (
 const (
 	hasLease    = 1 << iota
 	newDelivery // another one than the last that was written
-	hasHistory  // excused attempts and doubts follow
+	hasHistory  // excused attempts and the level of suspicion follow
 	isCounted
 	phaseShift = iota
 )
@@ -59,10 +59,10 @@ func (w *Writer) Append(b []byte, q *Queue) []byte {
 		} else if e.phase == sent {
 			left = max(left, 1)
 		}
-		changed, history := e.lease != nil && e.lease != last, e.excused > 0 || e.doubts > 0
+		changed, history := e.lease != nil && e.lease != last, e.excused > 0 || e.suspicion > 0
 		flags := bits(e.lease != nil, changed, history, e.counted) | int64(e.phase)<<phaseShift
 		if b, from = appendNumbers(b, e.offset-from, int64(e.attempts), left, flags), e.offset+1; history {
-			b = appendNumbers(b, int64(e.excused), int64(e.doubts))
+			b = appendNumbers(b, int64(e.excused), int64(e.suspicion))
 		}
 		if changed {
 			b, last = w.appendLease(b, e.lease), e.lease
@@ -72,12 +72,12 @@ func (w *Writer) Append(b []byte, q *Queue) []byte {
 }
 
 func (w *Writer) appendLease(b []byte, l *Lease) []byte {
-	flags := bits(l.held > 0, l.Ordered, l.reported, l.begun, l.excused, l.uncertainSince > 0, l.arriveBy > 0)
+	flags := bits(l.held > 0, l.Ordered, l.reported, l.begun, l.couldNotReport, l.uncertainSince > 0, l.arriveBy > 0)
 	if b = appendNumbers(binary.AppendUvarint(b, l.Delivery), flags); l.held == 0 {
 		return b
 	}
 	b = appendNumbers(binary.AppendUvarint(b, l.Attempt), l.Invisible, l.Timeout, int64(l.MaxAttempts),
-		int64(l.doubts), int64(l.sent), int64(l.acknowledged), w.Now-l.idleSince(), l.arriveBy-w.Now)
+		int64(l.suspicion), int64(l.sent), int64(l.acknowledged), w.Now-l.idleSince(), l.arriveBy-w.Now)
 	m := l.Member
 	if number, known := w.members[m]; known || m == nil {
 		return appendNumbers(b, number)
@@ -95,7 +95,7 @@ type Reader struct {
 	Now, Age int64 // Age is the time since the snapshot
 	// Crashed says that the snapshot may not be the last state of its coordinator.
 	Crashed bool
-	// Members are those of the group by id; the reader adds to them.
+	// Members holds the group's members by id; the reader adds to them.
 	Members map[string]*Member
 
 	numbered []*Member
@@ -106,7 +106,7 @@ func (r *Reader) number(limit uint64) int64 { return int64(r.Uvarint(limit)) } /
 
 func (r *Reader) count() int32 { return int32(r.Uvarint(math.MaxInt32 - 1)) } //nolint:gosec // bounded
 
-func (r *Reader) doubts() uint8 { return uint8(r.Uvarint(isolated)) } //nolint:gosec // bounded
+func (r *Reader) suspicion() uint8 { return uint8(r.Uvarint(isolated)) } //nolint:gosec // bounded
 
 // remaining returns when a time ends of which so much was left at the snapshot.
 func (r *Reader) remaining(left int64) int64 { return r.Now + max(0, left-max(r.Age, 0)) }
@@ -139,7 +139,7 @@ func (r *Reader) Read() Queue {
 		from, e.until = e.offset+1, r.remaining(left)
 		e.phase, e.counted = phase(flags>>phaseShift), flags&isCounted != 0 //nolint:gosec // bounded
 		if flags&hasHistory != 0 {
-			e.excused, e.doubts = min(r.count(), e.attempts), r.doubts()
+			e.excused, e.suspicion = min(r.count(), e.attempts), r.suspicion()
 		}
 		if flags&newDelivery != 0 {
 			lease = r.lease()
@@ -165,7 +165,7 @@ func (r *Reader) resume(e *entry, running bool) {
 	if l.held++; !running {
 		return
 	}
-	l.excused = l.excused || e.phase == sent && !l.renewed() && e.until == r.Now
+	l.couldNotReport = l.couldNotReport || e.phase == sent && !l.renewed() && e.until == r.Now
 	e.until = max(e.until, r.Now+Grace)
 }
 
@@ -173,10 +173,10 @@ func (r *Reader) lease() *Lease {
 	l := &Lease{Delivery: r.Uvarint(math.MaxUint64)}
 	flags := r.number(1<<7 - 1)
 	set := func(bit int) bool { return flags>>bit&1 == 1 }
-	l.Ordered, l.reported, l.begun, l.excused = set(1), set(2), set(3), set(4)
+	l.Ordered, l.reported, l.begun, l.couldNotReport = set(1), set(2), set(3), set(4)
 	if set(0) {
 		l.Attempt, l.Invisible, l.Timeout = r.Uvarint(math.MaxUint64), r.number(maxLeft), r.number(maxSaved)
-		l.MaxAttempts, l.doubts, l.sent, l.acknowledged = r.count(), r.doubts(), r.count(), r.count()
+		l.MaxAttempts, l.suspicion, l.sent, l.acknowledged = r.count(), r.suspicion(), r.count(), r.count()
 		l.active = r.Now - r.number(maxLeft) - max(r.Age, 0)
 		if left := r.number(maxLeft); set(6) {
 			l.arriveBy = max(r.remaining(left), r.Now+Unconfirmed)

@@ -15,13 +15,13 @@ const (
 	// A lease whose reports a crash may have lost ends when it has been idle so long. In an ordered queue a second
 	// copy breaks the order, so the wait is longer there.
 	uncertainIdle, uncertainIdleInOrder = 10_000, 45_000
-	// together is how close two leases must be for their answers to reach the member in either order.
-	together = 2_000
-	// trial is how long a message in doubt may take to crash its member.
-	trial = 30_000
+	// reorderWindow is how close two leases must be for their answers to reach the member in either order.
+	reorderWindow = 2_000
+	// trialTime is how long a suspect message may take to crash its member.
+	trialTime = 30_000
 )
 
-// Degrees of doubt about a message: deliveries that ended without a report.
+// Levels of suspicion against a message. It rises with each delivery that ends without a report.
 const (
 	// alone: the message gets an answer of its own.
 	alone = 1
@@ -75,7 +75,7 @@ func (q *Queue) expire(now int64) {
 		if e.phase == sent {
 			e.judge(now)
 		} else if e.phase == postponed && e.putOffWithOthers() {
-			e.excused, e.doubts = e.excused+1, alone
+			e.excused, e.suspicion = e.excused+1, alone
 		}
 		e.unmoved = e.phase == moving
 		q.setPhase(e, due)
@@ -89,7 +89,7 @@ const scannedPerMilli = 2000
 // judge decides whether a delivery that ended without a report counts as a failure of the message.
 func (e *entry) judge(now int64) {
 	l := e.lease
-	if l.excused || l.uncertainSince > 0 || l.renewed() && l.Member.Left {
+	if l.couldNotReport || l.uncertainSince > 0 || l.renewed() && l.Member.Left {
 		e.excused++
 		return
 	}
@@ -98,11 +98,11 @@ func (e *entry) judge(now int64) {
 	}
 	switch {
 	case l.exhausts(e):
-		e.doubts = 0
-	case e.doubts < alone:
-		e.doubts = alone
+		e.suspicion = 0
+	case e.suspicion < alone:
+		e.suspicion = alone
 	case !l.renewed() || l.position < l.Member.reached+atWork:
-		e.doubts = isolated
+		e.suspicion = isolated
 	}
 }
 
@@ -117,12 +117,12 @@ func (e *entry) putOffWithOthers() bool {
 func (l *Lease) failedByItself(now int64) bool {
 	m, last := l.Member, l.sent-l.acknowledged == 1
 	switch {
-	case l.doubts >= isolated:
+	case l.suspicion >= isolated:
 		return true
-	case l.arriveBy > 0 && l.arriveBy <= now && m != nil && m.Seen > l.arriveBy-trial:
+	case l.arriveBy > 0 && l.arriveBy <= now && m != nil && m.Seen > l.arriveBy-trialTime:
 		return false // the member has outlived its connection, so the answer was lost
 	case !l.renewed():
 		return last
 	}
-	return m.sole || last && l.begun && m.Seen+l.Invisible > now // or it hangs while the member works on
+	return m.holdsOnlyOne || last && l.begun && m.Seen+l.Invisible > now // or it hangs while the member works on
 }

@@ -8,15 +8,15 @@ type Member struct {
 	Seen int64 // its last call
 	Left bool
 
-	// A member that renews its leases fetches ahead and works them off in order. The following tell how far it is.
-	leases   list.List     // of *Lease: those that hold messages, the oldest first
-	cached   *list.Element // the first of them that it has not been seen to work on
-	progress int64         // its last report
-	handed   int64         // messages that it ever got
-	reached  int64         // of these, those up to the latest lease that it has reported about
-	held     int
-	sole     bool   // it held one message when it last got or reported one
-	doubtful *Lease // its latest lease of a message in doubt
+	// A member that renews its leases fetches ahead and works them off in order. These fields say how far it is.
+	leases       list.List     // of *Lease: those that hold messages, the oldest first
+	cached       *list.Element // the first of them that it has not been seen to work on
+	progress     int64         // its last report
+	handed       int64         // messages that it ever got
+	reached      int64         // how many of these came up to the latest lease that it has reported about
+	held         int
+	holdsOnlyOne bool   // it held exactly one message when it last got or reported one
+	suspectLease *Lease // its latest lease of a suspect message
 }
 
 // Lease is one delivery: the terms on which a request gets messages, and what has become of them. The exported fields
@@ -31,10 +31,10 @@ type Lease struct {
 	MaxOpen     int32 // with so many open offsets a queue gives no new ones
 	Ordered     bool
 
-	doubts   uint8 // of its message, if that was handed out alone
-	reported bool  // the member has acknowledged or postponed one of its messages
-	begun    bool  // the member has reported about this lease or a later one
-	excused  bool  // the member could not report when its time ended
+	suspicion      uint8 // the level of suspicion against its message, if that was handed out alone
+	reported       bool  // the member has acknowledged or postponed one of its messages
+	begun          bool  // the member has reported about this lease or a later one
+	couldNotReport bool  // the member could not report when the lease's time ended
 
 	held, sent, acknowledged int32 // messages
 	active                   int64 // when it was sent, or last known to be worked on
@@ -59,7 +59,7 @@ func (l *Lease) hold() {
 		}
 	}
 	m.handed, m.held = m.handed+1, m.held+1
-	m.sole = m.held == 1
+	m.holdsOnlyOne = m.held == 1
 }
 
 // release undoes hold.
@@ -88,10 +88,10 @@ func (l *Lease) report(now int64) {
 	if m.Seen = now; !l.renewed() {
 		return
 	}
-	m.progress, m.reached, m.sole = now, max(m.reached, l.position+int64(l.sent)), m.held == 1
+	m.progress, m.reached, m.holdsOnlyOne = now, max(m.reached, l.position+int64(l.sent)), m.held == 1
 	for ; m.cached != nil; m.cached = m.cached.Next() {
 		older, _ := m.cached.Value.(*Lease)
-		if older != l && !older.begun && older.leasedAt+together > l.leasedAt || older.position > l.position {
+		if older != l && !older.begun && older.leasedAt+reorderWindow > l.leasedAt || older.position > l.position {
 			break
 		}
 		older.begun, older.active = true, now
@@ -121,12 +121,12 @@ func (l *Lease) MayRepeat() bool {
 	return false
 }
 
-// trying returns the lease of a message in doubt that a renewing member is probably working on, or nil.
+// trying returns the lease of a suspect message that a renewing member is probably working on, or nil.
 func (l *Lease) trying(now int64) *Lease {
 	if !l.renewed() {
 		return nil
 	}
-	if d := l.Member.doubtful; d != nil && d.held > 0 && now < d.idleSince()+trial {
+	if d := l.Member.suspectLease; d != nil && d.held > 0 && now < d.idleSince()+trialTime {
 		return d
 	}
 	return nil
@@ -135,5 +135,5 @@ func (l *Lease) trying(now int64) *Lease {
 // Blocked reports whether the lease must stay empty, as its member is trying a message in isolation.
 func (l *Lease) Blocked(now int64) bool {
 	d := l.trying(now)
-	return d != nil && d.doubts >= isolated
+	return d != nil && d.suspicion >= isolated
 }

@@ -1,6 +1,6 @@
 package inflight
 
-// State is where a message stands. The numbers are those of the proto's MessageState.
+// State is where a message stands. The numbers match the proto's MessageState.
 type State uint8
 
 // States.
@@ -17,7 +17,7 @@ const (
 type Progress struct {
 	State       State
 	Attempts    int32 // deliveries
-	Failures    int32 // those of them that have ended, and count toward the limit
+	Failures    int32 // the deliveries that have ended, and count toward the limit
 	MaxAttempts int32 // of its latest delivery; 0: no limit, or unknown
 	Holder      string
 	DueIn       int64

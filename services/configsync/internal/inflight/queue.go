@@ -18,15 +18,15 @@ const (
 
 // entry is an open offset.
 type entry struct {
-	offset   int64
-	until    int64
-	lease    *Lease // the latest delivery; nil: none whose handle is current
-	attempts int32  // deliveries that were sent
-	excused  int32  // of these, the ones that were no failure of this message
-	phase    phase
-	doubts   uint8
-	counted  bool // the latest delivery is among the attempts
-	unmoved  bool // it could not be copied to another topic
+	offset    int64
+	until     int64
+	lease     *Lease // the latest delivery; nil: none whose handle is current
+	attempts  int32  // deliveries that were sent
+	excused   int32  // of these, the ones that were no failure of this message
+	phase     phase
+	suspicion uint8
+	counted   bool // the latest delivery is among the attempts
+	unmoved   bool // it could not be copied to another topic
 }
 
 func (e *entry) of(delivery uint64) bool { return e.lease != nil && e.lease.Delivery == delivery }
@@ -58,7 +58,7 @@ type backlog struct {
 	from  int64 // no such entry has a lower offset
 }
 
-func (q *Queue) backlogOf(e *entry) *backlog { return &q.waiting[min(e.doubts, alone)] }
+func (q *Queue) backlogOf(e *entry) *backlog { return &q.waiting[min(e.suspicion, alone)] }
 
 // enter and leave count an entry in and out, with its lease and among the due ones.
 func (q *Queue) enter(e *entry) {
@@ -117,7 +117,7 @@ func (q *Queue) Unfinished(from, to int64) int64 {
 	return int64(max(0, last-first)) + max(0, to-max(from, q.next))
 }
 
-// ResetEpoch is that of the group's offset which this state continues.
+// ResetEpoch returns the reset epoch of the group's offset that this state continues.
 func (q *Queue) ResetEpoch() uint32 { return q.resetEpoch }
 
 // afterReset is how long an ordered queue waits for the next report about a batch from before a reset.

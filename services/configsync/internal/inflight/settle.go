@@ -108,8 +108,8 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 		e.excused++
 	}
 	last := !l.renewed() && e.attempts-e.excused == l.MaxAttempts-1
-	if e.doubts = 0; q.ordered || last {
-		e.doubts = alone
+	if e.suspicion = 0; q.ordered || last {
+		e.suspicion = alone
 	}
 	return Applied
 }

@@ -2,7 +2,7 @@ package inflight
 
 import "slices"
 
-// Action says what to do with leased messages. The numbers are those of the proto's LeaseAction.
+// Action says what to do with leased messages. The numbers match the proto's LeaseAction.
 type Action uint8
 
 // Actions.
@@ -17,7 +17,7 @@ type Run struct {
 	Offset   int64
 	Count    int32
 	Attempts int32 // earlier deliveries
-	Excused  int32 // those of them that do not count toward the limit
+	Excused  int32 // the earlier deliveries that do not count toward the limit
 	Action   Action
 	Delivery uint64
 	ScanEnd  int64 // up to where Skip may extend it; 0: not at all
@@ -117,7 +117,7 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
 	return runs
 }
 
-// TakeAlone leases a message in doubt, if one is due. The lease is empty, and must get nothing else after it.
+// TakeAlone leases a suspect message, if one is due. The lease is empty, and must get nothing else after it.
 func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
 	b := &q.waiting[alone]
 	if !q.ready(now, l) || b.count == 0 {
@@ -126,7 +126,7 @@ func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
 	i, _ := q.search(b.from)
 	for left := b.count; left > 0 && q.open[i].offset < q.end && (i == 0 || !q.ordered); i++ {
 		e := &q.open[i]
-		if e.phase != due || e.doubts == 0 {
+		if e.phase != due || e.suspicion == 0 {
 			continue
 		}
 		if left == b.count {
@@ -135,9 +135,9 @@ func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
 		if left--; l.exhausts(e) {
 			return q.give(now, l, nil, e, DeadLetter)
 		}
-		if e.doubts < isolated || l.trying(now) == nil {
-			if l.doubts, l.active = e.doubts, now; l.renewed() {
-				l.Member.doubtful = l
+		if e.suspicion < isolated || l.trying(now) == nil {
+			if l.suspicion, l.active = e.suspicion, now; l.renewed() {
+				l.Member.suspectLease = l
 			}
 			return q.give(now, l, nil, e, Deliver)
 		}
@@ -194,7 +194,7 @@ func (q *Queue) retake(now int64, l *Lease, room int, spill bool) (runs []Run, l
 	reserved = min(reserved, q.fresh(l.MaxOpen))
 	for i, _ := q.search(b.from); b.count > 0 && room > reserved && q.open[i].offset < q.end; i++ {
 		e := &q.open[i]
-		if b.from = e.offset; e.phase != due || e.doubts > 0 {
+		if b.from = e.offset; e.phase != due || e.suspicion > 0 {
 			continue
 		}
 		action := Deliver
@@ -211,7 +211,7 @@ func (q *Queue) retake(now int64, l *Lease, room int, spill bool) (runs []Run, l
 // retakeInOrder leases from the first unfinished offset on; all are due. Nothing passes a message that goes alone or
 // to the dead letters, and nothing new is handed out before all of these are finished.
 func (q *Queue) retakeInOrder(now int64, l *Lease, room int) (runs []Run) {
-	for i := 0; i < min(room, len(q.open)) && q.open[i].doubts == 0; i++ {
+	for i := 0; i < min(room, len(q.open)) && q.open[i].suspicion == 0; i++ {
 		switch e := &q.open[i]; {
 		case !l.exhausts(e):
 			runs = q.give(now, l, runs, e, Deliver)

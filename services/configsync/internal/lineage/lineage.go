@@ -45,7 +45,7 @@ func (l List) Shared(epoch int64, known []List) int64 {
 	return min(other.start(0), l.start(0)) // what RocketMQ wrote before the first epoch
 }
 
-// start is that of entry i. An epoch that is not in the list has not begun.
+// start returns the offset at which entry i begins. An epoch that is not in the list has not begun.
 func (l List) start(i int) int64 {
 	if i < 0 || i >= len(l) {
 		return math.MaxInt64

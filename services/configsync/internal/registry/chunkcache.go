@@ -14,7 +14,7 @@ type chunkCache struct {
 	row *chunks
 }
 
-// chunks are those of one version, made one by one on demand: the first is on its way while the next is made.
+// chunks holds the chunks of one version. They are made on demand: the first is on its way while the next is made.
 type chunks struct {
 	table *table.Table
 
@@ -23,7 +23,7 @@ type chunks struct {
 	chunks [][]byte // so far
 }
 
-// Chunks returns those of t, which must not be changed.
+// Chunks returns the chunks of t, which must not be changed.
 func (c *chunkCache) Chunks(t *table.Table) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		r := c.get(t)
@@ -58,7 +58,7 @@ func (r *chunks) at(i int) []byte {
 	return r.chunks[i]
 }
 
-// DropStale lets go of the chunks unless they are those of t, and reports whether any are left.
+// DropStale lets go of the chunks unless they belong to t, and reports whether any are left.
 func (c *chunkCache) DropStale(t *table.Table) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

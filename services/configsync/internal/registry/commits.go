@@ -19,7 +19,7 @@ type queueKey struct {
 type commits struct {
 	mu      sync.Mutex
 	pending map[queueKey]entry.QueueOffset
-	saving  map[queueKey]entry.QueueOffset // those of the change under way; read only
+	saving  map[queueKey]entry.QueueOffset // the offsets that are being saved; read only
 	round   int64                          // grows when pending becomes saving
 	saved   atomic.Int64                   // rounds that are saved
 

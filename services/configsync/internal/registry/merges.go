@@ -51,9 +51,9 @@ func completes(peer, own *table.Table) bool {
 	return (peer.Len() > 0 || !peer.Version().IsZero()) && peer.Version().Compare(own.Version()) >= 0
 }
 
-// Adopt joins peers' offsets into the local ones, resets those of truncated messages and gives the table a version of the
-// epoch, all in one saved change; see table.Adopt. own has the limits of the local offsets, gathered commits included.
-// It completes a broken table as Join does, and returns the number of offsets that were lowered.
+// Adopt joins peers' offsets into the local ones, resets the offsets of truncated messages and gives the table a
+// version of the epoch, all in one saved change; see table.Adopt. own has the limits of the local offsets, gathered
+// commits included. It completes a broken table as Join does, and returns the number of offsets that were lowered.
 func (r *Registry) Adopt(
 	ctx context.Context, kind entry.Kind, epoch int64, own table.Source, peers []table.Source,
 ) (int, error) {

@@ -150,7 +150,7 @@ func (r *Registry) Snapshot(kind entry.Kind) *table.Table { return r.stores[kind
 // one more: nothing is missed. It says nothing about versions, whose counter falls when a new master is followed.
 func (r *Registry) Changes(kind entry.Kind) *watermark.Mark { return r.stores[kind].revision }
 
-// SetEpoch gives later changes a state version, that of the storage's epoch.
+// SetEpoch makes the storage's epoch the state version of later changes.
 func (r *Registry) SetEpoch(epoch int64) {
 	r.epoch.Store(epoch)
 	r.resigned.Store(false)

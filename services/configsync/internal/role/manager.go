@@ -55,7 +55,7 @@ type Follower interface {
 	Epoch() int64
 }
 
-// Queues are those of the node's storage.
+// Queues gives access to the queues of the node's storage.
 type Queues interface {
 	// Below returns their ends below an offset of the log. Ends that are not final may still grow.
 	Below(ctx context.Context, offset int64) (ends storage.Ends, final bool, err error)

@@ -118,5 +118,5 @@ func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table
 	}
 }
 
-// Lineages returns those of the epochs that this node's offsets belong to.
+// Lineages returns the lineages of the epochs that this node's offsets belong to.
 func (m *Manager) Lineages() []lineage.List { return m.o.Lineages.All() }

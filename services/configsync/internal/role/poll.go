@@ -179,7 +179,7 @@ func (m *Manager) rest(ctx context.Context, peer string, pause time.Duration) (a
 	}
 }
 
-// IsPeer reports whether an address is that of a configured peer.
+// IsPeer reports whether an address belongs to a configured peer.
 func (m *Manager) IsPeer(addr string) bool { return slices.Contains(m.o.Peers, addr) }
 
 // PollSoon schedules a poll of a configured peer whose offsets differ from the local ones. Other callers are ignored.

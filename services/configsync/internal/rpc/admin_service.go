@@ -52,7 +52,7 @@ func NewAdmin(t AdminTables, r Role, p Peers, status func() *configsyncv1.Status
 	return &Admin{tables: t, role: r, peers: p, status: status}
 }
 
-// piece is the size of a piece of a file, maxFile that of a file.
+// piece is the size of one piece of a file, and maxFile is the largest size of a file.
 const (
 	piece   = 1 << 20
 	maxFile = 128 << 20

@@ -39,7 +39,7 @@ type Succession interface {
 	PollSoon(peer string)
 	// IsPeer reports whether Promise and PollSoon heed a caller.
 	IsPeer(addr string) bool
-	// Lineages are those of the epochs that the node's offsets belong to.
+	// Lineages returns the lineages of the epochs that the node's offsets belong to.
 	Lineages() []lineage.List
 }
 

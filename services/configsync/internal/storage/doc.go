@@ -1,8 +1,8 @@
-// Package storage asks the node's storage: whether it is master and in which epoch (Link), where its queues begin and end, and
-// which message of a queue was stored when (Queues). Queues also reads and puts the retries that the coordinator copies.
+// Package storage asks the node's storage whether it is master and in which epoch (Watcher), where its queues begin and
+// end, and which message of a queue was stored when (Queues). Queues also reads and puts the coordinator's retries.
 //
-// There is one promotion, that of the storage: the tables' master is where the log's master is. Link watches the storage's status;
-// its role counts until the storage has been silent for a while, so that a restart of the storage is no change of role.
+// Only the storage is promoted: the tables' master is where the log's master is. The storage's role counts until it has
+// been silent for a while, so that a restart of the storage is no change of role.
 //
 //	answer: a master that accepts writes ─▶ Master, epoch, lineage of the log
 //	answer: anything else ────────────────▶ slave, with the reason

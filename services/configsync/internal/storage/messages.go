@@ -35,7 +35,7 @@ type Position struct {
 	Offset int64
 }
 
-// MaxPositions bounds those of one call of StoreTimes.
+// MaxPositions bounds the positions in one call of StoreTimes.
 const MaxPositions = 1024
 
 // StoreTimes returns when messages were stored, in ms since 1970; 0 where the storage has none.

@@ -25,7 +25,7 @@ type session struct {
 	addr   string
 	again  chan struct{} // a round is wanted soon
 	end    context.CancelCauseFunc
-	// lineage is that of the master's epoch; nil where the master has no storage, or does not poll this node.
+	// lineage belongs to the master's epoch; nil where the master has no storage, or does not poll this node.
 	lineage lineage.List
 }
 
@@ -134,7 +134,7 @@ func (se *session) want() {
 	}
 }
 
-// round compares all kinds and fetches those that differ. The error is the master's; those of kinds are in their states.
+// round fetches the kinds that differ. It returns the master's error; a kind's error goes into its state.
 func (se *session) round(ctx context.Context) error {
 	cctx, cancel := context.WithTimeout(ctx, se.s.o.Timeout)
 	defer cancel()

@@ -198,7 +198,7 @@ type Answer struct {
 	// Differ are the kinds whose content is not the local one, with the peer's versions; Broken those that the peer has lost itself.
 	Differ map[entry.Kind]entry.Version
 	Broken []entry.Kind
-	// Lineages are those of the epochs that the peer's offsets belong to, as far as it knows them.
+	// Lineages has the lineages of the epochs that the peer's offsets belong to, as far as it knows them.
 	Lineages    []lineage.List
 	PollsCaller bool // this node is among its peers
 }

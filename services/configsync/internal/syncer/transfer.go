@@ -168,7 +168,7 @@ func (s *Syncer) have(k entry.Kind) *configsyncv1.TableVersion {
 	return wire.TableVersion(s.tables.Snapshot(k))
 }
 
-// versions are those of all kinds; that of a broken table is zero.
+// versions returns the version of each kind; a broken table's version is zero.
 func (s *Syncer) versions(ks []entry.Kind) []*configsyncv1.TableVersion {
 	var out []*configsyncv1.TableVersion
 	for _, k := range ks {

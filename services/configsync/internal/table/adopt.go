@@ -60,7 +60,7 @@ func asOffsets(v entry.Value) *entry.Offsets {
 	return o
 }
 
-// Adopt makes a master's table of offsets of its own one and those of peers, with a version of its epoch. The offsets
+// Adopt makes a master's table of offsets from its own and its peers' tables, versioned with its epoch. The offsets
 // are joined. One that no source has reached within its limit counts truncated messages: it is reset to the highest
 // offset that a source has reached within its limit. lowered counts these.
 func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered int, err error) {

@@ -26,7 +26,7 @@ const (
 // Of returns the name under which the mark of a group is kept.
 func (m Mark) Of(group string) string { return string(m) + group }
 
-// Is reports whether a name is that of such a mark.
+// Is reports whether name is the name of such a mark.
 func (m Mark) Is(name string) bool { return strings.HasPrefix(name, string(m)) }
 
 // IsMark reports whether the offsets under the name of a group are notes, and no consumer's.

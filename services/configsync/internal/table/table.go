@@ -37,7 +37,7 @@ type Table struct {
 // Form says which fields of its version a file had.
 type Form uint8
 
-// Forms: RocketMQ 5's, 4's without stateVersion, and that of 4's offsets without any version.
+// Forms of a version: RocketMQ 5's, RocketMQ 4's without stateVersion, and none at all, as in RocketMQ 4's offsets.
 const (
 	FormFull Form = iota
 	FormNoState
@@ -99,7 +99,7 @@ func (t *Table) Version() entry.Version { return t.version }
 // Upstream returns the version that a Java master had when this table was taken from it; zero after a restart.
 func (t *Table) Upstream() entry.Version { return t.upstream }
 
-// Form returns which fields of the version a file has to have; any version but that of the file it came from has all.
+// Form returns which fields of the version a file needs: all, unless the version is still the one read from a file.
 func (t *Table) Form() Form { return t.form }
 
 // Sum returns the hash of the content.

@@ -25,7 +25,7 @@ var (
 			WithRemedy("start the version that wrote it, or move the file away and let this node follow one that has the table")
 )
 
-// OwnDir is the folder of what RocketMQ does not have, below that of the JSON files.
+// OwnDir is the folder for the files that RocketMQ does not have. It lies in the folder of the JSON files.
 const OwnDir = "tandem"
 
 // Disk keeps one kind. All methods but WriteTemp need the caller to let one goroutine in at a time.

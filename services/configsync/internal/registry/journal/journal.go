@@ -111,7 +111,7 @@ func renew(fsys vfs.FS, name string) (err error) {
 	return f.Sync()
 }
 
-// FileName is that of a segment of the journal called name.
+// FileName returns the file name of a segment of the journal called name.
 func FileName(name string, number int64) string { return fmt.Sprintf("%s.%d%s", name, number, suffix) }
 
 func (j *Journal) path(n int64) string { return filepath.Join(j.dir, FileName(j.name, n)) }

@@ -162,7 +162,7 @@ func (f *Follower) Master() string {
 	return f.o.Address
 }
 
-// Address is that of the master, whether it answers or not.
+// Address returns the master's address, whether the master answers or not.
 func (f *Follower) Address() string { return f.o.Address }
 
 // round asks for each kind by itself and returns what failed.

@@ -13,9 +13,9 @@
 //
 // While this node is registered, clients find none of the broker's slaves either, as they ask the master's address first.
 //
-// With Options.Proxy the address is that of a proxy, which does serve clients. Then a 103 has the topics, and follows each
-// change of them. No 104 is sent, and the connection stays for a while after the node has stopped leading: the next master
-// takes the registration over, and a gap in the routes would make consumers drop their queues.
+// With Options.Proxy the address belongs to a proxy, which does serve clients. Then a 103 has the topics, and follows
+// each change of them. No 104 is sent, and the connection stays for a while after the node has stopped leading: the
+// next master takes the registration over, and a gap in the routes would make consumers drop their queues.
 //
 // RocketMQ's names: BrokerOuterAPI#registerBrokerAll and #unregisterBrokerAll.
 //

@@ -35,9 +35,9 @@ type Role interface {
 // Options of a Registrar. Zero times get the defaults that are named.
 type Options struct {
 	NameServers              []string      // host:port
-	Cluster, BrokerName      string        // those of the slaves
+	Cluster, BrokerName      string        // as the slaves have them
 	BrokerAddr, HAServerAddr string        // as slaves reach this service and the storage's raw port
-	Proxy                    bool          // BrokerAddr is that of a proxy, as classic clients reach it
+	Proxy                    bool          // BrokerAddr is a proxy's address, as classic clients reach it
 	Interval                 time.Duration // between two registrations (30 s)
 	Timeout                  time.Duration // of one answer (6 s)
 	// MinBackoff and MaxBackoff bound the pause after a failure (1 s, 30 s).

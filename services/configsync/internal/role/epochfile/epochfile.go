@@ -40,7 +40,7 @@ func Open(fsys vfs.FS, dir string) (*File, error) {
 	case err == nil && source == durable.Backup:
 		err = errors.New("there is only an older copy, from before the last reported epoch")
 	case errdefs.As(err) != nil && errors.Is(err, durable.ErrCorrupt):
-		err = errdefs.As(err).WithRemedy("") // the one below is that of this file
+		err = errdefs.As(err).WithRemedy("") // the remedy for this file is added below
 	case err == nil:
 		text, complete := strings.CutSuffix(string(data), "\n")
 		f.epoch, err = strconv.ParseInt(text, 10, 64)

@@ -88,7 +88,7 @@ const (
 type topicLag struct {
 	group, topic string
 	messages     [figures]int64
-	ends         int64              // the sum of those of the queues
+	ends         int64              // the sum of the queues' end offsets
 	floors       []storage.Position // the oldest unfinished message of each queue with lag
 	oldest       int64              // when the oldest of these or of the waiting retries was stored, ms; 0: unknown
 }
@@ -97,7 +97,7 @@ func (l topicLag) attributes() metric.MeasurementOption {
 	return metric.WithAttributes(attribute.String("consumer_group", l.group), attribute.String("topic", l.topic))
 }
 
-// topicLags returns those of all groups.
+// topicLags returns the lags of all groups.
 func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds) ([]topicLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()

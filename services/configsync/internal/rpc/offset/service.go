@@ -20,7 +20,7 @@ type Role interface {
 	// Enter returns nil when the node takes changes; until Leave its epoch does not end.
 	Enter() error
 	Leave()
-	// LeadingEpoch returns an error, that of Enter, unless the node leads.
+	// LeadingEpoch returns the same error as Enter unless the node leads.
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	// Serves returns nil when what the node has may be shown.
 	Serves() error
@@ -46,7 +46,7 @@ type Delays interface {
 	ResetDelays(ctx context.Context, offsets map[int32]int64) (uint32, error)
 }
 
-// Queues are those of the node's storage.
+// Queues gives access to the queues of the node's storage.
 type Queues interface {
 	// Allow refuses an offset after the queue's end.
 	Allow(ctx context.Context, topic string, queue int32, offset int64) error

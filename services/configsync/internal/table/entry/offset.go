@@ -23,7 +23,7 @@ type QueueOffset struct {
 	Offset int64  // next offset to consume, or NoOffset
 }
 
-// Join returns the higher of two offsets of one queue: that of the later reset, within one the greater offset.
+// Join returns the higher of two offsets of one queue: the later reset wins, and within one reset the greater offset.
 func (q QueueOffset) Join(o QueueOffset) QueueOffset {
 	if o.Epoch > q.Epoch || o.Epoch == q.Epoch && o.Offset > q.Offset {
 		return o
@@ -31,7 +31,7 @@ func (q QueueOffset) Join(o QueueOffset) QueueOffset {
 	return q
 }
 
-// Offsets are those of a group in a topic, by queue. A value is never changed.
+// Offsets holds a group's offsets in a topic, by queue. A value is never changed.
 type Offsets struct {
 	queues []QueueOffset // in the order of the queues
 }

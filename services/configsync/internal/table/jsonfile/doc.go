@@ -6,7 +6,7 @@
 //	delayOffset.json        {dataVersion, offsetTable: {level: offset}}
 //	subscriptionGroup.json  {dataVersion, forbiddenTable, subscriptionGroupTable: {group: config}}
 //
-// Both dialects are read: that of RocketMQ 4 without stateVersion, and without any version beside offsets, and that of 5.
+// Both dialects are read: RocketMQ 5's, and RocketMQ 4's, which has no stateVersion and no version beside offsets.
 // An unchanged table is written in the dialect in which it came. After a change the version is written with all fields, which a
 // broker of version 4 ignores. Unknown fields are kept. Of an offset only the number is written: these files cannot hold reset
 // epochs, so the registry keeps them.

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 )
 
-// Errors of the link.
+// Errors of a Watcher.
 var (
 	ErrUnreachable = errdefs.New(errdefs.Unavailable, "STORAGE_UNREACHABLE", "the node's storage does not answer").
 			WithRemedy("start it, or correct storage.address")
@@ -36,7 +36,7 @@ var errStarting = errdefs.New(errdefs.Unavailable, ReasonStarting, "the node's s
 type Role struct {
 	Master bool  // accepts writes
 	Epoch  int64 // its epoch where it is one, else the highest epoch that it knows of
-	// Lineage is that of a master's log, and ends with Epoch; empty where there is no storage to ask.
+	// Lineage lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
 	Lineage lineage.List
 	Err     error // why it is no master; nil for an ordinary slave
 	// Upstream is the address of the storage that a slave has a link to.
@@ -45,7 +45,7 @@ type Role struct {
 	Log      lineage.List
 	Readable int64
 	LogID    uint64 // 0: the log has never had a message, or the storage is of release 3
-	// Succession is that of a master's epoch; nil: not known.
+	// Succession says how a master's epoch began; nil: not known.
 	Succession *storagev1.Succession
 	Failover   bool // ha.failover
 }
@@ -55,7 +55,7 @@ func (r Role) Continues(epoch int64) bool {
 	return epoch == r.Epoch || r.Succession.GetComplete() && r.Succession.GetPreviousEpoch() == epoch
 }
 
-// Options of a Link. Zero times get the defaults that are named.
+// Options of a Watcher. Zero times get the defaults that are named.
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
@@ -66,8 +66,8 @@ type Options struct {
 	Log                 *slog.Logger
 }
 
-// Link watches one storage.
-type Link struct {
+// Watcher watches the role of one storage.
+type Watcher struct {
 	o      Options
 	client storagev1.StorageAdminServiceClient
 
@@ -77,8 +77,8 @@ type Link struct {
 	changed *watermark.Mark
 }
 
-// NewLink makes a link over conn.
-func NewLink(o Options, conn grpc.ClientConnInterface) *Link {
+// NewWatcher makes a Watcher that asks over conn.
+func NewWatcher(o Options, conn grpc.ClientConnInterface) *Watcher {
 	if o.Interval == 0 {
 		o.Interval = 250 * time.Millisecond
 	}
@@ -88,34 +88,34 @@ func NewLink(o Options, conn grpc.ClientConnInterface) *Link {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Link{
+	return &Watcher{
 		o: o, client: storagev1.NewStorageAdminServiceClient(conn), changed: watermark.New(0),
 		role: Role{Err: errStarting},
 	}
 }
 
 // Role returns what the storage said last.
-func (l *Link) Role() Role {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.role
+func (w *Watcher) Role() Role {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.role
 }
 
 // Changed grows with each change of the role.
-func (l *Link) Changed() *watermark.Mark { return l.changed }
+func (w *Watcher) Changed() *watermark.Mark { return w.changed }
 
 // Run watches until ctx ends; it returns nil.
-func (l *Link) Run(ctx context.Context) error {
-	silence := time.AfterFunc(l.o.Timeout, l.silent)
+func (w *Watcher) Run(ctx context.Context) error {
+	silence := time.AfterFunc(w.o.Timeout, w.silent)
 	defer silence.Stop()
 	for ctx.Err() == nil {
-		err := l.watch(ctx, silence)
+		err := w.watch(ctx, silence)
 		if ctx.Err() != nil {
 			break
 		}
-		l.o.Log.Debug("the storage's status ended", slog.Any("error", err))
-		l.fail(err)
-		pause := time.NewTimer(l.o.Interval/2 + rand.N(l.o.Interval)) //nolint:gosec // spread, not secret
+		w.o.Log.Debug("the storage's status ended", slog.Any("error", err))
+		w.fail(err)
+		pause := time.NewTimer(w.o.Interval/2 + rand.N(w.o.Interval)) //nolint:gosec // spread, not secret
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
@@ -126,13 +126,13 @@ func (l *Link) Run(ctx context.Context) error {
 }
 
 // watch follows one stream. A stream that is silent for Timeout is given up.
-func (l *Link) watch(ctx context.Context, silence *time.Timer) error {
+func (w *Watcher) watch(ctx context.Context, silence *time.Timer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stalled := time.AfterFunc(l.o.Timeout, cancel)
+	stalled := time.AfterFunc(w.o.Timeout, cancel)
 	defer stalled.Stop()
-	stream, err := l.client.WatchStatus(ctx, &storagev1.WatchStatusRequest{
-		Interval: durationpb.New(l.o.Interval), ConfigSyncAddress: l.o.Address,
+	stream, err := w.client.WatchStatus(ctx, &storagev1.WatchStatusRequest{
+		Interval: durationpb.New(w.o.Interval), ConfigSyncAddress: w.o.Address,
 	})
 	if err != nil {
 		return err
@@ -142,38 +142,38 @@ func (l *Link) watch(ctx context.Context, silence *time.Timer) error {
 		if err != nil {
 			return err
 		}
-		stalled.Reset(l.o.Timeout)
-		silence.Reset(l.o.Timeout)
-		l.fail(nil)
-		r := l.roleOf(resp.GetStatus())
-		l.o.LogID.Set(r.LogID)
-		l.set(r)
+		stalled.Reset(w.o.Timeout)
+		silence.Reset(w.o.Timeout)
+		w.fail(nil)
+		r := w.roleOf(resp.GetStatus())
+		w.o.LogID.Set(r.LogID)
+		w.set(r)
 	}
 }
 
 // fail keeps why there is no answer, for errors which say that the storage is unreachable, now or later.
-func (l *Link) fail(err error) {
+func (w *Watcher) fail(err error) {
 	if errors.Is(err, context.Canceled) { // given up for its silence, which ErrUnreachable says
 		err = nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.failed = err
-	if err != nil && errors.Is(l.role.Err, ErrUnreachable) {
-		l.role.Err = ErrUnreachable.Wrap(err)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failed = err
+	if err != nil && errors.Is(w.role.Err, ErrUnreachable) {
+		w.role.Err = ErrUnreachable.Wrap(err)
 	}
 }
 
 // silent is called when there was no answer for Timeout.
-func (l *Link) silent() {
-	l.mu.Lock()
-	err := ErrUnreachable.Wrap(l.failed)
-	l.mu.Unlock()
-	l.lost(err)
+func (w *Watcher) silent() {
+	w.mu.Lock()
+	err := ErrUnreachable.Wrap(w.failed)
+	w.mu.Unlock()
+	w.lost(err)
 }
 
-func (l *Link) roleOf(st *storagev1.StatusResponse) Role {
-	if st.GetCluster() != l.o.Cluster || st.GetBrokerName() != l.o.BrokerName || st.GetNodeId() != l.o.NodeID {
+func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
+	if st.GetCluster() != w.o.Cluster || st.GetBrokerName() != w.o.BrokerName || st.GetNodeId() != w.o.NodeID {
 		return Role{Err: ErrOther.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).
 			With("node_id", st.GetNodeId())}
 	}
@@ -203,25 +203,25 @@ func (l *Link) roleOf(st *storagev1.StatusResponse) Role {
 }
 
 // lost takes the mastership away and keeps what is known of epochs.
-func (l *Link) lost(err error) {
-	r := l.Role()
-	l.set(Role{Epoch: r.Epoch, Err: err})
+func (w *Watcher) lost(err error) {
+	r := w.Role()
+	w.set(Role{Epoch: r.Epoch, Err: err})
 }
 
-func (l *Link) set(r Role) {
-	l.mu.Lock()
-	old := l.role
-	l.role = r
+func (w *Watcher) set(r Role) {
+	w.mu.Lock()
+	old := w.role
+	w.role = r
 	same := old.Master == r.Master && old.Epoch == r.Epoch && old.Lineage.Last() == r.Lineage.Last() &&
 		errdefs.ReasonOf(old.Err) == errdefs.ReasonOf(r.Err)
-	l.mu.Unlock()
+	w.mu.Unlock()
 	if same {
 		return
 	}
 	if r.Err != nil && !errors.Is(old.Err, r.Err) {
-		l.o.Log.Warn("the storage is not a master", slog.Any("error", r.Err))
+		w.o.Log.Warn("the storage is not a master", slog.Any("error", r.Err))
 	}
-	l.changed.Advance(l.changed.Load() + 1)
+	w.changed.Advance(w.changed.Load() + 1)
 }
 
 // Static is the role of a node that runs without a storage.
