@@ -85,7 +85,7 @@ func (a *app) build() ([]service.Actor, error) {
 // scope is the prefix of instrumentation scopes.
 const scope = "github.com/tandemlog/tandem/ledger/"
 
-// logOptions are those of the entry log.
+// logOptions returns the options of the entry log.
 func (c *Config) logOptions() entrylog.Options {
 	return entrylog.Options{
 		DataFileSize: int64(c.MappedFileSizeForEntryData), IndexFileSize: int64(c.MappedFileSizeForEntryIndex), Async: c.Flush == flushAsync,
@@ -190,11 +190,12 @@ func (a *app) openNode() error {
 		core.Peers = founders
 	}
 	a.node, err = node.New(node.Options{
-		Core: core, Members: a.link, Now: bootClock, Async: c.Flush == flushAsync, FlushInterval: c.FlushFileInterval,
+		Core: core, Members: a.connectMembers, Now: bootClock,
+		Async: c.Flush == flushAsync, FlushInterval: c.FlushFileInterval,
 		Log: a.env.Logger,
 	}, a.recovery.Start, a.log, a.transport)
 	if err == nil {
-		a.linkAtStart()
+		a.connectAtStart()
 	}
 	return err
 }

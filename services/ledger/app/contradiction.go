@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
 
-// contradictionRemedy is that of a leader, which goes on with the majority; ownRemedy that of the member that has other entries.
+// contradictionRemedy is for a leader, which goes on with the majority; ownRemedy is for the member whose log differs.
 const (
 	contradictionRemedy = "was a member started on an older copy of its folder? See what that member says"
 	ownRemedy           = "was a member started on an older copy of its folder? Keep a copy of this one; append again what only this node has " +

@@ -50,8 +50,8 @@ func addressesOf(r *raft.Record) map[raft.NodeID]string {
 	return all
 }
 
-// link connects to the members of a record.
-func (a *app) link(r *raft.Record) {
+// connectMembers connects to the members of a record.
+func (a *app) connectMembers(r *raft.Record) {
 	if err := a.transport.SetMembers(addressesOf(r), r.At.Index > 0); err != nil {
 		a.env.Logger.Error("a member cannot be dialled", slog.Any("error", err))
 	}
@@ -60,10 +60,10 @@ func (a *app) link(r *raft.Record) {
 	}
 }
 
-// linkAtStart connects to the members that the folder names, and says so where `peers` names others.
-func (a *app) linkAtStart() {
+// connectAtStart connects to the members that the folder names, and says so where `peers` names others.
+func (a *app) connectAtStart() {
 	r := a.Record()
-	a.link(r)
+	a.connectMembers(r)
 	if r.At.Index > 0 && len(a.cfg.Peers) > 0 && !maps.Equal(addressesOf(r), a.cfg.members) {
 		a.env.Logger.Warn("the members have changed, and `peers` is not used any more", slog.Any("peers", a.cfg.Peers))
 	}

@@ -88,7 +88,7 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 	return out, nil
 }
 
-// followers adds the other members: what the links show and, on a leader, what it knows of them.
+// followers adds the other members: what the connections show and, on a leader, what it knows of them.
 func (a *app) followers(out *ledgerv1.StatusResponse, peers []consensus.PeerStatus) {
 	known := map[raft.NodeID]consensus.PeerStatus{}
 	for _, p := range peers {
@@ -117,7 +117,7 @@ func (a *app) followers(out *ledgerv1.StatusResponse, peers []consensus.PeerStat
 	}
 }
 
-// openMetrics makes the gauges of this node's state, and that of the free space on its disk.
+// openMetrics makes the gauges of this node's state and of the free space on its disk.
 func (a *app) openMetrics() error {
 	set, soft := instrument.New(a.env.MeterProvider.Meter(scope+"node")), a.node.Soft
 	set.Gauge("ledger.role", "{role}", "0 follower, 1 pre-candidate, 2 candidate, 3 leader",

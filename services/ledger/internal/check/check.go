@@ -50,8 +50,8 @@ type Report struct {
 	Notes     int        `json:"notes"`
 }
 
-// Folder checks the folder root; emit gets each finding as it is met. The error says why the check could not be made, or is
-// that of emit.
+// Folder checks the folder root; emit gets each finding as it is met. The error is emit's, or says why the check could
+// not be made.
 func Folder(ctx context.Context, fsys vfs.FS, root string, emit func(Finding) error) (Report, error) {
 	c := newCheck(ctx, fsys, root, emit)
 	err := c.run()

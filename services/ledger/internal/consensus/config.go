@@ -22,7 +22,7 @@ type Config struct {
 	push.Limits
 
 	ID    raft.NodeID
-	Peers []raft.NodeID // the members that the group began with; a node without a vote takes those of its leader
+	Peers []raft.NodeID // the members that the group began with; a node without a vote takes its leader's list
 	// Addresses of Peers, which go into the first record.
 	Addresses map[raft.NodeID]string
 	// Encode makes the payload of a record's entry; nil: it is too large. Only changes of members need it.

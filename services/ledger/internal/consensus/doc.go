@@ -87,9 +87,9 @@
 // # Identity
 //
 // Terms, indexes and ids mean nothing between two groups of one name, so every message has the raft.Identity of its
-// sender. A blank node takes that of the first leader which reaches it, and an added node gets it with its key.
+// sender. A blank node takes the identity of the first leader which reaches it, and an added node gets it with its key.
 //
-// A bootstrap of running nodes gives all the same settled id. Every other group begins without one: that of an older
+// A bootstrap of running nodes gives all the same settled id. Every other group begins without one: a group of an older
 // release, of DLedger, or of folders that were bootstrapped one by one. Its leader draws an id if it has none, and
 // followers save the id of their term's leader. The leader settles it when its record and its no-op are committed and
 // every member has shown the id as a voter in this term. Each later leader is one of them or has followed one, so no

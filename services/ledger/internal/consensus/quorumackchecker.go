@@ -4,7 +4,7 @@ import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 
 // DLedger's QuorumAckChecker: what a quorum has. It has no futures to complete; callers wait for the commit index.
 
-// voters counts those of the newest record. Only a voter counts answers, so this node is one of them.
+// voters counts the voters in the newest record. Only a voter counts answers, so this node is one of them.
 func (c *Core) voters() int {
 	n := 1
 	for _, d := range c.peers {

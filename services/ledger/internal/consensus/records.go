@@ -8,7 +8,7 @@ import (
 
 // records says who the members are. The newest record counts from its append on, committed or not.
 type records struct {
-	// held are the record in force at the base, and then those of the log. The first may be founders.
+	// held has the record in force at the base, and then the log's records. The first may be founders.
 	held []*raft.Record
 	// founders are the members until the first record, and foundersSum is their Sum.
 	founders    *raft.Record
@@ -68,7 +68,7 @@ func (c *Core) record() *raft.Record { return c.held[len(c.held)-1] }
 // recordCommitted says that no change of members is under way, as far as this node knows.
 func (c *Core) recordCommitted() bool { return c.record().At.Index <= max(c.committed, 0) }
 
-// baseRecord returns the record in force at the base, nil for that of the configuration.
+// baseRecord returns the record in force at the base, or nil if the configured members are in force.
 func (c *Core) baseRecord() *raft.Record {
 	var found *raft.Record
 	for _, r := range c.held {
@@ -100,7 +100,7 @@ func (c *Core) purgeRecords() {
 	}
 }
 
-// applyRecord makes the peers those of the newest record. What is known of a member stays as long as its key does.
+// applyRecord takes the peers from the newest record. What is known of a member stays as long as its key does.
 func (c *Core) applyRecord() {
 	var peers []*member
 	for _, m := range c.record().Members {

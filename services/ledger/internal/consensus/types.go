@@ -10,7 +10,7 @@ type Start struct {
 	Last      raft.Index // last entry held, Base.Index when there is none
 	Committed raft.Index // as last published, never above Last; NoIndex when unknown
 	Floor     raft.Index // the entries before it are to be purged
-	// Records are the one in force at Base, unless it is that of the configuration, and those of the entries held.
+	// Records has the record in force at Base, unless the configured members are, and then the records in the log.
 	Records []*raft.Record
 	// Learned is the last Ready.Learned, which counts in place of Config.Peers; nil: there was none.
 	Learned *raft.Record
@@ -60,7 +60,7 @@ type Truncation struct {
 	Reset bool
 	// Removed is the number of entries on disk that are removed.
 	Removed raft.Index
-	// Record is, with Reset, the one in force at Last; nil: that of the configuration.
+	// Record is, with Reset, the one in force at Last; nil: the configured members.
 	Record *raft.Record
 }
 

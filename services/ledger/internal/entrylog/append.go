@@ -243,7 +243,7 @@ func (l *Log) writeFile(entries []raft.Entry, at int64, synced bool) (n int, nex
 	return n, next, err
 }
 
-// writeUnits writes units side by side, from that of entry first on.
+// writeUnits writes units side by side, beginning at the unit of entry first.
 func (l *Log) writeUnits(first raft.Index, units []byte) error {
 	at := int64(first) * entry.UnitSize
 	for len(units) > 0 {

@@ -30,7 +30,7 @@ func (l *Log) SaveHard(h raft.HardState) error {
 
 func (l *Log) saveHard(h raft.HardState) error {
 	return l.withSpare(func() error {
-		if h.Group.ID != l.hard.Group.ID { // first: a term without the id would be that of another group
+		if h.Group.ID != l.hard.Group.ID { // first: a term without the id would count as another group's
 			if err := meta.WriteGroup(l.fsys, l.root, h.Group.ID); err != nil {
 				return err
 			}
@@ -99,7 +99,7 @@ func (l *Log) saveLog(k meta.Log) error {
 	return nil
 }
 
-// Committed returns the last commit index that was passed to Checkpoint, at least that of the base.
+// Committed returns the last commit index that was passed to Checkpoint, at least the base's index.
 func (l *Log) Committed() raft.Index {
 	l.commitMu.Lock()
 	defer l.commitMu.Unlock()

@@ -20,8 +20,8 @@ func (l *Log) Found(id uint64, owner meta.Owner) (raft.Generation, error) {
 	return h.Generation, l.SaveHard(h)
 }
 
-// enter makes the generation of h that of the folder, unless it is; with an owner, that too. It also notes that a node
-// with a key was added to its group. Both come before the promises of h, which would be false without them.
+// enter moves the folder to h's generation if it is in another, and saves the owner if one is given. It also notes that
+// a node with a key was added to its group. Both come before the promises of h, which would be false without them.
 func (l *Log) enter(h raft.HardState, owner *meta.Owner) error {
 	l.mu.Lock()
 	same := l.hard.Generation == h.Generation && (h.Key == 0 || l.known.Changed)

@@ -35,8 +35,8 @@ const (
 
 // Options of a Log; zero values get the defaults that are named.
 type Options struct {
-	// DataFileSize and IndexFileSize are the lengths of the files, bytes. 0: those of the files in the folder, else DLedger's
-	// 1 GiB and 160 MiB. Another size than that of the files is an error.
+	// DataFileSize and IndexFileSize are the lengths of the files, bytes. 0: the lengths found in the folder, else
+	// DLedger's 1 GiB and 160 MiB. A size that differs from the existing files is an error.
 	DataFileSize, IndexFileSize int64
 	// MaxSize is the size to which the log will be purged, bytes; 0: none. It makes the default lengths of files
 	// smaller, as only whole files free space.
@@ -136,7 +136,7 @@ type Recovery struct {
 	Founders []raft.NodeID
 }
 
-// First returns the index of the first entry, Last that of the last one; First is Last+1 when there is none.
+// First returns the index of the first entry, or Last+1 when there is none.
 func (l *Log) First() raft.Index { return raft.Index(l.first.Load()) }
 
 // Last returns the index of the last entry, durable or not.

@@ -66,8 +66,8 @@ func (l *Log) view(u entry.Unit, count, limit int64) (b []byte, n int, release f
 	return all[:size:size], n, f.ReleaseFunc(), nil
 }
 
-// sound returns how many entries of all, which begins with that of u, are within count and limit, and their size. An error is that
-// of the one behind them.
+// sound returns how many entries of all are within count and limit, and their size. all begins with the entry that u
+// names. An error describes the entry after the returned ones.
 func sound(all []byte, u entry.Unit, count, limit int64) (size int64, n int, err error) {
 	for int64(n) < count {
 		rest := all[size:]
@@ -95,7 +95,7 @@ func closes(rest []byte) bool {
 	return len(rest) < entry.HeaderSize || binary.BigEndian.Uint32(rest) == 0xFFFFFFFF
 }
 
-// unit reads the unit of entry i; ok is false when it is not that of i.
+// unit reads the unit of entry i; ok is false when the unit in that place does not belong to i.
 func (l *Log) unit(i raft.Index) (u entry.Unit, ok bool, err error) {
 	at := int64(i) * entry.UnitSize
 	f := l.idx.Find(at)

@@ -38,7 +38,7 @@ func (l *Log) saveRecords(entries []raft.Entry) error {
 		return nil
 	}
 	return l.change(func(k *meta.Log) error {
-		k.Records = recordsUpTo(k.Records, l.end.Index) // without those of a batch that found no space
+		k.Records = recordsUpTo(k.Records, l.end.Index) // without the records of a batch that found no space
 		for i := range entries {
 			if r := entries[i].Record; r != nil && r.Generation == l.hard.Generation.ID {
 				k.Records, k.Changed = append(k.Records, savedRecords(r)...), true

@@ -348,7 +348,7 @@ func (a *Appender) note(got node.Proposal, b *proposal) {
 	}
 }
 
-// slot is the place of an entry among those of the proposal.
+// slot returns the place of an entry among the proposal's entries.
 func (at *part) slot(i int) int {
 	if at.slots == nil {
 		return at.first + i

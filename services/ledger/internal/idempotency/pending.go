@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
 
-// Errors of this package. Those of package node come through: with them, ErrNotLeader among them, nothing was done.
+// Errors of this package. Errors of package node, such as ErrNotLeader, come through and mean that nothing was done.
 var (
 	// ErrUnknown: the entries were given to the leader's log, and it is not known whether they will stay: `cause` says why the
 	// wait ended. With a key the append may be repeated.

@@ -63,7 +63,7 @@ type Stream struct {
 	counted int           // see census.Count
 }
 
-// Append queues a request after those of the stream before it.
+// Append queues a request after the stream's earlier requests.
 func (s *Stream) Append(r Request) (*Pending, error) {
 	p := newPending(&r)
 	return p, s.a.queue.join(s, p)

@@ -24,7 +24,7 @@ type runs struct {
 	head   int
 	gone   int // how many runs were dropped from queue
 	blocks map[blockID]*block
-	open   *block // that of the last run
+	open   *block // the last run's block
 }
 
 type blockID struct {

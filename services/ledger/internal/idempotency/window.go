@@ -10,8 +10,8 @@ import (
 // longRuns is what part of the window's size the runs may number that are older than its last entries.
 const longRuns = 8
 
-// window knows the keys of the committed entries behind start, up to applied: those of the last size entries, and older ones as
-// long as they take little room. So an appender that waits while streams fill the log does not fall behind it.
+// window knows the keys of the committed entries after start, up to applied: the keys of the last size entries, and
+// older keys while they take little room. So an appender that waits while streams fill the log stays in the window.
 type window struct {
 	size    raft.Index
 	start   raft.Index

@@ -10,7 +10,7 @@ import (
 // retrySoon is when something that is passing is worth another try.
 const retrySoon = 50 * time.Millisecond
 
-// Errors of this package. Those of the log come through.
+// Errors of this package. Errors of the log come through.
 var (
 	// ErrNotLeader: only the leader can do this; `leader`, if it is known, names it. Nothing was done. From a Proposal's Wait
 	// it means that leadership ended before the entries were known to be committed: they may be yet.

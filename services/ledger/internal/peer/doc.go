@@ -14,7 +14,7 @@
 // A peer that disappears without closing its connections is noticed by the deadline of each call, in time for an election, and by
 // keepalive, which closes the connections after 15 s.
 //
-// The peers are those of the node's newest record (SetMembers). Once the members have changed, a request is taken from
+// The peers come from the node's newest record (SetMembers). Once the members have changed, a request is taken from
 // any sender, which may be a member that this node does not know yet. So is a heartbeat that lists the members.
 //
 // Incoming messages are checked before the node gets them: group, sender, receiver, numbers, and of entries magic, sizes,

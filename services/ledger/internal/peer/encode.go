@@ -33,7 +33,7 @@ func DecodeGeneration(g *ledgerv1.Generation) raft.Generation {
 	}
 }
 
-// pushOf makes the wire's form of a push; entries are those of an Append.
+// pushOf makes the wire's form of a push; entries is used only by an Append.
 func pushOf(group string, m *raft.Message, entries []byte) *ledgerv1.PushRequest {
 	env := envelopeOf(group, m)
 	switch m.Type {

@@ -34,7 +34,7 @@ func newInstruments(meter metric.Meter, t *Transport) (i instruments, err error)
 	i.bytes = set.Counter("ledger.pushed.bytes", "By", "Bytes of the entries that were sent to followers")
 	set.Gauges("ledger.peer.up", "{peer}", "1 while both connections to a member are up, else 0",
 		func(observe instrument.Observe) {
-			for id := range t.links.all() {
+			for id := range t.remotes.all() {
 				observe(instrument.OneIf(t.Status(id).Connected), attribute.String("peer", string(id)))
 			}
 		})

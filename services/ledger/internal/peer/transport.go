@@ -31,7 +31,7 @@ type Log interface {
 type Options struct {
 	Group string
 	Self  raft.NodeID
-	// Members are the addresses of all, host:port, until SetMembers; that of Self is not used.
+	// Members has the address of each member, host:port, until SetMembers. Self's address is not used.
 	Members map[raft.NodeID]string
 	// Dial makes a connection; each peer gets two.
 	Dial func(addr string) (*grpc.ClientConn, error)
@@ -65,7 +65,7 @@ type Transport struct {
 	log     Log
 	inbox   Inbox
 	decoder decoder
-	links   links
+	remotes remotes
 	answers answers
 	meters  instruments
 }
@@ -74,9 +74,9 @@ type Transport struct {
 func New(o Options, log Log, inbox Inbox) (*Transport, error) {
 	o = o.withDefaults()
 	t := &Transport{o: o, log: log, inbox: inbox}
-	t.links.changed = make(chan struct{}, 1)
+	t.remotes.changed = make(chan struct{}, 1)
 	t.answers.calls, t.answers.streams = map[uint64]*waiting{}, map[raft.NodeID]*pushStream{}
-	t.decoder = decoder{group: o.Group, self: o.Self, maxEntry: o.MaxEntry, known: t.links.knows, admit: o.Admit}
+	t.decoder = decoder{group: o.Group, self: o.Self, maxEntry: o.MaxEntry, known: t.remotes.knows, admit: o.Admit}
 	if err := t.SetMembers(o.Members, false); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
@@ -108,28 +108,28 @@ func (t *Transport) Send(messages []raft.Message) {
 		m := &messages[i]
 		switch m.Type {
 		case raft.Compare, raft.Truncate, raft.Append, raft.Commit:
-			t.to(m, func(l *link) bool { return offer(l.pushes, outgoing{*m, truncations}) })
+			t.to(m, func(p *remote) bool { return offer(p.pushes, outgoing{*m, truncations}) })
 		case raft.ReadIndex:
-			t.to(m, func(l *link) bool { return offer(l.reads, *m) })
+			t.to(m, func(p *remote) bool { return offer(p.reads, *m) })
 		case raft.Vote, raft.PreVote, raft.Heartbeat, raft.Rejoin, raft.TakeLeadership:
-			t.to(m, func(l *link) bool { return offer(l.control, *m) })
+			t.to(m, func(p *remote) bool { return offer(p.control, *m) })
 		default: // it goes back with the call, so its receiver need not be a known member
-			t.count(m, t.links.all()[m.To], t.answers.give(m))
+			t.count(m, t.remotes.all()[m.To], t.answers.give(m))
 		}
 	}
 }
 
-// to hands a message to the link that takes it there, and counts it.
-func (t *Transport) to(m *raft.Message, put func(*link) bool) {
-	if l := t.links.all()[m.To]; l != nil {
-		t.count(m, l, put(l))
+// to hands a message to the remote that takes it there, and counts it.
+func (t *Transport) to(m *raft.Message, put func(*remote) bool) {
+	if p := t.remotes.all()[m.To]; p != nil {
+		t.count(m, p, put(p))
 	}
 }
 
-// count counts a message that has left, or was dropped; l may be nil.
-func (t *Transport) count(m *raft.Message, l *link, ok bool) {
-	if !ok && l != nil {
-		l.dropped.Add(1)
+// count counts a message that has left, or was dropped; p may be nil.
+func (t *Transport) count(m *raft.Message, p *remote, ok bool) {
+	if !ok && p != nil {
+		p.dropped.Add(1)
 	}
 	t.meters.sent(m.Type, ok)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
-// Tally counts errors by reason. All methods may be called concurrently; those of a nil Tally do nothing.
+// Tally counts errors by reason. All methods may be called concurrently; on a nil Tally they do nothing.
 type Tally struct {
 	counter metric.Int64Counter
 

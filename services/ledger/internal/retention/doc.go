@@ -7,8 +7,8 @@
 //
 // Each node purges its own log, beside its loop. Only the floor is shared: package consensus carries it.
 //
-// An entry's age counts from when this node knew it to be committed. Entries have no time of their own, and that of a
-// file says nothing about a quiet log. So pairs of commit index and time are saved in tandem/times (see
+// An entry's age counts from when this node knew it to be committed. Entries have no time of their own, and the time of
+// a file says nothing about a quiet log. So pairs of commit index and time are saved in tandem/times (see
 // ../entrylog/FORMAT.md). Without that file ages count from the start, which keeps entries longer, never shorter.
 //
 // What this package does not do: it makes no snapshot. An application keeps its own state, and then sets the floor.

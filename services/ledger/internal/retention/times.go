@@ -41,7 +41,7 @@ func decodeTimes(data []byte, committed raft.Index) (times, error) {
 	return slices.DeleteFunc(all, func(s stamp) bool { return s.Index < 0 }), nil
 }
 
-// note adds a stamp if one is due, drops those of entries before first, and reports whether it added one.
+// note adds a stamp if one is due, drops the stamps of entries before first, and reports whether it added one.
 func (t *times) note(now time.Time, age time.Duration, first, committed raft.Index) bool {
 	*t = slices.DeleteFunc(*t, func(s stamp) bool { return s.Index < first })
 	if committed < first {

@@ -99,7 +99,7 @@ var ErrOtherGroup = errdefs.New(errdefs.FailedPrecondition, "WRONG_GROUP",
 	"the node is of another group than the request; nothing was changed").
 	WithRemedy("take its address from the client's list; if the group was begun anew, restart the client")
 
-// CheckID refuses a request that names another id than that of the node's group. 0 names any, and a blank node has
+// CheckID refuses a request that names an id other than the id of the node's group. 0 names any, and a blank node has
 // nothing that a request could change.
 func CheckID(id uint64, s *consensus.SoftState) error {
 	if id == 0 || id == s.Group.ID || s.Blank {

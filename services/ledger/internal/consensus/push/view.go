@@ -31,7 +31,7 @@ type View struct {
 	PeersSum    uint64
 	Key         raft.Key
 	RecordIndex raft.Index   // of the newest record
-	BaseRecord  *raft.Record // in force at the base; nil: that of the configuration
+	BaseRecord  *raft.Record // in force at the base; nil: the configured members
 	Now         raft.Ticks
 	Log         *raft.Lineage
 	Committed   raft.Index

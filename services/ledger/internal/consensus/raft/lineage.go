@@ -70,7 +70,7 @@ func (l *Lineage) Floor(m Mark) Mark {
 	return l.Base
 }
 
-// Append adds an entry of term t, which must not be below that of the last one.
+// Append adds an entry of term t, which must not be below the last entry's term.
 func (l *Lineage) Append(t Term) {
 	l.Last++
 	if len(l.Runs) == 0 || l.Runs[len(l.Runs)-1].Term != t {

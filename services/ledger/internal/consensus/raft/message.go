@@ -48,7 +48,7 @@ type Message struct {
 	// Keys: of a request the sender's own, and the receiver's as the sender's record has it. An answer swaps them.
 	FromKey, ToKey Key
 	RecordIndex    Index   // of the sender's newest record; 0: its members have never changed
-	Base           *Record // Truncate with Reset: the record in force at Index; nil: that of the configuration
+	Base           *Record // Truncate with Reset: the record in force at Index; nil: the configured members
 
 	Index   Index
 	LogTerm Term

@@ -1,5 +1,5 @@
 // Package simtest runs groups of consensus cores in one goroutine, under a seeded scheduler that loses, delays, repeats and
-// reorders messages, cuts links one way, pauses nodes, crashes them after any write, wipes and fills their disks, lets
+// reorders messages, cuts paths one way, pauses nodes, crashes them after any write, wipes and fills their disks, lets
 // syncs fail or take long, bends clocks, purges logs and moves leadership. A quarter of the groups have async flush,
 // and lose page caches. Wiped nodes get wrong peers, and some groups begin with an old release. An Operator also sets
 // floors, recovers the group, changes its members, and bootstraps a new group beside nodes of the earlier one.

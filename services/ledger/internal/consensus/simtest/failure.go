@@ -17,7 +17,7 @@ type Failure struct {
 	trace    []string
 }
 
-// Options are those of the run that failed.
+// Options returns the options of the run that failed.
 func (f *Failure) Options() Options { return f.opts }
 
 // traceTail bounds what a Failure prints of its trace.

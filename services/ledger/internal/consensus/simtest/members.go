@@ -11,7 +11,7 @@ import (
 // spares is how many nodes wait to be added.
 const spares = 2
 
-// recordAt returns the record that is in force at an entry of the disk; nil: that of the configuration.
+// recordAt returns the record that is in force at an entry of the disk; nil: the configured members.
 func (d *disk) recordAt(i raft.Index) *raft.Record {
 	for ; i > d.base.Index; i-- {
 		if r := d.entry(i).Record; r != nil && r.Generation == d.hard.Generation.ID {
@@ -21,7 +21,7 @@ func (d *disk) recordAt(i raft.Index) *raft.Record {
 	return d.record
 }
 
-// records returns those of the disk, as a start finds them.
+// records returns the disk's records, as a start finds them.
 func (d *disk) records() []*raft.Record {
 	var all []*raft.Record
 	if d.record != nil {
@@ -35,7 +35,7 @@ func (d *disk) records() []*raft.Record {
 	return all
 }
 
-// found makes the given nodes those of the configuration.
+// found makes the given nodes the configured members.
 func (w *world) found(nodes []*node) {
 	w.founders = &raft.Record{}
 	for _, n := range w.nodes {

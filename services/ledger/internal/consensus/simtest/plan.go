@@ -14,7 +14,7 @@ const (
 	cutInbound
 	cutOutbound
 	splitGroup
-	healLinks
+	healNetwork
 	pause
 	crash
 	crashTwo
@@ -109,7 +109,7 @@ func (w *world) perform(i int, a action) {
 		w.net.cutNode(n.index, a.kind != cutOutbound, a.kind != cutInbound)
 	case splitGroup:
 		w.split(n.index)
-	case healLinks:
+	case healNetwork:
 		weather := w.net
 		w.net.heal()
 		w.net.loss, w.net.twice, w.net.late, w.net.ballots = weather.loss, weather.twice, weather.late, weather.ballots
@@ -123,7 +123,7 @@ func (w *world) perform(i int, a action) {
 		w.transferTo(n, a)
 	case cutPair:
 		if l := w.leader(); l != nil {
-			w.cutLink(l, n)
+			w.cutBetween(l, n)
 		}
 	case ballots:
 		w.net.ballots = true
@@ -161,7 +161,7 @@ func (w *world) transferTo(n *node, a action) {
 	}
 }
 
-func (w *world) cutLink(a, b *node) {
+func (w *world) cutBetween(a, b *node) {
 	if a != b {
 		w.net.cut[a.index][b.index], w.net.cut[b.index][a.index] = true, true
 	}

@@ -52,7 +52,7 @@ func (w *world) ambushFrom(l, n *node, a action) {
 	if w.calm {
 		return
 	}
-	w.cutLink(l, n)
+	w.cutBetween(l, n)
 	isolate := func() {
 		w.net.cutNode(l.index, true, true)
 		w.probe(l, w.now+electMax)
@@ -123,7 +123,7 @@ func (w *world) rivals(a action) {
 		if w.calm {
 			return
 		}
-		w.cutLink(w.nodes[(l.index+1)%len(w.nodes)], w.nodes[(l.index+2)%len(w.nodes)])
+		w.cutBetween(w.nodes[(l.index+1)%len(w.nodes)], w.nodes[(l.index+2)%len(w.nodes)])
 		l.crash(a.mode)
 		w.after(1+a.time%16, l.start)
 		w.net.ballots = true

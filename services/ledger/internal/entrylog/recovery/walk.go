@@ -26,7 +26,7 @@ type Result struct {
 }
 
 // Walk goes from entry to entry, from the point on, and calls visit for each. The error is ErrDamaged,
-// entry.ErrUnsupported or that of visit.
+// entry.ErrUnsupported or visit's error.
 func Walk(files []*mappedfile.File, from meta.Point, visit func(*entry.Header) error) (Result, error) {
 	w := walk{files: files, Result: Result{End: from}}
 	if from.Pos < 0 {

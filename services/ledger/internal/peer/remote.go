@@ -23,8 +23,8 @@ type outgoing struct {
 	truncations uint64
 }
 
-// link is what this node has to do with one peer.
-type link struct {
+// remote holds the connections to one peer, and the messages that wait to be sent there.
+type remote struct {
 	t    *Transport
 	id   raft.NodeID
 	addr string
@@ -46,23 +46,23 @@ type failure struct {
 	at  time.Time
 }
 
-func (t *Transport) newLink(id raft.NodeID, addr string) (*link, error) {
-	l := &link{
+func (t *Transport) newRemote(id raft.NodeID, addr string) (*remote, error) {
+	p := &remote{
 		t: t, id: id, addr: addr, pushes: make(chan outgoing, t.o.PushQueue), control: make(chan raft.Message, t.o.ControlQueue),
 		reads: make(chan raft.Message, t.o.ControlQueue),
 	}
 	var err error
-	if l.bulk, err = t.o.Dial(addr); err != nil {
+	if p.bulk, err = t.o.Dial(addr); err != nil {
 		return nil, err
 	}
-	if l.quick, err = t.o.Dial(addr); err != nil {
-		return nil, l.close(err)
+	if p.quick, err = t.o.Dial(addr); err != nil {
+		return nil, p.close(err)
 	}
-	return l, nil
+	return p, nil
 }
 
-func (l *link) close(err error) error {
-	for _, c := range []*grpc.ClientConn{l.bulk, l.quick} {
+func (p *remote) close(err error) error {
+	for _, c := range []*grpc.ClientConn{p.bulk, p.quick} {
 		if c != nil {
 			err = errors.Join(err, c.Close())
 		}
@@ -71,23 +71,23 @@ func (l *link) close(err error) error {
 }
 
 // failed notes why the peer cannot be talked to; the first time after it could, it is news.
-func (l *link) failed(ctx context.Context, err error) {
+func (p *remote) failed(ctx context.Context, err error) {
 	if ctx.Err() != nil && errdefs.ClassOf(err) == errdefs.Canceled {
 		return
 	}
-	l.failure.Store(&failure{err, time.Now()})
-	if !l.down.Swap(true) {
-		l.t.o.Log.Warn("peer does not answer", slog.String("peer", string(l.id)), slog.String("address", l.addr), slog.Any("error", err))
+	p.failure.Store(&failure{err, time.Now()})
+	if !p.down.Swap(true) {
+		p.t.o.Log.Warn("peer does not answer", slog.String("peer", string(p.id)), slog.String("address", p.addr), slog.Any("error", err))
 	}
 }
 
 // worked notes that the peer has answered: that it could not be reached is over. What it refused may hold on.
-func (l *link) worked() {
-	if l.down.Load() && l.down.Swap(false) {
-		if f := l.failure.Load(); f != nil && unreached(f.err) {
-			l.failure.CompareAndSwap(f, nil)
+func (p *remote) worked() {
+	if p.down.Load() && p.down.Swap(false) {
+		if f := p.failure.Load(); f != nil && unreached(f.err) {
+			p.failure.CompareAndSwap(f, nil)
 		}
-		l.t.o.Log.Info("peer answers again", slog.String("peer", string(l.id)), slog.String("address", l.addr))
+		p.t.o.Log.Info("peer answers again", slog.String("peer", string(p.id)), slog.String("address", p.addr))
 	}
 }
 
@@ -97,20 +97,20 @@ func unreached(err error) bool {
 }
 
 // unreadable notes that entries for the peer could not be read. It logs damage, not truncated entries.
-func (l *link) unreadable(err error) {
-	old := l.failure.Swap(&failure{err, time.Now()})
+func (p *remote) unreadable(err error) {
+	old := p.failure.Swap(&failure{err, time.Now()})
 	if errdefs.ClassOf(err) == errdefs.DataLoss && (old == nil || errdefs.ReasonOf(old.err) != errdefs.ReasonOf(err)) {
-		l.t.o.Log.Error("entries for a peer cannot be read", slog.String("peer", string(l.id)), slog.Any("error", err))
+		p.t.o.Log.Error("entries for a peer cannot be read", slog.String("peer", string(p.id)), slog.Any("error", err))
 	}
 }
 
 // push keeps a stream to the peer as long as there is something to send.
-func (l *link) push(ctx context.Context) {
+func (p *remote) push(ctx context.Context) {
 	for {
 		select {
-		case first := <-l.pushes:
-			if err := l.stream(ctx, first); err != nil {
-				l.failed(ctx, err)
+		case first := <-p.pushes:
+			if err := p.stream(ctx, first); err != nil {
+				p.failed(ctx, err)
 			}
 		case <-ctx.Done():
 			return
@@ -119,27 +119,27 @@ func (l *link) push(ctx context.Context) {
 }
 
 // stream sends first and what comes after it over one stream, until that breaks.
-func (l *link) stream(ctx context.Context, first outgoing) error {
+func (p *remote) stream(ctx context.Context, first outgoing) error {
 	ctx, cancel := context.WithCancel(ctx)
-	s, err := ledgerv1.NewPushServiceClient(l.bulk).Push(ctx)
+	s, err := ledgerv1.NewPushServiceClient(p.bulk).Push(ctx)
 	if err != nil {
 		cancel()
-		l.dropped.Add(1)
+		p.dropped.Add(1)
 		return err
 	}
 	ended := make(chan error, 1)
 	var reader sync.WaitGroup
-	reader.Go(func() { ended <- l.receive(s) })
+	reader.Go(func() { ended <- p.receive(s) })
 	defer reader.Wait()
 	defer cancel()
 	for o := first; ; {
-		if err := l.write(s, &o); errors.Is(err, errStreamEnded) {
+		if err := p.write(s, &o); errors.Is(err, errStreamEnded) {
 			return <-ended
 		} else if err != nil {
 			return err
 		}
 		select {
-		case o = <-l.pushes:
+		case o = <-p.pushes:
 		case err := <-ended:
 			return err
 		case <-ctx.Done():
@@ -149,26 +149,26 @@ func (l *link) stream(ctx context.Context, first outgoing) error {
 }
 
 // write sends one push. The frame is made under the lease and sent after it.
-func (l *link) write(s ledgerv1.PushService_PushClient, o *outgoing) error {
+func (p *remote) write(s ledgerv1.PushService_PushClient, o *outgoing) error {
 	if o.Type != raft.Append {
-		return sendError(s.Send(pushOf(l.t.o.Group, &o.Message, nil)))
+		return sendError(s.Send(pushOf(p.t.o.Group, &o.Message, nil)))
 	}
-	b, n, release, err := l.t.log.View(o.Index+1, o.Count, o.Bytes)
+	b, n, release, err := p.t.log.View(o.Index+1, o.Count, o.Bytes)
 	if err != nil && errdefs.ClassOf(err) != errdefs.OutOfRange { // else they were purged or truncated: no fault
-		l.unreadable(err)
+		p.unreadable(err)
 	}
-	if n != o.Count || l.t.log.Truncations() != o.truncations {
+	if n != o.Count || p.t.log.Truncations() != o.truncations {
 		release()
-		l.dropped.Add(1) // the leader will look again
+		p.dropped.Add(1) // the leader will look again
 		return nil
 	}
 	var frame grpc.PreparedMsg
-	err = frame.Encode(s, pushOf(l.t.o.Group, &o.Message, b))
+	err = frame.Encode(s, pushOf(p.t.o.Group, &o.Message, b))
 	release()
 	if err != nil {
 		return err
 	}
-	l.t.meters.pushed(int64(n), int64(len(b)))
+	p.t.meters.pushed(int64(n), int64(len(b)))
 	return sendError(s.SendMsg(&frame))
 }
 
@@ -183,7 +183,7 @@ func sendError(err error) error {
 var errStreamEnded = errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the peer has ended the stream")
 
 // receive hands the node the peer's answers until the stream ends.
-func (l *link) receive(s ledgerv1.PushService_PushClient) error {
+func (p *remote) receive(s ledgerv1.PushService_PushClient) error {
 	for {
 		r, err := s.Recv()
 		if errors.Is(err, io.EOF) {
@@ -192,31 +192,31 @@ func (l *link) receive(s ledgerv1.PushService_PushClient) error {
 		if err != nil {
 			return err
 		}
-		m, err := l.check(l.t.decoder.pushResponse(r))
+		m, err := p.check(p.t.decoder.pushResponse(r))
 		if err != nil {
 			return err
 		}
-		l.worked()
-		l.t.deliver(m)
+		p.worked()
+		p.t.deliver(m)
 	}
 }
 
 // check refuses an answer that another than the peer gave.
-func (l *link) check(m raft.Message, err error) (raft.Message, error) {
-	if err == nil && m.From != l.id {
-		err = ErrUnknownPeer.With("from", m.From).With("want", l.id)
+func (p *remote) check(m raft.Message, err error) (raft.Message, error) {
+	if err == nil && m.From != p.id {
+		err = ErrUnknownPeer.With("from", m.From).With("want", p.id)
 	}
-	return m, l.t.o.Refused.Count(err)
+	return m, p.t.o.Refused.Count(err)
 }
 
 // work makes the calls of one lane, one after the other.
-func (l *link) work(ctx context.Context, lane chan raft.Message) {
+func (p *remote) work(ctx context.Context, lane chan raft.Message) {
 	for {
 		select {
 		case m := <-lane:
-			if err := l.call(ctx, &m); err != nil {
-				l.failed(ctx, err)
-				l.lost(&m)
+			if err := p.call(ctx, &m); err != nil {
+				p.failed(ctx, err)
+				p.lost(&m)
 			}
 		case <-ctx.Done():
 			return
@@ -225,36 +225,36 @@ func (l *link) work(ctx context.Context, lane chan raft.Message) {
 }
 
 // lost ends a read whose question has failed, so that its caller can try again at once: the node learns of it in no other way.
-func (l *link) lost(m *raft.Message) {
+func (p *remote) lost(m *raft.Message) {
 	if m.Type == raft.ReadIndex {
-		l.t.deliver(raft.Message{
-			Type: raft.ReadIndexAnswer, From: l.id, To: m.From, Term: m.Term, ReadID: m.ReadID, Nonce: m.Nonce, Refused: raft.NoLeader,
+		p.t.deliver(raft.Message{
+			Type: raft.ReadIndexAnswer, From: p.id, To: m.From, Term: m.Term, ReadID: m.ReadID, Nonce: m.Nonce, Refused: raft.NoLeader,
 			Group: m.Group, Generation: m.Generation, FromKey: m.ToKey, ToKey: m.FromKey,
 		})
 	}
 }
 
 // call asks the peer and hands the node its answer.
-func (l *link) call(ctx context.Context, m *raft.Message) error {
-	ctx, cancel := context.WithTimeout(ctx, l.t.o.CallTimeout)
+func (p *remote) call(ctx context.Context, m *raft.Message) error {
+	ctx, cancel := context.WithTimeout(ctx, p.t.o.CallTimeout)
 	defer cancel()
-	answer, err := l.ask(ctx, m)
+	answer, err := p.ask(ctx, m)
 	if err != nil {
 		return err
 	}
-	l.worked()
+	p.worked()
 	if answer.Type == 0 {
 		return nil
 	}
-	if answer, err = l.check(answer, nil); err == nil {
-		l.t.deliver(answer)
+	if answer, err = p.check(answer, nil); err == nil {
+		p.t.deliver(answer)
 	}
 	return err
 }
 
 // ask makes the call that m is; TakeLeadership has no answer.
-func (l *link) ask(ctx context.Context, m *raft.Message) (answer raft.Message, err error) {
-	client, group, d := ledgerv1.NewElectionServiceClient(l.quick), l.t.o.Group, &l.t.decoder
+func (p *remote) ask(ctx context.Context, m *raft.Message) (answer raft.Message, err error) {
+	client, group, d := ledgerv1.NewElectionServiceClient(p.quick), p.t.o.Group, &p.t.decoder
 	switch m.Type {
 	case raft.Vote:
 		r, err := client.Vote(ctx, voteOf(group, m))
@@ -303,15 +303,15 @@ type Status struct {
 
 // Status returns what is known of a peer.
 func (t *Transport) Status(id raft.NodeID) Status {
-	l := t.links.all()[id]
-	if l == nil {
+	p := t.remotes.all()[id]
+	if p == nil {
 		return Status{}
 	}
 	s := Status{
-		Address: l.addr, Dropped: l.dropped.Load(),
-		Connected: l.bulk.GetState() == connectivity.Ready && l.quick.GetState() == connectivity.Ready,
+		Address: p.addr, Dropped: p.dropped.Load(),
+		Connected: p.bulk.GetState() == connectivity.Ready && p.quick.GetState() == connectivity.Ready,
 	}
-	if f := l.failure.Load(); f != nil {
+	if f := p.failure.Load(); f != nil {
 		s.Err, s.ErrTime = f.err, f.at
 	}
 	return s
