@@ -26,7 +26,7 @@ var started = time.Now()
 
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neither takes puts nor follows a master")
 
-// state is that of the role. A link that the upstream has granted replicates only once its raw connection is there.
+// state returns the role's state. A link that the upstream has granted replicates only once its raw connection is up.
 func (a *app) state() mastership.State {
 	st := a.role.State()
 	if replicates(st.Upstream) && !a.slave.Status().Connected {

@@ -5,11 +5,11 @@ import "fmt"
 // Kind says what is wrong.
 type Kind uint8
 
-// Kinds. The numbers of the first four are those of the wire.
+// Kinds. The numbers of the first four match the numbers on the wire.
 const (
 	// BadRecord: a stretch of the log begins with no sound record.
 	BadRecord Kind = iota + 1
-	// UnitWrong: a queue's unit is not that of the record with its queue offset.
+	// UnitWrong: a queue's unit does not describe the record that has its queue offset.
 	UnitWrong
 	// UnitMissing: a record has no unit in its queue.
 	UnitMissing

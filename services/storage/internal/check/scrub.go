@@ -67,7 +67,7 @@ type Scrubbed struct {
 	Took     time.Duration
 }
 
-// Run checks [From, To) and the units of its records. Errors: ErrLogTruncated, those of ctx and of Emit, those of reading.
+// Run checks [From, To) and the units of its records. It fails with ErrLogTruncated, or as ctx, Emit or a read does.
 // When retention overtakes it, it goes on at the first offset of the log, which is then the From of the result.
 func (s *Scrubber) Run(ctx context.Context, o Scrub) (Scrubbed, error) {
 	began := time.Now()

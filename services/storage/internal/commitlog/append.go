@@ -131,7 +131,7 @@ func (l *Log) write(records [][]byte) error {
 	return err
 }
 
-// place makes tail and store those of a file with room for total bytes and a blank record after them. Until the next
+// place points tail and store at a file with room for total bytes and a blank record after them. Until the next
 // file is ready nothing of the log is touched.
 func (l *Log) place(total int64) error {
 	if err := l.openTail(); err != nil {

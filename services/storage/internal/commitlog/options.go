@@ -21,13 +21,13 @@ const (
 	defaultFileSize = 1 << 30
 	pageSize        = 4096 // unit of FlushLeastPages
 	checkpointEvery = time.Second
-	maxStale        = 1000 // ms by which a batch's clock may be older than that of the one before
+	maxStale        = 1000 // ms by which a batch's clock may be behind the previous batch's
 )
 
 // Options of a Log; zero values get the defaults that are named.
 type Options struct {
-	// FileSize is the length of each file, bytes. 0: that of the files in the folder, else 1 GiB. Another size than that of
-	// the files is an error.
+	// FileSize is the length of each file, bytes. 0: the length of the files in the folder, else 1 GiB. A size that
+	// differs from the existing files is an error.
 	FileSize int64
 	// SyncFlush makes each group of appends durable at once and writes them by pwrite; without it the three intervals below
 	// hold (500 ms, 4 pages, 10 s).

@@ -8,8 +8,8 @@ import (
 // Kept is a range that was truncated and kept.
 type Kept = truncation.Kept
 
-// RollbackDir is the folder of kept ranges below that of a storage: each in a folder of its name, as files that are named by
-// the offset of their first byte.
+// RollbackDir is the folder of kept ranges, within a storage's folder. Each range has a folder of its name there, with
+// files that are named by the offset of their first byte.
 const RollbackDir = truncation.Dir
 
 // ListRollbacks lists what was kept in the folder of a storage, by name.
@@ -17,10 +17,10 @@ func ListRollbacks(fsys vfs.FS, root string) ([]Kept, error) {
 	return truncation.List(fsys, root)
 }
 
-// Rollback keeps [to, End) for the Truncate(to) or Reset that must follow before anything is appended: the part of the
-// file that holds to is copied, durably; the truncation then moves entire files instead of removing them. All kept ranges together
-// may take keep bytes: else ErrRollbackFull, and nothing is changed. What was kept before stays as it is, also that of the same
-// range and epoch.
+// Rollback keeps [to, End) for the Truncate(to) or Reset that must follow before anything is appended. The part of the
+// file that holds to is copied, durably; the truncation then moves entire files instead of removing them. All kept
+// ranges together may take keep bytes: else ErrRollbackFull, and nothing is changed. What was kept before stays as it
+// is, even if it has the same range and epoch.
 func (l *Log) Rollback(to, epoch, keep int64) (Kept, error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()

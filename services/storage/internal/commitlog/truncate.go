@@ -52,7 +52,7 @@ func (l *Log) Reset(start int64) error {
 	return l.truncate(truncation.Op{To: start, Reset: true, End: l.end})
 }
 
-// Adopt gives an empty log another file size, bytes: that of the master it will follow.
+// Adopt gives an empty log the file size, in bytes, of the master that it will follow.
 func (l *Log) Adopt(fileSize int64) error {
 	if fileSize == l.FileSize() {
 		return nil

@@ -125,7 +125,7 @@ func (l *Link) Watched(addr string) {
 
 // Run probes until ctx ends; it returns nil.
 func (l *Link) Run(ctx context.Context) error {
-	// Below a span that is not sampled: a trace of each probe would bury those of puts.
+	// Run below a span that is not sampled: a trace of each probe would bury the traces of puts.
 	ctx = trace.ContextWithSpanContext(ctx,
 		trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
 	soon := backoff.Backoff{Min: probeSoon, Max: probeEvery}
@@ -199,7 +199,7 @@ func (l *Link) publish(r Report) {
 }
 
 // Queue returns the queue that a master puts a message into that was held back for queueID. Early in an epoch it waits
-// for the topic table. Without it the message goes to queue 0, which every topic has. The error is that of ctx.
+// for the topic table. Without it the message goes to queue 0, which every topic has. It fails when ctx ends.
 func (l *Link) Queue(ctx context.Context, topic string, queueID int32) (int32, error) {
 	for queueID > 0 {
 		current, waited := l.tableIsCurrent()

@@ -77,8 +77,8 @@ type Follower interface {
 	SetReadable(offset int64)
 }
 
-// Apply raises Readable of a slave to that of its upstream, as far as the local log reaches. It returns when ctx ends, or when learned
-// is at its maximum, which means "all".
+// Apply raises a slave's Readable to its upstream's Readable, as far as the local log reaches. It returns when ctx
+// ends, or when learned is at its maximum, which means "all".
 func Apply(ctx context.Context, log Follower, learned *watermark.Mark) {
 	written := log.Written()
 	for {

@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
-// Marks are those of a log whose node is master.
+// Marks gives the watermarks of a log whose node is master.
 type Marks interface {
 	Follower
 	Flushed() *watermark.Mark

@@ -29,7 +29,7 @@ const (
 
 // Place is one damaged place.
 type Place struct {
-	From, To int64  // of the log, bytes; of a unit those of its record
+	From, To int64  // offsets in the log; for a unit, the range of its record
 	Unit     string // topic/queue unit N; empty: the record is damaged
 	By       string // what has found it first
 	at       time.Time

@@ -16,7 +16,7 @@ type Retries struct {
 	OldestDue, NextDue int64      // ms since 1970
 }
 
-// Retries lists those of a consumer group, or of all for "", by group. It reads one record for each group and level.
+// Retries lists the waiting retries of one consumer group, or of all for "". It reads one record per group and level.
 func (s *Service) Retries(ctx context.Context, group string) (all []Retries, _ error) {
 	var levels []waiting.GroupRetries
 	if err := s.feed.Read(ctx, func() (err error) {

@@ -40,7 +40,7 @@ type Options struct {
 	MaxChecks     int32
 	// MaxAge is the time after which a transaction is given up whose group has no producer; 0: never.
 	MaxAge time.Duration
-	// Queue returns a queue of the topic that is read now, queueID if it is one. The error is that of ctx.
+	// Queue returns a queue of the topic that is read now, queueID if it is one. It fails only when ctx ends.
 	Queue func(ctx context.Context, topic string, queueID int32) (int32, error)
 	Log   *slog.Logger
 	Meter metric.Meter
@@ -63,7 +63,7 @@ type Service struct {
 	term *term
 }
 
-// New makes a Service. feed is that of the index.
+// New makes a Service. feed is the index's feed.
 func New(o Options, log Log, st *store.Store, index *waiting.Index, feed *derived.Feed) (*Service, error) {
 	o.Log = o.Log.With("component", "delivery")
 	s := &Service{o: o, log: log, store: st, index: index, feed: feed, producers: newProducers(o.CheckInterval)}

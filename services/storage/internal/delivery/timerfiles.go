@@ -39,7 +39,7 @@ const (
 type TimerFiles struct {
 	FS       vfs.FS
 	Root     string
-	FileSize int64 // 0: that of the broker's files
+	FileSize int64 // 0: the size of the broker's files
 }
 
 // AddTimer takes a waiting record that was stored at that time, or later.

@@ -48,11 +48,11 @@ type Units interface {
 	// Gather takes a unit, which counts after Commit; it keeps no reference to topic. A result other than -1 is the log
 	// offset from which the log must be read again before this message.
 	Gather(topic []byte, queueID int32, queueOffset, offset int64, size int32, tagsCode int64) (int64, error)
-	// Skip notes a message of which a unit belongs into a queue that is not built here: that of a topic whose messages are packed in
-	// batches, or a further queue that is not light. end is where it ends in the log.
+	// Skip notes a message that needs a unit in a queue that is not built here: a queue of a topic whose messages are
+	// packed in batches, or a further queue that is not light. end is where the message ends in the log.
 	Skip(topic []byte, batch bool, end int64)
 	// Commit makes what was gathered visible, or forgets it and fails. All messages below dispatched are gathered then;
-	// storeTime is that of the last one, ms.
+	// storeTime is the last one's store time, ms.
 	Commit(dispatched, storeTime int64) error
 }
 

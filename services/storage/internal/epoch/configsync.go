@@ -2,12 +2,12 @@ package epoch
 
 import "time"
 
-// SyncState says whether a node's config sync node could lead. The numbers are those of the proto's ConfigSyncState.
+// SyncState says whether a node's config sync node could lead. The numbers match the proto's ConfigSyncState.
 type SyncState int32
 
 // States of a config sync node.
 const (
-	// SyncUnknown is that of a peer whose version does not say.
+	// SyncUnknown is the state of a peer whose version does not say.
 	SyncUnknown SyncState = iota
 	// SyncNotConfigured: the storage has no configsync.address, or that node takes its role from no storage.
 	SyncNotConfigured
@@ -31,7 +31,7 @@ func (t Tables) covers(other Tables) bool { return t.Sum == other.Sum || t.Chang
 // ConfigSync is what elections need to know of the config sync node beside a storage.
 type ConfigSync struct {
 	State SyncState
-	// Tables are those of its last answer. Settled are those of a moment before, which its slaves have had time to copy.
+	// Tables come from the node's last answer. Settled are its tables of a moment before, which slaves could copy.
 	Tables, Settled Tables
 	// Overdue is the epoch of this master in which it has stayed away, or has not led, for too long; 0: none.
 	Overdue int64

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Reasons why a master cannot serve. Those of the disk also keep a slave from being a candidate.
+// Reasons why a master cannot serve. The reasons about the disk also keep a slave from being a candidate.
 const (
 	ReasonTooFewSlaves = "TOO_FEW_SLAVES"
 	ReasonDiskFull     = "DISK_FULL"
@@ -75,7 +75,7 @@ type Ballot struct {
 	Candidate int64
 	// Obstacle is why it could not take over if the master were lost now.
 	Obstacle string
-	// ConfigSync and Tables are those of its config sync node.
+	// ConfigSync and Tables describe its config sync node.
 	ConfigSync SyncState
 	Tables     Tables
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Action says what a FollowAnswer asks for. The numbers are those of the wire.
+// Action says what a FollowAnswer asks for. The numbers match the numbers on the wire.
 type Action uint8
 
 // Actions.
@@ -86,7 +86,7 @@ type FollowAnswer struct {
 	First          int64
 	WritableMaster bool
 	Path           []int64 // node ids from the upstream to the master, itself included
-	// Required and Elected are those of the upstream's lineage.
+	// Required and Elected come from the upstream's lineage.
 	Required Required
 	Elected  bool
 }
@@ -207,7 +207,7 @@ func (w disabledRules) place(u Upstream, r FollowRequest) FollowAnswer {
 	return a
 }
 
-// merelyAhead reports whether a slave's log extends that of its upstream, which has not reached a newer epoch.
+// merelyAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
 func (w disabledRules) merelyAhead(m meeting, up List, upEnd int64, own List, end int64) bool {
 	return m.at < end && m.at == upEnd && !Less(w.rank(own, end), w.rank(up, upEnd))
 }

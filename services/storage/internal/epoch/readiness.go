@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Reasons why a slave could not take over, beside ReasonNotAgreed and those of its disk, and why a group is not ready.
+// Reasons why a slave could not take over, beside ReasonNotAgreed and the disk's reasons, and why a group is not ready.
 const (
 	ReasonNoQuorum      = "NO_QUORUM"
 	ReasonConfigDiffers = "CONFIG_DIFFERS"

@@ -72,8 +72,9 @@ func (s LeadState) opened() Required {
 	return r
 }
 
-// countInformed lets a master whose ha.required is lower than that of the group wait until so many nodes know of it that the others are too few to
-// become master by the higher one. A node that is not complete has to follow a master first, and learns it then.
+// countInformed makes a master whose ha.required is lower than the group's value wait until so many nodes know the
+// lower value that the others are too few to become master by the higher one. A node that is not complete has to follow
+// a master first, and learns the value then.
 func (w disabledRules) countInformed(s LeadState) (LeadDecision, bool) {
 	most := min(s.required().Most, s.N-1)
 	if !s.Sync || s.Force || s.N == 1 || s.Required >= most || !w.enabled(ruleInformed) {

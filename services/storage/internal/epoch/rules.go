@@ -18,7 +18,7 @@ const (
 	ruleDropNew                      // a new epoch closes the links
 	ruleDropEmpty                    // a new epoch drops every entry at or past the end
 	ruleKeep                         // what cannot be kept is not truncated
-	ruleMaxE                         // a new number is above those of all peers
+	ruleMaxE                         // a new number is above every peer's numbers
 	ruleStartQuorum                  // a starting master needs the quorum as well
 	ruleEmpty                        // a node that has forgotten its promises polls its peers and promises first
 	ruleEndPuts                      // a step-down ends the waiting puts

@@ -51,7 +51,7 @@ func (f *File) read() (l epoch.Lineage, found, backup bool, err error) {
 	if err == nil {
 		err = l.UnmarshalText(data)
 	} else if e := errdefs.As(err); e != nil && errors.Is(err, durable.ErrCorrupt) {
-		err = e.WithRemedy("") // the one below is that of a lineage
+		err = e.WithRemedy("") // the remedy for a lineage is added below
 	}
 	if e := errdefs.As(err); e != nil && e.Remedy != "" { // of another version: the file is what it should be
 		return l, false, false, e.With("file", name)

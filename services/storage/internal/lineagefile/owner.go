@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
-// ErrOtherBroker says that a folder is not that of the broker in the configuration. Metadata: the names of both.
+// ErrOtherBroker says that a folder does not belong to the configured broker. Metadata: the names of both.
 var ErrOtherBroker = errdefs.New(errdefs.FailedPrecondition, "OTHER_BROKER", "the folder is that of another broker").
 	WithRemedy("where storePathRootDir, brokerClusterName or brokerName is wrong, set it right; where the broker was renamed, run `storage adopt` with this configuration once, on each of its nodes")
 

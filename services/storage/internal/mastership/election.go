@@ -195,8 +195,8 @@ func (m *Manager) collectPromises(
 	})
 }
 
-// takeLog makes this log equal to that of a peer that has promised. It gives up when the log stands still for as long
-// as the peers wait for that.
+// takeLog makes this log equal to the log of a peer that has promised. It gives up when the log stands still for as
+// long as the peers wait for the copy.
 func (m *Manager) takeLog(ctx context.Context, addr string, source epoch.PeerState) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup

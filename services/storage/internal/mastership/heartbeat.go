@@ -63,7 +63,7 @@ func (m *Manager) request(key epoch.Key) epoch.PromiseRequest {
 
 // runHeartbeats is the clock of the Elector, until ctx ends.
 func (m *Manager) runHeartbeats(ctx context.Context) {
-	// Below a span that is not sampled: a trace of each heartbeat would bury those of puts.
+	// Run below a span that is not sampled: a trace of each heartbeat would bury the traces of puts.
 	ctx = trace.ContextWithSpanContext(ctx,
 		trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
 	var wg sync.WaitGroup

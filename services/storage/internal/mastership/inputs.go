@@ -9,7 +9,7 @@ type input any
 
 // Calls of peers and operators.
 type (
-	// promiseCall asks for a promise. peers may vouch for an epoch far above those of this node.
+	// promiseCall asks for a promise. peers may vouch for an epoch far above this node's epochs.
 	promiseCall struct {
 		request epoch.PromiseRequest
 		peers   []epoch.PeerState

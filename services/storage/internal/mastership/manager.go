@@ -25,7 +25,7 @@ type Manager struct {
 	slog       *slog.Logger
 	metrics    instruments
 
-	// process is a random number, unlike that of a node started from a copy of this one's folder and configuration.
+	// process is a random number. It distinguishes this node from one started on a copy of its folder and settings.
 	process   uint64
 	promoting atomic.Bool
 

@@ -35,8 +35,8 @@ type Options struct {
 	// Role that the config names. Whether a node is slave or master now, the lineage says; which kind of master,
 	// MasterRole.
 	Role epoch.Role
-	// MasterRole is the kind of master that the group has: Role where that is a master's, else that of a sync master,
-	// or of an async one without Peers.
+	// MasterRole is the kind of master that the group has. It is Role where that is a master's role; else it is a sync
+	// master, or an async master where there are no Peers.
 	MasterRole epoch.Role
 	// Peers are the gRPC addresses of the other nodes of the set.
 	Peers []string
@@ -49,7 +49,7 @@ type Options struct {
 	StartWait             time.Duration // 3 s
 	RollbackKeep          int64         // bytes of all kept ranges
 	MaxFrame              int32         // largest frame granted and taken, bytes
-	FileSize              int64         // of the log's files where the config names it, bytes; 0: an empty log takes that of its upstream
+	FileSize              int64         // of the log's files, bytes; 0: an empty log takes its upstream's size
 
 	// MasterAddress is followed first; empty: the writable master among the peers. Legacy: it is the raw address of a
 	// RocketMQ broker, whose log begins at LegacyFirst where that is known.

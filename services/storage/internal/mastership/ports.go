@@ -86,6 +86,6 @@ type Peers interface {
 	RangeChecksum(ctx context.Context, addr string, from, to, stretch int64) (sums []uint32, upTo int64, err error)
 	// Drain returns the end of the master's log, which holds its puts back until release is called or ctx ends.
 	Drain(ctx context.Context, addr string, r epoch.DrainRequest) (end int64, release func(), err error)
-	// TakeOver returns the number of the epoch that the slave has begun in place of that of r.
+	// TakeOver returns the number of the epoch that the slave has begun in place of r's epoch.
 	TakeOver(ctx context.Context, addr string, r epoch.DrainRequest) (int64, error)
 }

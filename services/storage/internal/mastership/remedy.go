@@ -93,7 +93,7 @@ func remedyOf(err error) string {
 	return err.Error() + ": " + ownLog
 }
 
-// relevant returns the error that an operator needs: that of a full disk where there is one in the chain, else the
+// relevant returns the error that an operator needs: a full disk's error where there is one in the chain, else the
 // outermost.
 func relevant(err error) *errdefs.Error {
 	first := errdefs.As(err)

@@ -201,7 +201,7 @@ func droppedBytes(own epoch.Own, p epoch.Plan, kept bool) int64 {
 	return own.End - from
 }
 
-// compare finds by checksums how far this log and that of addr are equal.
+// compare finds by checksums how far this log and the log at addr are equal.
 func (m *Manager) compare(ctx context.Context, addr string, p epoch.Plan) (int64, error) {
 	m.slog.Info("comparing logs", "upstream", addr, "from", p.CompareFrom, "to", p.CompareTo)
 	equal, err := m.sums.Compare(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {

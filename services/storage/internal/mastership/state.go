@@ -12,8 +12,8 @@ import (
 var (
 	// ErrNotMaster: this node takes no puts. Metadata: reason, and master where its address is known.
 	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, "NOT_MASTER", "this node takes no puts")
-	// ErrSteppedDown ends the puts and links of a master that has become a slave, ErrNewEpoch the links of a node that
-	// begins an epoch, ErrPromised those of one that has promised, ErrReplaced a link that its slave makes anew.
+	// ErrSteppedDown ends the puts and links of a master that has become a slave. ErrNewEpoch ends the links of a node
+	// that begins an epoch, ErrPromised the links of a node that has promised, ErrReplaced a link that is made anew.
 	ErrSteppedDown = errdefs.New(errdefs.Aborted, "STEPPED_DOWN", "this node is a slave from now on")
 	ErrNewEpoch    = errdefs.New(errdefs.Aborted, "NEW_EPOCH", "a new epoch begins")
 	ErrPromised    = errdefs.New(errdefs.Aborted, "PROMISED", "a new master is about to accept writes")
@@ -53,7 +53,7 @@ type State struct {
 	Duplicates map[int64]string
 	// Unreached are the peers that a master has not reached since it resumed its epoch after a clean stop.
 	Unreached []string
-	// Succession is that of the last epoch, on a writable master whose process has begun it; else nil.
+	// Succession says how the last epoch began, on a writable master whose process has begun it; else nil.
 	Succession *epoch.Succession
 
 	leads       bool   // the node is master of the last epoch, whether or not it holds puts back

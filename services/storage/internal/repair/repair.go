@@ -98,7 +98,7 @@ func (j *job) ask(ctx context.Context) error {
 	return nil
 }
 
-// noAnswer says why the source does not answer, in the words of the node that asks: those of the source name this node.
+// noAnswer says why the source does not answer, from this node's view: the source's own errors name this node.
 func (j *job) noAnswer(err error) error {
 	switch e := errdefs.As(err); {
 	case e == nil:

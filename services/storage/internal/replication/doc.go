@@ -1,5 +1,5 @@
-// Package replication streams the log from a master to its slaves over the raw port and counts which slaves have which offset. The format is
-// that of package wire.
+// Package replication streams the log from a master to its slaves over the raw port and counts which slaves have which
+// offset. Package wire defines the format.
 //
 //	                 Written ~>  session.write ══ frames ══▶ Slave.Stream ─▶ Sink.AppendRaw
 //	Source (log) ───▶ View/FileAt                                              │ ~> Report

@@ -55,7 +55,7 @@ func connectError(addr string, err error) error {
 	return e.With("how", "other").WithRemedy("check the address")
 }
 
-// explain returns reason and remedy for a status: those of the innermost error that has them.
+// explain returns reason and remedy for a status, from the innermost error that has them.
 func explain(err error) (reason, remedy string) {
 	for e := errdefs.As(err); e != nil; e = errdefs.As(e.Cause) {
 		reason = e.Reason

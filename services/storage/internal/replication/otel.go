@@ -45,7 +45,7 @@ var badNames = [numBadReasons]string{
 	"handshake",
 }
 
-// masterCounters are those of the Master. The metrics read them, so counting costs one atomic addition.
+// masterCounters holds the Master's counts. The metrics read them, so counting costs one atomic addition.
 type masterCounters struct {
 	link.Counters
 	badFirst, badReport [numBadReasons]atomic.Int64

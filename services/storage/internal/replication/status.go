@@ -15,7 +15,7 @@ const (
 	maxOffline = 64
 )
 
-// LinkState of a slave; the numbers are those of tandem.storage.v1.LinkState.
+// LinkState is the state of a slave's link; the numbers match tandem.storage.v1.LinkState.
 type LinkState uint8
 
 // States of a link.

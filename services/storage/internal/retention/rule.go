@@ -58,7 +58,7 @@ type Facts struct {
 	Used, Free int64
 	// Dispatched is the offset up to which the log is durable and in the indexes.
 	Dispatched int64
-	// Peer is the first offset that a peer in sync lacks, Waiting that of the first undelivered message; or None.
+	// Peer is the first offset that a peer in sync lacks, Waiting the first undelivered message's offset; or None.
 	Peer, Waiting int64
 }
 

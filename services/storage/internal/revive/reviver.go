@@ -136,7 +136,7 @@ func (r *Reviver) start(ctx context.Context, q *queue.Queue) (int64, error) {
 	}
 	done, err := r.Progress(ctx, q.Topic())
 	last, ok := done[int64(q.ID())]
-	// The progress may be that of a longer log, so it only counts up to a receipt that RocketMQ's timer has delivered.
+	// The progress may come from a longer log, so it only counts up to a receipt that RocketMQ's timer has delivered.
 	// Tandem's deliveries name their waiting record.
 	for last = min(last, q.Max()-1); ok && last >= first; last-- {
 		if v, err := r.read(q, last); err == nil && v.PreparedTransactionOffset == 0 && tagOf(v) == tagReceipt {

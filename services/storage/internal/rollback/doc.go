@@ -2,7 +2,7 @@
 // so that an operator can look at it and put it again.
 //
 //	rollback/<from>-<to>-<epoch>/    [ rest of a record | record | record | ... | start of a record ]
-//	                                    gap               offsets are those of the log that it was truncated from
+//	                                    gap               offsets refer to the log that it was truncated from
 //
 // The same range truncated again by the same epoch has -2 after its name, then -3.
 //

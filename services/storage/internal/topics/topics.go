@@ -104,7 +104,7 @@ func New(o Options) (*View, error) {
 
 // WriteQueues returns how many queues of the topic take puts, at least 1; they are numbered from 0. A topic that is not in the
 // table is created where that is allowed, which waits, CreateTimeout at most. Errors: ErrNoPermission, ErrNoQueues, ErrNotFound,
-// ErrNotCreated, ErrCreations, that of MayCreate, ctx's, or an errdefs.Invalid of field topic.
+// ErrNotCreated, ErrCreations, MayCreate's error, ctx's, or an errdefs.Invalid of field topic.
 func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 	if v.o.Saved[topic].Batch {
 		return 0, v.refused(ErrBatch.With("topic", topic))

@@ -71,7 +71,7 @@ func (s *series) figures(began, now time.Time) Figures {
 	}
 }
 
-// Totals count from the start of the process to three points in time. Days are those of the local time zone.
+// Totals count from the start of the process to three points in time. Days follow the local time zone.
 type Totals struct{ Now, TodayMorning, YesterdayMorning Count }
 
 type totals struct {

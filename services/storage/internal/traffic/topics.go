@@ -49,7 +49,7 @@ func (t *topicTotals) add(s *series, topic string, second int64, c Count) {
 	total.last = second
 }
 
-// ByTopic returns the traffic of at most MaxTopics topics, and that of OtherTopics once they have any. When all places
+// ByTopic returns the traffic of at most MaxTopics topics, and of OtherTopics once they have any. When all places
 // are taken, idle topics lose theirs.
 func (t *Table) ByTopic(now time.Time) map[string]Count {
 	t.mu.Lock()

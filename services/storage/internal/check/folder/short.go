@@ -19,8 +19,8 @@ type logFile struct{ start, size int64 }
 // sound is what the length of a log file is a multiple of, unless it was truncated or the config names an odd size.
 const sound = 4 << 10
 
-// CheckSizes refuses a file of the log that was truncated, before a start takes its length for that of all files: a log of smaller
-// files would begin on it.
+// CheckSizes refuses a file of the log that was truncated, before a start takes its length for the length of all files:
+// a log of smaller files would begin on it.
 func CheckSizes(fsys vfs.FS, root string) error {
 	// What cannot be read is ignored here; the start reports it.
 	f := folder{fsys: fsys, root: root}

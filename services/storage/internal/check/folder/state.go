@@ -237,8 +237,8 @@ func (f *folder) judgeState() error {
 	return nil
 }
 
-// judgeHeld holds the lineage's end against that of the log. Between a truncation and the lineage that knows of it a crash leaves the
-// lineage ahead, by what the truncation has kept.
+// judgeHeld compares the lineage's end with the log's end. Between a truncation and the lineage that knows of it a
+// crash leaves the lineage ahead, by what the truncation has kept.
 func (f *folder) judgeHeld(held, end int64) error {
 	if held <= end || f.state.ours && f.state.flushed >= held {
 		return nil

@@ -94,9 +94,9 @@ func start(files []*mappedfile.File, k Known) int {
 // noHoles is what walkFrom takes for sure when every byte was written.
 const noHoles = math.MaxInt64
 
-// walkFrom goes from record to record, from the start of files[from] on. trusted is an offset after which there is nothing
-// if the log ends there, as after a clean stop; -1: none. From sure on the log may have holes, as the machine went down before
-// it was durable and pages reach a disk in any order: the first one is the end; noHoles: there can be none. reach is that of Known.
+// walkFrom goes from record to record, from the start of files[from] on. If the log ends at trusted, nothing follows,
+// as after a clean stop; -1: none. From sure on the log may have holes, as the machine went down before it was durable
+// and pages reach a disk in any order. The first hole is the end; noHoles: there is none. For reach, see Known.
 func walkFrom(files []*mappedfile.File, from int, trusted, sure, reach int64) Result {
 	w := walk{files: files, i: from, sure: sure, reach: reach, Result: Result{End: files[from].Start()}}
 	mappedfile.Guard(files, func() { w.run(trusted) })
@@ -184,7 +184,7 @@ func firstSound(f *mappedfile.File) (int64, bool) {
 }
 
 // TruncateBehind makes everything after end zeros, durably, so that it can never be taken for records, and returns how many
-// bytes that were. Files of zeros stay: RocketMQ makes one ahead, too. reach is that of Known.
+// bytes that were. Files of zeros stay: RocketMQ makes one ahead, too. For reach, see Known.
 func TruncateBehind(files []*mappedfile.File, end, reach int64) (int64, error) {
 	last := end
 	for _, f := range files {

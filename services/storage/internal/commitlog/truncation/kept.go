@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// Dir is the folder of kept ranges below that of the store.
+	// Dir is the folder of kept ranges within the store's folder.
 	Dir       = "rollback"
 	copyPiece = 1 << 20
 )
@@ -95,7 +95,7 @@ func (k *Kept) begun(fsys vfs.FS, root string, q *mappedfile.Queue) (bool, error
 	return same, errors.Join(err, in.Close())
 }
 
-// sameBytes reports whether the first n bytes of in are those of f at from.
+// sameBytes reports whether the first n bytes of in equal f's bytes at from.
 func sameBytes(in io.ReaderAt, f *mappedfile.File, from, n int64) (bool, error) {
 	a, b := make([]byte, min(copyPiece, n)), make([]byte, min(copyPiece, n))
 	for pos := int64(0); pos < n; {

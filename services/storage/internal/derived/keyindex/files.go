@@ -158,7 +158,7 @@ func (d folder) saveSummary(files []file) error {
 	return durable.WriteChecked(d.fsys, name, b)
 }
 
-// findLayout returns the layout of the files; where none shows it, that of the summary, else RocketMQ's.
+// findLayout returns the layout of the files; where none shows it, the summary's layout, else RocketMQ's.
 func (d folder) findLayout(files []file, saved Layout) (Layout, error) {
 	standard := Layout{DefaultSlots, DefaultEntries}
 	for _, l := range []Layout{saved, standard} {

@@ -20,7 +20,7 @@ import (
 
 // Options are the settings of an Index.
 type Options struct {
-	// Layout is that of all files; files of another one are built anew. A number that is 0 is taken from the files,
+	// Layout holds for all files; files of another layout are built anew. A number that is 0 is taken from the files,
 	// else it is RocketMQ's.
 	Layout Layout
 	// Reserve is the free space, bytes, below which the index takes no more of the disk.
@@ -198,7 +198,7 @@ func (x *Index) put(keys []key) {
 			f.BeginTime, f.BeginOffset = k.storeTime, k.offset
 		}
 		f.EndTime, f.EndOffset = k.storeTime, k.offset
-		e.prev = x.table.link(f, x.layout.slotAt(k.hash))
+		e.prev = x.table.push(f, x.layout.slotAt(k.hash))
 		x.tail = e.append(x.tail)
 	}
 	f.Sum = crc32.Update(f.Sum, crc32.IEEETable, x.tail[from:])

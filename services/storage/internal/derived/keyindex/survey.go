@@ -39,7 +39,7 @@ type survey struct {
 	lacks  bool  // that record has keys
 }
 
-// run surveys the folder. Numbers of want that are not 0 replace those of the files.
+// run surveys the folder. Numbers of want that are not 0 replace the numbers found in the files.
 func (s *survey) run(ctx context.Context, want Layout) (err error) {
 	if s.saved, err = s.loadSummary(); err != nil {
 		return err
@@ -218,8 +218,8 @@ func (c *cursor) skip() {
 	}
 }
 
-// find moves past the entry of k and reports whether it is there. Other entries before it do no harm: they are those of
-// damaged records, or repeats by a broker.
+// find moves past the entry of k and reports whether it is there. Other entries before it do no harm: they come from
+// damaged records, or are repeats by a broker.
 func (c *cursor) find(k key) bool {
 	for e, ok := c.peek(); ok && e.offset <= k.offset; e, ok = c.peek() {
 		f := &c.files[c.file]

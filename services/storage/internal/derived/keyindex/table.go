@@ -27,8 +27,8 @@ func (t *table) reset(l Layout) {
 	clear(t.dirty)
 }
 
-// link makes the next entry of f the newest of the slot at pos, and returns the one that was.
-func (t *table) link(f *file, pos int64) (prev int32) {
+// push makes the next entry of f the newest of the slot at pos, and returns the one that was.
+func (t *table) push(f *file, pos int64) (prev int32) {
 	if prev = int32At(t.slots[pos:]); prev == 0 {
 		f.UsedSlots++
 	}
@@ -79,7 +79,7 @@ func (t *table) load(ctx context.Context, d folder, f file, next int32) (file, e
 				b, next = b[:i], f.Next
 				break
 			}
-			t.link(&f, d.layout.slotAt(e.hash))
+			t.push(&f, d.layout.slotAt(e.hash))
 			f.EndOffset = e.offset
 		}
 		f.Sum = crc32.Update(f.Sum, crc32.IEEETable, b)

@@ -19,7 +19,7 @@
 // going back in the log to where it ends. Without a summary, as in a folder that RocketMQ wrote, the log is read from its
 // first offset once; the bytes stay as they are, as they would be written the same.
 //
-// Files and descriptors are the business of queuefile, the summary's text that of summary.
+// Package queuefile handles files and descriptors, and package summary the summary's text.
 //
 // A failed fsync is fatal; a full disk is not: what is gathered is taken back when it cannot be written, and can be tried
 // again; what is visible stays so, in memory.

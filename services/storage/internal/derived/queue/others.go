@@ -225,8 +225,8 @@ func (s *Set) logOthers() {
 	}
 }
 
-// Skip notes a message of which a unit belongs into a queue that only RocketMQ builds: that of a topic of type BatchCQ, or a further
-// queue that is not light. end is where it ends in the log.
+// Skip notes a message that needs a unit in a queue that only RocketMQ builds: a queue of a topic of type BatchCQ, or a
+// further queue that is not light. end is where the message ends in the log.
 func (s *Set) Skip(topic []byte, batch bool, end int64) {
 	s.writing.Lock()
 	defer s.writing.Unlock()

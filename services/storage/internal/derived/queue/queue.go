@@ -53,7 +53,7 @@ func (q *Queue) Min() int64 {
 	return q.min
 }
 
-// Max returns the next queue offset: that of the last visible unit plus one.
+// Max returns the next queue offset: the offset of the last visible unit plus one.
 func (q *Queue) Max() int64 {
 	q.mu.RLock()
 	defer q.mu.RUnlock()

@@ -48,8 +48,8 @@ type Checkpoint interface {
 
 // Options are the settings of a Set; zero values get the defaults that are named.
 type Options struct {
-	// FileSize is the length of every queue file, bytes, a multiple of UnitSize. 0: that of the files that exist, else
-	// DefaultFileSize.
+	// FileSize is the length of every queue file, bytes, a multiple of UnitSize. 0: the length of the files that exist,
+	// else DefaultFileSize.
 	FileSize int64
 	// OpenFiles bounds the queue files that are kept open (DefaultOpenFiles).
 	OpenFiles int

@@ -13,7 +13,7 @@ const (
 	maxTopic        = 255 // longest file name
 )
 
-// Errors of this package. Those of the file system come through wrapped.
+// Errors of this package. Errors of the file system come through wrapped.
 var (
 	// ErrQueueGap: a unit does not follow the last one of its queue.
 	ErrQueueGap = errdefs.New(errdefs.FailedPrecondition, "QUEUE_GAP", "the unit does not follow the queue's last one")

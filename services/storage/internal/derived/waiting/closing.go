@@ -24,7 +24,7 @@ func (r Record) CopyTo(topic string, queueID int32) record.Draft {
 	v := r.View
 	return record.Draft{
 		Topic: topic, QueueID: queueID, Flag: v.Flag, SysFlag: v.SysFlag, BornTimestamp: v.BornTimestamp,
-		BornHost: v.BornHost, ReconsumeTimes: v.ReconsumeTimes, PreparedTransactionOffset: r.Entry.link(),
+		BornHost: v.BornHost, ReconsumeTimes: v.ReconsumeTimes, PreparedTransactionOffset: r.Entry.pack(),
 		Body: v.Body, Properties: without(v.Properties, propOriginalDue),
 	}
 }
@@ -75,7 +75,7 @@ func (r Record) Recalled(now int64) record.Draft {
 		}
 	}
 	return record.Draft{
-		Topic: rocketmq.TopicTimer, BornTimestamp: now, PreparedTransactionOffset: r.Entry.link(), Body: []byte("0"),
+		Topic: rocketmq.TopicTimer, BornTimestamp: now, PreparedTransactionOffset: r.Entry.pack(), Body: []byte("0"),
 		Properties: withNumber(props, record.PropertyTimerDeliverMs, r.Entry.Due),
 	}
 }

@@ -3,7 +3,7 @@
 //
 // The log alone says what waits. A record is open until a later record closes it:
 //
-//	waiting record ◀── link: its queue and queue offset ── copy, recall or new waiting record that Tandem wrote
+//	waiting record ◀── reference: its queue and offset ─── copy, recall or new waiting record that Tandem wrote
 //	               ◀── claim: a hash of its identity ───── the same, written by RocketMQ
 //	half message   ◀── that hash, or its queue offset ──── commit record and op record of either
 //

@@ -41,11 +41,11 @@ func (r Rules) events(dst []event, v *record.View) []event {
 	claim := func(kind Queue) []event {
 		return append(dst, event{Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, claims, false, ""})
 	}
-	switch ref, linked := linkOf(v); {
+	switch ref, refers := refIn(v); {
 	case string(v.Topic) == rocketmq.TopicTransactionCheckMax:
 		topic, _ := v.Property(propRealTopic)
 		return append(dst, event{Entry{Key: keyOf(Halves, topic, v)}, at, ends, false, ""})
-	case linked:
+	case refers:
 		return append(dst, event{Entry{Ref: ref}, at, closes, recall, ""})
 	case waits:
 		if recall || e.Queue == Timers && has(v, propRolls) {

@@ -39,7 +39,7 @@ func (f *entryFiles) use(name string, flag int, use func(vfs.File) error) error 
 }
 
 func (f *entryFiles) checksum(e *Entry) uint32 {
-	return uint32(hash(f.salt).number(e.link()).number(e.Offset).number(e.Due).number(int64(e.Key)).number(int64(e.Size)))
+	return uint32(hash(f.salt).number(e.pack()).number(e.Offset).number(e.Due).number(int64(e.Key)).number(int64(e.Size)))
 }
 
 func (f *entryFiles) appendEntry(b []byte, e *Entry) []byte {

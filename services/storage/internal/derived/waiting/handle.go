@@ -11,7 +11,7 @@ const handleSize = 28
 // Handle returns the text by which a client names the message: a transaction id, or a recall handle.
 func (e Entry) Handle() string {
 	b := make([]byte, 0, handleSize)
-	for _, n := range [...]uint64{uint64(e.link()), e.Key, uint64(e.Due)} {
+	for _, n := range [...]uint64{uint64(e.pack()), e.Key, uint64(e.Due)} {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
 	return hex.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))

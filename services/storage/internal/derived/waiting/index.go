@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 )
 
-// Dir is the folder of the index below that of the storage.
+// Dir is the folder of the index, within the storage's folder.
 const Dir = "tandem/waiting"
 
 // maxClaims bounds the claims that wait for Table.Resolve.

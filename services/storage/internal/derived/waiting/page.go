@@ -65,7 +65,7 @@ func (h *pageHeap) Len() int { return len(*h) }
 
 func (h *pageHeap) Less(i, j int) bool {
 	a, b := (*h)[i], (*h)[j]
-	return a.Next < b.Next || a.Next == b.Next && a.First.link() < b.First.link()
+	return a.Next < b.Next || a.Next == b.Next && a.First.pack() < b.First.pack()
 }
 
 func (h *pageHeap) Swap(i, j int) {

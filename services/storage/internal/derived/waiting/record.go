@@ -58,19 +58,19 @@ type Ref struct {
 	QueueOffset int64
 }
 
-// A link is a Ref in the field PreparedTransactionOffset. RocketMQ uses that field in commit records only, and neither
-// it nor a client passes it on, as they would a property.
+// A record refers to a waiting record by a packed Ref in the field PreparedTransactionOffset. RocketMQ uses that field
+// in commit records only, and neither it nor a client passes it on, as they would a property.
 const (
-	linkFlag       = 1 << 62
-	linkOffsetBits = 48
-	maxQueueOffset = 1<<linkOffsetBits - 1
+	refFlag        = 1 << 62
+	refOffsetBits  = 48
+	maxQueueOffset = 1<<refOffsetBits - 1
 )
 
-func (r Ref) link() int64 { return linkFlag | int64(r.Queue)<<linkOffsetBits | r.QueueOffset }
+func (r Ref) pack() int64 { return refFlag | int64(r.Queue)<<refOffsetBits | r.QueueOffset }
 
-func linkOf(v *record.View) (Ref, bool) {
+func refIn(v *record.View) (Ref, bool) {
 	n := v.PreparedTransactionOffset
-	return Ref{Queue(n >> linkOffsetBits & maxQueue), n & maxQueueOffset}, n >= linkFlag
+	return Ref{Queue(n >> refOffsetBits & maxQueue), n & maxQueueOffset}, n >= refFlag
 }
 
 // Entry is what the index knows of a waiting record.
@@ -100,7 +100,7 @@ func (r Rules) EntryOf(v *record.View) (Entry, bool) {
 }
 
 func (r Rules) due(q Queue, v *record.View) int64 {
-	if _, moved := linkOf(v); moved {
+	if _, moved := refIn(v); moved {
 		if due, ok := number(v, propOriginalDue); ok {
 			return due
 		}

@@ -11,7 +11,7 @@ import (
 
 const (
 	snapshotMagic = 0x54574932 // "TWI2"
-	// magicWithoutGroups is that of releases 2 and 3, whose snapshots do not list the retries of consumer groups.
+	// magicWithoutGroups marks snapshots of releases 2 and 3, which do not list the retries of consumer groups.
 	magicWithoutGroups = 0x54574931 // "TWI1"
 )
 

@@ -38,7 +38,7 @@ type Table struct {
 // progress has log offsets of records, plus 1; 0: there is no such record.
 type progress struct {
 	LastEvent int64             // the last one that concerns the table
-	LastClose [Levels + 1]int64 // by kind: the last one that has closed another by a link
+	LastClose [Levels + 1]int64 // by kind: the last one that has closed another by a reference
 }
 
 // claim is a record that closes another one, which has not been searched yet. One search serves many claims.

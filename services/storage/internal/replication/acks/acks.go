@@ -273,7 +273,7 @@ func (c *counting) near(end, fallBehind int64) int {
 	return n
 }
 
-// CountAt counts the slaves that have the log up to offset, and those of them that have flushed it.
+// CountAt counts the slaves that have the log up to offset, and how many of them have flushed it.
 func (t *Tracker) CountAt(offset int64) (acked, flushed int) {
 	c := t.counting.Load()
 	var has [MaxSlaves]bool

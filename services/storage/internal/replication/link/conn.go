@@ -54,7 +54,7 @@ func NewReader(conn net.Conn, limit time.Duration) Reader {
 // Last returns when the last bytes came.
 func (r *Reader) Last() time.Time { return r.last }
 
-// Read is that of the connection with errors of this package: ErrSilent after the limit without a byte.
+// Read reads from the connection and returns this package's errors: ErrSilent after the limit without a byte.
 func (r *Reader) Read(b []byte) (int, error) {
 	for {
 		if r.until.Before(r.last.Add(r.limit / 2)) {

@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// Errors of this package. Those of the file system come through wrapped.
+// Errors of this package. Errors of the file system come through wrapped.
 var (
 	// ErrSize: a queue file is longer than all are, or its name is no multiple of their length.
 	ErrSize = errdefs.New(errdefs.FailedPrecondition, "QUEUE_FILE_SIZE", "a queue file has another length than the others")

@@ -119,7 +119,7 @@ func (p *Pool) admit(k fileKey, f vfs.File, removed int64) (*handle, error) {
 	if e == nil {
 		e = &handle{key: k, f: f, users: 1}
 		p.open[k] = e
-		p.link(e)
+		p.attach(e)
 		f = nil
 	}
 	victim := p.evict(p.max)
@@ -148,18 +148,18 @@ func (p *Pool) use(k fileKey) *handle {
 	}
 	e.users++
 	if p.recent.next != e {
-		e.unlink()
-		p.link(e)
+		e.detach()
+		p.attach(e)
 	}
 	return e
 }
 
-func (p *Pool) link(e *handle) {
+func (p *Pool) attach(e *handle) {
 	e.prev, e.next = &p.recent, p.recent.next
 	e.prev.next, e.next.prev = e, e
 }
 
-func (e *handle) unlink() {
+func (e *handle) detach() {
 	e.prev.next, e.next.prev = e.next, e.prev
 }
 
@@ -179,7 +179,7 @@ func (p *Pool) evict(most int) *handle {
 // drop takes e out. p.mu is held.
 func (p *Pool) drop(e *handle) {
 	e.gone = true
-	e.unlink()
+	e.detach()
 	delete(p.open, e.key)
 	if e.users == 0 {
 		p.idle--

@@ -88,7 +88,7 @@ func list(fsys vfs.FS, dir string) ([]vfs.Info, error) {
 	return infos, nil
 }
 
-// Length returns the length that queue files have: that of the longest, or what is remembered, else what is configured;
+// Length returns the length that queue files have: the longest file's, or what is remembered, else what is configured;
 // 0 when nothing says so. It must be a multiple of unit, and what is configured must agree. Shorter files are what a
 // crash leaves behind.
 func Length(found []Folder, configured, remembered, unit int64) (int64, error) {
