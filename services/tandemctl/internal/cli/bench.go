@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/tandemctl/internal/bench"
 )
 
-// benchFlags are those of bench put, stream and get.
+// benchFlags are the flags of bench put, stream and get.
 type benchFlags struct {
 	bench.Options
 

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// diffFlags are those of config diff.
+// diffFlags are the flags of config diff.
 type diffFlags struct {
 	tables []string
 	limit  int32

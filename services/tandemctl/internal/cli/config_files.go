@@ -23,7 +23,7 @@ import (
 // kindFiles are RocketMQ's files, in the order of the tables' numbers.
 var kindFiles = []string{"topics.json", "consumerOffset.json", "delayOffset.json", "subscriptionGroup.json"} //nolint:gochecknoglobals // a table
 
-// exportFlags are those of config export.
+// exportFlags are the flags of config export.
 type exportFlags struct {
 	node, dir, file string
 	tables          []string
@@ -131,7 +131,7 @@ func quoteKeys(data []byte) []byte {
 	})
 }
 
-// importFlags are those of config import.
+// importFlags are the flags of config import.
 type importFlags struct {
 	node                 string
 	replace, dryRun, yes bool

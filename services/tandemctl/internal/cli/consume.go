@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// consumeFlags are those of consume.
+// consumeFlags are the flags of consume.
 type consumeFlags struct {
 	readFlags
 	o           consumer.SharedOptions

@@ -35,7 +35,7 @@ func (a *app) contexts() contexts.Store {
 // withoutContext annotates the commands that must work whatever the saved contexts say.
 const withoutContext = "without context"
 
-// chosenContext returns the context of --context, else with current that of `context use`; nil: none.
+// chosenContext returns the context that --context names or else, with current, the one of `context use`; nil: none.
 func (a *app) chosenContext(cmd *cobra.Command, current bool) (_ *contexts.Context, err error) {
 	for c := cmd; c != nil; c = c.Parent() {
 		if c.Annotations[withoutContext] != "" || c.Name() == "playground" || c.Name() == "completion" || c.Name() == "help" {
@@ -59,7 +59,7 @@ func (a *app) chosenContext(cmd *cobra.Command, current bool) (_ *contexts.Conte
 	return &saved, nil
 }
 
-// applyTLS sets those of a context's TLS settings that no flag gives.
+// applyTLS takes from a context the TLS settings that no flag gives.
 func applyTLS(c *contexts.Context, cmd *cobra.Command, tls *grpcx.TLS) {
 	if given := cmd.Flags().Changed("tls"); given && !tls.Enable {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// waitFlags are those of put that make a message wait.
+// waitFlags are the flags of put that make a message wait.
 type waitFlags struct {
 	delay    time.Duration
 	at, half string

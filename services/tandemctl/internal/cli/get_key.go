@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 )
 
-// keyFlags are those of get that search.
+// keyFlags are the flags of get that search.
 type keyFlags struct {
 	key, id string
 	timeFlags

@@ -39,7 +39,7 @@ func (a *app) ledgerCommand() *cobra.Command {
 // withLedger calls f with a client of --addr.
 func (a *app) withLedger(f func(*ledger.Client) error) error { return a.withLedgerAt(false, f) }
 
-// withLedgerAt is withLedger; with fixed, reads go to no other nodes than those of --addr.
+// withLedgerAt is withLedger; with fixed, reads go only to the nodes that --addr names.
 func (a *app) withLedgerAt(fixed bool, f func(*ledger.Client) error) error {
 	o := a.ledgerOptions(a.ledgerAddr...)
 	o.FixedAddresses = fixed

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// appendFlags are those of ledger append.
+// appendFlags are the flags of ledger append.
 type appendFlags struct {
 	bodyFlags
 	noKey   bool

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/tandemctl/internal/bench"
 )
 
-// ledgerBenchFlags are those of ledger bench.
+// ledgerBenchFlags are the flags of ledger bench.
 type ledgerBenchFlags struct {
 	bench.LedgerOptions
 

@@ -37,7 +37,7 @@ func answered[S nodeStatus](p page, v diagnosis.Node[S]) bool {
 	return false
 }
 
-// nodes are those of one service, as a status command shows them.
+// nodes holds the nodes of one service, as a status command shows them.
 type nodes[S nodeStatus] struct {
 	app     *app
 	ask     func(context.Context) []diagnosis.Node[S]
@@ -83,7 +83,7 @@ func (n nodes[S]) run(ctx context.Context, every time.Duration) error {
 	})
 }
 
-// once shows each node once; its error is that of the nodes that did not answer.
+// once shows each node once; its error reports the nodes that did not answer.
 func (n nodes[S]) once(ctx context.Context) ([]diagnosis.Node[S], error) {
 	all := n.ask(ctx)
 	if err := n.show(n.app.out, all, time.Now()); err != nil {

@@ -179,7 +179,7 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 	return cmd
 }
 
-// resetFlags are those of offset reset.
+// resetFlags are the flags of offset reset.
 type resetFlags struct {
 	offsetFlags
 	to, time    string

@@ -26,7 +26,7 @@ func (p *play) introduceRights(w io.Writer) {
 		p.a.name(), accountVar, secretVar)
 }
 
-// withCredentials gives the example programs those of the admin.
+// withCredentials gives the example programs the admin's credentials.
 func (p *play) withCredentials(programs string) string {
 	if !p.Rights {
 		return programs

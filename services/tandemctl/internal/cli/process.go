@@ -13,7 +13,7 @@ import (
 // exitInterrupted is the exit code when a second signal cuts everything short.
 const exitInterrupted = 130
 
-// Main runs the command line of this process and returns its exit code. version is that of the build, or empty.
+// Main runs the command line of this process and returns its exit code. version is the build's version, or empty.
 func Main(version string) int {
 	grpcx.PoolBuffers()
 	ctx, cancel := context.WithCancel(context.Background())

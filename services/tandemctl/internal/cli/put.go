@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// putFlags are those of put.
+// putFlags are the flags of put.
 type putFlags struct {
 	topic      string
 	queue      int32

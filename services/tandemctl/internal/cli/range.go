@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
-// rangeFlags are those of range.
+// rangeFlags are the flags of range.
 type rangeFlags struct {
 	from, to int64
 	file     string

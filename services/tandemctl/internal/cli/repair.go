@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// repairFlags are those of repair.
+// repairFlags are the flags of repair.
 type repairFlags struct {
 	source, span string
 	rate         int64

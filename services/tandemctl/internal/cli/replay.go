@@ -23,7 +23,7 @@ const (
 	propOrigin = "ROLLBACK_ORIGIN"
 )
 
-// replayFlags are those of rollback replay.
+// replayFlags are the flags of rollback replay.
 type replayFlags struct {
 	yes, dry bool
 	look     int

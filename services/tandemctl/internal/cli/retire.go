@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
-// retireFlags are those of retire.
+// retireFlags are the flags of retire.
 type retireFlags struct {
 	admin.RetireOptions
 

@@ -74,7 +74,7 @@ func (a *app) rollbackList(ctx context.Context) error {
 	})
 }
 
-// showFlags are those of rollback show.
+// showFlags are the flags of rollback show.
 type showFlags struct {
 	raw   bool
 	file  string

@@ -142,7 +142,7 @@ func (a *app) globalFlags(root *cobra.Command) {
 	}
 }
 
-// addrFlag adds --addr to cmd and the commands below it, where it hides that of a command above.
+// addrFlag adds --addr to cmd and the commands below it, where it hides the --addr of a command above.
 func (a *app) addrFlag(cmd *cobra.Command, to *[]string, of, variable, otherwise string) {
 	cmd.PersistentFlags().StringSliceVar(to, "addr", strings.Split(cmp.Or(a.env(variable), otherwise), ","),
 		"gRPC `addresses` of the "+of+", host:port separated by commas (env "+variable+")")

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// scrubFlags are those of scrub.
+// scrubFlags are the flags of scrub.
 type scrubFlags struct {
 	from, to, rate int64
 	progress       bool

@@ -160,7 +160,7 @@ func (p page) proxies(all []admin.ProxyStatus) {
 	say(p.w)
 }
 
-// clusterLine is a line of JSON about a node of a cluster. A storage's is that of one broker group, with the broker.
+// clusterLine is a line of JSON about a node of a cluster. A storage's line is as for one broker group, plus Broker.
 type clusterLine struct {
 	Broker     string          `json:"broker,omitempty"`
 	Service    string          `json:"service"`

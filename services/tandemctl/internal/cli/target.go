@@ -26,8 +26,8 @@ type target struct {
 // variableKey annotates an --addr flag with the name of its environment variable.
 const variableKey = "variable"
 
-// aim chooses the addresses of a command: those of --addr, else of --context, else of the environment, else of the
-// current context, else the default.
+// aim chooses the addresses of a command. It takes them from --addr, else from --context, else from the environment,
+// else from the current context; else it uses the default.
 func (a *app) aim(cmd *cobra.Command) error {
 	flag := cmd.Flag("addr")
 	own, other, otherwise := flag.Annotations[variableKey][0], configAddrVar, defaultConfigAddr
@@ -105,7 +105,7 @@ func (a *app) layoutAsGiven(why error) (admin.Layout, error) {
 		n = admin.Nodes{Storages: t.also, ConfigSyncs: t.addresses}
 	}
 	class := errdefs.ClassOf(why)
-	borrowed := t.tables && !t.named && t.also == nil // the addresses are those of the storages
+	borrowed := t.tables && !t.named && t.also == nil // the addresses are the storages'
 	if class != errdefs.Unavailable && class != errdefs.Unimplemented || borrowed || a.broker != "" || a.everyGroup ||
 		!slices.Equal(bare(t.addresses), t.addresses) {
 		return admin.Layout{}, why
@@ -113,7 +113,7 @@ func (a *app) layoutAsGiven(why error) (admin.Layout, error) {
 	return admin.Layout{Brokers: []admin.Nodes{n}}, nil
 }
 
-// oneGroup returns the nodes of the only broker group of the target, or of that of --broker.
+// oneGroup returns the nodes of the only broker group of the target, or of the group that --broker names.
 func (a *app) oneGroup(ctx context.Context) (n admin.Nodes, err error) {
 	err = a.withCluster(ctx, func(c *admin.Cluster) error {
 		b, err := c.Broker("")

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// verifyFlags are those of verify.
+// verifyFlags are the flags of verify.
 type verifyFlags struct {
 	diagnosis.CompareOptions
 

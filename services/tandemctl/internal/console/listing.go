@@ -22,11 +22,11 @@ type listing struct {
 }
 
 // column is a heading by which a list can be sorted.
-type column struct{ Name, Class, Order, Link string }
+type column struct{ Name, Class, Order, Href string }
 
 // Column returns the heading that sorts by key.
 func (l listing) Column(name, key, class string) column {
-	c := column{Name: name, Class: class, Link: l.link(key, 1)}
+	c := column{Name: name, Class: class, Href: l.href(key, 1)}
 	switch {
 	case key == l.Sort && key == "":
 		c.Order = "ascending"
@@ -36,7 +36,7 @@ func (l listing) Column(name, key, class string) column {
 	return c
 }
 
-func (l listing) link(sort string, page int) string {
+func (l listing) href(sort string, page int) string {
 	q := maps.Clone(l.url.Query())
 	q.Del("sort")
 	q.Del("page")
@@ -57,10 +57,10 @@ func pageOf[T any](u *url.URL, rows []T) ([]T, listing) {
 	from, to := (page-1)*pageSize, min(page*pageSize, len(rows))
 	l.First, l.Last = int64(from+1), int64(to)
 	if from > 0 {
-		l.Previous = l.link(l.Sort, page-1)
+		l.Previous = l.href(l.Sort, page-1)
 	}
 	if to < len(rows) {
-		l.Next = l.link(l.Sort, page+1)
+		l.Next = l.href(l.Sort, page+1)
 	}
 	return rows[from:to], l
 }

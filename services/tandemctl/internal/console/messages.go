@@ -28,7 +28,7 @@ type letter struct {
 
 	Stored time.Time
 	Keys   string
-	Link   string
+	Href   string
 	Size   int64 // of the body
 	Text   excerpt
 	Origin string // the topic that a dead letter is from
@@ -39,12 +39,12 @@ func letterOf(m admin.Message, most int) letter {
 	body, _ := m.Body() // what cannot be decompressed is shown as it is stored
 	return letter{
 		Message: m, Stored: time.UnixMilli(m.GetStoreTimestamp()), Keys: strings.Join(m.GetMessage().GetKeys(), " "),
-		Link: href("/message", "broker", m.Broker, "offset", strconv.FormatInt(m.GetOffset(), 10)),
+		Href: href("/message", "broker", m.Broker, "offset", strconv.FormatInt(m.GetOffset(), 10)),
 		Size: int64(len(body)), Text: excerptOf(body, most),
 	}
 }
 
-// cursor is where a page of messages begins: at a store time, after those of that time that earlier pages have shown.
+// cursor is where a page of messages begins: at a store time, after that time's messages that earlier pages showed.
 type cursor struct {
 	at   time.Time // zero on the first page
 	skip int

@@ -39,7 +39,7 @@ func failures(broker string, err error) (all []failure) {
 	return all
 }
 
-// notice describes a failure. That of a broker group means that a page lacks something, any other that it has failed.
+// notice describes a failure. If a broker group has failed, the page lacks something; else the whole page has failed.
 func (f failure) notice() notice {
 	n := notice{Where: f.broker, Reason: f.err.Error(), Tone: toneBad}
 	if e := errdefs.As(f.err); e != nil {
@@ -96,7 +96,7 @@ func statusOf(err error) int {
 	}
 }
 
-// failed reports whether an error leaves nothing to show: it is not that of only some broker groups.
+// failed reports whether an error leaves nothing to show: it concerns more than just some of the broker groups.
 func failed(err error) bool {
 	partial, ok := errors.AsType[*admin.PartialError](err)
 	return err != nil && (!ok || len(partial.Done) == 0)

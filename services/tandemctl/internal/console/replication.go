@@ -129,7 +129,7 @@ func (r *replication) compare(before, after *figure) {
 
 // tile is a figure of the whole cluster, which leads to its list.
 type tile struct {
-	Name, Value, Link string
+	Name, Value, Href string
 	Plot              plot
 }
 

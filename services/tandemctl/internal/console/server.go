@@ -80,7 +80,7 @@ func Serve(ctx context.Context, l net.Listener, o Options) error {
 		for backoff.Sleep(ctx, time.Minute) {
 			s.visitors.sweep(time.Now())
 		}
-		_ = web.Close() // its error is that of the listener, which Serve has seen
+		_ = web.Close() // its error is the listener's, which Serve has seen
 	})
 	err := web.Serve(l)
 	starting.Lock()

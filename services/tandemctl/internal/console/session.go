@@ -185,7 +185,7 @@ type loginForm struct {
 	Notices       []notice
 }
 
-// ownPath returns next if it is a path on this site, else that of the first page.
+// ownPath returns next if it is a path on this site, else the path of the first page.
 func ownPath(next string) string {
 	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") ||
 		strings.ContainsFunc(next, func(r rune) bool { return r <= ' ' || r == '\\' }) {

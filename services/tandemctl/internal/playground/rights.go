@@ -44,7 +44,7 @@ func (p *Playground) rightsSection() *rightsSection {
 	return s
 }
 
-// prepareRights makes the key and the admin's secret, or takes those of the last run.
+// prepareRights makes the key and the admin's secret, or reuses them from the last run.
 func (p *Playground) prepareRights() error {
 	if err := os.MkdirAll(filepath.Join(p.Dir, RightsDir), 0o700); err != nil {
 		return fmt.Errorf("make a folder for the cluster key: %w", err)
