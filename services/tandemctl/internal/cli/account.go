@@ -54,13 +54,10 @@ func (a *app) changeRights(ctx context.Context, c *config.RightsChange, done, sa
 		switch {
 		case err != nil:
 			return err
-		case a.json():
-			return printProto(a.out, resp)
 		case len(resp.GetChanged()) > 0 && !resp.GetChanged()[0]:
 			done = same
 		}
-		say(a.out, done)
-		return nil
+		return a.result(resp, "%s", done)
 	})
 }
 
@@ -331,16 +328,10 @@ func (a *app) printAccounts(all []*config.Account) error {
 		if one.GetDisabled() {
 			state = "disabled"
 		}
-		err := list.add(one, one.GetName(), kind, state, secretState(one), itoa(len(one.GetRules())),
+		list.add(one, one.GetName(), kind, state, secretState(one), itoa(len(one.GetRules())),
 			quotaText(one.GetQuota()), cell(strings.Join(one.GetCertificateNames(), ",")))
-		if err != nil {
-			return err
-		}
 	}
-	if list.end() {
-		say(a.errOut, "There are no accounts yet; `tandemctl account create admin --super` adds the first.")
-	}
-	return nil
+	return list.end("There are no accounts yet; `tandemctl account create admin --super` adds the first.", nil)
 }
 
 func secretState(one *config.Account) string {

@@ -123,19 +123,16 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 		if err != nil {
 			return err
 		}
-		if a.json() {
-			return printProto(a.out, p)
-		}
 		how := "no master had to hand over"
 		switch {
 		case p.GetAlreadyOpen():
-			sayf(a.out, "%s is the master already, epoch %d from offset %d\n", addr, p.GetEpoch(), p.GetStartOffset())
-			return nil
+			return a.result(p, "%s is the master already, epoch %d from offset %d",
+				addr, p.GetEpoch(), p.GetStartOffset())
 		case p.GetPlanned():
 			how = "the old master has handed over, and will follow it"
 		}
-		sayf(a.out, "%s is the master (%s), epoch %d from offset %d; %s\n", addr, client.RoleName(p.GetRole()), p.GetEpoch(), p.GetStartOffset(), how)
-		return nil
+		return a.result(p, "%s is the master (%s), epoch %d from offset %d; %s",
+			addr, client.RoleName(p.GetRole()), p.GetEpoch(), p.GetStartOffset(), how)
 	})
 }
 
@@ -196,15 +193,11 @@ func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
 		switch {
 		case err != nil:
 			return err
-		case a.json():
-			return printProto(a.out, d)
 		case d.GetAlreadySlave():
-			sayf(a.out, "%s is a slave already, its log ends at %d\n", addr, d.GetEndOffset())
-			return nil
+			return a.result(d, "%s is a slave already, its log ends at %d", addr, d.GetEndOffset())
 		}
-		sayf(a.out, "%s is a slave now, its log ends at %d; %s\n", addr, d.GetEndOffset(),
-			commands(successorText(st, d.GetSuccessor()), a.name()))
-		return nil
+		return a.result(d, "%s is a slave now, its log ends at %d; %s", addr, d.GetEndOffset(),
+			a.hint(successorText(st, d.GetSuccessor())))
 	})
 }
 

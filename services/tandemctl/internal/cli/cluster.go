@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
@@ -136,32 +134,28 @@ func (a *app) clusterListing(c *admin.Cluster, w io.Writer, header ...string) cl
 }
 
 // add lists v of a broker group, whose row in the table is cells.
-func (l clusterListing) add(broker string, v any, cells ...string) error {
+func (l clusterListing) add(broker string, v any, cells ...string) {
 	switch {
 	case !l.clustered:
-		return l.listing.add(v, cells...)
-	case l.json:
-		return printIn(l.w, broker, v)
+		l.listing.add(v, cells...)
+	case !l.json:
+		l.listing.add(v, slices.Insert(cells, 0, broker)...)
+	case l.err == nil:
+		l.err = printIn(l.w, broker, v)
 	}
-	return l.listing.add(v, slices.Insert(cells, 0, broker)...)
 }
 
 // printIn writes an object as one line of JSON, with the name of its broker group in front.
-func printIn(w io.Writer, broker string, v any) (err error) {
+func printIn(w io.Writer, broker string, v any) error {
 	var name, object strings.Builder
-	if m, ok := v.(proto.Message); ok {
-		err = printProto(&object, m)
-	} else {
-		err = printJSON(&object, v)
-	}
-	if err := errors.Join(err, printJSON(&name, broker)); err != nil {
+	if err := errors.Join(printJSON(&object, v), printJSON(&name, broker)); err != nil {
 		return err
 	}
 	rest := strings.TrimPrefix(object.String(), "{")
 	if rest != "}\n" {
 		rest = "," + rest
 	}
-	_, err = io.WriteString(w, `{"broker":`+strings.TrimSpace(name.String())+rest)
+	_, err := io.WriteString(w, `{"broker":`+strings.TrimSpace(name.String())+rest)
 	return err
 }
 

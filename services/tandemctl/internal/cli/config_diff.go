@@ -63,7 +63,7 @@ func (a *app) configDiff(ctx context.Context, f *diffFlags, one, other string) e
 			switch {
 			case f.quiet:
 			case a.json():
-				return printProto(a.out, d)
+				return printJSON(a.out, d)
 			default:
 				s.row(human.Table(d.GetKind()), d.GetKey(), orDash(d.GetField()), orDash(d.GetHere()), orDash(d.GetThere()))
 			}
@@ -78,22 +78,18 @@ func (a *app) configDiff(ctx context.Context, f *diffFlags, one, other string) e
 
 // diffSummary counts, and is an error where there is a difference.
 func (a *app) diffSummary(sums []*config.DiffSummary, below bool) error {
-	different := false
+	var different error
 	l := a.listing(a.out, "TABLE", "SAME", "DIFFERENT", "ONLY A", "ONLY B", "VERSION A", "VERSION B")
 	for _, s := range sums {
-		different = different || s.GetDifferent()+s.GetOnlyHere()+s.GetOnlyThere() > 0
-		if err := l.add(s, human.Table(s.GetKind()), itoa(s.GetSame()), itoa(s.GetDifferent()),
-			itoa(s.GetOnlyHere()), itoa(s.GetOnlyThere()),
-			versionText(s.GetHere().GetDataVersion()), versionText(s.GetThere().GetDataVersion())); err != nil {
-			return err
+		if s.GetDifferent()+s.GetOnlyHere()+s.GetOnlyThere() > 0 {
+			different = errReported
 		}
+		l.add(s, human.Table(s.GetKind()), itoa(s.GetSame()), itoa(s.GetDifferent()),
+			itoa(s.GetOnlyHere()), itoa(s.GetOnlyThere()),
+			versionText(s.GetHere().GetDataVersion()), versionText(s.GetThere().GetDataVersion()))
 	}
 	if below {
 		say(a.out)
 	}
-	l.end()
-	if different {
-		return errReported
-	}
-	return nil
+	return l.end("", different)
 }

@@ -244,11 +244,8 @@ func readPath(path string) ([]*config.File, error) {
 func (a *app) showImport(w io.Writer, results []*config.ImportResult) error {
 	l := a.listing(w, "TABLE", "ADDED", "CHANGED", "DELETED", "UNCHANGED", "KEPT HIGHER")
 	for _, r := range results {
-		if err := l.add(r, human.Table(r.GetKind()), itoa(r.GetAdded()), itoa(r.GetChanged()), itoa(r.GetDeleted()),
-			itoa(r.GetUnchanged()), itoa(r.GetKept())); err != nil {
-			return err
-		}
+		l.add(r, human.Table(r.GetKind()), itoa(r.GetAdded()), itoa(r.GetChanged()), itoa(r.GetDeleted()),
+			itoa(r.GetUnchanged()), itoa(r.GetKept()))
 	}
-	l.end()
-	return nil
+	return l.end("", nil)
 }

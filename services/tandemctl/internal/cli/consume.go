@@ -203,7 +203,7 @@ func (a *app) members(ctx context.Context, c *admin.Cluster, group string) error
 	l := a.clusterListing(c, a.out)
 	for i, d := range all {
 		if a.json() {
-			failed = cmp.Or(l.add(d.Broker, d.Value), failed)
+			l.add(d.Broker, d.Value)
 			continue
 		}
 		if i > 0 {
@@ -214,7 +214,7 @@ func (a *app) members(ctx context.Context, c *admin.Cluster, group string) error
 		}
 		a.showMembers(d.Value)
 	}
-	return failed
+	return l.end("", failed)
 }
 
 func (a *app) showMembers(d *coordinator.Description) {

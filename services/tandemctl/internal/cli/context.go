@@ -215,12 +215,7 @@ func (a *app) contextList() (failed error) {
 			Current bool   `json:"current"`
 			contexts.Context
 		}{name, name == current, c}
-		if err := l.add(line, mark, name, strings.Join(c.Addr, ","), yesNo(secure)); err != nil {
-			return err
-		}
+		l.add(line, mark, name, strings.Join(c.Addr, ","), yesNo(secure))
 	}
-	if l.end() && failed == nil {
-		say(a.errOut, a.hint("no contexts; `tandemctl context add NAME --addr HOST:8081` makes one"))
-	}
-	return failed
+	return l.end(a.hint("no contexts; `tandemctl context add NAME --addr HOST:8081` makes one"), failed)
 }

@@ -116,7 +116,7 @@ func (a *app) recallCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.decided("messageId", id, "recalled")
+				return a.result(map[string]string{"messageId": id, "outcome": "recalled"}, "recalled %s", id)
 			})
 		},
 	}
@@ -151,20 +151,13 @@ func (a *app) endCommand(name, short, outcome string, d client.Decision) *cobra.
 				if err := p.EndTransaction(cmd.Context(), group, args[0], d); err != nil {
 					return err
 				}
-				return a.decided("transactionId", args[0], outcome)
+				return a.result(map[string]string{"transactionId": args[0], "outcome": outcome},
+					"%s %s", outcome, args[0])
 			})
 		},
 	}
 	cmd.Flags().StringVarP(&group, "group", "g", "", "producer group that has put the message (required)")
 	return cmd
-}
-
-func (a *app) decided(field, id, outcome string) error {
-	if a.json() {
-		return printJSON(a.out, map[string]string{field: id, "outcome": outcome})
-	}
-	say(a.out, outcome, id)
-	return nil
 }
 
 // delivery shows what waits in the log, if anything does.

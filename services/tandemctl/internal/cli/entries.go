@@ -57,12 +57,9 @@ func (k *entryCommands[E]) printAll(ctx context.Context, c *admin.Cluster, prefi
 func (k *entryCommands[E]) print(c *admin.Cluster, rows []admin.In[E]) error {
 	l := k.a.clusterListing(c, k.a.out, k.header...)
 	for _, r := range rows {
-		if err := l.add(r.Broker, r.Value, k.row(r.Value)...); err != nil {
-			return err
-		}
+		l.add(r.Broker, r.Value, k.row(r.Value)...)
 	}
-	l.end()
-	return nil
+	return l.end("", nil)
 }
 
 // show writes one entry as the broker groups have it, and names those that have none. failed is returned.
@@ -209,11 +206,9 @@ func (k *entryCommands[E]) deleted(c *admin.Cluster, name string, brokers []stri
 	}
 	l := k.a.clusterListing(c, k.a.out)
 	for _, b := range brokers {
-		if err := l.add(b, map[string]string{"deleted": name}); err != nil {
-			return err
-		}
+		l.add(b, map[string]string{"deleted": name})
 	}
-	return nil
+	return l.err
 }
 
 func etagFlag(cmd *cobra.Command, etag *uint64) {

@@ -39,11 +39,8 @@ func (a *app) flush(ctx context.Context) error {
 				failed = errors.Join(failed, err)
 				continue
 			}
-			if err := l.add(flushed{addr, n}, addr, itoa(n)); err != nil {
-				return err
-			}
+			l.add(flushed{addr, n}, addr, itoa(n))
 		}
-		l.end()
-		return failed
+		return l.end("", failed)
 	})
 }

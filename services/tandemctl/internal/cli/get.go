@@ -284,14 +284,11 @@ func (p *messagePrinter) print(m *client.StoredMessage) error {
 		_, err := fmt.Fprintf(p.a.out, "%s\n", body)
 		return err
 	case p.a.json():
-		return printProto(p.a.out, m)
-	}
-	limit := 60
-	if p.f.full {
-		limit = 0
+		return printJSON(p.a.out, m)
 	}
 	p.rows.row(itoa(m.GetMessage().GetQueueId()), itoa(m.GetQueueOffset()), itoa(m.GetOffset()), itoa(m.GetSize()),
-		stamp(m.GetStoreTimestamp()), orDash(m.GetMessage().GetTag()), orDash(strings.Join(m.GetMessage().GetKeys(), " ")), preview(body, limit))
+		stamp(m.GetStoreTimestamp()), orDash(m.GetMessage().GetTag()),
+		orDash(strings.Join(m.GetMessage().GetKeys(), " ")), bodyCell(body, p.f.full))
 	return nil
 }
 

@@ -40,15 +40,11 @@ func (a *app) ledgerTransfer(ctx context.Context, target string) error {
 		if err != nil {
 			return err
 		}
-		if a.json() {
-			return printProto(a.out, moved)
-		}
 		if moved.GetTerm() == 0 {
-			sayf(a.out, "%s (%s) leads already; nothing was changed\n", moved.GetTarget(), moved.GetAddress())
-			return nil
+			return a.result(moved, "%s (%s) leads already; nothing was changed", moved.GetTarget(), moved.GetAddress())
 		}
-		sayf(a.out, "term %d has ended; %s (%s) takes over\n", moved.GetTerm(), moved.GetTarget(), moved.GetAddress())
-		return nil
+		return a.result(moved, "term %d has ended; %s (%s) takes over",
+			moved.GetTerm(), moved.GetTarget(), moved.GetAddress())
 	})
 }
 
@@ -122,12 +118,8 @@ func (a *app) ledgerBootstrap(ctx context.Context, want []string, yes bool) erro
 		if err != nil {
 			return wrapUsage(err)
 		}
-		if a.json() {
-			return printJSON(a.out, struct {
-				Members []string `json:"members"`
-			}{made})
-		}
-		sayf(a.out, "%s of the new group: %s; they elect a leader now (`%s ledger status`)\n", human.Plural(len(made), "member"), strings.Join(made, ", "), a.name())
-		return nil
+		return a.result(map[string][]string{"members": made},
+			"%s of the new group: %s; they elect a leader now (`%s ledger status`)",
+			human.Plural(len(made), "member"), strings.Join(made, ", "), a.name())
 	})
 }

@@ -41,7 +41,7 @@ func (m *memberChanges) find(id string) *ledgerv1.MemberProgress {
 
 func (m *memberChanges) show() error {
 	if m.a.json() {
-		return printProto(m.a.out, m.list)
+		return printJSON(m.a.out, m.list)
 	}
 	var rows [][]string
 	for _, p := range m.list.GetMembers() {
@@ -86,7 +86,7 @@ func (m *memberChanges) change(ctx context.Context, kind ledgerv1.ChangeKind, id
 	}
 	m.index = done.GetMembersIndex()
 	if m.a.json() {
-		return printProto(m.a.out, done)
+		return printJSON(m.a.out, done)
 	}
 	sayf(m.a.out, changeReports[kind], id)
 	if done.GetWarning() != "" {

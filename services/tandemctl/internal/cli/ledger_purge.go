@@ -47,14 +47,11 @@ func (a *app) ledgerPurge(ctx context.Context, before int64, yes bool) error {
 		switch {
 		case err != nil:
 			return err
-		case a.json():
-			return printProto(a.out, done)
 		case done.GetFirstIndex() < done.GetFloor():
-			sayf(a.out, "the floor is %d; the leader keeps the entries from %d on until its followers have them\n",
+			return a.result(done,
+				"the floor is %d; the leader keeps the entries from %d on until its followers have them",
 				done.GetFloor(), done.GetFirstIndex())
-		default:
-			sayf(a.out, "the floor is %d; the log begins at %d\n", done.GetFloor(), done.GetFirstIndex())
 		}
-		return nil
+		return a.result(done, "the floor is %d; the log begins at %d", done.GetFloor(), done.GetFirstIndex())
 	})
 }

@@ -202,13 +202,9 @@ func (p *entryPrinter) print(e *ledger.Entry) error {
 		_, err := fmt.Fprintf(p.a.out, "%s\n", e.GetBody())
 		return err
 	case p.a.json():
-		return printProto(p.a.out, e)
+		return printJSON(p.a.out, e)
 	}
-	limit := 60
-	if p.f.full {
-		limit = 0
-	}
-	client, sequence, body := "-", "-", preview(e.GetBody(), limit)
+	client, sequence, body := "-", "-", bodyCell(e.GetBody(), p.f.full)
 	if id := e.GetClientId(); len(id) > 0 {
 		client, sequence = hex.EncodeToString(id[:min(4, len(id))]), strconv.FormatUint(e.GetSequence(), 10)
 	}

@@ -62,15 +62,10 @@ func (a *app) offsetList(ctx context.Context, f *offsetFlags) error {
 		rows, failed := c.Offsets(ctx, f.group, f.topic)
 		for _, row := range rows {
 			l := row.Value
-			if err := list.add(row.Broker, l, l.GetTopic(), l.GetGroup(), itoa(l.GetQueueId()), itoa(l.GetOffset()),
-				unlessNone(l.GetMinOffset()), unlessNone(l.GetMaxOffset()), unlessNone(l.GetLag())); err != nil {
-				return err
-			}
+			list.add(row.Broker, l, l.GetTopic(), l.GetGroup(), itoa(l.GetQueueId()), itoa(l.GetOffset()),
+				unlessNone(l.GetMinOffset()), unlessNone(l.GetMaxOffset()), unlessNone(l.GetLag()))
 		}
-		if list.end() && failed == nil {
-			say(a.errOut, "no offsets there")
-		}
-		return failed
+		return list.end("no offsets there", failed)
 	})
 }
 
@@ -118,15 +113,11 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 			if s.Unknown == s.Queues {
 				lag, most = "-", "-"
 			}
-			if err := l.add(sum.Broker, s, s.Topic, s.Group, itoa(s.Queues), lag, most); err != nil {
-				return err
-			}
+			l.add(sum.Broker, s, s.Topic, s.Group, itoa(s.Queues), lag, most)
 		}
-		if l.end() && failed == nil {
-			say(a.errOut, "no offsets there")
-		}
+		err := l.end("no offsets there", failed)
 		a.unread(c, sums)
-		return failed
+		return err
 	})
 }
 
@@ -155,19 +146,15 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 			}
 			return a.withConfig(cmd.Context(), "", func(c *config.Client) error {
 				held, err := c.Offsets().Commit(cmd.Context(), &config.Offset{Group: f.group, Topic: f.topic, QueueId: f.queue, Offset: offset}, durable)
-				switch {
-				case err != nil:
+				if err != nil {
 					return wrapUsage(err)
-				case a.json():
-					return printJSON(a.out, struct {
-						Offset int64 `json:"offset,string"`
-					}{held})
-				case held > offset:
-					sayf(a.out, "%s@%s, queue %d stays at %d, which is higher\n", f.topic, f.group, f.queue, held)
-					a.advise("`tandemctl offset reset` sets it back")
-					return nil
 				}
-				sayf(a.out, "%s@%s, queue %d is at %d\n", f.topic, f.group, f.queue, held)
+				line := map[string]string{"offset": itoa(held)}
+				if held <= offset || a.json() {
+					return a.result(line, "%s@%s, queue %d is at %d", f.topic, f.group, f.queue, held)
+				}
+				sayf(a.out, "%s@%s, queue %d stays at %d, which is higher\n", f.topic, f.group, f.queue, held)
+				a.advise("`tandemctl offset reset` sets it back")
 				return nil
 			})
 		},
@@ -277,20 +264,19 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 				for _, peer := range r.Value.Lacking {
 					cmd.PrintErrf("%s lacks this reset: reset again if it becomes master before it has caught up\n", peer)
 				}
-				if err := showReset(l, r.Broker, r.Value.Offsets); err != nil {
-					return err
-				}
+				showReset(l, r.Broker, r.Value.Offsets)
 			}
-			if l.end(); failed != nil && len(resets) > 0 && dry && !f.dryRun {
+			err := l.end("", failed)
+			if failed != nil && len(resets) > 0 && dry && !f.dryRun {
 				say(a.errOut, "nothing was reset; --yes resets the broker groups that answer")
 			}
-			return failed
+			return err
 		})
 	})
 }
 
 // showReset lists what a reset does to each queue of a broker group.
-func showReset(l clusterListing, broker string, offsets []*config.ResetOffset) error {
+func showReset(l clusterListing, broker string, offsets []*config.ResetOffset) {
 	for _, o := range offsets {
 		change := "-"
 		switch d := o.GetNewOffset() - o.GetOldOffset(); {
@@ -299,10 +285,6 @@ func showReset(l clusterListing, broker string, offsets []*config.ResetOffset) e
 		case d != 0:
 			change = fmt.Sprintf("%+d", d)
 		}
-		err := l.add(broker, o, itoa(o.GetQueueId()), unlessNone(o.GetOldOffset()), itoa(o.GetNewOffset()), change)
-		if err != nil {
-			return err
-		}
+		l.add(broker, o, itoa(o.GetQueueId()), unlessNone(o.GetOldOffset()), itoa(o.GetNewOffset()), change)
 	}
-	return nil
 }

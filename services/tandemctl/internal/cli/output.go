@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -83,35 +84,36 @@ func table(w io.Writer, header []string, rows [][]string) {
 
 // listing is a list of results: a line of JSON for each as it comes, or a table at the end.
 type listing struct {
-	w      io.Writer
-	json   bool
-	header []string
-	rows   [][]string
+	w, errOut io.Writer
+	json      bool
+	header    []string
+	rows      [][]string
+	err       error // the first failure to write JSON; nothing is written after it
 }
 
 // listing begins one on w. Only stdout gets JSON.
 func (a *app) listing(w io.Writer, header ...string) *listing {
-	return &listing{w: w, json: a.json() && w == a.out, header: header}
+	return &listing{w: w, errOut: a.errOut, json: a.json() && w == a.out, header: header}
 }
 
 // add lists v, whose row in the table is cells.
-func (l *listing) add(v any, cells ...string) error {
+func (l *listing) add(v any, cells ...string) {
 	if !l.json {
 		l.rows = append(l.rows, cells)
-		return nil
+	} else if l.err == nil {
+		l.err = printJSON(l.w, v)
 	}
-	if m, ok := v.(proto.Message); ok {
-		return printProto(l.w, m)
-	}
-	return printJSON(l.w, v)
 }
 
-// end writes the table. It reports whether a table was due and has no row.
-func (l *listing) end() (empty bool) {
+// end writes the table. If that has no row and nothing has failed, it writes the note ifEmpty to stderr instead.
+// It returns the failure to write, else failed.
+func (l *listing) end(ifEmpty string, failed error) error {
 	if len(l.rows) > 0 {
 		table(l.w, l.header, l.rows)
+	} else if !l.json && failed == nil && ifEmpty != "" {
+		say(l.errOut, ifEmpty)
 	}
-	return !l.json && len(l.rows) == 0
+	return cmp.Or(l.err, failed)
 }
 
 // stream writes rows one by one, under a header that comes with the first, in columns of fixed width.
@@ -138,16 +140,6 @@ func (s *stream) line(cells []string) {
 	say(s.w, strings.TrimRight(b.String(), " "))
 }
 
-// printProto writes a message as one line of JSON; 64-bit numbers are strings.
-func printProto(w io.Writer, m proto.Message) error {
-	b, err := protoJSON(m)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(w, "%s\n", b)
-	return err
-}
-
 // protoJSON is protojson without the spaces that it strews in at random.
 func protoJSON(m proto.Message) ([]byte, error) {
 	b, err := protojson.MarshalOptions{EmitDefaultValues: true}.Marshal(m)
@@ -159,11 +151,27 @@ func protoJSON(m proto.Message) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// printJSON writes v as one line of JSON.
+// printJSON writes v as one line of JSON. In a protobuf message, 64-bit numbers are strings.
 func printJSON(w io.Writer, v any) error {
+	if m, ok := v.(proto.Message); ok {
+		b, err := protoJSON(m)
+		if err == nil {
+			_, err = fmt.Fprintf(w, "%s\n", b)
+		}
+		return err
+	}
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	return enc.Encode(v)
+}
+
+// result writes what a command has done or found: v as JSON, or else a line of text.
+func (a *app) result(v any, format string, args ...any) error {
+	if a.json() {
+		return printJSON(a.out, v)
+	}
+	sayf(a.out, format+"\n", args...)
+	return nil
 }
 
 func itoa[N int | int32 | int64](n N) string { return strconv.FormatInt(int64(n), 10) }

@@ -367,7 +367,7 @@ func (t *tally) add(r *client.Result) error {
 	case t.quiet:
 		return nil
 	case t.a.json():
-		return printProto(t.a.out, r)
+		return printJSON(t.a.out, r)
 	case t.total > maxRows && r.GetStatus() == client.StatusOK && handleOf(r) == "":
 		if t.total == maxRows+1 {
 			say(t.a.out, "...  from here on only what is not PUT_OK")

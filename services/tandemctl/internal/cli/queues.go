@@ -42,13 +42,8 @@ func (a *app) queues(ctx context.Context, topic string, wide bool) error {
 				name = middle(name, topicWidth)
 			}
 			first, next := q.GetMinQueueOffset(), q.GetMaxQueueOffset()
-			if err := l.add(row.Broker, q, name, itoa(q.GetQueueId()), itoa(first), itoa(next), itoa(next-first)); err != nil {
-				return err
-			}
+			l.add(row.Broker, q, name, itoa(q.GetQueueId()), itoa(first), itoa(next), itoa(next-first))
 		}
-		if l.end() && failed == nil {
-			say(a.errOut, a.hint("no queues yet; `tandemctl put --topic demo hello` makes one"))
-		}
-		return failed
+		return l.end(a.hint("no queues yet; `tandemctl put --topic demo hello` makes one"), failed)
 	})
 }

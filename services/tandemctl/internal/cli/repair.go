@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -78,7 +77,7 @@ func (a *app) repair(ctx context.Context, f *repairFlags, n *client.Admin) error
 	if f.source == n.Address() {
 		return usagef("--from %s is the node to be repaired: name another one", f.source)
 	}
-	p := a.scrubProgress(f.progress)
+	p := a.progress(f.progress)
 	var sum *storagev1.RepairSummary
 	req := &storagev1.RepairRequest{Source: f.source, FromOffset: from, ToOffset: to, DryRun: f.dryRun, BytesPerSecond: f.rate}
 	err = n.Repair(ctx, req, func(r *storagev1.RepairResponse) error {
@@ -114,7 +113,7 @@ func (a *app) repair(ctx context.Context, f *repairFlags, n *client.Admin) error
 
 func (a *app) printRepaired(r *storagev1.RepairedRange, dryRun bool) error {
 	if a.json() {
-		return printProto(a.out, r)
+		return printJSON(a.out, r)
 	}
 	what, end := "repaired", ""
 	if dryRun {
@@ -134,12 +133,8 @@ func (a *app) printRepaired(r *storagev1.RepairedRange, dryRun bool) error {
 }
 
 func (a *app) printRepair(sum *storagev1.RepairSummary, dryRun bool) error {
-	if a.json() {
-		return printProto(a.out, sum)
-	}
 	if sum.GetRepaired() == 0 && sum.GetLeft() == 0 {
-		say(a.out, "SOUND: nothing is damaged")
-		return nil
+		return a.result(sum, "SOUND: nothing is damaged")
 	}
 	what := "DONE"
 	switch {
@@ -148,7 +143,6 @@ func (a *app) printRepair(sum *storagev1.RepairSummary, dryRun bool) error {
 	case dryRun:
 		what = "POSSIBLE"
 	}
-	sayf(a.out, "%s: %s, %s; %s changed, %s\n", what, fmt.Sprint(sum.GetRepaired(), " repaired"), fmt.Sprint(sum.GetLeft(), " left"),
+	return a.result(sum, "%s: %d repaired, %d left; %s changed, %s", what, sum.GetRepaired(), sum.GetLeft(),
 		human.Plural(int(sum.GetChangedBytes()), "byte"), human.Plural(int(sum.GetUnits()), "unit"))
-	return nil
 }

@@ -248,16 +248,11 @@ func (a *app) printRules(all []*config.Account) error {
 		slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.Resource, b.Resource) })
 		for _, l := range lines {
 			sources := orDash(strings.Join(l.Sources, ","))
-			if err := list.add(l, l.Account, l.Decision, strings.Join(l.Actions, ","), l.Resource, sources,
-				l.Policy); err != nil {
-				return err
-			}
+			list.add(l, l.Account, l.Decision, strings.Join(l.Actions, ","), l.Resource, sources,
+				l.Policy)
 		}
 	}
-	if list.end() {
-		say(a.errOut, "There are no rules; `tandemctl rights grant` adds one.")
-	}
-	return nil
+	return list.end("There are no rules; `tandemctl rights grant` adds one.", nil)
 }
 
 func (a *app) explainCommand() *cobra.Command {
@@ -276,7 +271,7 @@ func (a *app) explainCommand() *cobra.Command {
 				switch {
 				case err != nil:
 				case a.json():
-					err = printProto(a.out, resp)
+					err = printJSON(a.out, resp)
 				case resp.GetAllowed():
 					sayf(a.out, "Allowed for %s: %s.\n", resp.GetAccount(), resp.GetExplanation())
 				default:

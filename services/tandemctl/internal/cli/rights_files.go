@@ -263,7 +263,7 @@ func importWarning(r *configsyncv1.ImportRightsResponse, age string) string {
 
 func (a *app) printImport(w io.Writer, r *configsyncv1.ImportRightsResponse, dry bool) error {
 	if a.json() && w == a.out {
-		return printProto(w, r)
+		return printJSON(w, r)
 	}
 	for _, part := range []struct {
 		did, would string

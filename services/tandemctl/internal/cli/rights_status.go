@@ -38,10 +38,9 @@ func (a *app) rightsStatusCommand() *cobra.Command {
 				}
 				list := a.listing(a.out, "GROUP", "SERVICE", "ADDRESS", "MODE", "VERSION", "KEYS", "DENIALS", "NOTE")
 				for _, p := range s.Processes {
-					err = cmp.Or(err, list.add(p, processRow(p)...))
+					list.add(p, processRow(p)...)
 				}
-				list.end()
-				return cmp.Or(err, a.tellProblems(s))
+				return cmp.Or(list.end("", nil), a.tellProblems(s))
 			})
 		},
 	}
@@ -159,11 +158,8 @@ func (a *app) printDenials(all []*authzv1.Denial) error {
 	list := a.listing(a.out, "LAST", "COUNT", "ACCOUNT", "FROM", "REASON", "ACTION", "RESOURCE")
 	var grants []string
 	for _, d := range all {
-		err := list.add(d, human.Ago(time.Now(), d.GetLastTime().AsTime()), itoa(d.GetCount()), cell(d.GetAccount()),
+		list.add(d, human.Ago(time.Now(), d.GetLastTime().AsTime()), itoa(d.GetCount()), cell(d.GetAccount()),
 			orDash(callerHost(d)), d.GetReason(), orDash(d.GetAction()), cell(cmp.Or(d.GetResource(), d.GetMethod())))
-		if err != nil {
-			return err
-		}
 		// The list may be pasted as it is. Processes of release 3 also suggest patterns, and to lift denials.
 		_, command, _ := strings.Cut(d.GetRemedy(), " with: ")
 		on, invalid := rights.ParseResource(d.GetResource())
@@ -172,14 +168,12 @@ func (a *app) printDenials(all []*authzv1.Denial) error {
 			grants = append(grants, command)
 		}
 	}
-	if list.end() {
-		say(a.errOut, "No denials.")
-	}
+	err := list.end("No denials.", nil)
 	if len(grants) > 0 && !a.json() {
 		say(a.out, "\nWhere that is intended, these commands grant them:")
 		for _, command := range grants {
 			say(a.out, "  "+cell(command))
 		}
 	}
-	return nil
+	return err
 }

@@ -61,16 +61,11 @@ func (a *app) rollbackList(ctx context.Context) error {
 			failed = errors.Join(failed, err)
 			for _, r := range all {
 				k := keptRange{addr, r.GetName(), r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), r.GetSize(), r.GetWhole()}
-				if err := l.add(k, addr, k.Name, itoa(k.FromOffset), itoa(k.ToOffset), itoa(k.Epoch), human.Size(k.Size),
-					yesNo(k.Complete)); err != nil {
-					return err
-				}
+				l.add(k, addr, k.Name, itoa(k.FromOffset), itoa(k.ToOffset), itoa(k.Epoch), human.Size(k.Size),
+					yesNo(k.Complete))
 			}
 		}
-		if l.end() && failed == nil {
-			say(a.errOut, "nothing is kept: no log was truncated")
-		}
-		return errors.Join(flatten(failed)...)
+		return l.end("nothing is kept: no log was truncated", errors.Join(flatten(failed)...))
 	})
 }
 

@@ -57,7 +57,7 @@ func (a *app) scrub(ctx context.Context, f *scrubFlags, n *client.Admin) error {
 	if err := f.check(); err != nil {
 		return err
 	}
-	p := a.scrubProgress(f.progress)
+	p := a.progress(f.progress)
 	var sum *storagev1.ScrubSummary
 	req := &storagev1.ScrubRequest{FromOffset: f.from, ToOffset: f.to, BytesPerSecond: f.rate}
 	err := n.Scrub(ctx, req, func(r *storagev1.ScrubResponse) error {
@@ -75,17 +75,14 @@ func (a *app) scrub(ctx context.Context, f *scrubFlags, n *client.Admin) error {
 	if err != nil {
 		return err
 	}
-	if a.json() {
-		err = printProto(a.out, sum)
-	} else {
-		what := "SOUND"
-		if sum.GetDamages() > 0 {
-			what = "DAMAGED"
-		}
-		sayf(a.out, "%s: %s from %d to %d: %s, %s compared, %s (%s)\n", what, human.Size(sum.GetToOffset()-sum.GetFromOffset()),
-			sum.GetFromOffset(), sum.GetToOffset(), human.Plural(int(sum.GetRecords()), "record"), human.Plural(int(sum.GetUnits()), "unit"),
-			human.Plural(int(sum.GetDamages()), "damage"), human.Duration(sum.GetTook().AsDuration()))
+	what := "SOUND"
+	if sum.GetDamages() > 0 {
+		what = "DAMAGED"
 	}
+	err = a.result(sum, "%s: %s from %d to %d: %s, %s compared, %s (%s)", what,
+		human.Size(sum.GetToOffset()-sum.GetFromOffset()), sum.GetFromOffset(), sum.GetToOffset(),
+		human.Plural(int(sum.GetRecords()), "record"), human.Plural(int(sum.GetUnits()), "unit"),
+		human.Plural(int(sum.GetDamages()), "damage"), human.Duration(sum.GetTook().AsDuration()))
 	if err != nil || sum.GetDamages() == 0 {
 		return err
 	}
@@ -94,20 +91,16 @@ func (a *app) scrub(ctx context.Context, f *scrubFlags, n *client.Admin) error {
 }
 
 func (a *app) printDamage(d *storagev1.Damage) error {
-	if a.json() {
-		return printProto(a.out, d)
-	}
 	place := fmt.Sprintf("record at %d to %d", d.GetOffset(), d.GetEndOffset())
 	if d.GetKind() != storagev1.DamageKind_DAMAGE_KIND_RECORD {
 		place = fmt.Sprintf("%s/%d unit %d, record at %d", d.GetTopic(), d.GetQueueId(), d.GetQueueOffset(), d.GetOffset())
 	}
 	detail := strings.TrimPrefix(d.GetDetail(), fmt.Sprintf("record at %d: ", d.GetOffset()))
-	sayf(a.out, "damage  %s: %s\n", place, detail)
-	return nil
+	return a.result(d, "damage  %s: %s", place, detail)
 }
 
-// scrubProgress is a line of progress whose ends come with the first news.
-func (a *app) scrubProgress(always bool) *progress {
+// progress returns a line of progress on stderr. It is drawn on a terminal, or always.
+func (a *app) progress(always bool) *progress {
 	return &progress{w: a.errOut, on: always || isTerminal(a.errOut)}
 }
 

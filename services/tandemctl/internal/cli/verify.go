@@ -80,7 +80,7 @@ func (a *app) verify(ctx context.Context, f *verifyFlags, addrA, addrB string) e
 	if err != nil {
 		return err
 	}
-	p := &progress{w: a.errOut, on: f.progress || isTerminal(a.errOut)}
+	p := a.progress(f.progress)
 	f.Waiting = func(missing int64) { p.say("waiting for the shorter log, %s missing", human.Size(missing)) }
 	f.Started, f.Reached = p.start, p.at
 	r, err := diagnosis.Compare(ctx, la, lb, f.CompareOptions)
