@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -81,47 +80,37 @@ func (p page) tables(s *config.NodeStatus) {
 		})
 	}
 	p.rows([]string{"TABLE", "STATE", "ENTRIES", "VERSION", "SUM", "LAST ROUND", "FILE SAVED"}, rows...)
-	for text, tables := range alike(s.GetKinds(), failureOf) {
-		p.reason(strings.Join(tables, ", ")+": "+text, remedyOf(s.GetKinds(), text))
+	for _, same := range alike(s.GetKinds(), failureOf) {
+		p.reason(tableNames(same)+": "+failureOf(same[0]), same[0].GetRemedy())
 	}
-	for text, tables := range alike(s.GetKinds(), refusedOf) {
-		say(p.w, wrap("  refused since the start, ", strings.Join(tables, ", ")+": "+text, p.width))
+	for _, same := range alike(s.GetKinds(), refusedOf) {
+		say(p.w, wrap("  refused since the start, ", tableNames(same)+": "+refusedOf(same[0]), p.width))
 	}
 }
 
-// alike yields what is to be said of tables, each text once, with the tables that it is true for.
-func alike(kinds []*config.KindStatus, of func(*config.KindStatus) string) iter.Seq2[string, []string] {
-	return func(yield func(string, []string) bool) {
-		var texts []string
-		tables := map[string][]string{}
-		for _, k := range kinds {
-			if text := of(k); text != "" {
-				if tables[text] == nil {
-					texts = append(texts, text)
-				}
-				tables[text] = append(tables[text], human.Table(k.GetKind()))
-			}
-		}
-		for _, text := range texts {
-			if !yield(text, tables[text]) {
-				return
-			}
+// alike groups the tables that have the same text, and leaves out the tables that have none.
+func alike(kinds []*config.KindStatus, text func(*config.KindStatus) string) (groups [][]*config.KindStatus) {
+	for _, k := range kinds {
+		if i := slices.IndexFunc(groups, func(g []*config.KindStatus) bool { return text(g[0]) == text(k) }); i >= 0 {
+			groups[i] = append(groups[i], k)
+		} else if text(k) != "" {
+			groups = append(groups, []*config.KindStatus{k})
 		}
 	}
+	return groups
+}
+
+func tableNames(kinds []*config.KindStatus) string {
+	var names []string
+	for _, k := range kinds {
+		names = append(names, human.Table(k.GetKind()))
+	}
+	return strings.Join(names, ", ")
 }
 
 // failureOf is why a table is not in sync, without the remedy.
 func failureOf(k *config.KindStatus) string {
 	return strings.TrimSuffix(k.GetLastError(), "; "+k.GetRemedy())
-}
-
-func remedyOf(kinds []*config.KindStatus, failure string) string {
-	for _, k := range kinds {
-		if failureOf(k) == failure {
-			return k.GetRemedy()
-		}
-	}
-	return ""
 }
 
 // refusedOf is what a node has refused of a table that is not in sync, by reason.

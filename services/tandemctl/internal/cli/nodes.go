@@ -157,10 +157,10 @@ func (a *app) drawAll(picture []byte, inPlace bool, every time.Duration) error {
 
 // show writes nodes as asked for.
 func (n nodes[S]) show(w io.Writer, all []diagnosis.Node[S], now time.Time) error {
-	p := page{w: w, width: width(n.app.out), line: lineWidth(n.app.out), now: now, ctl: n.app.name()}
+	p := n.app.page(w, now)
 	for i, v := range all {
 		if n.app.json() {
-			if err := printNode(w, v); err != nil {
+			if err := printNode(w, nodeLine{Address: v.Addr}, v.Status, v.Err); err != nil {
 				return err
 			}
 			continue
@@ -176,23 +176,32 @@ func (n nodes[S]) show(w io.Writer, all []diagnosis.Node[S], now time.Time) erro
 	return nil
 }
 
-// printNode writes one node as a line of JSON.
-func printNode[S nodeStatus](w io.Writer, v diagnosis.Node[S]) error {
-	line := struct {
-		Address string          `json:"address"`
-		Status  json.RawMessage `json:"status,omitempty"`
-		Error   string          `json:"error,omitempty"`
-	}{Address: v.Addr}
-	var none S
+// nodeLine is a line of JSON about a node. Only the status of a cluster names the broker group and the service.
+type nodeLine struct {
+	Broker     string          `json:"broker,omitempty"`
+	Service    string          `json:"service,omitempty"`
+	Address    string          `json:"address"`
+	Status     json.RawMessage `json:"status,omitempty"`
+	ConfigSync json.RawMessage `json:"configSync,omitempty"`
+	Proxy      json.RawMessage `json:"proxy,omitempty"`
+	Error      string          `json:"error,omitempty"`
+}
+
+// printNode writes the line with the node's status, or with the failure. A node that has not answered yet has neither.
+func printNode(w io.Writer, line nodeLine, status proto.Message, failure error) (err error) {
 	switch {
-	case v.Err != nil:
-		line.Error = v.Err.Error()
-	case v.Status != none:
-		b, err := protoJSON(v.Status)
-		if err != nil {
-			return err
-		}
-		line.Status = b
+	case failure != nil:
+		line.Error = failure.Error()
+	case !status.ProtoReflect().IsValid():
+	case line.Service == "configsync":
+		line.ConfigSync, err = protoJSON(status)
+	case line.Service == "proxy":
+		line.Proxy, err = protoJSON(status)
+	default:
+		line.Status, err = protoJSON(status)
+	}
+	if err != nil {
+		return err
 	}
 	return printJSON(w, line)
 }
@@ -204,6 +213,11 @@ type page struct {
 	line  int // of what nodes that are away say
 	now   time.Time
 	ctl   string // how the user starts this program
+}
+
+// page begins one on w, as wide as stdout.
+func (a *app) page(w io.Writer, now time.Time) page {
+	return page{w: w, width: width(a.out), line: lineWidth(a.out), now: now, ctl: a.name()}
 }
 
 // reason writes what keeps something from working, and below it what to do.

@@ -105,7 +105,7 @@ func (a *app) retireOnce(ctx context.Context, f *retireFlags, name string, step 
 }
 
 func (a *app) showRetirement(w io.Writer, r *admin.Retirement, undo, dry bool) {
-	p := page{w: w, width: width(a.out), ctl: a.name()}
+	p := a.page(w, time.Now())
 	if n := len(r.Changed); n > 0 {
 		verb := map[[2]bool]string{
 			{false, false}: "takes no more", {false, true}: "would take no more",

@@ -171,10 +171,7 @@ func (w *watcher) follow(ctx context.Context, c *client.Client, i int, interval 
 			return
 		}
 		w.set(i, nil, err)
-		select {
-		case <-ctx.Done():
-		case <-time.After(interval):
-		}
+		backoff.Sleep(ctx, interval)
 	}
 }
 
@@ -282,16 +279,12 @@ func (p page) slaves(s *client.NodeStatus) {
 		if l.GetLegacy() {
 			id = "RocketMQ"
 		}
-		inSync := "no"
-		if l.GetInSync() {
-			inSync = "yes"
-		}
 		acked, lag := itoa(l.GetAckedOffset()), human.Size(l.GetLagBytes())
 		if l.GetAckedOffset() < 0 { // it has not reported yet
 			acked, lag = "-", "unknown"
 		}
 		rows = append(rows, []string{
-			id, l.GetAddress(), human.LinkState(l.GetState()), inSync, acked, lag,
+			id, l.GetAddress(), human.LinkState(l.GetState()), yesNo(l.GetInSync()), acked, lag,
 			human.Duration(l.GetLag().AsDuration()), human.Ago(p.now, l.GetLastReport().AsTime()),
 		})
 	}

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"strings"
@@ -47,7 +46,7 @@ func (a *app) showCluster(w io.Writer, s *admin.Status) error {
 	if a.json() {
 		return printCluster(w, s)
 	}
-	p := page{w: w, width: width(a.out), line: lineWidth(a.out), now: s.At, ctl: a.name()}
+	p := a.page(w, s.At)
 	for _, b := range s.Brokers {
 		p.brokerGroup(b)
 	}
@@ -160,40 +159,21 @@ func (p page) proxies(all []admin.ProxyStatus) {
 	say(p.w)
 }
 
-// clusterLine is a line of JSON about a node of a cluster. A storage's is that of one broker group, with the broker.
-type clusterLine struct {
-	Broker     string          `json:"broker,omitempty"`
-	Service    string          `json:"service"`
-	Address    string          `json:"address"`
-	Status     json.RawMessage `json:"status,omitempty"`
-	ConfigSync json.RawMessage `json:"configSync,omitempty"`
-	Proxy      json.RawMessage `json:"proxy,omitempty"`
-	Error      string          `json:"error,omitempty"`
-}
-
 // printCluster writes a line for each node, and a last one with the verdict and the problems.
 func printCluster(w io.Writer, s *admin.Status) (err error) {
-	add := func(line *clusterLine, at *json.RawMessage, status proto.Message, failure error) {
-		if failure != nil {
-			line.Error = failure.Error()
-		} else if err == nil {
-			*at, err = protoJSON(status)
-		}
-		err = errors.Join(err, printJSON(w, line))
+	add := func(broker, service, addr string, status proto.Message, failure error) {
+		err = errors.Join(err, printNode(w, nodeLine{Broker: broker, Service: service, Address: addr}, status, failure))
 	}
 	for _, b := range s.Brokers {
 		for _, n := range b.Storages {
-			line := &clusterLine{Broker: b.Name, Service: "storage", Address: n.Addr}
-			add(line, &line.Status, n.Status, n.Err)
+			add(b.Name, "storage", n.Addr, n.Status, n.Err)
 		}
 		for _, n := range b.ConfigSyncs {
-			line := &clusterLine{Broker: b.Name, Service: "configsync", Address: n.Addr}
-			add(line, &line.ConfigSync, n.Status, n.Err)
+			add(b.Name, "configsync", n.Addr, n.Status, n.Err)
 		}
 	}
 	for _, p := range s.Proxies {
-		line := &clusterLine{Service: "proxy", Address: p.Address}
-		add(line, &line.Proxy, p.Report, nil)
+		add("", "proxy", p.Address, p.Report, nil)
 	}
 	return errors.Join(err, printJSON(w, struct {
 		Healthy  bool            `json:"healthy"`
