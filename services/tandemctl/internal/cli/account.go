@@ -19,7 +19,7 @@ import (
 )
 
 func (a *app) accountCommand() *cobra.Command {
-	cmd := a.configParent(&cobra.Command{
+	return a.configParent(&cobra.Command{
 		Use:   "account",
 		Short: "Create, list, change and delete accounts, and rotate their secrets",
 		Long: "An account is RocketMQ's user: its name is the access key. Accounts hold in all broker groups, and\n" +
@@ -28,12 +28,10 @@ func (a *app) accountCommand() *cobra.Command {
 		Example: "  tandemctl account create admin --super --key-file cluster.key\n" +
 			"  tandemctl account create shop\n" +
 			"  tandemctl account update shop --send-messages 5k",
-	})
-	cmd.AddCommand(a.accountCreateCommand(), a.accountListCommand(), a.accountUpdateCommand(),
+	}, a.accountCreateCommand(), a.accountListCommand(), a.accountUpdateCommand(),
 		a.accountSwitchCommand("enable", "Let a disabled account in again", false),
 		a.accountSwitchCommand("disable", "Refuse an account and end its open streams; its secret and rules stay", true),
 		a.accountRotateCommand(), a.accountDeleteCommand(), a.whoAmICommand())
-	return cmd
 }
 
 // withRights calls f with the accounts of the cluster.
@@ -260,16 +258,8 @@ func (a *app) accountDeleteCommand() *cobra.Command {
 			return a.changeRights(cmd.Context(), c, "Deleted the account "+args[0]+".", "There is no account "+args[0]+".")
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &yes)
 	return cmd
-}
-
-// atMostOneName is the check of the arguments of commands about one account or all.
-func atMostOneName(cmd *cobra.Command, args []string) error {
-	if len(args) > 1 {
-		return usagef("%s takes the name of one account, or none", cmd.CommandPath())
-	}
-	return nil
 }
 
 // withAccounts calls f with the account that args name, or with all.

@@ -51,18 +51,15 @@ func oneNode(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// node calls f with the admin of the node at addr, and with more time than other calls have.
-func (a *app) node(cmd *cobra.Command, addr string, f func(context.Context, *client.Client, *client.Admin) error) error {
-	c, err := a.dial(cmd.Context(), addr)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
-	admin, err := c.Admin("")
-	if err != nil {
-		return err
-	}
-	return f(cmd.Context(), c, admin)
+// node calls f with a client of the node at addr, and with its admin.
+func (a *app) node(ctx context.Context, addr string, f func(*client.Client, *client.Admin) error) error {
+	return a.withStorages(ctx, []string{addr}, func(c *client.Client) error {
+		admin, err := c.Admin("")
+		if err != nil {
+			return err
+		}
+		return f(c, admin)
+	})
 }
 
 // changing bounds one order.
@@ -98,13 +95,13 @@ func (a *app) promoteCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return a.promote(cmd, args[0], force, yes) },
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "use the node's own log and whichever nodes respond: messages can be lost")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &yes)
 	return cmd
 }
 
 func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
-	return a.node(cmd, addr, func(ctx context.Context, _ *client.Client, admin *client.Admin) error {
-		st, err := admin.Status(ctx)
+	return a.node(cmd.Context(), addr, func(_ *client.Client, admin *client.Admin) error {
+		st, err := admin.Status(cmd.Context())
 		if err != nil {
 			return err
 		}
@@ -171,13 +168,13 @@ func (a *app) demoteCommand() *cobra.Command {
 		Args:    oneNode,
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.demote(cmd, args[0], yes) },
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &yes)
 	return cmd
 }
 
 func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
-	return a.node(cmd, addr, func(ctx context.Context, _ *client.Client, admin *client.Admin) error {
-		st, err := admin.Status(ctx)
+	return a.node(cmd.Context(), addr, func(_ *client.Client, admin *client.Admin) error {
+		st, err := admin.Status(cmd.Context())
 		if err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ const (
 )
 
 func (a *app) configCommand() *cobra.Command {
-	cmd := a.configParent(&cobra.Command{
+	return a.configParent(&cobra.Command{
 		Use:   "config",
 		Short: "Show what config sync nodes hold, compare them, move whole tables as RocketMQ's files",
 		Long: "Config sync keeps four tables of a broker on its master and every slave: topics, subscription groups, consumer\n" +
@@ -32,17 +32,13 @@ func (a *app) configCommand() *cobra.Command {
 			"  tandemctl config diff 10.0.0.1:10921 10.0.0.2:10921\n" +
 			"  tandemctl config export --dir ./tables\n" +
 			"  tandemctl config import ./tables --dry-run",
-	})
-	cmd.AddCommand(a.configStatusCommand(), a.configDiffCommand(), a.configExportCommand(), a.configImportCommand())
-	return cmd
+	}, a.configStatusCommand(), a.configDiffCommand(), a.configExportCommand(), a.configImportCommand())
 }
 
 // configParent is a command whose subcommands speak to config sync nodes.
-func (a *app) configParent(cmd *cobra.Command) *cobra.Command {
-	cmd.Args = a.unknownCommand
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+func (a *app) configParent(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	a.addrFlag(cmd, &a.configAddr, "proxy, or of nodes", configAddrVar, defaultConfigAddr)
-	return cmd
+	return a.parent(cmd, subcommands...)
 }
 
 // localFlag adds --local to a command that reads.
@@ -95,10 +91,7 @@ func configAdvice(e *errdefs.Error) []string {
 	case config.ErrNoMaster.Reason:
 		return []string{"`tandemctl config status` shows each node's role; it is that of its storage (`tandemctl status`)"}
 	case config.ErrNotMaster.Reason:
-		if m := e.Meta["master"]; m != "" {
-			return []string{"the master is " + m + ": use --addr " + m}
-		}
-		return []string{"name all nodes with --addr, separated by commas, so that the master is found"}
+		return storageAdvice(e)
 	case config.ErrOutcomeUnknown.Reason:
 		return []string{"`tandemctl topic get`, `tandemctl group get` and `tandemctl offset list` show what there is"}
 	case "OFFSET_BEYOND_END":
@@ -130,17 +123,7 @@ func kindsOf(names []string) ([]config.Kind, error) {
 
 func kindsFlag(cmd *cobra.Command, names *[]string) {
 	cmd.Flags().StringSliceVar(names, "tables", nil, "only these `tables`: "+strings.Join(human.Tables, ", "))
-	_ = cmd.RegisterFlagCompletionFunc("tables", cobra.FixedCompletions(human.Tables, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
-}
-
-// oneName is the check of the arguments of commands about one entry.
-func oneName(what string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return usagef("%s takes the name of one %s", cmd.CommandPath(), what)
-		}
-		return nil
-	}
+	offer(cmd, "tables", human.Tables...)
 }
 
 // completeNames completes the name of an entry of a table.

@@ -160,7 +160,7 @@ func (a *app) configImportCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.node, "node", "", "`address` of the node; empty: the master, else the first node of --addr")
 	cmd.Flags().BoolVar(&f.replace, "replace", false, "the tables become the files': what is not in them is deleted")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &f.yes)
 	return cmd
 }
 

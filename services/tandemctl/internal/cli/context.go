@@ -79,7 +79,7 @@ func applyTLS(c *contexts.Context, cmd *cobra.Command, tls *grpcx.TLS) {
 }
 
 func (a *app) contextCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.parent(&cobra.Command{
 		Use:   "context",
 		Short: "Keep the address and the TLS settings of a cluster under a name",
 		Long: "Keep the address and the TLS settings of a cluster under a name. Commands use the context of --context or\n" +
@@ -90,9 +90,7 @@ func (a *app) contextCommand() *cobra.Command {
 			"  tandemctl context use prod\n" +
 			"  tandemctl status --context staging",
 		Annotations: map[string]string{withoutContext: "yes"},
-		Args:        a.unknownCommand,
-		RunE:        func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
+	})
 	list := &cobra.Command{
 		Use: "list", Short: "List the contexts; * marks the current one", Args: noArgs,
 		RunE: func(*cobra.Command, []string) error { return a.contextList() },

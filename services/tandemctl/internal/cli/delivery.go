@@ -125,18 +125,14 @@ func (a *app) recallCommand() *cobra.Command {
 }
 
 func (a *app) transactionCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return a.parent(&cobra.Command{
 		Use:   "transaction",
 		Short: "Commit a transaction or roll it back",
 		Long: "End a transaction by the id that the put of its half message returned. The first outcome holds:\n" +
 			"the same one may be repeated, the other one has the exit code 1.",
 		Example: "  tandemctl put --topic demo --half shop paid\n  tandemctl transaction commit --group shop ID",
-		Args:    a.unknownCommand,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.endCommand("commit", "Deliver the message of a transaction", "committed", client.Commit),
+	}, a.endCommand("commit", "Deliver the message of a transaction", "committed", client.Commit),
 		a.endCommand("rollback", "Discard the message of a transaction", "rolled back", client.RollBack))
-	return cmd
 }
 
 func (a *app) endCommand(name, short, outcome string, d client.Decision) *cobra.Command {

@@ -14,7 +14,7 @@ import (
 )
 
 func (a *app) dlqCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return a.parent(&cobra.Command{
 		Use:   "dlq",
 		Short: "List, show, export and resend the dead letters of a consumer group",
 		Long: "A message becomes a dead letter when its consumer group has failed on it in all attempts. It stays in the\n" +
@@ -22,11 +22,7 @@ func (a *app) dlqCommand() *cobra.Command {
 		Example: "  tandemctl dlq list\n" +
 			"  tandemctl dlq list --group billing\n" +
 			"  tandemctl dlq resend --group billing --all",
-		Args: a.unknownCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.dlqListCommand(), a.dlqShowCommand(), a.dlqExportCommand(), a.dlqResendCommand())
-	return cmd
+	}, a.dlqListCommand(), a.dlqShowCommand(), a.dlqExportCommand(), a.dlqResendCommand())
 }
 
 // dlqFlags choose dead letters.

@@ -194,7 +194,7 @@ func (k *entryCommands[E]) remove(short string) *cobra.Command {
 			return cmp.Or(k.deleted(c, name, done), err)
 		})
 	})
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &yes)
 	etagFlag(cmd, &o.Etag)
 	return cmd
 }

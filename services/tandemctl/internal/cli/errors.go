@@ -137,17 +137,17 @@ func explain(err error) (what string, next []string) {
 			next[i] = flagWords.Replace(next[i])
 		}
 	}
-	offer := storageAdvice
+	advice := storageAdvice
 	var of *marked
 	if errors.As(err, &of) {
-		offer = of.advice
+		advice = of.advice
 	} else if e.Reason == client.ErrOutcomeUnknown.Reason {
 		return what, []string{"look for it with `tandemctl get` before putting it again, or put with --resend and accept that it may be there twice"}
 	}
 	if e.Reason == client.ErrUnreachable.Reason && strings.Contains(what, "connection refused") {
 		next = nil // the advice below says it better
 	}
-	return what, append(next, offer(e)...)
+	return what, append(next, advice(e)...)
 }
 
 // patience is how long nothing may get through before it is reported.

@@ -11,6 +11,44 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// parent makes cmd a command that only holds others. Without one of them it prints its help.
+func (a *app) parent(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	cmd.Args = a.unknownCommand
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	cmd.AddCommand(subcommands...)
+	return cmd
+}
+
+// takes checks that a command has from least to most arguments. what names them in the error.
+func takes(least, most int, what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < least || len(args) > most {
+			return usagef("%s takes %s", cmd.CommandPath(), what)
+		}
+		return nil
+	}
+}
+
+// oneName checks the arguments of a command about one entry.
+func oneName(what string) cobra.PositionalArgs { return takes(1, 1, "the name of one "+what) }
+
+var (
+	atMostOneName = takes(0, 1, "the name of one account, or none")
+	atMostOneFile = takes(0, 1, "one file at most")
+	nodeAndName   = takes(2, 2,
+		"the address of a node and the name of a range: `tandemctl rollback list --addr NODE` has the names")
+)
+
+func yesFlag(cmd *cobra.Command, yes *bool) {
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask")
+}
+
+// offer has a shell complete the value of a flag with one of the words.
+func offer(cmd *cobra.Command, flag string, words ...string) {
+	complete := cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
+	_ = cmd.RegisterFlagCompletionFunc(flag, complete) // the flag exists
+}
+
 // spoken is a flag's number or duration, also as people write it: 10k, 2d.
 type spoken struct{ pflag.Value }
 

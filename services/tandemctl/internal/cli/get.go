@@ -33,7 +33,7 @@ func (f *readFlags) register(cmd *cobra.Command, from, maxUsage string, maxDefau
 	f.registerOutput(cmd, maxUsage, maxDefault)
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues of the topic")
 	fs.StringVar(&f.from, "from", from, "queue `offset` to begin with: first, last, next, a number, or -N for the last N")
-	_ = cmd.RegisterFlagCompletionFunc("from", cobra.FixedCompletions([]string{"first", "last", "next"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	offer(cmd, "from", "first", "last", "next")
 }
 
 // registerOutput adds the flags that do not name a position.

@@ -17,7 +17,7 @@ const (
 )
 
 func (a *app) ledgerCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.parent(&cobra.Command{
 		Use:   "ledger",
 		Short: "Append to a replicated log, read it, look after its group of nodes",
 		Long: "A ledger is one log that a group of nodes keeps: they elect a leader, which takes appends; an entry counts when a\n" +
@@ -26,9 +26,7 @@ func (a *app) ledgerCommand() *cobra.Command {
 		Example: "  tandemctl ledger append hello\n" +
 			"  tandemctl ledger get --from first\n" +
 			"  tandemctl ledger status -w",
-		Args: a.unknownCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
+	})
 	a.addrFlag(cmd, &a.ledgerAddr, "ledger's nodes", ledgerAddrVar, defaultLedgerAddr)
 	cmd.AddCommand(a.ledgerAppendCommand(), a.ledgerGetCommand(), a.ledgerTailCommand(), a.ledgerStatusCommand(),
 		a.ledgerTransferCommand(), a.ledgerBootstrapCommand(), a.ledgerPurgeCommand(),

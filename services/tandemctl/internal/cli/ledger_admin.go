@@ -85,7 +85,7 @@ func (a *app) ledgerBootstrapCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.ledgerBootstrap(cmd.Context(), want, yes) },
 	}
 	cmd.Flags().StringSliceVar(&want, "members", nil, "`ids` of all members, as a check; empty: those that the node is configured with")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &yes)
 	return cmd
 }
 

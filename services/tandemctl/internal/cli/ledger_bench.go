@@ -40,7 +40,7 @@ func (a *app) ledgerBenchCommand() *cobra.Command {
 	fs.BoolVar(&f.Stream, "stream", false, "over streams")
 	fs.BoolVar(&f.NoKey, "no-key", false, "without idempotence keys")
 	fs.DurationVar(&f.For, "for", 10*time.Second, "how long")
-	fs.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &f.yes)
 	return cmd
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 func (a *app) ledgerMemberCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.parent(&cobra.Command{
 		Use:   "member",
 		Short: "List, add, promote, remove and replace members while the group serves",
 		Long: "Change the members of a group, one at a time, while it serves. A new node is started with group, selfId,\n" +
@@ -20,9 +20,7 @@ func (a *app) ledgerMemberCommand() *cobra.Command {
 			"cannot take part in the group or open its folders.",
 		Example: "  tandemctl ledger member list\n" +
 			"  tandemctl ledger member replace n0 n3 10.0.0.4:20911",
-		Args: a.unknownCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
+	})
 	var yes bool
 	remove := a.memberCommand("remove ID", "n0", "Remove a member; a leader hands over first",
 		func(ctx context.Context, m *memberChanges, args []string) error { return m.remove(ctx, args[0], yes) })
@@ -31,9 +29,8 @@ func (a *app) ledgerMemberCommand() *cobra.Command {
 		func(ctx context.Context, m *memberChanges, args []string) error {
 			return m.replace(ctx, args[0], args[1], args[2], yes)
 		})
-	for _, c := range []*cobra.Command{remove, replace} {
-		c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	}
+	yesFlag(remove, &yes)
+	yesFlag(replace, &yes)
 	cmd.AddCommand(
 		a.memberCommand("list", "", "Show the members, their roles and how far each is",
 			func(_ context.Context, m *memberChanges, _ []string) error { return m.show() }),

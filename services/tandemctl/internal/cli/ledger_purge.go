@@ -28,7 +28,7 @@ func (a *app) ledgerPurgeCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().Int64Var(&before, "before", 0, "first `index` to keep; at most the commit index + 1")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &yes)
 	return cmd
 }
 

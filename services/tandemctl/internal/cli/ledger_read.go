@@ -29,7 +29,7 @@ func (f *ledgerReadFlags) register(cmd *cobra.Command, from, maxUsage string, ma
 	fs.BoolVar(&f.raw, "raw", false, "only the bodies, one a line; nothing for entries without a body")
 	fs.BoolVar(&f.full, "full", false, "do not shorten bodies")
 	fs.BoolVar(&f.local, "local", false, "what the first node of --addr that answers knows to be committed, without asking the leader")
-	_ = cmd.RegisterFlagCompletionFunc("from", cobra.FixedCompletions([]string{"first", "next"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	offer(cmd, "from", "first", "next")
 }
 
 func (f *ledgerReadFlags) check() error {

@@ -17,15 +17,13 @@ import (
 )
 
 func (a *app) offsetCommand() *cobra.Command {
-	cmd := a.configParent(&cobra.Command{
+	return a.configParent(&cobra.Command{
 		Use:   "offset",
 		Short: "Show where consumer groups stand and how far behind they are, commit and reset offsets",
 		Example: "  tandemctl offset lag\n" +
 			"  tandemctl offset list --group billing\n" +
 			"  tandemctl offset reset --group billing --topic orders --time 2h --dry-run",
-	})
-	cmd.AddCommand(a.offsetListCommand(), a.offsetLagCommand(), a.offsetCommitCommand(), a.offsetResetCommand())
-	return cmd
+	}, a.offsetListCommand(), a.offsetLagCommand(), a.offsetCommitCommand(), a.offsetResetCommand())
 }
 
 // offsetFlags say which offsets are meant.
@@ -193,10 +191,10 @@ func (a *app) offsetResetCommand() *cobra.Command {
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues")
 	fs.StringVar(&f.to, "to", "", "`place` to go on at: first, next, or a queue offset")
 	fs.StringVar(&f.time, "time", "", "go on at the first message stored at or after this `time`: 2h (ago), 2026-05-01T12:00:00Z, milliseconds since 1970")
-	fs.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &f.yes)
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
 	cmd.MarkFlagsMutuallyExclusive("to", "time")
-	_ = cmd.RegisterFlagCompletionFunc("to", cobra.FixedCompletions([]string{"first", "next"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	offer(cmd, "to", "first", "next")
 	return cmd
 }
 

@@ -35,8 +35,8 @@ func (a *app) repairCommand() *cobra.Command {
 			"  tandemctl repair 10.0.0.2:10911 --from 10.0.0.1:10911 --range 4096-8192",
 		Args: oneNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.node(cmd, args[0], func(ctx context.Context, _ *client.Client, n *client.Admin) error {
-				return a.repair(ctx, &f, n)
+			return a.node(cmd.Context(), args[0], func(_ *client.Client, n *client.Admin) error {
+				return a.repair(cmd.Context(), &f, n)
 			})
 		},
 	}

@@ -41,19 +41,21 @@ func (a *app) rollbackReplayCommand() *cobra.Command {
 		Example: "  tandemctl rollback replay 10.0.0.1:10911 4096-8192-3 --dry-run\n" +
 			"  tandemctl rollback replay 10.0.0.1:10911 4096-8192-3",
 		Args: nodeAndName,
-		RunE: func(cmd *cobra.Command, args []string) error { return a.rollbackReplay(cmd, &f, args[0], args[1]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.rollbackReplay(cmd.Context(), &f, args[0], args[1])
+		},
 	}
 	cmd.Flags().BoolVar(&f.dry, "dry-run", false, "only say what would be done")
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &f.yes)
 	cmd.Flags().IntVar(&f.look, "look", 100_000, "look at `messages` of each queue after the truncated range for those that are there already; 0: put all")
 	return cmd
 }
 
-func (a *app) rollbackReplay(cmd *cobra.Command, f *replayFlags, addr, name string) error {
+func (a *app) rollbackReplay(ctx context.Context, f *replayFlags, addr, name string) error {
 	if f.look < 0 {
 		return usagef("--look %d is negative", f.look)
 	}
-	return a.node(cmd, addr, func(ctx context.Context, c *client.Client, admin *client.Admin) error {
+	return a.node(ctx, addr, func(c *client.Client, admin *client.Admin) error {
 		st, err := admin.Status(ctx)
 		if err != nil {
 			return err

@@ -47,7 +47,7 @@ func (a *app) retireCommand() *cobra.Command {
 	fs.BoolVar(&f.DryRun, "dry-run", false, "only show what would change, and what waits")
 	fs.BoolVar(&f.wait, "wait", false, "go on until it is done; give up after --timeout, if that is given")
 	fs.BoolVar(&f.undo, "undo", false, "let the group take sends again")
-	fs.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &f.yes)
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "wait")
 	return cmd
 }

@@ -18,7 +18,7 @@ import (
 )
 
 func (a *app) rightsCommand() *cobra.Command {
-	cmd := a.configParent(&cobra.Command{
+	return a.configParent(&cobra.Command{
 		Use:   "rights",
 		Short: "Grant, revoke and explain rights, see what is denied, export and import accounts",
 		Long: "Rights are rules of RocketMQ's ACL 2.0: actions on a resource, allowed or denied. The most specific\n" +
@@ -27,17 +27,8 @@ func (a *app) rightsCommand() *cobra.Command {
 		Example: "  tandemctl rights grant shop --action Pub --resource Topic:orders\n" +
 			"  tandemctl rights denials\n" +
 			"  tandemctl rights import plain_acl.yml --dry-run",
-	})
-	cmd.AddCommand(a.keygenCommand(), a.grantCommand(), a.revokeCommand(), a.rulesCommand(), a.explainCommand(),
+	}, a.keygenCommand(), a.grantCommand(), a.revokeCommand(), a.rulesCommand(), a.explainCommand(),
 		a.denialsCommand(), a.rightsStatusCommand(), a.rightsExportCommand(), a.rightsImportCommand())
-	return cmd
-}
-
-func atMostOneFile(cmd *cobra.Command, args []string) error {
-	if len(args) > 1 {
-		return usagef("%s takes one file at most", cmd.CommandPath())
-	}
-	return nil
 }
 
 func (a *app) keygenCommand() *cobra.Command {
@@ -80,8 +71,7 @@ func (f *ruleFlags) register(cmd *cobra.Command) {
 	fs.StringSliceVar(&f.actions, "action", nil, "`actions`: "+strings.Join(actionWords, ", "))
 	fs.StringSliceVar(&f.resources, "resource", nil,
 		"`resources`: *, or Topic:, Group:, Cluster: or Ledger: with a name, a prefix* or *")
-	_ = cmd.RegisterFlagCompletionFunc("action",
-		cobra.FixedCompletions(actionWords, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	offer(cmd, "action", actionWords...)
 }
 
 var actionWords = []string{"Pub", "Sub", "Create", "Update", "Delete", "Get", "List", "All"}

@@ -88,7 +88,9 @@ func (a *app) rollbackShowCommand() *cobra.Command {
 			"  tandemctl rollback show 10.0.0.1:10911 4096-8192-3 -o json\n" +
 			"  tandemctl rollback show 10.0.0.1:10911 4096-8192-3 --raw --file kept.bin",
 		Args: nodeAndName,
-		RunE: func(cmd *cobra.Command, args []string) error { return a.rollbackShow(cmd, &f, args[0], args[1]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.rollbackShow(cmd.Context(), &f, args[0], args[1])
+		},
 	}
 	cmd.Flags().BoolVar(&f.raw, "raw", false, "the bytes as they were in the log")
 	cmd.Flags().StringVarP(&f.file, "file", "f", "", "write raw bytes to this new `file` instead of stdout")
@@ -97,21 +99,14 @@ func (a *app) rollbackShowCommand() *cobra.Command {
 	return cmd
 }
 
-func nodeAndName(cmd *cobra.Command, args []string) error {
-	if len(args) != 2 {
-		return usagef("%s takes the address of a node and the name of a range: `tandemctl rollback list --addr NODE` has the names", cmd.CommandPath())
-	}
-	return nil
-}
-
-func (a *app) rollbackShow(cmd *cobra.Command, f *showFlags, addr, name string) error {
+func (a *app) rollbackShow(ctx context.Context, f *showFlags, addr, name string) error {
 	if f.raw && f.file == "" && !f.force && isTerminal(a.out) {
 		return usagef("these are raw bytes, not for a terminal: redirect them, use --file, or insist with --force")
 	}
 	if f.file != "" && !f.raw {
 		return usagef("--file goes with --raw")
 	}
-	return a.node(cmd, addr, func(ctx context.Context, _ *client.Client, admin *client.Admin) error {
+	return a.node(ctx, addr, func(_ *client.Client, admin *client.Admin) error {
 		if f.raw {
 			return a.save(f.file, f.force, "", func(w io.Writer) (int64, error) { return admin.CopyRollback(ctx, name, w) })
 		}

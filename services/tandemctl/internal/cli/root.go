@@ -122,7 +122,7 @@ func (a *app) globalFlags(root *cobra.Command) {
 		"PEM `file` of the client's certificate (env TANDEMCTL_TLS_CERT)")
 	f.StringVar(&a.tls.KeyFile, "tls-key", a.env("TANDEMCTL_TLS_KEY"), "PEM `file` of its key (env TANDEMCTL_TLS_KEY)")
 	f.StringVar(&a.tls.ServerName, "tls-server-name", "", "`name` in the storage's certificate, where it is not the host")
-	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	offer(root, "output", "table", "json")
 	a.maxMessage = grpcx.DefaultMaxMessage
 	f.Var(&a.maxMessage, "max-message", "`size` of the largest message to send or take, with all that comes with it")
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {

@@ -30,8 +30,8 @@ func (a *app) scrubCommand() *cobra.Command {
 			"  tandemctl scrub 10.0.0.2:10911 --rate 268435456 -o json",
 		Args: oneNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.node(cmd, args[0], func(ctx context.Context, _ *client.Client, n *client.Admin) error {
-				return a.scrub(ctx, &f, n)
+			return a.node(cmd.Context(), args[0], func(_ *client.Client, n *client.Admin) error {
+				return a.scrub(cmd.Context(), &f, n)
 			})
 		},
 	}

@@ -13,7 +13,6 @@ import (
 
 func (a *app) tailCommand() *cobra.Command {
 	var f readFlags
-	every := 2 * time.Second
 	cmd := &cobra.Command{
 		Use:   "tail --topic TOPIC",
 		Short: "Follow a topic: print each new message until Ctrl-C",
@@ -22,7 +21,7 @@ func (a *app) tailCommand() *cobra.Command {
 		Example: "  tandemctl tail --topic demo\n" +
 			"  tandemctl tail --topic demo --queue 0 --from first --max 100 --raw",
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.tail(cmd.Context(), &f, every) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.tail(cmd.Context(), &f) },
 	}
 	f.register(cmd, "next", "end after this many messages; 0: never", 0)
 	return cmd
@@ -46,8 +45,8 @@ type tailer struct {
 	running map[int32]bool
 }
 
-// tail follows the topic; every so often it looks for queues that are new.
-func (a *app) tail(ctx context.Context, f *readFlags, every time.Duration) error {
+// tail follows the topic.
+func (a *app) tail(ctx context.Context, f *readFlags) error {
 	if err := f.check(); err != nil {
 		return err
 	}
@@ -55,7 +54,7 @@ func (a *app) tail(ctx context.Context, f *readFlags, every time.Duration) error
 		ctx, end := context.WithCancelCause(ctx)
 		defer end(nil)
 		t := &tailer{a: a, f: f, r: c.Reader(), printer: a.printer(f), end: end, running: map[int32]bool{}}
-		err := t.discover(ctx, every)
+		err := t.discover(ctx)
 		end(err)
 		t.wg.Wait()
 		if cause := context.Cause(ctx); errors.Is(cause, errEnough) || errors.Is(cause, context.Canceled) {
@@ -66,8 +65,8 @@ func (a *app) tail(ctx context.Context, f *readFlags, every time.Duration) error
 }
 
 // discover starts a follower for each queue, now and when new ones appear.
-func (t *tailer) discover(ctx context.Context, every time.Duration) error {
-	tick := time.NewTicker(every)
+func (t *tailer) discover(ctx context.Context) error {
+	tick := time.NewTicker(2 * time.Second)
 	defer tick.Stop()
 	for first := true; ; first = false {
 		qs, err := t.r.Queues(ctx, t.f.topic)

@@ -76,8 +76,8 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ's `bits`: 1 unit, 2 unit-sub")
 	fs.BoolVar(&f.order, "order", false, "no outage shortens its route, so keys keep their queues; as with message.type=FIFO")
 	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
-	_ = cmd.RegisterFlagCompletionFunc("perm", cobra.FixedCompletions([]string{"rw", "r", "w", "-"}, cobra.ShellCompDirectiveNoFileComp))              // the flag exists
-	_ = cmd.RegisterFlagCompletionFunc("filter-type", cobra.FixedCompletions([]string{"SINGLE_TAG", "MULTI_TAG"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	offer(cmd, "perm", "rw", "r", "w", "-")
+	offer(cmd, "filter-type", "SINGLE_TAG", "MULTI_TAG")
 }
 
 func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fields []string, err error) {
