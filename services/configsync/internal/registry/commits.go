@@ -39,7 +39,7 @@ type CommitResult struct {
 }
 
 // CommitOffsets takes the progress of consumers. With wait they are saved on return, else gathered: Offset sees them, and
-// Run saves them within CommitInterval. An illegal one is an error, and none is taken.
+// Run saves them within commitInterval. An illegal one is an error, and none is taken.
 func (r *Registry) CommitOffsets(ctx context.Context, batch []table.Commit, wait bool) (CommitResult, error) {
 	for i := range batch {
 		if err := batch[i].Validate(); err != nil {

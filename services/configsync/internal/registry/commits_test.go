@@ -258,7 +258,7 @@ func TestCommitsHaveABound(t *testing.T) {
 	}
 }
 
-// TestRunSavesInTime: commits after CommitInterval, files after SaveInterval, everything at the end; nothing is written when
+// TestRunSavesInTime: commits after commitInterval, files after SaveInterval, everything at the end; nothing is written when
 // nothing changes.
 func TestRunSavesInTime(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {

@@ -2,12 +2,12 @@
 // files.
 //
 //	change ──▶ queue ──▶ next Table ──▶ journal record, synced ──▶ published ~> Changes(kind)
-//	commit ──▶ gathered ──(CommitInterval, or who waits)──▶ one change for all
+//	commit ──▶ gathered ──(commitInterval, or who waits)──▶ one change for all
 //	Run: every SaveInterval  topics.json, consumerOffset.json, delayOffset.json, subscriptionGroup.json  where changed
 //
 // Save, then publish: what Snapshot returns, and so what slaves and watchers get, survives a crash. A change is answered after
 // the sync; changes that wait at the same time share one. Offset commits are the exception: unless the caller waits, they are
-// answered when gathered, visible to Offset at once, and saved a moment later. A crash may lose the last CommitInterval of them.
+// answered when gathered, visible to Offset at once, and saved a moment later. A crash may lose the last commitInterval of them.
 // A full disk delays them. Commits that are still unsaved when the epoch ends are saved later, without a version of their own.
 //
 // # Files

@@ -77,7 +77,7 @@ func (s *store) flush(ctx context.Context) error {
 	s.note(func(k *KindState) {
 		k.SaveError = err
 		if err == nil {
-			k.LastSave, k.SavedVersion = s.r.o.Now(), t.Version()
+			k.LastSave, k.SavedVersion = time.Now(), t.Version()
 		}
 	})
 	return err

@@ -22,29 +22,24 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
+// commitInterval is the longest that a commit stays unsaved while the disk is well.
+const commitInterval = 200 * time.Millisecond
+
 // Options are all optional.
 type Options struct {
-	Now    func() time.Time
 	Logger *slog.Logger
 	Meter  metric.Meter
 
-	SaveInterval   time.Duration // between two writings of a JSON file, 5 s
-	CommitInterval time.Duration // the longest that a commit stays unsaved while the disk is well, 200 ms
-	MaxQueues      int32         // of a topic, 65,535
-	RouteGrace     time.Duration // for which the old write queues of a topic take sends; 0: none
-	MaxPending     int           // queues with unsaved commits before a commit waits for the disk, 100,000
+	SaveInterval time.Duration // between two writings of a JSON file, 5 s
+	MaxQueues    int32         // of a topic, 65,535
+	RouteGrace   time.Duration // for which the old write queues of a topic take sends; 0: none
+	MaxPending   int           // queues with unsaved commits before a commit waits for the disk, 100,000
 }
 
 func (o Options) withDefaults() Options {
-	if o.Now == nil {
-		o.Now = time.Now
-	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.SaveInterval <= 0 {
 		o.SaveInterval = 5 * time.Second
-	}
-	if o.CommitInterval <= 0 {
-		o.CommitInterval = 200 * time.Millisecond
 	}
 	if o.MaxQueues <= 0 {
 		o.MaxQueues = entry.MaxQueues
@@ -188,7 +183,7 @@ func (r *Registry) Lead(ctx context.Context, epoch int64) error {
 }
 
 // nowMS is the time for versions.
-func (r *Registry) nowMS() int64 { return r.o.Now().UnixMilli() }
+func (r *Registry) nowMS() int64 { return time.Now().UnixMilli() }
 
 // edit runs f on the next version of a kind and saves it.
 func (r *Registry) edit(ctx context.Context, kind entry.Kind, f func(*table.Edit) error) error {

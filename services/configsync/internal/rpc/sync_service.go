@@ -57,9 +57,10 @@ type Self struct {
 	NodeID              int64
 	Address             string
 	LogID               *lineage.LogID
-	// WatchGap is the shortest time between two transfers of a watch stream (100 ms): changes in between go together.
-	WatchGap time.Duration
 }
+
+// watchGap is the shortest time between two transfers of a watch stream: changes in between go together.
+const watchGap = 100 * time.Millisecond
 
 // Sync implements ConfigSyncService.
 type Sync struct {
@@ -74,9 +75,6 @@ type Sync struct {
 
 // NewSync makes the service.
 func NewSync(self Self, t SyncTables, r Role, n Succession) *Sync {
-	if self.WatchGap == 0 {
-		self.WatchGap = 100 * time.Millisecond
-	}
 	return &Sync{self: self, tables: t, role: r, next: n}
 }
 
@@ -302,7 +300,7 @@ func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.Table
 		}
 		select {
 		case <-gap.C:
-			gap.Reset(s.self.WatchGap)
+			gap.Reset(watchGap)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

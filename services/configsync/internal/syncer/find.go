@@ -17,6 +17,8 @@ import (
 )
 
 const (
+	// firstPause follows a failure.
+	firstPause = 100 * time.Millisecond
 	// findPause is the longest pause before the peers are asked again who leads.
 	findPause = 200 * time.Millisecond
 	// stragglerWait is how long the other peers are awaited after the first reply.
@@ -38,7 +40,7 @@ func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	replies, asking := make(chan reply, len(s.o.Peers)), map[string]bool{}
-	for pause := (backoff.Backoff{Min: s.o.MinBackoff, Max: min(s.o.MaxBackoff, findPause)}); ; {
+	for pause := (backoff.Backoff{Min: firstPause, Max: findPause}); ; {
 		for _, addr := range s.o.Peers {
 			if !asking[addr] {
 				asking[addr] = true

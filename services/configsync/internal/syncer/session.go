@@ -56,7 +56,7 @@ func leaves(err error) bool {
 
 // keep watches one kind; what fails is tried again with backoff.
 func (se *session) keep(ctx context.Context, k entry.Kind) {
-	st, pause := se.s.kinds[k], backoff.Backoff{Min: se.s.o.MinBackoff, Max: se.s.o.Interval}
+	st, pause := se.s.kinds[k], backoff.Backoff{Min: firstPause, Max: se.s.o.Interval}
 	full := false
 	for ctx.Err() == nil {
 		took, err := se.watch(ctx, k, full)

@@ -40,9 +40,7 @@ type Options struct {
 	Peers               []string      // the other nodes
 	Interval            time.Duration // of rounds (60 s)
 	Timeout             time.Duration // longest silence of a node that is asked (10 s)
-	// MinBackoff and MaxBackoff bound the pause after a failure (100 ms, 10 s).
-	MinBackoff, MaxBackoff time.Duration
-	LogID                  *lineage.LogID
+	LogID               *lineage.LogID
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
 	// SaveLineage saves the lineage of a master's epoch.
@@ -75,8 +73,6 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 	}
 	set(&o.Interval, time.Minute)
 	set(&o.Timeout, 10*time.Second)
-	set(&o.MinBackoff, 100*time.Millisecond)
-	set(&o.MaxBackoff, 10*time.Second)
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -101,7 +97,7 @@ var (
 
 // Follow keeps the tables as the master's are until ctx ends or the registry fails for good.
 func (s *Syncer) Follow(ctx context.Context) error {
-	pause := backoff.Backoff{Min: s.o.MinBackoff, Max: s.o.MinBackoff} // between two sessions
+	pause := backoff.Backoff{Min: firstPause, Max: firstPause} // between two sessions
 	for {
 		addr, a, err := s.find(ctx)
 		if err == nil {

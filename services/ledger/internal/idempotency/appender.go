@@ -38,26 +38,22 @@ type Options struct {
 	Window int
 	// MaxUncommitted is how many entries the node takes that are not committed yet (128 Ki).
 	MaxUncommitted int
-	// SaveInterval is how often the window is saved (1 min).
-	SaveInterval time.Duration
-	// MaxQueue bounds the bytes (32 MiB) and MaxWaiting the requests (16 Ki) of single calls that wait.
-	MaxQueue   int64
-	MaxWaiting int
-	Log        *slog.Logger
+	Log            *slog.Logger
 }
 
-// What one proposal takes at most; a single request may be larger.
 const (
+	// What one proposal takes at most; a single request may be larger.
 	batchEntries = 8192
 	batchBytes   = 8 << 20
+	// The bytes and the requests of single calls that may wait.
+	maxQueue, maxWaiting = 32 << 20, 16 << 10
+	// saveInterval is how often the window is saved.
+	saveInterval = time.Minute
 )
 
 func (o Options) withDefaults() Options {
 	o.Window = cmp.Or(o.Window, 256<<10)
 	o.MaxUncommitted = cmp.Or(o.MaxUncommitted, 128<<10)
-	o.SaveInterval = cmp.Or(o.SaveInterval, time.Minute)
-	o.MaxQueue = cmp.Or(o.MaxQueue, 32<<20)
-	o.MaxWaiting = cmp.Or(o.MaxWaiting, 16<<10)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "once")
 	return o
@@ -90,7 +86,7 @@ func Open(o Options, start consensus.Start, group Group, log Log) (*Appender, er
 	o = o.withDefaults()
 	a := &Appender{
 		o: o, group: group, log: log, window: newWindow(o.Window), inflight: newRuns(), term: raft.NoTerm,
-		queue: queue{wake: make(chan struct{}, 1), maxBytes: o.MaxQueue, maxRequests: o.MaxWaiting},
+		queue: queue{wake: make(chan struct{}, 1), maxBytes: maxQueue, maxRequests: maxWaiting},
 	}
 	if err := a.load(start); err != nil {
 		return nil, err

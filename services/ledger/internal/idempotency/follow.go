@@ -141,7 +141,7 @@ func (a *Appender) pass(b []byte) error {
 
 // keep saves the window now and then.
 func (a *Appender) keep(ctx context.Context) error {
-	tick := time.NewTicker(a.o.SaveInterval)
+	tick := time.NewTicker(saveInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -13,6 +13,11 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
+const (
+	checkpointInterval = 3 * time.Second // how often the log notes how far it is
+	readTimeout        = 5 * time.Second // ends reads whose confirmation, or what they must see, does not come
+)
+
 // Promises is where a node keeps what it must not forget. Each is durable on return. An error of class ResourceExhausted
 // means a full disk and that nothing was done; any other ends the node.
 type Promises interface {
@@ -65,15 +70,11 @@ type Options struct {
 	// Async acknowledges what is in the page cache, and syncs every FlushInterval (10 ms).
 	Async         bool
 	FlushInterval time.Duration
-	// CheckpointInterval is how often the log notes how far it is (3 s).
-	CheckpointInterval time.Duration
 	// TickInterval is how often time passes for the core (a quarter of Core.Heartbeat).
 	TickInterval time.Duration
 	// RetryFull is how long the node waits for space on a full disk before it tries again, and the first pause between two
 	// tries to hand leadership over for want of it (1 s).
 	RetryFull time.Duration
-	// ReadTimeout ends reads whose confirmation, or what they must see, does not come (5 s).
-	ReadTimeout time.Duration
 	// MaxMessages bounds each lane of messages (4096), MaxPushBytes what the pushes carry together (16 MiB), MaxCalls the
 	// calls (16 Ki) that wait for the next round.
 	MaxMessages  int
@@ -89,10 +90,8 @@ func (o Options) withDefaults() Options {
 		}
 	}
 	set(&o.FlushInterval, 10*time.Millisecond)
-	set(&o.CheckpointInterval, 3*time.Second)
 	set(&o.TickInterval, max(1, time.Duration(o.Core.Heartbeat)/4)*time.Millisecond)
 	set(&o.RetryFull, time.Second)
-	set(&o.ReadTimeout, 5*time.Second)
 	if o.MaxMessages == 0 {
 		o.MaxMessages = 4096
 	}

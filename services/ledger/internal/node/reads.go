@@ -46,7 +46,7 @@ func (n *Node) confirmed(id uint64, index raft.Index, why raft.Reason) {
 // expire ends the reads whose answer does not come.
 func (n *Node) expire(now raft.Ticks) {
 	for id, g := range n.reads.waiting {
-		if now-g.at >= raft.Ticks(n.o.ReadTimeout.Milliseconds()) {
+		if now-g.at >= raft.Ticks(readTimeout.Milliseconds()) {
 			delete(n.reads.waiting, id)
 			g.end(ErrReadLost)
 		}

@@ -137,7 +137,7 @@ func (c *call) refuse(err error) {
 
 // upkeep syncs, where acks do not wait for it, and notes how far the log is.
 func (n *Node) upkeep(ctx context.Context) {
-	interval := n.o.CheckpointInterval
+	interval := checkpointInterval
 	if n.o.Async {
 		interval = min(interval, n.o.FlushInterval)
 	}
@@ -154,7 +154,7 @@ func (n *Node) upkeep(ctx context.Context) {
 		if n.o.Async {
 			err = n.log.Sync()
 		}
-		if err == nil && time.Since(noted) >= n.o.CheckpointInterval {
+		if err == nil && time.Since(noted) >= checkpointInterval {
 			noted = time.Now()
 			err = n.checkpoint()
 		}

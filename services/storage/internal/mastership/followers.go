@@ -75,7 +75,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		return err
 	}
 	var wg sync.WaitGroup
-	joined := m.set.WaitJoined(ctx, !f.outside, r.Address, r.NodeID, m.o.WatchEvery)
+	joined := m.set.WaitJoined(ctx, !f.outside, r.Address, r.NodeID, watchEvery)
 	wg.Go(func() {
 		select {
 		case <-f.gone:

@@ -31,7 +31,7 @@ func (m *Manager) runMaster(ctx context.Context) {
 // watchPeers polls the peers for a newer master, which does not contact this one by itself. It returns when the epoch
 // is over.
 func (m *Manager) watchPeers(ctx context.Context) {
-	t := time.NewTicker(m.o.WatchEvery)
+	t := time.NewTicker(watchEvery)
 	defer t.Stop()
 	for ctx.Err() == nil {
 		_ = m.send(ctx, polled{m.set.Poll(ctx)}) // tried again with the next answers

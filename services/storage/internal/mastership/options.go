@@ -16,6 +16,16 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
+const (
+	callTimeout = 3 * time.Second  // of a call to a peer
+	sumTimeout  = 30 * time.Second // of a RangeChecksum call
+	watchEvery  = 5 * time.Second  // between a writable master's polls of its peers
+	catchUpWait = 5 * time.Second  // for a node to be promoted to get close to the writable master
+	drainWait   = 2 * time.Second  // for waiting puts to end, and for the promoted node to have the rest
+	promoteWait = 10 * time.Second // for a promoted node to accept writes
+	stallAfter  = 30 * time.Second // without progress a link is called stalled
+)
+
 // Recovery is what the recovery of the log found.
 type Recovery struct {
 	Clean bool  // there was no abort file
@@ -69,16 +79,7 @@ type Options struct {
 	BootID   string
 	Seeder   Seeder // may be nil
 
-	CallTimeout time.Duration // of a call to a peer, 3 s
-	SumTimeout  time.Duration // of a RangeChecksum call, 30 s
-	WatchEvery  time.Duration // between a writable master's polls of its peers, 5 s
-	CatchUpWait time.Duration // for a node to be promoted to get close to the writable master, 5 s
-	DrainWait   time.Duration // for waiting puts to end, and for the promoted node to have the rest, 2 s
-	HoldMost    time.Duration // that a master holds puts back, 30 s
-	PromoteWait time.Duration // for a promoted node to accept writes, 10 s
-	StallAfter  time.Duration // without progress a link is called stalled, 30 s
-	BackoffMin  time.Duration // 200 ms
-	BackoffMax  time.Duration // 5 s
+	HoldMost time.Duration // that a master holds puts back, 30 s
 
 	NewID func() epoch.ID
 	Log   *slog.Logger
@@ -87,23 +88,11 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	o.StartWait = cmp.Or(o.StartWait, 3*time.Second)
-	o.CallTimeout = cmp.Or(o.CallTimeout, 3*time.Second)
-	o.SumTimeout = cmp.Or(o.SumTimeout, 30*time.Second)
-	o.WatchEvery = cmp.Or(o.WatchEvery, 5*time.Second)
-	o.CatchUpWait = cmp.Or(o.CatchUpWait, 5*time.Second)
-	o.DrainWait = cmp.Or(o.DrainWait, 2*time.Second)
 	o.HoldMost = cmp.Or(o.HoldMost, 30*time.Second)
-	o.PromoteWait = cmp.Or(o.PromoteWait, 10*time.Second)
-	o.StallAfter = cmp.Or(o.StallAfter, 30*time.Second)
-	o.BackoffMin = cmp.Or(o.BackoffMin, 200*time.Millisecond)
-	o.BackoffMax = cmp.Or(o.BackoffMax, 5*time.Second)
 	o.MaxFrame = cmp.Or(o.MaxFrame, 256<<10)
 	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
-	if f := o.failover(); o.Failover {
-		o.BackoffMax = min(o.BackoffMax, 2*f.Interval()) // a master waits for its slaves for FailoverTimeout only
-		o.RefuseWithoutReplicas = true
-	}
+	o.RefuseWithoutReplicas = o.RefuseWithoutReplicas || o.Failover
 	if o.MasterRole == epoch.RoleUnset {
 		o.MasterRole = o.defaultMasterRole()
 	}
@@ -146,11 +135,12 @@ func (o Options) validate() error {
 }
 
 func (o Options) set(p Peers) peerSet {
+	timeout := callTimeout
 	if o.Failover { // a silent peer must not hold up a slave for as long as its master waits for it
-		o.CallTimeout = min(o.CallTimeout, o.failover().Round())
+		timeout = min(timeout, o.failover().Round())
 	}
 	return peerSet{
-		Peers: p, Others: o.Peers, Timeout: o.CallTimeout, Seen: new(sync.Map),
+		Peers: p, Others: o.Peers, Timeout: timeout, Seen: new(sync.Map),
 		Self: epoch.PromiseRequest{Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.confirmedBy()},
 	}
 }
@@ -164,7 +154,11 @@ func (o Options) confirmedBy() int {
 }
 
 func (o Options) backoff() backoff.Backoff {
-	return backoff.Backoff{Min: o.BackoffMin, Max: o.BackoffMax}
+	b := backoff.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
+	if o.Failover { // a master waits for its slaves for FailoverTimeout only
+		b.Max = min(b.Max, 2*o.failover().Interval())
+	}
+	return b
 }
 
 func (o Options) failover() epoch.Failover {

@@ -102,7 +102,7 @@ func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, roun
 
 // fetchRest has the writable master at addr hold its puts back and waits until this node has all of its log.
 func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (release func(), err error) {
-	if err := m.waitCaughtUp(ctx, end, m.o.CatchUpWait); err != nil {
+	if err := m.waitCaughtUp(ctx, end, catchUpWait); err != nil {
 		return nil, err
 	}
 	if _, err := m.log.FlushNow(ctx); err != nil { // leaves less to flush while puts are held
@@ -112,7 +112,7 @@ func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (releas
 	if err != nil {
 		return nil, drainRefused(addr, err)
 	}
-	if err := m.waitCaughtUp(ctx, end, m.o.DrainWait); err != nil {
+	if err := m.waitCaughtUp(ctx, end, drainWait); err != nil {
 		release()
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (releas
 // to do so.
 func (m *Manager) drain(ctx context.Context, addr string) (end int64, release func(), err error) {
 	pause := m.o.backoff()
-	until := time.Now().Add(m.o.CatchUpWait)
+	until := time.Now().Add(catchUpWait)
 	for {
 		end, release, err = m.set.Drain(ctx, addr, m.drainRequest())
 		if e := errdefs.As(err); e == nil || e.Meta["reason"] != epoch.ReasonOtherEpoch || time.Now().After(until) || !pause.Wait(ctx) {
@@ -171,7 +171,7 @@ func (m *Manager) placeOrder(ctx context.Context, s epoch.LeadState, r round, pl
 	if err := m.send(ctx, promoteCall{seen: s.Lineage, decision: d, order: o}); err != nil {
 		return err
 	}
-	most := m.o.PromoteWait
+	most := promoteWait
 	if d, ok := ctx.Deadline(); ok { // leave time for the answer
 		most = min(most, time.Until(d)*9/10)
 	}

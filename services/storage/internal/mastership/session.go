@@ -205,7 +205,7 @@ func droppedBytes(own epoch.Own, p epoch.Plan, kept bool) int64 {
 func (m *Manager) compare(ctx context.Context, addr string, p epoch.Plan) (int64, error) {
 	m.slog.Info("comparing logs", "upstream", addr, "from", p.CompareFrom, "to", p.CompareTo)
 	equal, err := m.sums.Compare(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
-		ctx, cancel := context.WithTimeout(ctx, m.o.SumTimeout)
+		ctx, cancel := context.WithTimeout(ctx, sumTimeout)
 		defer cancel()
 		return m.set.RangeChecksum(ctx, addr, from, to, stretch)
 	})
@@ -330,7 +330,7 @@ func (m *Manager) followRequired(ctx context.Context, known epoch.Required) func
 
 // watchStall says so when the link is behind and does not move.
 func (m *Manager) watchStall(ctx context.Context) {
-	t := time.NewTicker(m.o.StallAfter)
+	t := time.NewTicker(stallAfter)
 	defer t.Stop()
 	last := m.log.End()
 	for {

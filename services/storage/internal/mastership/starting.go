@@ -63,7 +63,7 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 			s.Peers = r.Peers
 			return epoch.DecideLead(s)
 		}
-		r = m.collectPromises(ctx, m.request(s.Asked), m.o.CallTimeout, decide)
+		r = m.collectPromises(ctx, m.request(s.Asked), callTimeout, decide)
 		d = decide(r)
 	}
 	if ctx.Err() != nil {

@@ -58,7 +58,7 @@ func (m *Master) Grant(g Grant) (token [wire.TokenSize]byte, gone <-chan struct{
 	if m.places(g.NodeID) >= m.o.MaxSlaves {
 		return token, nil, ErrTooManySlaves.With("max", m.o.MaxSlaves)
 	}
-	made := &grant{Grant: g, at: m.o.Now(), gone: make(chan struct{})}
+	made := &grant{Grant: g, at: time.Now(), gone: make(chan struct{})}
 	m.grants[token] = made
 	return token, made.gone, nil
 }
@@ -224,7 +224,7 @@ func (m *Master) admit(conn net.Conn, f firstBytes) (*session, badReason) {
 // admitTandem uses up a token. m.mu is held.
 func (m *Master) admitTandem(f firstBytes, _ net.Conn) (*session, badReason) {
 	g, ok := m.grants[f.token]
-	if !ok || g.TLS != f.secure || m.o.Now().Sub(g.at) > tokenLife {
+	if !ok || g.TLS != f.secure || time.Since(g.at) > tokenLife {
 		return nil, badToken
 	}
 	delete(m.grants, f.token)

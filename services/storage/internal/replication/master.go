@@ -20,6 +20,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication/wire"
 )
 
+// maxPending bounds connections that have not said anything valid yet; beyond it the oldest one goes.
+const maxPending = 256
+
 // Source is the log that a master streams. All methods may be called concurrently. One that is a link.FileSource too is sent
 // from by sendfile where large frames were granted.
 type Source interface {
@@ -45,8 +48,6 @@ type MasterOptions struct {
 	MaxFrame int
 	// MaxSlaves bounds sessions and open grants together (16, at most 64).
 	MaxSlaves int
-	// MaxPending bounds connections that have not said anything valid yet (256); beyond it the oldest one goes.
-	MaxPending int
 	// LegacySlaves serves plain RocketMQ slaves while the master accepts writes.
 	LegacySlaves bool
 	// LegacyPeers, when not empty, names the addresses that plain slaves may come from; others are refused. With LegacyOutside
@@ -62,8 +63,6 @@ type MasterOptions struct {
 	TLS        TLS
 	Log        *slog.Logger
 	Meter      metric.Meter
-	// Now is the clock of statuses and tokens (time.Now); connections keep their own time.
-	Now func() time.Time
 }
 
 func (o MasterOptions) withDefaults() MasterOptions {
@@ -72,7 +71,6 @@ func (o MasterOptions) withDefaults() MasterOptions {
 	o.BatchSize = min(cmp.Or(o.BatchSize, wire.BatchSize), wire.MaxBody)
 	o.MaxFrame = min(cmp.Or(o.MaxFrame, 256<<10), wire.MaxBody)
 	o.MaxSlaves = min(cmp.Or(o.MaxSlaves, 16), acks.MaxSlaves)
-	o.MaxPending = cmp.Or(o.MaxPending, 256)
 	o.FallBehindMax = cmp.Or(o.FallBehindMax, 256<<20)
 	peers := make([]netip.Addr, len(o.LegacyPeers))
 	for i, p := range o.LegacyPeers {
@@ -81,9 +79,6 @@ func (o MasterOptions) withDefaults() MasterOptions {
 	o.LegacyPeers = peers
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
-	}
-	if o.Now == nil {
-		o.Now = time.Now
 	}
 	return o
 }
@@ -110,7 +105,7 @@ func NewMaster(o MasterOptions, src Source) *Master {
 	o = o.withDefaults()
 	m := &Master{
 		o: o, src: src, log: o.Log.With("component", "replication"),
-		pending:  link.NewPendingConns(o.MaxPending),
+		pending:  link.NewPendingConns(maxPending),
 		sessions: make(map[*session]struct{}),
 		grants:   make(map[wire.Token]*grant),
 		offline:  make(map[acks.Key]SlaveStatus),
@@ -179,7 +174,7 @@ func (m *Master) housekeep(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		now := m.o.Now()
+		now := time.Now()
 		m.acks.Tick(now)
 		m.expireGrants(now)
 		m.reportStalls(now)

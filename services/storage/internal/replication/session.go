@@ -43,7 +43,7 @@ type session struct {
 // attach completes a session made by admit.
 func (s *session) attach(m *Master, conn net.Conn) {
 	s.m, s.conn, s.wake = m, conn, link.NewNudge()
-	s.connectedAt = m.o.Now()
+	s.connectedAt = time.Now()
 	s.addr = cmp.Or(s.addr, conn.RemoteAddr().String())
 	s.written = m.src.Written()
 	s.out = link.NewSender(conn, m.src, s.start, s.frame, m.o.Housekeeping, &m.count.Counters)
@@ -130,7 +130,7 @@ func (s *session) report(off int64) {
 	if off < s.Ack() {
 		s.m.count.badReport[badWentBack].Add(1)
 	}
-	s.m.acks.Report(&s.Member, off, s.m.o.Now())
+	s.m.acks.Report(&s.Member, off, time.Now())
 	if want := s.awaited.Load(); want != 0 && off >= want {
 		s.wake.Poke()
 	}

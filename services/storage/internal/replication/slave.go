@@ -16,6 +16,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication/wire"
 )
 
+const dialTimeout = 5 * time.Second
+
 // Sink is the log that a slave appends to. While Pull runs there are no other appends.
 type Sink interface {
 	// AppendRaw appends bodies at offset, which must be End; they are not kept. What it returns nil for may be lost only
@@ -33,8 +35,6 @@ type SlaveOptions struct {
 	Heartbeat time.Duration
 	// Housekeeping is the longest silence of the upstream (haHousekeepingInterval, 20 s).
 	Housekeeping time.Duration
-	// DialTimeout bounds the connecting (5 s).
-	DialTimeout time.Duration
 	// ReadBuffer is the size of the one buffer, bytes (1 MiB).
 	ReadBuffer int
 	// MaxFrame is the largest body that is taken where nothing else was agreed (4 MiB - 12).
@@ -51,7 +51,6 @@ type SlaveOptions struct {
 func (o SlaveOptions) withDefaults() SlaveOptions {
 	o.Heartbeat = cmp.Or(o.Heartbeat, 5*time.Second)
 	o.Housekeeping = cmp.Or(o.Housekeeping, 20*time.Second)
-	o.DialTimeout = cmp.Or(o.DialTimeout, 5*time.Second)
 	o.ReadBuffer = max(cmp.Or(o.ReadBuffer, 1<<20), 2*wire.HeaderSize)
 	o.MaxFrame = min(cmp.Or(o.MaxFrame, wire.MaxBody), wire.MaxBody)
 	if o.Dial == nil {
@@ -201,7 +200,7 @@ func (s *Slave) stream(ctx context.Context, a StreamArgs) error {
 }
 
 func (s *Slave) dial(ctx context.Context, addr string) (net.Conn, error) {
-	dctx, cancel := context.WithTimeout(ctx, s.o.DialTimeout)
+	dctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := s.o.Dial(dctx, "tcp", addr)
 	if err != nil {

@@ -51,7 +51,7 @@ type SlaveStatus struct {
 
 // Slaves lists the slaves that are connected, expected or were here, by node id, then address.
 func (m *Master) Slaves() []SlaveStatus {
-	now, end, first := m.o.Now(), m.src.Written().Load(), m.src.FirstOffset()
+	now, end, first := time.Now(), m.src.Written().Load(), m.src.FirstOffset()
 	m.mu.Lock()
 	list := make([]SlaveStatus, 0, len(m.sessions)+len(m.grants)+len(m.offline))
 	for s := range m.sessions {

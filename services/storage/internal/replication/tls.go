@@ -56,7 +56,7 @@ func (s *Slave) connect(ctx context.Context, a StreamArgs) (net.Conn, error) {
 	if err != nil || !a.TLS {
 		return conn, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.o.DialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	config := s.o.TLS.Config().Clone()
 	config.ServerName, _, _ = net.SplitHostPort(a.Addr) // The address was dialed, so it has this form.

@@ -40,11 +40,9 @@ type Options struct {
 	Proxy                    bool          // BrokerAddr is that of a proxy, as classic clients reach it
 	Interval                 time.Duration // between two registrations (30 s)
 	Timeout                  time.Duration // of one answer (6 s)
-	// MinBackoff and MaxBackoff bound the pause after a failure (1 s, 30 s).
-	MinBackoff, MaxBackoff time.Duration
-	Dial                   remoting.Dial
-	Log                    *slog.Logger
-	Meter                  metric.Meter
+	Dial                     remoting.Dial
+	Log                      *slog.Logger
+	Meter                    metric.Meter
 }
 
 const (
@@ -79,8 +77,6 @@ type Registrar struct {
 func New(o Options, t Tables, r Role) *Registrar {
 	o.Interval = cmp.Or(o.Interval, 30*time.Second)
 	o.Timeout = cmp.Or(o.Timeout, 6*time.Second)
-	o.MinBackoff = cmp.Or(o.MinBackoff, time.Second)
-	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	out := &Registrar{o: o, tables: t, role: r, states: map[string]*State{}}
 	for _, ns := range o.NameServers {
@@ -125,7 +121,7 @@ func (r *Registrar) lead(ctx context.Context, over <-chan struct{}) {
 
 // keep is registered with one name server until ctx ends.
 func (r *Registrar) keep(ctx context.Context, ns string) {
-	pause := backoff.Backoff{Min: r.o.MinBackoff, Max: r.o.MaxBackoff}
+	pause := backoff.Backoff{Min: time.Second, Max: 30 * time.Second}
 	for ctx.Err() == nil {
 		registered, err := r.session(ctx, ns)
 		if ctx.Err() != nil {

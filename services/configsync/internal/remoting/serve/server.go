@@ -23,6 +23,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
+// frameTimeout is the longest time that a frame may take to come, or an answer to go.
+const frameTimeout = 30 * time.Second
+
 // Tables are the node's own.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
@@ -42,7 +45,6 @@ type Options struct {
 	Flushed func(ctx context.Context) (int64, error)
 
 	Idle     time.Duration // longest silence between two frames (120 s)
-	Stall    time.Duration // longest time that a frame may take to come, or an answer to go (30 s)
 	MaxConns int           // (256)
 	MaxFrame int           // largest frame either way, bytes (16 MiB)
 	Log      *slog.Logger
@@ -63,7 +65,6 @@ type Server struct {
 // New makes a server.
 func New(o Options, t Tables, r Role) (*Server, error) {
 	o.Idle = cmp.Or(o.Idle, 120*time.Second)
-	o.Stall = cmp.Or(o.Stall, 30*time.Second)
 	o.MaxConns = cmp.Or(o.MaxConns, 256)
 	o.MaxFrame = cmp.Or(o.MaxFrame, frame.DefaultMaxFrame)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
@@ -157,7 +158,7 @@ func (s *Server) one(ctx context.Context, conn net.Conn, in *bufio.Reader) error
 		}
 		return err
 	}
-	if err := conn.SetDeadline(time.Now().Add(s.o.Stall)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(frameTimeout)); err != nil {
 		return err
 	}
 	req, size, err := remoting.ReadHeader(in, s.o.MaxFrame)
@@ -178,7 +179,7 @@ func (s *Server) one(ctx context.Context, conn net.Conn, in *bufio.Reader) error
 	}
 	resp, body := s.answer(ctx, req)
 	s.m.answered(req, resp)
-	if err := conn.SetDeadline(time.Now().Add(s.o.Stall)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(frameTimeout)); err != nil {
 		return err
 	}
 	head := frame.Append(nil, resp, len(body))
