@@ -22,15 +22,14 @@ import (
 type session struct {
 	s      *Syncer
 	client configsyncv1.ConfigSyncServiceClient
-	addr   string
 	again  chan struct{} // a round is wanted soon
 	end    context.CancelCauseFunc
 	// lineage is that of the master's epoch; nil where the master has no storage, or does not poll this node.
 	lineage lineage.List
 }
 
-func newSession(s *Syncer, c configsyncv1.ConfigSyncServiceClient, addr string) *session {
-	return &session{s: s, client: c, addr: addr, again: make(chan struct{}, 1)}
+func newSession(s *Syncer, c configsyncv1.ConfigSyncServiceClient) *session {
+	return &session{s: s, client: c, again: make(chan struct{}, 1)}
 }
 
 // run returns when the master is none any more, does not answer, or ctx ends; never nil.

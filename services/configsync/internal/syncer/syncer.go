@@ -125,7 +125,7 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	}
 	s.o.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", a.Epoch))
 	s.followed.Store(max(s.followed.Load(), a.Epoch))
-	se := newSession(s, client, addr)
+	se := newSession(s, client)
 	if a.PollsCaller {
 		se.lineage = lineage.Find(a.Lineages, a.Epoch)
 		if err := s.o.SaveLineage(se.lineage); err != nil { // merge tries again where it needs it
@@ -188,7 +188,6 @@ func (s *Syncer) Round(ctx context.Context) error {
 
 // Answer is what a peer says of itself.
 type Answer struct {
-	NodeID  int64
 	Leading bool
 	Epoch   int64
 	// Differ are the kinds whose content is not the local one, with the peer's versions; Broken those that the peer has lost itself.
@@ -213,7 +212,7 @@ func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, er
 	if err != nil {
 		return Answer{}, err
 	}
-	a := Answer{NodeID: resp.GetNodeId(), Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differ: map[entry.Kind]entry.Version{}}
+	a := Answer{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differ: map[entry.Kind]entry.Version{}}
 	a.Lineages, a.PollsCaller = wire.LineagesOf(resp.GetLineages()), resp.GetPollsCaller()
 	for _, c := range resp.GetKinds() {
 		switch k := entry.Kind(c.GetKind()); c.GetResult() { //nolint:gosec // an unknown number is no kind

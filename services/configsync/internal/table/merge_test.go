@@ -260,7 +260,7 @@ func java(t *testing.T, kind entry.Kind, counter int64, entries ...Entry) *Table
 func TestFollowJavaConfigs(t *testing.T) {
 	topic := func(name string) Entry { return Entry{Key: name, Value: entry.NewTopic(name)} }
 	own, r, err := FollowJava(New(entry.Topics), java(t, entry.Topics, 9, topic("A"), topic("B")), JavaOptions{}, 1)
-	if err != nil || own.Len() != 2 || r.Added != 2 || own.Upstream().Counter != 9 {
+	if err != nil || own.Len() != 2 || r.Added != 2 || own.upstream.Counter != 9 {
 		t.Fatalf("%v, %+v", err, r)
 	}
 	version := own.Version()

@@ -96,9 +96,6 @@ func (t *Table) Kind() entry.Kind { return t.kind }
 // Version returns the version.
 func (t *Table) Version() entry.Version { return t.version }
 
-// Upstream returns the version that a Java master had when this table was taken from it; zero after a restart.
-func (t *Table) Upstream() entry.Version { return t.upstream }
-
 // Form returns which fields of the version a file has to have; any version but that of the file it came from has all.
 func (t *Table) Form() Form { return t.form }
 

@@ -28,7 +28,6 @@ type PeerStatus struct {
 	Commit          raft.Index // as it said last
 	InflightEntries raft.Index
 	InflightBytes   int64
-	InflightBatches int
 	Silent          raft.Ticks // since it answered as a voter
 	Learner         bool       // has not caught up after it lost its disk
 	Refused         raft.Reason
@@ -53,7 +52,8 @@ func (c *Core) Status() Status {
 	for _, d := range c.peers {
 		s.Peers = append(s.Peers, PeerStatus{
 			ID: d.ID, State: d.State, Match: d.Match, Next: d.Next, Lag: c.log.Last - d.Match, Commit: d.Commit,
-			InflightEntries: d.InflightEntries, InflightBytes: d.InflightBytes, InflightBatches: d.InflightBatches(), Silent: c.now - d.LastAnswer, Learner: d.Learner, Refused: d.Refused, Conflicts: d.Conflicts,
+			InflightEntries: d.InflightEntries, InflightBytes: d.InflightBytes,
+			Silent: c.now - d.LastAnswer, Learner: d.Learner, Refused: d.Refused, Conflicts: d.Conflicts,
 			Resets: d.Resets, NonVoter: d.NonVoter, Answers: c.answers(d), CaughtUp: c.caughtUp(d),
 		})
 	}

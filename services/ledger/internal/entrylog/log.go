@@ -131,7 +131,6 @@ type Recovery struct {
 	Java        bool   // DLedger wrote it, or has used it since Tandem did
 	NoVote      string // why Voter is false although the node had a vote; empty otherwise
 	Rebuilt     int    // units of the index that were written
-	Foreign     []string
 	// Founders are the members that the node began with, if its group's have changed; else nil.
 	Founders []raft.NodeID
 }

@@ -180,7 +180,6 @@ func (n *opening) openIndex() error {
 		return fmt.Errorf("open index: %w", err)
 	}
 	n.idx = q
-	n.r.Foreign = append(n.data.Foreign(), q.Foreign()...)
 	if size := q.FileSize(); size < minFile || size > maxFile || size%entry.UnitSize != 0 {
 		return mappedfile.ErrSize.With("size", size).WithMsg("the index files have a length that no DLedger uses")
 	}

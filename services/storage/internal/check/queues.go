@@ -14,8 +14,7 @@ type Queue interface {
 	Topic() string
 	ID() int32
 	Min() int64
-	Max() int64
-	// Read returns how many units from a queue offset on it has read; queue.ErrOutOfRange outside of Min and Max.
+	// Read returns how many units from a queue offset on it has read; queue.ErrOutOfRange outside of the queue.
 	Read(from int64, dst []queue.Unit) (int, error)
 }
 

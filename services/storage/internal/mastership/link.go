@@ -14,7 +14,7 @@ type Upstream struct {
 	// End and Readable of the upstream as last reported, bytes.
 	End, Readable int64
 	// LastReceive is the time of the last answer on the control stream.
-	LastReceive, ConnectedAt time.Time
+	LastReceive time.Time
 	// Why the link does not replicate, and what to do.
 	Reason, Remedy string
 	// Connects counts the links since the start.

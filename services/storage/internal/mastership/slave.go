@@ -180,7 +180,7 @@ func (m *Manager) linkUp(addr string, a epoch.FollowAnswer) {
 	}
 	m.showLink(func(up *Upstream) {
 		up.Address, up.State, up.End, up.Readable = addr, replication.LinkCatchingUp, a.End, a.Readable
-		up.ConnectedAt, up.LastReceive, up.Reason, up.Remedy = now, now, "", ""
+		up.LastReceive, up.Reason, up.Remedy = now, "", ""
 		up.Connects++
 	}, master)
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
@@ -262,12 +261,4 @@ func (m *Master) admitPlain(f firstBytes, conn net.Conn) (*session, badReason) {
 		Member: acks.Member{Key: acks.Key{Node: -1, Addr: host}, Counts: !m.o.LegacyOutside},
 		legacy: true, start: start, frame: m.o.BatchSize, gone: make(chan struct{}),
 	}, badNone
-}
-
-func sum(by *[numBadReasons]atomic.Int64) int64 {
-	var n int64
-	for i := range by {
-		n += by[i].Load()
-	}
-	return n
 }

@@ -257,12 +257,6 @@ func (m *Master) InSyncChanged() *watermark.Mark { return m.acks.Changes() }
 // CountAt counts the slaves that have confirmed the log up to offset, and those that did so after a flush.
 func (m *Master) CountAt(offset int64) (acked, flushed int) { return m.acks.CountAt(offset) }
 
-// BadFirsts and BadReports return how many connections and reports were not accepted.
-func (m *Master) BadFirsts() int64 { return sum(&m.count.badFirst) }
-
-// BadReports counts the reports of sessions that were not accepted.
-func (m *Master) BadReports() int64 { return sum(&m.count.badReport) }
-
 // invalid is the error of a bad grant.
 func invalid(field string, value any, rule string) error {
 	return errdefs.Invalid(field, "%s", rule).With(field, value)

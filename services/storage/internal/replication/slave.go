@@ -86,7 +86,6 @@ type LinkStatus struct {
 	ConnectedAt   time.Time
 	LastReceive   time.Time // last bytes
 	LastHeartbeat time.Time // last heartbeat: then the slave had all that the upstream had
-	Received      int64     // bytes of the log since the start of the process
 	Connects      int64     // links that came about
 	Err           error     // why the last link ended, nil while one is there
 	Reason        string    // of Err
@@ -123,7 +122,7 @@ func (s *Slave) Status() LinkStatus {
 	st := s.status
 	s.mu.Unlock()
 	st.LastReceive, st.LastHeartbeat = unixNano(s.lastReceive.Load()), unixNano(s.lastHeartbeat.Load())
-	st.Received, st.Connects = s.count.Bytes.Load(), s.connects.Load()
+	st.Connects = s.connects.Load()
 	st.Reason, st.Remedy = explain(st.Err)
 	return st
 }

@@ -43,7 +43,6 @@ type SlaveStatus struct {
 	CaughtUpAt time.Time // when the slave last had all that the master had then; zero: not known
 	InSync     bool      // its reports count and it is less than FallBehindMax behind
 	Legacy     bool
-	Flushes    bool
 	TLS        bool
 	Reason     string // why it does not replicate
 	Remedy     string
@@ -60,7 +59,7 @@ func (m *Master) Slaves() []SlaveStatus {
 	expected := make(map[int64]bool)
 	for _, g := range m.grants {
 		expected[g.NodeID] = true
-		list = append(list, SlaveStatus{NodeID: g.NodeID, Address: g.Address, State: LinkConnecting, Acked: -1, Sent: g.Start, Flushes: g.Flushes})
+		list = append(list, SlaveStatus{NodeID: g.NodeID, Address: g.Address, State: LinkConnecting, Acked: -1, Sent: g.Start})
 	}
 	for _, s := range m.offline {
 		if s.Legacy || !expected[s.NodeID] {
@@ -100,7 +99,7 @@ func (m *Master) statusOf(s *session, now time.Time) SlaveStatus {
 	end, times := m.src.Written().Load(), m.acks.TimesOf(&s.Member)
 	st := SlaveStatus{
 		NodeID: s.Key.Node, Address: s.addr, Acked: s.Ack(), Sent: s.out.Sent(), LastReport: times.LastReport,
-		Connected: s.connectedAt, CaughtUpAt: times.CaughtUpAt, Legacy: s.legacy, Flushes: s.Flushes, TLS: s.secure,
+		Connected: s.connectedAt, CaughtUpAt: times.CaughtUpAt, Legacy: s.legacy, TLS: s.secure,
 	}
 	near := end-st.Acked < m.o.FallBehindMax
 	st.InSync = s.Counts && near

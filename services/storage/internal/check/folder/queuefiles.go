@@ -122,7 +122,7 @@ func (s *queueFiles) List() []check.Queue {
 // Batched implements Queues.
 func (s *queueFiles) Batched(topic string) bool { return s.batched[topic] }
 
-// Topic, ID, Min and Max implement Queue; Max is where the files end.
+// Topic implements Queue.
 func (q *queueFile) Topic() string { return q.topic }
 
 // ID implements Queue.
@@ -134,14 +134,6 @@ func (q *queueFile) Min() int64 {
 		return 0
 	}
 	return q.starts[0] / queue.UnitSize
-}
-
-// Max implements Queue.
-func (q *queueFile) Max() int64 {
-	if len(q.starts) == 0 {
-		return 0
-	}
-	return (q.starts[len(q.starts)-1] + q.set.size) / queue.UnitSize
 }
 
 // Read implements Queue.
