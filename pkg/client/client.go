@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -51,12 +52,8 @@ type Client struct {
 // Dial makes a client. Connections are made when they are first needed, unless WaitReady is set: then Dial returns when
 // a node has answered, or with the reasons when ctx ends.
 func Dial(ctx context.Context, o Options) (*Client, error) {
-	if o.Timeout <= 0 {
-		o.Timeout = defaultTimeout
-	}
-	if o.MaxMessage <= 0 {
-		o.MaxMessage = grpcx.DefaultMaxMessage
-	}
+	o.Timeout = cmp.Or(max(o.Timeout, 0), defaultTimeout)
+	o.MaxMessage = cmp.Or(max(o.MaxMessage, 0), grpcx.DefaultMaxMessage)
 	if o.TracerProvider == nil {
 		o.TracerProvider = otel.GetTracerProvider()
 	}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -77,15 +78,9 @@ type Client struct {
 
 // Dial makes a client. Connections are made when they are first needed.
 func Dial(o Options) (*Client, error) {
-	if o.Timeout <= 0 {
-		o.Timeout = defaultTimeout
-	}
-	if o.TryTimeout <= 0 {
-		o.TryTimeout = defaultTry
-	}
-	if o.MaxMessage <= 0 {
-		o.MaxMessage = grpcx.DefaultMaxMessage
-	}
+	o.Timeout = cmp.Or(max(o.Timeout, 0), defaultTimeout)
+	o.TryTimeout = cmp.Or(max(o.TryTimeout, 0), defaultTry)
+	o.MaxMessage = cmp.Or(max(o.MaxMessage, 0), grpcx.DefaultMaxMessage)
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.TLS, Credentials: o.Credentials, MaxMessage: o.MaxMessage, Timeout: o.Timeout,
 		Providers: grpcx.Providers{TracerProvider: o.TracerProvider, MeterProvider: o.MeterProvider},

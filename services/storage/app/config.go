@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/netip"
@@ -244,12 +245,8 @@ func (c *Config) checkListeners() error {
 	if identity.Is(c.HAListen, c.own()[:1]) != "" {
 		return errdefs.Invalid("haListen", "%s is also the address of listen: gRPC and the raw stream need one each", c.HAListen)
 	}
-	if c.Advertise == "" {
-		c.Advertise = c.Listen
-	}
-	if c.HAAdvertise == "" {
-		c.HAAdvertise = c.HAListen
-	}
+	c.Advertise = cmp.Or(c.Advertise, c.Listen)
+	c.HAAdvertise = cmp.Or(c.HAAdvertise, c.HAListen)
 	if c.Master.Address != "" && identity.Is(c.Master.Address, c.own()) != "" {
 		return errdefs.Invalid("master.address", "%s is this node itself", c.Master.Address).WithRemedy("name the node to follow")
 	}

@@ -38,15 +38,9 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	if o.SaveInterval <= 0 {
-		o.SaveInterval = 5 * time.Second
-	}
-	if o.MaxQueues <= 0 {
-		o.MaxQueues = entry.MaxQueues
-	}
-	if o.MaxPending <= 0 {
-		o.MaxPending = 100_000
-	}
+	o.SaveInterval = cmp.Or(max(o.SaveInterval, 0), 5*time.Second)
+	o.MaxQueues = cmp.Or(max(o.MaxQueues, 0), entry.MaxQueues)
+	o.MaxPending = cmp.Or(max(o.MaxPending, 0), 100_000)
 	return o
 }
 

@@ -1,6 +1,7 @@
 package role
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -163,15 +164,9 @@ type leadership struct {
 
 // New makes a manager; queues may be nil.
 func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, q Queues) *Manager {
-	if o.MinBackoff == 0 {
-		o.MinBackoff = 200 * time.Millisecond
-	}
-	if o.MaxBackoff == 0 {
-		o.MaxBackoff = 30 * time.Second
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.MinBackoff = cmp.Or(o.MinBackoff, 200*time.Millisecond)
+	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	m := &Manager{
 		o: o, source: s, tables: t, peers: p, follower: f, epochs: epochs, queues: q, promised: epochs.Epoch(),
 		st: State{Reason: reasonStarting}, unpolled: map[string]bool{}, asked: map[string]chan struct{}{},

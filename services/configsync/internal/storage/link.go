@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -79,15 +80,9 @@ type Link struct {
 
 // NewLink makes a link over conn.
 func NewLink(o Options, conn grpc.ClientConnInterface) *Link {
-	if o.Interval == 0 {
-		o.Interval = 250 * time.Millisecond
-	}
-	if o.Timeout == 0 {
-		o.Timeout = 3 * time.Second
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Interval = cmp.Or(o.Interval, 250*time.Millisecond)
+	o.Timeout = cmp.Or(o.Timeout, 3*time.Second)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &Link{
 		o: o, client: storagev1.NewStorageAdminServiceClient(conn), changed: watermark.New(0),
 		role: Role{Err: errStarting},

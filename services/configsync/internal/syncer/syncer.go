@@ -1,6 +1,7 @@
 package syncer
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -66,16 +67,9 @@ type Syncer struct {
 
 // New makes a syncer.
 func New(o Options, t Tables, dial Dial) *Syncer {
-	set := func(d *time.Duration, value time.Duration) {
-		if *d == 0 {
-			*d = value
-		}
-	}
-	set(&o.Interval, time.Minute)
-	set(&o.Timeout, 10*time.Second)
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Interval = cmp.Or(o.Interval, time.Minute)
+	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Epoch == nil {
 		o.Epoch = func() int64 { return 0 }
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -84,30 +85,17 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	set := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	set(&o.FlushInterval, 10*time.Millisecond)
-	set(&o.TickInterval, max(1, time.Duration(o.Core.Heartbeat)/4)*time.Millisecond)
-	set(&o.RetryFull, time.Second)
-	if o.MaxMessages == 0 {
-		o.MaxMessages = 4096
-	}
-	if o.MaxPushBytes == 0 {
-		o.MaxPushBytes = 16 << 20
-	}
-	if o.MaxCalls == 0 {
-		o.MaxCalls = 16 << 10
-	}
+	o.FlushInterval = cmp.Or(o.FlushInterval, 10*time.Millisecond)
+	o.TickInterval = cmp.Or(o.TickInterval, max(1, time.Duration(o.Core.Heartbeat)/4)*time.Millisecond)
+	o.RetryFull = cmp.Or(o.RetryFull, time.Second)
+	o.MaxMessages = cmp.Or(o.MaxMessages, 4096)
+	o.MaxPushBytes = cmp.Or(o.MaxPushBytes, 16<<20)
+	o.MaxCalls = cmp.Or(o.MaxCalls, 16<<10)
 	if o.Now == nil {
 		start := time.Now()
 		o.Now = func() raft.Ticks { return raft.Ticks(time.Since(start).Milliseconds()) }
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "node")
 	return o
 }

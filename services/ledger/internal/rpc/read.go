@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -152,12 +153,8 @@ func (s *Ledger) reading(index, least int64, entries int32, bytes int64) (readin
 	case bytes < 0:
 		return r, errdefs.Invalid("max_bytes", "%d is negative", bytes)
 	}
-	if r.entries == 0 {
-		r.entries = defaultEntries
-	}
-	if r.bytes == 0 {
-		r.bytes = defaultBytes
-	}
+	r.entries = cmp.Or(r.entries, defaultEntries)
+	r.bytes = cmp.Or(r.bytes, defaultBytes)
 	r.entries = min(r.entries, maxEntries)
 	r.bytes = min(r.bytes, int64(s.limits.MaxReply)-replyRoom-int64(r.entries)*entryRoom)
 	return r, nil

@@ -102,9 +102,7 @@ func (o Options) withDefaults() Options {
 	if o.NewID == nil {
 		o.NewID = randomID
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return o
 }
 

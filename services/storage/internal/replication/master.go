@@ -77,9 +77,7 @@ func (o MasterOptions) withDefaults() MasterOptions {
 		peers[i] = p.Unmap().WithZone("")
 	}
 	o.LegacyPeers = peers
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return o
 }
 

@@ -1,6 +1,7 @@
 package keyindex
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,9 +48,7 @@ type Index struct {
 
 // New makes an Index. Nothing is read or allocated before Resume.
 func New(fsys vfs.FS, root string, o Options) *Index {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "keyindex")
 	return &Index{o: o, budget: verifyAtStart, folder: folder{fsys: fsys, root: root}}
 }

@@ -68,12 +68,8 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
-	if o.OpenFiles <= 0 {
-		o.OpenFiles = DefaultOpenFiles
-	}
-	if o.FlushInterval <= 0 {
-		o.FlushInterval = DefaultFlushInterval
-	}
+	o.OpenFiles = cmp.Or(max(o.OpenFiles, 0), DefaultOpenFiles)
+	o.FlushInterval = cmp.Or(max(o.FlushInterval, 0), DefaultFlushInterval)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "consumequeue")
 }
