@@ -22,8 +22,8 @@ const (
 type group struct {
 	s        *session
 	name     string
-	starting chan struct{} // capacity 1: serializes the choice of start offsets, and the forwarding of retries
-	awaited  []string      // the last topics that it asked for before they existed; starting guards it
+	starting turn     // serializes the choice of start offsets, and the forwarding of retries
+	awaited  []string // the last topics that it asked for before they existed; starting guards it
 	// started has when it started in each topic, ms since 1970, where this session has seen that; starting guards it.
 	started map[string]int64
 
@@ -72,7 +72,7 @@ func (s *session) use(name string) (*group, error) {
 		full := len(s.groups) >= maxCount
 		if !full && s.groups[name] == nil {
 			s.groups[name] = &group{
-				s: s, name: name, starting: make(chan struct{}, 1), topics: map[string]*subscription{}, used: s.now(),
+				s: s, name: name, starting: make(turn, 1), topics: map[string]*subscription{}, used: s.now(),
 				started: map[string]int64{},
 			}
 		}

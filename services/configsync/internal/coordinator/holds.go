@@ -58,7 +58,7 @@ func (s *session) holdUnlessConfirmed(
 		case log.Confirmed >= end:
 			return false, nil
 		case log.InSync == 0 || !time.Now().Before(deadline):
-			return true, s.marks.inTurn(ctx, func() error {
+			return true, s.marks.turn.do(ctx, func() error {
 				s.marks.heldUntil = max(s.marks.heldUntil, end)
 				return s.write(ctx, s.missingHolds(group, topic))
 			})
@@ -99,7 +99,7 @@ func (s *session) missingHolds(group, topic string) (all []table.Reset) {
 // releaseHolds removes the marks once a slave has every copy that they were made for. found says that the table has
 // some, which may be of an earlier coordinator.
 func (s *session) releaseHolds(ctx context.Context, found bool) error {
-	return s.marks.inTurn(ctx, func() error {
+	return s.marks.turn.do(ctx, func() error {
 		if s.marks.heldUntil == 0 && !found {
 			return nil
 		}

@@ -20,7 +20,7 @@ const rescanTime = 30 * time.Second
 
 // marks is the state behind the marks of a session.
 type marks struct {
-	turn chan struct{} // capacity 1: held while marks are written; it guards heldUntil
+	turn turn // held while marks are written; it guards heldUntil
 	// heldUntil is how far a slave must have the log before the Held marks go, bytes; 0: there are none.
 	heldUntil int64
 
@@ -34,17 +34,6 @@ type followers struct {
 	resetEpoch uint32
 	since      int64
 	clients    map[string]bool
-}
-
-// inTurn serializes the writers of marks.
-func (m *marks) inTurn(ctx context.Context, f func() error) error {
-	select {
-	case m.turn <- struct{}{}:
-		defer func() { <-m.turn }()
-		return f()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 func (m *marks) follow(q groupQueue, resetEpoch uint32, client string, now int64) {
@@ -104,7 +93,7 @@ func (s *session) write(ctx context.Context, all []table.Reset) error {
 // markResets notes the resets of a group in a topic that have no marks yet. That is before the first commit of a puller
 // can follow them. A failure only prolongs the doubt about pullers that connect anew.
 func (s *session) markResets(ctx context.Context, group, topic string) {
-	err := s.marks.inTurn(ctx, func() error {
+	err := s.marks.turn.do(ctx, func() error {
 		unmarked := slices.DeleteFunc(s.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
 			mark, _ := s.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, table.ResetTo.Of(group), at.Queue)
 			return at.Epoch == 0 || at.Offset == entry.NoOffset || mark.Epoch > at.Epoch
@@ -174,4 +163,19 @@ func (s *session) endBroadcastResets(ctx context.Context) error {
 		}
 	}
 	return s.write(ctx, all)
+}
+
+// turn is a lock that may be held over I/O, because a caller waits for it only until its context ends.
+// It is made with capacity 1.
+type turn chan struct{}
+
+// do calls f while it holds the lock.
+func (t turn) do(ctx context.Context, f func() error) error {
+	select {
+	case t <- struct{}{}:
+		defer func() { <-t }()
+		return f()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }

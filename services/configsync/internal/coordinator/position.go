@@ -73,7 +73,7 @@ func (s *session) prepare(ctx context.Context, q groupQueue, claim *configsyncv1
 	if from.since != nil {
 		from.position = latest
 	}
-	return g.whileStarting(ctx, func() error { return g.fixStart(ctx, q.topic, from) })
+	return g.starting.do(ctx, func() error { return g.fixStart(ctx, q.topic, from) })
 }
 
 func isRetry(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }

@@ -60,7 +60,7 @@ func (c *Coordinator) ResendDeadLetters(
 		return nil, err
 	}
 	var all []*resend
-	err = s.resent.locked(ctx, func() (err error) {
+	err = s.resent.turn.do(ctx, func() (err error) {
 		if all, err = s.planResends(ctx, req); err != nil || req.GetDryRun() {
 			return err
 		}

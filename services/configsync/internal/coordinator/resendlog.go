@@ -74,24 +74,14 @@ type deadQueue struct {
 
 // resendLog is what a session has read of resendTopic.
 type resendLog struct {
-	turn  chan struct{} // capacity 1: guards the following, also over I/O
+	turn  turn // guards the following, also over I/O
 	next  int64
 	sent  map[deadQueue]offsetSet
 	begun map[string]*resendNote // without an end, by id; their Begin is where the search goes on
 }
 
 func newResendLog() *resendLog {
-	return &resendLog{turn: make(chan struct{}, 1), sent: map[deadQueue]offsetSet{}, begun: map[string]*resendNote{}}
-}
-
-func (l *resendLog) locked(ctx context.Context, f func() error) error {
-	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
-		return f()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return &resendLog{turn: make(turn, 1), sent: map[deadQueue]offsetSet{}, begun: map[string]*resendNote{}}
 }
 
 // read takes a message of resendTopic. It ignores one that is no note.

@@ -101,7 +101,7 @@ func newSession(c *Coordinator, epoch int64, over, done <-chan struct{}) *sessio
 	}
 	s.deliveries.Store(rand.Uint64()>>2 + 1) //nolint:gosec // unique, not secret
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
-	s.marks.turn = make(chan struct{}, 1)
+	s.marks.turn = make(turn, 1)
 	s.mixed.Store(new([]string))
 	s.pullers = newPullers(s.hasMembers, c.o.Log)
 	return s

@@ -43,7 +43,7 @@ func (s *session) subscription(
 			return sub, nil
 		}
 		if g.mu.Unlock(); err == nil {
-			err = g.whileStarting(ctx, func() error { return g.fixStart(ctx, topic, beginning{position: start}) })
+			err = g.starting.do(ctx, func() error { return g.fixStart(ctx, topic, beginning{position: start}) })
 		}
 		if err != nil {
 			return nil, err
@@ -65,7 +65,7 @@ func (c *Coordinator) AlignStart(
 		return nil, err
 	}
 	g.mu.Unlock()
-	return resp, g.whileStarting(ctx, func() (err error) {
+	return resp, g.starting.do(ctx, func() (err error) {
 		if req.StartTimestamp != nil {
 			err = g.fixStart(ctx, topic, beginning{since: req.StartTimestamp})
 		}
@@ -77,17 +77,6 @@ func (c *Coordinator) AlignStart(
 		}
 		return err
 	})
-}
-
-// whileStarting serializes the choice of start offsets.
-func (g *group) whileStarting(ctx context.Context, f func() error) error {
-	select {
-	case g.starting <- struct{}{}:
-		defer func() { <-g.starting }()
-		return f()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // beginning is where a new group starts.
