@@ -47,6 +47,9 @@ func (c Class) String() string {
 	return fmt.Sprintf("class %d", uint8(c))
 }
 
+// ReasonNotMaster is the reason with which a node refuses what only a master that accepts writes may do.
+const ReasonNotMaster = "NOT_MASTER"
+
 // Error is an error with a class and a reason. Values are immutable: With, Wrap and the others return copies.
 type Error struct {
 	Class  Class

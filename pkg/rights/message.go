@@ -24,7 +24,10 @@ type Message struct {
 func MessageOf(topic string, property func(name string) string) Message {
 	m := Message{Topic: topic}
 	if IsCopy(topic) {
-		m.Origins = [...]string{property("RETRY_TOPIC"), property("DLQ_ORIGIN_TOPIC"), property(rocketmq.PropertyFirstTopic)}
+		m.Origins = [...]string{
+			property(rocketmq.PropertyRetryTopic), property(rocketmq.PropertyDeadTopic),
+			property(rocketmq.PropertyFirstTopic),
+		}
 	}
 	return m
 }

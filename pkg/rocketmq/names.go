@@ -26,6 +26,9 @@ const (
 	FieldElsewhere = "tandemElsewhere"
 )
 
+// PropertyRetryTopic of a retry, and PropertyDeadTopic of a dead letter, name the topic that it is from.
+const PropertyRetryTopic, PropertyDeadTopic = "RETRY_TOPIC", "DLQ_ORIGIN_TOPIC"
+
 // PropertyResent of a retry names the dead letter that it is a copy of, as queue:offset. RocketMQ ignores it.
 const PropertyResent = "TANDEM_RESENT"
 
@@ -35,8 +38,8 @@ const PropertyFirstTopic = "TANDEM_FIRST_TOPIC"
 // DropFalseOrigins removes from the properties of a copy each other origin than the ordinary topic that it is from.
 // A producer can set them, and rights and resends would go by them.
 func DropFalseOrigins(props map[string]string) {
-	from := props["RETRY_TOPIC"]
-	for _, name := range [...]string{"DLQ_ORIGIN_TOPIC", PropertyFirstTopic} {
+	from := props[PropertyRetryTopic]
+	for _, name := range [...]string{PropertyDeadTopic, PropertyFirstTopic} {
 		if from != "" && from[0] != '%' && props[name] != from {
 			delete(props, name)
 		}

@@ -14,8 +14,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
-const propertyRetryTopic, propertyDeadTopic = "RETRY_TOPIC", "DLQ_ORIGIN_TOPIC"
-
 // DeadLetter is a message of the topic %DLQ%group. Its store time is when it became one, and its ReconsumeTimes are
 // the attempts that were made.
 type DeadLetter struct {
@@ -25,7 +23,7 @@ type DeadLetter struct {
 
 // Origin returns the topic that it is from; "" where it names none.
 func (d DeadLetter) Origin() string {
-	return cmp.Or(d.property(propertyDeadTopic), d.property(propertyRetryTopic))
+	return cmp.Or(d.property(rocketmq.PropertyDeadTopic), d.property(rocketmq.PropertyRetryTopic))
 }
 
 // DeadLetterQuery chooses dead letters of a consumer group. With only Group it chooses all.

@@ -51,7 +51,7 @@ func (d DeadLetter) Export() Exported {
 		switch name {
 		case record.PropertyTags, record.PropertyKeys, record.PropertyUniqueKey:
 			return true
-		case propertyRetryTopic, propertyDeadTopic:
+		case rocketmq.PropertyRetryTopic, rocketmq.PropertyDeadTopic:
 			return value == e.Topic
 		case "ORIGIN_MESSAGE_ID", "DLQ_ORIGIN_MESSAGE_ID":
 			return value == e.ID

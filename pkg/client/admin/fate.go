@@ -161,7 +161,7 @@ func earlierAttempts(m Message) int32 {
 // lastCopy returns the latest retry or dead letter that a group has made of a message. copies are oldest first.
 func lastCopy(copies []Message, of Message, group string) (Message, bool) {
 	origin := of.GetMessage().GetTopic()
-	if from := of.property(propertyRetryTopic); from != "" && strings.HasPrefix(origin, rocketmq.RetryPrefix) {
+	if from := of.property(rocketmq.PropertyRetryTopic); from != "" && strings.HasPrefix(origin, rocketmq.RetryPrefix) {
 		origin = from
 	}
 	for _, m := range slices.Backward(copies) {

@@ -17,7 +17,7 @@ import (
 
 // Errors as the real storage gives them.
 var (
-	errNotMaster = errdefs.New(errdefs.FailedPrecondition, "NOT_MASTER", "this node is not a writable master")
+	errNotMaster = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node is not a writable master")
 	errOutside   = errdefs.New(errdefs.OutOfRange, "OFFSET_OUTSIDE", "the offset is outside of the log")
 )
 

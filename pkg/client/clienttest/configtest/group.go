@@ -21,7 +21,7 @@ import (
 
 // Errors as the real service gives them.
 var (
-	errNotMaster    = errdefs.New(errdefs.FailedPrecondition, "NOT_MASTER", "this node takes no changes")
+	errNotMaster    = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node takes no changes")
 	errExists       = errdefs.New(errdefs.AlreadyExists, "ALREADY_EXISTS", "there is one of that name")
 	errNotFound     = errdefs.New(errdefs.NotFound, "NOT_FOUND", "there is none of that name")
 	errPrecondition = errdefs.New(errdefs.FailedPrecondition, "PRECONDITION_FAILED", "it was changed since")

@@ -22,7 +22,7 @@ const (
 
 // Reasons of errors that say or name who takes changes.
 const (
-	ReasonNotMaster      = "NOT_MASTER"
+	ReasonNotMaster      = errdefs.ReasonNotMaster
 	ReasonNotLeader      = "NOT_LEADER"
 	ReasonNoConfigMaster = "NO_CONFIG_MASTER"
 	ReasonNoLeader       = "NO_LEADER"

@@ -23,7 +23,7 @@ const (
 	copyTime     = 10 * time.Second
 )
 
-const propertyRetryTopic, propertyOriginID = "RETRY_TOPIC", "ORIGIN_MESSAGE_ID"
+const propertyOriginID = "ORIGIN_MESSAGE_ID"
 
 var errNotShown = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a message")
 
@@ -98,11 +98,11 @@ func (l *leftover) copyOf(stored *storagev1.StoredMessage, failures int32) *stor
 	maps.Copy(props, m.GetProperties())
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) })
 	if failures = min(failures, most); !l.first {
-		origin = cmp.Or(props[propertyRetryTopic], origin)
+		origin = cmp.Or(props[rocketmq.PropertyRetryTopic], origin)
 		failures += min(max(stored.GetReconsumeTimes(), 0), most)
 	}
 	if origin != "" {
-		props[propertyRetryTopic] = origin
+		props[rocketmq.PropertyRetryTopic] = origin
 	}
 	props[propertyOriginID] = cmp.Or(props[propertyOriginID], props[record.PropertyUniqueKey], stored.GetOffsetMessageId())
 	return &storagev1.Message{

@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -259,7 +260,7 @@ func (r *rig) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.GetR
 	resp := &storagev1.GetResponse{NextQueueOffset: min(end, req.GetQueueOffset()+int64(req.GetMaxMessages()))}
 	for offset := req.GetQueueOffset(); offset < resp.GetNextQueueOffset(); offset++ {
 		resp.Messages = append(resp.Messages, &storagev1.StoredMessage{QueueOffset: offset, Message: &storagev1.Message{
-			Body: []byte{byte(offset)}, Properties: map[string]string{propertyRetryTopic: "T"},
+			Body: []byte{byte(offset)}, Properties: map[string]string{rocketmq.PropertyRetryTopic: "T"},
 		}})
 	}
 	return resp, nil

@@ -22,8 +22,8 @@ const (
 	maxResends     = 256
 	maxResendBytes = 4 << 20 // the last message may add to it
 
-	// The dead letters of sharing members have these properties, those of pullers do not.
-	propertyDeadTopic, propertyDeadID = "DLQ_ORIGIN_TOPIC", "DLQ_ORIGIN_MESSAGE_ID"
+	// Only the dead letters of sharing members have this property and rocketmq.PropertyDeadTopic.
+	propertyDeadID = "DLQ_ORIGIN_MESSAGE_ID"
 
 	resent       = configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT
 	resentBefore = configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT_BEFORE
@@ -237,11 +237,11 @@ func (ps *pullers) kinds(name string) (some, retrying bool) {
 // plan makes the copy of a dead letter, or refuses it. An error is one for all dead letters of the group.
 func (rs *retryReaders) plan(who *authz.Caller, r *resend, m *storagev1.StoredMessage, queue int32) error {
 	props := m.GetMessage().GetProperties()
-	origin := cmp.Or(props[propertyDeadTopic], props[propertyRetryTopic])
+	origin := cmp.Or(props[rocketmq.PropertyDeadTopic], props[rocketmq.PropertyRetryTopic])
 	if origin == "" && len(rs.topics) == 1 {
 		origin = rs.topics[0]
 	}
-	if !rs.classic && !rs.sharing && (rs.refusal != "" || props[propertyDeadTopic] == "") {
+	if !rs.classic && !rs.sharing && (rs.refusal != "" || props[rocketmq.PropertyDeadTopic] == "") {
 		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", rs.group,
 			cmp.Or(rs.refusal, "it has no members, and none that it had is known to read one"))
 	}
@@ -265,7 +265,9 @@ func (rs *retryReaders) plan(who *authz.Caller, r *resend, m *storagev1.StoredMe
 		r.refuse("the group %s reads %s too, and would get it", other, r.GetTopic())
 	default:
 		r.copy = (&leftover{origin: origin, first: true, target: func(string) string { return r.GetTopic() }}).copyOf(m, 0)
-		for _, name := range [...]string{propertyDeadTopic, propertyDeadID, "RECONSUME_TIME", "MAX_RECONSUME_TIMES"} {
+		for _, name := range [...]string{
+			rocketmq.PropertyDeadTopic, propertyDeadID, "RECONSUME_TIME", "MAX_RECONSUME_TIMES",
+		} {
 			delete(r.copy.GetProperties(), name)
 		}
 		r.copy.Properties[rocketmq.PropertyResent] = fmt.Sprintf(resentMark, queue, r.offset)

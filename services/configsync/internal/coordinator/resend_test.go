@@ -12,6 +12,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
 
@@ -33,7 +34,7 @@ func withDeadLetters(r *rig, count int) *keeper {
 	r.expect(&request{ClientId: "m"})
 	for i := range count {
 		r.must(k.Put(r.t.Context(), &storagev1.Message{
-			Topic: "%DLQ%G", Body: []byte{byte(i)}, Properties: map[string]string{propertyDeadTopic: "T"}, ReconsumeTimes: 17,
+			Topic: "%DLQ%G", Body: []byte{byte(i)}, Properties: map[string]string{rocketmq.PropertyDeadTopic: "T"}, ReconsumeTimes: 17,
 		}, 0))
 	}
 	return k
@@ -118,7 +119,7 @@ func TestResendsThatAreRefused(t *testing.T) {
 	simulate(t, func(r *rig) {
 		k := withDeadLetters(r, 1)
 		r.must(k.Put(r.t.Context(), &storagev1.Message{
-			Topic: "%DLQ%G", Body: []byte{1}, Properties: map[string]string{propertyDeadTopic: "unread"},
+			Topic: "%DLQ%G", Body: []byte{1}, Properties: map[string]string{rocketmq.PropertyDeadTopic: "unread"},
 		}, 0))
 		// The classic consumers of group G_T read %RETRY%G_T too.
 		_, err := r.tables.CommitOffsets(r.t.Context(), []table.Commit{{Topic: "%RETRY%G_T", Group: "G_T"}}, true)

@@ -92,7 +92,7 @@ type Options struct {
 // Errors.
 var (
 	// ErrNotMaster: this node takes no changes. Metadata: reason, and master where its address is known.
-	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, "NOT_MASTER", "this node takes no changes")
+	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node takes no changes")
 	// ErrAnotherMaster: a peer leads in this node's epoch or a higher one.
 	ErrAnotherMaster = errdefs.New(errdefs.FailedPrecondition, "ANOTHER_MASTER", "a peer leads already").
 				WithRemedy("make one of the two a slave; without a storage: give the next master a higher epoch")

@@ -83,7 +83,8 @@ var (
 	errWrongGroup = errdefs.New(errdefs.FailedPrecondition, "WRONG_GROUP", "the node belongs to another broker").
 			WithRemedy("correct the peers, or the brokerClusterName and brokerName of one of the two")
 	errStaleEpoch = errdefs.New(errdefs.FailedPrecondition, "STALE_EPOCH", "this node's epoch is over")
-	errEpochOver  = errdefs.New(errdefs.FailedPrecondition, "NOT_MASTER", "this node no longer leads").With("reason", "REIGN_OVER").
+	errEpochOver  = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node no longer leads").
+			With("reason", "REIGN_OVER").
 			WithRemedy("find the new master")
 )
 

@@ -47,7 +47,7 @@ func (se *session) run(ctx context.Context) error {
 // leaves reports whether err is about the master and not about one table.
 func leaves(err error) bool {
 	switch errdefs.ReasonOf(err) {
-	case "NOT_MASTER", "WRONG_GROUP", ErrStaleEpoch.Reason, errMasterGone.Reason:
+	case errdefs.ReasonNotMaster, "WRONG_GROUP", ErrStaleEpoch.Reason, errMasterGone.Reason:
 		return true
 	}
 	return errdefs.ClassOf(err) == errdefs.Unavailable // that the local disk has failed is of this class too

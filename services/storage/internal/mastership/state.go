@@ -11,7 +11,7 @@ import (
 // Errors.
 var (
 	// ErrNotMaster: this node takes no puts. Metadata: reason, and master where its address is known.
-	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, "NOT_MASTER", "this node takes no puts")
+	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node takes no puts")
 	// ErrSteppedDown ends the puts and links of a master that has become a slave, ErrNewEpoch the links of a node that
 	// begins an epoch, ErrPromised those of one that has promised, ErrReplaced a link that its slave makes anew.
 	ErrSteppedDown = errdefs.New(errdefs.Aborted, "STEPPED_DOWN", "this node is a slave from now on")

@@ -12,12 +12,8 @@ import (
 // Tags of the records in a revive queue.
 const tagReceipt, tagAck, tagBatchAck = "ck", "ack", "bAck"
 
-const (
-	// maxBatch is the most messages that a receipt has bits for.
-	maxBatch = 32
-
-	propRetryTopic = "RETRY_TOPIC"
-)
+// maxBatch is the most messages that a receipt has bits for.
+const maxBatch = 32
 
 // popped is one message of a batch. As JSON it is the body of its acknowledgement.
 type popped struct {
@@ -98,7 +94,8 @@ func (p pending) retry(v *record.View) (record.Draft, error) {
 	record.EachProperty(v.Properties, func(key, value []byte) bool {
 		switch name := string(key); {
 		case name == record.PropertyDelay, name == record.PropertyTransactionMessage, name == record.PropertyCRC32:
-		case strings.HasPrefix(name, "TIMER_"), strings.HasPrefix(name, "REAL_"), first && name == propRetryTopic:
+		case strings.HasPrefix(name, "TIMER_"), strings.HasPrefix(name, "REAL_"),
+			first && name == rocketmq.PropertyRetryTopic:
 		default:
 			d.Properties = record.AppendProperty(d.Properties, name, string(value))
 		}
@@ -108,7 +105,8 @@ func (p pending) retry(v *record.View) (record.Draft, error) {
 		return d, nil
 	}
 	d.Topic = receipt.Retry.Topic(p.Group, p.Topic)
-	d.Properties = record.AppendProperty(d.Properties, propRetryTopic, p.Topic) // the name can mean two groups
+	// The name of the retry topic can mean two groups.
+	d.Properties = record.AppendProperty(d.Properties, rocketmq.PropertyRetryTopic, p.Topic)
 	return d, record.CheckTopic(d.Topic)
 }
 

@@ -221,7 +221,7 @@ func storageAdvice(e *errdefs.Error) []string {
 		return []string{"is a storage running there? `tandemctl playground` starts a master and slaves", "name other addresses with --addr or " + addrVar}
 	case client.ErrNoMaster.Reason:
 		return noMasterAdvice(e.Msg)
-	case "NOT_MASTER":
+	case errdefs.ReasonNotMaster:
 		if m := e.Meta["master"]; m != "" {
 			return []string{"the master is " + m + ": use --addr " + m}
 		}
