@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -79,15 +80,9 @@ type Watcher struct {
 
 // NewWatcher makes a Watcher that asks over conn.
 func NewWatcher(o Options, conn grpc.ClientConnInterface) *Watcher {
-	if o.Interval == 0 {
-		o.Interval = 250 * time.Millisecond
-	}
-	if o.Timeout == 0 {
-		o.Timeout = 3 * time.Second
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Interval = cmp.Or(o.Interval, 250*time.Millisecond)
+	o.Timeout = cmp.Or(o.Timeout, 3*time.Second)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &Watcher{
 		o: o, client: storagev1.NewStorageAdminServiceClient(conn), changed: watermark.New(0),
 		role: Role{Err: errStarting},

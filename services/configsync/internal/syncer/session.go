@@ -22,15 +22,14 @@ import (
 type session struct {
 	s      *Syncer
 	client configsyncv1.ConfigSyncServiceClient
-	addr   string
 	again  chan struct{} // a round is wanted soon
 	end    context.CancelCauseFunc
 	// lineage belongs to the master's epoch; nil where the master has no storage, or does not poll this node.
 	lineage lineage.List
 }
 
-func newSession(s *Syncer, c configsyncv1.ConfigSyncServiceClient, addr string) *session {
-	return &session{s: s, client: c, addr: addr, again: make(chan struct{}, 1)}
+func newSession(s *Syncer, c configsyncv1.ConfigSyncServiceClient) *session {
+	return &session{s: s, client: c, again: make(chan struct{}, 1)}
 }
 
 // run returns when the master is none any more, does not answer, or ctx ends; never nil.
@@ -48,7 +47,7 @@ func (se *session) run(ctx context.Context) error {
 // leaves reports whether err is about the master and not about one table.
 func leaves(err error) bool {
 	switch errdefs.ReasonOf(err) {
-	case "NOT_MASTER", "WRONG_GROUP", ErrStaleEpoch.Reason, errMasterGone.Reason:
+	case errdefs.ReasonNotMaster, "WRONG_GROUP", ErrStaleEpoch.Reason, errMasterGone.Reason:
 		return true
 	}
 	return errdefs.ClassOf(err) == errdefs.Unavailable // that the local disk has failed is of this class too
@@ -56,7 +55,7 @@ func leaves(err error) bool {
 
 // keep watches one kind; what fails is tried again with backoff.
 func (se *session) keep(ctx context.Context, k entry.Kind) {
-	st, pause := se.s.kinds[k], backoff.Backoff{Min: se.s.o.MinBackoff, Max: se.s.o.Interval}
+	st, pause := se.s.kinds[k], backoff.Backoff{Min: firstPause, Max: se.s.o.Interval}
 	full := false
 	for ctx.Err() == nil {
 		took, err := se.watch(ctx, k, full)

@@ -1,6 +1,7 @@
 package syncer
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -40,9 +41,7 @@ type Options struct {
 	Peers               []string      // the other nodes
 	Interval            time.Duration // of rounds (60 s)
 	Timeout             time.Duration // longest silence of a node that is asked (10 s)
-	// MinBackoff and MaxBackoff bound the pause after a failure (100 ms, 10 s).
-	MinBackoff, MaxBackoff time.Duration
-	LogID                  *lineage.LogID
+	LogID               *lineage.LogID
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
 	// SaveLineage saves the lineage of a master's epoch.
@@ -68,18 +67,9 @@ type Syncer struct {
 
 // New makes a syncer.
 func New(o Options, t Tables, dial Dial) *Syncer {
-	set := func(d *time.Duration, value time.Duration) {
-		if *d == 0 {
-			*d = value
-		}
-	}
-	set(&o.Interval, time.Minute)
-	set(&o.Timeout, 10*time.Second)
-	set(&o.MinBackoff, 100*time.Millisecond)
-	set(&o.MaxBackoff, 10*time.Second)
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.Interval = cmp.Or(o.Interval, time.Minute)
+	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Epoch == nil {
 		o.Epoch = func() int64 { return 0 }
 	}
@@ -101,7 +91,7 @@ var (
 
 // Follow keeps the tables as the master's are until ctx ends or the registry fails for good.
 func (s *Syncer) Follow(ctx context.Context) error {
-	pause := backoff.Backoff{Min: s.o.MinBackoff, Max: s.o.MinBackoff} // between two sessions
+	pause := backoff.Backoff{Min: firstPause, Max: firstPause} // between two sessions
 	for {
 		addr, a, err := s.find(ctx)
 		if err == nil {
@@ -129,7 +119,7 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	}
 	s.o.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", a.Epoch))
 	s.followed.Store(max(s.followed.Load(), a.Epoch))
-	se := newSession(s, client, addr)
+	se := newSession(s, client)
 	if a.PollsCaller {
 		se.lineage = lineage.Find(a.Lineages, a.Epoch)
 		if err := s.o.SaveLineage(se.lineage); err != nil { // merge tries again where it needs it
@@ -192,7 +182,6 @@ func (s *Syncer) Round(ctx context.Context) error {
 
 // Answer is what a peer says of itself.
 type Answer struct {
-	NodeID  int64
 	Leading bool
 	Epoch   int64
 	// Differ are the kinds whose content is not the local one, with the peer's versions; Broken those that the peer has lost itself.
@@ -217,7 +206,7 @@ func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, er
 	if err != nil {
 		return Answer{}, err
 	}
-	a := Answer{NodeID: resp.GetNodeId(), Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differ: map[entry.Kind]entry.Version{}}
+	a := Answer{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differ: map[entry.Kind]entry.Version{}}
 	a.Lineages, a.PollsCaller = wire.LineagesOf(resp.GetLineages()), resp.GetPollsCaller()
 	for _, c := range resp.GetKinds() {
 		switch k := entry.Kind(c.GetKind()); c.GetResult() { //nolint:gosec // an unknown number is no kind

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
@@ -58,7 +57,7 @@ func (m *Master) Grant(g Grant) (token [wire.TokenSize]byte, gone <-chan struct{
 	if m.places(g.NodeID) >= m.o.MaxSlaves {
 		return token, nil, ErrTooManySlaves.With("max", m.o.MaxSlaves)
 	}
-	made := &grant{Grant: g, at: m.o.Now(), gone: make(chan struct{})}
+	made := &grant{Grant: g, at: time.Now(), gone: make(chan struct{})}
 	m.grants[token] = made
 	return token, made.gone, nil
 }
@@ -224,7 +223,7 @@ func (m *Master) admit(conn net.Conn, f firstBytes) (*session, badReason) {
 // admitTandem uses up a token. m.mu is held.
 func (m *Master) admitTandem(f firstBytes, _ net.Conn) (*session, badReason) {
 	g, ok := m.grants[f.token]
-	if !ok || g.TLS != f.secure || m.o.Now().Sub(g.at) > tokenLife {
+	if !ok || g.TLS != f.secure || time.Since(g.at) > tokenLife {
 		return nil, badToken
 	}
 	delete(m.grants, f.token)
@@ -262,12 +261,4 @@ func (m *Master) admitPlain(f firstBytes, conn net.Conn) (*session, badReason) {
 		Member: acks.Member{Key: acks.Key{Node: -1, Addr: host}, Counts: !m.o.LegacyOutside},
 		legacy: true, start: start, frame: m.o.BatchSize, gone: make(chan struct{}),
 	}, badNone
-}
-
-func sum(by *[numBadReasons]atomic.Int64) int64 {
-	var n int64
-	for i := range by {
-		n += by[i].Load()
-	}
-	return n
 }

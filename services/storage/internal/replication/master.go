@@ -20,6 +20,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication/wire"
 )
 
+// maxPending bounds connections that have not said anything valid yet; beyond it the oldest one goes.
+const maxPending = 256
+
 // Source is the log that a master streams. All methods may be called concurrently. One that is a link.FileSource too is sent
 // from by sendfile where large frames were granted.
 type Source interface {
@@ -45,8 +48,6 @@ type MasterOptions struct {
 	MaxFrame int
 	// MaxSlaves bounds sessions and open grants together (16, at most 64).
 	MaxSlaves int
-	// MaxPending bounds connections that have not said anything valid yet (256); beyond it the oldest one goes.
-	MaxPending int
 	// LegacySlaves serves plain RocketMQ slaves while the master accepts writes.
 	LegacySlaves bool
 	// LegacyPeers, when not empty, names the addresses that plain slaves may come from; others are refused. With LegacyOutside
@@ -62,8 +63,6 @@ type MasterOptions struct {
 	TLS        TLS
 	Log        *slog.Logger
 	Meter      metric.Meter
-	// Now is the clock of statuses and tokens (time.Now); connections keep their own time.
-	Now func() time.Time
 }
 
 func (o MasterOptions) withDefaults() MasterOptions {
@@ -72,19 +71,13 @@ func (o MasterOptions) withDefaults() MasterOptions {
 	o.BatchSize = min(cmp.Or(o.BatchSize, wire.BatchSize), wire.MaxBody)
 	o.MaxFrame = min(cmp.Or(o.MaxFrame, 256<<10), wire.MaxBody)
 	o.MaxSlaves = min(cmp.Or(o.MaxSlaves, 16), acks.MaxSlaves)
-	o.MaxPending = cmp.Or(o.MaxPending, 256)
 	o.FallBehindMax = cmp.Or(o.FallBehindMax, 256<<20)
 	peers := make([]netip.Addr, len(o.LegacyPeers))
 	for i, p := range o.LegacyPeers {
 		peers[i] = p.Unmap().WithZone("")
 	}
 	o.LegacyPeers = peers
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
-	if o.Now == nil {
-		o.Now = time.Now
-	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return o
 }
 
@@ -110,7 +103,7 @@ func NewMaster(o MasterOptions, src Source) *Master {
 	o = o.withDefaults()
 	m := &Master{
 		o: o, src: src, log: o.Log.With("component", "replication"),
-		pending:  link.NewPendingConns(o.MaxPending),
+		pending:  link.NewPendingConns(maxPending),
 		sessions: make(map[*session]struct{}),
 		grants:   make(map[wire.Token]*grant),
 		offline:  make(map[acks.Key]SlaveStatus),
@@ -179,7 +172,7 @@ func (m *Master) housekeep(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		now := m.o.Now()
+		now := time.Now()
 		m.acks.Tick(now)
 		m.expireGrants(now)
 		m.reportStalls(now)
@@ -261,12 +254,6 @@ func (m *Master) InSyncChanged() *watermark.Mark { return m.acks.Changes() }
 
 // CountAt counts the slaves that have confirmed the log up to offset, and those that did so after a flush.
 func (m *Master) CountAt(offset int64) (acked, flushed int) { return m.acks.CountAt(offset) }
-
-// BadFirsts and BadReports return how many connections and reports were not accepted.
-func (m *Master) BadFirsts() int64 { return sum(&m.count.badFirst) }
-
-// BadReports counts the reports of sessions that were not accepted.
-func (m *Master) BadReports() int64 { return sum(&m.count.badReport) }
 
 // invalid is the error of a bad grant.
 func invalid(field string, value any, rule string) error {

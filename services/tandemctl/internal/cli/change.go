@@ -51,18 +51,15 @@ func oneNode(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// node calls f with the admin of the node at addr, and with more time than other calls have.
-func (a *app) node(cmd *cobra.Command, addr string, f func(context.Context, *client.Client, *client.Admin) error) error {
-	c, err := a.dial(cmd.Context(), addr)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
-	admin, err := c.Admin("")
-	if err != nil {
-		return err
-	}
-	return f(cmd.Context(), c, admin)
+// node calls f with a client of the node at addr, and with its admin.
+func (a *app) node(ctx context.Context, addr string, f func(*client.Client, *client.Admin) error) error {
+	return a.withStorages(ctx, []string{addr}, func(c *client.Client) error {
+		admin, err := c.Admin("")
+		if err != nil {
+			return err
+		}
+		return f(c, admin)
+	})
 }
 
 // changing bounds one order.
@@ -98,13 +95,13 @@ func (a *app) promoteCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return a.promote(cmd, args[0], force, yes) },
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "use the node's own log and whichever nodes respond: messages can be lost")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &yes)
 	return cmd
 }
 
 func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
-	return a.node(cmd, addr, func(ctx context.Context, _ *client.Client, admin *client.Admin) error {
-		st, err := admin.Status(ctx)
+	return a.node(cmd.Context(), addr, func(_ *client.Client, admin *client.Admin) error {
+		st, err := admin.Status(cmd.Context())
 		if err != nil {
 			return err
 		}
@@ -123,19 +120,16 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 		if err != nil {
 			return err
 		}
-		if a.json() {
-			return printProto(a.out, p)
-		}
 		how := "no master had to hand over"
 		switch {
 		case p.GetAlreadyOpen():
-			sayf(a.out, "%s is the master already, epoch %d from offset %d\n", addr, p.GetEpoch(), p.GetStartOffset())
-			return nil
+			return a.result(p, "%s is the master already, epoch %d from offset %d",
+				addr, p.GetEpoch(), p.GetStartOffset())
 		case p.GetPlanned():
 			how = "the old master has handed over, and will follow it"
 		}
-		sayf(a.out, "%s is the master (%s), epoch %d from offset %d; %s\n", addr, client.RoleName(p.GetRole()), p.GetEpoch(), p.GetStartOffset(), how)
-		return nil
+		return a.result(p, "%s is the master (%s), epoch %d from offset %d; %s",
+			addr, client.RoleName(p.GetRole()), p.GetEpoch(), p.GetStartOffset(), how)
 	})
 }
 
@@ -174,13 +168,13 @@ func (a *app) demoteCommand() *cobra.Command {
 		Args:    oneNode,
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.demote(cmd, args[0], yes) },
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &yes)
 	return cmd
 }
 
 func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
-	return a.node(cmd, addr, func(ctx context.Context, _ *client.Client, admin *client.Admin) error {
-		st, err := admin.Status(ctx)
+	return a.node(cmd.Context(), addr, func(_ *client.Client, admin *client.Admin) error {
+		st, err := admin.Status(cmd.Context())
 		if err != nil {
 			return err
 		}
@@ -196,15 +190,11 @@ func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
 		switch {
 		case err != nil:
 			return err
-		case a.json():
-			return printProto(a.out, d)
 		case d.GetAlreadySlave():
-			sayf(a.out, "%s is a slave already, its log ends at %d\n", addr, d.GetEndOffset())
-			return nil
+			return a.result(d, "%s is a slave already, its log ends at %d", addr, d.GetEndOffset())
 		}
-		sayf(a.out, "%s is a slave now, its log ends at %d; %s\n", addr, d.GetEndOffset(),
-			commands(successorText(st, d.GetSuccessor()), a.name()))
-		return nil
+		return a.result(d, "%s is a slave now, its log ends at %d; %s", addr, d.GetEndOffset(),
+			a.hint(successorText(st, d.GetSuccessor())))
 	})
 }
 

@@ -160,7 +160,7 @@ func (a *app) configImportCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.node, "node", "", "`address` of the node; empty: the master, else the first node of --addr")
 	cmd.Flags().BoolVar(&f.replace, "replace", false, "the tables become the files': what is not in them is deleted")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &f.yes)
 	return cmd
 }
 
@@ -244,11 +244,8 @@ func readPath(path string) ([]*config.File, error) {
 func (a *app) showImport(w io.Writer, results []*config.ImportResult) error {
 	l := a.listing(w, "TABLE", "ADDED", "CHANGED", "DELETED", "UNCHANGED", "KEPT HIGHER")
 	for _, r := range results {
-		if err := l.add(r, human.Table(r.GetKind()), itoa(r.GetAdded()), itoa(r.GetChanged()), itoa(r.GetDeleted()),
-			itoa(r.GetUnchanged()), itoa(r.GetKept())); err != nil {
-			return err
-		}
+		l.add(r, human.Table(r.GetKind()), itoa(r.GetAdded()), itoa(r.GetChanged()), itoa(r.GetDeleted()),
+			itoa(r.GetUnchanged()), itoa(r.GetKept()))
 	}
-	l.end()
-	return nil
+	return l.end("", nil)
 }

@@ -116,7 +116,7 @@ func (a *app) recallCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.decided("messageId", id, "recalled")
+				return a.result(map[string]string{"messageId": id, "outcome": "recalled"}, "recalled %s", id)
 			})
 		},
 	}
@@ -125,18 +125,14 @@ func (a *app) recallCommand() *cobra.Command {
 }
 
 func (a *app) transactionCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return a.parent(&cobra.Command{
 		Use:   "transaction",
 		Short: "Commit a transaction or roll it back",
 		Long: "End a transaction by the id that the put of its half message returned. The first outcome holds:\n" +
 			"the same one may be repeated, the other one has the exit code 1.",
 		Example: "  tandemctl put --topic demo --half shop paid\n  tandemctl transaction commit --group shop ID",
-		Args:    a.unknownCommand,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.endCommand("commit", "Deliver the message of a transaction", "committed", client.Commit),
+	}, a.endCommand("commit", "Deliver the message of a transaction", "committed", client.Commit),
 		a.endCommand("rollback", "Discard the message of a transaction", "rolled back", client.RollBack))
-	return cmd
 }
 
 func (a *app) endCommand(name, short, outcome string, d client.Decision) *cobra.Command {
@@ -151,20 +147,13 @@ func (a *app) endCommand(name, short, outcome string, d client.Decision) *cobra.
 				if err := p.EndTransaction(cmd.Context(), group, args[0], d); err != nil {
 					return err
 				}
-				return a.decided("transactionId", args[0], outcome)
+				return a.result(map[string]string{"transactionId": args[0], "outcome": outcome},
+					"%s %s", outcome, args[0])
 			})
 		},
 	}
 	cmd.Flags().StringVarP(&group, "group", "g", "", "producer group that has put the message (required)")
 	return cmd
-}
-
-func (a *app) decided(field, id, outcome string) error {
-	if a.json() {
-		return printJSON(a.out, map[string]string{field: id, "outcome": outcome})
-	}
-	say(a.out, outcome, id)
-	return nil
 }
 
 // delivery shows what waits in the log, if anything does.

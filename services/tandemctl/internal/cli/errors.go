@@ -137,17 +137,17 @@ func explain(err error) (what string, next []string) {
 			next[i] = flagWords.Replace(next[i])
 		}
 	}
-	offer := storageAdvice
+	advice := storageAdvice
 	var of *marked
 	if errors.As(err, &of) {
-		offer = of.advice
+		advice = of.advice
 	} else if e.Reason == client.ErrOutcomeUnknown.Reason {
 		return what, []string{"look for it with `tandemctl get` before putting it again, or put with --resend and accept that it may be there twice"}
 	}
 	if e.Reason == client.ErrUnreachable.Reason && strings.Contains(what, "connection refused") {
 		next = nil // the advice below says it better
 	}
-	return what, append(next, offer(e)...)
+	return what, append(next, advice(e)...)
 }
 
 // patience is how long nothing may get through before it is reported.
@@ -221,7 +221,7 @@ func storageAdvice(e *errdefs.Error) []string {
 		return []string{"is a storage running there? `tandemctl playground` starts a master and slaves", "name other addresses with --addr or " + addrVar}
 	case client.ErrNoMaster.Reason:
 		return noMasterAdvice(e.Msg)
-	case "NOT_MASTER":
+	case errdefs.ReasonNotMaster:
 		if m := e.Meta["master"]; m != "" {
 			return []string{"the master is " + m + ": use --addr " + m}
 		}

@@ -33,7 +33,7 @@ func (f *readFlags) register(cmd *cobra.Command, from, maxUsage string, maxDefau
 	f.registerOutput(cmd, maxUsage, maxDefault)
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues of the topic")
 	fs.StringVar(&f.from, "from", from, "queue `offset` to begin with: first, last, next, a number, or -N for the last N")
-	_ = cmd.RegisterFlagCompletionFunc("from", cobra.FixedCompletions([]string{"first", "last", "next"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	offer(cmd, "from", "first", "last", "next")
 }
 
 // registerOutput adds the flags that do not name a position.
@@ -284,14 +284,11 @@ func (p *messagePrinter) print(m *client.StoredMessage) error {
 		_, err := fmt.Fprintf(p.a.out, "%s\n", body)
 		return err
 	case p.a.json():
-		return printProto(p.a.out, m)
-	}
-	limit := 60
-	if p.f.full {
-		limit = 0
+		return printJSON(p.a.out, m)
 	}
 	p.rows.row(itoa(m.GetMessage().GetQueueId()), itoa(m.GetQueueOffset()), itoa(m.GetOffset()), itoa(m.GetSize()),
-		stamp(m.GetStoreTimestamp()), orDash(m.GetMessage().GetTag()), orDash(strings.Join(m.GetMessage().GetKeys(), " ")), preview(body, limit))
+		stamp(m.GetStoreTimestamp()), orDash(m.GetMessage().GetTag()),
+		orDash(strings.Join(m.GetMessage().GetKeys(), " ")), bodyCell(body, p.f.full))
 	return nil
 }
 

@@ -29,7 +29,7 @@ func (f *ledgerReadFlags) register(cmd *cobra.Command, from, maxUsage string, ma
 	fs.BoolVar(&f.raw, "raw", false, "only the bodies, one a line; nothing for entries without a body")
 	fs.BoolVar(&f.full, "full", false, "do not shorten bodies")
 	fs.BoolVar(&f.local, "local", false, "what the first node of --addr that answers knows to be committed, without asking the leader")
-	_ = cmd.RegisterFlagCompletionFunc("from", cobra.FixedCompletions([]string{"first", "next"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	offer(cmd, "from", "first", "next")
 }
 
 func (f *ledgerReadFlags) check() error {
@@ -202,13 +202,9 @@ func (p *entryPrinter) print(e *ledger.Entry) error {
 		_, err := fmt.Fprintf(p.a.out, "%s\n", e.GetBody())
 		return err
 	case p.a.json():
-		return printProto(p.a.out, e)
+		return printJSON(p.a.out, e)
 	}
-	limit := 60
-	if p.f.full {
-		limit = 0
-	}
-	client, sequence, body := "-", "-", preview(e.GetBody(), limit)
+	client, sequence, body := "-", "-", bodyCell(e.GetBody(), p.f.full)
 	if id := e.GetClientId(); len(id) > 0 {
 		client, sequence = hex.EncodeToString(id[:min(4, len(id))]), strconv.FormatUint(e.GetSequence(), 10)
 	}
