@@ -1,14 +1,7 @@
 package classic
 
 import (
-	"bytes"
-	"compress/gzip"
-	"compress/zlib"
 	"encoding/binary"
-	"io"
-	"maps"
-	"net/netip"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -82,81 +75,4 @@ func parseBatch(body []byte) (messages []*client.Message, _ error) {
 		at += int(size)
 	}
 	return messages, nil
-}
-
-// encoder writes records for clients. They name the proxy as their store host, and have the properties that a broker
-// adds: consumers need the cluster to reply, and the region to write traces.
-type encoder struct {
-	host  netip.AddrPort
-	added []byte
-	props []byte
-	out   []byte
-	// onlyIPv4 is for the C++ library, whose release 1 reads every host as four bytes and crashes at a longer one.
-	onlyIPv4 bool
-}
-
-func (c *conn) encoder(l *link) *encoder {
-	added := record.AppendProperty(nil, propCluster, c.s.o.ClusterName)
-	return &encoder{host: c.storeHost(l), added: record.AppendProperty(added, propRegion, region)}
-}
-
-func (e *encoder) add(v *record.View) {
-	e.props = e.props[:0]
-	record.EachProperty(v.Properties, func(name, value []byte) bool {
-		if string(name) != record.PropertyCRC32 {
-			e.props = append(append(append(append(e.props, name...), 1), value...), 2)
-		}
-		return true
-	})
-	if len(e.props)+len(e.added) <= record.MaxProperties {
-		e.props = append(e.props, e.added...)
-	} else {
-		e.props = append(e.props[:0], v.Properties...)
-	}
-	at, born := len(e.out), v.BornHost
-	if e.onlyIPv4 && !born.Addr().Unmap().Is4() {
-		born = netip.AddrPortFrom(netip.IPv4Unspecified(), born.Port())
-	}
-	body, sysFlag := readable(v.Body, v.SysFlag)
-	e.out = record.Append(e.out, &record.Draft{
-		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.props,
-		BornTimestamp: v.BornTimestamp, BornHost: born, StoreHost: e.host, ReconsumeTimes: v.ReconsumeTimes,
-		PreparedTransactionOffset: v.PreparedTransactionOffset,
-	}, false)
-	record.Stamp(e.out[at:], v.QueueOffset, v.PhysicalOffset, v.StoreTimestamp)
-}
-
-// readable turns the gzip of a gRPC producer into zlib: classic clients pass over a message that they cannot unpack.
-// A body that is broken, or above maxUnpacked, is delivered as it is stored.
-func readable(body []byte, sysFlag int32) ([]byte, int32) {
-	const codecFlags, maxUnpacked = 0x700, 16 << 20
-	if sysFlag&record.SysFlagCompressed == 0 || !bytes.HasPrefix(body, []byte{0x1f, 0x8b}) {
-		return body, sysFlag
-	}
-	sysFlag &^= codecFlags
-	if r, err := gzip.NewReader(bytes.NewReader(body)); err == nil {
-		var packed bytes.Buffer
-		w := zlib.NewWriter(&packed)
-		if n, err := io.Copy(w, io.LimitReader(r, maxUnpacked+1)); err == nil && n <= maxUnpacked && w.Close() == nil {
-			return packed.Bytes(), sysFlag
-		}
-	}
-	return body, sysFlag &^ record.SysFlagCompressed
-}
-
-// viewOf returns a message that the storage has decoded as a record.
-func viewOf(stored *client.StoredMessage) *record.View {
-	m := stored.GetMessage()
-	born, _ := netip.ParseAddrPort(stored.GetBornHost()) // a record need not have one
-	v := &record.View{
-		Topic: []byte(m.GetTopic()), QueueID: m.GetQueueId(), Flag: m.GetFlag(), SysFlag: m.GetSysFlag(),
-		Body: m.GetBody(), BornTimestamp: m.GetBornTimestamp(), BornHost: born,
-		QueueOffset: stored.GetQueueOffset(), PhysicalOffset: stored.GetOffset(),
-		StoreTimestamp: stored.GetStoreTimestamp(), ReconsumeTimes: stored.GetReconsumeTimes(),
-		PreparedTransactionOffset: stored.GetPreparedTransactionOffset(),
-	}
-	for _, name := range slices.Sorted(maps.Keys(m.GetProperties())) {
-		v.Properties = record.AppendProperty(v.Properties, name, m.GetProperties()[name])
-	}
-	return v
 }
