@@ -79,6 +79,7 @@ type CheckOptions struct {
 	CRC     bool // the body's checksum, and that of the entire record where it carries `__CRC32#`
 	Offset  bool // the record's own PHYSICALOFFSET must be its place
 	FileEnd bool // the window ends where the file ends: a blank record must fill it exactly
+	OnePass bool // with CRC: a right `__CRC32#` is enough, as it covers the body and its checksum
 }
 
 // Check judges the record that window begins with; at is the log offset of window[0]. window is the rest of the file, or
@@ -144,6 +145,9 @@ func (v *View) judge(rec []byte, at int64, o CheckOptions) *CorruptError {
 		return nil
 	}
 	sealed := endsInCRC(v.Properties)
+	if sealed && o.OnePass && recordCRC(rec) == storedCRC(rec) {
+		return nil
+	}
 	body, record := v.sums(rec, sealed)
 	switch {
 	case body != v.BodyCRC:
