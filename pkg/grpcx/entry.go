@@ -1,0 +1,94 @@
+package grpcx
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/status"
+)
+
+// Entry is a method of a server for trusted callers in its process, which pass Go values.
+type Entry struct {
+	server   *Server
+	to       destination
+	reporter reporter
+	large    bool // its replies wait for memory
+}
+
+// Entry returns the entry whose calls count as calls of the method with that full name.
+func (s *Server) Entry(method string) *Entry {
+	return &Entry{
+		server: s, to: destination{directAddr(s.opts.Direct), method}, reporter: reporter{log: s.opts.Log, slow: -1},
+		large: s.memory != nil && slices.Contains(s.opts.LargeReplies, method),
+	}
+}
+
+// Enter runs handle as a call of the server: it is measured, traced and bounded in memory, its failure is logged and
+// returned as over a connection, and Serve waits for it. The guard is not asked. The context of handle has only the
+// span of ctx, and ends with ctx or when the server begins to stop. Enter returns when ctx ends, even if handle hangs
+// in a disk.
+func Enter[R any](ctx context.Context, e *Entry, handle func(context.Context) (R, error)) (R, error) {
+	var none R
+	s := e.server
+	s.calls.begin(e.to.method) // before the check, so that Serve cannot miss the call
+	if s.draining.Err() != nil {
+		s.calls.end(e.to.method)
+		return none, ErrDraining
+	}
+	call, cancel := context.WithCancel(trace.ContextWithSpanContext(s.draining, trace.SpanContextFromContext(ctx)))
+	defer cancel()
+	var reply R
+	done := make(chan error, 1)
+	s.direct.spawn(func() {
+		defer s.calls.end(e.to.method)
+		done <- e.run(call, func(ctx context.Context) (err error) {
+			reply, err = handle(ctx)
+			return err
+		})
+	})
+	var err error
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		cancel()
+		select {
+		case err = <-done: // the caller may have to give back what the reply holds
+		default:
+			err = ctx.Err()
+		}
+	}
+	switch {
+	case err == nil:
+		return reply, nil
+	case ctx.Err() != nil:
+		err = status.FromContextError(ctx.Err()).Err()
+	}
+	return none, FromStatus(err)
+}
+
+// run returns the status of handle.
+func (e *Entry) run(ctx context.Context, handle func(context.Context) error) (err error) {
+	s, start := e.server, time.Now()
+	ctx, observed := s.direct.observer.begin(ctx, e.to)
+	defer func() {
+		if p := recover(); p != nil {
+			err = s.recovered(ctx, p)
+		}
+		if isCanceled(err) && errors.Is(context.Cause(ctx), ErrDraining) {
+			err = ErrDraining
+		}
+		e.reporter.ended(ctx, e.to.method, err, time.Since(start))
+		err = ToStatus(err)
+		observed.end(err)
+	}()
+	if e.large {
+		if err := acquire(ctx, s.memory.replies, s.memory.largest); err != nil {
+			return err
+		}
+		defer s.memory.replies.Release(s.memory.largest)
+	}
+	return handle(ctx)
+}
