@@ -71,6 +71,8 @@ type Options struct {
 	// OnError is called with failures that no call returns, such as a dead letter that has to wait; may be nil. The
 	// messages concerned are handed out again.
 	OnError func(error)
+	// InProcess returns the coordinator of the caller's process that has an address, or nil; may be nil.
+	InProcess func(addr string) InProcess
 }
 
 // Client receives from one broker, for any groups. All methods may be called concurrently.
@@ -122,6 +124,7 @@ func Dial(o Options) (*Client, error) {
 	if c.leaders, err = newLeaders(o.Config); err != nil {
 		return nil, err
 	}
+	c.leaders.inProcessAt = o.InProcess
 	c.life, c.stop = context.WithCancel(context.Background())
 	return c, nil
 }

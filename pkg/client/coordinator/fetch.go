@@ -233,7 +233,7 @@ func (f *fetch) get(ctx context.Context, r *run, from int64, count int32) (resp 
 	}
 	req := f.request(r, from, count)
 	err = f.c.atStorage(ctx, f.source(), func(m *master) (err error) {
-		if resp, err = f.c.get(ctx, m, req); err == nil && !f.shows(resp, from) {
+		if resp, err = f.c.get(ctx, m, req, nil); err == nil && !f.shows(resp, from) {
 			return errBehind.With("topic", req.GetTopic()).With("queue_id", r.GetQueueId()).With("queue_offset", from)
 		}
 		return err

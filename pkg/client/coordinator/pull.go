@@ -103,11 +103,16 @@ func (c *Client) AtStorageOf(ctx context.Context, by *Serving, read func(storage
 
 // Pull reads at a position that a coordinator has checked, from a slave where the master asks for that. It fails with
 // ErrOtherLog where the offset may mean other messages.
-func (c *Client) Pull(
-	ctx context.Context, by *Serving, req *storagev1.GetRequest,
+func (c *Client) Pull(ctx context.Context, by *Serving, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	return c.PullWith(ctx, by, req, func(string) InProcessRead { return nil })
+}
+
+// PullWith is Pull for a caller whose process may hold the storage. inProcess returns nil for any other address.
+func (c *Client) PullWith(
+	ctx context.Context, by *Serving, req *storagev1.GetRequest, inProcess func(addr string) InProcessRead,
 ) (resp *storagev1.GetResponse, err error) {
 	err = c.persist(ctx, sourceOf(by.GetEpoch(), by.StandIn), func(m *master) (err error) {
-		resp, err = c.get(ctx, m, req)
+		resp, err = c.get(ctx, m, req, inProcess(m.Addr))
 		return err
 	})
 	if id := resp.GetEpochId(); err == nil && id != 0 && by.GetEpochId() != 0 && id != by.GetEpochId() {

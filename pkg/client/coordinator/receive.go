@@ -105,25 +105,14 @@ func (c *Client) lease(
 	ctx context.Context, r *Request, waitEnd, effortEnd time.Time,
 ) (resp *configsyncv1.LeaseResponse, asked time.Time, err error) {
 	err = c.leaders.do(ctx, effortEnd, func(n *node) error {
-		ln, err := c.leaders.acquire(n)
-		if err != nil {
-			return err
-		}
-		defer c.leaders.release(ln)
-		return c.afterReplay(ctx, n, func() error {
+		return c.afterReplay(ctx, n, func() (err error) {
 			asked = time.Now()
-			stream, err := ln.Lease(ctx, &configsyncv1.LeaseRequest{
+			resp, err = c.leaders.lease(ctx, n, &configsyncv1.LeaseRequest{
 				Group: r.Group, Topic: r.Topic, QueueId: r.QueueID, ClientId: r.ClientID, AttemptId: r.AttemptID,
 				MaxMessages: r.MaxMessages, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
 				Wait: durationpb.New(max(0, time.Until(waitEnd))), Ordered: r.Ordered, MaxAttempts: r.MaxAttempts,
 				Start: r.Start, Filter: cmp.Or(r.Filter, r.Tags), Caller: c.journal.caller,
 			})
-			if err != nil {
-				return err
-			}
-			if resp, err = stream.Recv(); err == nil {
-				_, _ = stream.Recv() // the end of the stream; the lease holds however it ends
-			}
 			return err
 		})
 	})

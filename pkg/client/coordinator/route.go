@@ -26,6 +26,8 @@ type leaders struct {
 	*nodes.Set[*node, *config.NodeStatus]
 	dialer *grpcx.Dialer
 	search singleflight.Group
+	// inProcessAt is Options.InProcess.
+	inProcessAt func(addr string) InProcess
 
 	mu     sync.Mutex // guards the following, and the conns of all nodes
 	extra  []*grpc.ClientConn
@@ -35,6 +37,7 @@ type leaders struct {
 type node struct {
 	addr     string
 	admin    configsyncv1.ConfigAdminServiceClient
+	watch    *nodes.Watch // carries the calls of service and offsets
 	service  service
 	offsets  configsyncv1.OffsetServiceClient
 	conns    []*pollConn
@@ -61,9 +64,9 @@ func newLeaders(o config.Options) (*leaders, error) {
 		Report: nodes.ReportOf[*config.NodeStatus], Roster: o.Roster,
 		New: func(addr string, conn *grpc.ClientConn) *node {
 			n := &node{addr: addr, admin: configsyncv1.NewConfigAdminServiceClient(conn)}
-			watched := l.watched(n, conn)
-			n.service = configsyncv1.NewCoordinatorServiceClient(watched)
-			n.offsets = configsyncv1.NewOffsetServiceClient(watched)
+			n.watch = l.watched(n, conn)
+			n.service = settling{configsyncv1.NewCoordinatorServiceClient(n.watch), l, n}
+			n.offsets = configsyncv1.NewOffsetServiceClient(n.watch)
 			n.conns = []*pollConn{{service: n.service}}
 			return n
 		},
@@ -76,7 +79,7 @@ func newLeaders(o config.Options) (*leaders, error) {
 }
 
 // watched ends the calls to a node when another one leads: a node that hangs closes no connection.
-func (l *leaders) watched(n *node, conn *grpc.ClientConn) grpc.ClientConnInterface {
+func (l *leaders) watched(n *node, conn *grpc.ClientConn) *nodes.Watch {
 	return nodes.Watched(standInConn{l.Gate(n.addr, conn), &n.standsIn}, func() bool {
 		found, err := l.Find(context.Background())
 		return err == nil && found != n

@@ -76,12 +76,19 @@ func (c *Client) persist(ctx context.Context, s source, f func(*master) error) e
 	}
 }
 
-// get reads at a storage, or at the slave that this master has named for these messages.
-func (c *Client) get(ctx context.Context, m *master, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	if resp := c.detours.FromSlave(ctx, c.detours.Remembered(req), req); resp != nil {
+// get reads at a storage, or at the slave that this master has named for these messages. inProcess is nil unless the
+// storage runs in this process.
+func (c *Client) get(
+	ctx context.Context, m *master, req *storagev1.GetRequest, inProcess InProcessRead,
+) (resp *storagev1.GetResponse, err error) {
+	if resp = c.detours.FromSlave(ctx, c.detours.Remembered(req), req); resp != nil {
 		return resp, nil
 	}
-	resp, err := m.Msg.Get(ctx, req)
+	if inProcess != nil {
+		resp, err = nodes.InProcess(ctx, c.storages.Set, m.Addr, m.Watch(), inProcess)
+	} else {
+		resp, err = m.Msg.Get(ctx, req)
+	}
 	c.detours.Remember(req, resp)
 	return resp, err
 }

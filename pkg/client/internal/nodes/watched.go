@@ -9,7 +9,7 @@ import (
 
 // Watched returns a connection whose calls end as unreachable when replaced reports that another node has taken the
 // place of this one. replaced is asked about twice a second while the connection is in use.
-func Watched(conn grpc.ClientConnInterface, replaced func() bool) grpc.ClientConnInterface {
+func Watched(conn grpc.ClientConnInterface, replaced func() bool) *Watch {
 	return &watch{
 		conn: conn, calls: map[context.Context]context.CancelCauseFunc{},
 		check: func() (bool, time.Duration) { return replaced(), watchEvery },

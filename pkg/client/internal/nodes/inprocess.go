@@ -1,0 +1,22 @@
+package nodes
+
+import "context"
+
+// Watch is a connection whose calls end when its node is left behind.
+type Watch = watch
+
+// Watch returns the watch of the node's puts and reads.
+func (n *Node) Watch() *Watch { return n.watch }
+
+// InProcess makes a call to a node of this process, which needs no connection. The call passes the node's gate and
+// watch as any other does.
+func InProcess[N comparable, S, R any](
+	ctx context.Context, s *Set[N, S], addr string, w *Watch, call func(context.Context) (R, error),
+) (resp R, err error) {
+	ctx, leave := w.enter(ctx)
+	defer leave()
+	if err = s.kind.Roster.Admit(ctx, addr, s.asker(addr)); err == nil {
+		resp, err = call(ctx)
+	}
+	return resp, w.outcome(ctx, resp, err)
+}
