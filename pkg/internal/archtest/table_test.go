@@ -116,7 +116,7 @@ func table() map[string]string {
 		"services/storage/internal/rpc":                     "grpcx/authz rights own rocketmq rocketmq/record grpcx gen service/ballast watermark census vfs backoff identity services/internal/node",
 		"services/storage/internal/benchmark":               "own rocketmq/record grpcx gen service/ballast testkit/worker watermark vfs",
 		"services/configsync":                               "own grpcx service",
-		"services/configsync/app":                           "own pkg gen",
+		"services/configsync/app":                           "own pkg gen services/internal/node",
 		"services/configsync/internal/table":                "table/entry table/ptree rocketmq",
 		"services/configsync/internal/table/entry":          "rocketmq/fastjson packed rocketmq",
 		"pkg/packed": "",

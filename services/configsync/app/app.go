@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"fmt"
+	"net"
 	"path/filepath"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
@@ -29,6 +30,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
+	"github.com/tandemlog/tandem/services/internal/node"
 )
 
 // app is one config sync node: the parts in the order in which they are built and started.
@@ -89,7 +91,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "registry", Run: a.registry.Run},
 		{Name: "storage", Run: a.source.Run},
 		{Name: "role", Run: a.role.Run},
-		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, ln) }},
+		{Name: "grpc", Run: func(ctx context.Context) error { return a.serve(ctx, ln) }},
 		{Name: "accounts", Run: a.accounts.Follow},
 		{Name: "accounts leader", Run: a.accounts.Run},
 		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
@@ -229,13 +231,18 @@ func (a *app) providers() grpcx.Providers {
 	return grpcx.Providers{TracerProvider: a.env.TracerProvider, MeterProvider: a.env.MeterProvider}
 }
 
+// serve answers calls until ctx ends: over gRPC, and from the proxy of this process.
+func (a *app) serve(ctx context.Context, ln net.Listener) error {
+	defer node.OfferCoordinator(a.env.Direct(a.cfg.Advertise), a.groups.InProcess(a.server))()
+	return a.server.Serve(ctx, ln)
+}
+
 func (a *app) openServer() error {
 	var err error
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
 		Guard: a.rights,
 		TLS:   a.cfg.TLS.TLS(), Log: a.env.Logger, Providers: a.providers(), Ready: a.ready,
 		Direct: a.env.Direct(a.cfg.Advertise), MemoryLimit: a.env.MemoryLimit(),
-		Uncopied: []string{configsyncv1.CoordinatorService_Settle_FullMethodName},
 	})
 	if err != nil {
 		return err

@@ -416,7 +416,7 @@ func (a *app) openServer() error {
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
 	messages.EpochID = a.role.EpochID
 	storagev1.RegisterMessageServiceServer(a.server, messages)
-	a.inProcess = &rpc.InProcess{Service: messages}
+	a.inProcess = &rpc.InProcess{Service: messages, Reads: a.server.Entry(storagev1.MessageService_Get_FullMethodName)}
 	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})
 	repairer, err := a.newRepairer()
 	if err != nil {

@@ -41,7 +41,14 @@ type waiter struct {
 func (c *Coordinator) Lease(
 	req *configsyncv1.LeaseRequest, stream grpc.ServerStreamingServer[configsyncv1.LeaseResponse],
 ) error {
-	ctx, began := stream.Context(), time.Now()
+	return c.lease(stream.Context(), req, stream.Send)
+}
+
+// lease gives the messages back if send fails.
+func (c *Coordinator) lease(
+	ctx context.Context, req *configsyncv1.LeaseRequest, send func(*configsyncv1.LeaseResponse) error,
+) error {
+	began := time.Now()
 	if err := checkLease(req); err != nil {
 		return err
 	}
@@ -63,7 +70,7 @@ func (c *Coordinator) Lease(
 		err = w.wait(ctx, min(req.GetWait().AsDuration(), maxWait)-time.Since(began))
 	}
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
-		err = stream.Send(&configsyncv1.LeaseResponse{
+		err = send(&configsyncv1.LeaseResponse{
 			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].key,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
 			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn,

@@ -72,6 +72,7 @@ type conn struct {
 	held     int64      // bytes of the budget
 	running  int        // requests
 	leaving  leaving
+	before   []chunk // frames that leave before out
 	out      *[]byte // frames that the writer has not taken yet
 	unsent   int     // bytes of those, and of the ones that it has
 	writing  bool

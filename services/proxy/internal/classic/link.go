@@ -23,6 +23,7 @@ type link struct {
 	advertised string // host:port; empty: the address that the client has connected to
 	host       string
 	port       uint16 // 0: that of the connection
+	added      []byte // the properties that records get on their way to a client
 
 	serving atomic.Pointer[coordinator.Serving] // its last coordinator
 	commits *commits
@@ -49,6 +50,7 @@ func newLink(s *Server, b *route.Broker) *link {
 		Broker: b, s: s, used: newOnce(), reports: make(chan struct{}, 1), notes: make(chan *configsyncv1.ClientNote),
 	}
 	l.commits, l.ends.used, l.ends.queues = newCommits(l), newOnce(), map[queue]*end{}
+	l.added = addedProperties(s.o.ClusterName)
 	l.serving.Store(&coordinator.Serving{})
 	l.locate(s.o)
 	return l

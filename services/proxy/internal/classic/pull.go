@@ -1,7 +1,6 @@
 package classic
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -108,8 +106,7 @@ func (s *Server) pull(ctx context.Context, r *request) (answer, error) {
 
 // hold looks for messages until there are some, or the client's time is over.
 func (s *Server) hold(p *pull, cursor *cursor) (answer, error) {
-	until, over := time.Now().Add(p.hold), time.NewTimer(p.hold)
-	defer over.Stop()
+	until := time.Now().Add(p.hold)
 	for {
 		woken := p.conn.woken()
 		known, live, changed := p.link.ends.watch(p.queue)
@@ -139,7 +136,7 @@ func (s *Server) hold(p *pull, cursor *cursor) (answer, error) {
 		case <-changed:
 		case <-woken:
 		case <-again:
-		case <-over.C:
+		case <-time.After(time.Until(until)):
 			return p.answer(cursor, pullNotFound, nil), nil
 		case <-p.conn.closed:
 			return answer{}, errGone
@@ -207,7 +204,7 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 	case idle:
 		return pullNotFound, nil, nil
 	}
-	c, e, count, err := p.read(sub, by)
+	c, body, count, err := p.read(sub, by)
 	cursor.with(func(at *position) {
 		at.next = p.next
 		if errors.Is(err, coordinator.ErrOtherLog) {
@@ -218,8 +215,8 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 		return c, nil, err
 	}
 	s.core.Delivered.Add(int64(count))
-	p.r.who.Received(len(e.out))
-	return c, e.out, err
+	p.r.who.Received(len(body))
+	return c, body, err
 }
 
 // place returns the verdict on the position of a pull, and whose it is. For a client that must move it sets p.next.
@@ -265,7 +262,7 @@ func (p *pull) filter(st standing) *subscription {
 }
 
 // read gets messages from the storage, when the connection has room for them.
-func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, e *encoder, count int, _ error) {
+func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []byte, count int, _ error) {
 	selector, err := sub.selector()
 	if err != nil {
 		return systemError, nil, 0, err
@@ -277,49 +274,32 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, e *enco
 		return systemError, nil, 0, err
 	}
 	defer done()
-	resp, err := p.link.Coordinator.Pull(ctx, by, &storagev1.GetRequest{
-		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: p.bytes,
-		TagFilter: sub.tags, Raw: true, Group: countedGroup(p.group),
-	})
-	if err = cmp.Or(err, p.r.checkPulled(p.topic, resp)); err != nil {
-		return systemError, nil, 0, err
-	}
-	// The master may have more messages than its slave, at either end.
-	if by.StandIn != nil && (p.next < resp.GetMinQueueOffset() || p.next > resp.GetMaxQueueOffset()) {
-		return pullNotFound, nil, 0, nil
-	}
-	e = p.conn.encoder(p.link)
+	e := p.conn.encoder(p.link)
 	e.onlyIPv4 = p.r.Language == frame.CPP
-	size := 0
-	for _, raw := range resp.GetRecords() {
-		size += len(raw) + len(e.added) + 1
+	got, err := p.link.Consumer.Read(ctx, by, &storagev1.GetRequest{
+		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: p.bytes,
+		TagFilter: sub.tags, Group: countedGroup(p.group),
+	}, e.room())
+	if err == nil {
+		err = p.r.checkPulled(p.topic, got.GetResponse)
 	}
-	p.r.buffer = grown(p.r.buffer, size)
-	e.out = *p.r.buffer
-	err = eachRecord(resp, func(v *record.View) {
-		if matches(selector, v) {
-			e.add(v)
-			count++
-		}
-	})
 	if err != nil {
 		return systemError, nil, 0, err
 	}
-	return p.advance(resp, count), e, count, nil
-}
-
-func eachRecord(resp *storagev1.GetResponse, f func(*record.View)) error {
-	var v record.View
-	for _, raw := range resp.GetRecords() {
-		if err := record.Decode(raw, &v); err != nil {
-			return err
-		}
-		f(&v)
+	// The master may have more messages than its slave, at either end.
+	if by.StandIn != nil && (p.next < got.GetMinQueueOffset() || p.next > got.GetMaxQueueOffset()) {
+		return pullNotFound, nil, 0, nil
 	}
-	for _, m := range resp.GetMessages() { // from a storage of release 2
-		f(viewOf(m))
+	body, buffer, count, err := e.body(got, selector)
+	switch {
+	case err != nil:
+		return systemError, nil, 0, err
+	case count == 0: // a pull that goes on waiting holds no buffer
+		release(buffer)
+		return p.advance(got.GetResponse, 0), nil, 0, nil
 	}
-	return nil
+	p.r.buffer = buffer
+	return p.advance(got.GetResponse, count), body, count, nil
 }
 
 // advance takes the offsets of a read, and returns the code for it.

@@ -9,8 +9,11 @@ import (
 	"net/netip"
 	"slices"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 )
 
 // encoder writes records for clients. They name the proxy as their store host, and have the properties that a broker
@@ -24,11 +27,71 @@ type encoder struct {
 	onlyIPv4 bool
 }
 
-func (c *conn) encoder(l *link) *encoder {
-	added := record.AppendProperty(nil, propCluster, c.s.o.ClusterName)
-	return &encoder{host: c.storeHost(l), added: record.AppendProperty(added, propRegion, region)}
+func addedProperties(cluster string) []byte {
+	return record.AppendProperty(record.AppendProperty(nil, propCluster, cluster), propRegion, region)
 }
 
+func (c *conn) encoder(l *link) *encoder { return &encoder{host: c.storeHost(l), added: l.added} }
+
+// room is what body needs in the buffer of a read.
+func (e *encoder) room() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
+
+// body returns the records of a read that pass a selector, and their number. Records are patched where they lie, or
+// copied once if they have come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
+func (e *encoder) body(got node.Records, selector *filter.Selector) (body []byte, buffer *[]byte, count int, _ error) {
+	size := 0
+	for _, raw := range got.GetRecords() {
+		size += len(raw) + len(e.added) + 1
+	}
+	buffer, inPlace := got.Buffer, got.Buffer != nil
+	if !inPlace {
+		buffer = grown(nil, headerRoom+size)
+	}
+	e.out = (*buffer)[:headerRoom]
+	first := &e.out[0]
+	err := eachRecord(got.GetResponse, func(raw []byte, v *record.View) {
+		if !matches(selector, v) {
+			return
+		}
+		count++
+		if raw != nil && e.patches(v) {
+			e.out = record.AppendPatched(e.out, raw, v, e.host, e.added)
+			return
+		}
+		if inPlace { // an encoded record may be longer, and would overwrite the next one
+			e.out, inPlace = slices.Grow(slices.Clip(e.out), size), false
+		}
+		e.add(v)
+	})
+	if first != &e.out[0] {
+		release(buffer)
+		buffer = nil
+	}
+	return e.out[headerRoom:], buffer, count, err
+}
+
+// eachRecord calls f with the records of a read. raw is nil for a message from a storage of release 2.
+func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View)) error {
+	var v record.View
+	for _, raw := range resp.GetRecords() {
+		if err := record.Decode(raw, &v); err != nil {
+			return err
+		}
+		f(raw, &v)
+	}
+	for _, m := range resp.GetMessages() {
+		f(nil, viewOf(m))
+	}
+	return nil
+}
+
+// patches reports whether a patch gives what add would.
+func (e *encoder) patches(v *record.View) bool {
+	return record.Patchable(v, e.host, len(e.added)) && !isGzip(v.Body, v.SysFlag) &&
+		(!e.onlyIPv4 || v.BornHost.Addr().Is4())
+}
+
+// add encodes a record anew.
 func (e *encoder) add(v *record.View) {
 	e.props = e.props[:0]
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
@@ -55,11 +118,15 @@ func (e *encoder) add(v *record.View) {
 	record.Stamp(e.out[at:], v.QueueOffset, v.PhysicalOffset, v.StoreTimestamp)
 }
 
+func isGzip(body []byte, sysFlag int32) bool {
+	return sysFlag&record.SysFlagCompressed != 0 && bytes.HasPrefix(body, []byte{0x1f, 0x8b})
+}
+
 // readable turns the gzip of a gRPC producer into zlib: classic clients pass over a message that they cannot unpack.
 // A body that is broken, or above maxUnpacked, is delivered as it is stored.
 func readable(body []byte, sysFlag int32) ([]byte, int32) {
 	const codecFlags, maxUnpacked = 0x700, 16 << 20
-	if sysFlag&record.SysFlagCompressed == 0 || !bytes.HasPrefix(body, []byte{0x1f, 0x8b}) {
+	if !isGzip(body, sysFlag) {
 		return body, sysFlag
 	}
 	sysFlag &^= codecFlags

@@ -226,7 +226,7 @@ func (r *request) checkPulled(topic string, resp *storagev1.GetResponse) (denial
 	if !dropped && anyOf == rights.Sub && !rights.IsCopy(topic) || r.who.Unrestricted() {
 		return nil
 	}
-	err := eachRecord(resp, func(v *record.View) {
+	err := eachRecord(resp, func(_ []byte, v *record.View) {
 		property := func(name string) string {
 			value, _ := v.Property(name)
 			return string(value)

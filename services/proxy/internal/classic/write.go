@@ -2,6 +2,7 @@ package classic
 
 import (
 	"runtime"
+	"slices"
 
 	"google.golang.org/grpc/mem"
 
@@ -9,8 +10,19 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-// headerRoom is enough for the header of a usual answer, bytes.
-const headerRoom = 384
+// Sizes, bytes.
+const (
+	// headerRoom is enough for the header of a usual answer, and of any answer with records.
+	headerRoom = 384
+	// largeBody is the size from which a write of its own costs less than a copy.
+	largeBody = 16 << 10
+)
+
+// chunk is frames, and the pooled buffer in which they lie.
+type chunk struct {
+	frames []byte
+	buffer *[]byte
+}
 
 // grown returns a buffer with the bytes of b, which may be nil, and room for n more. Buffers come from gRPC's pool:
 // allocating them would be most of what a pull costs.
@@ -40,12 +52,35 @@ func (c *conn) answer(r *request, a answer) (mustWrite bool) {
 	if r.OneWay() || a.code == silence {
 		return false
 	}
+	if r.buffer != nil && len(a.body) >= max(largeBody, cap(*r.buffer)/4) { // the budget counts only the body
+		return c.answerInPlace(r, a)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.queue(&frame.Command{
 		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse,
 		Remark: a.remark, Fields: a.fields,
 	}, a.body)
+}
+
+// answerInPlace is answer for a body that lies behind headerRoom in the request's buffer. The writer takes the buffer
+// over.
+func (c *conn) answerInPlace(r *request, a answer) (mustWrite bool) {
+	all := (*r.buffer)[:headerRoom+len(a.body)]
+	header := frame.Append(all[:0:headerRoom], &frame.Command{
+		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse, Fields: a.fields,
+		Language: frame.Java, Version: remoting.Version,
+	}, len(a.body))
+	frames := all[headerRoom-len(header):]
+	copy(frames, header)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if isClosed(c.closed) || c.leaving.mute {
+		return false
+	}
+	c.closeChunk()
+	c.before, r.buffer = append(c.before, chunk{frames, r.buffer}), nil
+	return c.queued(len(frames))
 }
 
 // push sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is wanted.
@@ -78,10 +113,34 @@ func (c *conn) queue(header *frame.Command, body []byte) (mustWrite bool) {
 	c.out = grown(c.out, headerRoom+len(body))
 	before := len(*c.out)
 	*c.out = append(frame.Append(*c.out, header, len(body)), body...)
-	c.unsent += len(*c.out) - before
-	c.count(len(*c.out) - before)
+	return c.queued(len(*c.out) - before)
+}
+
+// queued counts the bytes of a frame. It needs the lock, and reports whether the caller must see that write runs.
+func (c *conn) queued(n int) (mustWrite bool) {
+	c.unsent += n
+	c.count(n)
 	mustWrite, c.writing = !c.writing, true
 	return mustWrite
+}
+
+// closeChunk lets no further frame join the ones in out. It needs the lock.
+func (c *conn) closeChunk() {
+	if c.out != nil {
+		c.before, c.out = append(c.before, chunk{*c.out, c.out}), nil
+	}
+}
+
+// nextChunk takes the oldest frames that are queued, if any. It needs the lock.
+func (c *conn) nextChunk() (next chunk) {
+	if len(c.before) == 0 {
+		c.closeChunk()
+	}
+	if len(c.before) > 0 {
+		next = c.before[0]
+		c.before = slices.Delete(c.before, 0, 1)
+	}
+	return next
 }
 
 // gather lets requests that are ready to run queue their answers first. One report of a slave confirms many sends, and
@@ -97,15 +156,15 @@ func (c *conn) gather() {
 
 // write sends what is queued, until there is no more.
 func (c *conn) write() {
-	var taken *[]byte
+	var taken chunk
 	for out, n := []byte(nil), 0; ; out = out[n:] {
 		c.mu.Lock()
 		c.count(-n)
-		if c.unsent -= n; len(out) == 0 {
-			release(taken)
-			if taken, c.out = c.out, nil; taken != nil {
-				out = *taken
-			}
+		c.unsent -= n
+		if len(out) == 0 {
+			release(taken.buffer)
+			taken = c.nextChunk()
+			out = taken.frames
 		}
 		c.writing = len(out) > 0
 		c.progress.fire()

@@ -135,7 +135,7 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	if request.Wait = wait; group.GetConsumeMessageOrderly() && r.terms.MaxOrdered > 0 {
 		request.MaxMessages = r.terms.MaxOrdered
 	}
-	batch, err := b.Coordinator.Receive(ctx, request)
+	batch, err := b.Consumer.Lease(ctx, request)
 	switch {
 	case err == nil && len(batch.Messages) == 0:
 		return Batch{}, ErrNoMessage

@@ -155,9 +155,21 @@ func outgoing(topic *v2.Resource, stored *client.StoredMessage) *v2.Message {
 	if origin := props[propDeadTopic]; origin != "" {
 		sys.DeadLetterQueue = &v2.DeadLetterQueue{Topic: origin, MessageId: props[propDeadID]}
 	}
-	user := maps.Clone(props)
-	maps.DeleteFunc(user, func(name, _ string) bool { return reserved(name) || internal(name) })
-	return &v2.Message{Topic: topic, UserProperties: user, SystemProperties: sys, Body: body}
+	return &v2.Message{Topic: topic, UserProperties: userProperties(props), SystemProperties: sys, Body: body}
+}
+
+// userProperties returns nil for a message without any, as most are.
+func userProperties(all map[string]string) (user map[string]string) {
+	for name, value := range all {
+		if reserved(name) || internal(name) {
+			continue
+		}
+		if user == nil {
+			user = map[string]string{}
+		}
+		user[name] = value
+	}
+	return user
 }
 
 func optional(s string) *string {

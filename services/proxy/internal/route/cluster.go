@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/internal/node"
 )
 
 // avoidFor is how long a broker group that has failed a send gets none that another group can take.
@@ -52,7 +53,9 @@ type Broker struct {
 	Name string
 	// Producer waits for a master, and stores a message at most once.
 	Producer *client.Producer
-	// Coordinator receives and acknowledges for consumer groups.
+	// Consumer reads, leases and settles messages.
+	Consumer node.Consumer
+	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
 
 	storage   *client.Client
@@ -147,6 +150,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,
 			Credentials: c.o.Credentials,
 		},
+		InProcess: node.CoordinatorAt,
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
 				c.o.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))
@@ -167,6 +171,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	}
 	return &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
+		Consumer:  node.NewConsumer(groups),
 		Producer:  storage.Producer(client.ProducerOptions{}),
 		resending: storage.Producer(client.ProducerOptions{Resend: true}),
 		failFast:  storage.Producer(client.ProducerOptions{RetryFor: -1}),

@@ -29,7 +29,7 @@ func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*
 	}
 	resp, used := &storagev1.GetManyResponse{}, 0
 	for _, read := range req.GetReads() {
-		result, size, err := s.get(ctx, who, rights.Sub, read, used, room-used)
+		result, size, err := s.get(ctx, who, rights.Sub, read, used, room-used, store.Layout{})
 		if err == nil {
 			resp.Results = append(resp.Results, result)
 		} else if len(resp.GetResults()) == 0 {
@@ -47,6 +47,7 @@ func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*
 // room is what the caller's quota leaves.
 func (s *Message) get(
 	ctx context.Context, who *authz.Caller, anyOf rights.Action, req *storagev1.GetRequest, used, room int,
+	into store.Layout,
 ) (*storagev1.GetResponse, int, error) {
 	g, err := s.getOf(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), req.GetTagFilter(),
 		req.GetMaxMessages(), req.GetMaxBytes())
@@ -56,6 +57,7 @@ func (s *Message) get(
 	if g.Group = req.GetGroup(); len(g.Group) > rocketmq.MaxGroup {
 		return nil, 0, errdefs.Invalid("group", "has %d bytes, more than %d", len(g.Group), rocketmq.MaxGroup)
 	}
+	g.Layout = into
 	g.HardBytes -= used
 	g.MaxBytes = min(g.MaxBytes, g.HardBytes, room)
 	r, err := s.store.Get(ctx, g)

@@ -150,7 +150,7 @@ func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev
 	if err != nil {
 		return nil, err
 	}
-	resp, _, err := s.get(ctx, who, anyOf, req, 0, room)
+	resp, _, err := s.get(ctx, who, anyOf, req, 0, room, store.Layout{})
 	return resp, err
 }
 

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -35,6 +36,17 @@ type Get struct {
 	HardBytes int
 	Filter    record.TagFilter
 	Group     string // for which the messages are counted; empty: none
+	Layout
+}
+
+// Layout says where the records of a Get are put. They share one buffer.
+type Layout struct {
+	// Buffer returns a buffer of so many bytes; nil: it is allocated.
+	Buffer func(size int) []byte
+	// Added leaves room behind each record, so that record.AppendPatched can add so many bytes to it where it lies.
+	Added int
+	// Records is memory for GetResult.Records, which would be most of what a read allocates; may be nil.
+	Records []Record
 }
 
 // GetResult is what a read found. Each record is a copy that belongs to the caller.
@@ -126,52 +138,76 @@ func (s *Store) mayLag(g *Get, queued int64) bool {
 	return g.QueueOffset >= 0 && g.QueueOffset <= max(queued, r.inherited[queueKey{g.Topic, g.QueueID}])
 }
 
+// pick is a unit whose record a read takes, unless it has another tag of the same hash.
+type pick struct {
+	queue.Unit
+	queueOffset int64
+}
+
 // collect fills r.Records and moves r.Next.
 func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResult) error {
-	var units [64]queue.Unit
-	used := 0
-	if g.Filter.All() && r.Next < r.Max { // a Record is large, and growing the list would copy each several times
-		r.Records = make([]Record, 0, min(r.Max-r.Next, int64(g.MaxMessages), 128))
+	picks, size, err := choose(ctx, q, g, r, make([]pick, 0, 64))
+	if err != nil || len(picks) == 0 {
+		return err
 	}
-	for scanned := 0; scanned < maxScan && r.Next < r.Max && ctx.Err() == nil; {
-		want := min(int64(len(units)), r.Max-r.Next)
-		n, err := q.Read(r.Next, units[:want])
-		if err != nil {
-			return err
+	free := g.buffer(size, len(picks))
+	r.Records = slices.Grow(g.Records[:0], len(picks))
+	for _, p := range picks {
+		r.Records = append(r.Records, Record{Offset: p.Offset, Bytes: free[:p.Size:p.Size]})
+		rec := &r.Records[len(r.Records)-1]
+		if err := s.fill(rec); err != nil {
+			r.Next = p.queueOffset
+			return fmtQueue(err, q, r.Next)
 		}
-		if n == 0 {
-			break
+		if !passes(g.Filter, &rec.View) {
+			r.Records = r.Records[:len(r.Records)-1]
+			continue
 		}
-		for _, u := range units[:n] {
-			scanned++
-			if u.Blank() || !g.Filter.MatchCode(u.TagsCode) {
-				r.Next++
-				continue
-			}
-			size := int(u.Size)
-			if len(r.Records) > 0 && (used+size > g.MaxBytes || len(r.Records) == g.MaxMessages) {
-				return nil
-			}
-			if size > g.HardBytes {
-				return ErrTooLargeForReply.With("queue_offset", r.Next).With("size", size).With("limit", g.HardBytes)
-			}
-			rec, err := s.record(u.Offset, size)
-			if err != nil {
-				return fmtQueue(err, q, r.Next)
-			}
-			r.Next++
-			if !passes(g.Filter, &rec.View) {
-				continue // another tag of the same hash
-			}
-			if record.IsLight(g.Topic) { // consumers go on, and commit, by the place that a message states
-				rec.View.Topic, rec.View.QueueID, rec.View.QueueOffset = []byte(g.Topic), g.QueueID, r.Next-1
-			}
-			used += size
-			r.Records = append(r.Records, rec)
+		free = free[g.taken(rec):]
+		if record.IsLight(g.Topic) { // consumers go on, and commit, by the place that a message states
+			rec.View.Topic, rec.View.QueueID, rec.View.QueueOffset = []byte(g.Topic), g.QueueID, p.queueOffset
 		}
 	}
 	return ctx.Err()
 }
+
+// choose appends the units that a read takes to picks, returns the size of their records, and moves r.Next.
+func choose(ctx context.Context, q *queue.Queue, g *Get, r *GetResult, picks []pick) (_ []pick, used int, _ error) {
+	var units [64]queue.Unit
+	for scanned := 0; scanned < maxScan && r.Next < r.Max && ctx.Err() == nil; {
+		n, err := q.Read(r.Next, units[:min(int64(len(units)), r.Max-r.Next)])
+		if err != nil || n == 0 {
+			return picks, used, err
+		}
+		scanned += n
+		for _, u := range units[:n] {
+			switch size := int(u.Size); {
+			case u.Blank() || !g.Filter.MatchCode(u.TagsCode):
+			case len(picks) > 0 && (used+size > g.MaxBytes || len(picks) == g.MaxMessages):
+				return picks, used, nil
+			case size > g.HardBytes:
+				tooLarge := ErrTooLargeForReply.With("queue_offset", r.Next).With("size", size)
+				return nil, 0, tooLarge.With("limit", g.HardBytes)
+			default:
+				picks, used = append(picks, pick{u, r.Next}), used+size
+			}
+			r.Next++
+		}
+	}
+	return picks, used, ctx.Err()
+}
+
+// buffer returns room for n records that have size bytes together.
+func (l Layout) buffer(size, n int) []byte {
+	size += n * (l.Added + 1) // the last property may lack its separator
+	if l.Buffer == nil {
+		return make([]byte, size)
+	}
+	return l.Buffer(size)
+}
+
+// taken returns how much of the buffer a record takes.
+func (l Layout) taken(r *Record) int { return max(len(r.Bytes), record.PatchedSize(&r.View, l.Added)) }
 
 func passes(f record.TagFilter, v *record.View) bool {
 	if f.All() {
@@ -190,22 +226,29 @@ func fmtQueue(err error, q *queue.Queue, at int64) error {
 
 // record copies the record of size bytes at offset and decodes it.
 func (s *Store) record(offset int64, size int) (Record, error) {
-	r := Record{Offset: offset, Bytes: make([]byte, 0, size)}
+	r := Record{Offset: offset, Bytes: make([]byte, size)}
+	err := s.fill(&r)
+	return r, err
+}
+
+// fill copies the record at r.Offset into r.Bytes, and checks and decodes the copy: the log may change under a reader.
+func (s *Store) fill(r *Record) error {
+	offset, size := r.Offset, len(r.Bytes)
 	b, release, err := s.log.View(offset, size)
 	if err != nil {
-		return r, err
+		return err
 	}
-	r.Bytes = append(r.Bytes, b...)
+	n := copy(r.Bytes, b)
 	release()
 	if err := s.log.Unreadable(offset, size); err != nil {
-		return r, rotten(offset, err)
+		return rotten(offset, err)
 	}
-	if _, kind, err := record.Check(r.Bytes, offset, record.CheckOptions{CRC: true, Offset: true}); err != nil {
-		return r, err
-	} else if kind != record.Record || len(r.Bytes) < size {
-		return r, ErrNoRecord.With("offset", offset)
+	checks := record.CheckOptions{CRC: true, Offset: true, OnePass: true}
+	_, kind, err := record.CheckView(r.Bytes[:n], offset, checks, &r.View)
+	if err == nil && (kind != record.Record || n < size) {
+		return ErrNoRecord.With("offset", offset)
 	}
-	return r, record.Decode(r.Bytes, &r.View)
+	return err
 }
 
 // bounds are the first and the next queue offset of what lies completely below readable. Right after a restart a queue may

@@ -1,0 +1,207 @@
+package app
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	groupnode "github.com/tandemlog/tandem/services/internal/node"
+)
+
+// consuming is a node.Consumer with the services behind it.
+type consuming struct {
+	*readRig
+	groupnode.Consumer
+	inProcess bool
+}
+
+// withBothConsumers runs a test over gRPC and in the process.
+func withBothConsumers(t *testing.T, test func(*testing.T, consuming)) {
+	t.Parallel()
+	for name, inProcess := range map[string]bool{"over gRPC": false, "in the process": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := startReadRig(t, inProcess)
+			if offered := groupnode.CoordinatorAt(r.cfg.ConfigSync.Advertise) != nil; offered != inProcess {
+				t.Fatalf("the coordinator is offered: %v", offered)
+			}
+			c, err := coordinator.Dial(coordinator.Options{
+				Storage:   client.Options{Addresses: []string{r.cfg.Storage.Advertise}},
+				Config:    config.Options{Addresses: []string{r.cfg.ConfigSync.Advertise}},
+				InProcess: groupnode.CoordinatorAt,
+			})
+			r.must(err)
+			t.Cleanup(func() { _ = c.Close() })
+			test(t, consuming{r, groupnode.NewConsumer(c), inProcess})
+		})
+	}
+}
+
+func (c consuming) read(req *storagev1.GetRequest) (groupnode.Records, error) {
+	req.Topic = cmp.Or(req.GetTopic(), "orders")
+	return c.Read(c.bounded(), &coordinator.Serving{}, req, groupnode.Room{Front: 100, Added: 50})
+}
+
+func TestConsumerReadsRecords(t *testing.T) {
+	withBothConsumers(t, func(t *testing.T, c consuming) {
+		c.store(6)
+		for _, tc := range []struct {
+			req  *storagev1.GetRequest
+			want string
+		}{
+			{&storagev1.GetRequest{}, "FOUND [0 1 2 3 4 5] 6"},
+			{&storagev1.GetRequest{QueueOffset: 1, MaxMessages: 2}, "FOUND [1 2] 3"},
+			{&storagev1.GetRequest{MaxBytes: 1}, "FOUND [0] 1"},
+			{&storagev1.GetRequest{TagFilter: "BB"}, "FOUND [1 3 5] 6"},
+			{&storagev1.GetRequest{TagFilter: "BB", MaxMessages: 1}, "NO_MATCHED_MESSAGE [] 1"},
+			{&storagev1.GetRequest{TagFilter: "other"}, "NO_MATCHED_MESSAGE [] 6"},
+			{&storagev1.GetRequest{QueueOffset: 6}, "NO_NEW_MESSAGE [] 6"},
+			{&storagev1.GetRequest{QueueOffset: 9}, "OFFSET_OVERFLOW [] 6"},
+		} {
+			got, err := c.read(tc.req)
+			c.must(err)
+			var offsets []int64
+			at := 100
+			for _, rec := range got.GetRecords() {
+				var v record.View
+				_, _, err := record.CheckView(rec, 0, record.CheckOptions{CRC: true}, &v)
+				if c.must(err); !bytes.Equal(v.Body, orderOf(v.QueueOffset).GetBody()) {
+					t.Errorf("%v: the body at %d is %.20q", tc.req, v.QueueOffset, v.Body)
+				}
+				if c.inProcess && &(*got.Buffer)[at] != &rec[0] {
+					t.Errorf("%v: the record %d is not at byte %d of the buffer", tc.req, v.QueueOffset, at)
+				}
+				offsets, at = append(offsets, v.QueueOffset), at+record.PatchedSize(&v, 50)
+			}
+			status := strings.TrimPrefix(got.GetStatus().String(), "GET_STATUS_")
+			if is := fmt.Sprint(status, " ", offsets, got.GetNextQueueOffset()); is != tc.want {
+				t.Errorf("%v: %s, want %s", tc.req, is, tc.want)
+			}
+		}
+	})
+}
+
+func TestConsumerRefusesReads(t *testing.T) {
+	withBothConsumers(t, func(t *testing.T, c consuming) {
+		c.store(1)
+		_, err := c.read(&storagev1.GetRequest{MaxMessages: -1})
+		if e := errdefs.As(err); e == nil || e.Class != errdefs.InvalidArgument || e.Field != "max_messages" {
+			t.Errorf("a negative count: %v", err)
+		}
+		got, err := c.read(&storagev1.GetRequest{})
+		c.must(err)
+		other := &coordinator.Serving{EpochId: got.GetEpochId() ^ 1}
+		_, err = c.Read(c.bounded(), other, &storagev1.GetRequest{Topic: "orders"}, groupnode.Room{})
+		if !errors.Is(err, coordinator.ErrOtherLog) {
+			t.Errorf("a position in another log: %v", err)
+		}
+	})
+}
+
+func TestConsumerGetsNoDamagedRecord(t *testing.T) {
+	withBothConsumers(t, func(t *testing.T, c consuming) {
+		stored := c.store(3)
+		f, err := os.OpenFile(filepath.Join(c.cfg.StorePathRootDir, "commitlog", fmt.Sprintf("%020d", 0)), os.O_RDWR, 0)
+		c.must(err)
+		const inFlag, inBody = 16, 500
+		for i, at := range []int64{inBody, inFlag} {
+			_, err = f.WriteAt([]byte("!"), stored[i].GetOffset()+at)
+			c.must(err)
+			got, err := c.read(&storagev1.GetRequest{QueueOffset: int64(i)})
+			if !errors.Is(err, record.ErrCorrupt) || len(got.GetRecords()) > 0 {
+				t.Errorf("damage at byte %d: %d records, %v", at, len(got.GetRecords()), err)
+			}
+		}
+		c.must(f.Close())
+		if logged := c.log.String(); !strings.Contains(logged, "MessageService/Get code=DataLoss") {
+			t.Errorf("the damage is not logged:\n%s", c.log.Tail())
+		}
+		if got, err := c.read(&storagev1.GetRequest{QueueOffset: 2}); err != nil || len(got.GetRecords()) != 1 {
+			t.Errorf("behind the damage: %d records, %v", len(got.GetRecords()), err)
+		}
+	})
+}
+
+// lease waits for n messages of a topic, and returns their handles and what they are.
+func (c consuming) lease(group, topic string, n int) (handles, what []string) {
+	for len(handles) < n {
+		b, err := c.Lease(c.bounded(), coordinator.Request{
+			Group: group, Topic: topic, Start: coordinator.StartEarliest, Wait: testkit.Patience,
+		})
+		if c.must(err); len(b.Messages) == 0 {
+			c.Fatalf("%s has only %v", topic, what)
+		}
+		b.Confirm(c.bounded(), len(b.Messages))
+		for _, d := range b.Messages {
+			body := d.GetMessage().GetBody()
+			handles, what = append(handles, d.Handle), append(what, fmt.Sprintf("%s/%d", body[len(body)-1:], d.Attempt))
+		}
+	}
+	return handles, what
+}
+
+func TestConsumerLeasesAndSettles(t *testing.T) {
+	withBothConsumers(t, func(t *testing.T, c consuming) {
+		c.store(3)
+		handles, what := c.lease("g", "orders", 3)
+		if !slices.Equal(what, []string{"0/1", "1/1", "2/1"}) {
+			t.Fatalf("leased %v", what)
+		}
+		s := groupnode.Settlement{Group: "g", Topic: "orders", Outcome: groupnode.Acknowledge}
+		errs := c.Settle(c.bounded(), s, handles[0], "forged")
+		if errs[0] != nil || !errors.Is(errs[1], coordinator.ErrInvalidHandle) {
+			t.Errorf("acknowledged: %v", errs)
+		}
+		s.Outcome = groupnode.DeadLetter
+		c.must(c.Settle(c.bounded(), s, handles[1])[0])
+		s.Outcome, s.Invisible = groupnode.Postpone, time.Millisecond
+		c.must(c.Settle(c.bounded(), s, handles[2])[0])
+		if _, what = c.lease("g", "orders", 1); !slices.Equal(what, []string{"2/2"}) {
+			t.Errorf("leased again: %v", what)
+		}
+		var dead groupnode.Records
+		eventually(t, "the dead letter", func() bool {
+			var err error
+			dead, err = c.read(&storagev1.GetRequest{Topic: "%DLQ%g"})
+			c.must(err)
+			return len(dead.GetRecords()) > 0
+		})
+		if len(dead.GetRecords()) != 1 || !bytes.Contains(dead.GetRecords()[0], orderOf(1).GetBody()) {
+			t.Errorf("the dead letters are %.200q", dead.GetRecords())
+		}
+	})
+}
+
+func TestConsumerWaitsForALease(t *testing.T) {
+	withBothConsumers(t, func(t *testing.T, c consuming) {
+		req := coordinator.Request{Group: "g", Topic: "orders", Start: coordinator.StartEarliest, Wait: time.Millisecond}
+		if b, err := c.Lease(c.bounded(), req); err != nil || len(b.Messages) > 0 {
+			t.Fatalf("an empty topic: %v, %v", b, err)
+		}
+		req.Wait = testkit.Patience
+		ctx, cancel := context.WithCancel(c.bounded())
+		defer time.AfterFunc(20*time.Millisecond, cancel).Stop()
+		if _, err := c.Lease(ctx, req); !errors.Is(err, context.Canceled) {
+			t.Errorf("a lease that is given up: %v", err)
+		}
+		req.Topic = "unknown"
+		if _, err := c.Lease(c.bounded(), req); !errors.Is(err, coordinator.ErrTopicNotFound) {
+			t.Errorf("an unknown topic: %v", err)
+		}
+	})
+}

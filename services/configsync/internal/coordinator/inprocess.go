@@ -1,0 +1,40 @@
+package coordinator
+
+import (
+	"context"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+// InProcess is the coordinator as the proxy of the same process calls it. The proxy is a node, which has all rights.
+type InProcess struct {
+	coordinator     *Coordinator
+	leases, settles *grpcx.Entry
+}
+
+// InProcess returns the calls that count as calls of the server.
+func (c *Coordinator) InProcess(s *grpcx.Server) *InProcess {
+	return &InProcess{
+		coordinator: c, leases: s.Entry(configsyncv1.CoordinatorService_Lease_FullMethodName),
+		settles: s.Entry(configsyncv1.CoordinatorService_Settle_FullMethodName),
+	}
+}
+
+// Lease is Coordinator.Lease without a stream.
+func (p *InProcess) Lease(ctx context.Context, req *configsyncv1.LeaseRequest) (*configsyncv1.LeaseResponse, error) {
+	return grpcx.Enter(ctx, p.leases, func(ctx context.Context) (resp *configsyncv1.LeaseResponse, err error) {
+		err = p.coordinator.lease(ctx, req, func(leased *configsyncv1.LeaseResponse) error {
+			resp = leased
+			return nil
+		})
+		return resp, err
+	})
+}
+
+// Settle is Coordinator.Settle.
+func (p *InProcess) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
+	return grpcx.Enter(ctx, p.settles, func(ctx context.Context) (*configsyncv1.SettleResponse, error) {
+		return p.coordinator.Settle(ctx, req)
+	})
+}

@@ -1,0 +1,70 @@
+package node
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+)
+
+// Consumer reads, leases and settles the messages of one broker group. Each call goes to the node that serves just
+// then: as a Go call if that node runs in this process, else over gRPC. All methods may be called concurrently.
+type Consumer interface {
+	// Read returns records from a position that a coordinator has checked. It fails with coordinator.ErrOtherLog where
+	// the position may mean other messages.
+	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
+	// Lease returns the next messages for a member of a group, or an empty batch when the wait is over.
+	Lease(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
+	// Settle says what becomes of leased messages, and returns an error or nil for each handle.
+	Settle(ctx context.Context, s Settlement, handles ...string) []error
+}
+
+// NewConsumer returns the Consumer of a client, whose Options.InProcess should be CoordinatorAt.
+func NewConsumer(c *coordinator.Client) Consumer { return consumer{c} }
+
+// consumer leaves the search for nodes, the detours and the retries to its client.
+type consumer struct{ client *coordinator.Client }
+
+// Room is what a reader wants left free in the buffer of its records, bytes.
+type Room struct {
+	// Front lies before the first record.
+	Front int
+	// Added lets record.AppendPatched add so many bytes of properties to each record where it lies.
+	Added int
+}
+
+// Records is the result of a read. Its records are checked copies. A storage of release 2 sends messages instead.
+type Records struct {
+	*storagev1.GetResponse
+	// Buffer has all records, with their Room. The caller may return it to gRPC's pool. It is nil if the records have
+	// come over gRPC.
+	Buffer *[]byte
+}
+
+// StorageReader is the part of a Storage that serves Read.
+type StorageReader interface {
+	Read(ctx context.Context, req *storagev1.GetRequest, room Room) (Records, error)
+}
+
+// Read implements Consumer.
+func (c consumer) Read(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
+) (Records, error) {
+	req.Raw = true
+	var buffer *[]byte
+	resp, err := c.client.PullWith(ctx, by, req, func(addr string) coordinator.InProcessRead {
+		storage, here := storageAt(addr).(StorageReader)
+		if !here {
+			return nil
+		}
+		return func(ctx context.Context) (*storagev1.GetResponse, error) {
+			got, err := storage.Read(ctx, req, room)
+			buffer = got.Buffer
+			return got.GetResponse, err
+		}
+	})
+	if err != nil {
+		return Records{}, err
+	}
+	return Records{resp, buffer}, nil
+}

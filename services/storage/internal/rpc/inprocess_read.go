@@ -1,0 +1,36 @@
+package rpc
+
+import (
+	"context"
+	"math"
+	"sync"
+
+	"google.golang.org/grpc/mem"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+var _ node.StorageReader = (*InProcess)(nil)
+
+// usualRead is the number of messages for which classic clients ask.
+const usualRead = 32
+
+var recordLists = sync.Pool{New: func() any { return new([usualRead]store.Record) }}
+
+// Read is a raw Get into one pooled buffer. The proxy is a node, with all rights and no quota: it checks its clients.
+func (p *InProcess) Read(ctx context.Context, req *storagev1.GetRequest, room node.Room) (node.Records, error) {
+	return grpcx.Enter(ctx, p.Reads, func(ctx context.Context) (got node.Records, err error) {
+		list, _ := recordLists.Get().(*[usualRead]store.Record)
+		defer recordLists.Put(list) // a raw answer keeps only the bytes
+		into := store.Layout{Added: room.Added, Records: list[:], Buffer: func(size int) []byte {
+			got.Buffer = mem.DefaultBufferPool().Get(room.Front + size)
+			return (*got.Buffer)[room.Front:]
+		}}
+		got.GetResponse, _, err = p.Service.get(ctx, nil, rights.Sub, req, 0, math.MaxInt, into)
+		return got, err
+	})
+}
