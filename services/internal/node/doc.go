@@ -1,3 +1,10 @@
 // Package node is the interface from a proxy to one broker group: append, read, lease and settle, with records and
-// properties as bytes.
+// properties as bytes. Both protocols move messages through Node.
+//
+// Each call goes to the node that serves just then: as a Go call if that node has offered itself in this process, as in
+// `broker`, else over gRPC. Either way a caller can leave a disk that hangs, and gets the same results and errors. The
+// tests that run against both ways are appender_test.go of the storage's app and consumer_test.go of the broker's.
+//
+// What this package does not do: it checks no rights, as a proxy is a node and checks its own clients. It leaves the
+// search for nodes and all retries to pkg/client.
 package node

@@ -55,12 +55,13 @@ type Broker struct {
 	Name string
 	// Producer ends transactions and recalls messages.
 	Producer *client.Producer
-	// Coordinator receives and acknowledges for consumer groups.
+	// Node appends, reads, leases and settles messages.
+	Node node.Node
+	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
 
 	storage   *client.Client
 	tables    *config.Client
-	appender  node.Appender
 	inProcess node.InProcessAppender
 	topics    cache[config.Topic]
 	groups    cache[config.Group]
@@ -150,6 +151,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,
 			Credentials: c.o.Credentials,
 		},
+		InProcess: node.CoordinatorAt,
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
 				c.o.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))
@@ -171,13 +173,13 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	b := &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
-		appender: node.AppendOverGRPC(storage),
+		Node:     node.Node{Appender: node.AppendOverGRPC(storage), Consumer: node.NewConsumer(groups)},
 		topics:   cache[config.Topic]{fetch: tables.Topics().Get, spawn: c.spawn},
 		groups:   cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
-	if !c.o.Traced { // the spans of a put are those of its calls
-		b.inProcess.Else, b.inProcess.Refusal = b.appender, r.Refusal
-		b.appender = &b.inProcess
+	if !c.o.Traced { // only calls make the spans of a put
+		b.inProcess.Else, b.inProcess.Refusal = b.Node.Appender, r.Refusal
+		b.Node.Appender = &b.inProcess
 	}
 	return b, nil
 }

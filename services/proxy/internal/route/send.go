@@ -160,7 +160,7 @@ func (b *Broker) put(
 	ctx context.Context, retries node.Retries, queue int32, batch Batch,
 ) (results []*client.Result, err error) {
 	for range newTopicTries {
-		results, err = b.appender.Append(ctx, node.Put{
+		results, err = b.Node.Append(ctx, node.Put{
 			Messages: batch.Messages, Queue: queue, Retries: retries, Turn: batch.Turn,
 		})
 		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !backoff.Sleep(ctx, newTopicPause) {

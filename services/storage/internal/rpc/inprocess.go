@@ -1,12 +1,16 @@
 package rpc
 
-// InProcess is the MessageService as the proxy of the same process calls it: see node.Storage.
+import "github.com/tandemlog/tandem/pkg/grpcx"
+
+// InProcess is the MessageService as the proxy of the same process calls it: see node.Storage. The proxy is a node,
+// with all rights and no quota, as it checks its clients itself.
 type InProcess struct {
-	Service *Message
+	service *Message
+	reads   *grpcx.Entry
 	puts    chan *queuedPut
 }
 
 // NewInProcess makes one. Its puts need RunAppends.
-func NewInProcess(service *Message) *InProcess {
-	return &InProcess{Service: service, puts: make(chan *queuedPut, maxQueuedPuts)}
+func NewInProcess(service *Message, reads *grpcx.Entry) *InProcess {
+	return &InProcess{service: service, reads: reads, puts: make(chan *queuedPut, maxQueuedPuts)}
 }

@@ -75,7 +75,7 @@ func (q *queuedPut) await(replaced <-chan struct{}) (err error) {
 
 // finish waits for the flush and the slaves.
 func (s *InProcess) finish(ctx context.Context, p *store.Pending) ([]*storagev1.PutResult, error) {
-	first, err := s.Service.store.Finish(ctx, p)
+	first, err := s.service.store.Finish(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -114,18 +114,18 @@ func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
 		}
 	}()
 	// The put before it may have been refused. An unknown topic would hold up the queue while it is looked for.
-	if !q.Turn.IsNext() || s.Service.store.Prepare(q.Messages[0].Topic) != nil {
+	if !q.Turn.IsNext() || s.service.store.Prepare(q.Messages[0].Topic) != nil {
 		return node.ErrNotStored
 	}
 	if w := (store.Wait{Acks: -1}); len(q.Messages) == 1 {
 		*m = storeMessage(&q.Messages[0], q.Queue)
-		q.pending, err = s.Service.store.Begin(q.ctx, m, w)
+		q.pending, err = s.service.store.Begin(q.ctx, m, w)
 	} else {
 		batch := make([]store.Message, len(q.Messages))
 		for i := range batch {
 			batch[i] = storeMessage(&q.Messages[i], q.Queue)
 		}
-		q.pending, err = s.Service.store.BeginBatch(q.ctx, batch, w)
+		q.pending, err = s.service.store.BeginBatch(q.ctx, batch, w)
 	}
 	if err != nil && errdefs.ClassOf(err) != errdefs.DataLoss { // a log that has failed may hold a part
 		return node.ErrNotStored

@@ -1,0 +1,158 @@
+package classic
+
+import (
+	"bytes"
+	"compress/gzip"
+	"compress/zlib"
+	"io"
+	"maps"
+	"net/netip"
+	"slices"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/filter"
+)
+
+// encoder writes records for clients. They name the proxy as their store host, and have the properties that a broker
+// adds: consumers need the cluster to reply, and the region to write traces.
+type encoder struct {
+	host  netip.AddrPort
+	added []byte
+	props []byte
+	out   []byte
+	// onlyIPv4 is for the C++ library, whose release 1 reads every host as four bytes and crashes at a longer one.
+	onlyIPv4 bool
+}
+
+func addedProperties(cluster string) []byte {
+	return record.AppendProperty(record.AppendProperty(nil, propCluster, cluster), propRegion, region)
+}
+
+func (c *conn) encoder(l *link) *encoder { return &encoder{host: c.storeHost(l), added: l.added} }
+
+// room is what body needs in the buffer of a read.
+func (e *encoder) room() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
+
+// body returns the records of a read that pass a selector, and their number. Records are patched where they lie, or
+// copied once if they have come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
+func (e *encoder) body(got node.Records, selector *filter.Selector) (body []byte, buffer *[]byte, count int, _ error) {
+	size := 0
+	for _, raw := range got.GetRecords() {
+		size += len(raw) + len(e.added) + 1
+	}
+	buffer, inPlace := got.Buffer, got.Buffer != nil
+	if !inPlace {
+		buffer = grown(nil, headerRoom+size)
+	}
+	e.out = (*buffer)[:headerRoom]
+	first := &e.out[0]
+	err := eachRecord(got.GetResponse, func(raw []byte, v *record.View) {
+		if !matches(selector, v) {
+			return
+		}
+		count++
+		if raw != nil && e.patches(v) {
+			e.out = record.AppendPatched(e.out, raw, v, e.host, e.added)
+			return
+		}
+		if inPlace { // an encoded record may be longer, and would overwrite the next one
+			e.out, inPlace = slices.Grow(slices.Clip(e.out), size), false
+		}
+		e.add(v)
+	})
+	if first != &e.out[0] {
+		release(buffer)
+		buffer = nil
+	}
+	return e.out[headerRoom:], buffer, count, err
+}
+
+// eachRecord calls f with the records of a read. raw is nil for a message from a storage of release 2.
+func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View)) error {
+	var v record.View
+	for _, raw := range resp.GetRecords() {
+		if err := record.Decode(raw, &v); err != nil {
+			return err
+		}
+		f(raw, &v)
+	}
+	for _, m := range resp.GetMessages() {
+		f(nil, viewOf(m))
+	}
+	return nil
+}
+
+// patches reports whether a patch gives what add would.
+func (e *encoder) patches(v *record.View) bool {
+	return record.Patchable(v, e.host, len(e.added)) && !isGzip(v.Body, v.SysFlag) &&
+		(!e.onlyIPv4 || v.BornHost.Addr().Is4())
+}
+
+// add encodes a record anew.
+func (e *encoder) add(v *record.View) {
+	e.props = e.props[:0]
+	record.EachProperty(v.Properties, func(name, value []byte) bool {
+		if string(name) != record.PropertyCRC32 {
+			e.props = append(append(append(append(e.props, name...), 1), value...), 2)
+		}
+		return true
+	})
+	if len(e.props)+len(e.added) <= record.MaxProperties {
+		e.props = append(e.props, e.added...)
+	} else {
+		e.props = append(e.props[:0], v.Properties...)
+	}
+	at, born := len(e.out), v.BornHost
+	if e.onlyIPv4 && !born.Addr().Unmap().Is4() {
+		born = netip.AddrPortFrom(netip.IPv4Unspecified(), born.Port())
+	}
+	body, sysFlag := readable(v.Body, v.SysFlag)
+	e.out = record.Append(e.out, &record.Draft{
+		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.props,
+		BornTimestamp: v.BornTimestamp, BornHost: born, StoreHost: e.host, ReconsumeTimes: v.ReconsumeTimes,
+		PreparedTransactionOffset: v.PreparedTransactionOffset,
+	}, false)
+	record.Stamp(e.out[at:], v.QueueOffset, v.PhysicalOffset, v.StoreTimestamp)
+}
+
+func isGzip(body []byte, sysFlag int32) bool {
+	return sysFlag&record.SysFlagCompressed != 0 && bytes.HasPrefix(body, []byte{0x1f, 0x8b})
+}
+
+// readable turns the gzip of a gRPC producer into zlib: classic clients pass over a message that they cannot unpack.
+// A body that is broken, or above maxUnpacked, is delivered as it is stored.
+func readable(body []byte, sysFlag int32) ([]byte, int32) {
+	const codecFlags, maxUnpacked = 0x700, 16 << 20
+	if !isGzip(body, sysFlag) {
+		return body, sysFlag
+	}
+	sysFlag &^= codecFlags
+	if r, err := gzip.NewReader(bytes.NewReader(body)); err == nil {
+		var packed bytes.Buffer
+		w := zlib.NewWriter(&packed)
+		if n, err := io.Copy(w, io.LimitReader(r, maxUnpacked+1)); err == nil && n <= maxUnpacked && w.Close() == nil {
+			return packed.Bytes(), sysFlag
+		}
+	}
+	return body, sysFlag &^ record.SysFlagCompressed
+}
+
+// viewOf returns a message that the storage has decoded as a record.
+func viewOf(stored *client.StoredMessage) *record.View {
+	m := stored.GetMessage()
+	born, _ := netip.ParseAddrPort(stored.GetBornHost()) // a record need not have one
+	v := &record.View{
+		Topic: []byte(m.GetTopic()), QueueID: m.GetQueueId(), Flag: m.GetFlag(), SysFlag: m.GetSysFlag(),
+		Body: m.GetBody(), BornTimestamp: m.GetBornTimestamp(), BornHost: born,
+		QueueOffset: stored.GetQueueOffset(), PhysicalOffset: stored.GetOffset(),
+		StoreTimestamp: stored.GetStoreTimestamp(), ReconsumeTimes: stored.GetReconsumeTimes(),
+		PreparedTransactionOffset: stored.GetPreparedTransactionOffset(),
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.GetProperties())) {
+		v.Properties = record.AppendProperty(v.Properties, name, m.GetProperties()[name])
+	}
+	return v
+}
