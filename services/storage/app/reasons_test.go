@@ -20,6 +20,7 @@ var shown = []string{
 	"services/storage/internal/lineagefile", "services/storage/internal/rangehash", "services/storage/internal/controlstream",
 	"services/storage/internal/mastership", "services/storage/internal/replication", "services/storage/internal/epoch",
 	"services/storage/internal/commitlog", "pkg/vfs", "pkg/mappedfile", "pkg/durable",
+	"pkg/errdefs", // for the reasons that it names
 }
 
 // reasons finds in the sources what may become a reason: errors made with errdefs.New, and the calls that take a reason and a
