@@ -91,7 +91,7 @@ func configAdvice(e *errdefs.Error) []string {
 	case config.ErrNoMaster.Reason:
 		return []string{"`tandemctl config status` shows each node's role; it is that of its storage (`tandemctl status`)"}
 	case config.ErrNotMaster.Reason:
-		return storageAdvice(e)
+		return notMasterAdvice(e)
 	case config.ErrOutcomeUnknown.Reason:
 		return []string{"`tandemctl topic get`, `tandemctl group get` and `tandemctl offset list` show what there is"}
 	case "OFFSET_BEYOND_END":

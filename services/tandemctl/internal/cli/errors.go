@@ -222,10 +222,7 @@ func storageAdvice(e *errdefs.Error) []string {
 	case client.ErrNoMaster.Reason:
 		return noMasterAdvice(e.Msg)
 	case errdefs.ReasonNotMaster:
-		if m := e.Meta["master"]; m != "" {
-			return []string{"the master is " + m + ": use --addr " + m}
-		}
-		return []string{"name all nodes with --addr, separated by commas, so that the master is found"}
+		return notMasterAdvice(e)
 	case "PROMOTION_HALF_WAY":
 		return []string{"`tandemctl status -w` shows when it accepts writes; `tandemctl demote NODE` gives it up"}
 	case "NOT_PROMOTED", "BEHIND_MASTER":
@@ -312,4 +309,12 @@ func closest(s string, candidates []string) string {
 		}
 	}
 	return nearest.To(s, candidates)
+}
+
+// notMasterAdvice says how to reach the master, of storages and of config sync nodes alike.
+func notMasterAdvice(e *errdefs.Error) []string {
+	if m := e.Meta["master"]; m != "" {
+		return []string{"the master is " + m + ": use --addr " + m}
+	}
+	return []string{"name all nodes with --addr, separated by commas, so that the master is found"}
 }

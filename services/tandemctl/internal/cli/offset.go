@@ -144,15 +144,17 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 			}
 			return a.withConfig(cmd.Context(), "", func(c *config.Client) error {
 				held, err := c.Offsets().Commit(cmd.Context(), &config.Offset{Group: f.group, Topic: f.topic, QueueId: f.queue, Offset: offset}, durable)
-				if err != nil {
+				switch {
+				case err != nil:
 					return wrapUsage(err)
+				case a.json():
+					return printJSON(a.out, map[string]string{"offset": itoa(held)})
+				case held > offset:
+					sayf(a.out, "%s@%s, queue %d stays at %d, which is higher\n", f.topic, f.group, f.queue, held)
+					a.advise("`tandemctl offset reset` sets it back")
+				default:
+					sayf(a.out, "%s@%s, queue %d is at %d\n", f.topic, f.group, f.queue, held)
 				}
-				line := map[string]string{"offset": itoa(held)}
-				if held <= offset || a.json() {
-					return a.result(line, "%s@%s, queue %d is at %d", f.topic, f.group, f.queue, held)
-				}
-				sayf(a.out, "%s@%s, queue %d stays at %d, which is higher\n", f.topic, f.group, f.queue, held)
-				a.advise("`tandemctl offset reset` sets it back")
 				return nil
 			})
 		},

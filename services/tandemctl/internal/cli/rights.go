@@ -238,8 +238,7 @@ func (a *app) printRules(all []*config.Account) error {
 		slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.Resource, b.Resource) })
 		for _, l := range lines {
 			sources := orDash(strings.Join(l.Sources, ","))
-			list.add(l, l.Account, l.Decision, strings.Join(l.Actions, ","), l.Resource, sources,
-				l.Policy)
+			list.add(l, l.Account, l.Decision, strings.Join(l.Actions, ","), l.Resource, sources, l.Policy)
 		}
 	}
 	return list.end("There are no rules; `tandemctl rights grant` adds one.", nil)
