@@ -34,7 +34,8 @@ func withDeadLetters(r *rig, count int) *keeper {
 	r.expect(&request{ClientId: "m"})
 	for i := range count {
 		r.must(k.Put(r.t.Context(), &storagev1.Message{
-			Topic: "%DLQ%G", Body: []byte{byte(i)}, Properties: map[string]string{rocketmq.PropertyDeadTopic: "T"}, ReconsumeTimes: 17,
+			Topic: "%DLQ%G", Body: []byte{byte(i)}, Properties: map[string]string{rocketmq.PropertyDeadTopic: "T"},
+			ReconsumeTimes: 17,
 		}, 0))
 	}
 	return k

@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
-// Run saves what was gathered every commitInterval and writes the JSON files every SaveInterval, until ctx ends: then it
-// saves and writes everything once more. It ends with ErrFaulted when a sync fails.
+// Run saves what was gathered every commitInterval and writes the JSON files every SaveInterval, until ctx ends:
+// then it saves and writes everything once more. It ends with ErrFaulted when a sync fails.
 func (r *Registry) Run(ctx context.Context) error {
 	commits := time.NewTicker(min(commitInterval, r.o.SaveInterval))
 	defer commits.Stop()

@@ -110,8 +110,8 @@ func (n *Node) ended(ctx context.Context, c *call, err error) error {
 }
 
 // Read returns an index: a reader that looks at the entries up to it sees everything that was acknowledged by anybody
-// before the call. They are committed here when it returns. Leaders and followers may be asked. ErrReadLost after readTimeout,
-// whatever it waits for: a leader, the node itself, or entries that do not come or find no room.
+// before the call. They are committed here when it returns. Leaders and followers may be asked. ErrReadLost after
+// readTimeout, whatever it waits for: a leader, the node itself, or entries that do not come or find no room.
 func (n *Node) Read(ctx context.Context) (raft.Index, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, readTimeout, ErrReadLost)
 	defer cancel()

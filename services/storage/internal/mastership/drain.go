@@ -59,7 +59,8 @@ func (m *Manager) endHold(h *hold) {
 func (m *Manager) quiet(ctx context.Context) int64 {
 	end := m.log.End()
 	if k := m.o.Required; m.o.MasterRole == epoch.RoleSyncMaster && k > 0 && m.links.InSync() >= k {
-		_ = m.links.Acked(k).WaitUntil(ctx, end, time.Now().Add(drainWait)) // puts that still wait then end with the epoch
+		// Puts that still wait then end with the epoch.
+		_ = m.links.Acked(k).WaitUntil(ctx, end, time.Now().Add(drainWait))
 	}
 	return end
 }

@@ -59,7 +59,9 @@ func (m *Master) Slaves() []SlaveStatus {
 	expected := make(map[int64]bool)
 	for _, g := range m.grants {
 		expected[g.NodeID] = true
-		list = append(list, SlaveStatus{NodeID: g.NodeID, Address: g.Address, State: LinkConnecting, Acked: -1, Sent: g.Start})
+		list = append(list, SlaveStatus{
+			NodeID: g.NodeID, Address: g.Address, State: LinkConnecting, Acked: -1, Sent: g.Start,
+		})
 	}
 	for _, s := range m.offline {
 		if s.Legacy || !expected[s.NodeID] {

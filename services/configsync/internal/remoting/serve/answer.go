@@ -71,8 +71,9 @@ func remark(err error) string {
 var (
 	errNotLeading = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster,
 		"this node is not a master that accepts writes")
-	errNoEntries = errdefs.New(errdefs.FailedPrecondition, "EMPTY_TABLE", "the table is empty here, and a slave would delete its own")
-	errTooLarge  = errdefs.New(errdefs.ResourceExhausted, "TABLE_TOO_LARGE", "the table does not fit into a frame").
+	errNoEntries = errdefs.New(errdefs.FailedPrecondition, "EMPTY_TABLE",
+		"the table is empty here, and a slave would delete its own")
+	errTooLarge = errdefs.New(errdefs.ResourceExhausted, "TABLE_TOO_LARGE", "the table does not fit into a frame").
 			WithRemedy("raise remoting.maxFrame, and com.rocketmq.remoting.frameMaxLength on the slaves")
 )
 
