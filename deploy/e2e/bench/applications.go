@@ -31,6 +31,8 @@ const (
 	backlogSize, orderedSize, classicSize = 30_000, 2400, 100_000
 	// rareEvery is RARE_EVERY of Loads.java.
 	rareEvery = 1000
+	// firstSends do not count: with them a new server makes its queues and its next log file.
+	firstSends = 5000
 )
 
 // javaClient is one of RocketMQ's, with the program that makes the loads by it.
@@ -60,9 +62,9 @@ var (
 	fifo    = load{byGRPC, "fifo", orderedTopic, orderedSize, "drain " + orderedTopic + "-# * 5", 5 * time.Second}
 	live    = load{byGRPC, "live", "#", 1000, "live #", 7 * time.Second}
 
-	classicSend1   = load{byClassic, send1.name, sendTopic, 5000, send1.command, 2 * time.Second}
-	classicSend64  = load{byClassic, send64.name, sendTopic, 50_000, send64.command, 2 * time.Second}
-	classicBacklog = load{byClassic, backlog.name, classicTopic, classicSize, backlog.command, 2 * time.Second}
+	classicSend1   = load{byClassic, send1.name, sendTopic, 3000, send1.command, 2 * time.Second}
+	classicSend64  = load{byClassic, send64.name, sendTopic, 30_000, send64.command, 2 * time.Second}
+	classicBacklog = load{byClassic, backlog.name, classicTopic, classicSize, backlog.command, 3 * time.Second}
 	classicLive    = load{byClassic, live.name, live.topic, live.count, live.command, 5 * time.Second}
 
 	loads = []load{send1, send64, backlog, tagged, fifo, live, classicSend1, classicSend64, classicBacklog, classicLive}
@@ -95,45 +97,68 @@ func (l load) at(server string) string {
 
 // servers are those on which the load says something.
 func (l load) servers() []string {
+	if l.client.rows == rightsID {
+		return []string{toBroker, toGuarded}
+	}
 	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool {
 		return s == toSlave && l != live || s == toStub && l == tagged
 	})
 }
 
+func (l load) probe(server string) probe {
+	if server == toRocketMQ {
+		return probe{l.at(server), l.measure(server), besideProxy}
+	}
+	return probe{l.at(server), l.measure(server), applications}
+}
+
 func applicationProbes() (all []probe) {
-	for _, l := range loads {
+	for _, l := range slices.Concat(loads, signedLoads) {
 		for _, server := range l.servers() {
-			p := probe{l.at(server), l.measure(server), applications}
-			if server == toRocketMQ {
-				p.part = besideProxy
-			}
-			all = append(all, p)
+			all = append(all, l.probe(server))
 		}
 	}
 	return all
 }
 
-// applicationRows hold each server against RocketMQ.
-func applicationRows() (all []row) {
+// applicationGoals are bounds of the ratio to RocketMQ.
+func applicationGoals() map[figure]goal {
 	goals := map[figure]goal{
-		{send1.at(toBroker), perSecond}: 1.2, {send64.at(toBroker), perSecond}: 1.2, {backlog.at(toBroker), perSecond}: 2,
-		{live.at(toBroker), p50}: 0.8, {live.at(toBroker), p99}: 1,
+		{send1.at(toBroker), perSecond}: 1.2, {send64.at(toBroker), perSecond}: 1.2,
+		{backlog.at(toBroker), perSecond}: 2.5,
+		{live.at(toBroker), p50}:          0.7, {live.at(toBroker), p99}: 0.7,
 		{live.at(toSlave), p50}: 1.3, {live.at(toSlave), p99}: 1.5,
 		{live.at(toServices), p50}: 1.3, {live.at(toServices), p99}: 1.5,
-		{classicSend1.at(toBroker), perSecond}: 1.2, {classicSend64.at(toBroker), perSecond}: 1.2,
-		{classicBacklog.at(toBroker), perSecond}: 1.2,
-		{classicLive.at(toBroker), p50}:          1, {classicLive.at(toBroker), p99}: 1,
+
+		{classicSend1.at(toBroker), perSecond}: 1.35, {classicSend64.at(toBroker), perSecond}: 1.35,
+		{classicBacklog.at(toBroker), perSecond}: 1, {classicBacklog.at(toServices), perSecond}: 0.7,
+		{classicLive.at(toBroker), p50}: 0.75, {classicLive.at(toBroker), p99}: 0.75,
 	}
 	for _, l := range loads {
 		goals[figure{l.at(toBroker), cpuEach}] = map[javaClient]goal{byGRPC: 0.45, byClassic: 0.5}[l.client]
+		if l.topic == sendTopic {
+			goals[figure{l.at(toServices), perSecond}] = 0.9
+		}
+	}
+	return goals
+}
+
+// over holds a figure of the load on a server against RocketMQ.
+func (l load) over(server, name string) row {
+	f := figure{l.at(server), name}
+	return row{l.client.rows, f, figure{l.at(toRocketMQ), name}, applicationGoals()[f]}
+}
+
+func applicationRows() (all []row) {
+	for _, l := range loads {
 		names := []string{perSecond, cpuEach}
 		if l.name == live.name {
 			names = []string{p50, p99, cpuEach}
 		}
 		for _, name := range names {
 			for _, server := range l.servers() {
-				if f := (figure{l.at(server), name}); server != toRocketMQ {
-					all = append(all, row{l.client.rows, f, figure{l.at(toRocketMQ), name}, goals[f]})
+				if server != toRocketMQ {
+					all = append(all, l.over(server, name))
 				}
 			}
 		}
@@ -183,10 +208,14 @@ func among(flag, list string, all []string) ([]string, error) {
 	return some, nil
 }
 
-// measure measures the load on a server, which starts at its first load and then stays warm.
+// measure measures the load on a server, which starts at its first load and then runs until the end of the part.
 func (l load) measure(server string) measurement {
 	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		if err := v.startJava(ctx, l.client); err != nil {
+		j, err := v.java(ctx, l.client)
+		if err == nil && l.client.name == clients.Classic {
+			err = v.needs(classicPackage)
+		}
+		if err != nil {
 			return nil, err
 		}
 		s, err := v.site(ctx, server, l.client)
@@ -194,11 +223,16 @@ func (l load) measure(server string) measurement {
 			return nil, err
 		}
 		endpoint := s.endpointOf(l.client)
-		if fill, ok := fills[l.topic]; ok && !s.filled[l.topic] {
-			if _, err := fill.run(ctx, v.rig, endpoint, ""); err != nil {
+		first := load{client: l.client, topic: sendTopic, count: firstSends, command: send64.command}
+		for _, fill := range []load{first, fills[l.topic]} {
+			if fill.count == 0 || s.filled[fill] {
+				continue
+			}
+			v.say("sending %d messages to the topic %s at %s", fill.count, fill.topic, server)
+			if _, err := fill.run(ctx, j, endpoint, ""); err != nil {
 				return nil, err
 			}
-			s.filled[l.topic] = true
+			s.filled[fill] = true
 		}
 		if server == toSlave {
 			endpoint = s.atSlave
@@ -207,59 +241,59 @@ func (l load) measure(server string) measurement {
 	}
 }
 
-// watch runs the load, and adds the CPU of the server's processes.
+// watch runs the load, and adds the CPU of the server's processes, and apart from it the client's.
 func (l load) watch(
 	ctx context.Context, v *revision, name string, s *site, endpoint string,
 ) (map[string]float64, error) {
-	s.runs++
-	return v.watchedFor(l.lasts, name, s.processes, func() (worker.Answer, error) {
-		return l.run(ctx, v.rig, endpoint, runName(s.runs))
+	j, err := v.java(ctx, l.client)
+	if err != nil {
+		return nil, err
+	}
+	if l.needsName() {
+		s.runs++
+	}
+	got, err := v.watched(name, l.lasts, s.processes.with(unprofiled(j.process.PID())), func() (worker.Answer, error) {
+		return l.run(ctx, j, endpoint, runName(s.runs))
 	})
+	if err == nil {
+		got[cpuEach] -= got[clientCPU]
+	}
+	return got, err
 }
 
-func (l load) run(ctx context.Context, r *rig, endpoint, fresh string) (worker.Answer, error) {
-	command := strings.ReplaceAll(fmt.Sprint(l.topic, " ", l.count, " ", l.command), "#", fresh)
-	answer, _, err := r.java[l.client].Ask(ctx, "%s %s", endpoint, command)
-	if err != nil {
-		return worker.Answer{}, err
-	}
+func (l load) needsName() bool { return strings.Contains(l.command, "#") }
+
+func (l load) run(ctx context.Context, j javaProgram, endpoint, fresh string) (worker.Answer, error) {
+	command := strings.ReplaceAll(fmt.Sprint(endpoint, " ", l.topic, " ", l.count, " ", l.command), "#", fresh)
 	var done, rate, median, tail float64
-	if _, err := fmt.Sscan(answer, &done, &rate, &median, &tail); err != nil {
-		return worker.Answer{}, fmt.Errorf("RocketMQ's client answers %q: %w", answer, err)
-	}
+	err := j.numbers(ctx, command, &done, &rate, &median, &tail)
 	got := map[string]float64{"done": done, perSecond: rate, p50: median, p99: tail}
 	maps.DeleteFunc(got, func(_ string, n float64) bool { return n == 0 })
-	return worker.Answer{Number: got}, nil
+	return worker.Answer{Number: got}, err
 }
 
-// startJava starts the one JVM that is this client of all servers, unless it runs.
-func (r *rig) startJava(ctx context.Context, client javaClient) error {
-	if r.java[client] != nil {
-		return nil
-	}
-	if err := rocketmq.Installed(); err != nil {
-		return absent{err}
-	}
-	dir := r.onDisk()
-	installed, err := clients.Install(ctx, client.name)
-	if err := errors.Join(err, os.CopyFS(dir, javaSources)); err != nil {
-		return err
-	}
-	dir = filepath.Join(dir, "java")
-	_, err = cluster.Output(ctx, dir, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", installed.Classpath(),
-		"Loads.java", client.class+".java")
-	if err != nil {
-		return err
-	}
-	cmd := exec.CommandContext(ctx, "java", "-Xms1g", "-Xmx1g", "-Duser.home="+dir, "-Drocketmq.log.level=WARN",
-		"-cp", dir+":"+installed.Classpath(), client.class)
-	if client.rows == rightsID {
-		cmd.Env = append(os.Environ(), "TANDEM_ACCESS_KEY="+account, "TANDEM_SECRET_KEY="+secret)
-	}
-	r.java[client], err = rocketmq.Connect(ctx, cmd, func() error {
-		c, err := r.start(client.class, cmd)
-		r.ends = append(r.ends, c.end)
-		return err
+// java returns the one JVM that is this client of all servers of the part.
+func (r *rig) java(ctx context.Context, client javaClient) (javaProgram, error) {
+	return shared(&r.inPart, fmt.Sprint(client), func() (j javaProgram, err error) {
+		if err := rocketmq.Installed(); err != nil {
+			return j, absent{err}
+		}
+		dir := r.folder(&r.inPart, r.disk)
+		installed, err := clients.Install(ctx, client.name)
+		if err := errors.Join(err, os.CopyFS(dir, javaSources)); err != nil {
+			return j, err
+		}
+		dir = filepath.Join(dir, "java")
+		_, err = cluster.Output(ctx, dir, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", installed.Classpath(),
+			"Loads.java", client.class+".java")
+		if err != nil {
+			return j, err
+		}
+		cmd := exec.CommandContext(ctx, "java", "-Xms1g", "-Xmx1g", "-Duser.home="+dir, "-Drocketmq.log.level=WARN",
+			"-cp", dir+":"+installed.Classpath(), client.class)
+		if client.rows == rightsID {
+			cmd.Env = append(os.Environ(), "TANDEM_ACCESS_KEY="+account, "TANDEM_SECRET_KEY="+secret)
+		}
+		return r.startProgram(ctx, client.class, cmd)
 	})
-	return err
 }

@@ -29,18 +29,19 @@ type scale struct {
 	*cluster.Launcher
 	topics  int
 	nodes   []*configNode // the master first
-	counter *counter      // what the first slave and the master say to each other
+	counter counter       // what the first slave and the master say to each other
 }
 
 // atScale measures a master with so many topics and eight slaves, and so many changes, one a second.
 func atScale(topics, changes int) measurement {
-	return func(ctx context.Context, v *revision, _ string) (_ map[string]float64, err error) {
-		l, err := v.launcher(ctx, v.folder(), cluster.ConfigSync)
+	return func(ctx context.Context, v *revision, _ string) (map[string]float64, error) {
+		s := &scale{topics: topics}
+		v.inProbe.atEnd(s.counter.end) // after the nodes have ended
+		l, err := v.launcher(ctx, &v.inProbe, v.mem, cluster.ConfigSync)
 		if err != nil {
 			return nil, err
 		}
-		s := &scale{Launcher: l, topics: topics}
-		defer func() { err = errors.Join(err, s.end()) }()
+		s.Launcher = l
 		out := map[string]float64{}
 		if err := s.open(ctx, out); err != nil {
 			return nil, err
@@ -59,9 +60,9 @@ func atScale(topics, changes int) measurement {
 }
 
 // open starts the master on RocketMQ's files, and all slaves at once on nothing.
-func (s *scale) open(ctx context.Context, out map[string]float64) (err error) {
+func (s *scale) open(ctx context.Context, out map[string]float64) error {
 	master := s.Addr()
-	if s.counter, err = newCounter(ctx, master); err != nil {
+	if err := s.counter.listen(ctx, master); err != nil {
 		return err
 	}
 	tables := filepath.Join(s.Dir, "master", "config")
@@ -69,7 +70,8 @@ func (s *scale) open(ctx context.Context, out map[string]float64) (err error) {
 		return err
 	}
 	n, err := startConfigNode(s.Launcher, "master", master, "brokerRole=ASYNC_MASTER")
-	if s.nodes = append(s.nodes, n); err == nil {
+	s.nodes = append(s.nodes, n)
+	if err == nil {
 		err = n.status(ctx, "opening", (*configsyncv1.StatusResponse).GetOpen)
 	}
 	for id, peer := 1, s.counter.ln.Addr().String(); id <= configSlaves && err == nil; id, peer = id+1, master {
@@ -248,7 +250,7 @@ func (n *configNode) watchTable(ctx context.Context, slave int, k configsyncv1.K
 
 // awaitAll returns when all slaves have reported a version.
 func awaitAll(ctx context.Context, reports <-chan seen, k configsyncv1.Kind, counter int64) (map[int]time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, cluster.Patience)
 	defer cancel()
 	arrived := map[int]time.Time{}
 	for len(arrived) < configSlaves {
@@ -333,11 +335,3 @@ func (s *scale) memory(out map[string]float64) error {
 
 // entries are those of all tables.
 func (s *scale) entries() int { return s.topics + s.topics/topicsAGroup + s.topics*queuesATopic }
-
-func (s *scale) end() error {
-	err := discard(s.Launcher)
-	if s.counter != nil {
-		s.counter.end()
-	}
-	return err
-}

@@ -14,37 +14,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-// tables measures a verb of the helper's on a table of so many topics.
-func tables(topics int, verb string, count int) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		w, err := v.topics(ctx, topics)
-		if err != nil {
-			return nil, err
-		}
-		got, err := v.watched(name, map[string]process{"helper": helper{w}}, func() (worker.Answer, error) {
-			return w.Do("%s count=%d", verb, count)
-		})
-		if err == nil && verb == "full" {
-			got["us a topic"] = got["p50 us"] / float64(topics)
-		}
-		return got, err
-	}
-}
-
-// topics returns the helper with a table of so many topics, which it makes at first.
-func (v *revision) topics(ctx context.Context, count int) (*worker.Process, error) {
-	if w := v.tables[count]; w != nil {
-		return w, nil
-	}
-	w, err := v.worker(ctx, benchmarkOfConfig)
-	if err != nil {
-		return nil, err
-	}
-	v.tables[count] = w
-	_, err = w.Do("open dir=%s topics=%d", v.folder(), count)
-	return w, err
-}
-
 // configNode is a config sync service as users run it, and a connection to it.
 type configNode struct {
 	service
@@ -68,26 +37,19 @@ func (n *configNode) status(ctx context.Context, what string, ok func(*configsyn
 	})
 }
 
-func (n *configNode) end() error {
-	if n == nil {
-		return nil
-	}
-	return discard(n.launcher)
-}
-
-// alone returns this round's node that leads without slaves.
-func (v *revision) alone(ctx context.Context) (*configNode, error) {
-	if v.config != nil {
-		return v.config, nil
-	}
-	l, err := v.launcher(ctx, v.folder(), cluster.ConfigSync)
-	if err == nil {
-		v.config, err = startConfigNode(l, "configsync", l.Addr())
-	}
-	if err != nil {
-		return nil, err
-	}
-	return v.config, v.config.status(ctx, "opening", (*configsyncv1.StatusResponse).GetOpen)
+// leader returns this round's node that leads without slaves.
+func (v *revision) leader(ctx context.Context) (*configNode, error) {
+	return shared(&v.inRound, "config sync of "+v.name, func() (*configNode, error) {
+		l, err := v.launcher(ctx, &v.inRound, v.mem, cluster.ConfigSync)
+		if err != nil {
+			return nil, err
+		}
+		n, err := startConfigNode(l, "configsync", l.Addr())
+		if err != nil {
+			return nil, err
+		}
+		return n, n.status(ctx, "opening", (*configsyncv1.StatusResponse).GetOpen)
+	})
 }
 
 // progress is the next commit of a consumer: each goes on in queues of its own.
@@ -100,12 +62,12 @@ func progress(consumer int, done int64) *configsyncv1.ConsumerOffset {
 // commitEach measures commits by callers that make a call for each.
 func commitEach(callers int) measurement {
 	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		n, err := v.alone(ctx)
+		n, err := v.leader(ctx)
 		if err != nil {
 			return nil, err
 		}
 		client := configsyncv1.NewOffsetServiceClient(n.conn)
-		return v.watched(name, map[string]process{"client": self{}, "server": n.service}, func() (worker.Answer, error) {
+		return v.watched(name, v.time, processes{theClient: self, "server": n.service}, func() (worker.Answer, error) {
 			return worker.Loop(callers, v.time, func(i int) func() error {
 				var done int64
 				return func() error {
@@ -121,7 +83,7 @@ func commitEach(callers int) measurement {
 // commitBy measures commits over one stream with so many requests under way, each with so many offsets.
 func commitBy(under, offsets int) measurement {
 	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		n, err := v.alone(ctx)
+		n, err := v.leader(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -138,7 +100,7 @@ func commitBy(under, offsets int) measurement {
 			s.receive()
 		}()
 		var sequence uint64
-		got, err := v.watched(name, map[string]process{"client": self{}, "server": n.service}, func() (worker.Answer, error) {
+		got, err := v.watched(name, v.time, processes{theClient: self, "server": n.service}, func() (worker.Answer, error) {
 			return worker.Window(under, v.time, func(done func(error)) error {
 				sequence++
 				req := &configsyncv1.CommitStreamRequest{Sequence: sequence}

@@ -14,12 +14,13 @@ type counter struct {
 	copies sync.WaitGroup
 }
 
-func newCounter(ctx context.Context, to string) (*counter, error) {
+// listen begins to forward to an address.
+func (c *counter) listen(ctx context.Context, to string) error {
 	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	c := &counter{ln: ln}
+	c.ln = ln
 	c.copies.Go(func() {
 		for {
 			in, err := ln.Accept()
@@ -35,7 +36,7 @@ func newCounter(ctx context.Context, to string) (*counter, error) {
 			c.copies.Go(func() { c.forward(out, in) })
 		}
 	})
-	return c, nil
+	return nil
 }
 
 // forward ends both when one ends.
@@ -56,7 +57,10 @@ func (c *counter) forward(from, to net.Conn) {
 }
 
 // end waits for the connections, whose ends are gone.
-func (c *counter) end() {
-	_ = c.ln.Close() // it accepts no more, in any case
-	c.copies.Wait()
+func (c *counter) end() error {
+	if c.ln == nil {
+		return nil
+	}
+	defer c.copies.Wait()
+	return c.ln.Close()
 }

@@ -1,8 +1,8 @@
 // Command bench measures the product beside other systems, or beside another revision of itself, and prints ratios.
 //
-//	make bench                 beside Redis, RocketMQ, NATS and hashicorp/raft
+//	make bench                 beside RocketMQ, NATS and hashicorp/raft
 //	make bench REF=495fd2d     beside that commit
-//	make bench ROWS=3,4        some rows
+//	make bench ROWS=3,15       some rows
 //	make bench ROUNDS=1        to try something
 //
 // A shared or virtual machine is faster or slower from one minute to the next, so only what was measured in the same round is
@@ -11,11 +11,9 @@
 // depends on the machine alone, as the rate of a plain TCP stream, is reported and has none.
 //
 //	1, 2      a slave catches up; its file in the page cache, and one never touched
-//	3, 4, 5   puts that wait for a slave, of callers in the master's process: 1, 64, 512; 3 also a client's only caller
-//	6         the same without waiting for a slave
-//	7         clients beside Redis, SET and WAIT 1
-//	8         puts that wait for 2, 4, 8 slaves
-//	9, 10     config sync: rounds and tables of 100,000 topics beside small ones
+//	3         a put that waits for a slave, and an append, of a client's only caller
+//	6         puts that wait for a slave beside puts that do not
+//	8         puts that wait for 2, 4, 8 slaves beside puts that wait for one
 //	11, 13    a ledger of three beside hashicorp/raft with its write-ahead log, and NATS JetStream R3
 //	15        plain calls of Put and Append beside the stream API
 //	disk      puts and appends of 16 KiB by 16 callers for 4 s, on new folders on a disk: p99.9 and the longest call
@@ -36,8 +34,8 @@
 //
 // REF is exported into a temporary folder and built there. It is measured twice in each round, by processes of their own: how
 // far its ratio to itself spreads is how far this revision may be from it. Client and server are those of the revision: the
-// program load is the same source for both, built with either's client packages. Rows 1 to 8 in a master's process use the
-// revision's own services/storage/internal/benchmark, rows 9 and 10 that of configsync; commits have this revision's client.
+// program load is the same source for both, built with either's client packages. Searches and commits have this
+// revision's client. Rows that need what REF lacks are left out.
 //
 // # Applications
 //
@@ -49,7 +47,7 @@
 //	fifo            an ordered group consumes 2,400 messages of 500 message groups, with 5 ms of work for each
 //	live            1,000 sends at 200 a second; p50 and p99 are the time from the send to the listener
 //
-// In the rows classic, the classic client 5.3.3 makes send1 (5,000), send64 (50,000), backlog (100,000) and live.
+// In the rows classic, the classic client 5.3.3 makes send1 (3,000), send64 (30,000), backlog (100,000) and live.
 //
 // The servers have a master that waits for one slave, and asynchronous flush. CPU is that of all their processes.
 //
@@ -59,7 +57,11 @@
 //	stub       stores nothing: it makes the backlog up, and hands a sent message to a waiting receive
 //	rocketmq   5.5.0: a name server and two brokers with heaps of 768 MiB, the proxy inside the master
 //
-// Two rounds come first that do not count (WARM), in which the JVMs compile. They are shown as rounds -1 and 0.
+// # Warm-up
+//
+// Before the rounds that count, each load of a JVM is repeated until the CPU per message differs by less than 10 %
+// between two rounds: in the client, and in RocketMQ's servers together. Ten rounds are the cap; WARM=n fixes their
+// number. Without RocketMQ a client is warmed at the stub. Each server first gets 5,000 sends that do not count.
 //
 // # Idle queues
 //
@@ -79,8 +81,7 @@
 //
 // # Other systems
 //
-//	Redis            a master and a replica. A connection that waits takes no further command, so each caller has its own
-//	RocketMQ         5.3.3 with inSyncReplicas=2, else it waits for no slave; its own client in a JVM of its own, all JVMs warm
+//	RocketMQ         5.3.3 with inSyncReplicas=2, else it waits for no slave; its own client in a JVM of its own
 //	NATS             three servers with their defaults, files written back by the system; callers wait for each publish.
 //	                 Fast ingest is one publisher with 4 acknowledgements of 1,024 messages under way, beside a stream of 4,096
 //	hashicorp/raft   three processes with the library's defaults; the callers are in the leader's process
@@ -88,8 +89,8 @@
 // The last two are programs of the module in peers/, which is built when their rows are measured. What is not installed or
 // cannot be built is left out, and its rows say why.
 //
-// The second table has what each measurement found, with the CPU that all its processes spent: that says more than a rate on
-// a machine that others use too. -profile keeps CPU profiles of the first round.
+// The second table has what each measurement found, with the CPU that all its processes spent: that says more than a
+// rate on a machine that others use too. After a failure of the product the run goes on, and then exits with 1.
 //
 // A new row is a line in rows.go, what it measures one in probes.go.
 package main

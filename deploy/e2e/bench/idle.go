@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 const (
@@ -46,23 +44,22 @@ func idleRows() (all []row) {
 // besideIdle measures the load live, puts, and a start after kill -9, on a group with so many queues that have one
 // message each. The group runs only meanwhile, so that what it does when idle does not slow down the one beside it.
 func besideIdle(queues int, server string) measurement {
-	return func(ctx context.Context, v *revision, name string) (_ map[string]float64, err error) {
-		if err := v.startJava(ctx, live.client); err != nil {
+	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
+		if _, err := v.java(ctx, live.client); err != nil { // before minutes are spent on queues
 			return nil, err
 		}
-		s := v.sites[name]
-		if s == nil {
-			s = newSite()
-			if err := s.startTandem(ctx, v, server, v.onDisk()); err != nil {
+		s, err := shared(&v.inPart, name+" of "+v.name, func() (*site, error) {
+			s, err := v.startTandem(ctx, server, v.disk)
+			if err != nil {
 				return nil, err
 			}
-			if err := errors.Join(s.addIdle(ctx, queues), s.group.Stop()); err != nil {
-				return nil, err
-			}
-			v.sites[name] = s
+			return s, errors.Join(s.addIdle(ctx, queues), s.group.Stop())
+		})
+		if err != nil {
+			return nil, err
 		}
 		syscall.Sync() // what the measurement before has left is not written during this one
-		defer func() { err = errors.Join(err, s.group.Stop()) }()
+		v.inProbe.atEnd(s.group.Stop)
 		if _, err := s.resume(ctx); err != nil {
 			return nil, err
 		}
@@ -75,14 +72,8 @@ func (s *site) measureIdle(ctx context.Context, v *revision, name string) (map[s
 	if err != nil {
 		return nil, err
 	}
-	putter, err := v.load(ctx)
-	if err != nil {
-		return nil, err
-	}
-	puts, err := v.watchedFor(putsBesideIdle, name+", puts", s.processes, func() (worker.Answer, error) {
-		c := calls{plain: "yes", under: 64, body: bodySize, time: putsBesideIdle}
-		return putter.Do("put addr=%s acks=1 %v", s.group.Addrs[0], c)
-	})
+	command := "put acks=1 addr=" + s.group.Addrs[0]
+	puts, err := v.call(ctx, name+", puts", s.processes, command, calls{byCall, 64, bodySize, putsBesideIdle})
 	if err != nil {
 		return nil, err
 	}
@@ -93,29 +84,21 @@ func (s *site) measureIdle(ctx context.Context, v *revision, name string) (map[s
 }
 
 // addIdle makes queues, and puts a message into each.
-func (s *site) addIdle(ctx context.Context, queues int) (failed error) {
-	each := int32(min(queues, idleInATopic))
-	note := func(o client.Outcome) {
-		if failed == nil && o.Result.GetStatus() != client.StatusOK {
-			failed = cmp.Or(o.Err, fmt.Errorf("a put is answered %v", o.Result))
-		}
-	}
-	for i := 0; i < queues/int(each) && failed == nil; i++ {
-		t := &config.Topic{Name: fmt.Sprint("idle", i), ReadQueues: each, WriteQueues: each}
+func (s *site) addIdle(ctx context.Context, queues int) error {
+	each := min(queues, idleInATopic)
+	for i := range queues / each {
+		t := &config.Topic{Name: fmt.Sprint("idle", i), ReadQueues: int32(each), WriteQueues: int32(each)}
 		if _, err := s.group.Config.Topics().Create(ctx, t, nil); err != nil {
 			return err
 		}
-		err := s.group.Client.Producer(client.ProducerOptions{}).Stream(ctx, func(to *client.Sender) (err error) {
-			for q := int32(0); q < each && err == nil; q++ {
-				_, err = to.Send(ctx, &client.Message{Topic: t.GetName(), QueueId: &q, Body: []byte("idle")}, note)
-			}
-			return err
+		err := putAll(ctx, s.group.Client, each, func(q int) *client.Message {
+			return &client.Message{Topic: t.GetName(), QueueId: new(int32(q)), Body: []byte("idle")}
 		})
 		if err != nil {
 			return err
 		}
 	}
-	return failed
+	return nil
 }
 
 // resume starts what does not run and waits for the group. It returns the time until the master accepted writes.

@@ -3,57 +3,72 @@ package main
 import (
 	"context"
 	"errors"
-	"time"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
 
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
 // keyed is the number of messages, each with a key of its own, that searches choose from.
 const keyed = 20_000
 
+func key(i int) string { return "key" + strconv.Itoa(i) }
+
 // searchBy measures searches by key. It has a pair of its own: a search starts the key index, which puts are measured
 // without.
 func searchBy(callers int) measurement {
-	return func(ctx context.Context, v *revision, name string) (_ map[string]float64, err error) {
-		p, err := v.newPair(ctx, v.folder(), putFile)
-		defer func() { err = errors.Join(err, p.end()) }()
+	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
+		if err := v.needs(keysPackage); err != nil {
+			return nil, err
+		}
+		g, err := v.startStorages(ctx, &v.inProbe, v.mem, pair)
 		if err != nil {
 			return nil, err
 		}
-		client, err := v.worker(ctx, "deploy/e2e/bench/search")
+		err = putAll(ctx, g.Client, keyed, func(i int) *client.Message {
+			return &client.Message{Topic: sendTopic, Body: make([]byte, bodySize), Keys: []string{key(i)}}
+		})
 		if err != nil {
 			return nil, err
 		}
-		defer func() { err = errors.Join(err, client.End()) }()
-		if _, err := client.Do("keys addr=%s count=%d", p.Addrs[0], keyed); err != nil {
+		r := g.Client.Reader()
+		err = g.Await(ctx, "the index", func() bool { return errdefs.ReasonOf(find(ctx, r, keyed-1)) != "INDEX_BEHIND" })
+		if err := errors.Join(err, g.settle(ctx)); err != nil {
 			return nil, err
 		}
-		all := map[string]process{"client": helper{client}, "master": p.master}
-		return v.watched(name, all, func() (worker.Answer, error) {
-			return client.Do("search addr=%s count=%d under=%d time=%s", p.Addrs[0], keyed, callers, v.time)
+		both := processes{theClient: self, "master": g.processes["master"]}
+		return v.watched(name, v.time, both, func() (worker.Answer, error) {
+			return worker.Loop(callers, v.time, func(int) func() error {
+				return func() error { return find(ctx, r, rand.IntN(keyed)) }
+			})
 		})
 	}
+}
+
+func find(ctx context.Context, r *client.Reader, i int) error {
+	resp, err := r.GetByKey(ctx, &client.GetByKeyRequest{Topic: sendTopic, Key: key(i)})
+	if n := len(resp.GetMessages()); err == nil && n != 1 {
+		err = fmt.Errorf("%d messages have the key %s", n, key(i))
+	}
+	return err
 }
 
 // rocketSearch measures the same by threads of RocketMQ's own client.
 func rocketSearch(callers int) measurement {
 	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		q, err := v.rocketPair(ctx)
+		q, err := v.rocket(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if !q.keyed {
-			if _, _, err := q.load.Ask(ctx, "keys %d %d", keyed, bodySize); err != nil {
-				return nil, err
-			}
-			const compile = 10 * time.Second
-			if _, err := q.measure(ctx, "search", 64, compile, keyed); err != nil {
-				return nil, err
-			}
-			q.keyed = true
-		}
-		return v.watched(name, map[string]process{"client": q.client, "master": q.master}, func() (worker.Answer, error) {
-			return q.measure(ctx, "search", callers, v.time, keyed)
+		_, err = shared(&v.inPart, "RocketMQ's keys", func() (string, error) {
+			return q.client.ask(ctx, fmt.Sprint("keys ", keyed, " ", bodySize))
 		})
+		if err != nil {
+			return nil, err
+		}
+		return q.measure(ctx, v, name, processes{"master": q.processes["master"]}, "search", callers, keyed)
 	}
 }

@@ -5,92 +5,47 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	client "github.com/tandemlog/tandem/pkg/client/ledger"
-	"github.com/tandemlog/tandem/pkg/spawn"
-	"github.com/tandemlog/tandem/pkg/testkit/worker"
+	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
 
-// copies is how many nodes a replicated log has, the product's and those beside it.
-const copies = 3
-
-// ledger is a group of nodes as users run them.
-type ledger struct {
-	*cluster.Launcher
-	nodes cluster.Ledger
-}
-
-// group returns this round's ledger.
-func (v *revision) group(ctx context.Context) (_ *ledger, err error) {
-	if v.ledger == nil {
-		v.ledger, err = v.newLedger(ctx, v.folder())
-	}
-	return v.ledger, err
-}
-
-// newLedger starts a group below a new folder. It has to be ended after an error too.
-func (v *revision) newLedger(ctx context.Context, dir string) (*ledger, error) {
-	launcher, err := v.launcher(ctx, dir, "ledger")
+// startLedger starts a ledger of three as users run it, on a new folder below v.disk or v.mem.
+func (v *revision) startLedger(ctx context.Context, in *scope, below string) (cluster.Ledger, error) {
+	l, err := v.launcher(ctx, in, below, "ledger")
 	if err != nil {
 		return nil, err
 	}
-	l := &ledger{launcher, launcher.Ledger(dir, "mappedFileSizeForEntryData=256MiB", "mappedFileSizeForEntryIndex=32MiB")}
-	c, err := client.Dial(client.Options{Addresses: l.nodes.Addrs()})
+	nodes := l.Ledger(l.Dir, "mappedFileSizeForEntryData=256MiB", "mappedFileSizeForEntryIndex=32MiB")
+	c, err := ledger.Dial(ledger.Options{Addresses: nodes.Addrs()})
 	if err != nil {
-		return l, err
+		return nil, err
 	}
 	defer c.Close() //nolint:errcheck // nothing is under way
-	if err := l.Bootstrap(ctx, l.nodes); err != nil {
-		return l, err
+	if err := l.Bootstrap(ctx, nodes); err != nil {
+		return nil, err
 	}
-	return l, l.Await(ctx, "a leader", func() bool {
-		_, err := c.Appender(client.AppenderOptions{}).Append(ctx, []byte("first"))
+	return nodes, l.Await(ctx, "a leader", func() bool {
+		_, err := c.Appender(ledger.AppenderOptions{}).Append(ctx, []byte("first"))
 		return err == nil
 	})
 }
 
-// end kills all nodes.
-func (l *ledger) end() error {
-	if l == nil {
-		return nil
-	}
-	return discard(l.Launcher)
-}
-
-// appendBy measures appends of 200 bytes by a client, so many under way at a time: over one stream or, plain, by as many
-// callers.
+// appendBy measures appends of 200 bytes by a client to this round's ledger, so many under way at a time.
 func appendBy(plain string, under int) measurement {
 	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		l, err := v.group(ctx)
+		nodes, err := shared(&v.inRound, "ledger of "+v.name, func() (cluster.Ledger, error) {
+			return v.startLedger(ctx, &v.inRound, v.mem)
+		})
 		if err != nil {
 			return nil, err
 		}
-		return l.measure(ctx, v, name, calls{plain: plain, under: under, body: bodySize, time: v.time})
+		return v.appendTo(ctx, nodes, name, calls{plain, under, bodySize, v.time})
 	}
 }
 
-func (l *ledger) measure(ctx context.Context, v *revision, name string, c calls) (map[string]float64, error) {
-	load, err := v.load(ctx)
-	if err != nil {
-		return nil, err
-	}
-	all := map[string]process{"client": helper{load}}
-	for _, n := range l.nodes {
+func (v *revision) appendTo(ctx context.Context, g cluster.Ledger, name string, c calls) (map[string]float64, error) {
+	all := processes{}
+	for _, n := range g {
 		all[n.Name] = service{n.Process}
 	}
-	return v.watched(name, all, func() (worker.Answer, error) {
-		return load.Do("append addrs=%s %v", strings.Join(l.nodes.Addrs(), ","), c)
-	})
-}
-
-// addresses returns free ones on this machine.
-func (r *rig) addresses(n int) ([]string, error) {
-	port, err := r.ports.Take(n)
-	if err != nil {
-		return nil, err
-	}
-	var all []string
-	for i := range n {
-		all = append(all, spawn.Loopback(port+i))
-	}
-	return all, nil
+	return v.call(ctx, name, all, "append addrs="+strings.Join(g.Addrs(), ","), c)
 }

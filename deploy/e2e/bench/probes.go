@@ -1,8 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 )
 
 // measurement measures one thing once; what it returns has names as "per second".
@@ -19,38 +22,27 @@ type probe struct {
 type part int
 
 const (
-	inside       part = iota // masters and slaves without clients, and services that run for one measurement
-	outside                  // whole services with clients
-	once                     // whole services for minutes: measured in the first round only
-	idleQueues               // whole services with many queues, and the Java client
-	applications             // servers of RocketMQ 5's protocol, and the Java client
+	alone        part = iota // services that run for one measurement, and the masters of catch-ups
+	withClients              // services that run for a round
+	once                     // services for minutes: measured in the first round only
+	idleQueues               // services with many queues, and the Java client
+	applications             // servers of RocketMQ's clients, and those clients
 
-	// Other systems, beside whole services. When one fails its rows are left out.
-	besideRedis
+	// Other systems, in the rounds of withClients. Their failure is no error of the run.
 	besideRocketMQ
-	besideNATS
-	besideRaft
+	besideLedger
 	besideProxy // in the rounds of applications
 )
 
 // parts splits probes by their rounds.
 func parts(all []probe) [][]probe {
-	var in, out, last, idle, apps []probe
+	joins := map[part]part{besideRocketMQ: withClients, besideLedger: withClients, besideProxy: applications}
+	split := make([][]probe, applications+1)
 	for _, p := range all {
-		switch p.part {
-		case inside:
-			in = append(in, p)
-		case once:
-			last = append(last, p)
-		case idleQueues:
-			idle = append(idle, p)
-		case applications, besideProxy:
-			apps = append(apps, p)
-		default:
-			out = append(out, p)
-		}
+		in := cmp.Or(joins[p.part], p.part)
+		split[in] = append(split[in], p)
 	}
-	return [][]probe{in, out, last, idle, apps}
+	return split
 }
 
 // Names of probes. "put" is a message to a storage of which a slave must have it, "append" an entry to a ledger of three; "by
@@ -59,9 +51,8 @@ const (
 	plainTCP                             = "plain TCP stream"
 	frames32, frames256                  = "catch-up, 32 KiB frames", "catch-up, 256 KiB frames"
 	frames32Cached, frames256Cached      = frames32 + ", file in cache", frames256 + ", file in cache"
-	inner1, inner64, inner512            = "put in the master, 1", "put in the master, 64", "put in the master, 512"
-	innerAsync                           = "put in the master without a slave, 512"
-	slaves2, slaves4, slaves8            = "put to 2 slaves, 64", "put to 4 slaves, 64", "put to 8 slaves, 64"
+	slaves1, slaves2                     = "put by stream to 1 slave, 64", "put by stream to 2 slaves, 64"
+	slaves4, slaves8                     = "put by stream to 4 slaves, 64", "put by stream to 8 slaves, 64"
 	putStream1, putStream64              = "put by stream, 1", "put by stream, 64"
 	putStream512, putStreamAsync         = "put by stream, 512", "put by stream without a slave, 512"
 	putCall1, putCall64, putCall512      = "put by call, 1", "put by call, 64", "put by call, 512"
@@ -71,94 +62,73 @@ const (
 	addCall1, addCall64, addCall512      = "append by call, 1", "append by call, 64", "append by call, 512"
 	putDisk, putDiskSmall                = "put on a disk, 1 GiB files", "put on a disk, 64 MiB files"
 	addDisk                              = "append on a disk"
-	redis64, redis512                    = "Redis SET+WAIT, 64", "Redis SET+WAIT, 512"
 	rocket1, rocket64                    = "RocketMQ send, 1", "RocketMQ send, 64"
 	search1, search64                    = "search by key, 1", "search by key, 64"
 	rocketSearch1, rocketSearch64        = "RocketMQ query, 1", "RocketMQ query, 64"
 	nats1, nats64, nats512               = "NATS publish, 1", "NATS publish, 64", "NATS publish, 512"
 	raft1, raft64, raft512               = "hashicorp/raft, 1", "hashicorp/raft, 64", "hashicorp/raft, 512"
-	checkOf1, checkOf100k                = "config round without change, 1 topic", "config round without change, 100,000"
-	deltaOf1, deltaOf100k                = "config round with one change, 1 topic", "config round with one change, 100,000"
-	fetchOf1, fetchOf100k                = "the same by Fetch, 1 topic", "the same by Fetch, 100,000"
-	tableOf1k, tableOf100k               = "config table of 1,000 topics", "config table of 100,000"
-	jsonOf100k                           = "RocketMQ's JSON of the same, in memory"
 	commitCall, commitStream1, commits16 = "commit by call, 64", "commit by stream, 512", "commit by stream, 16 in each, 512"
 	quarterScale, fullScale              = "config, a quarter of the scale", "config at scale"
 )
 
 // probes are all measurements in the order of a round.
 func probes() []probe {
-	const touched, plain, few, many = "touched=1", "yes", 1, 100_000
+	var none cluster.Security
 	return slices.Concat([]probe{
-		{plainTCP, plainStream(false), inside},
-		{frames32Cached, catchUp(plainFrame, touched, false), inside},
-		{frames256Cached, catchUp(grantedFrame, touched, false), inside},
-		{plainTLS, plainStream(true), inside},
-		{framesTLS, catchUp(grantedFrame, touched, true), inside},
-		{frames32, catchUp(plainFrame, "", false), inside},
-		{frames256, catchUp(grantedFrame, "", false), inside},
-		{inner1, put(1, 1, 1), inside},
-		{inner64, put(1, 64, 1), inside},
-		{inner512, put(1, 512, 1), inside},
-		{innerAsync, put(1, 512, 0), inside},
-		{slaves2, put(2, 64, 2), inside},
-		{slaves4, put(4, 64, 4), inside},
-		{slaves8, put(8, 64, 8), inside},
-		{checkOf1, tables(few, "check", 2000), inside},
-		{checkOf100k, tables(many, "check", 2000), inside},
-		{deltaOf1, tables(few, "delta", 500), inside},
-		{deltaOf100k, tables(many, "delta", 500), inside},
-		{fetchOf1, tables(few, "fetch", 500), inside},
-		{fetchOf100k, tables(many, "fetch", 500), inside},
-		{tableOf1k, tables(1000, "full", 100), inside},
-		{tableOf100k, tables(many, "full", 5), inside},
-		{jsonOf100k, tables(many, "json", 3), inside},
+		{plainTCP, plainStream(false), alone},
+		{frames32Cached, catchUp(plainFrame, true, none), alone},
+		{frames256Cached, catchUp(grantedFrame, true, none), alone},
+		{plainTLS, plainStream(true), alone},
+		{framesTLS, catchUp(grantedFrame, true, withTLS), alone},
+		{frames32, catchUp(plainFrame, false, none), alone},
+		{frames256, catchUp(grantedFrame, false, none), alone},
+		{slaves1, putToAll(1), alone},
+		{slaves2, putToAll(2), alone},
+		{slaves4, putToAll(4), alone},
+		{slaves8, putToAll(8), alone},
 
-		{putStream1, putBy("", 1, 1), outside},
-		{putCall1, putBy(plain, 1, 1), outside},
-		{putCall1 + withRights, guardedPutBy(plain, 1), outside},
+		{putStream1, putBy(pair, byStream, 1, 1), withClients},
+		{putCall1, putBy(pair, byCall, 1, 1), withClients},
+		{putCall1 + withRights, putBy(guardedPair, byCall, 1, 1), withClients},
 		{rocket1, rocketPut(1), besideRocketMQ},
-		{putStream64, putBy("", 64, 1), outside},
-		{putStream64 + withRights, guardedPutBy("", 64), outside},
-		{putCall64, putBy(plain, 64, 1), outside},
-		{putCall64 + withRights, guardedPutBy(plain, 64), outside},
-		{redis64, redisPut(64), besideRedis},
+		{putStream64, putBy(pair, byStream, 64, 1), withClients},
+		{putStream64 + withRights, putBy(guardedPair, byStream, 64, 1), withClients},
+		{putCall64, putBy(pair, byCall, 64, 1), withClients},
+		{putCall64 + withRights, putBy(guardedPair, byCall, 64, 1), withClients},
 		{rocket64, rocketPut(64), besideRocketMQ},
-		{putStream512, putBy("", 512, 1), outside},
-		{putStreamAsync, putBy("", 512, 0), outside},
-		{putCall512, putBy(plain, 512, 1), outside},
-		{redis512, redisPut(512), besideRedis},
-		{search1, searchBy(1), outside},
+		{putStream512, putBy(pair, byStream, 512, 1), withClients},
+		{putStreamAsync, putBy(pair, byStream, 512, 0), withClients},
+		{putCall512, putBy(pair, byCall, 512, 1), withClients},
+		{search1, searchBy(1), withClients},
 		{rocketSearch1, rocketSearch(1), besideRocketMQ},
-		{search64, searchBy(64), outside},
+		{search64, searchBy(64), withClients},
 		{rocketSearch64, rocketSearch(64), besideRocketMQ},
 	}, ledgerProbes(), []probe{
-		{commitCall, commitEach(64), outside},
-		{commitStream1, commitBy(512, 1), outside},
-		{commits16, commitBy(512, 16), outside},
+		{commitCall, commitEach(64), withClients},
+		{commitStream1, commitBy(512, 1), withClients},
+		{commits16, commitBy(512, 16), withClients},
 
 		{quarterScale, atScale(25_000, 12), once},
 		{fullScale, atScale(100_000, 60), once},
-	}, diskProbes(), idleProbes(), applicationProbes(), signedProbes())
+	}, diskProbes(), idleProbes(), applicationProbes())
 }
 
 func ledgerProbes() []probe {
-	const plain = "yes"
 	return []probe{
-		{addStream1, appendBy("", 1), outside},
-		{addCall1, appendBy(plain, 1), outside},
-		{nats1, replicated("nats", 1), besideNATS},
-		{raft1, replicated("raft", 1), besideRaft},
-		{addStream64, appendBy("", 64), outside},
-		{addCall64, appendBy(plain, 64), outside},
-		{nats64, replicated("nats", 64), besideNATS},
-		{raft64, replicated("raft", 64), besideRaft},
-		{addStream512, appendBy("", 512), outside},
-		{addCall512, appendBy(plain, 512), outside},
-		{nats512, replicated("nats", 512), besideNATS},
-		{raft512, replicated("raft", 512), besideRaft},
-		{addStream4096, appendBy("", 4096), outside},
-		{natsFast, fastIngest(4096), besideNATS},
+		{addStream1, appendBy(byStream, 1), withClients},
+		{addCall1, appendBy(byCall, 1), withClients},
+		{nats1, replicated("nats", "load", 1), besideLedger},
+		{raft1, replicated("raft", "load", 1), besideLedger},
+		{addStream64, appendBy(byStream, 64), withClients},
+		{addCall64, appendBy(byCall, 64), withClients},
+		{nats64, replicated("nats", "load", 64), besideLedger},
+		{raft64, replicated("raft", "load", 64), besideLedger},
+		{addStream512, appendBy(byStream, 512), withClients},
+		{addCall512, appendBy(byCall, 512), withClients},
+		{nats512, replicated("nats", "load", 512), besideLedger},
+		{raft512, replicated("raft", "load", 512), besideLedger},
+		{addStream4096, appendBy(byStream, 4096), withClients},
+		{natsFast, replicated("nats", "ingest", 4096), besideLedger},
 	}
 }
 

@@ -3,112 +3,113 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-// Programs that take commands, by their packages.
 const (
-	benchmarkOfStorage = "services/storage/internal/benchmark"
-	benchmarkOfConfig  = "services/configsync/internal/benchmark"
-	loadProgram        = "deploy/e2e/bench/load"
-	workerPackage      = "pkg/testkit/worker"
+	loadProgram   = "deploy/e2e/bench/load"
+	workerPackage = "pkg/testkit/worker"
+	// Packages that older revisions lack.
+	rightsPackage  = "pkg/grpcx/authz"
+	classicPackage = "services/proxy/internal/classic"
+	keysPackage    = "services/storage/internal/derived/keyindex"
 )
 
-// revision is the product as it was built from one source tree, and what of it runs.
+// revision is the product as it is built from one source tree.
 type revision struct {
 	*rig
 
-	name      string // in those of profiles
-	tree, bin string
-	programs  map[string]string // those that are built, by their packages
-
-	sources map[bool]*source        // of catch-ups, by whether they have TLS
-	tables  map[int]*worker.Process // of the config sync's helper, by the number of topics
-	sites   map[string]*site        // by the name of a server, or of a probe of idle queues
-	client  *worker.Process         // of whole services
-
-	// Of this round.
-	puts    *inner
-	pair    *pair
-	guarded *pair // with enforced rights
-	ledger  *ledger
-	config  *configNode
+	name      string
+	tree, bin string // folders
 }
 
-func newRevision(r *rig, name, tree string) *revision {
-	return &revision{
-		rig: r, name: name, tree: tree, bin: r.onDisk(),
-		programs: map[string]string{}, tables: map[int]*worker.Process{}, sites: map[string]*site{},
-		sources: map[bool]*source{},
-	}
-}
-
-// export writes the tree of a commit into a folder of its own, with this revision's client program: with the client packages
+// export writes the tree of a commit into a new folder, with the load program of this tree: with the client packages
 // that are there, it puts the same load on the services of that revision.
-func (r *rig) export(ctx context.Context, tree, ref string) (*revision, error) {
-	dir := r.onDisk()
+func export(ctx context.Context, ref, dir, tree string) error {
 	if _, err := cluster.BuildCommit(ctx, dir, ref); err != nil {
-		return nil, err
+		return err
 	}
 	for _, p := range []string{loadProgram, workerPackage} {
 		to := filepath.Join(dir, p)
 		if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(filepath.Join(tree, p)))); err != nil {
+			return err
+		}
+	}
+	if _, err := os.Stat(filepath.Join(dir, rightsPackage)); err == nil {
+		return nil
+	}
+	const noAccounts = "package main\n\nfunc logIn(any, string, string) {}\n"
+	return os.WriteFile(filepath.Join(dir, loadProgram, "account.go"), []byte(noAccounts), 0o644)
+}
+
+// needs returns absent if the other revision lacks a package. This revision must have all.
+func (v *revision) needs(pkg string) error {
+	if _, err := os.Stat(filepath.Join(v.tree, pkg)); err != nil && v != v.revisions[0] {
+		return absent{fmt.Errorf("%s has no %s", v.ref, pkg)}
+	}
+	return nil
+}
+
+// program returns the path of a program, which is built at its first use. With -trimpath the build cache serves both
+// `make build` and the bench, and knows another revision again in another folder.
+func (v *revision) program(ctx context.Context, pkg string) (string, error) {
+	bin := filepath.Join(v.bin, filepath.Base(pkg))
+	return shared(&v.inRun, bin, func() (string, error) {
+		if err := v.needs(pkg); err != nil {
+			return "", err
+		}
+		v.say("building %s of %s", pkg, v.name)
+		_, err := cluster.Output(ctx, v.tree, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", bin, "./"+pkg)
+		return bin, err
+	})
+}
+
+// launcher returns a launcher of these services, on a new folder below v.disk or v.mem.
+func (v *revision) launcher(
+	ctx context.Context, in *scope, below string, services ...string,
+) (*cluster.Launcher, error) {
+	for _, name := range services {
+		if _, err := v.program(ctx, "services/"+name); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := os.Stat(filepath.Join(dir, "pkg/grpcx/authz")); err == nil {
-		return newRevision(r, ref, dir), nil
-	}
-	const noAccounts = "package main\n\nfunc logIn(any, string, string) {}\n"
-	return newRevision(r, ref, dir), os.WriteFile(filepath.Join(dir, loadProgram, "account.go"), []byte(noAccounts), 0o644)
+	l := cluster.NewLauncher(v.bin, v.folder(in, below))
+	in.atEnd(l.Close)
+	return l, nil
 }
 
-// program returns the path of a program, which is built at its first use. The services are in one folder.
-func (v *revision) program(ctx context.Context, pkg string) (string, error) {
-	if v.programs[pkg] == "" {
-		bin := filepath.Join(v.bin, fileName(filepath.Dir(pkg)), filepath.Base(pkg))
-		if _, err := cluster.Output(ctx, v.tree, "go", "build", "-o", bin, "./"+pkg); err != nil {
-			return "", err
+// call has the load program obey a command, and adds the CPU of that program and of the servers.
+func (v *revision) call(
+	ctx context.Context, name string, servers processes, command string, c calls,
+) (map[string]float64, error) {
+	client, err := shared(&v.inPart, "load of "+v.name, func() (*worker.Process, error) {
+		bin, err := v.program(ctx, loadProgram)
+		if err != nil {
+			return nil, err
 		}
-		v.programs[pkg] = bin
-	}
-	return v.programs[pkg], nil
-}
-
-func (v *revision) worker(ctx context.Context, pkg string) (*worker.Process, error) {
-	bin, err := v.program(ctx, pkg)
+		return v.startWorker(ctx, bin)
+	})
 	if err != nil {
 		return nil, err
 	}
-	return worker.Start(ctx, bin)
+	return v.watched(name, c.time, servers.with(helper{client}), func() (worker.Answer, error) {
+		return client.Do("%s under=%d body=%d time=%s plain=%s", command, c.under, c.body, c.time, c.plain)
+	})
 }
 
-// load returns the process that is the client of whole services.
-func (v *revision) load(ctx context.Context) (_ *worker.Process, err error) {
-	if v.client == nil {
-		v.client, err = v.worker(ctx, loadProgram)
-	}
-	return v.client, err
+// calls are what the load program does.
+type calls struct {
+	plain string // byCall or byStream
+	under int    // under way at a time
+	body  int    // bytes
+	time  time.Duration
 }
 
-// endRound ends what has a round's length; what the next round begins with is as new.
-func (v *revision) endRound() error {
-	err := errors.Join(v.puts.end(), v.pair.end(), v.guarded.end(), v.ledger.end(), v.config.end())
-	v.puts, v.pair, v.guarded, v.ledger, v.config = nil, nil, nil, nil, nil
-	return err
-}
-
-func (v *revision) end() error {
-	errs := []error{endAll(v.client)}
-	for _, s := range v.sources {
-		errs = append(errs, s.End())
-	}
-	for _, w := range v.tables {
-		errs = append(errs, w.End())
-	}
-	return errors.Join(errs...)
-}
+// The ways to put and to append: by as many callers as are under way, or by one sender.
+const byCall, byStream = "yes", ""

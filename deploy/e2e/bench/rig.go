@@ -5,160 +5,117 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
+	"sync"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-const (
-	streamFile = 1 << 30   // bytes of a log file of a stream: the product's default
-	putFile    = 256 << 20 // bytes of a log file of puts: nine logs have to fit into memory
-)
-
-// rig is what a run has: folders, ports, what the product stands beside, and the revisions of the product.
+// rig is what a run has: folders, ports, what is running, and the revisions of the product.
 type rig struct {
 	settings
 
+	began     time.Time
 	disk, mem string // folders of this run
 	folders   int    // used so far below them
 	profiling bool   // at the moment
-	children  int    // started so far
 	ports     *spawn.Ports
+	revisions []*revision // this one; with another one beside it that one, twice
 
-	pem       string          // see certificate
-	plain     map[bool]*plain // by whether it has TLS
-	redis     *redis
-	rocketmq  *rocketmq.RocketMQ
-	rocket    *rocket
-	java      map[javaClient]*rocketmq.Program
-	ends      []func()             // of what runs until the end
-	peers     string               // folder of the programs of peers/, once they are built
-	others    map[string]*replicas // by their programs
-	revisions []*revision          // this one; with another one beside it that one, twice
+	inRun, inPart, inRound, inProbe scope
 }
 
-func newRig(ctx context.Context, s settings) (_ *rig, err error) {
-	r := &rig{settings: s, ports: spawn.NewPorts(), others: map[string]*replicas{}}
-	r.java, r.plain = map[javaClient]*rocketmq.Program{}, map[bool]*plain{}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, r.close())
-		}
-	}()
-	if r.disk, err = os.MkdirTemp(s.disk, "tandem-bench-"); err != nil {
-		return nil, err
-	}
-	if r.mem, err = os.MkdirTemp(s.mem, "tandem-bench-"); err != nil {
-		return nil, err
-	}
-	tree, err := cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}")
-	if err != nil {
-		return nil, err
-	}
-	this := newRevision(r, "this", tree)
-	r.revisions = []*revision{this}
-	if s.ref == "" {
-		return r, nil
-	}
-	that, err := r.export(ctx, tree, s.ref)
-	if err != nil {
-		return nil, err
-	}
-	again := newRevision(r, s.ref+" again", that.tree)
-	again.bin, again.programs = that.bin, that.programs
-	r.revisions = append(r.revisions, that, again)
-	return r, nil
+// scope owns processes and files, until the end of a run, of a part of it, of a round, or of one measurement.
+type scope struct {
+	shared map[string]any
+	ends   []func() error
 }
 
-// folder returns a new one in memory, which is not made yet.
-func (r *rig) folder() string {
-	r.folders++
-	return filepath.Join(r.mem, fmt.Sprint(r.folders))
-}
+func (s *scope) atEnd(end func() error) { s.ends = append(s.ends, end) }
 
-// onDisk returns a new one on a disk.
-func (r *rig) onDisk() string {
-	r.folders++
-	return filepath.Join(r.disk, fmt.Sprint(r.folders))
-}
-
-// close ends all processes and removes all files.
-func (r *rig) close() error {
-	errs := []error{r.endRound(), r.plain[false].end(), r.plain[true].end()}
-	for _, v := range r.revisions {
-		errs = append(errs, v.end())
+// close ends all, the latest first. The scope is then as new.
+func (s *scope) close() (err error) {
+	for _, end := range slices.Backward(s.ends) {
+		err = errors.Join(err, end())
 	}
-	for _, p := range r.others {
-		errs = append(errs, endAll(p.nodes...))
-	}
-	r.redis.end()
-	r.rocket.end()
-	for _, end := range r.ends {
-		end()
-	}
-	return errors.Join(append(errs, os.RemoveAll(r.disk), os.RemoveAll(r.mem))...)
-}
-
-func (r *rig) endRound() error {
-	var errs []error
-	for _, v := range r.revisions {
-		errs = append(errs, v.endRound())
-	}
-	return errors.Join(errs...)
-}
-
-// plain is a TCP stream between two processes that do nothing else.
-type plain struct {
-	sender, receiver *worker.Process
-	addr             string
-}
-
-func plainStream(encrypted bool) measurement {
-	return func(ctx context.Context, v *revision, name string) (_ map[string]float64, err error) {
-		certificate, err := v.certificate(encrypted)
-		if err == nil && v.plain[encrypted] == nil {
-			v.plain[encrypted] = new(plain)
-			err = v.plain[encrypted].start(ctx, v, certificate)
-		}
-		if err != nil {
-			return nil, err
-		}
-		p := v.plain[encrypted]
-		both := map[string]process{"sender": helper{p.sender}, "receiver": helper{p.receiver}}
-		return v.watched(name, both, func() (worker.Answer, error) {
-			return p.sender.Do("stream addr=%s time=%s congestion=%s tls=%s", p.addr, v.time, v.congestion, certificate)
-		})
-	}
-}
-
-func (p *plain) start(ctx context.Context, v *revision, certificate string) (err error) {
-	if p.receiver, err = v.worker(ctx, benchmarkOfStorage); err != nil {
-		return err
-	}
-	if p.sender, err = v.worker(ctx, benchmarkOfStorage); err != nil {
-		return err
-	}
-	a, err := p.receiver.Do("serve tls=%s", certificate)
-	p.addr = a.Text["addr"]
+	*s = scope{}
 	return err
 }
 
-func (p *plain) end() error {
-	if p == nil {
-		return nil
+// shared returns what a scope has under a name, and starts it at its first use. A failed start is not tried again.
+func shared[T any](in *scope, name string, start func() (T, error)) (T, error) {
+	if in.shared == nil {
+		in.shared = map[string]any{}
 	}
-	return endAll(p.sender, p.receiver)
+	get, ok := in.shared[name].(func() (T, error))
+	if !ok {
+		get = sync.OnceValues(start)
+		in.shared[name] = get
+	}
+	return get()
 }
 
-func endAll(workers ...*worker.Process) error {
-	var errs []error
-	for _, w := range workers {
-		if w != nil {
-			errs = append(errs, w.End())
+// open makes the folders and finds the revisions. The scope inRun has to be closed after an error too.
+func (r *rig) open(ctx context.Context) error {
+	for dir, below := range map[*string]string{&r.disk: r.settings.disk, &r.mem: r.settings.mem} {
+		made, err := os.MkdirTemp(below, "tandem-bench-")
+		if err != nil {
+			return err
 		}
+		*dir = made
+		r.inRun.atEnd(func() error { return os.RemoveAll(made) })
 	}
-	return errors.Join(errs...)
+	tree, err := cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}")
+	r.ports, r.revisions = spawn.NewPorts(), []*revision{{r, "this", tree, r.folder(&r.inRun, r.disk)}}
+	if err != nil || r.ref == "" {
+		return err
+	}
+	that, again := r.folder(&r.inRun, r.disk), r.ref+" again"
+	r.revisions = append(r.revisions, &revision{r, r.ref, that, that + "/bin"}, &revision{r, again, that, that + "/bin"})
+	return export(ctx, r.ref, that, tree)
+}
+
+// say shows progress.
+func (r *rig) say(format string, args ...any) {
+	fmt.Fprintf(os.Stderr, "%7v  %s\n", time.Since(r.began).Round(time.Second), fmt.Sprintf(format, args...))
+}
+
+// folder returns a new folder below r.disk or r.mem, which is not made yet.
+func (r *rig) folder(in *scope, below string) string {
+	r.folders++
+	dir := filepath.Join(below, fmt.Sprint(r.folders))
+	in.atEnd(func() error { return os.RemoveAll(dir) })
+	return dir
+}
+
+// start runs a process of another system, with a log of its own, until the end of the part.
+func (r *rig) start(name string, cmd *exec.Cmd) (*spawn.Process, error) {
+	r.say("starting the JVM %s", name)
+	p, err := spawn.Start(name, r.folder(&r.inPart, r.disk)+".log", cmd)
+	if err == nil {
+		r.inPart.atEnd(func() error {
+			_ = p.Kill() // it may have ended by itself
+			return nil
+		})
+	}
+	return p, err
+}
+
+// startWorker runs a program that takes commands, until the end of the part.
+func (r *rig) startWorker(ctx context.Context, bin string) (*worker.Process, error) {
+	w, err := worker.Start(ctx, bin)
+	if err == nil {
+		r.inPart.atEnd(w.End)
+	}
+	return w, err
+}
+
+// withPatience bounds a single wait. RocketMQ's brokers report to name servers every 30 s.
+func withPatience(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, cluster.Patience, fmt.Errorf("it did not come within %v", cluster.Patience))
 }

@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"path/filepath"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
@@ -20,6 +20,11 @@ const (
 
 	plainTLS, framesTLS = "plain crypto/tls stream", frames256Cached + ", TLS"
 	withRights          = ", with rights"
+)
+
+var (
+	enforced, withTLS = cluster.Security{Rights: authz.Enforce}, cluster.Security{TLS: grpcx.TLSRequire}
+	guardedPair       = layout{pair.slaves, pair.file, enforced}
 )
 
 // The signed loads have JVMs of their own, which sign their requests to both servers.
@@ -47,54 +52,7 @@ func rightsRows() []row {
 	return all
 }
 
-func signedProbes() (all []probe) {
-	for _, l := range signedLoads {
-		for _, server := range []string{toBroker, toGuarded} {
-			all = append(all, probe{l.at(server), l.measure(server), applications})
-		}
-	}
-	return all
-}
-
-// guardedPutBy is putBy on a pair with enforced rights.
-func guardedPutBy(plain string, under int) measurement {
-	return func(ctx context.Context, v *revision, name string) (_ map[string]float64, err error) {
-		if v.guarded == nil {
-			if v.guarded, err = v.newPair(ctx, v.folder(), putFile, guardByFile); err == nil {
-				err = v.guarded.fill(ctx)
-			}
-		}
-		if err != nil {
-			return nil, err
-		}
-		return v.guarded.measure(ctx, v, name, 1, calls{plain: plain, under: under, body: bodySize, time: v.time})
-	}
-}
-
-func guardByFile(c *cluster.Cluster) error {
-	if err := c.Secure(cluster.Security{Rights: authz.Enforce}); err != nil {
-		return err
-	}
-	setting, err := c.AccountInFile(account, secret)
-	for _, n := range c.Nodes {
-		n.Set(cluster.Storage, setting)
-	}
-	return err
-}
-
 // addAccount lets the signed loads send.
 func (s *site) addAccount(ctx context.Context) error {
 	return s.group.AddAccount(ctx, &config.Account{Name: account, Rules: cluster.Grants("Pub Topic:" + sendTopic)}, secret)
-}
-
-// certificate returns the file of both ends of TLS streams, or "" for plain text.
-func (r *rig) certificate(encrypted bool) (file string, err error) {
-	if !encrypted {
-		return "", nil
-	}
-	if r.pem == "" {
-		r.pem = filepath.Join(r.mem, "node.pem")
-		err = cluster.MakeCertificate(r.pem)
-	}
-	return r.pem, err
 }

@@ -2,158 +2,174 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"time"
+	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-// rocketVersion is the RocketMQ that the product stands beside.
-const rocketVersion = "5.3.3"
+// The versions of RocketMQ: beside Tandem's own client, and with its proxy beside Tandem's.
+const rocketVersion, proxyVersion = "5.3.3", "5.5.0"
 
-// rocket is a name server, a sync master, its slave, and RocketMQ's own client.
-type rocket struct {
-	keyed                        bool // the messages that are searched for have been sent
-	names, master, slave, client *child
-	load                         *rocketmq.Program
+// The flags of their JVMs, which have as much memory as they need.
+var (
+	rocketFlags = []string{"-Xms1g", "-Xmx1g", "-XX:MaxDirectMemorySize=1g", "-XX:-UsePerfData"}
+	proxyFlags  = []string{"-Xms768m", "-Xmx768m", "-XX:-UsePerfData"}
+)
+
+// javaProgram is a JVM with one of RocketMQ's clients, which takes commands.
+type javaProgram struct {
+	process *spawn.Process
+	program *rocketmq.Program
 }
 
-// jvm lets the JVMs be what they are by themselves, with as much memory as they need.
-var jvm = []string{"-Xms1g", "-Xmx1g", "-XX:MaxDirectMemorySize=1g", "-XX:-UsePerfData"}
-
-// rocketPair starts RocketMQ for the whole run and works it until its code is compiled.
-func (r *rig) rocketPair(ctx context.Context) (*rocket, error) {
-	if r.rocket != nil {
-		return r.rocket, nil
-	}
-	err := rocketmq.Installed()
-	if err == nil {
-		r.rocketmq, err = rocketmq.Resolve(ctx, r.disk, rocketVersion)
-	}
-	if err != nil {
-		return nil, err
-	}
-	q := new(rocket)
-	r.rocket = q
-	port, err := r.ports.Take(1)
-	if err != nil {
-		return nil, err
-	}
-	dir := filepath.Join(r.mem, "rocketmq")
-	cmd, err := r.rocketmq.NameServer(filepath.Join(dir, "namesrv"), port, jvm)
-	if err != nil {
-		return nil, err
-	}
-	if q.names, err = r.start("namesrv", cmd); err != nil {
-		return nil, err
-	}
-	if err := q.names.printed(ctx, rocketmq.Ready); err != nil {
-		return nil, err
-	}
-	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
-	if q.master, err = r.broker(ctx, dir, "broker", spawn.Loopback(port), "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2"); err != nil {
-		return nil, err
-	}
-	if q.slave, err = r.broker(ctx, dir, "broker-slave", spawn.Loopback(port), "brokerId=1", "brokerRole=SLAVE"); err != nil {
-		return nil, err
-	}
-	home := filepath.Join(dir, "client")
-	if err := os.MkdirAll(home, 0o755); err != nil {
-		return nil, err
-	}
-	cmd = r.rocketmq.Load(home, jvm, spawn.Loopback(port))
-	q.load, err = rocketmq.Connect(ctx, cmd, func() (err error) {
-		q.client, err = r.start("rocketmq-client", cmd)
+func (r *rig) startProgram(ctx context.Context, name string, cmd *exec.Cmd) (j javaProgram, err error) {
+	j.program, err = rocketmq.Connect(ctx, cmd, func() (err error) {
+		j.process, err = r.start(name, cmd)
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	return q, q.warm(ctx)
+	return j, err
 }
 
-// brokerSettings are the defaults of RocketMQ's, but for what a busy machine would make it refuse.
-func brokerSettings(nameServer string) []string {
-	return []string{
-		"namesrvAddr=" + nameServer, fmt.Sprintf("mappedFileSizeCommitLog=%d", putFile), "timerWheelEnable=false",
-		"osPageCacheBusyTimeOutMills=20000", "waitTimeMillsInSendQueue=15000", "diskMaxUsedSpaceRatio=95",
+func (j javaProgram) ask(ctx context.Context, command string) (string, error) {
+	ctx, cancel := withPatience(ctx)
+	defer cancel()
+	answer, _, err := j.program.Ask(ctx, "%s", command)
+	if ctx.Err() != nil {
+		_ = j.process.Kill() // its late answer would be taken for the answer to the next command
 	}
+	return answer, err
 }
 
-func (r *rig) broker(ctx context.Context, dir, name, nameServer string, more ...string) (*child, error) {
-	port, err := r.ports.Take(rocketmq.BrokerPorts)
+// numbers reads the answer to a command.
+func (j javaProgram) numbers(ctx context.Context, command string, into ...any) error {
+	answer, err := j.ask(ctx, command)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	cmd, err := r.rocketmq.Broker(filepath.Join(dir, name), filepath.Join(dir, name, "store"), port, jvm,
-		append(more, brokerSettings(nameServer)...)...)
-	if err != nil {
-		return nil, err
-	}
-	c, err := r.start(name, cmd)
-	if err != nil {
-		return nil, err
-	}
-	return c, c.printed(ctx, rocketmq.Ready)
-}
-
-// warm waits for the slave, which asks for its master every 10 s, and lets the JVMs compile.
-func (q *rocket) warm(ctx context.Context) error {
-	last := ""
-	err := q.client.await(ctx, "RocketMQ's slave", func() (bool, error) {
-		status, _, err := q.load.Ask(ctx, "ready")
-		last = fmt.Sprint(status, " ", err)
-		return err == nil && status == "SEND_OK", nil // on a busy machine the first messages may time out
-	})
-	if err != nil {
-		return fmt.Errorf("%w; the last message: %s", err, last)
-	}
-	const compile = 5 * time.Second
-	for _, threads := range []int{64, 1} {
-		if _, err := q.put(ctx, threads, compile); err != nil {
-			return err
-		}
+	if _, err := fmt.Sscan(answer, into...); err != nil {
+		return fmt.Errorf("RocketMQ's client answers %q: %w", answer, err)
 	}
 	return nil
 }
 
-func (q *rocket) end() {
-	if q != nil {
-		for _, c := range []*child{q.client, q.slave, q.master, q.names} {
-			c.end()
-		}
-	}
+// awaitSlave repeats a send until it is confirmed. RocketMQ's slave asks for its master every 10 s.
+func (j javaProgram) awaitSlave(ctx context.Context, send func() error) error {
+	ctx, cancel := withPatience(ctx)
+	defer cancel()
+	var last error
+	err := j.process.Await(ctx, "a confirmed message", func() (bool, error) {
+		last = send()
+		return last == nil, nil
+	})
+	return errors.Join(err, last)
 }
 
-func (q *rocket) put(ctx context.Context, callers int, d time.Duration) (worker.Answer, error) {
-	return q.measure(ctx, "load", callers, d, bodySize)
-}
-
-// measure has the client run a command that answers with a count and percentiles.
-func (q *rocket) measure(ctx context.Context, do string, callers int, d time.Duration, n int) (worker.Answer, error) {
-	got, _, err := q.load.Ask(ctx, "%s %d %d %d", do, callers, d.Milliseconds(), n)
+// startRocketMQ starts a name server, a sync master and a slave, which finds the master at once only in this order.
+// With proxy, the master has the proxy in its process, and the tables of the loads.
+func (r *rig) startRocketMQ(ctx context.Context, q *rocketmq.RocketMQ, flags []string, proxy bool) (*site, error) {
+	port, err := r.ports.Take(1 + rocketmq.ProxyPorts + rocketmq.BrokerPorts)
 	if err != nil {
-		return worker.Answer{}, err
+		return nil, err
 	}
-	var done, p50, p99 float64
-	if _, err := fmt.Sscan(got, &done, &p50, &p99); err != nil {
-		return worker.Answer{}, fmt.Errorf("RocketMQ's client answers %q: %w", got, err)
+	s, dir := newSite(), r.folder(&r.inPart, r.mem)
+	s.endpoint, s.nameServer = rocketmq.Endpoint(port+1), spawn.Loopback(port)
+	// RocketMQ's defaults, but for what a busy machine would make it refuse. Consumers of the proxy need the timer.
+	both := strings.Join([]string{
+		"namesrvAddr=" + s.nameServer, fmt.Sprint("mappedFileSizeCommitLog=", putFile),
+		fmt.Sprint("timerWheelEnable=", proxy),
+		"osPageCacheBusyTimeOutMills=20000", "waitTimeMillsInSendQueue=15000", "diskMaxUsedSpaceRatio=95",
+	}, "\n")
+	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
+	leads := []string{both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2"}
+	names, errNames := q.NameServer(dir+"/names", port, []string{"-Xmx128m"}, "bindAddress=127.0.0.1")
+	master, errMaster := q.Broker(dir+"/master", dir+"/master/store", port+1, flags, leads...)
+	slave, errSlave := q.Broker(dir+"/slave", dir+"/slave/store", port+1+rocketmq.ProxyPorts, flags,
+		both, "brokerId=1", "brokerRole=SLAVE")
+	ready := []string{rocketmq.Ready, rocketmq.Ready, rocketmq.Ready}
+	if proxy {
+		master, errMaster = q.Proxy(dir+"/master", dir+"/master/store", port+1, s.nameServer, flags, leads...)
+		err, ready[1] = r.writeTables(dir+"/master/store/config"), "startup successfully"
 	}
-	return worker.Rated(done, d, p50, p99), nil
+	if err := errors.Join(err, errNames, errMaster, errSlave); err != nil {
+		return nil, err
+	}
+	for i, cmd := range []*exec.Cmd{names, master, slave} {
+		p, err := r.start(filepath.Base(cmd.Dir), cmd)
+		if err == nil {
+			patient, cancel := withPatience(ctx)
+			err = p.Printed(patient, ready[i])
+			cancel()
+		}
+		if err != nil {
+			return nil, err
+		}
+		s.processes[p.Name] = unprofiled(p.PID())
+	}
+	return s, nil
+}
+
+// rocket is RocketMQ without a proxy, and its own client.
+type rocket struct {
+	*site
+	client javaProgram
+}
+
+// rocket returns this part's RocketMQ.
+func (r *rig) rocket(ctx context.Context) (rocket, error) {
+	return shared(&r.inPart, "RocketMQ", func() (q rocket, err error) {
+		home := r.folder(&r.inPart, r.mem)
+		if err := errors.Join(rocketmq.Installed(), os.Mkdir(home, 0o755)); err != nil {
+			return q, err
+		}
+		version, err := rocketmq.Resolve(ctx, r.disk, rocketVersion)
+		if err == nil {
+			q.site, err = r.startRocketMQ(ctx, version, rocketFlags, false)
+		}
+		if err == nil {
+			q.client, err = r.startProgram(ctx, "Load", version.Load(home, rocketFlags, q.nameServer))
+		}
+		if err != nil {
+			return q, err
+		}
+		return q, q.client.awaitSlave(ctx, func() error {
+			status, err := q.client.ask(ctx, "ready")
+			if err == nil && status != "SEND_OK" {
+				err = fmt.Errorf("a send is answered %s", status)
+			}
+			return err
+		})
+	})
+}
+
+// measure has the client run a command of Load.java that answers with a count and percentiles.
+func (q rocket) measure(
+	ctx context.Context, v *revision, name string, servers processes, verb string, callers, n int,
+) (map[string]float64, error) {
+	return v.watched(name, v.time, servers.with(unprofiled(q.client.process.PID())), func() (worker.Answer, error) {
+		var done, median, tail float64
+		command := fmt.Sprintf("%s %d %d %d", verb, callers, v.time.Milliseconds(), n)
+		err := q.client.numbers(ctx, command, &done, &median, &tail)
+		a := worker.Rated(done, v.time, median, tail)
+		a.Number["done"] = done * 1.1 // Load.java begins with a tenth of the time that does not count
+		return a, err
+	})
 }
 
 // rocketPut measures sends of 200 bytes by threads of RocketMQ's own client.
 func rocketPut(callers int) measurement {
 	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		q, err := v.rocketPair(ctx)
+		q, err := v.rocket(ctx)
 		if err != nil {
 			return nil, err
 		}
-		all := map[string]process{"client": q.client, "master": q.master, "slave": q.slave}
-		return v.watched(name, all, func() (worker.Answer, error) { return q.put(ctx, callers, v.time) })
+		brokers := processes{"master": q.processes["master"], "slave": q.processes["slave"]}
+		return q.measure(ctx, v, name, brokers, "load", callers, bodySize)
 	}
 }

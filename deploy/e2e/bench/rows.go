@@ -39,6 +39,7 @@ const (
 	p999, longest          = "p99.9 us", "longest us"
 	longestToP99           = "longest / p99"
 	cpuEach, cpuGB         = "cpu us each", "cpu s/GB"
+	clientCPU              = "client's cpu us each"
 	untilReady             = "s until ready"
 )
 
@@ -84,22 +85,15 @@ func storageRows() []row {
 		compare("1", frames256Cached, plainTCP, mbPerSecond, 0),
 		compare("2", frames32, plainTCP, mbPerSecond, 0),
 		compare("2", frames256, plainTCP, mbPerSecond, 0),
-		{id: "3", of: figure{inner1, p50}},
-		{id: "3", of: figure{inner1, p99}},
 		{id: "3", of: figure{putCall1, p50}},
-		{id: "4", of: figure{inner64, perSecond}},
-		{id: "4", of: figure{inner64, p99}},
-		{id: "5", of: figure{inner512, perSecond}},
-		compare("6", inner512, innerAsync, perSecond, 0.8),
+		{id: "3", of: figure{putCall1, p99}},
+		{id: "3", of: figure{putCall1, cpuEach}},
+		{id: "3", of: figure{putCall1, clientCPU}},
 		compare("6", putStream512, putStreamAsync, perSecond, 0.8),
-		compare("7", putStream64, redis64, perSecond, 4),
-		compare("7", putStream512, redis512, perSecond, 8),
-		compare("7", putCall64, redis64, perSecond, 0),
-		compare("7", putCall512, redis512, perSecond, 0),
-		compare("8", slaves2, inner64, perSecond, 0.7),
-		compare("8", slaves4, inner64, perSecond, 0.5),
-		compare("8", slaves8, inner64, perSecond, 0.28),
-		compare("8", slaves8, inner64, p99, 4),
+		compare("8", slaves2, slaves1, perSecond, 0.7),
+		compare("8", slaves4, slaves1, perSecond, 0.5),
+		compare("8", slaves8, slaves1, perSecond, 0.28),
+		compare("8", slaves8, slaves1, p99, 4),
 		compare("15", putCall64, putStream64, perSecond, 0.8),
 		compare("15", putCall512, putStream512, perSecond, 0),
 		compare("rmq", putStream64, rocket64, perSecond, 20),
@@ -148,11 +142,6 @@ func diskRows() (all []row) {
 func configRows() []row {
 	at := func(name string, g goal) row { return row{"config", figure{fullScale, name}, figure{}, g} }
 	return []row{
-		compare("9", checkOf100k, checkOf1, p50, 1.3),
-		compare("9", deltaOf100k, deltaOf1, p50, 1.3),
-		compare("9", fetchOf100k, fetchOf1, p50, 1.3),
-		compare("10", tableOf100k, tableOf1k, "us a topic", 1.2),
-		compare("10", tableOf100k, jsonOf100k, p50, 1./6),
 		compare("commit", commitStream1, commitCall, perSecond, 5),
 		compare("commit", commits16, commitCall, perSecond, 5),
 		at("change p99 ms", 1000),
@@ -166,8 +155,8 @@ func configRows() []row {
 	}
 }
 
-// choose returns the rows of a list as 3,4; all for an empty one, but for those of minutes where another revision is measured
-// twice beside this one, and for searches, which it may lack.
+// choose returns the rows of a list as 3,15. An empty list means all; with another revision, which is measured twice,
+// it leaves out the rows that take minutes, and searches.
 func choose(all []row, list string, revisions bool) ([]row, error) {
 	if list == "" {
 		long := []string{"config", "key", idleID, applicationsID, classicID, rightsID}

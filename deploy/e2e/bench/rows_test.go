@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 )
@@ -40,12 +41,12 @@ func TestRowsStayInTheirPart(t *testing.T) {
 }
 
 func TestChoose(t *testing.T) {
-	got, err := choose(rows(), "7, 3", true)
-	if err != nil || got[0].id != "7" || got[len(got)-1].id != "3" {
+	got, err := choose(rows(), "rmq, 3", true)
+	if err != nil || got[0].id != "rmq" || got[len(got)-1].id != "3" {
 		t.Errorf("%v, %v", got, err)
 	}
 	for _, p := range probesOf(got, true) {
-		if p.part >= besideRedis {
+		if p.part >= besideRocketMQ {
 			t.Errorf("%s is measured for revisions of the product", p.name)
 		}
 	}
@@ -57,18 +58,29 @@ func TestChoose(t *testing.T) {
 	}
 }
 
+// fakeRig has one revision, and neither folders nor processes.
+func fakeRig(s settings) *rig {
+	r := &rig{settings: s, began: time.Now()}
+	r.revisions = []*revision{{rig: r, name: "this"}}
+	return r
+}
+
 // TestAPeerThatFailsIsLeftOut: the rest is measured, and what belongs to it is not tried again.
 func TestAPeerThatFailsIsLeftOut(t *testing.T) {
-	tried := 0
-	fail := func(context.Context, *revision, string) (map[string]float64, error) {
-		tried++
-		return nil, errors.New("it is not installed\nand never was")
+	tried, broken := 0, errors.New("it is not installed\nand never was")
+	fail := func(_ context.Context, v *revision, _ string) (map[string]float64, error) {
+		return shared(&v.inPart, "peer", func() (map[string]float64, error) {
+			tried++
+			return nil, broken
+		})
 	}
 	work := func(context.Context, *revision, string) (map[string]float64, error) {
 		return map[string]float64{perSecond: 1}, nil
 	}
-	r := &rig{settings: settings{rounds: 2}, revisions: []*revision{{}}}
-	got, err := r.measure(t.Context(), []probe{{"r", fail, besideRedis}, {"s", fail, besideRedis}, {"p", work, outside}, {"q", work, besideNATS}})
+	r := fakeRig(settings{rounds: 2})
+	got, err := r.measure(t.Context(), []probe{
+		{"r", fail, besideLedger}, {"s", fail, besideLedger}, {"p", work, withClients},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,9 +88,44 @@ func TestAPeerThatFailsIsLeftOut(t *testing.T) {
 	if tried != 1 || !maps.Equal(got.missing, want) || got.rounds[0][1]["p"][perSecond] != 1 {
 		t.Errorf("tried %d times, %v, %v", tried, got.missing, got.rounds)
 	}
-	if _, err := r.measure(t.Context(), []probe{{"p", fail, outside}}); err == nil {
-		t.Error("the product itself may fail")
+	got, err = r.measure(t.Context(), []probe{{"p", fail, withClients}, {"q", work, withClients}})
+	if !errors.Is(err, broken) || got.rounds[0][1]["q"][perSecond] != 1 {
+		t.Errorf("after a failure of the product itself: %v, %v", err, got.rounds)
 	}
+}
+
+func TestNamesSuffice(t *testing.T) {
+	n := 0
+	for _, l := range slices.Concat(loads, signedLoads) {
+		for _, server := range l.servers() {
+			if l.needsName() && (server == toBroker || server == toSlave) {
+				n++
+			}
+		}
+	}
+	if n > namesInARound {
+		t.Errorf("the brokers need %d names in a round, and have %d", n, namesInARound)
+	}
+}
+
+func TestOverRocketMQ(t *testing.T) {
+	got := &results{rounds: [][]round{nil}, missing: map[string]string{live.at(toServices): "it failed"}}
+	for _, n := range []float64{100, 130, 150} {
+		got.rounds[0] = append(got.rounds[0], round{
+			classicSend1.at(toBroker):   {perSecond: n, p50: 1, p99: 3, cpuEach: 1},
+			classicSend1.at(toRocketMQ): {perSecond: 100, p50: 2, p99: 4, cpuEach: 4},
+			live.at(toBroker):           {p50: 1, p99: 1, cpuEach: 1},
+			live.at(toRocketMQ):         {p50: 2, p99: 1, cpuEach: 2},
+			live.at(toServices):         nil,
+		})
+	}
+	for name := range got.rounds[0][0] {
+		got.probes = append(got.probes, probe{name: name})
+	}
+	sameTable(t, overRocketMQ(got), `
+| over RocketMQ 5.5.0 (* misses its goal) | rate | p50 | p99 | server CPU |
+| live, broker | | 0.50 (0.50..0.50) | 1.00 (1.00..1.00) * | 0.50 (0.50..0.50) * |
+| classic send1, broker | 1.30 (1.00..1.50) * | 0.50 (0.50..0.50) | 0.75 (0.75..0.75) | 0.25 (0.25..0.25) |`)
 }
 
 // roundsOf are those of a probe that found these rates, and times that are a tenth of them.
@@ -127,7 +174,7 @@ func sameTable(t *testing.T, got, want string) {
 	t.Helper()
 	var lines []string
 	for line := range strings.Lines(got) {
-		if !strings.HasPrefix(line, "|-") {
+		if !strings.HasPrefix(line, "|-") && line != "\n" {
 			lines = append(lines, strings.Join(strings.Fields(line), " "))
 		}
 	}
@@ -140,7 +187,7 @@ func TestNarrow(t *testing.T) {
 	for _, tc := range []struct{ rows, loads, servers, want string }{
 		{"applications", "live,send1", "broker", "send1, broker; live, broker"},
 		{"applications", "tag", "", "tag, services; tag, broker; tag, rocketmq"},
-		{"applications,4", "live", "slave,rocketmq", inner64 + "; live, slave; live, rocketmq"},
+		{"applications,6", "live", "slave,rocketmq", putStream512 + "; " + putStreamAsync + "; live, slave; live, rocketmq"},
 		{"classic", "live", "broker,stub", "classic live, broker; classic live, stub"},
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
 		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live`},
@@ -166,11 +213,12 @@ func TestLoadsOnTheStub(t *testing.T) {
 	if err := rocketmq.Installed(); err != nil {
 		t.Skip(err)
 	}
-	r, err := newRig(t.Context(), settings{disk: t.TempDir(), mem: t.TempDir()})
-	if err != nil {
+	r := &rig{settings: settings{disk: t.TempDir(), mem: t.TempDir()}, began: time.Now()}
+	defer r.inRun.close()
+	defer r.inPart.close()
+	if err := r.open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	defer r.close()
 	for l, want := range map[load]string{
 		send64: perSecond, fifo: perSecond, live: p99, classicBacklog: perSecond, classicLive: p99,
 	} {

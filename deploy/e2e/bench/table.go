@@ -115,15 +115,43 @@ func measured(got *results) string {
 		for _, name := range slices.Sorted(maps.Keys(rounds[0][p.name])) {
 			parts = append(parts, fmt.Sprintf("%s: %s", name, spreadOf(each(rounds, figure{p.name, name}.in))))
 		}
-		if len(parts) > 0 {
+		if got.missing[p.name] == "" {
 			lines = append(lines, []string{p.name, strings.Join(parts, "; ")})
 		}
 	}
 	return align(lines)
 }
 
-// align prints lines, the first of which is the head, as a table of Markdown that is readable as it is.
+// overRocketMQ returns the short table of what applications see. A star marks a missed goal.
+func overRocketMQ(got *results) string {
+	lines := [][]string{{"over RocketMQ " + proxyVersion + " (* misses its goal)", "rate", "p50", "p99", "server CPU"}}
+	has := func(name string) bool {
+		return got.missing[name] == "" && slices.ContainsFunc(got.probes, func(p probe) bool { return p.name == name })
+	}
+	for _, server := range []string{toBroker, toServices} {
+		for _, l := range loads {
+			if !has(l.at(server)) || !has(l.at(toRocketMQ)) {
+				continue
+			}
+			line := []string{l.at(server), "", "", "", ""}
+			for i, name := range []string{perSecond, p50, p99, cpuEach} {
+				if r := l.over(server, name); r.of.in(got.rounds[0][0]) != 0 {
+					ratio := spreadOf(each(got.rounds[0], r.value))
+					line[1+i] = ratio.String() + map[string]string{"no": " *"}[r.goal.met(r, ratio.median)]
+				}
+			}
+			lines = append(lines, line)
+		}
+	}
+	return align(lines)
+}
+
+// align returns lines, the first of which is the head, as a table of Markdown that is readable as it is. An empty line
+// comes before it. A table that has only its head is left out.
 func align(lines [][]string) string {
+	if len(lines) == 1 {
+		return ""
+	}
 	widths := make([]int, len(lines[0]))
 	for _, line := range lines {
 		for i, cell := range line {
@@ -131,6 +159,7 @@ func align(lines [][]string) string {
 		}
 	}
 	var b strings.Builder
+	b.WriteString("\n")
 	for n, line := range lines {
 		for i, cell := range line {
 			fmt.Fprintf(&b, "| %-*s ", widths[i], cell)

@@ -1,49 +1,57 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-// process is one whose CPU counts.
+// process is a process whose CPU counts.
 type process interface {
 	PID() int
 	// profile begins a CPU profile; end waits until it is written.
 	profile(path string, d time.Duration) (end func() error, err error)
 }
 
-// watched runs f and adds to its answer what all processes, which are named, spent meanwhile: for each GB or each thing that
-// was done. It takes their CPU profiles if these are asked for.
-func (v *revision) watched(name string, of map[string]process, f func() (worker.Answer, error)) (map[string]float64, error) {
-	return v.watchedFor(v.time, name, of, f)
+// processes are by their names.
+type processes map[string]process
+
+// theClient names the process that makes the load.
+const theClient = "client"
+
+// with returns these servers and their client.
+func (all processes) with(client process) processes {
+	both := processes{theClient: client}
+	maps.Copy(both, all)
+	return both
 }
 
-// watchedFor is watched with profiles of this length.
-func (v *revision) watchedFor(
-	d time.Duration, name string, of map[string]process, f func() (worker.Answer, error),
-) (map[string]float64, error) {
-	var ends []func() error
+// watched runs f, which takes about d, and adds to its answer what all processes spent meanwhile, and the client
+// alone: for each GB or each thing that was done. It takes their CPU profiles if these are asked for.
+func (v *revision) watched(
+	name string, d time.Duration, of processes, f func() (worker.Answer, error),
+) (_ map[string]float64, err error) {
 	if v.profiling {
 		for who, p := range of {
-			end, err := p.profile(filepath.Join(v.profile, fileName(v.name+"-"+name+"-"+who)+".prof"), d)
-			if err != nil {
-				return nil, err
+			end, failed := p.profile(filepath.Join(v.profile, fileName(v.name+"-"+name+"-"+who)+".prof"), d)
+			if failed != nil {
+				return nil, failed
 			}
-			ends = append(ends, end)
+			defer func() { err = errors.Join(err, end()) }()
 		}
 	}
-	before, err := spent(of)
+	allBefore, clientBefore, err := of.spent()
 	if err != nil {
 		return nil, err
 	}
@@ -51,15 +59,15 @@ func (v *revision) watchedFor(
 	if err != nil {
 		return nil, err
 	}
-	after, err := spent(of)
-	for _, end := range ends {
-		err = errors.Join(err, end())
-	}
-	cpu, got := after-before, a.Number
+	all, client, err := of.spent()
+	got := a.Number
 	if gb := got["GB"]; gb > 0 {
-		got[cpuGB] = cpu / gb
+		got[cpuGB] = (all - allBefore) / gb
 	} else {
-		got[cpuEach] = cpu * 1e6 / got["done"]
+		got[cpuEach] = (all - allBefore) * 1e6 / got["done"]
+	}
+	if of[theClient] != nil {
+		got[clientCPU] = (client - clientBefore) * 1e6 / got["done"]
 	}
 	delete(got, "GB")
 	delete(got, "done")
@@ -69,31 +77,24 @@ func (v *revision) watchedFor(
 // fileName is a name without what file names should not have.
 var fileName = strings.NewReplacer(",", "_", " ", "_", "=", "_", "/", "_", "+", "_").Replace
 
-// ticks is what /proc counts in a second.
-const ticks = 100
-
-// spent reads user and system time of processes, the fields 14 and 15 of /proc/PID/stat; the name before them may hold spaces.
-func spent(of map[string]process) (seconds float64, err error) {
-	const user, system = 14 - 3, 15 - 3
-	for _, p := range of {
-		file := fmt.Sprintf("/proc/%d/stat", p.PID())
-		b, err := os.ReadFile(file)
-		if err != nil {
-			return 0, err
+// spent returns the seconds of CPU of all processes, and of the client among them. It reads their CPU clocks, as the
+// ticks of /proc are too coarse for half a second.
+func (all processes) spent() (seconds, client float64, err error) {
+	for name, p := range all {
+		pid := p.PID()
+		if pid == 0 {
+			return 0, 0, fmt.Errorf("%s has ended", name)
 		}
-		fields := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
-		if len(fields) <= system {
-			return 0, fmt.Errorf("%s has %d fields", file, len(fields))
+		var t unix.Timespec
+		if err := unix.ClockGettime(int32(^pid<<3|2), &t); err != nil { // the id that clock_getcpuclockid(3) makes
+			return 0, 0, fmt.Errorf("read the CPU time of %s: %w", name, err)
 		}
-		for _, n := range []int{user, system} {
-			t, err := strconv.ParseFloat(string(fields[n]), 64)
-			if err != nil {
-				return 0, err
-			}
-			seconds += t / ticks
+		seconds += float64(t.Nano()) / 1e9
+		if name == theClient {
+			client = float64(t.Nano()) / 1e9
 		}
 	}
-	return seconds, nil
+	return seconds, client, nil
 }
 
 // helper is a worker of this repository's.
@@ -105,10 +106,6 @@ func (h helper) profile(path string, _ time.Duration) (func() error, error) {
 		_, err := h.Do("profile")
 		return err
 	}, err
-}
-
-func (*child) profile(string, time.Duration) (func() error, error) {
-	return func() error { return nil }, nil
 }
 
 // service is a process of this product.
@@ -139,11 +136,14 @@ func fetch(url, path string) (err error) {
 	return errors.Join(err, f.Close())
 }
 
-// self is this process: the client of others.
-type self struct{}
+// unprofiled is the id of a JVM, or of this process.
+type unprofiled int
 
-func (self) PID() int { return os.Getpid() }
+// self is this process, where it is a client or the stub.
+var self = unprofiled(os.Getpid())
 
-func (self) profile(string, time.Duration) (func() error, error) {
+func (p unprofiled) PID() int { return int(p) }
+
+func (unprofiled) profile(string, time.Duration) (func() error, error) {
 	return func() error { return nil }, nil
 }

@@ -1,9 +1,9 @@
-// Command load is the client of a benchmark. deploy/e2e/bench starts it and tells it what to do, in the way that
-// pkg/testkit/worker describes. It is also built with the client packages of older revisions, so it uses nothing of them that
-// release 1 does not have.
+// Command load is the client of the benchmarks of puts and appends. deploy/e2e/bench starts it and gives it commands,
+// in the way that pkg/testkit/worker describes. It is also built with the client packages of older revisions, so it
+// uses nothing of them that release 1 does not have.
 //
-//	put       messages to a storage: addr, under, acks, time, account, secret; plain: by calls, else by a stream
-//	append    entries to a ledger: addrs, under, time, plain
+//	put       messages to a storage: addr, under, body, acks, time, account, secret; plain: by calls, else by a stream
+//	append    entries to a ledger: addrs, under, body, time, plain
 //
 // `under` is how many are under way at a time: callers that each wait for their own call, or on a stream one sender.
 //

@@ -1,0 +1,88 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// results are what was measured.
+type results struct {
+	probes  []probe
+	rounds  [][]round // by revision, then by round
+	warmUps []*warmUp
+	missing map[string]string // why a probe could not be measured
+	failed  error             // of the product or the harness
+}
+
+// absent is the error of a probe that needs what this machine or the other revision does not have.
+type absent struct{ error }
+
+// measure measures each probe once a round. A probe that fails is left out, so that a long run still has its other
+// rows: the results are valid beside an error.
+func (r *rig) measure(ctx context.Context, probes []probe) (*results, error) {
+	got := &results{probes: probes, missing: map[string]string{}}
+	for range r.revisions {
+		rounds := make([]round, r.rounds)
+		for i := range rounds {
+			rounds[i] = round{}
+		}
+		got.rounds = append(got.rounds, rounds)
+	}
+	for _, part := range parts(probes) {
+		r.warm(ctx, warmUpsOf(part), got)
+		for i := range r.rounds {
+			r.play(ctx, part, i, got)
+		}
+		got.failed = errors.Join(got.failed, r.inPart.close())
+	}
+	return got, errors.Join(got.failed, ctx.Err())
+}
+
+// play measures round i, each probe for one revision after the other. Each round another revision comes first.
+func (r *rig) play(ctx context.Context, part []probe, i int, got *results) {
+	r.profiling = i == 0 && r.profile != ""
+	for _, p := range part {
+		for k := range r.revisions {
+			k = (k + i) % len(r.revisions)
+			v, rounds := r.revisions[k], got.rounds[k]
+			if i > 0 && p.part == once {
+				rounds[i][p.name] = rounds[0][p.name]
+				continue
+			}
+			rounds[i][p.name] = v.take(ctx, p, fmt.Sprintf("round %d of %d, %s", i+1, r.rounds, v.name), got)
+		}
+	}
+	r.profiling = false
+	got.failed = errors.Join(got.failed, r.inRound.close())
+}
+
+// take measures a probe once, and shows what it found. It returns nil for a probe that is missing.
+func (v *revision) take(ctx context.Context, p probe, when string, got *results) map[string]float64 {
+	if got.missing[p.name] == "" && ctx.Err() != nil {
+		got.missing[p.name] = "the run was interrupted"
+	}
+	if got.missing[p.name] != "" {
+		return nil
+	}
+	began := time.Now()
+	numbers, err := p.run(ctx, v, p.name)
+	if err := errors.Join(err, v.inProbe.close()); err != nil {
+		v.say("%s: %s is left out: %v", when, p.name, err)
+		got.missing[p.name], _, _ = strings.Cut(err.Error(), "\n")
+		if p.part < besideRocketMQ && !errors.As(err, new(absent)) {
+			got.failed = errors.Join(got.failed, fmt.Errorf("%s, %s: %w", p.name, when, err))
+		}
+		return nil
+	}
+	var found []string
+	for _, name := range slices.Sorted(maps.Keys(numbers)) {
+		found = append(found, name+" "+short(numbers[name]))
+	}
+	v.say("%s: %s (%.1f s): %s", when, p.name, time.Since(began).Seconds(), strings.Join(found, "; "))
+	return numbers
+}

@@ -1,0 +1,144 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
+)
+
+// Lengths of log files, bytes.
+const (
+	defaultFile = 1 << 30   // the product's default
+	putFile     = 256 << 20 // the logs of a round have to fit into memory
+	smallFile   = 64 << 20  // for nine logs in memory, and for a measurement that fills several files
+)
+
+// layout says what a group of storages is like.
+type layout struct {
+	slaves, file int
+	security     cluster.Security
+}
+
+// pair is the usual layout.
+var pair = layout{slaves: 1, file: putFile}
+
+// storages are a sync master and its slaves as users run them.
+type storages struct {
+	*cluster.Cluster
+	processes processes
+	login     string // arguments of the load program
+}
+
+// startStorages starts a group on a new folder below v.disk or v.mem.
+func (v *revision) startStorages(ctx context.Context, in *scope, below string, y layout) (*storages, error) {
+	if y.security != (cluster.Security{}) {
+		if err := v.needs(rightsPackage); err != nil {
+			return nil, err
+		}
+	}
+	l, err := v.launcher(ctx, in, below, cluster.Storage)
+	if err == nil {
+		err = l.Secure(y.security)
+	}
+	if err != nil {
+		return nil, err
+	}
+	g := &storages{processes: processes{}}
+	settings := []string{
+		fmt.Sprint("mappedFileSizeCommitLog=", y.file), "ha.congestionControl=" + v.congestion, "ha.peers=",
+	}
+	if y.security.Rights != "" {
+		accounts, err := l.AccountInFile(account, secret)
+		if err != nil {
+			return nil, err
+		}
+		settings, g.login = append(settings, accounts), "account="+account+" secret="+secret
+	}
+	g.Cluster = l.Group(1+y.slaves, settings...)
+	g.processes["master"] = service{g.Nodes[0].Storage()}
+	for _, n := range g.Nodes[1:] {
+		n.Set(cluster.Storage, "master.address="+g.Addrs[0])
+		g.processes[fmt.Sprint("slave", n.ID)] = service{n.Storage()}
+	}
+	if err := errors.Join(g.Heal(), g.Connect(ctx, 0)); err != nil {
+		return nil, err
+	}
+	inSync := func(s *client.NodeStatus) bool { return int(s.GetInSyncSlaves()) == y.slaves }
+	_, err = g.Master(ctx, "slaves in sync", inSync)
+	return g, err
+}
+
+// putAll puts so many messages over one stream.
+func putAll(ctx context.Context, c *client.Client, count int, message func(i int) *client.Message) error {
+	var failed error
+	err := c.Producer(client.ProducerOptions{}).Stream(ctx, func(s *client.Sender) (err error) {
+		for i := 0; i < count && err == nil; i++ {
+			_, err = s.Send(ctx, message(i), func(o client.Outcome) { failed = cmp.Or(failed, o.Err) })
+		}
+		return err
+	})
+	return errors.Join(failed, err)
+}
+
+// fill puts large messages of so many bytes in all, and lets the storages settle.
+func (g *storages) fill(ctx context.Context, bytes int) error {
+	m := &client.Message{Topic: sendTopic, Body: make([]byte, 32<<10)}
+	if err := putAll(ctx, g.Client, bytes/len(m.Body), func(int) *client.Message { return m }); err != nil {
+		return err
+	}
+	return g.settle(ctx)
+}
+
+// settle waits until the storages are idle. They still make the next file after the last put, and the measurement that
+// comes first would pay for that.
+func (g *storages) settle(ctx context.Context) error {
+	const window, idleShare = 200 * time.Millisecond, 0.04
+	var failed error
+	last := math.Inf(-1)
+	err := g.Await(ctx, "idle storages", func() bool {
+		backoff.Sleep(ctx, window)
+		before := last
+		last, _, failed = g.processes.spent()
+		return failed != nil || last-before < idleShare*window.Seconds()*float64(len(g.Nodes))
+	})
+	return errors.Join(failed, err)
+}
+
+// put measures puts that each wait for so many slaves.
+func (g *storages) put(ctx context.Context, v *revision, name string, acks int, c calls) (map[string]float64, error) {
+	return v.call(ctx, name, g.processes, fmt.Sprintf("put addr=%s acks=%d %s", g.Addrs[0], acks, g.login), c)
+}
+
+// putBy measures puts of 200 bytes by a client, so many under way at a time, to this round's group of a layout. The
+// group's first file is full by then: the file that follows was made ahead, as all later ones are.
+func putBy(y layout, plain string, under, acks int) measurement {
+	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
+		in := &v.inRound
+		if y.file == smallFile { // the many nodes of these groups would slow down the next measurement
+			in = &v.inProbe
+		}
+		g, err := shared(in, fmt.Sprint(y, v.name), func() (*storages, error) {
+			g, err := v.startStorages(ctx, in, v.mem, y)
+			if err != nil {
+				return nil, err
+			}
+			return g, g.fill(ctx, y.file)
+		})
+		if err != nil {
+			return nil, err
+		}
+		return g.put(ctx, v, name, acks, calls{plain, under, bodySize, v.time})
+	}
+}
+
+// putToAll measures a stream with 64 puts under way, which wait for all of so many slaves.
+func putToAll(slaves int) measurement {
+	return putBy(layout{slaves: slaves, file: smallFile}, byStream, 64, slaves)
+}
