@@ -28,7 +28,7 @@ help: ## Show this list.
 .PHONY: build
 build: ## Build the static binaries into bin/.
 	@mkdir -p $(BIN)
-	@for s in $(SERVICES); do CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/$$s ./services/$$s; done
+	@CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/ $(addprefix ./services/,$(SERVICES))
 
 .PHONY: demo
 demo: build ## The main job, start to end: a RocketMQ store replicated through kills, a consumer on both sides, a ledger's elections, all verified.
@@ -133,6 +133,10 @@ fuzz: ## Each fuzz target for 30 s.
 bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 PROFILE=folder).
 	@go run ./deploy/e2e/bench -rows "$(ROWS)" -ref "$(REF)" -loads "$(LOADS)" -servers "$(SERVERS)" -profile "$(PROFILE)" \
 	  $(if $(WARM),-warm $(WARM)) $(if $(filter file,$(origin ROUNDS)),,-rounds $(ROUNDS))
+
+.PHONY: pgo
+pgo: ## Merge the profiles of broker that make bench PROFILE=folder took into services/broker/default.pgo, which guides its build (PROFILE=folder).
+	go tool pprof -proto -output services/broker/default.pgo $(or $(PROFILE),$(error name the folder: PROFILE=folder))/this-*__broker-broker[01].prof
 
 .PHONY: generate
 generate: $(BUF) ## Generate gen/ from proto/.
