@@ -30,7 +30,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
-	"github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/node"
 )
 
 // app is one config sync node: the parts in the order in which they are built and started.
@@ -233,7 +233,7 @@ func (a *app) providers() grpcx.Providers {
 
 // serve answers calls until ctx ends: over gRPC, and from the proxy of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
-	defer node.OfferCoordinator(a.env.Direct(a.cfg.Advertise), a.groups.InProcess(a.server))()
+	defer groupnode.OfferCoordinator(a.env.Direct(a.cfg.Advertise), a.groups.InProcess(a.server))()
 	return a.server.Serve(ctx, ln)
 }
 
