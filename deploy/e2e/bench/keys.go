@@ -34,7 +34,13 @@ func searchBy(callers int) measurement {
 		if err != nil {
 			return nil, err
 		}
-		r := g.Client.Reader()
+		// g.Client would turn to the slave at INDEX_BEHIND, and stay there.
+		master, err := client.Dial(ctx, g.ClientOptions(g.Addrs[0]))
+		if err != nil {
+			return nil, err
+		}
+		v.inProbe.atEnd(master.Close)
+		r := master.Reader()
 		err = g.Await(ctx, "the index", func() bool { return errdefs.ReasonOf(find(ctx, r, keyed-1)) != "INDEX_BEHIND" })
 		if err := errors.Join(err, g.settle(ctx)); err != nil {
 			return nil, err
