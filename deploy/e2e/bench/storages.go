@@ -75,12 +75,18 @@ func (v *revision) startStorages(ctx context.Context, in *scope, below string, y
 	return g, err
 }
 
-// putAll puts so many messages over one stream.
+// putAll puts so many messages over one stream, and fails unless all are stored.
 func putAll(ctx context.Context, c *client.Client, count int, message func(i int) *client.Message) error {
 	var failed error
+	note := func(o client.Outcome) {
+		failed = cmp.Or(failed, o.Err)
+		if status := o.Result.GetStatus(); failed == nil && !client.Stored(status) {
+			failed = fmt.Errorf("a put is answered %s: %s", client.StatusName(status), o.Result.GetReason())
+		}
+	}
 	err := c.Producer(client.ProducerOptions{}).Stream(ctx, func(s *client.Sender) (err error) {
 		for i := 0; i < count && err == nil; i++ {
-			_, err = s.Send(ctx, message(i), func(o client.Outcome) { failed = cmp.Or(failed, o.Err) })
+			_, err = s.Send(ctx, message(i), note)
 		}
 		return err
 	})
