@@ -145,7 +145,7 @@ func TestLinkCuts(t *testing.T) {
 func TestLinkTears(t *testing.T) {
 	r := newRig(t)
 	near, far := r.pair()
-	r.link.CutAfter(3)
+	r.link.CutAfter(Down, 3)
 	send(t, near, "upwards it does not count")
 	receive(t, far, "upwards it does not count")
 	send(t, far, "down")

@@ -134,7 +134,7 @@ func (c *group) disturbLinks(f rounds.Fault, id int) []*faults.Link {
 		case cutLinks, cutRaw:
 			p.Cut()
 		case tear:
-			p.CutAfter(f.Amount)
+			p.CutAfter(faults.Down, f.Amount)
 		case stallRaw, stallAll:
 			p.Hold(faults.Up, faults.Down)
 		case slowAll:

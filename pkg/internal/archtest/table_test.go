@@ -70,6 +70,7 @@ func table() map[string]string {
 		"pkg/client/internal/fake":         "grpcx",
 		"pkg/client/clienttest/configtest": "client/clienttest client/internal/fake grpcx gen",
 		"pkg/testkit":                      anything,
+		"pkg/testkit/tcplink":              "backoff watermark",
 		"pkg/testkit/release":              "service service/servicetest testkit",
 		"pkg/testkit/rightstest":           "grpcx grpcx/authz rights testkit",
 		"pkg/testkit/worker":               "",
@@ -206,7 +207,7 @@ func table() map[string]string {
 		"deploy/e2e/tortureledger":               "pkg gen rounds cluster faults",
 		"deploy/e2e/delays":                      "",
 		"deploy/e2e/delays/pause":                "",
-		"deploy/e2e/faults":                      "spawn",
+		"deploy/e2e/faults":                      "spawn testkit/tcplink",
 	}
 }
 
