@@ -5,7 +5,6 @@
 //	Cluster    the nodes of a broker group, and its clients; Start gives the usual one
 //	Security   rights and TLS of all nodes; the harness itself calls as root
 //	Ledger     the three members of a ledger
-//	Run, Main  the frame of a harness: a temporary folder and the exit code; Main adds a table of what was found
 //
 // Settings are key=value, as for -set; of two with the same key the later one holds.
 package cluster

@@ -1,9 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -143,16 +143,12 @@ func (l *Launcher) Deaths() (err error) {
 
 // Await asks until ok says yes. A process that has ended by itself ends the wait.
 func (l *Launcher) Await(ctx context.Context, what string, ok func() bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, l.Patience, fmt.Errorf("waited %v for %s", l.Patience, what))
-	defer cancel()
-	for {
-		if died := l.Deaths(); died != nil || ok() {
-			return died
-		}
-		if !backoff.Sleep(ctx, 20*time.Millisecond) {
-			return context.Cause(ctx)
-		}
-	}
+	var died error
+	err := wait.Limit{Patience: l.Patience, Pause: 20 * time.Millisecond}.Until(ctx, what, func() bool {
+		died = l.Deaths()
+		return died != nil || ok()
+	})
+	return cmp.Or(died, err)
 }
 
 // Stop ends all processes as an operator does.

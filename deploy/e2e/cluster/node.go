@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -34,16 +33,6 @@ func (f Form) Of(id int) Form {
 		return []Form{Broker, Services}[id%2]
 	}
 	return f
-}
-
-// FormFlag defines the flag -form, which sets f.
-func FormFlag(f *Form) {
-	flag.Func("form", "services (default), broker, or mixed: even nodes are brokers", func(s string) error {
-		if *f = Form(slices.Index([]string{"services", "broker", "mixed"}, s)); *f < 0 {
-			return errors.New("use services, broker or mixed")
-		}
-		return nil
-	})
 }
 
 // Node is a node of a broker group. Changed settings hold from the next start of a process.

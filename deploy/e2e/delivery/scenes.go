@@ -2,25 +2,22 @@ package main
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/waiting"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
-func (r *run) playDelayed(ctx context.Context) error {
+func (r *run) playDelayed(ctx context.Context) {
 	s := &story{run: r, name: "delayed", total: r.delayed}
-	v, err := s.play(ctx, s.putDelayed,
+	v := s.play(ctx, s.putDelayed,
 		change{"kill -9 of the master", r.KillMaster}, change{"planned change of the master", r.ChangeMaster})
-	if err != nil {
-		return err
-	}
 	var calm, stored []time.Duration
 	var worst time.Duration
 	var repeated []string
@@ -35,18 +32,14 @@ func (r *run) playDelayed(ctx context.Context) error {
 			repeated = append(repeated, e.String())
 		}
 	}
-	if len(calm) == 0 {
-		return errors.New("no message was due outside of the changes: raise -duration")
-	}
-	slices.Sort(calm)
-	slices.Sort(stored)
+	must.Hold(len(calm) > 0, "no message was due outside of the changes: raise -duration")
 	r.Note("delayed: repeats", "%d", v.Repeats)
 	r.None("delayed: repeats not from the second before a change", repeated)
-	r.within("delayed: p99 lateness outside of the changes", calm[len(calm)*99/100], 200*time.Millisecond)
-	r.Note("delayed: p50; greatest; messages", "%v; %v; %d", calm[len(calm)/2], calm[len(calm)-1], len(calm))
-	r.Note("delayed: p50; p99 until the master stored it", "%v; %v", stored[len(calm)/2], stored[len(calm)*99/100])
+	r.Within("delayed: p99 lateness outside of the changes", harness.Percentile(calm, 99), 200*time.Millisecond+r.slack)
+	r.Note("delayed: p50; greatest; messages", "%v; %v; %d", harness.Percentile(calm, 50), slices.Max(calm), len(calm))
+	r.Note("delayed: p50; p99 until the master stored it", "%v; %v",
+		harness.Percentile(stored, 50), harness.Percentile(stored, 99))
 	r.Note("delayed: greatest lateness in a change", "%v", worst)
-	return nil
 }
 
 // putDelayed puts until all are confirmed. Towards the end the delays get shorter, so that it all takes the duration.
@@ -72,24 +65,23 @@ func (s *story) putDelayed(ctx context.Context, p *client.Producer) {
 	}
 }
 
-func (r *run) playTransactions(ctx context.Context) error {
+func (r *run) playTransactions(ctx context.Context) {
 	kinds := []waiting.Kind{
 		waiting.Committed, waiting.RolledBack, waiting.CheckCommitted,
 		waiting.Committed, waiting.RolledBack, waiting.CheckRolledBack,
 	}
 	s, began := &story{run: r, name: "transactions", total: r.transactions}, time.Now()
-	_, err := s.play(ctx, func(ctx context.Context, p *client.Producer) {
-		var callers sync.WaitGroup
+	s.play(ctx, func(ctx context.Context, p *client.Producer) {
+		var callers harness.Load
 		var turn atomic.Int64
 		for range 32 {
-			callers.Go(func() {
+			callers.Go(ctx, func(ctx context.Context) {
 				for s.book.Live() < s.total && ctx.Err() == nil {
 					s.book.Put(ctx, p, kinds[int(turn.Add(1))%len(kinds)], 0)
 				}
 			})
 		}
-		callers.Wait()
+		callers.Stop()
 	}, change{"kill -9 of the master", r.KillMaster})
 	r.Note("transactions: until all were decided and read", "%.1f s", time.Since(began).Seconds())
-	return err
 }

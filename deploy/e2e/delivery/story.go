@@ -3,11 +3,12 @@ package main
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/waiting"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -20,7 +21,7 @@ type story struct {
 	total   int
 	book    waiting.Book
 	read    atomic.Int64
-	changes cluster.Spans
+	changes harness.Spans
 }
 
 type change struct {
@@ -31,29 +32,25 @@ type change struct {
 // play returns when all is delivered and read, and reports what holds for every kind of message.
 func (s *story) play(
 	ctx context.Context, load func(context.Context, *client.Producer), changes ...change,
-) (v waiting.Verdict, err error) {
-	var beside, loading sync.WaitGroup
-	defer beside.Wait()
-	defer loading.Wait()
+) (v waiting.Verdict) {
+	var beside, loading harness.Load
+	defer beside.Cancel()
+	defer loading.Cancel()
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	p := s.Client.Producer(client.ProducerOptions{})
 	for q := range int32(waiting.Queues) {
-		if _, err := p.Put(ctx, &client.Message{Topic: waiting.Topic, QueueId: &q, Body: []byte("first")}); err != nil {
-			return v, err
-		}
-		beside.Go(func() { abort(s.follow(ctx, q)) })
+		must.Get(p.Put(ctx, &client.Message{Topic: waiting.Topic, QueueId: &q, Body: []byte("first")}))
+		beside.Go(ctx, func(ctx context.Context) { abort(s.follow(ctx, q)) })
 	}
-	beside.Go(func() { abort(s.book.AnswerChecks(ctx, p)) })
-	beside.Go(func() { abort(s.watch(ctx)) })
-	loading.Go(func() { load(ctx, p) })
+	beside.Go(ctx, func(ctx context.Context) { abort(s.book.AnswerChecks(ctx, p)) })
+	beside.Go(ctx, func(ctx context.Context) { abort(s.watch(ctx)) })
+	loading.Go(ctx, func(ctx context.Context) { load(ctx, p) })
 	for i, c := range changes {
-		if err := s.change(ctx, c, s.total*(i+1)/(len(changes)+1)); err != nil {
-			return v, err
-		}
+		s.change(ctx, c, s.total*(i+1)/(len(changes)+1))
 	}
-	loading.Wait()
-	err = s.drain(ctx)
+	loading.Stop()
+	stuck := must.Try(func() { s.drain(ctx) }) // the report then says which messages are missing
 	v = s.book.Judge()
 	s.Note(s.name+": confirmed; not confirmed", "%d; %d", s.book.Live(), v.Unconfirmed)
 	s.Note(s.name+": delivered", "%d", len(v.Delivered))
@@ -61,7 +58,8 @@ func (s *story) play(
 	s.None(s.name+": lost", v.Lost)
 	s.None(s.name+": before their time", v.Early)
 	s.None(s.name+": visible and must not be", v.Forbidden)
-	return v, err
+	must.Do(stuck)
+	return v
 }
 
 // follow reads a queue behind its first message, which only creates it.
@@ -89,47 +87,31 @@ func (s *story) watch(ctx context.Context) error {
 	return nil
 }
 
-func (s *story) change(ctx context.Context, c change, after int) error {
+func (s *story) change(ctx context.Context, c change, after int) {
 	for s.book.Live() < after {
-		if !backoff.Sleep(ctx, 5*time.Millisecond) {
-			return context.Cause(ctx)
-		}
+		must.Sleep(ctx, 5*time.Millisecond)
 	}
-	master, err := s.Ready(ctx)
-	if err != nil {
-		return err
-	}
+	master := must.Get(s.Ready(ctx))
 	s.Say("%s, node %d, after %d messages", c.name, master, s.book.Live())
 	began := time.Now()
-	if err := c.do(ctx, master); err != nil {
-		return err
-	}
-	if master, err = s.Ready(ctx); err != nil {
-		return err
-	}
-	s.changes = append(s.changes, cluster.Span{From: began, To: time.Now()})
+	must.Do(c.do(ctx, master))
+	master = must.Get(s.Ready(ctx))
+	s.changes.Add(began)
 	s.Say("node %d is master, and the group is ready", master)
-	return nil
 }
 
-func (s *story) drain(ctx context.Context) error {
-	master, err := s.Master(ctx, "the last delivery", func(st *client.NodeStatus) bool {
+func (s *story) drain(ctx context.Context) {
+	master := must.Get(s.Master(ctx, "the last delivery", func(st *client.NodeStatus) bool {
 		w := st.GetWatermarks()
 		return waiting.Drained(st) && min(w.GetReadableOffset(), w.GetDispatchedOffset()) == w.GetWrittenOffset()
-	})
-	if err != nil {
-		return err
-	}
-	admin, err := s.Client.Admin(s.Addrs[master])
-	if err != nil {
-		return err
-	}
-	return s.Await(ctx, "the reader", func() bool {
+	}))
+	admin := must.Get(s.Client.Admin(s.Addrs[master]))
+	must.Do(s.Await(ctx, "the reader", func() bool {
 		queues, err := admin.ListQueues(ctx, waiting.Topic)
 		left := -s.read.Load()
 		for _, q := range queues {
 			left += q.GetMaxQueueOffset()
 		}
 		return err == nil && left == 0
-	})
+	}))
 }

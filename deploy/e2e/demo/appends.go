@@ -2,13 +2,15 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/backoff"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
 
@@ -16,18 +18,12 @@ import (
 // ones before, and each goes on until it is acknowledged.
 type appends struct {
 	appender *ledger.Appender
-	cancel   context.CancelFunc
-	wg       sync.WaitGroup
-	room     chan struct{} // bounds those under way
+	starter  harness.Load
+	underWay errgroup.Group
+	progress harness.Meter
 
-	mu       sync.Mutex
-	next     int
-	acked    map[int]int64 // index of each acknowledged append, by number
-	failed   map[int]error // not acknowledged
-	repeated int           // acknowledged by a later try, while an earlier one had come through
-	fresh    int           // acknowledged since the last line
-	last     time.Time     // of the last acknowledgement
-	pause    time.Duration // longest between two of them since the last line
+	mu    sync.Mutex
+	acked map[int]int64 // index of each acknowledged append, by number
 }
 
 const (
@@ -38,50 +34,29 @@ const (
 )
 
 func startAppends(ctx context.Context, c *ledger.Client) *appends {
-	ctx, cancel := context.WithCancel(ctx)
-	a := &appends{
-		appender: c.Appender(ledger.AppenderOptions{}), cancel: cancel, room: make(chan struct{}, appendsAtATime),
-		acked: map[int]int64{}, failed: map[int]error{}, last: time.Now(),
-	}
-	a.wg.Go(func() {
-		tick := time.NewTicker(appendEvery)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
-			select {
-			case a.room <- struct{}{}:
-				a.next++
-				n := a.next
-				a.wg.Go(func() { a.one(context.WithoutCancel(ctx), n) })
-			default: // all of them wait
-			}
-		}
+	a, next := &appends{appender: c.Appender(ledger.AppenderOptions{}), acked: map[int]int64{}}, 0
+	a.underWay.SetLimit(appendsAtATime)
+	a.progress.Reset()
+	a.starter.Repeat(ctx, appendEvery, func(ctx context.Context) {
+		next++
+		n := next
+		a.underWay.TryGo(func() error { return a.one(context.WithoutCancel(ctx), n) }) // unless all of them wait
 	})
 	return a
 }
 
-func (a *appends) one(ctx context.Context, n int) {
-	defer func() { <-a.room }()
+func (a *appends) one(ctx context.Context, n int) error {
 	ctx, cancel := context.WithTimeout(ctx, appendPatience)
 	defer cancel()
 	r, err := a.appender.Append(ctx, appendBody(n))
+	if err != nil {
+		return fmt.Errorf("append %d was not acknowledged within %v: %w", n, appendPatience, err)
+	}
+	a.progress.Mark()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if err != nil {
-		a.failed[n] = err
-		return
-	}
 	a.acked[n] = r.GetIndex()
-	if r.GetRepeated() {
-		a.repeated++
-	}
-	now := time.Now()
-	a.pause = max(a.pause, now.Sub(a.last))
-	a.last, a.fresh = now, a.fresh+1
+	return nil
 }
 
 func appendBody(n int) []byte { return fmt.Appendf(nil, "append %d %s", n, strings.Repeat("y", 100)) }
@@ -96,25 +71,14 @@ func numberOf(body []byte) (int, error) {
 }
 
 // during lets the load run for a moment and says what came of it.
-func (a *appends) during(ctx context.Context, what string) error {
-	if !backoff.Sleep(ctx, phase) {
-		return ctx.Err()
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	say("%-20s %d appended, longest wait for an acknowledgement %v", what+":", a.fresh, a.pause.Round(time.Millisecond))
-	a.fresh, a.pause = 0, 0
-	return nil
+func (a *appends) during(ctx context.Context, what string) {
+	must.Sleep(ctx, phase)
+	p := a.progress.Reset()
+	say("%-20s %d appended, longest wait for an acknowledgement %v", what+":", p.Events, p.Pause.Round(time.Millisecond))
 }
 
 // stop begins no more and waits for those under way.
-func (a *appends) stop() error {
-	a.cancel()
-	a.wg.Wait()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for n, err := range a.failed {
-		return errors.Join(fmt.Errorf("append %d and %d more were not acknowledged within %v", n, len(a.failed)-1, appendPatience), err)
-	}
-	return nil
+func (a *appends) stop() {
+	a.starter.Stop()
+	must.Do(a.underWay.Wait())
 }

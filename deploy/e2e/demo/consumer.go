@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
@@ -37,61 +39,43 @@ func (c *consumer) committed(ctx context.Context, side string) (offsets, error) 
 }
 
 // consume goes on in each queue up to the offset that until returns, and commits.
-func (c *consumer) consume(ctx context.Context, side string, until func(*storagev1.Queue) int64) (int, error) {
-	qs, err := c.cluster.message(side).ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: topic})
-	if err != nil {
-		return 0, err
-	}
+func (c *consumer) consume(ctx context.Context, side string, until func(*storagev1.Queue) int64) int {
+	qs := must.Get(c.cluster.message(side).ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: topic}))
 	all := 0
 	for _, q := range qs.GetQueues() {
-		n, err := c.queue(ctx, side, q.GetQueueId(), until(q))
-		if err != nil {
-			return 0, err
-		}
-		all += n
+		all += c.queue(ctx, side, q.GetQueueId(), until(q))
 	}
-	return all, nil
+	return all
 }
 
-func (c *consumer) queue(ctx context.Context, side string, queue int32, until int64) (int, error) {
+func (c *consumer) queue(ctx context.Context, side string, queue int32, until int64) int {
 	if c.at[queue] >= until {
-		return 0, nil
+		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	const most = 1024
-	stream, err := c.cluster.message(side).GetStream(ctx, &storagev1.GetStreamRequest{
+	stream := must.Get(c.cluster.message(side).GetStream(ctx, &storagev1.GetStreamRequest{
 		Topic: topic, QueueId: queue, QueueOffset: c.at[queue], MaxMessages: most, MaxBytes: 1 << 20,
-	})
-	if err != nil {
-		return 0, err
-	}
+	}))
 	n := 0
 	for c.at[queue] < until {
-		r, err := stream.Recv()
-		if err != nil {
-			return n, err
-		}
+		r := must.Get(stream.Recv())
 		for _, m := range r.GetMessages() {
 			if m.GetQueueOffset() != c.at[queue] {
-				return n, fmt.Errorf("queue %d brought offset %d where %d was due", queue, m.GetQueueOffset(), c.at[queue])
+				must.Fail("queue %d brought offset %d where %d was due", queue, m.GetQueueOffset(), c.at[queue])
 			}
 			if c.at[queue] == until {
 				break
 			}
-			number, err := messageNumber(m.GetMessage().GetBody())
-			if err != nil {
-				return n, err
-			}
-			c.read[number]++
+			c.read[must.Get(harness.Number(m))]++
 			c.at[queue]++
 			n++
 		}
 	}
-	_, err = c.cluster.offsets(configOf(side)).Commit(ctx, &configsyncv1.CommitRequest{Offset: &configsyncv1.ConsumerOffset{
-		Group: readers, Topic: topic, QueueId: queue, Offset: c.at[queue],
-	}})
-	return n, err
+	offset := &configsyncv1.ConsumerOffset{Group: readers, Topic: topic, QueueId: queue, Offset: c.at[queue]}
+	must.Get(c.cluster.offsets(configOf(side)).Commit(ctx, &configsyncv1.CommitRequest{Offset: offset}))
+	return n
 }
 
 // all reads to the end.

@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // entry is one of a ledger's log as it lies in its files (services/ledger/internal/entrylog/FORMAT.md).
@@ -21,18 +23,12 @@ const entryHeader = 48
 
 // readEntries reads the data files of a ledger's folder up to the first entry that is not complete: it was being written when the
 // node was killed, or there is none.
-func readEntries(folder string) ([]entry, error) {
+func readEntries(folder string) []entry {
 	dir := filepath.Join(folder, "data")
-	files, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
+	files := must.Get(os.ReadDir(dir))
 	var all []entry
 	for _, f := range files {
-		b, err := os.ReadFile(filepath.Join(dir, f.Name()))
-		if err != nil {
-			return nil, err
-		}
+		b := must.Get(os.ReadFile(filepath.Join(dir, f.Name())))
 		for at := 0; ; {
 			e, size, ok := soundEntry(b[at:], int64(len(all)))
 			if !ok {
@@ -42,7 +38,7 @@ func readEntries(folder string) ([]entry, error) {
 			at += size
 		}
 	}
-	return all, nil
+	return all
 }
 
 // soundEntry takes the entry of this index from the beginning of b.

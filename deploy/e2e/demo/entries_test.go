@@ -36,10 +36,7 @@ func writeData(t *testing.T, files ...string) string {
 }
 
 func TestReadEntries(t *testing.T) {
-	all, err := readEntries(writeData(t, example, next))
-	if err != nil {
-		t.Fatal(err)
-	}
+	all := readEntries(writeData(t, example, next))
 	if len(all) != 3 {
 		t.Fatalf("%d entries, not 3", len(all))
 	}
@@ -66,10 +63,7 @@ func TestReadEntriesEnds(t *testing.T) {
 		"body":          {strings.Replace(example, "68656c6c6f", "68656c0000", 1), 0},
 		"magic":         {strings.Replace(example, "00000001 00000030", "00000000 00000030", 1), 1},
 	} {
-		all, err := readEntries(writeData(t, c.text))
-		if err != nil {
-			t.Fatal(err)
-		}
+		all := readEntries(writeData(t, c.text))
 		if len(all) != c.want {
 			t.Errorf("%s: %d entries, not %d", what, len(all), c.want)
 		}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // unit is one process of the cluster, or the container of the compose service of its name.
@@ -33,15 +33,16 @@ func (p *processes) named(names []string) (all []*faults.Process) {
 	return all
 }
 
-func (p *processes) start(names ...string) error { return faults.Resume(p.named(names)...) }
+func (p *processes) start(names ...string) { must.Do(faults.Resume(p.named(names)...)) }
 
-func (p *processes) kill(names ...string) error {
+func (p *processes) kill(names ...string) {
 	faults.Kill(p.named(names)...)
-	return p.Deaths()
+	must.Do(p.Deaths())
 }
 
-func (p *processes) stop(names ...string) error {
-	return errors.Join(faults.Terminate(patience, p.named(names)...), p.Deaths())
+func (p *processes) stop(names ...string) {
+	must.Do(faults.Terminate(patience, p.named(names)...))
+	must.Do(p.Deaths())
 }
 
 func (p *processes) stopAll() { _ = p.Stop() } // all is proved by now
@@ -71,16 +72,16 @@ func (d *containers) compose(args ...string) error {
 	return nil
 }
 
-func (d *containers) start(names ...string) error {
-	return d.compose(append([]string{"up", "-d", "--no-deps"}, names...)...)
+func (d *containers) start(names ...string) {
+	must.Do(d.compose(append([]string{"up", "-d", "--no-deps"}, names...)...))
 }
 
-func (d *containers) stop(names ...string) error {
-	return d.compose(append([]string{"stop", "-t", "20"}, names...)...)
+func (d *containers) stop(names ...string) {
+	must.Do(d.compose(append([]string{"stop", "-t", "20"}, names...)...))
 }
 
-func (d *containers) kill(names ...string) error {
-	return d.compose(append([]string{"kill", "-s", "KILL"}, names...)...)
+func (d *containers) kill(names ...string) {
+	must.Do(d.compose(append([]string{"kill", "-s", "KILL"}, names...)...))
 }
 
 func (d *containers) stopAll() {

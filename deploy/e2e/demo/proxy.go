@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 )
 
@@ -24,84 +25,53 @@ type application struct {
 	group *v2.Resource
 }
 
-func (s *story) useProxy(ctx context.Context) error {
+func (s *story) useProxy(ctx context.Context) {
 	step("An application speaks RocketMQ 5's protocol to the proxy")
-	if err := s.cluster.start("proxy"); err != nil {
-		return err
-	}
+	s.cluster.start("proxy")
 	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", "demo"), 6*patience)
 	defer cancel()
-	a, err := s.application(ctx, "DemoOrders")
-	if err != nil {
-		return err
-	}
-	if err := a.play(ctx); err != nil {
-		return fmt.Errorf("through the proxy: %w", err)
-	}
-	if err := s.useQueues(ctx); err != nil {
-		return err
-	}
-	if err := s.killConfigSync(ctx); err != nil {
-		return err
-	}
-	return s.cluster.stop("proxy")
+	a := s.application(ctx, "DemoOrders")
+	a.play(ctx)
+	s.useQueues(ctx)
+	s.killConfigSync(ctx)
+	s.cluster.stop("proxy")
 }
 
-func (s *story) application(ctx context.Context, topic string) (*application, error) {
+func (s *story) application(ctx context.Context, topic string) *application {
 	return newApplication(ctx, s.cluster.conns["proxy"], s.cluster.addr("proxy"), topic)
 }
 
 // newApplication asks the proxy at an address for the route of a topic, as a client does at its start.
-func newApplication(ctx context.Context, conn *grpc.ClientConn, addr, topic string) (*application, error) {
+func newApplication(ctx context.Context, conn *grpc.ClientConn, addr, topic string) *application {
 	a := &application{v2.NewMessagingServiceClient(conn), nil, &v2.Resource{Name: "shipping"}}
 	at := netip.MustParseAddrPort(addr)
 	endpoints := &v2.Endpoints{
 		Scheme: v2.AddressScheme_IPv4, Addresses: []*v2.Address{{Host: at.Addr().String(), Port: int32(at.Port())}},
 	}
-	route, err := await(ctx, "a route", func(ctx context.Context) (*v2.QueryRouteResponse, error) {
+	route := await(ctx, "a route", func(ctx context.Context) (*v2.QueryRouteResponse, error) {
 		return a.QueryRoute(ctx, &v2.QueryRouteRequest{Topic: &v2.Resource{Name: topic}, Endpoints: endpoints})
 	}, func(r *v2.QueryRouteResponse) bool { return len(r.GetMessageQueues()) > 0 })
-	if err != nil {
-		return nil, err
-	}
 	a.queue = route.GetMessageQueues()[0]
-	return a, nil
+	return a
 }
 
 // play uses one queue, so a message that is delivered in error comes before the one that is expected.
-func (a *application) play(ctx context.Context) error {
-	paid, err := a.send(ctx, "paid", v2.MessageType_TRANSACTION, nil)
-	unpaid, err2 := a.send(ctx, "unpaid", v2.MessageType_TRANSACTION, nil)
-	_, err3 := a.send(ctx, "hello", v2.MessageType_NORMAL, nil)
-	if err := errors.Join(err, err2, err3); err != nil {
-		return err
-	}
-	if err := a.expect(ctx, "hello"); err != nil {
-		return err
-	}
+func (a *application) play(ctx context.Context) {
+	paid := a.send(ctx, "paid", v2.MessageType_TRANSACTION, nil)
+	unpaid := a.send(ctx, "unpaid", v2.MessageType_TRANSACTION, nil)
+	a.send(ctx, "hello", v2.MessageType_NORMAL, nil)
+	a.expect(ctx, "hello")
 	say("a plain message is received and acknowledged; two open transactions before it are not seen")
-	err = errors.Join(a.end(ctx, unpaid, v2.TransactionResolution_ROLLBACK),
-		a.end(ctx, paid, v2.TransactionResolution_COMMIT))
-	if err != nil {
-		return err
-	}
-	if err := a.expect(ctx, "paid"); err != nil {
-		return err
-	}
+	a.end(ctx, unpaid, v2.TransactionResolution_ROLLBACK)
+	a.end(ctx, paid, v2.TransactionResolution_COMMIT)
+	a.expect(ctx, "paid")
 	say("one is rolled back, one committed: only that one arrives")
 	due := time.Now().Add(time.Second).Truncate(time.Millisecond)
-	if _, err := a.send(ctx, "reminder", v2.MessageType_DELAY, timestamppb.New(due)); err != nil {
-		return err
-	}
-	if err := a.expect(ctx, "reminder"); err != nil {
-		return err
-	}
+	a.send(ctx, "reminder", v2.MessageType_DELAY, timestamppb.New(due))
+	a.expect(ctx, "reminder")
 	late := time.Since(due)
-	if late < 0 {
-		return fmt.Errorf("a delayed message came %v early", -late)
-	}
+	must.Hold(late >= 0, "a delayed message came %v early", -late)
 	say("a message that is delayed by 1 s arrives %v after its time", late.Round(time.Millisecond))
-	return nil
 }
 
 // refusal is the error of a call, or its status unless that is OK.
@@ -114,7 +84,7 @@ func refusal(resp interface{ GetStatus() *v2.Status }, err error) error {
 
 func (a *application) send(
 	ctx context.Context, body string, kind v2.MessageType, due *timestamppb.Timestamp,
-) (*v2.SendResultEntry, error) {
+) *v2.SendResultEntry {
 	resp, err := a.SendMessage(ctx, &v2.SendMessageRequest{Messages: []*v2.Message{{
 		Topic: a.queue.GetTopic(), Body: []byte(body),
 		SystemProperties: &v2.SystemProperties{
@@ -122,25 +92,22 @@ func (a *application) send(
 			BodyEncoding: v2.Encoding_IDENTITY, BornTimestamp: timestamppb.Now(),
 		},
 	}}})
-	if err := refusal(resp, err); err != nil {
-		return nil, fmt.Errorf("send %q: %w", body, err)
-	}
-	return resp.GetEntries()[0], nil
+	must.Dof(refusal(resp, err), "send %q", body)
+	return resp.GetEntries()[0]
 }
 
-func (a *application) end(ctx context.Context, half *v2.SendResultEntry, how v2.TransactionResolution) error {
-	return refusal(a.EndTransaction(ctx, &v2.EndTransactionRequest{
+func (a *application) end(ctx context.Context, half *v2.SendResultEntry, how v2.TransactionResolution) {
+	must.Do(refusal(a.EndTransaction(ctx, &v2.EndTransactionRequest{
 		Topic: a.queue.GetTopic(), MessageId: half.GetMessageId(), TransactionId: half.GetTransactionId(), Resolution: how,
-	}))
+	})))
 }
 
 // expect receives exactly one message, with this body, and acknowledges it.
-func (a *application) expect(ctx context.Context, body string) error {
+func (a *application) expect(ctx context.Context, body string) {
 	got, err := a.receive(ctx, patience/2)
 	if err != nil || !slices.Equal(got, []string{body}) {
-		return fmt.Errorf("expected %q and received %q: %w", body, got, err)
+		must.Fail("expected %q and received %q: %w", body, got, err)
 	}
-	return nil
 }
 
 // receive waits for messages, acknowledges them and returns their bodies. None is an error.

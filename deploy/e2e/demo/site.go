@@ -2,14 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"os"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -17,9 +17,9 @@ import (
 
 // nodes runs units by their names.
 type nodes interface {
-	start(names ...string) error
-	stop(names ...string) error // SIGTERM, and waits
-	kill(names ...string) error // -9
+	start(names ...string)
+	stop(names ...string) // SIGTERM, and waits
+	kill(names ...string) // -9
 	stopAll()
 }
 
@@ -34,7 +34,7 @@ type site struct {
 	conns   map[string]*grpc.ClientConn
 }
 
-func newSite(ctx context.Context, l *cluster.Launcher, compose string) (*site, error) {
+func newSite(ctx context.Context, l *cluster.Launcher, compose string) *site {
 	c := &site{
 		names: []string{"master", "slave1", "slave2"}, ledgers: []string{"ledger0", "ledger1", "ledger2"},
 		units: map[string]*unit{}, conns: map[string]*grpc.ClientConn{},
@@ -54,13 +54,11 @@ func newSite(ctx context.Context, l *cluster.Launcher, compose string) (*site, e
 		c.nodes = &containers{file: compose, units: c.units}
 	}
 	for name, u := range c.units {
-		conn, err := l.Dial(u.addr)
-		if err := errors.Join(err, os.MkdirAll(u.folder, 0o755)); err != nil {
-			return nil, err
-		}
-		c.conns[name] = conn
+		must.Do(os.MkdirAll(u.folder, 0o755))
+		c.conns[name] = must.Get(l.Dial(u.addr))
 	}
-	return c, c.group.Connect(ctx, 0)
+	must.Do(c.group.Connect(ctx, 0))
+	return c
 }
 
 // configOf is the config sync node beside a storage.
@@ -86,44 +84,22 @@ func (c *site) offsets(name string) configsyncv1.OffsetServiceClient {
 const patience = 30 * time.Second
 
 // await asks for a status until ok says yes; ok also gets every answer to show progress.
-func await[T fmt.Stringer](ctx context.Context, what string, ask func(context.Context) (T, error), ok func(T) bool) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	var last T
-	var failed error
-	for {
-		st, err := ask(ctx)
-		if err == nil {
-			if last = st; ok(st) {
-				return st, nil
-			}
-		} else {
-			failed = err
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return last, fmt.Errorf("%s did not happen within %v; last status: %v; last error: %w", what, patience, last, errors.Join(failed, ctx.Err()))
-		}
-	}
+func await[T any](ctx context.Context, what string, ask func(context.Context) (T, error), ok func(T) bool) T {
+	return must.Get(wait.Status(ctx, wait.Limit{Patience: patience, Pause: 20 * time.Millisecond}, what, ask, ok))
 }
 
 // await waits for a storage's status.
-func (c *site) await(ctx context.Context, name, what string, ok func(*storagev1.StatusResponse) bool) error {
-	_, err := await(ctx, name+": "+what, func(ctx context.Context) (*storagev1.StatusResponse, error) {
+func (c *site) await(ctx context.Context, name, what string, ok func(*storagev1.StatusResponse) bool) {
+	await(ctx, name+": "+what, func(ctx context.Context) (*storagev1.StatusResponse, error) {
 		return c.admin(name).Status(ctx, &storagev1.StatusRequest{})
 	}, ok)
-	return err
 }
 
 // awaitConfig waits for a config sync node's status.
-func (c *site) awaitConfig(ctx context.Context, name, what string, ok func(*configsyncv1.StatusResponse) bool) error {
-	_, err := await(ctx, name+": "+what, func(ctx context.Context) (*configsyncv1.StatusResponse, error) {
+func (c *site) awaitConfig(ctx context.Context, name, what string, ok func(*configsyncv1.StatusResponse) bool) {
+	await(ctx, name+": "+what, func(ctx context.Context) (*configsyncv1.StatusResponse, error) {
 		return configsyncv1.NewConfigAdminServiceClient(c.conns[name]).Status(ctx, &configsyncv1.StatusRequest{})
 	}, ok)
-	return err
 }
 
 func (c *site) ledgerAdmin(name string) ledgerv1.LedgerAdminServiceClient {
@@ -131,7 +107,7 @@ func (c *site) ledgerAdmin(name string) ledgerv1.LedgerAdminServiceClient {
 }
 
 // awaitLedger waits for a ledger's status.
-func (c *site) awaitLedger(ctx context.Context, name, what string, ok func(*ledgerv1.StatusResponse) bool) (*ledgerv1.StatusResponse, error) {
+func (c *site) awaitLedger(ctx context.Context, name, what string, ok func(*ledgerv1.StatusResponse) bool) *ledgerv1.StatusResponse {
 	return await(ctx, name+": "+what, func(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 		return c.ledgerAdmin(name).Status(ctx, &ledgerv1.StatusRequest{})
 	}, ok)

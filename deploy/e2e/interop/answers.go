@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configclient "github.com/tandemlog/tandem/pkg/client/config"
 )
 
@@ -29,42 +30,33 @@ type queueOf struct {
 }
 
 // answers asks Tandem for all that it has.
-func (p *started) answers(ctx context.Context) (*answers, error) {
+func (p *started) answers(ctx context.Context) *answers {
 	a := &answers{
 		topics: map[string]*configclient.Topic{}, groups: map[string]*configclient.Group{}, queues: map[queueOf]int64{}, delays: map[int32]int64{},
 	}
-	err := p.config.Topics().List(ctx, "", func(t *configclient.Topic) error {
+	must.Do(p.config.Topics().List(ctx, "", func(t *configclient.Topic) error {
 		t.Etag = 0
 		a.topics[t.GetName()] = t
 		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = p.config.Groups().List(ctx, "", func(g *configclient.Group) error {
+	}))
+	must.Do(p.config.Groups().List(ctx, "", func(g *configclient.Group) error {
 		g.Etag = 0
 		a.groups[g.GetName()] = g
 		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
+	}))
 	for group := range a.groups {
 		for topic := range a.topics {
-			held, err := p.config.Offsets().Query(ctx, group, topic)
-			if err != nil {
-				return nil, err
-			}
+			held := must.Get(p.config.Offsets().Query(ctx, group, topic))
 			for _, h := range held {
 				a.queues[queueOf{group, topic, h.GetQueueId()}] = h.GetOffset()
 			}
 		}
 	}
-	delays, err := p.config.Offsets().QueryDelay(ctx)
+	delays := must.Get(p.config.Offsets().QueryDelay(ctx))
 	for _, d := range delays {
 		a.delays[d.GetLevel()] = d.GetOffset()
 	}
-	return a, err
+	return a
 }
 
 // same says what of a another node's or life's answers have not. What is not known is not compared where the tables
@@ -108,27 +100,21 @@ func sameMessages[M proto.Message](what string, was, is map[string]M, foreign bo
 const strangeAll = 8
 
 // strange counts those in a store's files.
-func strange(store string) (n int, err error) {
+func strange(store string) (n int) {
 	for file := range tableFields {
-		text, err := os.ReadFile(filepath.Join(store, "config", file))
-		if err != nil {
-			return 0, err
-		}
+		text := must.Get(os.ReadFile(filepath.Join(store, "config", file)))
 		n += bytes.Count(text, []byte("besideTheTable")) + bytes.Count(text, []byte("unknownKey"))
 	}
-	return n, nil
+	return n
 }
 
 // storeDocuments reads all of a store's files but their dataVersions.
-func storeDocuments(store string) (tables, error) {
+func storeDocuments(store string) tables {
 	out := tables{}
 	for file := range tableFields {
-		doc, err := readJSON(filepath.Join(store, "config", file))
-		if err != nil {
-			return nil, err
-		}
+		doc := must.Get(readJSON(filepath.Join(store, "config", file)))
 		delete(doc, "dataVersion")
 		out[file] = doc
 	}
-	return out, nil
+	return out
 }

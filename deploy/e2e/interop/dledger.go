@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha1" //nolint:gosec // what peer/Ledger.java prints
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
@@ -34,20 +36,15 @@ type dledger struct {
 	runs              int
 }
 
-func (s *stage) dledger(ctx context.Context) (*dledger, error) {
-	if err := os.CopyFS(s.dir, peerFiles); err != nil {
-		return nil, err
-	}
-	classpath, err := rocketmq.Classpath(ctx, filepath.Join(s.dir, "peer/ledger.xml"), "dledger="+dledgerVersion)
-	return &dledger{stage: s, classpath: classpath, source: filepath.Join(s.dir, "peer/Ledger.java")}, err
+func (s *stage) dledger(ctx context.Context) *dledger {
+	must.Do(os.CopyFS(s.dir, peerFiles))
+	classpath := must.Get(rocketmq.Classpath(ctx, filepath.Join(s.dir, "peer/ledger.xml"), "dledger="+dledgerVersion))
+	return &dledger{stage: s, classpath: classpath, source: filepath.Join(s.dir, "peer/Ledger.java")}
 }
 
 // run runs a command of peer/Ledger.java on a folder to its end and returns the entries that it printed.
-func (d *dledger) run(ctx context.Context, command, folder string, args ...string) ([]string, error) {
-	port, err := d.ports.Take(members)
-	if err != nil {
-		return nil, err
-	}
+func (d *dledger) run(ctx context.Context, command, folder string, args ...string) []string {
+	port := must.Get(d.ports.Take(members))
 	var peers []string
 	for i := range members {
 		peers = append(peers, fmt.Sprintf("n%d-127.0.0.1:%d", i, port+i))
@@ -67,17 +64,11 @@ func (d *dledger) run(ctx context.Context, command, folder string, args ...strin
 
 // readAs has DLedger read the folder of each member and holds it against want. Behind that there may be no-ops: nodes that stop
 // hand leadership over.
-func (d *dledger) readAs(ctx context.Context, folder string, want []string) error {
+func (d *dledger) readAs(ctx context.Context, folder string, want []string) {
 	for i := range members {
-		got, err := d.run(ctx, "read", folder, fmt.Sprintf("n%d", i))
-		if err != nil {
-			return err
-		}
-		if err := begins(want, got); err != nil {
-			return fmt.Errorf("DLedger, on n%d's folder: %w", i, err)
-		}
+		got := d.run(ctx, "read", folder, fmt.Sprintf("n%d", i))
+		must.Dof(begins(want, got), "DLedger, on n%d's folder", i)
 	}
-	return nil
 }
 
 // begins says whether got begins with want and goes on with no-ops only.
@@ -139,111 +130,78 @@ func (s *stage) group(folder string) *group {
 }
 
 // tool runs the ledger binary with a subcommand on each node's configuration.
-func (g *group) tool(args ...string) error {
+func (g *group) tool(args ...string) {
 	for _, m := range g.members {
-		if out, err := m.Command(args...).CombinedOutput(); err != nil {
-			return fmt.Errorf("ledger %s of %s: %w: %s", strings.Join(args, " "), m.Dir, err, bytes.TrimSpace(out))
-		}
+		out, err := m.Command(args...).CombinedOutput()
+		must.Hold(err == nil, "ledger %s of %s: %w: %s", strings.Join(args, " "), m.Dir, err, bytes.TrimSpace(out))
 	}
-	return nil
 }
 
-func (g *group) startNode(i int) (err error) {
-	g.nodes[i], err = g.s.start(filepath.Base(g.folder)+"-"+g.members[i].Name, g.members[i].Command())
-	return err
+func (g *group) startNode(i int) {
+	g.nodes[i] = g.s.start(filepath.Base(g.folder)+"-"+g.members[i].Name, g.members[i].Command())
 }
 
 // start starts all nodes and waits for a leader.
-func (g *group) start(ctx context.Context) (err error) {
+func (g *group) start(ctx context.Context) {
 	for i := range members {
-		if err := g.startNode(i); err != nil {
-			return err
-		}
+		g.startNode(i)
 	}
-	if g.client, err = ledger.Dial(ledger.Options{Addresses: g.members.Addrs(), Timeout: patience}); err != nil {
-		return err
-	}
-	return g.even(ctx)
+	g.client = must.Get(ledger.Dial(ledger.Options{Addresses: g.members.Addrs(), Timeout: patience}))
+	g.even(ctx)
 }
 
 // even waits until all nodes have the same log and know it to be committed.
-func (g *group) even(ctx context.Context) error {
-	var last string
-	err := await(ctx, "Tandem's three logs being even", func() (bool, error) {
+func (g *group) even(ctx context.Context) {
+	retry(ctx, "Tandem's three logs being even", func(ctx context.Context) error {
 		var first *ledger.NodeStatus
 		for i, addr := range g.members.Addrs() {
-			if g.nodes[i].Ended() {
-				return false, fmt.Errorf("n%d ended by itself: %v", i, g.nodes[i].Wait())
-			}
-			admin, err := g.client.Admin(addr)
+			mustRun(g.nodes[i])
+			st, err := must.Get(g.client.Admin(addr)).Status(ctx)
 			if err != nil {
-				return false, err
+				return err // it starts
 			}
-			st, err := admin.Status(ctx)
-			last = fmt.Sprint(st, err)
-			if err != nil || st.GetLeader() == "" || st.GetCommittedIndex() != st.GetLastIndex() {
-				return false, nil //nolint:nilerr // it starts, or catches up
-			}
-			if first == nil {
-				first = st
-			}
-			if st.GetLastIndex() != first.GetLastIndex() || st.GetTerm() != first.GetTerm() {
-				return false, nil
+			first = cmp.Or(first, st)
+			if st.GetLeader() == "" || st.GetCommittedIndex() != st.GetLastIndex() ||
+				st.GetLastIndex() != first.GetLastIndex() || st.GetTerm() != first.GetTerm() {
+				return fmt.Errorf("n%d: %v", i, st)
 			}
 		}
-		return true, nil
+		return nil
 	})
-	if err != nil {
-		return fmt.Errorf("%w; last status: %s", err, last)
-	}
-	return nil
 }
 
 // stop ends all nodes as an operator does, and checks their folders.
-func (g *group) stop(ctx context.Context) error {
+func (g *group) stop(ctx context.Context) {
 	for _, p := range g.nodes {
-		if err := p.Stop(ctx); err != nil {
-			return err
-		}
+		stop(ctx, p)
 	}
-	if err := g.client.Close(); err != nil {
-		return err
-	}
-	return g.tool("check")
+	must.Do(g.client.Close())
+	g.tool("check")
 }
 
 // entries returns what all nodes show, which must be the same.
-func (g *group) entries(ctx context.Context) ([]string, error) {
+func (g *group) entries(ctx context.Context) []string {
 	var all []string
 	for i, addr := range g.members.Addrs() {
-		c, err := ledger.Dial(ledger.Options{Addresses: []string{addr}})
-		if err != nil {
-			return nil, err
-		}
-		lines, err := readAll(ctx, c)
+		c := must.Get(ledger.Dial(ledger.Options{Addresses: []string{addr}}))
+		lines := readAll(ctx, c)
 		_ = c.Close() // nothing is asked any more
-		if err != nil {
-			return nil, err
-		}
 		if i == 0 {
 			all = lines
 		} else if !slices.Equal(all, lines) {
-			return nil, fmt.Errorf("n%d shows other entries than n0", i)
+			must.Fail("n%d shows other entries than n0", i)
 		}
 	}
-	return all, nil
+	return all
 }
 
-func readAll(ctx context.Context, c *ledger.Client) ([]string, error) {
-	b, err := c.Bounds(ctx, ledger.Local)
-	if err != nil {
-		return nil, err
-	}
+func readAll(ctx context.Context, c *ledger.Client) []string {
+	b := must.Get(c.Bounds(ctx, ledger.Local))
 	var lines []string
 	for next := b.GetFirstIndex(); ; {
-		resp, err := c.GetRange(ctx, &ledgerv1.GetRangeRequest{Index: next, Consistency: ledger.Local})
-		if err != nil || len(resp.GetEntries()) == 0 {
-			return lines, err
+		resp := must.Get(c.GetRange(ctx, &ledgerv1.GetRangeRequest{Index: next, Consistency: ledger.Local}))
+		if len(resp.GetEntries()) == 0 {
+			return lines
 		}
 		for _, e := range resp.GetEntries() {
 			lines = append(lines, entryLine(e))
@@ -254,14 +212,12 @@ func readAll(ctx context.Context, c *ledger.Client) ([]string, error) {
 
 // load appends n entries, every third with a key, and kills the leader with -9 half-way. The first append behind that has a key: it
 // may leave on the dead leader's connection, and without one its fate would be unknown.
-func (g *group) load(ctx context.Context, n int) error {
+func (g *group) load(ctx context.Context, n int) {
 	plain := g.client.Appender(ledger.AppenderOptions{NoKey: true, Channel: 7})
 	once := g.client.Appender(ledger.AppenderOptions{})
 	for i := range n {
 		if i == n/2 {
-			if err := g.crashLeader(ctx); err != nil {
-				return err
-			}
+			g.crashLeader(ctx)
 		}
 		body := make([]byte, 1+rand.IntN(1500))
 		for j := range body {
@@ -271,24 +227,15 @@ func (g *group) load(ctx context.Context, n int) error {
 		if i%3 == 0 || i == n/2 {
 			a = once
 		}
-		if _, err := a.Append(ctx, body); err != nil {
-			return err
-		}
+		must.Get(a.Append(ctx, body))
 	}
-	return g.even(ctx)
+	g.even(ctx)
 }
 
-func (g *group) crashLeader(ctx context.Context) error {
-	addr, err := g.client.FindLeader(ctx)
-	if err != nil {
-		return err
-	}
+func (g *group) crashLeader(ctx context.Context) {
+	addr := must.Get(g.client.FindLeader(ctx))
 	i := slices.Index(g.members.Addrs(), addr)
-	if i < 0 {
-		return fmt.Errorf("%s leads, which is no member", addr)
-	}
-	if err := g.nodes[i].Kill(); err != nil {
-		return err
-	}
-	return g.startNode(i)
+	must.Hold(i >= 0, "%s leads, which is no member", addr)
+	must.Do(g.nodes[i].Kill())
+	g.startNode(i)
 }

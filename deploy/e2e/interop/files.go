@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // Of a record only this much is known here: 4 bytes size, 4 bytes magic; a filler ends a file.
@@ -35,72 +37,67 @@ type walker struct {
 func newWalker(store string) *walker { return &walker{dir: filepath.Join(store, "commitlog")} }
 
 // end returns the end of the last record.
-func (w *walker) end() (int64, error) {
+func (w *walker) end() int64 {
 	if !w.started {
-		names, err := logFiles(w.dir)
-		if err != nil || len(names) == 0 {
-			return 0, err
+		names := logFiles(w.dir)
+		if len(names) == 0 {
+			return 0
 		}
-		info, err := os.Stat(filepath.Join(w.dir, names[0]))
-		if err != nil || info.Size() == 0 { // it is being made
-			return 0, err
+		info := must.Get(os.Stat(filepath.Join(w.dir, names[0])))
+		if info.Size() == 0 { // it is being made
+			return 0
 		}
 		w.size, w.started = info.Size(), true
 		w.at, _ = strconv.ParseInt(names[0], 10, 64) // 20 digits
 	}
 	for {
-		next, err := w.step()
-		if err != nil || next == w.at {
-			return w.at, err
+		next := w.step()
+		if next == w.at {
+			return w.at
 		}
 		w.at = next
 	}
 }
 
 // reach waits until the log ends at or after an offset.
-func (w *walker) reach(ctx context.Context, what string, offset int64) error {
-	return await(ctx, what, func() (bool, error) {
-		end, err := w.end()
-		return end >= offset, err
-	})
+func (w *walker) reach(ctx context.Context, what string, offset int64) {
+	await(ctx, what, func() bool { return w.end() >= offset })
 }
 
 // step returns where the record at w.at ends, or w.at where there is none.
-func (w *walker) step() (int64, error) {
+func (w *walker) step() int64 {
 	start := w.at - w.at%w.size
 	f, err := os.Open(filepath.Join(w.dir, fmt.Sprintf("%020d", start)))
 	if errors.Is(err, fs.ErrNotExist) {
-		return w.at, nil
+		return w.at
 	}
-	if err != nil {
-		return 0, err
-	}
+	must.Do(err)
 	defer f.Close() //nolint:errcheck // read only
 	head := make([]byte, headSize)
 	for at := w.at; ; {
-		if _, err := f.ReadAt(head, at-start); err != nil && !errors.Is(err, io.EOF) {
-			return 0, err
+		if _, err := f.ReadAt(head, at-start); !errors.Is(err, io.EOF) {
+			must.Do(err)
 		}
 		size, magic := int64(binary.BigEndian.Uint32(head)), binary.BigEndian.Uint32(head[4:])
 		switch {
 		case size == 0 || magic == 0: // the head of a record that is being written
-			return at, nil
+			return at
 		case magic == magicFiller:
-			return start + w.size, nil
+			return start + w.size
 		case magic != magicV1 && magic != magicV2 || at+size > start+w.size:
-			return 0, fmt.Errorf("%s: no record at offset %d: size %d, magic %08x", w.dir, at, size, magic)
+			must.Fail("%s: no record at offset %d: size %d, magic %08x", w.dir, at, size, magic)
 		}
 		if at += size; at == start+w.size {
-			return at, nil
+			return at
 		}
 	}
 }
 
 // logFiles returns the names of a row of files, in order.
-func logFiles(dir string) ([]string, error) {
+func logFiles(dir string) []string {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return nil
 	}
 	var names []string
 	for _, e := range entries {
@@ -108,27 +105,23 @@ func logFiles(dir string) ([]string, error) {
 			names = append(names, e.Name())
 		}
 	}
-	return names, err
+	must.Do(err)
+	return names
 }
 
 // tree returns the row files under root that hold anything but zeros, by their path.
-func tree(root string) (map[string][]byte, error) {
+func tree(root string) map[string][]byte {
 	files := map[string][]byte{}
-	err := filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
+	must.Do(filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() || len(e.Name()) != 20 {
 			return err
 		}
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return err
+		if b := must.Get(os.ReadFile(path)); len(bytes.TrimRight(b, "\x00")) > 0 {
+			files[must.Get(filepath.Rel(root, path))] = b
 		}
-		rel, err := filepath.Rel(root, path)
-		if len(bytes.TrimRight(b, "\x00")) > 0 {
-			files[rel] = b
-		}
-		return err
-	})
-	return files, err
+		return nil
+	}))
+	return files
 }
 
 // tally is what two stores were found to share.
@@ -144,23 +137,15 @@ func (t tally) String() string {
 }
 
 // sameStores compares log and queues file by file, whole files with their zeros; files of zeros alone, made ahead, do not count.
-func sameStores(a, b string) (tally, error) {
-	t, err := sameFiles(filepath.Join(a, "commitlog"), filepath.Join(b, "commitlog"))
-	if err != nil {
-		return t, err
-	}
-	q, err := sameFiles(filepath.Join(a, "consumequeue"), filepath.Join(b, "consumequeue"))
-	if err != nil {
-		return t, err
-	}
-	if t.end, err = newWalker(a).end(); err != nil {
-		return t, err
-	}
+func sameStores(a, b string) tally {
+	t := sameFiles(filepath.Join(a, "commitlog"), filepath.Join(b, "commitlog"))
+	q := sameFiles(filepath.Join(a, "consumequeue"), filepath.Join(b, "consumequeue"))
+	t.end = newWalker(a).end()
 	t.queues, t.queueFiles, t.units = q.queues, q.logFiles, q.units
 	if t.logFiles < 3 || t.queues < 3 {
-		return t, fmt.Errorf("only %v: too little to prove anything", t)
+		must.Fail("only %v: too little to prove anything", t)
 	}
-	return t, nil
+	return t
 }
 
 const unit = 20
@@ -168,35 +153,26 @@ const unit = 20
 // filler marks units that stand for nothing, at the start of a queue that began later than 0.
 var filler = []byte{0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff}
 
-func sameFiles(a, b string) (t tally, err error) {
-	fa, err := tree(a)
-	if err != nil {
-		return t, err
-	}
-	fb, err := tree(b)
-	if err != nil {
-		return t, err
-	}
+func sameFiles(a, b string) (t tally) {
+	fa := tree(a)
+	fb := tree(b)
 	queues := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(fa)) {
 		have, ok := fb[name]
-		if !ok {
-			return t, fmt.Errorf("%s has no %s, %s has", b, name, a)
-		}
+		must.Hold(ok, "%s has no %s, %s has", b, name, a)
 		if at := firstDifference(fa[name], have); at >= 0 {
-			return t, fmt.Errorf("%s: %s (%d bytes) and %s (%d bytes) differ first at byte %d", name, a, len(fa[name]), b, len(have), at)
+			must.Fail("%s: %s (%d bytes) and %s (%d bytes) differ first at byte %d", name, a, len(fa[name]), b, len(have), at)
 		}
 		t.logFiles++
 		queues[filepath.Dir(name)] = true
 		t.units += len(bytes.TrimRight(have, "\x00")) / unit
 	}
 	for _, name := range slices.Sorted(maps.Keys(fb)) {
-		if _, ok := fa[name]; !ok {
-			return t, fmt.Errorf("%s has no %s, %s has", a, name, b)
-		}
+		_, ok := fa[name]
+		must.Hold(ok, "%s has no %s, %s has", a, name, b)
 	}
 	t.queues = len(queues)
-	return t, nil
+	return t
 }
 
 // firstDifference returns -1 where a and b are the same bytes.
@@ -214,44 +190,28 @@ func firstDifference(a, b []byte) int {
 
 // partOf compares what part has with the same places of full: its log from its first file to its last record, and every
 // queue unit of it that is no filler. Units of full that point into part's log must be in part.
-func partOf(part, full string) (t tally, err error) {
+func partOf(part, full string) (t tally) {
 	w := newWalker(part)
-	if t.end, err = w.end(); err != nil {
-		return t, err
-	}
-	names, err := logFiles(w.dir)
-	if err != nil || len(names) == 0 {
-		return t, errors.Join(err, fmt.Errorf("%s has no log files", part))
-	}
+	t.end = w.end()
+	names := logFiles(w.dir)
+	must.Hold(len(names) > 0, "%s has no log files", part)
 	t.from, _ = strconv.ParseInt(names[0], 10, 64) // 20 digits
 	for start := t.from; start < t.end; start += w.size {
 		name := filepath.Join("commitlog", fmt.Sprintf("%020d", start))
-		p, err := os.ReadFile(filepath.Join(part, name))
-		if err != nil {
-			return t, err
-		}
-		f, err := os.ReadFile(filepath.Join(full, name))
-		if err != nil {
-			return t, err
-		}
+		p := must.Get(os.ReadFile(filepath.Join(part, name)))
+		f := must.Get(os.ReadFile(filepath.Join(full, name)))
 		n := min(w.size, t.end-start)
-		if at := firstDifference(p[:n], f[:n]); at >= 0 {
-			return t, fmt.Errorf("%s: %s and %s differ first at byte %d", name, part, full, at)
-		}
+		at := firstDifference(p[:n], f[:n])
+		must.Hold(at < 0, "%s: %s and %s differ first at byte %d", name, part, full, at)
 		t.logFiles++
 	}
-	return t, t.partOfQueues(filepath.Join(part, "consumequeue"), filepath.Join(full, "consumequeue"))
+	t.partOfQueues(filepath.Join(part, "consumequeue"), filepath.Join(full, "consumequeue"))
+	return t
 }
 
-func (t *tally) partOfQueues(part, full string) error {
-	p, err := tree(part)
-	if err != nil {
-		return err
-	}
-	f, err := tree(full)
-	if err != nil {
-		return err
-	}
+func (t *tally) partOfQueues(part, full string) {
+	p := tree(part)
+	f := tree(full)
 	queues := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(p)) {
 		t.queueFiles++
@@ -263,7 +223,7 @@ func (t *tally) partOfQueues(part, full string) error {
 				t.blank++
 			case isZero(u):
 			case at+unit > len(f[name]) || !bytes.Equal(u, f[name][at:at+unit]):
-				return fmt.Errorf("queue file %s: unit %d of %s (%x) is not in %s", name, at/unit, part, u, full)
+				must.Fail("queue file %s: unit %d of %s (%x) is not in %s", name, at/unit, part, u, full)
 			default:
 				t.units++
 			}
@@ -278,11 +238,10 @@ func (t *tally) partOfQueues(part, full string) error {
 				continue
 			}
 			if have := p[name]; at+unit > len(have) || !bytes.Equal(u, have[at:at+unit]) {
-				return fmt.Errorf("queue file %s: unit %d of %s (%x) is not in %s", name, at/unit, full, u, part)
+				must.Fail("queue file %s: unit %d of %s (%x) is not in %s", name, at/unit, full, u, part)
 			}
 		}
 	}
-	return nil
 }
 
 func isZero(b []byte) bool { return len(bytes.Trim(b, "\x00")) == 0 }

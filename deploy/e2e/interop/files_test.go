@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
@@ -37,7 +38,7 @@ func TestEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := newWalker(filepath.Join(dir, "master"))
-		if end, err := w.end(); err != nil || end != last.Offset+last.Size {
+		if end, err := attempt(w.end); err != nil || end != last.Offset+last.Size {
 			t.Errorf("%s: end %d, %v, want %d", archive, end, err, last.Offset+last.Size)
 		}
 	}
@@ -49,7 +50,7 @@ func TestEndGrows(t *testing.T) {
 	w := newWalker(store)
 	expect := func(want int64) {
 		t.Helper()
-		if end, err := w.end(); err != nil || end != want {
+		if end, err := attempt(w.end); err != nil || end != want {
 			t.Fatalf("end %d, %v, want %d", end, err, want)
 		}
 	}
@@ -76,7 +77,7 @@ func TestEndGrows(t *testing.T) {
 	file("00000000000000000064", record...)
 	expect(104)
 	file("00000000000000000064", append(record, 0, 0, 0, 25, 0xda, 0xa3, 0x20, 0xa7)...) // longer than the file
-	if _, err := w.end(); err == nil {
+	if _, err := attempt(w.end); err == nil {
 		t.Error("a record beyond its file's end is none")
 	}
 }
@@ -121,7 +122,7 @@ func TestSameStores(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 2 {
-				if _, err := sameStores(a, b); !says(err, d.want) {
+				if _, err := attempt(func() tally { return sameStores(a, b) }); !says(err, d.want) {
 					t.Errorf("sameStores: %v, want %q", err, d.want)
 				}
 				a, b = b, a
@@ -141,7 +142,7 @@ func TestPartOf(t *testing.T) {
 		}
 		return part
 	}
-	got, err := partOf(later(t), full)
+	got, err := attempt(func() tally { return partOf(later(t), full) })
 	if err != nil || got.from != 262144 || got.end != 9235815 || got.units < 1000 {
 		t.Fatalf("partOf: %+v, %v", got, err)
 	}
@@ -160,7 +161,7 @@ func TestPartOf(t *testing.T) {
 		if err := change(part); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := partOf(part, full); err == nil {
+		if _, err := attempt(func() tally { return partOf(part, full) }); err == nil {
 			t.Errorf("%s: not found", name)
 		}
 	}
@@ -207,4 +208,10 @@ func TestSameLines(t *testing.T) {
 	if err := sameLines([]string{"a", "b"}, []string{"b", "a"}); err != nil {
 		t.Error(err)
 	}
+}
+
+// attempt returns the result of steps, or their failure.
+func attempt[T any](steps func() T) (result T, _ error) {
+	err := must.Try(func() { result = steps() })
+	return result, err
 }

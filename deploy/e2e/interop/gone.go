@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -23,46 +24,24 @@ const (
 )
 
 // gone freezes and ends the only slave of a Tandem sync master.
-func gone(ctx context.Context, s *stage, version string) (string, error) {
-	n, err := s.writable(ctx, filepath.Join(s.dir, "tandem"),
+func gone(ctx context.Context, s *stage, version string) string {
+	n := s.writable(ctx, filepath.Join(s.dir, "tandem"),
 		withFileSizes("brokerRole=SYNC_MASTER", "haHousekeepingInterval="+housekeeping.String(), "ha.legacySlaves=true")...)
-	if err != nil {
-		return "", err
-	}
-	slave, err := s.javaSlave(ctx, s.q, n.at.HAAddr)
-	if err != nil {
-		return "", err
-	}
-	if err := s.inSync(ctx, n); err != nil {
-		return "", err
-	}
+	slave := s.javaSlave(ctx, s.q, n.at.HAAddr)
+	s.inSync(ctx, n)
 	p := &putter{stage: s, topic: newTopic, p: n.Producer(client.ProducerOptions{SlaveTimeout: patientWait})}
-	if err := p.all(ctx, 500, client.StatusOK); err != nil {
-		return "", err
-	}
+	p.all(ctx, 500, client.StatusOK)
 	s.say("its RocketMQ slave follows: 500 SYNC puts, all PUT_OK")
 	var after time.Duration
 	brief := &putter{stage: s, topic: newTopic, p: n.Producer(client.ProducerOptions{SlaveTimeout: putWait}), n: p.n}
-	err = frozen(ctx, slave.Process, func() error { after, err = brief.until(ctx, client.StatusSlaveNotAvailable); return err })
-	if err != nil {
-		return "", err
-	}
-	if err := s.inSync(ctx, n); err != nil {
-		return "", err
-	}
-	if err := p.all(ctx, 500, client.StatusOK); err != nil {
-		return "", err
-	}
+	frozen(ctx, slave.Process, func() { after = brief.until(ctx, client.StatusSlaveNotAvailable) })
+	s.inSync(ctx, n)
+	p.all(ctx, 500, client.StatusOK)
 	s.say("the JVM goes on (SIGCONT): it connected again, caught up, and 500 puts are PUT_OK")
-	if err := steps(ctx, slave.Stop, n.Stop); err != nil {
-		return "", err
-	}
-	all, err := sameStores(n.at.Dir, slave.store)
-	if err != nil {
-		return "", err
-	}
+	stop(ctx, slave, n)
+	all := sameStores(n.at.Dir, slave.store)
 	return fmt.Sprintf("PUT_OK with the slave, FLUSH_SLAVE_TIMEOUT while it was stopped, SLAVE_NOT_AVAILABLE after %.1f s, PUT_OK when it was back; %v equal",
-		after.Seconds(), all), nil
+		after.Seconds(), all)
 }
 
 // putter puts numbered messages one after the other.
@@ -73,44 +52,37 @@ type putter struct {
 	n     int
 }
 
-func (p *putter) put(ctx context.Context) (client.Status, error) {
+func (p *putter) put(ctx context.Context) client.Status {
 	p.n++
-	r, err := p.p.Put(ctx, message(p.n, p.topic))
-	return r.GetStatus(), err
+	r := must.Get(p.p.Put(ctx, message(p.n, p.topic)))
+	return r.GetStatus()
 }
 
 // all checks that each of n puts is answered so.
-func (p *putter) all(ctx context.Context, n int, want client.Status) error {
+func (p *putter) all(ctx context.Context, n int, want client.Status) {
 	for range n {
-		got, err := p.put(ctx)
-		if err != nil {
-			return err
-		}
-		if got != want {
-			return fmt.Errorf("put %d is answered %s, due is %s", p.n, client.StatusName(got), client.StatusName(want))
-		}
+		got := p.put(ctx)
+		must.Hold(got == want, "put %d is answered %s, due is %s", p.n, client.StatusName(got), client.StatusName(want))
 	}
-	return nil
 }
 
 // until puts until the answer is last; before that every answer must be FLUSH_SLAVE_TIMEOUT, and the change must come when
 // the slave, which reported just before, has been silent for the housekeeping interval.
-func (p *putter) until(ctx context.Context, last client.Status) (time.Duration, error) {
+func (p *putter) until(ctx context.Context, last client.Status) time.Duration {
 	began := time.Now()
 	timeouts := 0
 	for {
 		asked := time.Since(began)
-		got, err := p.put(ctx)
+		got := p.put(ctx)
 		switch {
-		case err != nil:
-			return 0, err
 		case got == client.StatusFlushSlaveTimeout && asked <= housekeeping+slack:
 			timeouts++
 		case got == last && timeouts > 0 && asked >= housekeeping-slack:
 			p.say("while the JVM was stopped (SIGSTOP): %d x FLUSH_SLAVE_TIMEOUT, then, after %.1f s, %s", timeouts, asked.Seconds(), client.StatusName(got))
-			return asked, p.all(ctx, 20, last)
+			p.all(ctx, 20, last)
+			return asked
 		default:
-			return 0, fmt.Errorf("%.1f s after the slave was stopped a put is answered %s, after %d x FLUSH_SLAVE_TIMEOUT",
+			must.Fail("%.1f s after the slave was stopped a put is answered %s, after %d x FLUSH_SLAVE_TIMEOUT",
 				asked.Seconds(), client.StatusName(got), timeouts)
 		}
 	}

@@ -4,55 +4,39 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // guarded follows a master that demands TLS and a user: Tandem names what is missing, one after the other, and with both it has the tables.
-func guarded(ctx context.Context, s *stage, version string) (string, error) {
-	store, err := s.unpack("waiting")
-	if err != nil {
-		return "", err
-	}
+func guarded(ctx context.Context, s *stage, version string) string {
+	store := s.unpack(ctx, "waiting")
 	const local = "org.apache.rocketmq.auth.authentication.provider."
-	master, err := s.broker(ctx, s.q, "master", store, "brokerId=0", "brokerRole=ASYNC_MASTER",
+	master := s.broker(ctx, s.q, "master", store, "brokerId=0", "brokerRole=ASYNC_MASTER",
 		"brokerClusterName=TestCluster", // as in its files
 		"-Dtls.server.mode=enforcing",
 		"authenticationEnabled=true", "authenticationProvider="+local+"DefaultAuthenticationProvider",
 		"authenticationMetadataProvider="+local+"LocalAuthenticationMetadataProvider",
 		`initAuthenticationUser={"username":"tandem","password":"12345678"}`,
 		`innerClientAuthenticationCredentials={"accessKey":"tandem","secretKey":"12345678"}`)
-	if err != nil {
-		return "", err
-	}
-	n, err := s.tandem(ctx, filepath.Join(s.dir, "tandem"),
+	n := s.tandem(ctx, filepath.Join(s.dir, "tandem"),
 		withFileSizes(legacyMaster(master.haAddr, "brokerClusterName=tandem")...)...)
-	if err != nil {
-		return "", err
-	}
 	user := filepath.Join(s.dir, "tools.yml")
-	if err := write(user, []byte("accessKey: tandem\nsecretKey: 12345678\n")); err != nil {
-		return "", err
-	}
+	must.Do(write(user, []byte("accessKey: tandem\nsecretKey: 12345678\n")))
 	for _, try := range []struct{ access, remedy string }{
 		{"master.tls=false", "master.tls"},
 		{"master.tls=true", "master.credentialsFile"},
 		{"master.credentialsFile=" + user, ""},
 	} { // a setting stays for the tries after it
-		c, err := s.configsync(n, legacyMaster(master.addr, "brokerClusterName=tandem", "syncInterval=2s", try.access)...)
-		if err != nil {
-			return "", err
-		}
+		c := s.configsync(n, legacyMaster(master.addr, "brokerClusterName=tandem", "syncInterval=2s", try.access)...)
 		if try.remedy == "" {
-			all, err := sameTables(ctx, "Tandem's tables being the master's", store, n.at.Dir, nil)
+			all := sameTables(ctx, "Tandem's tables being the master's", store, n.at.Dir, nil)
 			return fmt.Sprintf("a RocketMQ %s master that demands TLS and a user is followed: %s; without them the remedies are named",
-				version, all.count()), err
+				version, all.count())
 		}
-		if err := c.Printed(ctx, try.remedy); err != nil {
-			return "", err
-		}
+		must.Do(c.Printed(ctx, try.remedy))
 		s.say("with %s Tandem names %s", try.access, try.remedy)
-		if err := c.Stop(ctx); err != nil {
-			return "", err
-		}
+		stop(ctx, c)
 	}
-	return "", nil
+	return ""
 }

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -35,86 +37,49 @@ const (
 	oldTopic = "Plain"
 )
 
-func lead(ctx context.Context, s *stage, version string) (string, error) {
-	newer, err := s.rocketmq(ctx, "5.3.3")
-	if err != nil {
-		return "", err
-	}
+func lead(ctx context.Context, s *stage, version string) string {
+	newer := s.rocketmq(ctx, "5.3.3")
 	l := &leading{stage: s, newer: newer, store: filepath.Join(s.dir, "master", "store"), origin: filepath.Join(s.dir, "origin")}
-	if err := steps(ctx, l.write, l.takeOver, l.put, l.compare, l.decode); err != nil {
-		return "", err
-	}
-	received, err := l.promote(ctx, l.q, "the slave's", l.slave.store)
-	if err != nil {
-		return "", err
-	}
-	if _, err := l.promote(ctx, l.newer, "Tandem's own", l.store, "enabledAppendPropCRC=true"); err != nil { // it checks the CRC of each record
-		return "", err
-	}
+	steps(ctx, l.write, l.takeOver, l.put, l.compare, l.decode)
+	received := l.promote(ctx, l.q, "the slave's", l.slave.store)
+	l.promote(ctx, l.newer, "Tandem's own", l.store, "enabledAppendPropCRC=true") // it checks the CRC of each record
 	return fmt.Sprintf("%d of Tandem's puts arrived in a RocketMQ 4.9.7 slave behind %d bytes of RocketMQ's, decoded by 4.9.7 and 5.3.3; "+
-		"%d messages received by RocketMQ's consumer from the slave's folder, and as many by 5.3.3's from Tandem's", len(l.puts), l.taken, received), nil
+		"%d messages received by RocketMQ's consumer from the slave's folder, and as many by 5.3.3's from Tandem's", len(l.puts), l.taken, received)
 }
 
 // write lets a RocketMQ master write a store and stops it.
-func (l *leading) write(ctx context.Context) error {
-	j, err := l.judge(ctx, l.q)
-	if err != nil {
-		return err
-	}
-	master, err := j.master(ctx, "master", l.store)
-	if err != nil {
-		return err
-	}
-	if _, _, err := j.client.Ask(ctx, "load 2"); err != nil {
-		return err
-	}
+func (l *leading) write(ctx context.Context) {
+	j := l.judge(ctx, l.q)
+	master := j.master(ctx, "master", l.store)
+	j.client.ask(ctx, "load 2")
 	log := newWalker(l.store)
-	err = log.reach(ctx, "the load writing", historySize)
-	if err != nil {
-		return err
-	}
-	if _, _, err := j.client.Ask(ctx, "halt"); err != nil {
-		return err
-	}
-	if err := steps(ctx, j.client.Stop, master.Stop, j.names.Stop); err != nil {
-		return err
-	}
-	if l.taken, err = log.end(); err != nil {
-		return err
-	}
+	log.reach(ctx, "the load writing", historySize)
+	j.client.ask(ctx, "halt")
+	stop(ctx, j.client, master, j.names)
+	l.taken = log.end()
 	l.say("a RocketMQ %s master wrote %d bytes and was stopped", l.q.Version, l.taken)
-	return os.CopyFS(l.origin, os.DirFS(l.store))
+	must.Do(os.CopyFS(l.origin, os.DirFS(l.store)))
 }
 
 // takeOver opens Tandem on that folder as a sync master, with a RocketMQ slave.
-func (l *leading) takeOver(ctx context.Context) (err error) {
-	if l.tandem, err = l.stage.tandem(ctx, l.store, "brokerRole=SYNC_MASTER", "ha.legacySlaves=true"); err != nil {
-		return err
-	}
-	err = l.tandem.await(ctx, "opening", func(st *client.NodeStatus) bool {
+func (l *leading) takeOver(ctx context.Context) {
+	l.tandem = l.stage.tandem(ctx, l.store, "brokerRole=SYNC_MASTER", "ha.legacySlaves=true")
+	l.tandem.await(ctx, "opening", func(st *client.NodeStatus) bool {
 		return st.GetOpen() && st.GetWatermarks().GetWrittenOffset() == l.taken
 	})
-	if err != nil {
-		return err
-	}
-	if l.slave, err = l.javaSlave(ctx, l.q, l.tandem.at.HAAddr); err != nil {
-		return err
-	}
-	if err := l.inSync(ctx, l.tandem); err != nil {
-		return err
-	}
+	l.slave = l.javaSlave(ctx, l.q, l.tandem.at.HAAddr)
+	l.inSync(ctx, l.tandem)
 	l.say("Tandem took the folder over as SYNC_MASTER; an empty RocketMQ %s slave has all of it", l.q.Version)
-	return nil
 }
 
 // javaSlave starts an empty RocketMQ slave of a replication port.
-func (s *stage) javaSlave(ctx context.Context, q *rocketmq.RocketMQ, haAddr string) (*broker, error) {
+func (s *stage) javaSlave(ctx context.Context, q *rocketmq.RocketMQ, haAddr string) *broker {
 	return s.broker(ctx, q, "slave", filepath.Join(s.dir, "slave", "store"), "brokerId=1", "brokerRole=SLAVE", "haMasterAddress="+haAddr)
 }
 
 // inSync waits until the node's RocketMQ slave has reported the node's end.
-func (s *stage) inSync(ctx context.Context, n *node) error {
-	return n.await(ctx, "seeing its RocketMQ slave in sync", func(st *client.NodeStatus) bool {
+func (s *stage) inSync(ctx context.Context, n *node) {
+	n.await(ctx, "seeing its RocketMQ slave in sync", func(st *client.NodeStatus) bool {
 		for _, sl := range st.GetSlaves() {
 			if sl.GetLegacy() && sl.GetInSync() && sl.GetAckedOffset() == st.GetWatermarks().GetWrittenOffset() {
 				return true
@@ -125,14 +90,12 @@ func (s *stage) inSync(ctx context.Context, n *node) error {
 }
 
 // put puts messages by each way that the client has; all must be PUT_OK.
-func (l *leading) put(ctx context.Context) error {
+func (l *leading) put(ctx context.Context) {
 	producer := l.tandem.Producer(client.ProducerOptions{})
 	for i := range 60 {
 		m := message(i, newTopic)
 		r, err := producer.Put(ctx, m)
-		if err := l.note(m, r, err); err != nil {
-			return err
-		}
+		l.note(m, r, err)
 	}
 	for b := range 10 {
 		var ms []*client.Message
@@ -142,28 +105,20 @@ func (l *leading) put(ctx context.Context) error {
 			m.QueueId = &queue
 			ms = append(ms, m)
 		}
-		rs, err := producer.PutBatch(ctx, ms)
-		if err != nil {
-			return fmt.Errorf("put batch %d: %w", b, err)
-		}
+		rs := must.Get(producer.PutBatch(ctx, ms))
 		for i, m := range ms {
-			if err := l.note(m, rs[i], nil); err != nil {
-				return err
-			}
+			l.note(m, rs[i], nil)
 		}
 	}
-	if err := l.stream(ctx, producer); err != nil {
-		return err
-	}
+	l.stream(ctx, producer)
 	l.say("%d puts by Tandem's client (one by one, in batches, by a stream): all PUT_OK", len(l.puts))
-	return nil
 }
 
 // stream puts with many in flight.
-func (l *leading) stream(ctx context.Context, producer *client.Producer) error {
+func (l *leading) stream(ctx context.Context, producer *client.Producer) {
 	const n = 1000
 	outcomes := make(chan client.Outcome, n)
-	err := producer.Stream(ctx, func(sender *client.Sender) error {
+	must.Do(producer.Stream(ctx, func(sender *client.Sender) error {
 		for i := range n {
 			_, err := sender.Send(ctx, message(10_000+i, newTopic), func(o client.Outcome) { outcomes <- o })
 			if err != nil {
@@ -171,20 +126,13 @@ func (l *leading) stream(ctx context.Context, producer *client.Producer) error {
 			}
 		}
 		return nil
-	})
-	if err != nil {
-		return err
-	}
+	}))
 	close(outcomes)
 	for o := range outcomes {
-		if err := l.note(o.Message, o.Result, o.Err); err != nil {
-			return err
-		}
+		l.note(o.Message, o.Result, o.Err)
 	}
-	if want := 60 + 60 + n; len(l.puts) != want {
-		return fmt.Errorf("%d puts have an outcome, due are %d", len(l.puts), want)
-	}
-	return nil
+	want := 60 + 60 + n
+	must.Hold(len(l.puts) == want, "%d puts have an outcome, due are %d", len(l.puts), want)
 }
 
 // message makes the i-th message.
@@ -200,15 +148,9 @@ func message(i int, topic string) *client.Message {
 }
 
 // note checks a put's outcome and keeps what RocketMQ should show of it.
-func (l *leading) note(m *client.Message, r *client.Result, err error) error {
-	if err != nil {
-		return fmt.Errorf("put %s: %w", m.GetKeys()[0], err)
-	}
-	if r.GetStatus() != client.StatusOK {
-		return fmt.Errorf("put %s is answered %s, due is PUT_OK", m.GetKeys()[0], client.StatusName(r.GetStatus()))
-	}
+func (l *leading) note(m *client.Message, r *client.Result, err error) {
+	must.Dof(harness.Confirmed(r, err), "put %s", m.GetKeys()[0])
 	l.puts = append(l.puts, lineOf(m, r))
-	return nil
 }
 
 // lineOf is a line of peer/Records.java.
@@ -221,45 +163,28 @@ func lineOf(m *client.Message, r *client.Result) string {
 }
 
 // compare stops both and compares their files.
-func (l *leading) compare(ctx context.Context) error {
-	if err := l.inSync(ctx, l.tandem); err != nil {
-		return err
-	}
-	if err := steps(ctx, l.slave.Stop, l.tandem.Stop); err != nil {
-		return err
-	}
-	all, err := sameStores(l.store, l.slave.store)
-	if err != nil {
-		return err
-	}
+func (l *leading) compare(ctx context.Context) {
+	l.inSync(ctx, l.tandem)
+	stop(ctx, l.slave, l.tandem)
+	all := sameStores(l.store, l.slave.store)
 	l.say("the slave's files are Tandem's: %v", all)
-	before, err := partOf(l.origin, l.slave.store)
-	if err != nil {
-		return err
-	}
+	before := partOf(l.origin, l.slave.store)
 	l.say("what RocketMQ's master had written stands unchanged in both: %d bytes, %d units", before.end-before.from, before.units)
-	return nil
 }
 
 // decode reads the slave's log by RocketMQ's own decoder, of both versions.
-func (l *leading) decode(ctx context.Context) error {
+func (l *leading) decode(ctx context.Context) {
 	for _, q := range []*rocketmq.RocketMQ{l.q, l.newer} {
-		lines, err := l.records(ctx, q, l.slave.store)
-		if err != nil {
-			return err
-		}
+		lines := l.records(ctx, q, l.slave.store)
 		tandem := slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
 			offset, _, _ := strings.Cut(line, "\t")
 			at, err := strconv.ParseInt(offset, 10, 64)
 			return err == nil && at < l.taken
 		})
-		if err := sameLines(l.puts, tandem); err != nil {
-			return fmt.Errorf("RocketMQ %s's decoder, on the slave's log: %w", q.Version, err)
-		}
+		must.Dof(sameLines(l.puts, tandem), "RocketMQ %s's decoder, on the slave's log", q.Version)
 		l.say("RocketMQ %s's own decoder reads %d records in the slave's log, the last %d as Tandem's client put them", q.Version, len(lines), len(tandem))
 		l.shown = lines
 	}
-	return nil
 }
 
 // sameLines compares two sets of lines.
@@ -278,29 +203,20 @@ func sameLines(want, got []string) error {
 }
 
 // promote starts a broker as master on a folder and lets RocketMQ's consumer read both topics from it.
-func (l *leading) promote(ctx context.Context, q *rocketmq.RocketMQ, name, store string, settings ...string) (int, error) {
-	j, err := l.judge(ctx, q)
-	if err != nil {
-		return 0, err
-	}
-	master, err := j.master(ctx, "promoted-"+q.Version, store, settings...)
-	if err != nil {
-		return 0, err
-	}
+func (l *leading) promote(ctx context.Context, q *rocketmq.RocketMQ, name, store string, settings ...string) int {
+	j := l.judge(ctx, q)
+	master := j.master(ctx, "promoted-"+q.Version, store, settings...)
 	// A slave without a name server asks for no tables, so the broker is given the topics; their queues are there.
 	for _, topic := range []string{newTopic, oldTopic} {
-		if _, _, err := j.client.Ask(ctx, "topic %s %s 8", master.addr, topic); err != nil {
-			return 0, err
-		}
+		j.client.ask(ctx, "topic %s %s 8", master.addr, topic)
 	}
 	want := slices.DeleteFunc(slices.Clone(l.shown), func(line string) bool {
 		topic := strings.Split(line, "\t")[1]
 		return topic != newTopic && topic != oldTopic
 	})
-	if err := j.delivers(ctx, want, newTopic, oldTopic); err != nil {
-		return 0, fmt.Errorf("RocketMQ %s's consumer, on %s folder: %w", q.Version, name, err)
-	}
+	j.delivers(ctx, want, newTopic, oldTopic)
 	l.say("a %s broker is master on %s folder: RocketMQ's own consumer received all %d messages of two topics, each once",
 		q.Version, name, len(want))
-	return len(want), errors.Join(j.client.Kill(), master.Kill(), j.names.Kill()) // their clean stop takes long
+	must.Do(errors.Join(j.client.Kill(), master.Kill(), j.names.Kill())) // their clean stop takes long
+	return len(want)
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -24,41 +25,33 @@ type question struct {
 }
 
 // begin starts RocketMQ's own mqadmin.
-func (j *judge) begin(q *question) (err error) {
+func (j *judge) begin(q *question) {
 	cmd := j.q.Admin(j.dir, small, append(q.args, "-n", j.nameServer)...)
 	cmd.Stdout = &q.out
-	q.Process, err = j.start("mqadmin "+strings.Join(q.args[:min(2, len(q.args))], " "), cmd)
-	return err
+	q.Process = j.start("mqadmin "+strings.Join(q.args[:min(2, len(q.args))], " "), cmd)
 }
 
 // answer waits until it has ended and checks what it printed. It must end with 0 and tell of no exception.
-func (q *question) answer(ctx context.Context) error {
+func (q *question) answer(ctx context.Context) {
 	ended := q.Finish(ctx)
-	log, err := q.Output()
-	if err != nil {
-		return err
-	}
+	log := must.Get(q.Output())
 	all := q.out.String() + log
 	if ended == nil && strings.Contains(all, "Exception") {
 		ended = errors.New("an exception")
 	}
-	if ended != nil {
-		return fmt.Errorf("%s: %w; it printed: %s", q.Name, ended, all)
-	}
+	must.Hold(ended == nil, "%s: %w; it printed: %s", q.Name, ended, all)
 	var lines []string
 	for line := range strings.Lines(q.out.String()) {
 		if !strings.Contains(line, "|-") { // how 5.x sets up its logging
 			lines = append(lines, strings.TrimSpace(line))
 		}
 	}
-	if err := q.check(lines); err != nil {
-		return fmt.Errorf("%s: %w; it printed:\n%s", q.Name, err, strings.Join(lines, "\n"))
-	}
-	return nil
+	err := q.check(lines)
+	must.Hold(err == nil, "%s: %w; it printed:\n%s", q.Name, err, strings.Join(lines, "\n"))
 }
 
 // askAll asks mqadmin for topics, groups and offsets in each way that it has, and compares all with what Tandem had.
-func (p *started) askAll(ctx context.Context, addr string) error {
+func (p *started) askAll(ctx context.Context, addr string) {
 	questions := []*question{
 		{args: []string{"exportMetadata", "-t", "-s", "-b", addr, "-f", p.dir}, check: func([]string) error {
 			return p.exported("topic.json", "topics.json", madeTopic, "Made-One", "Made-ReadOnly", "Made_WriteOnly", "Made-Many", importedTopic, "Plain")
@@ -76,19 +69,14 @@ func (p *started) askAll(ctx context.Context, addr string) error {
 	}
 	for some := range slices.Chunk(questions, 3) { // JVMs at a time
 		for _, q := range some {
-			if err := p.begin(q); err != nil {
-				return err
-			}
+			p.begin(q)
 		}
 		for _, q := range some {
-			if err := q.answer(ctx); err != nil {
-				return err
-			}
+			q.answer(ctx)
 		}
 	}
 	p.say("mqadmin shows Tandem's topics, groups and offsets: exportMetadata, topicList, topicRoute, topicStatus, getConsumerConfig, " +
 		"brokerConsumeStats, consumerProgress, brokerStatus")
-	return nil
 }
 
 // exported compares a file of exportMetadata with Tandem's of the same; it has no entries of RocketMQ's own, but must have some.

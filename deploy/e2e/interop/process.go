@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,36 +12,31 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// harness is what all scenarios share.
-type harness struct {
+// shared is what all scenarios share.
+type shared struct {
 	bin, dir string
 	ports    *spawn.Ports
 	mu       sync.Mutex // of peers
 	peers    map[string]*rocketmq.RocketMQ
 }
 
-func newHarness(bin, dir string) (*harness, error) {
-	bin, err := filepath.Abs(bin)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := os.Stat(filepath.Join(bin, "storage")); err != nil {
-		return nil, fmt.Errorf("no storage binary: %w; run make build", err)
-	}
-	if err := rocketmq.Installed(); err != nil {
-		return nil, err
-	}
-	return &harness{bin: bin, dir: dir, ports: spawn.NewPorts(), peers: map[string]*rocketmq.RocketMQ{}}, nil
+func newShared(bin, dir string) *shared {
+	bin = must.Get(filepath.Abs(bin))
+	_, err := os.Stat(filepath.Join(bin, "storage"))
+	must.Hold(err == nil, "no storage binary: %w; run make build", err)
+	must.Do(rocketmq.Installed())
+	return &shared{bin: bin, dir: dir, ports: spawn.NewPorts(), peers: map[string]*rocketmq.RocketMQ{}}
 }
 
 // stage is one scenario's folder and processes.
 type stage struct {
-	*harness
+	*shared
 	name, dir string
 	launcher  *cluster.Launcher  // of the settings and addresses of Tandem's processes
 	q         *rocketmq.RocketMQ // the version that the scenario is played with; nil for DLedger
@@ -50,12 +44,10 @@ type stage struct {
 }
 
 // start runs cmd, with NAME.log as its log.
-func (s *stage) start(name string, cmd *exec.Cmd) (*spawn.Process, error) {
-	p, err := spawn.Start(name, filepath.Join(s.dir, name+".log"), cmd)
-	if err == nil {
-		s.processes = append(s.processes, p)
-	}
-	return p, err
+func (s *stage) start(name string, cmd *exec.Cmd) *spawn.Process {
+	p := must.Get(spawn.Start(name, filepath.Join(s.dir, name+".log"), cmd))
+	s.processes = append(s.processes, p)
+	return p
 }
 
 // clear kills what still runs, the youngest first.
@@ -87,27 +79,28 @@ func (s *stage) showLogs() {
 // patience bounds every single wait. A RocketMQ slave of version 5 asks for tables once a minute, and the machine may be busy.
 const patience = 3 * time.Minute
 
-// await asks until ok is true, an error comes, or patience ends.
-func await(ctx context.Context, what string, ok func() (bool, error)) error {
-	ctx, cancel := withPatience(ctx, patience)
-	defer cancel()
-	for {
-		done, err := ok()
-		if err != nil {
-			return fmt.Errorf("await %s: %w", what, err)
-		}
-		if done {
-			return nil
-		}
-		if !backoff.Sleep(ctx, 50*time.Millisecond) {
-			return fmt.Errorf("await %s: %w", what, context.Cause(ctx))
-		}
+var waits = wait.Limit{Patience: patience, Pause: 50 * time.Millisecond}
+
+// await asks until ok is true.
+func await(ctx context.Context, what string, ok func() bool) { must.Do(waits.Until(ctx, what, ok)) }
+
+// retry calls try until it succeeds.
+func retry(ctx context.Context, what string, try func(context.Context) error) {
+	must.Do(waits.For(ctx, what, try))
+}
+
+// mustRun fails if a process has ended.
+func mustRun(p *spawn.Process) {
+	if p.Ended() {
+		must.Fail("%s has ended by itself: %v%s", p.Name, p.Wait(), p.LastLines())
 	}
 }
 
-// withPatience returns a context that ends with patience.
-func withPatience(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, patience, fmt.Errorf("it did not come within %v", patience))
+// stop ends processes one after the other, as an operator does.
+func stop(ctx context.Context, all ...interface{ Stop(context.Context) error }) {
+	for _, p := range all {
+		must.Do(p.Stop(ctx))
+	}
 }
 
 // write makes a file and the folders above it.
@@ -118,31 +111,23 @@ func write(name string, content []byte) error {
 	return os.WriteFile(name, content, 0o644)
 }
 
-// steps runs one after the other, up to the first that fails.
-func steps(ctx context.Context, all ...func(context.Context) error) error {
+// steps runs one after the other.
+func steps(ctx context.Context, all ...func(context.Context)) {
 	for _, step := range all {
-		if err := step(ctx); err != nil {
-			return err
-		}
+		step(ctx)
 	}
-	return nil
 }
 
 // marked runs a Java program to its end and returns the lines that it printed after rocketmq.Mark.
-func (s *stage) marked(ctx context.Context, name string, cmd *exec.Cmd) (lines []string, err error) {
+func (s *stage) marked(ctx context.Context, name string, cmd *exec.Cmd) (lines []string) {
 	var out bytes.Buffer
 	cmd.Stdout = &out
-	p, err := s.start(name, cmd)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.Finish(ctx); err != nil {
-		return nil, err
-	}
+	p := s.start(name, cmd)
+	must.Do(p.Finish(ctx))
 	for line := range strings.Lines(out.String()) {
 		if line, ok := strings.CutPrefix(line, rocketmq.Mark); ok {
 			lines = append(lines, strings.TrimRight(line, "\n"))
 		}
 	}
-	return lines, nil
+	return lines
 }

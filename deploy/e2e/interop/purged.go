@@ -3,13 +3,13 @@ package main
 import (
 	"context"
 	"crypto/sha1" //nolint:gosec // what peer/Ledger.java prints
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -23,33 +23,20 @@ const (
 )
 
 // purgedAndChanged has DLedger read the folders of a group that was purged, and whose n2 was added after that.
-func purgedAndChanged(ctx context.Context, d *dledger) error {
+func purgedAndChanged(ctx context.Context, d *dledger) {
 	g := d.group(filepath.Join(d.dir, "purged"))
-	if err := g.tool("bootstrap"); err != nil {
-		return err
-	}
-	for _, step := range []func(context.Context) error{
-		g.start, func(ctx context.Context) error { return g.load(ctx, tandemEntries) }, g.purgeAndReplace, g.even,
-	} {
-		if err := step(ctx); err != nil {
-			return err
-		}
-	}
-	want, err := g.entries(ctx)
-	if err = errors.Join(err, g.stop(ctx)); err != nil {
-		return err
-	}
+	g.tool("bootstrap")
+	g.start(ctx)
+	g.load(ctx, tandemEntries)
+	g.purgeAndReplace(ctx)
+	g.even(ctx)
+	want := g.entries(ctx)
+	g.stop(ctx)
 	for _, m := range g.members {
-		got, err := d.run(ctx, "read", g.folder, m.Name)
-		if err == nil {
-			err = begins(want, asTandemShows(got))
-		}
-		if err != nil {
-			return fmt.Errorf("DLedger, on the purged folder of %s: %w", m.Name, err)
-		}
+		got := d.run(ctx, "read", g.folder, m.Name)
+		must.Dof(begins(want, asTandemShows(got)), "DLedger, on the purged folder of %s", m.Name)
 	}
 	d.say("Tandem purged before entry %d and replaced n2; DLedger reads the other %d on all three", purgeBefore, len(want))
-	return nil
 }
 
 // asTandemShows drops the purged entries that DLedger finds in the first file, and turns lists of members into no-ops.
@@ -65,43 +52,31 @@ func asTandemShows(lines []string) []string {
 }
 
 // purgeAndReplace removes n2, purges, and adds n2 again with an empty folder.
-func (g *group) purgeAndReplace(ctx context.Context) error {
+func (g *group) purgeAndReplace(ctx context.Context) {
 	const last = members - 1
 	m := g.members[last]
-	if err := g.change(ctx, ledger.RemoveMember, m.Name, ""); err != nil {
-		return err
-	}
-	if err := errors.Join(g.nodes[last].Stop(ctx), os.RemoveAll(m.Dir)); err != nil {
-		return err
-	}
-	err := await(ctx, "the purge", func() (bool, error) {
-		done, err := g.client.Purge(ctx, purgeBefore)
-		return done.GetFirstIndex() == purgeBefore, err
+	g.change(ctx, ledger.RemoveMember, m.Name, "")
+	stop(ctx, g.nodes[last])
+	must.Do(os.RemoveAll(m.Dir))
+	await(ctx, "the purge", func() bool {
+		done := must.Get(g.client.Purge(ctx, purgeBefore))
+		return done.GetFirstIndex() == purgeBefore
 	})
-	if err == nil {
-		err = g.startNode(last)
-	}
-	if err == nil {
-		err = g.change(ctx, ledger.AddMember, m.Name, m.Addr)
-	}
-	if err == nil {
-		err = g.change(ctx, ledger.PromoteMember, m.Name, "")
-	}
-	return err
+	g.startNode(last)
+	g.change(ctx, ledger.AddMember, m.Name, m.Addr)
+	g.change(ctx, ledger.PromoteMember, m.Name, "")
 }
 
 // change makes a change of members as soon as the nodes are ready for it.
-func (g *group) change(ctx context.Context, kind ledgerv1.ChangeKind, id, address string) error {
-	return await(ctx, fmt.Sprint(kind, " of ", id), func() (bool, error) {
-		list, err := g.client.Members(ctx)
-		if err != nil {
-			return false, err
-		}
+func (g *group) change(ctx context.Context, kind ledgerv1.ChangeKind, id, address string) {
+	await(ctx, fmt.Sprint(kind, " of ", id), func() bool {
+		list := must.Get(g.client.Members(ctx))
 		change := &ledger.Change{Kind: kind, Id: id, Address: address, MembersIndex: list.GetMembersIndex()}
-		_, err = g.client.ChangeMembers(ctx, change)
+		_, err := g.client.ChangeMembers(ctx, change)
 		if slices.Contains([]string{"MEMBER_UNREACHABLE", "MEMBER_BEHIND", "NO_MAJORITY"}, errdefs.ReasonOf(err)) {
-			return false, nil
+			return false
 		}
-		return err == nil, err
+		must.Do(err)
+		return true
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -17,25 +18,17 @@ import (
 var peerFiles embed.FS
 
 // rocketmq resolves a version once; its home gets the classes of peer/.
-func (t *harness) rocketmq(ctx context.Context, version string) (*rocketmq.RocketMQ, error) {
+func (t *shared) rocketmq(ctx context.Context, version string) *rocketmq.RocketMQ {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if q, ok := t.peers[version]; ok {
-		return q, nil
+		return q
 	}
-	q, err := rocketmq.Resolve(ctx, t.dir, version)
-	if err != nil {
-		return nil, err
-	}
-	if err := os.CopyFS(q.Home, peerFiles); err != nil {
-		return nil, err
-	}
-	err = q.Compile(ctx, "peer/Client.java", "peer/Records.java", "peer/Waiting.java", "peer/Classic.java")
-	if err != nil {
-		return nil, err
-	}
+	q := must.Get(rocketmq.Resolve(ctx, t.dir, version))
+	must.Do(os.CopyFS(q.Home, peerFiles))
+	must.Do(q.Compile(ctx, "peer/Client.java", "peer/Records.java", "peer/Waiting.java", "peer/Classic.java"))
 	t.peers[version] = q
-	return q, nil
+	return q
 }
 
 // small makes a JVM take little, as several run at a time.
@@ -45,20 +38,12 @@ var small = []string{
 }
 
 // nameServer starts a name server with these settings and returns its address.
-func (s *stage) nameServer(ctx context.Context, q *rocketmq.RocketMQ, settings ...string) (*spawn.Process, string, error) {
-	port, err := s.ports.Take(1)
-	if err != nil {
-		return nil, "", err
-	}
-	cmd, err := q.NameServer(filepath.Join(s.dir, "namesrv"), port, small, settings...)
-	if err != nil {
-		return nil, "", err
-	}
-	p, err := s.start("namesrv", cmd)
-	if err != nil {
-		return nil, "", err
-	}
-	return p, spawn.Loopback(port), p.Printed(ctx, rocketmq.Ready)
+func (s *stage) nameServer(ctx context.Context, q *rocketmq.RocketMQ, settings ...string) (*spawn.Process, string) {
+	port := must.Get(s.ports.Take(1))
+	cmd := must.Get(q.NameServer(filepath.Join(s.dir, "namesrv"), port, small, settings...))
+	p := s.start("namesrv", cmd)
+	must.Do(p.Printed(ctx, rocketmq.Ready))
+	return p, spawn.Loopback(port)
 }
 
 // broker is a broker of RocketMQ's.
@@ -92,11 +77,8 @@ endTransactionThreadPoolNums=2
 `
 
 // broker starts a broker on store with these settings besides those that all have; one that begins with -D is the JVM's.
-func (s *stage) broker(ctx context.Context, q *rocketmq.RocketMQ, name, store string, settings ...string) (*broker, error) {
-	port, err := s.ports.Take(rocketmq.BrokerPorts)
-	if err != nil {
-		return nil, err
-	}
+func (s *stage) broker(ctx context.Context, q *rocketmq.RocketMQ, name, store string, settings ...string) *broker {
+	port := must.Get(s.ports.Take(rocketmq.BrokerPorts))
 	b := &broker{store: store}
 	b.addr, b.haAddr = rocketmq.Addresses(port)
 	lines, flags := []string{strings.TrimSpace(smallFiles)}, slices.Clone(small)
@@ -107,14 +89,10 @@ func (s *stage) broker(ctx context.Context, q *rocketmq.RocketMQ, name, store st
 			lines = append(lines, setting)
 		}
 	}
-	cmd, err := q.Broker(filepath.Join(s.dir, name), store, port, flags, lines...)
-	if err != nil {
-		return nil, err
-	}
-	if b.Process, err = s.start(name, cmd); err != nil {
-		return nil, err
-	}
-	return b, b.Printed(ctx, rocketmq.Ready)
+	cmd := must.Get(q.Broker(filepath.Join(s.dir, name), store, port, flags, lines...))
+	b.Process = s.start(name, cmd)
+	must.Do(b.Printed(ctx, rocketmq.Ready))
+	return b
 }
 
 // rocketClient is RocketMQ's own client: peer/Client.java.
@@ -123,37 +101,39 @@ type rocketClient struct {
 	*rocketmq.Program
 }
 
-func (s *stage) rocketClient(ctx context.Context, q *rocketmq.RocketMQ, nameServer string) (*rocketClient, error) {
+func (s *stage) rocketClient(ctx context.Context, q *rocketmq.RocketMQ, nameServer string) *rocketClient {
 	return s.program(ctx, q, "Client", nameServer)
 }
 
 // program starts a class of peer/ that takes commands, with further flags of its JVM.
 func (s *stage) program(
 	ctx context.Context, q *rocketmq.RocketMQ, class, names string, flags ...string,
-) (c *rocketClient, err error) {
+) (c *rocketClient) {
 	dir := filepath.Join(s.dir, "client")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, err
-	}
+	must.Do(os.MkdirAll(dir, 0o755))
 	c = new(rocketClient)
 	cmd := q.Java(dir, slices.Concat(small, flags), class, names)
-	c.Program, err = rocketmq.Connect(ctx, cmd, func() (err error) {
-		c.Process, err = s.start("client", cmd)
-		return err
-	})
-	return c, err
+	c.Program = must.Get(rocketmq.Connect(ctx, cmd, func() error {
+		return must.Try(func() { c.Process = s.start("client", cmd) })
+	}))
+	return c
+}
+
+// ask sends a command that must succeed, and returns its result and the lines before it.
+func (c *rocketClient) ask(ctx context.Context, format string, args ...any) (string, []string) {
+	result, lines, err := c.Ask(ctx, format, args...)
+	must.Do(err)
+	return result, lines
 }
 
 // expect sends n messages to a topic and checks the status of all.
-func (c *rocketClient) expect(ctx context.Context, n int, topic, status string) error {
-	got, _, err := c.Ask(ctx, "send %d %s", n, topic)
-	if want := fmt.Sprintf("%s=%d", status, n); err == nil && got != want {
-		err = fmt.Errorf("RocketMQ's client got %s, due is %s", got, want)
-	}
-	return err
+func (c *rocketClient) expect(ctx context.Context, n int, topic, status string) {
+	got, _ := c.ask(ctx, "send %d %s", n, topic)
+	want := fmt.Sprintf("%s=%d", status, n)
+	must.Hold(got == want, "RocketMQ's client got %s, due is %s", got, want)
 }
 
 // records returns what RocketMQ's own decoder reads in a store's log, one line a record; see peer/Records.java.
-func (s *stage) records(ctx context.Context, q *rocketmq.RocketMQ, store string) ([]string, error) {
+func (s *stage) records(ctx context.Context, q *rocketmq.RocketMQ, store string) []string {
 	return s.marked(ctx, "records-"+q.Version, q.Java(s.dir, small, "Records", filepath.Join(store, "commitlog")))
 }

@@ -11,7 +11,7 @@ import (
 type scenario struct {
 	name     string
 	versions string // of RocketMQ; the first is the one that is played without -all
-	play     func(ctx context.Context, s *stage, version string) (string, error)
+	play     func(ctx context.Context, s *stage, version string) string
 	title    string
 }
 

@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -34,87 +34,54 @@ var allShapes = []shape{
 }
 
 // shapes gives each folder to Tandem and then to a broker.
-func shapes(ctx context.Context, s *stage, version string) (string, error) {
-	j, err := s.judge(ctx, s.q)
-	if err != nil {
-		return "", err
-	}
+func shapes(ctx context.Context, s *stage, version string) string {
+	j := s.judge(ctx, s.q)
 	var names []string
-	var errs []error
 	for _, sh := range allShapes {
-		if err := j.shown(ctx, sh); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", sh.folder, err))
-		}
+		must.In(sh.folder, func() { j.shown(ctx, sh) })
 		names = append(names, sh.folder)
 	}
-	if len(errs) > 0 {
-		return "", errors.Join(errs...)
-	}
 	return fmt.Sprintf("a RocketMQ %s broker shows all messages of folders that Tandem had before: %s",
-		version, strings.Join(names, ", ")), nil
+		version, strings.Join(names, ", "))
 }
 
 // shown gives a folder to Tandem and then to a broker, and wants all of its messages from that.
-func (j *judge) shown(ctx context.Context, sh shape) error {
-	store, err := j.unpack(sh.folder)
-	if err != nil {
-		return err
-	}
+func (j *judge) shown(ctx context.Context, sh shape) {
+	store := j.unpack(ctx, sh.folder)
 	if sh.link != "" {
-		if err := os.Symlink(filepath.Join("..", sh.link), filepath.Join(store, "commitlog")); err != nil {
-			return err
-		}
+		must.Do(os.Symlink(filepath.Join("..", sh.link), filepath.Join(store, "commitlog")))
 	}
-	if err := j.had(ctx, store, sh); err != nil {
-		return err
-	}
-	b, err := j.master(ctx, sh.folder, store, sh.settings...)
-	if err != nil {
-		return err
-	}
-	return errors.Join(j.shows(ctx, b, sh), b.Kill())
+	j.had(ctx, store, sh)
+	b := j.master(ctx, sh.folder, store, sh.settings...)
+	j.shows(ctx, b, sh)
+	must.Do(b.Kill())
 }
 
 // shows wants all that the folder holds from its broker.
-func (j *judge) shows(ctx context.Context, b *broker, sh shape) error {
-	if _, err := j.receives(ctx, sh.messages, sh.topics...); err != nil {
-		return err
-	}
+func (j *judge) shows(ctx context.Context, b *broker, sh shape) {
+	j.receives(ctx, sh.messages, sh.topics...)
 	for queue, units := range sh.units {
-		got, _, err := j.client.Ask(ctx, "offsets %s %s 0", b.addr, queue)
-		if err != nil {
-			return err
-		}
-		if want := fmt.Sprint(0, units); got != want {
-			return fmt.Errorf("the broker has the offsets %s in %s, due are %s", got, queue, want)
-		}
+		got, _ := j.client.ask(ctx, "offsets %s %s 0", b.addr, queue)
+		want := fmt.Sprint(0, units)
+		must.Hold(got == want, "the broker has the offsets %s in %s, due are %s", got, queue, want)
 	}
 	for i := range sh.puts {
 		key := message(i+1, sh.topics[0]).GetKeys()[0]
-		if got, _, err := j.client.Ask(ctx, "find %s %s", sh.topics[0], key); err != nil || got != "1" {
-			return errors.Join(fmt.Errorf("the broker finds %q messages with the key %s, due is 1", got, key), err)
-		}
+		got, _ := j.client.ask(ctx, "find %s %s", sh.topics[0], key)
+		must.Hold(got == "1", "the broker finds %q messages with the key %s, due is 1", got, key)
 	}
 	j.say("%s: the consumer received all %d messages; %d puts are found by key", sh.folder, sh.messages, sh.puts)
-	return nil
 }
 
 // had lets Tandem's storage have a folder for a while.
-func (j *judge) had(ctx context.Context, store string, sh shape) error {
-	n, err := j.writable(ctx, store, "brokerRole=ASYNC_MASTER", "enableLmq=true")
-	if err != nil {
-		return err
-	}
+func (j *judge) had(ctx context.Context, store string, sh shape) {
+	n := j.writable(ctx, store, "brokerRole=ASYNC_MASTER", "enableLmq=true")
 	p := &putter{p: n.Producer(client.ProducerOptions{}), topic: sh.topics[0]}
-	if err := p.all(ctx, sh.puts, client.StatusOK); err != nil {
-		return err
-	}
+	p.all(ctx, sh.puts, client.StatusOK)
 	for queue := range sh.units {
 		m := message(0, sh.topics[0])
 		m.Properties["INNER_MULTI_DISPATCH"] = queue
-		if _, err := p.p.Put(ctx, m); err != nil {
-			return err
-		}
+		must.Get(p.p.Put(ctx, m))
 	}
-	return n.Stop(ctx)
+	stop(ctx, n)
 }

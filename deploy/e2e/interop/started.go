@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	configclient "github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -35,49 +36,35 @@ const (
 	importedQueues = 3
 )
 
-func startedOn(ctx context.Context, s *stage, version string) (string, error) {
-	j, err := s.judge(ctx, s.q)
-	if err != nil {
-		return "", err
-	}
+func startedOn(ctx context.Context, s *stage, version string) string {
+	j := s.judge(ctx, s.q)
 	p := &started{judge: j, store: filepath.Join(s.dir, "store")}
-	if err := steps(ctx, p.origin, p.open, p.take, p.fill, p.commit, p.again, p.serve); err != nil {
-		return "", err
-	}
+	steps(ctx, p.origin, p.open, p.take, p.fill, p.commit, p.again, p.serve)
 	return p.back(ctx)
 }
 
 // origin lets a RocketMQ master write the folder first: a log whose delayed messages are not due for an hour, and its own files.
-func (p *started) origin(ctx context.Context) error {
-	master, err := p.master(ctx, "origin", p.store)
-	if err != nil {
-		return err
-	}
+func (p *started) origin(ctx context.Context) {
+	master := p.master(ctx, "origin", p.store)
 	for _, command := range []string{
 		fmt.Sprintf("topic %s Plain %d", master.addr, startedQueues), fmt.Sprintf("send %d", startedQueues*startedPuts), "late 7 17", "late 4 18",
 		"receive 60 Plain",
 	} {
-		if _, _, err := p.client.Ask(ctx, "%s", command); err != nil {
-			return err
-		}
+		p.client.ask(ctx, "%s", command)
 	}
 	p.say("a RocketMQ %s master wrote a log and its own files", p.q.Version)
-	return master.Stop(ctx)
+	stop(ctx, master)
 }
 
 // open starts Tandem's storage and config sync service on the folder.
-func (p *started) open(ctx context.Context) (err error) {
-	if p.tandem, err = p.writable(ctx, p.store, "brokerRole=ASYNC_MASTER", "brokerClusterName=tandem"); err != nil {
-		return err
-	}
-	if p.config, err = p.configsync(p.tandem, "brokerClusterName=tandem"); err != nil {
-		return err
-	}
-	return p.config.leads(ctx)
+func (p *started) open(ctx context.Context) {
+	p.tandem = p.writable(ctx, p.store, "brokerRole=ASYNC_MASTER", "brokerClusterName=tandem")
+	p.config = p.configsync(p.tandem, "brokerClusterName=tandem")
+	p.config.leads(ctx)
 }
 
 // shut stops both.
-func (p *started) shut(ctx context.Context) error { return steps(ctx, p.config.Stop, p.tandem.Stop) }
+func (p *started) shut(ctx context.Context) { stop(ctx, p.config, p.tandem) }
 
 // strange are the fields that no version knows: one beside the entries of each file, one in configs.
 const (
@@ -107,33 +94,25 @@ var imports = []struct {
 }
 
 // take imports RocketMQ's own files with more entries and with unknown fields.
-func (p *started) take(ctx context.Context) error {
+func (p *started) take(ctx context.Context) {
 	var files []*configclient.File
 	for _, im := range imports {
-		text, err := os.ReadFile(filepath.Join(p.store, "config", im.file))
-		if err != nil {
-			return err
-		}
+		text := must.Get(os.ReadFile(filepath.Join(p.store, "config", im.file)))
 		head := `"` + tableFields[im.file] + `":{`
 		doc := strings.Replace(string(text), head, strangeBeside+head+im.entry, 1)
 		if im.old != "" {
 			doc = strings.Replace(doc, im.old, im.new, 1)
 		}
-		if due := len(text) + len(strangeBeside) + len(im.entry) + len(im.new) - len(im.old); len(doc) != due {
-			return fmt.Errorf("%s of RocketMQ %s has not what is due: %s", im.file, p.q.Version, text)
-		}
+		due := len(text) + len(strangeBeside) + len(im.entry) + len(im.new) - len(im.old)
+		must.Hold(len(doc) == due, "%s of RocketMQ %s has not what is due: %s", im.file, p.q.Version, text)
 		files = append(files, &configclient.File{Kind: im.kind, Name: im.file, Data: []byte(doc)})
 	}
-	admin, err := p.config.Admin(p.tandem.at.SyncAddr)
-	if err != nil {
-		return err
-	}
-	_, err = admin.Import(ctx, files, true, false)
-	return err
+	admin := must.Get(p.config.Admin(p.tandem.at.SyncAddr))
+	must.Get(admin.Import(ctx, files, true, false))
 }
 
 // fill makes, changes and deletes topics and groups, and puts messages.
-func (p *started) fill(ctx context.Context) error {
+func (p *started) fill(ctx context.Context) {
 	topics, groups := p.config.Topics(), p.config.Groups()
 	made := []*configclient.Topic{
 		{Name: madeTopic, ReadQueues: startedQueues, WriteQueues: startedQueues, Order: true, Attributes: map[string]string{"message.type": "FIFO"}},
@@ -146,9 +125,7 @@ func (p *started) fill(ctx context.Context) error {
 		made = append(made, &configclient.Topic{Name: "%RETRY%" + group, ReadQueues: 1, WriteQueues: 1})
 	}
 	for _, t := range made {
-		if _, err := topics.Create(ctx, t, nil); err != nil {
-			return err
-		}
+		must.Get(topics.Create(ctx, t, nil))
 	}
 	for _, g := range []*configclient.Group{
 		{Name: madeGroup, RetryMaxTimes: new(int32(7)), ConsumeEnable: new(false), BrokerId: 5},
@@ -158,155 +135,84 @@ func (p *started) fill(ctx context.Context) error {
 			ConsumeTimeoutMinutes: new(int32(30)), Attributes: map[string]string{"a": "b"},
 		},
 	} {
-		if _, err := groups.Create(ctx, g, nil); err != nil {
-			return err
-		}
+		must.Get(groups.Create(ctx, g, nil))
 	}
-	if err := p.setQueues(ctx, importedQueues); err != nil {
-		return err
-	}
-	_, err := groups.Update(ctx, &configclient.Group{Name: importedGroup, RetryMaxTimes: new(int32(9))}, []string{"retry_max_times"}, false, configclient.Condition{})
-	if err != nil {
-		return err
-	}
-	if err := topics.Delete(ctx, droppedTopic, configclient.Condition{}); err != nil {
-		return err
-	}
-	_, err = p.tandem.fill(ctx, madeTopic, startedQueues, startedPuts)
-	return err
+	p.setQueues(ctx, importedQueues)
+	must.Get(groups.Update(ctx, &configclient.Group{Name: importedGroup, RetryMaxTimes: new(int32(9))},
+		[]string{"retry_max_times"}, false, configclient.Condition{}))
+	must.Do(topics.Delete(ctx, droppedTopic, configclient.Condition{}))
+	p.tandem.fill(ctx, madeTopic, startedQueues, startedPuts)
 }
 
 // commit makes and resets offsets, and notes what Tandem has then.
-func (p *started) commit(ctx context.Context) (err error) {
+func (p *started) commit(ctx context.Context) {
 	offsets := p.config.Offsets()
 	var all []*configclient.Offset
 	for queue, at := range []int64{0, 1, 22, startedPuts} {
 		all = append(all, &configclient.Offset{Group: madeGroup, Topic: madeTopic, QueueId: int32(queue), Offset: at},
 			&configclient.Offset{Group: orderlyGroup, Topic: "Plain", QueueId: int32(queue), Offset: int64(queue) + 3})
 	}
-	if _, err := offsets.CommitBatch(ctx, all, true); err != nil {
-		return err
-	}
-	_, err = offsets.Reset(ctx, &configclient.ResetRequest{
+	must.Get(offsets.CommitBatch(ctx, all, true))
+	must.Get(offsets.Reset(ctx, &configclient.ResetRequest{
 		Group: orderlyGroup, Topic: "Plain", QueueId: new(int32(3)), To: &configsyncv1.ResetRequest_Offset{Offset: 2},
-	})
-	if err != nil {
-		return err
-	}
-	if _, err := offsets.CommitDelay(ctx, []*configclient.DelayOffset{{Level: 17, Offset: 5}, {Level: 18, Offset: 4}}); err != nil {
-		return err
-	}
-	p.had, err = p.answers(ctx)
-	return err
+	}))
+	must.Get(offsets.CommitDelay(ctx, []*configclient.DelayOffset{{Level: 17, Offset: 5}, {Level: 18, Offset: 4}}))
+	p.had = p.answers(ctx)
 }
 
 // again stops Tandem, starts it and stops it: its files must hold the same, unknown fields among it.
-func (p *started) again(ctx context.Context) error {
-	if err := p.shut(ctx); err != nil {
-		return err
-	}
-	if err := p.lives(ctx, false); err != nil {
-		return err
-	}
-	left, err := strange(p.store)
-	if err != nil {
-		return err
-	}
-	if left != strangeAll {
-		return fmt.Errorf("the files that Tandem wrote have %d of %d unknown fields", left, strangeAll)
-	}
-	if p.wrote, err = readTables(p.store); err != nil {
-		return err
-	}
+func (p *started) again(ctx context.Context) {
+	p.shut(ctx)
+	p.lives(ctx, false)
+	left := strange(p.store)
+	must.Hold(left == strangeAll, "the files that Tandem wrote have %d of %d unknown fields", left, strangeAll)
+	p.wrote = readTables(p.store)
 	p.say("Tandem wrote %s; a restart changed no key and no value; all %d unknown fields are there", p.wrote.count(), left)
-	return nil
 }
 
 // lives lets Tandem live on the folder for a while: it must have what it had, and write what it found.
-func (p *started) lives(ctx context.Context, foreign bool) error {
-	before, err := storeDocuments(p.store)
-	if err != nil {
-		return err
-	}
-	if err := p.open(ctx); err != nil {
-		return err
-	}
-	now, err := p.answers(ctx)
-	if err != nil {
-		return err
-	}
-	if err := p.had.same(now, foreign); err != nil {
-		return err
-	}
+func (p *started) lives(ctx context.Context, foreign bool) {
+	before := storeDocuments(p.store)
+	p.open(ctx)
+	now := p.answers(ctx)
+	must.Do(p.had.same(now, foreign))
 	for _, queues := range []int32{importedQueues + 1, importedQueues} { // the file is written anew, whatever a start does
 		topic := &configclient.Topic{Name: importedTopic, ReadQueues: queues} // fewer write queues would leave a grace time
-		if _, err := p.config.Topics().Update(ctx, topic, []string{"read_queues"}, false, configclient.Condition{}); err != nil {
-			return err
-		}
+		must.Get(p.config.Topics().Update(ctx, topic, []string{"read_queues"}, false, configclient.Condition{}))
 	}
-	if err := p.shut(ctx); err != nil {
-		return err
-	}
-	after, err := storeDocuments(p.store)
-	if err != nil {
-		return err
-	}
-	if d := before.differs(after); d != "" {
-		return fmt.Errorf("a start of Tandem on these files changed them: %s", d)
-	}
-	return nil
+	p.shut(ctx)
+	after := storeDocuments(p.store)
+	d := before.differs(after)
+	must.Hold(d == "", "a start of Tandem on these files changed them: %s", d)
 }
 
 // setQueues changes the imported topic, which has unknown fields.
-func (p *started) setQueues(ctx context.Context, n int32) error {
-	_, err := p.config.Topics().Update(ctx, &configclient.Topic{Name: importedTopic, WriteQueues: n},
-		[]string{"write_queues"}, false, configclient.Condition{})
-	return err
+func (p *started) setQueues(ctx context.Context, n int32) {
+	must.Get(p.config.Topics().Update(ctx, &configclient.Topic{Name: importedTopic, WriteQueues: n},
+		[]string{"write_queues"}, false, configclient.Condition{}))
 }
 
 // serve starts a broker on Tandem's files, asks it for its tables, by codes and by mqadmin, and stops it.
-func (p *started) serve(ctx context.Context) error {
-	b, err := p.master(ctx, "broker", p.store)
-	if err != nil {
-		return err
-	}
-	if _, _, err := p.client.Ask(ctx, "route %s", madeTopic); err != nil {
-		return err
-	}
+func (p *started) serve(ctx context.Context) {
+	b := p.master(ctx, "broker", p.store)
+	p.client.ask(ctx, "route %s", madeTopic)
 	folder := filepath.Join(p.dir, "answers")
-	if err := os.MkdirAll(filepath.Join(folder, "config"), 0o755); err != nil {
-		return err
-	}
-	if _, _, err := p.client.Ask(ctx, "tables %s %s", b.addr, filepath.Join(folder, "config")); err != nil {
-		return err
-	}
-	exported, err := readTables(folder)
-	if err != nil {
-		return err
-	}
-	if d := differsForJava(p.q.Version, p.wrote, exported); d != "" {
-		return fmt.Errorf("the broker's answers differ from Tandem's files: %s", d)
-	}
+	must.Do(os.MkdirAll(filepath.Join(folder, "config"), 0o755))
+	p.client.ask(ctx, "tables %s %s", b.addr, filepath.Join(folder, "config"))
+	exported := readTables(folder)
+	d := differsForJava(p.q.Version, p.wrote, exported)
+	must.Hold(d == "", "the broker's answers differ from Tandem's files: %s", d)
 	p.say("a RocketMQ %s broker started on them; its answers to codes 21, 43, 45 and 201 are the same", p.q.Version)
-	if err := p.askAll(ctx, b.addr); err != nil {
-		return err
-	}
-	if p.left, err = strange(p.store); err != nil {
-		return err
-	}
-	return b.Stop(ctx)
+	p.askAll(ctx, b.addr)
+	p.left = strange(p.store)
+	stop(ctx, b)
 }
 
 // back starts Tandem on what the broker left: nothing is lost but what that had dropped.
-func (p *started) back(ctx context.Context) (string, error) {
-	left, err := strange(p.store)
-	if err != nil {
-		return "", err
-	}
-	if err := p.lives(ctx, true); err != nil {
-		return "", fmt.Errorf("on the broker's files: %w", err)
-	}
+func (p *started) back(ctx context.Context) string {
+	left := strange(p.store)
+	p.lives(ctx, true)
 	p.say("Tandem on the broker's files has all it had, and wrote no key and no value otherwise; of the %d fields that "+
 		"the broker does not know its files had %d while it ran and %d when it had stopped", strangeAll, p.left, left)
-	return fmt.Sprintf("%s shows Tandem's topics, groups and offsets, by mqadmin too, and Tandem has all of them after it", p.q.Version), nil
+	return fmt.Sprintf("%s shows Tandem's topics, groups and offsets, by mqadmin too, and Tandem has all of them after it", p.q.Version)
 }

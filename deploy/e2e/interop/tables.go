@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configclient "github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -49,20 +49,19 @@ func readJSON(name string) (doc map[string]any, err error) {
 }
 
 // readTables reads the tables of a store. A file that is not there, or is just being written, has none.
-func readTables(store string) (tables, error) {
+func readTables(store string) tables {
 	out := tables{}
 	for file, field := range tableFields {
 		doc, err := readJSON(filepath.Join(store, "config", file))
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoJSON) {
 			continue
 		}
+		must.Do(err)
 		table, ok := doc[field].(map[string]any)
-		if !ok {
-			return nil, cmp.Or(err, fmt.Errorf("%s of %s has no %s", file, store, field))
-		}
+		must.Hold(ok, "%s of %s has no %s", file, store, field)
 		out[file] = table
 	}
-	return out, nil
+	return out
 }
 
 // count says how many entries there are.
@@ -110,31 +109,23 @@ func (t tables) without(fields []string) {
 }
 
 // sameTables waits until the tables of both stores are equal but for some fields, and none is empty, and returns them.
-func sameTables(ctx context.Context, what, one, two string, but []string) (tables, error) {
+func sameTables(ctx context.Context, what, one, two string, but []string) tables {
 	var a, b tables
-	last := ""
-	err := await(ctx, what, func() (_ bool, err error) {
-		if a, err = readTables(one); err != nil {
-			return false, err
-		}
-		if b, err = readTables(two); err != nil {
-			return false, err
-		}
+	retry(ctx, what, func(context.Context) error {
+		a, b = readTables(one), readTables(two)
 		for file := range tableFields {
 			if len(a[file]) == 0 {
-				last = file + " has nothing"
-				return false, nil
+				return fmt.Errorf("%s has nothing", file)
 			}
 		}
 		a.without(but)
 		b.without(but)
-		last = a.differs(b)
-		return last == "", nil
+		if d := a.differs(b); d != "" {
+			return errors.New(d)
+		}
+		return nil
 	})
-	if err != nil {
-		return nil, fmt.Errorf("%w; last difference: %s", err, last)
-	}
-	return a, nil
+	return a
 }
 
 // configNode is a Tandem config sync service.
@@ -145,23 +136,20 @@ type configNode struct {
 }
 
 // configsync starts a config sync service beside a storage, on its folder, with these settings.
-func (s *stage) configsync(n *node, settings ...string) (_ *configNode, err error) {
+func (s *stage) configsync(n *node, settings ...string) *configNode {
 	c := &configNode{}
 	o := configclient.Options{Addresses: []string{n.at.SyncAddr}, Timeout: patience}
-	if c.Client, err = configclient.Dial(o); err != nil {
-		return nil, err
-	}
-	c.Process, err = s.start("configsync", n.at.Add(cluster.ConfigSync, settings...).Command())
-	return c, err
+	c.Client = must.Get(configclient.Dial(o))
+	c.Process = s.start("configsync", n.at.Add(cluster.ConfigSync, settings...).Command())
+	return c
 }
 
 // leads waits until the service takes changes.
-func (c *configNode) leads(ctx context.Context) error {
-	ctx, cancel := withPatience(ctx, patience)
-	defer cancel()
-	return c.Await(ctx, "Tandem's config sync service taking changes", func() (bool, error) {
+func (c *configNode) leads(ctx context.Context) {
+	retry(ctx, "Tandem's config sync service taking changes", func(ctx context.Context) error {
+		mustRun(c.Process)
 		_, err := c.FindMaster(ctx)
-		return err == nil, nil // it starts
+		return err
 	})
 }
 

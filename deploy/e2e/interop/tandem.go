@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +10,8 @@ import (
 	"syscall"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/spawn"
@@ -37,34 +38,28 @@ type node struct {
 }
 
 // tandem starts a storage on store with these settings besides its folder and addresses.
-func (s *stage) tandem(ctx context.Context, store string, settings ...string) (*node, error) {
+func (s *stage) tandem(ctx context.Context, store string, settings ...string) *node {
 	return s.startNode(ctx, s.launcher.Node(0, store), settings...)
 }
 
-func (s *stage) startNode(ctx context.Context, at *cluster.Node, settings ...string) (_ *node, err error) {
+func (s *stage) startNode(ctx context.Context, at *cluster.Node, settings ...string) *node {
 	n := &node{s: s, at: at}
 	n.at.Set(cluster.Storage, settings...)
-	if n.Client, err = client.Dial(ctx, client.Options{Addresses: []string{n.at.Addr}}); err != nil {
-		return nil, err
-	}
-	if n.admin, err = n.Admin(n.at.Addr); err != nil {
-		return nil, err
-	}
-	return n, n.start()
+	n.Client = must.Get(client.Dial(ctx, client.Options{Addresses: []string{n.at.Addr}}))
+	n.admin = must.Get(n.Admin(n.at.Addr))
+	n.start()
+	return n
 }
 
 // writable starts a storage as tandem does, and waits until it accepts writes.
-func (s *stage) writable(ctx context.Context, store string, settings ...string) (*node, error) {
-	n, err := s.tandem(ctx, store, settings...)
-	if err != nil {
-		return nil, err
-	}
-	return n, n.await(ctx, "accepting writes", (*client.NodeStatus).GetOpen)
+func (s *stage) writable(ctx context.Context, store string, settings ...string) *node {
+	n := s.tandem(ctx, store, settings...)
+	n.await(ctx, "accepting writes", (*client.NodeStatus).GetOpen)
+	return n
 }
 
-func (n *node) start() (err error) {
-	n.Process, err = n.s.start(filepath.Base(n.at.Dir), n.at.Storage().Command())
-	return err
+func (n *node) start() {
+	n.Process = n.s.start(filepath.Base(n.at.Dir), n.at.Storage().Command())
 }
 
 // Stop ends the node as an operator does, and its client.
@@ -76,73 +71,52 @@ func (n *node) Stop(ctx context.Context) error {
 }
 
 // await asks for the status until ok says yes.
-func (n *node) await(ctx context.Context, what string, ok func(*client.NodeStatus) bool) error {
-	var last *client.NodeStatus
-	ctx, cancel := withPatience(ctx, patience)
-	defer cancel()
-	err := n.Await(ctx, "Tandem "+what, func() (bool, error) {
-		st, err := n.admin.Status(ctx)
-		if err != nil {
-			return false, nil //nolint:nilerr // it starts
-		}
-		last = st
-		return ok(st), nil
-	})
-	if err != nil {
-		return fmt.Errorf("%w; last status: %v", err, last)
-	}
-	return nil
+func (n *node) await(ctx context.Context, what string, ok func(*client.NodeStatus) bool) {
+	must.Get(wait.Status(ctx, waits, "Tandem "+what, func(ctx context.Context) (*client.NodeStatus, error) {
+		mustRun(n.Process)
+		return n.admin.Status(ctx)
+	}, ok))
 }
 
-func (n *node) answers(ctx context.Context) error {
-	return n.await(ctx, "answering", func(*client.NodeStatus) bool { return true })
+func (n *node) answers(ctx context.Context) {
+	n.await(ctx, "answering", func(*client.NodeStatus) bool { return true })
 }
 
-func (n *node) follows(ctx context.Context) error {
-	return n.await(ctx, "being in sync", func(st *client.NodeStatus) bool {
+func (n *node) follows(ctx context.Context) {
+	n.await(ctx, "being in sync", func(st *client.NodeStatus) bool {
 		return st.GetUpstream().GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC
 	})
 }
 
 // has waits until the node has everything before end in its log and its queues.
-func (n *node) has(ctx context.Context, end int64) error {
-	return n.await(ctx, fmt.Sprintf("having all before %d", end), func(st *client.NodeStatus) bool {
+func (n *node) has(ctx context.Context, end int64) {
+	n.await(ctx, fmt.Sprintf("having all before %d", end), func(st *client.NodeStatus) bool {
 		return st.GetWatermarks().GetWrittenOffset() >= end && st.GetWatermarks().GetDispatchedOffset() >= end
 	})
 }
 
 // fill puts so many messages to each queue of a topic, in turn, and returns lineOf each.
-func (n *node) fill(ctx context.Context, topic string, queues, each int) (lines []string, err error) {
+func (n *node) fill(ctx context.Context, topic string, queues, each int) (lines []string) {
 	producer := n.Producer(client.ProducerOptions{})
 	for i := range queues * each {
 		m := message(i, topic)
 		m.QueueId = new(int32(i % queues))
-		r, err := producer.Put(ctx, m)
-		if err != nil {
-			return nil, err
-		}
-		if r.GetStatus() != client.StatusOK {
-			return nil, fmt.Errorf("put %d is answered %s", i, client.StatusName(r.GetStatus()))
-		}
+		r := must.Get(producer.Put(ctx, m))
+		must.Hold(r.GetStatus() == client.StatusOK, "put %d is answered %s", i, client.StatusName(r.GetStatus()))
 		lines = append(lines, lineOf(m, r))
 	}
-	return lines, nil
+	return lines
 }
 
 // frozen runs f while p is stopped by SIGSTOP: from when its last thread stands, as a signal is only asked for when kill returns.
 // What f finds means nothing where p went on meanwhile.
-func frozen(ctx context.Context, p *spawn.Process, f func() error) error {
-	if err := p.Signal(syscall.SIGSTOP); err != nil {
-		return err
-	}
-	err := p.Await(ctx, p.Name+" standing still", func() (bool, error) { return standsStill(p.PID()) })
-	if err == nil {
-		err = f()
-		if still, failed := standsStill(p.PID()); !still {
-			err = errors.Join(fmt.Errorf("something continued %s, which was to stand still", p.Name), failed, err)
-		}
-	}
-	return errors.Join(err, p.Signal(syscall.SIGCONT))
+func frozen(ctx context.Context, p *spawn.Process, f func()) {
+	must.Do(p.Signal(syscall.SIGSTOP))
+	must.Do(p.Await(ctx, p.Name+" standing still", func() (bool, error) { return standsStill(p.PID()) }))
+	err := must.Try(f)
+	must.Hold(must.Get(standsStill(p.PID())), "something continued %s, which was to stand still", p.Name)
+	must.Do(err)
+	must.Do(p.Signal(syscall.SIGCONT))
 }
 
 // standsStill says whether every thread of a process is stopped.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -77,33 +79,29 @@ type handed struct {
 	config *configNode
 }
 
-func takeOver(ctx context.Context, s *stage, version string) (string, error) {
+func takeOver(ctx context.Context, s *stage, version string) string {
 	return handOver(ctx, s, version, false)
 }
 
-func giveBack(ctx context.Context, s *stage, version string) (string, error) {
+func giveBack(ctx context.Context, s *stage, version string) string {
 	return handOver(ctx, s, version, true)
 }
 
-func handOver(ctx context.Context, s *stage, version string, stops bool) (_ string, err error) {
+func handOver(ctx context.Context, s *stage, version string, stops bool) string {
 	h := &handed{
 		judge: &judge{stage: s, q: s.q}, store: filepath.Join(s.dir, "store"), timers: version >= "5",
 		earliest: map[string]int64{}, stops: stops,
 	}
-	if h.names, h.nameServer, err = s.nameServer(ctx, s.q); err != nil {
-		return "", err
-	}
-	if h.client, err = s.program(ctx, s.q, "Waiting", h.nameServer); err != nil {
-		return "", err
-	}
-	err = steps(ctx, h.brokerLeaves, h.tandemDelivers, h.tandemStops, h.tandemLeaves, h.brokerDelivers)
-	return strings.Join(h.results, "; "), err
+	h.names, h.nameServer = s.nameServer(ctx, s.q)
+	h.client = s.program(ctx, s.q, "Waiting", h.nameServer)
+	steps(ctx, h.brokerLeaves, h.tandemDelivers, h.tandemStops, h.tandemLeaves, h.brokerDelivers)
+	return strings.Join(h.results, "; ")
 }
 
-func (h *handed) startBroker(ctx context.Context, name string, more ...string) (*broker, holder, error) {
-	b, err := h.master(ctx, name, h.store, append(more, "messageDelayLevel="+waitingLevels, "timerWheelEnable=true",
+func (h *handed) startBroker(ctx context.Context, name string, more ...string) (*broker, holder) {
+	b := h.master(ctx, name, h.store, append(more, "messageDelayLevel="+waitingLevels, "timerWheelEnable=true",
 		"recallMessageEnable=true", "transactionTimeOut=1000", "transactionCheckMax=1000")...)
-	return b, holder{"RocketMQ", h.brokerSends, h.brokerReads}, err
+	return b, holder{"RocketMQ", h.brokerSends, h.brokerReads}
 }
 
 func (h *handed) brokerSends(ctx context.Context, key string, o order) error {
@@ -123,30 +121,21 @@ func (h *handed) brokerReads(ctx context.Context, topic string, into copies) err
 	return err
 }
 
-func (h *handed) brokerLeaves(ctx context.Context) error {
-	b, broker, err := h.startBroker(ctx, "first")
-	if err != nil {
-		return err
-	}
+func (h *handed) brokerLeaves(ctx context.Context) {
+	b, broker := h.startBroker(ctx, "first")
 	h.earliest["first"] = 0
-	err = await(ctx, "a route", func() (bool, error) { return broker.send(ctx, "first", order{how: "level"}) == nil, nil })
-	if err != nil {
-		return err
-	}
-	return h.leave(ctx, broker, b.Kill)
+	retry(ctx, "a route", func(ctx context.Context) error { return broker.send(ctx, "first", order{how: "level"}) })
+	h.leave(ctx, broker, func() { must.Do(b.Kill()) })
 }
 
-func (h *handed) brokerDelivers(ctx context.Context) error {
-	_, broker, err := h.startBroker(ctx, "second", "transactionCheckInterval=2000")
-	if err != nil {
-		return err
-	}
+func (h *handed) brokerDelivers(ctx context.Context) {
+	_, broker := h.startBroker(ctx, "second", "transactionCheckInterval=2000")
 	if h.excused = !h.stops && strings.HasPrefix(h.q.Version, "5.3."); h.excused {
 		h.say("RocketMQ 5.3 has its own form of deletion marks and ignores Tandem's: recalls are not checked")
 	} else if h.excused = !h.stops && h.timers && time.Now().UnixMilli()-h.killed > waitingTime-6000; h.excused {
 		h.say("the broker started late, and RocketMQ ignores the recall of what is overdue: recalls are not checked")
 	}
-	return h.takesOver(ctx, broker)
+	h.takesOver(ctx, broker)
 }
 
 func (h *handed) ofTandem() holder { return holder{"Tandem", h.tandemSends, h.tandemReads} }
@@ -189,19 +178,12 @@ func (h *handed) tandemReads(ctx context.Context, topic string, into copies) err
 	return err
 }
 
-func (h *handed) tandemDelivers(ctx context.Context) (err error) {
+func (h *handed) tandemDelivers(ctx context.Context) {
 	n := h.launcher.Node(0, h.store)
-	h.tandem, err = h.startNode(ctx, n, "brokerRole=ASYNC_MASTER", "messageDelayLevel="+waitingLevels,
+	h.tandem = h.startNode(ctx, n, "brokerRole=ASYNC_MASTER", "messageDelayLevel="+waitingLevels,
 		"transactionTimeOut=1s", "transactionCheckInterval=1s", "configsync.address="+n.SyncAddr)
-	if err != nil {
-		return err
-	}
-	if err := h.tandem.await(ctx, "accepting writes", (*client.NodeStatus).GetOpen); err != nil {
-		return err
-	}
-	if h.config, err = h.configsync(h.tandem); err != nil {
-		return err
-	}
+	h.tandem.await(ctx, "accepting writes", (*client.NodeStatus).GetOpen)
+	h.config = h.configsync(h.tandem)
 	var answering sync.WaitGroup
 	defer answering.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -213,60 +195,53 @@ func (h *handed) tandemDelivers(ctx context.Context) (err error) {
 		return client.Commit
 	}}
 	answering.Go(func() { stop(h.tandem.Producer(client.ProducerOptions{}).AnswerChecks(ctx, o)) })
-	return h.takesOver(ctx, h.ofTandem())
+	h.takesOver(ctx, h.ofTandem())
 }
 
 // tandemStops wants the warning about timed messages at a stop, and starts the storage again.
-func (h *handed) tandemStops(ctx context.Context) error {
+func (h *handed) tandemStops(ctx context.Context) {
 	const timers, hour = 3, 3_600_000
 	for range timers {
-		if err := h.tandemSends(ctx, "never-due", order{how: "timer", n: hour}); err != nil {
-			return err
-		}
+		must.Do(h.tandemSends(ctx, "never-due", order{how: "timer", n: hour}))
 	}
-	if err := h.tandem.Process.Stop(ctx); err != nil {
-		return err
-	}
-	log, err := h.tandem.Output()
+	stop(ctx, h.tandem.Process)
+	log := must.Get(h.tandem.Output())
 	if !regexp.MustCompile(fmt.Sprintf(`RocketMQ 4\.9.*timed_messages\W+%d\b`, timers)).MatchString(log) {
-		return cmp.Or(err, fmt.Errorf("at its stop Tandem does not say that RocketMQ 4.9 would leave %d timers", timers))
+		must.Fail("at its stop Tandem does not say that RocketMQ 4.9 would leave %d timers", timers)
 	}
 	h.say("at a stop Tandem says that RocketMQ 4.9 would leave %d timed messages", timers)
-	if err := h.tandem.start(); err != nil {
-		return err
-	}
-	return h.tandem.await(ctx, "accepting writes", (*client.NodeStatus).GetOpen)
+	h.tandem.start()
+	h.tandem.await(ctx, "accepting writes", (*client.NodeStatus).GetOpen)
 }
 
-func (h *handed) tandemLeaves(ctx context.Context) error {
-	return h.leave(ctx, h.ofTandem(), func() (err error) {
+func (h *handed) tandemLeaves(ctx context.Context) {
+	h.leave(ctx, h.ofTandem(), func() {
 		if h.stops {
-			return errors.Join(h.tandem.Process.Stop(ctx), h.config.Process.Stop(ctx))
+			stop(ctx, h.tandem.Process)
+			stop(ctx, h.config.Process)
+			return
 		}
 		// 4.9 adds missing queue units before it knows its levels, and so delivers their messages at once.
 		if h.q.Version < "5" {
-			_, err = h.tandem.admin.FlushNow(ctx)
+			must.Get(h.tandem.admin.FlushNow(ctx))
 		}
-		return errors.Join(err, h.tandem.Kill(), h.config.Kill())
+		must.Do(h.tandem.Kill())
+		must.Do(h.config.Kill())
 	})
 }
 
 // leave has a holder finish some messages, and kills it while others wait.
-func (h *handed) leave(ctx context.Context, by holder, kill func() error) error {
-	if err := h.sendAll(ctx, by, finished); err != nil {
-		return err
-	}
-	if _, err := h.arrived(ctx, by); err != nil {
-		return err
-	}
+func (h *handed) leave(ctx context.Context, by holder, kill func()) {
+	h.sendAll(ctx, by, finished)
+	h.arrived(ctx, by)
 	h.left = nil
-	err := errors.Join(h.sendAll(ctx, by, unfinished), kill())
+	h.sendAll(ctx, by, unfinished)
+	kill()
 	h.killed = time.Now().UnixMilli()
 	h.say("%s ends while %d messages wait", by.name, len(h.left))
-	return err
 }
 
-func (h *handed) sendAll(ctx context.Context, by holder, orders []order) error {
+func (h *handed) sendAll(ctx context.Context, by holder, orders []order) {
 	for _, o := range orders {
 		if !h.timers && (o.how == "timer" || o.how == "recall") {
 			continue
@@ -279,53 +254,41 @@ func (h *handed) sendAll(ctx context.Context, by holder, orders []order) error {
 			if !strings.Contains(key, "never") {
 				h.earliest[key], h.left = at, append(h.left, key)
 			}
-			if err := by.send(ctx, key, o); err != nil {
-				return fmt.Errorf("%s: %w", key, err)
-			}
+			must.Dof(by.send(ctx, key, o), "%s", key)
 		}
 	}
-	return nil
 }
 
 // arrived waits for all messages that must come, and wants no other and none before its time.
-func (h *handed) arrived(ctx context.Context, by holder) (got copies, err error) {
-	var missing []string
-	var unread error // the client may not know the broker yet
-	err = await(ctx, by.name+" delivering", func() (bool, error) {
-		got, missing = copies{}, nil
-		unread = errors.Join(by.read(ctx, waitingTopic, got), by.read(ctx, retryTopic, got))
-		for key := range h.earliest {
-			if got[key] == nil {
-				missing = append(missing, key)
-			}
+func (h *handed) arrived(ctx context.Context, by holder) (got copies) {
+	retry(ctx, by.name+" delivering", func(ctx context.Context) error {
+		got = copies{}
+		if err := errors.Join(by.read(ctx, waitingTopic, got), by.read(ctx, retryTopic, got)); err != nil {
+			return err // the client may not know the broker yet
 		}
-		return unread == nil && missing == nil, nil
+		missing := slices.DeleteFunc(slices.Sorted(maps.Keys(h.earliest)), func(key string) bool { return got[key] != nil })
+		if len(missing) > 0 {
+			return fmt.Errorf("missing: %v", missing)
+		}
+		return nil
 	})
-	if slices.Sort(missing); err != nil {
-		return nil, errors.Join(fmt.Errorf("%w; missing: %v", err, missing), unread)
-	}
 	for key, times := range got {
 		if h.excused && strings.HasPrefix(key, "Tandem-never-recalled") {
 			continue
 		}
-		if at, ok := h.earliest[key]; !ok {
-			err = errors.Join(err, fmt.Errorf("%s shows %s", by.name, key))
-		} else if times[0] < at {
-			err = errors.Join(err, fmt.Errorf("%s shows %s, stored %d ms early", by.name, key, at-times[0]))
-		}
+		at, ok := h.earliest[key]
+		must.Hold(ok, "%s shows %s", by.name, key)
+		must.Hold(times[0] >= at, "%s shows %s, stored %d ms early", by.name, key, at-times[0])
 	}
-	return got, err
+	return got
 }
 
-func (h *handed) takesOver(ctx context.Context, by holder) error {
-	got, err := h.arrived(ctx, by)
-	if err != nil {
-		return err
-	}
+func (h *handed) takesOver(ctx context.Context, by holder) {
+	got := h.arrived(ctx, by)
 	var repeated []string
 	for key, times := range got {
 		if slices.Contains(h.left, key) && times[0] < h.killed {
-			return fmt.Errorf("%s was delivered before the kill: this machine is too slow for the scenario", key)
+			must.Fail("%s was delivered before the kill: this machine is too slow for the scenario", key)
 		}
 		for _, at := range times[1:] {
 			// RocketMQ commits twice when it checks more often than it writes op records.
@@ -339,7 +302,6 @@ func (h *handed) takesOver(ctx context.Context, by holder) error {
 	h.say("%s: %s %v", h.q.Version, result, repeated)
 	h.results = append(h.results, result)
 	if len(repeated) > 0 && (h.stops || by.name == "Tandem") {
-		return errors.New(result)
+		must.Fail("%s", result)
 	}
-	return nil
 }

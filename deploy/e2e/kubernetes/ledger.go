@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 const (
@@ -25,120 +27,87 @@ func (s *story) helmLedger(ctx context.Context, verb string, nodes int, flags st
 }
 
 // until repeats a command until it succeeds, as an operator does who waits for a pod.
-func (s *story) until(ctx context.Context, format string, args ...any) error {
-	return await(ctx, func() error {
+func (s *story) until(ctx context.Context, format string, args ...any) {
+	must.Do(await(ctx, "a command to succeed", func() error {
 		_, err := s.run(ctx, format, args...)
 		return err
-	})
+	}))
 }
 
 // playLedger follows the manual: it installs a ledger, and scales it from three nodes to five and back under load.
 // Then all nodes restart, and each entry must be there once.
-func (s *story) playLedger(ctx context.Context) error {
+func (s *story) playLedger(ctx context.Context) {
 	const founders = "kubectl get pods log-ledger-0 log-ledger-1 log-ledger-2 -o jsonpath={.items[*].metadata.uid}"
 	s.Say("a ledger is installed")
-	if err := s.helmLedger(ctx, "install", 3, ""); err != nil {
-		return err
-	}
-	if err := s.until(ctx, ledgerctl+"bootstrap --yes"); err != nil {
-		return err
-	}
-	before, err := s.run(ctx, founders)
-	if err != nil {
-		return err
-	}
+	must.Do(s.helmLedger(ctx, "install", 3, ""))
+	s.until(ctx, ledgerctl+"bootstrap --yes")
+	before := must.Get(s.run(ctx, founders))
 	endLoad := s.startAppends(ctx)
-	if err = s.scaleLedgerUp(ctx); err == nil {
-		err = s.scaleLedgerDown(ctx)
-	}
+	defer endLoad()
+	s.scaleLedgerUp(ctx)
+	s.scaleLedgerDown(ctx)
 	appended, failed := endLoad()
-	if err != nil {
-		return err
-	}
 	s.None("ledger: appends that failed while it was scaled", failed)
-	after, err := s.run(ctx, founders)
-	if err != nil {
-		return err
-	}
+	after := must.Get(s.run(ctx, founders))
 	s.Check("ledger: scaling leaves the founders' pods alone", after == before, "true", after == before)
 	s.Say("an upgrade restarts the ledger's nodes")
-	if err := s.helmLedger(ctx, "upgrade", 3, "--wait --set ledger.config.maxLogSize=40GiB"); err != nil {
-		return err
-	}
-	if err := errors.Join(s.auditLedger(ctx, appended), s.checkNoRestarts(ctx)); err != nil {
-		return err
-	}
-	_, err = s.run(ctx, "helm uninstall log --wait --cascade foreground")
-	return err
+	must.Do(s.helmLedger(ctx, "upgrade", 3, "--wait --set ledger.config.maxLogSize=40GiB"))
+	s.auditLedger(ctx, appended)
+	s.checkNoRestarts(ctx)
+	must.Get(s.run(ctx, "helm uninstall log --wait --cascade foreground"))
 }
 
-func (s *story) scaleLedgerUp(ctx context.Context) error {
+func (s *story) scaleLedgerUp(ctx context.Context) {
 	s.Say("it is scaled to five nodes")
-	if err := s.helmLedger(ctx, "upgrade", 5, ""); err != nil {
-		return err
-	}
+	must.Do(s.helmLedger(ctx, "upgrade", 5, ""))
 	for _, n := range []int{3, 4} {
-		err := s.until(ctx, ledgerctl+"member add n%d log-ledger-%[1]d.log-nodes.default.svc.cluster.local:20911", n)
-		if err == nil {
-			_, err = s.run(ctx, ledgerctl+"member promote n%d", n)
-		}
-		if err != nil {
-			return err
-		}
+		s.until(ctx, ledgerctl+"member add n%d log-ledger-%[1]d.log-nodes.default.svc.cluster.local:20911", n)
+		must.Get(s.run(ctx, ledgerctl+"member promote n%d", n))
 	}
-	_, err := s.run(ctx, "kubectl rollout status statefulset/log-ledger --timeout %v", patience)
-	return errors.Join(err, s.checkVoters(ctx, 5))
+	must.Get(s.run(ctx, "kubectl rollout status statefulset/log-ledger --timeout %v", patience))
+	s.checkVoters(ctx, 5)
 }
 
 // scaleLedgerDown removes the leader first.
-func (s *story) scaleLedgerDown(ctx context.Context) error {
+func (s *story) scaleLedgerDown(ctx context.Context) {
 	s.Say("it is scaled to three nodes")
 	const want = "is still a member"
 	if err := s.helmLedger(ctx, "upgrade", 3, ""); err == nil || !strings.Contains(err.Error(), want) {
-		return errors.Join(fmt.Errorf("an upgrade that drops members must fail with %q", want), err)
+		must.Do(errors.Join(fmt.Errorf("an upgrade that drops members must fail with %q", want), err))
 	}
-	if err := s.until(ctx, ledgerctl+"transfer n4"); err != nil {
-		return err
-	}
+	s.until(ctx, ledgerctl+"transfer n4")
 	for _, command := range []string{
 		ledgerctl + "member remove n4 --yes",
 		ledgerctl + "member remove n3 --yes",
 		"kubectl wait --for condition=Ready=false pod/log-ledger-3 pod/log-ledger-4 --timeout " + patience.String(),
 	} {
-		if _, err := s.run(ctx, "%s", command); err != nil {
-			return err
-		}
+		must.Get(s.run(ctx, "%s", command))
 	}
-	if err := s.helmLedger(ctx, "upgrade", 3, "--wait"); err != nil {
-		return err
-	}
-	_, err := s.run(ctx, "kubectl delete pvc data-log-ledger-3 data-log-ledger-4")
-	return errors.Join(err, s.checkVoters(ctx, 3))
+	must.Do(s.helmLedger(ctx, "upgrade", 3, "--wait"))
+	must.Get(s.run(ctx, "kubectl delete pvc data-log-ledger-3 data-log-ledger-4"))
+	s.checkVoters(ctx, 3)
 }
 
-func (s *story) checkVoters(ctx context.Context, want int) error {
-	list, err := s.run(ctx, ledgerctl+"member list")
+func (s *story) checkVoters(ctx context.Context, want int) {
+	list := must.Get(s.run(ctx, ledgerctl+"member list"))
 	voters := strings.Count(list, " voter ") + strings.Count(list, " leader ")
 	s.Check("ledger: voters", voters, fmt.Sprint(want), voters == want)
-	return err
 }
 
 // startAppends appends until end, which returns the number of series, and the errors of those that failed.
 func (s *story) startAppends(ctx context.Context) (end func() (int, []string)) {
-	var stop atomic.Bool
 	var begun atomic.Int32
-	var writers sync.WaitGroup
+	var writers harness.Load
 	errs := make([]error, ledgerWriters)
 	for w := range errs {
-		writers.Go(func() {
-			for !stop.Load() && errs[w] == nil {
+		writers.Go(ctx, func(ctx context.Context) {
+			for !writers.Ended(ctx) && errs[w] == nil {
 				_, errs[w] = s.run(ctx, ledgerctl+"append --count %d --number --quiet series-%d-", series, begun.Add(1))
 			}
 		})
 	}
 	return func() (_ int, failed []string) {
-		stop.Store(true)
-		writers.Wait()
+		writers.Stop()
 		for _, err := range errs {
 			if err != nil {
 				failed = append(failed, err.Error())
@@ -149,9 +118,9 @@ func (s *story) startAppends(ctx context.Context) (end func() (int, []string)) {
 }
 
 // auditLedger wants each entry of so many series once.
-func (s *story) auditLedger(ctx context.Context, appended int) error {
+func (s *story) auditLedger(ctx context.Context, appended int) {
 	want := appended * series
-	out, err := s.run(ctx, ledgerctl+"get --raw --max %d --timeout %v", 2*want, time.Minute)
+	out := must.Get(s.run(ctx, ledgerctl+"get --raw --max %d --timeout %v", 2*want, time.Minute))
 	entries, distinct := 0, map[string]bool{}
 	for line := range strings.Lines(out) {
 		entries++
@@ -159,5 +128,4 @@ func (s *story) auditLedger(ctx context.Context, appended int) error {
 	}
 	s.Check("ledger: entries, and different ones", fmt.Sprint(entries, len(distinct)), fmt.Sprint(want, want),
 		want > 0 && entries == want && len(distinct) == want)
-	return err
 }

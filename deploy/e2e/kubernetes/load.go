@@ -8,9 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -30,17 +31,14 @@ const (
 type load struct {
 	history   string // file
 	processes []*spawn.Process
-	feeders   sync.WaitGroup
-	cancel    context.CancelFunc
+	feeders   harness.Load
+	cancel    context.CancelFunc // kills the clients
 }
 
-// startLoad returns a load that must be stopped, also with an error.
-func startLoad(ctx context.Context, k *kube, dir, endpoint string, programs map[string][]string) (*load, error) {
-	l := &load{history: filepath.Join(dir, "history")}
+// start starts a load that must be stopped, also after a failure.
+func (l *load) start(ctx context.Context, k *kube, dir, endpoint string, programs map[string][]string) {
 	ctx, l.cancel = context.WithCancel(ctx)
-	if err := os.WriteFile(l.history, nil, 0o600); err != nil {
-		return l, err
-	}
+	must.Do(os.WriteFile(l.history, nil, 0o600))
 	arguments := []string{endpoint, l.history}
 	for group, topic := range consumerGroups {
 		arguments = append(arguments, group+":"+topic+":*")
@@ -48,18 +46,11 @@ func startLoad(ctx context.Context, k *kube, dir, endpoint string, programs map[
 	for name, words := range programs {
 		cmd := k.command(ctx, slices.Concat(words, arguments)...)
 		cmd.Dir = dir
-		input, err := cmd.StdinPipe()
-		if err != nil {
-			return l, err
-		}
-		p, err := spawn.Start(name, filepath.Join(dir, name+".log"), cmd)
-		if err != nil {
-			return l, err
-		}
+		input := must.Get(cmd.StdinPipe())
+		p := must.Get(spawn.Start(name, filepath.Join(dir, name+".log"), cmd))
 		l.processes = append(l.processes, p)
-		l.feeders.Go(func() { feed(ctx, name, input) })
+		l.feeders.Go(ctx, func(ctx context.Context) { feed(ctx, name, input) })
 	}
-	return l, nil
 }
 
 // feed tells a client what to send.
@@ -77,7 +68,7 @@ func (l *load) stop() {
 	for _, p := range l.processes {
 		p.Wait()
 	}
-	l.feeders.Wait()
+	l.feeders.Stop()
 }
 
 // account returns what has happened so far.

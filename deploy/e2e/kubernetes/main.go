@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,8 +11,9 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 )
 
 // patience bounds each wait. It is above the minute for which a message in flight at a lost node can stay invisible.
@@ -21,7 +21,7 @@ const patience = 3 * time.Minute
 
 // story is one run. One goroutine directs it.
 type story struct {
-	*cluster.Report
+	*harness.Run
 	*kube
 	load *load
 
@@ -31,61 +31,54 @@ type story struct {
 }
 
 func main() {
-	form := flag.String("form", "broker", "what is installed first: broker or services")
-	scenes := flag.String("scenes", "all", "all, or some of brokers,ledger")
-	flag.Parse()
-	cluster.Main("kubernetes", func(ctx context.Context, dir string, report *cluster.Report) (err error) {
-		if *form != "broker" && *form != "services" {
-			return fmt.Errorf("-form %s: write broker or services", *form)
-		}
-		chosen := strings.Split(strings.Replace(*scenes, "all", "brokers,ledger", 1), ",")
-		if slices.ContainsFunc(chosen, func(name string) bool { return name != "brokers" && name != "ledger" }) {
-			return fmt.Errorf("-scenes %s: write all, or some of brokers,ledger", *scenes)
-		}
+	s := &story{Run: &harness.Run{Name: "kubernetes"}, brokerGroups: []string{"a", "b"}}
+	flag.StringVar(&s.form, "form", "broker", "what is installed first: broker or services")
+	chosen := harness.ScenesFlag("all", "brokers", "ledger")
+	s.Main(func(ctx context.Context) {
+		must.Hold(s.form == "broker" || s.form == "services", "-form %s: write broker or services", s.form)
 		var programs map[string][]string
-		if slices.Contains(chosen, "brokers") {
-			if programs, err = clients.Steady(ctx, dir); err != nil {
-				return err
-			}
+		if slices.Contains(chosen(), "brokers") {
+			programs = must.Get(clients.Steady(ctx, s.Root))
 		}
-		s := &story{Report: report, form: *form, brokerGroups: []string{"a", "b"}}
 		s.Say("starting the cluster")
-		s.kube, err = startKube(ctx, dir)
-		defer func() { err = errors.Join(err, s.stop(ctx)) }()
-		if err != nil {
-			return err
+		var err error
+		if s.kube, err = startKube(ctx, s.Root); err == nil {
+			err = s.playScenes(ctx, chosen(), programs)
 		}
-		if slices.Contains(chosen, "ledger") {
-			err = s.playLedger(ctx)
-		}
-		if err == nil && slices.Contains(chosen, "brokers") {
-			err = s.play(ctx, dir, programs)
-		}
-		if err != nil {
-			state, _ := s.run(ctx, "kubectl describe pods") // the error above says more than this one
-			err = errors.Join(err, os.WriteFile(filepath.Join(dir, "pods.txt"), []byte(state), 0o600))
-		}
-		return err
+		must.Do(errors.Join(err, s.stop(ctx)))
 	})
 }
 
-func (s *story) play(ctx context.Context, dir string, programs map[string][]string) (err error) {
+// playScenes saves the state of the pods after a failure.
+func (s *story) playScenes(ctx context.Context, chosen []string, programs map[string][]string) error {
+	err := must.Try(func() {
+		if slices.Contains(chosen, "ledger") {
+			s.playLedger(ctx)
+		}
+		if slices.Contains(chosen, "brokers") {
+			s.play(ctx, s.Root, programs)
+		}
+	})
+	if err != nil {
+		state, _ := s.run(ctx, "kubectl describe pods") // the error above says more than this one
+		err = errors.Join(err, os.WriteFile(filepath.Join(s.Root, "pods.txt"), []byte(state), 0o600))
+	}
+	return err
+}
+
+func (s *story) play(ctx context.Context, dir string, programs map[string][]string) {
 	s.Say("helm install --wait, form %s", s.form)
-	if err := s.install(ctx); err != nil {
-		return err
-	}
-	if err := s.createTables(ctx); err != nil {
-		return err
-	}
-	s.load, err = startLoad(ctx, s.kube, dir, s.endpoint, programs)
+	s.install(ctx)
+	s.createTables(ctx)
+	s.load = &load{history: filepath.Join(dir, "history")}
 	defer s.load.stop()
 	for _, step := range []struct {
 		name string
-		do   func(context.Context) error
+		do   func(context.Context)
 	}{
-		{"the clients start", func(context.Context) error { return err }},
-		{"a master's pod is deleted", func(ctx context.Context) error { return s.deleteMaster(ctx, "a", "") }},
-		{"a master's pod is killed", func(ctx context.Context) error { return s.deleteMaster(ctx, "b", "--now") }},
+		{"the clients start", func(ctx context.Context) { s.load.start(ctx, s.kube, dir, s.endpoint, programs) }},
+		{"a master's pod is deleted", func(ctx context.Context) { s.deleteMaster(ctx, "a", "") }},
+		{"a master's pod is killed", func(ctx context.Context) { s.deleteMaster(ctx, "b", "--now") }},
 		{"wrong upgrades", s.tryWrongUpgrades},
 		{"an upgrade adds a broker group", s.addBrokerGroup},
 		{"a topic is extended to it", s.extendTopic},
@@ -93,32 +86,23 @@ func (s *story) play(ctx context.Context, dir string, programs map[string][]stri
 	} {
 		s.Say("%s", step.name)
 		began := time.Now()
-		if err := step.do(ctx); err != nil {
-			return fmt.Errorf("%s: %w", step.name, err)
-		}
-		if err := s.audit(ctx, step.name, began); err != nil {
-			return fmt.Errorf("after %q: %w", step.name, err)
-		}
+		must.In(step.name, func() { step.do(ctx) })
+		must.In("after "+step.name, func() { s.audit(ctx, step.name, began) })
 	}
-	a, err := s.load.account()
-	if err != nil {
-		return err
-	}
+	a := must.Get(s.load.account())
 	s.None("FIFO messages out of order", a.disordered())
 	s.Note("consumptions", "%d, and %d repeats", len(a.consumed), a.repeats())
 	s.load.stop()
 	s.Say("helm uninstall and install")
-	return s.reinstall(ctx)
+	s.reinstall(ctx)
 }
 
 // audit waits until all groups are ready again, the clients send, and all that was confirmed until then is consumed.
-func (s *story) audit(ctx context.Context, step string, began time.Time) error {
-	if err := s.awaitBrokerGroups(ctx); err != nil {
-		return err
-	}
+func (s *story) audit(ctx context.Context, step string, began time.Time) {
+	s.awaitBrokerGroups(ctx)
 	var a *account
 	awaitAccount := func(what string, ok func() bool) error {
-		return await(ctx, func() (err error) {
+		return await(ctx, "the clients", func() (err error) {
 			if a, err = s.load.account(); err == nil && !ok() {
 				err = errors.New(what)
 			}
@@ -126,33 +110,24 @@ func (s *story) audit(ctx context.Context, step string, began time.Time) error {
 		})
 	}
 	ended, senders := time.Now(), len(s.load.processes)*len(topics)
-	err := awaitAccount("a client does not send", func() bool { return a.senders(ended) == senders })
-	if err != nil {
-		return err
-	}
+	must.Do(awaitAccount("a client does not send", func() bool { return a.senders(ended) == senders }))
 	ended = time.Now()
-	if err = awaitAccount("messages are missing", func() bool { return len(a.missing(ended)) == 0 }); a == nil {
-		return err
-	}
+	err := awaitAccount("messages are missing", func() bool { return len(a.missing(ended)) == 0 })
+	must.Hold(a != nil, "no account: %w", err)
 	s.None(step+": messages missed", a.missing(ended))
 	s.Note("  sends", "%d confirmed, %d failed, longest pause %.1f s", len(a.between("sent", began, ended)),
 		len(a.between("unsent", began, ended)), a.longestPause(began).Seconds())
-	return errors.Join(err, s.checkNoRestarts(ctx))
+	must.Do(err)
+	s.checkNoRestarts(ctx)
 }
 
-func (s *story) checkNoRestarts(ctx context.Context) error {
-	out, err := s.run(ctx, "kubectl get pods -o jsonpath={..restartCount}")
-	if err == nil && strings.Trim(out, "0 ") != "" {
-		return fmt.Errorf("a container has restarted; the counts: %s", out)
-	}
-	return err
+func (s *story) checkNoRestarts(ctx context.Context) {
+	out := must.Get(s.run(ctx, "kubectl get pods -o jsonpath={..restartCount}"))
+	must.Hold(strings.Trim(out, "0 ") == "", "a container has restarted; the counts: %s", out)
 }
 
-// await repeats try until it succeeds. When patience ends, it returns the last error.
-func await(ctx context.Context, try func() error) error {
-	for end := time.Now().Add(patience); ; {
-		if err := try(); err == nil || time.Now().After(end) || !backoff.Sleep(ctx, 500*time.Millisecond) {
-			return err
-		}
-	}
+// await repeats try until it succeeds, or patience ends.
+func await(ctx context.Context, what string, try func() error) error {
+	limit := wait.Limit{Patience: patience, Pause: 500 * time.Millisecond}
+	return limit.For(ctx, what, func(context.Context) error { return try() })
 }

@@ -9,13 +9,14 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -28,18 +29,17 @@ func (s *story) helm(ctx context.Context, verb, flags string) error {
 }
 
 // upgrade rolls the release out with these broker groups, and watches how many nodes of the old ones are down.
-func (s *story) upgrade(ctx context.Context, groups []string, flags string) error {
+func (s *story) upgrade(ctx context.Context, groups []string, flags string) {
 	old := s.brokerGroups
 	s.brokerGroups = groups
-	watching, cancel := context.WithCancel(ctx)
 	var unready int
-	var watcher sync.WaitGroup
-	watcher.Go(func() { unready = s.mostNodesDown(watching, old) })
+	var watcher harness.Load
+	watcher.Go(ctx, func(ctx context.Context) { unready = s.mostNodesDown(ctx, old) })
 	err := s.helm(ctx, "upgrade", flags)
-	cancel()
-	watcher.Wait()
+	watcher.Cancel()
 	s.Check("nodes of a group that are not ready at a time", unready, "1 at most", unready <= 1)
-	return errors.Join(err, s.awaitBrokerGroups(ctx))
+	must.Do(err)
+	s.awaitBrokerGroups(ctx)
 }
 
 // mostNodesDown looks once a second until ctx ends.
@@ -78,20 +78,20 @@ func (s *story) tandemctl(ctx context.Context, group, arguments string) (string,
 }
 
 // awaitBrokerGroups waits until each would survive the loss of its master.
-func (s *story) awaitBrokerGroups(ctx context.Context) error {
-	return await(ctx, func() (err error) {
+func (s *story) awaitBrokerGroups(ctx context.Context) {
+	must.Do(await(ctx, "the broker groups", func() (err error) {
 		for _, group := range s.brokerGroups {
 			if _, err = s.tandemctl(ctx, group, "status"); err != nil {
 				return err
 			}
 		}
 		return nil
-	})
+	}))
 }
 
 // master returns the pod that accepts writes.
-func (s *story) master(ctx context.Context, group string) (string, error) {
-	out, err := s.tandemctl(ctx, group, "status -o json")
+func (s *story) master(ctx context.Context, group string) string {
+	out, err := s.tandemctl(ctx, group, "status -o json") // it also fails for a group that has a master
 	for line := range strings.Lines(out) {
 		var node struct {
 			Address string
@@ -99,10 +99,11 @@ func (s *story) master(ctx context.Context, group string) (string, error) {
 		}
 		if json.Unmarshal([]byte(line), &node) == nil && node.Status.Open {
 			pod, _, _ := strings.Cut(node.Address, ".")
-			return pod, nil
+			return pod
 		}
 	}
-	return "", errors.Join(fmt.Errorf("group %s has no master: %s", group, out), err)
+	must.Do(errors.Join(fmt.Errorf("group %s has no master: %s", group, out), err))
+	return ""
 }
 
 // stored counts the messages that broker groups have in the topic normal.

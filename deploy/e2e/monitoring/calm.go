@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
@@ -23,7 +23,7 @@ const (
 )
 
 // startCluster starts broker-a as brokers, broker-b as separate services with one proxy, a ledger, and their loads.
-func (s *site) startCluster(ctx context.Context) error {
+func (s *site) startCluster(ctx context.Context) {
 	a, b := s.group(cluster.Broker, 3), s.group(cluster.Services, 3, "brokerName=broker-b")
 	var storages, syncs []string
 	for i, name := range []string{"broker-a/", "broker-b/"} {
@@ -37,30 +37,22 @@ func (s *site) startCluster(ctx context.Context) error {
 	for _, n := range append(slices.Clone(a.Nodes), b.Nodes[0]) {
 		n.Add(cluster.Proxy, "storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
 	}
-	if err := s.start(ctx); err != nil {
-		return err
-	}
+	s.start(ctx)
 	for _, c := range s.groups {
-		app, err := dialProxy(c)
-		if err != nil {
-			return err
-		}
-		s.repeat(ctx, pause, app.send)
-		s.repeat(ctx, pause, app.consume)
+		app := dialProxy(c)
+		s.repeat(ctx, app.send)
+		s.repeat(ctx, app.consume)
 	}
-	_, err := s.startLedger(ctx)
-	return err
+	s.startLedger(ctx)
 }
 
 // checkSilence waits for so long, and checks that no alert has fired since began.
-func (s *site) checkSilence(ctx context.Context, what string, began time.Time, wait time.Duration) error {
-	if !backoff.Sleep(ctx, wait) {
-		return ctx.Err()
-	}
+func (s *site) checkSilence(ctx context.Context, what string, began time.Time, wait time.Duration) {
+	must.Sleep(ctx, wait)
 	seconds := int(time.Since(began).Seconds())
 	seen := map[string][]string{}
-	found, err := s.prometheus.query(ctx, `group by (alertname, alertstate) (count_over_time(ALERTS{namespace=%q}[%ds]))`,
-		s.namespace, seconds)
+	found := must.Get(s.prometheus.query(ctx,
+		`group by (alertname, alertstate) (count_over_time(ALERTS{namespace=%q}[%ds]))`, s.namespace, seconds))
 	for _, f := range found {
 		seen[f.Metric["alertstate"]] = append(seen[f.Metric["alertstate"]], f.Metric["alertname"])
 	}
@@ -69,17 +61,11 @@ func (s *site) checkSilence(ctx context.Context, what string, began time.Time, w
 		slices.Sort(pending)
 		s.Say("%s: pending for a moment: %s", what, strings.Join(pending, ", "))
 	}
-	return err
 }
 
-func (s *site) playHealthy(ctx context.Context) error {
-	if err := s.checkSilence(ctx, "healthy", time.Now(), calmTime); err != nil {
-		return err
-	}
-	dashboards, err := readDashboards(s.deploy)
-	if err != nil {
-		return err
-	}
+func (s *site) playHealthy(ctx context.Context) {
+	s.checkSilence(ctx, "healthy", time.Now(), calmTime)
+	dashboards := readDashboards(deployDir)
 	one := map[string]string{
 		"namespace": s.namespace, "cluster": "DefaultCluster", "group": group, "topic": topic, "ledger": "books",
 	}
@@ -96,7 +82,6 @@ func (s *site) playHealthy(ctx context.Context) error {
 		}
 		s.None(fmt.Sprintf("%s: of %d queries, without data", d.Title, queries), empty)
 	}
-	return nil
 }
 
 var (
@@ -130,38 +115,33 @@ func (s *site) tryDashboard(ctx context.Context, d *dashboard, chosen map[string
 }
 
 // playRolling restarts each node of both groups and of the ledger, masters and leaders included.
-func (s *site) playRolling(ctx context.Context) error {
+func (s *site) playRolling(ctx context.Context) {
 	began := time.Now()
 	for i, member := range s.members {
 		turn := []*faults.Process{member.Process}
 		for _, c := range s.groups {
 			turn = append(turn, c.Nodes[i].Processes()...)
 		}
-		err := faults.Terminate(cluster.Patience, turn...)
+		must.Do(faults.Terminate(cluster.Patience, turn...))
 		backoff.Sleep(ctx, downTime)
-		err = errors.Join(err, faults.Resume(turn...))
+		must.Do(faults.Resume(turn...))
 		for _, c := range s.groups {
-			if err == nil {
-				_, err = c.Ready(ctx)
-			}
-		}
-		if err != nil {
-			return err
+			must.Get(c.Ready(ctx))
 		}
 		backoff.Sleep(ctx, readyTime)
 	}
 	// What is still pending may yet fire.
-	settled := await(ctx, "the end of all pending alerts", func() bool {
+	must.Do(await(ctx, "the end of all pending alerts", func() bool {
 		return s.prometheus.holds(ctx, `absent(ALERTS{namespace=%q, alertstate="pending"})`, s.namespace)
-	})
-	return errors.Join(settled, s.checkSilence(ctx, "rolling restart", began, 2*time.Minute/speedup))
+	}))
+	s.checkSilence(ctx, "rolling restart", began, 2*time.Minute/speedup)
 }
 
 // checkList compares the metrics that Prometheus has met with the manual's list.
-func (r *run) checkList(ctx context.Context) error {
-	listed, err := listedMetrics(r.deploy)
+func (r *run) checkList(ctx context.Context) {
+	listed := listedMetrics(deployDir)
 	var names, missing []string
-	err = errors.Join(err, r.prometheus.get(ctx, "label/__name__/values", &names))
+	must.Do(r.prometheus.get(ctx, "label/__name__/values", &names))
 	met := map[string]bool{}
 	for _, name := range slices.DeleteFunc(names, foreign.MatchString) {
 		if name = family(name); !met[name] && !listed[name] {
@@ -170,5 +150,4 @@ func (r *run) checkList(ctx context.Context) error {
 		met[name] = true
 	}
 	r.None(fmt.Sprintf("of %d metrics, missing in MONITOR.md", len(met)), missing)
-	return err
 }

@@ -9,7 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
+
+// deployDir is the folder with monitoring/ and docs/.
+const deployDir = "deploy"
 
 // speedup divides all times of the rules: a minute takes 4 s, and the scrape interval is 1 s.
 const speedup = 15
@@ -46,22 +51,17 @@ type dashboard struct {
 	}
 }
 
-func readDashboards(deploy string) ([]dashboard, error) {
+func readDashboards(deploy string) []dashboard {
 	files, err := filepath.Glob(filepath.Join(deploy, "monitoring/dashboards/*.json"))
 	if err != nil || len(files) == 0 {
-		return nil, fmt.Errorf("%s has no monitoring/dashboards; name the folder deploy with -deploy", deploy)
+		must.Fail("%s has no monitoring/dashboards; run this in the root of the repository", deploy)
 	}
 	all := make([]dashboard, len(files))
 	for i, file := range files {
-		text, err := os.ReadFile(file)
-		if err == nil {
-			err = json.Unmarshal(text, &all[i])
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
+		text := must.Get(os.ReadFile(file))
+		must.Dof(json.Unmarshal(text, &all[i]), "%s", file)
 	}
-	return all, nil
+	return all
 }
 
 // fill replaces the variables in a query as Grafana does: by these values, or else by that of "All".
@@ -88,8 +88,8 @@ var (
 func family(series string) string { return histogram.ReplaceAllString(series, "$1") }
 
 // listedMetrics returns the names in the first column of the manual's tables of metrics.
-func listedMetrics(deploy string) (map[string]bool, error) {
-	page, err := os.ReadFile(filepath.Join(deploy, "docs/MONITOR.md"))
+func listedMetrics(deploy string) map[string]bool {
+	page := must.Get(os.ReadFile(filepath.Join(deploy, "docs/MONITOR.md")))
 	_, list, _ := strings.Cut(string(page), "\n## Metrics\n")
 	list, _, _ = strings.Cut(list, "\n## ")
 	names := map[string]bool{}
@@ -100,5 +100,5 @@ func listedMetrics(deploy string) (map[string]bool, error) {
 			}
 		}
 	}
-	return names, err
+	return names
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 const deploy = "../.."
@@ -17,19 +19,12 @@ type writtenRule struct {
 	Labels, Annotations      map[string]string
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func readRules(t *testing.T) []writtenRule {
 	t.Helper()
 	var file struct {
 		Groups []struct{ Rules []writtenRule }
 	}
-	if err := yaml.Unmarshal(must(os.ReadFile(deploy+"/monitoring/rules.yaml")), &file); err != nil {
+	if err := yaml.Unmarshal(must.Get(os.ReadFile(deploy+"/monitoring/rules.yaml")), &file); err != nil {
 		t.Fatal(err)
 	}
 	return file.Groups[0].Rules
@@ -43,11 +38,11 @@ var (
 
 // TestQueriesUseListedMetrics: each series in the rules and dashboards is in the manual's list, or is recorded.
 func TestQueriesUseListedMetrics(t *testing.T) {
-	known, queries := must(listedMetrics(deploy)), []string{}
+	known, queries := listedMetrics(deploy), []string{}
 	for _, r := range readRules(t) {
 		known[r.Record], queries = true, append(queries, r.Expr)
 	}
-	for _, d := range must(readDashboards(deploy)) {
+	for _, d := range readDashboards(deploy) {
 		for _, v := range d.Templating.List {
 			queries = append(queries, v.Query)
 		}
@@ -78,7 +73,7 @@ func TestEachAlertHasARunbookAndItsRowInTheManual(t *testing.T) {
 	rows := regexp.MustCompile(`(?m)^\| (Tandem\w+) \|.*\|(?: (\d+) min)? \|$|^\| (critical|warning) \|`)
 	var want, got []string
 	severity := ""
-	for _, m := range rows.FindAllStringSubmatch(string(must(os.ReadFile(deploy+"/docs/MONITOR.md"))), -1) {
+	for _, m := range rows.FindAllStringSubmatch(string(must.Get(os.ReadFile(deploy+"/docs/MONITOR.md"))), -1) {
 		if m[3] != "" {
 			severity = m[3]
 		} else {
@@ -108,7 +103,7 @@ func TestAllTimesAreScaled(t *testing.T) {
 	}
 	left := regexp.MustCompile(`\b\d+[smhdw]\b`)
 	for _, file := range []string{"rules.yaml", "prometheus.yaml"} {
-		if found := left.FindAllString(scale(string(must(os.ReadFile(deploy+"/monitoring/"+file)))), -1); found != nil {
+		if found := left.FindAllString(scale(string(must.Get(os.ReadFile(deploy+"/monitoring/"+file)))), -1); found != nil {
 			t.Errorf("%s keeps %v", file, found)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
@@ -12,6 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
@@ -25,39 +26,33 @@ const (
 
 // put stores a message of so many bytes in queue 0.
 func put(ctx context.Context, c *cluster.Cluster, topic string, size int, properties map[string]string) error {
-	r, err := c.Client.Producer(client.ProducerOptions{}).Put(ctx,
-		&client.Message{Topic: topic, QueueId: new(int32(0)), Body: make([]byte, size), Properties: properties})
-	if err == nil && r.GetStatus() != client.StatusOK {
-		err = fmt.Errorf("put to %s: %s", topic, client.StatusName(r.GetStatus()))
-	}
-	return err
+	return harness.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx,
+		&client.Message{Topic: topic, QueueId: new(int32(0)), Body: make([]byte, size), Properties: properties}))
 }
 
 func (s *site) putMessages(ctx context.Context, c *cluster.Cluster, size int) {
-	s.repeat(ctx, pause, func(ctx context.Context) error { return put(ctx, c, topic, size, nil) })
+	s.repeat(ctx, func(ctx context.Context) error { return put(ctx, c, topic, size, nil) })
 }
 
-func (s *site) appendEntries(ctx context.Context) error {
-	c, err := ledger.Dial(ledger.Options{Addresses: s.members.Addrs()})
-	if err != nil {
-		return err
-	}
-	ctx, stop := context.WithCancel(ctx)
-	s.stops = append(s.stops, stop, func() { _ = c.Close() }) // its load ends anyway
+func (s *site) appendEntries(ctx context.Context) {
+	c := must.Get(ledger.Dial(ledger.Options{Addresses: s.members.Addrs()}))
+	s.loads.Go(ctx, func(ctx context.Context) {
+		<-ctx.Done()
+		_ = c.Close() // its load ends too
+	})
 	appender := c.Appender(ledger.AppenderOptions{})
-	s.repeat(ctx, pause, func(ctx context.Context) error {
+	s.repeat(ctx, func(ctx context.Context) error {
 		_, err := appender.Append(ctx, []byte("entry"))
 		return err
 	})
-	return nil
 }
 
 // application makes the calls of RocketMQ's gRPC clients at a proxy.
 type application struct{ v2.MessagingServiceClient }
 
-func dialProxy(c *cluster.Cluster) (application, error) {
-	conn, err := c.Dial(c.Nodes[0].ProxyAddr)
-	return application{v2.NewMessagingServiceClient(conn)}, err
+func dialProxy(c *cluster.Cluster) application {
+	conn := must.Get(c.Dial(c.Nodes[0].ProxyAddr))
+	return application{v2.NewMessagingServiceClient(conn)}
 }
 
 func named(ctx context.Context) context.Context {
@@ -104,8 +99,8 @@ func (a application) consume(ctx context.Context) error {
 }
 
 // giveUp makes a dead letter of a message.
-func (a application) giveUp(ctx context.Context) error {
-	return await(ctx, "a dead letter", func() bool {
+func (a application) giveUp(ctx context.Context) {
+	must.Do(await(ctx, "a dead letter", func() bool {
 		handles, _ := a.receive(ctx)
 		if len(handles) == 0 {
 			_ = a.send(ctx) // tried again
@@ -115,5 +110,5 @@ func (a application) giveUp(ctx context.Context) error {
 			Group: &v2.Resource{Name: group}, Topic: &v2.Resource{Name: topic}, ReceiptHandle: handles[0],
 		})
 		return resp.GetStatus().GetCode() == v2.Code_OK
-	})
+	}))
 }

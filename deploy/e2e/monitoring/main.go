@@ -14,14 +14,16 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // run is the flags, and what all sites share.
 type run struct {
-	*cluster.Report
-	bin, deploy, server, dir string
-	scenes                   []string
-	prometheus               *prometheus
+	*harness.Run
+	server     string
+	scenes     []string
+	prometheus *prometheus
 
 	mu       sync.Mutex // guards outcomes
 	outcomes []outcome
@@ -37,39 +39,23 @@ type outcome struct {
 func onCluster() []string { return []string{"healthy", "rolling", "outage"} }
 
 func main() {
-	r := &run{}
+	r := &run{Run: harness.New("monitoring")}
 	all := append(onCluster(), slices.Sorted(maps.Keys(scenes()))...)
-	flag.StringVar(&r.bin, "bin", "bin", "folder of the binaries (make build)")
-	flag.StringVar(&r.deploy, "deploy", "deploy", "folder with monitoring/ and docs/")
 	flag.StringVar(&r.server, "prometheus", "prometheus", "the Prometheus server")
-	chosen := flag.String("scenes", "all", "all, or some of "+strings.Join(all, ","))
-	flag.Parse()
-	cluster.Main("monitoring", func(ctx context.Context, dir string, report *cluster.Report) error {
-		if r.Report, r.dir, r.scenes = report, dir, all; *chosen != "all" {
-			r.scenes = strings.Split(*chosen, ",")
-		}
-		for _, name := range r.scenes {
-			if !slices.Contains(all, name) {
-				return fmt.Errorf("there is no scene %q; there are %s", name, strings.Join(all, ","))
-			}
-		}
-		return r.play(ctx, *chosen == "all")
+	chosen := harness.ScenesFlag("all", all...)
+	r.Main(func(ctx context.Context) {
+		r.scenes = chosen()
+		r.Stage("", func(ports *cluster.Launcher) { r.play(ctx, ports, slices.Equal(r.scenes, all)) })
 	})
 }
 
-func (r *run) play(ctx context.Context, complete bool) error {
-	ports := cluster.NewLauncher(r.bin, r.dir)
-	defer ports.Close() //nolint:errcheck // it has only ports
-	alerts, err := r.checkUnscaled(ctx, ports.Addr())
-	if err != nil {
-		return err
-	}
-	if r.prometheus, err = r.startPrometheus(ctx, filepath.Join(r.dir, "prometheus"), ports.Addr(), scale); err != nil {
-		return err
-	}
+func (r *run) play(ctx context.Context, ports *cluster.Launcher, complete bool) {
+	alerts := r.checkUnscaled(ctx, ports.Addr())
+	r.prometheus = r.startPrometheus(ctx, filepath.Join(r.Root, "prometheus"), ports.Addr(), scale)
 	defer r.prometheus.process.Kill() //nolint:errcheck // nothing of it is kept
 	r.Say("Prometheus is at http://%s; the times of its rules are divided by %d", r.prometheus.addr, speedup)
-	played := r.playScenes(ctx)
+	large := &site{run: r, namespace: "cluster"}
+	played := errors.Join(must.Try(func() { r.playScenes(ctx, large) }), large.close())
 	slices.SortStableFunc(r.outcomes, func(a, b outcome) int { return strings.Compare(a.scene, b.scene) })
 	for _, o := range r.outcomes {
 		found := "silent"
@@ -79,22 +65,20 @@ func (r *run) play(ctx context.Context, complete bool) error {
 		r.Check(o.scene+": "+o.alert, found, "fires", o.after > 0)
 		alerts = slices.DeleteFunc(alerts, func(name string) bool { return name == strings.Fields(o.alert)[0] })
 	}
-	if complete && played == nil {
+	must.Do(played) // only now, so that the table has the alerts of the other scenes
+	if complete {
 		r.None("alerts that no scene tries", alerts)
 	}
-	failed, err := r.prometheus.failedEvaluations(ctx)
+	failed := r.prometheus.failedEvaluations(ctx)
 	r.Check("evaluations of rules that failed", failed, "0", failed == "0")
-	return errors.Join(played, err, r.checkList(ctx))
+	r.checkList(ctx)
 }
 
 // checkUnscaled has the rules checked as they are, and returns the names of the alerts.
-func (r *run) checkUnscaled(ctx context.Context, addr string) (alerts []string, err error) {
-	p, err := r.startPrometheus(ctx, filepath.Join(r.dir, "unscaled"), addr, func(text string) string { return text })
-	if err != nil {
-		return nil, err
-	}
+func (r *run) checkUnscaled(ctx context.Context, addr string) (alerts []string) {
+	p := r.startPrometheus(ctx, filepath.Join(r.Root, "unscaled"), addr, func(text string) string { return text })
 	defer p.process.Kill() //nolint:errcheck // nothing of it is kept
-	rules, err := p.rules(ctx)
+	rules := must.Get(p.rules(ctx))
 	for _, rule := range rules {
 		if rule.Type == "alerting" {
 			alerts = append(alerts, rule.Name)
@@ -103,23 +87,21 @@ func (r *run) checkUnscaled(ctx context.Context, addr string) (alerts []string, 
 	r.Note("unscaled rules that Prometheus loads", "%d", len(rules))
 	if promtool, missing := exec.LookPath("promtool"); missing == nil { // conda-forge's package lacks it
 		out, failed := exec.CommandContext(ctx, promtool, "check", "config",
-			filepath.Join(r.deploy, "monitoring/prometheus.yaml")).CombinedOutput()
+			filepath.Join(deployDir, "monitoring/prometheus.yaml")).CombinedOutput()
 		if r.Check("promtool accepts them", failed == nil, "true", failed == nil); failed != nil {
 			r.Say("%s", out)
 		}
 	}
-	return alerts, err
+	return alerts
 }
 
 // playScenes plays the calm scenes on an otherwise idle machine, and then all faults at once.
-func (r *run) playScenes(ctx context.Context) (err error) {
+func (r *run) playScenes(ctx context.Context, large *site) {
 	has := func(name string) bool { return slices.Contains(r.scenes, name) }
-	large := &site{run: r, namespace: "cluster"}
-	defer func() { err = errors.Join(err, large.close()) }()
 	for _, step := range []struct {
 		wanted bool
 		what   string
-		play   func(context.Context) error
+		play   func(context.Context)
 	}{
 		{slices.ContainsFunc(onCluster(), has), "two broker groups and a ledger start", large.startCluster},
 		{slices.ContainsFunc(onCluster(), has), "Prometheus finds them", large.watch},
@@ -128,9 +110,7 @@ func (r *run) playScenes(ctx context.Context) (err error) {
 	} {
 		if step.wanted {
 			r.Say("%s", step.what)
-			if err := step.play(ctx); err != nil {
-				return fmt.Errorf("%s: %w", step.what, err)
-			}
+			step.play(ctx)
 		}
 	}
 	var wg sync.WaitGroup
@@ -144,27 +124,23 @@ func (r *run) playScenes(ctx context.Context) (err error) {
 		}
 	}
 	wg.Wait()
-	return errors.Join(failed...)
+	must.Do(errors.Join(failed...))
 }
 
 // playFaults causes the faults of a scene on a site that has no alert, and waits for the alerts of each.
 func (s *site) playFaults(ctx context.Context, name string, start scene) error {
-	all, err := start(s, ctx)
-	if err == nil {
-		err = s.watch(ctx)
-	}
-	for _, f := range all {
-		if err == nil {
-			err = s.playFault(ctx, name, f)
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	return nil
+	return must.Try(func() {
+		must.In(name, func() {
+			all := start(s, ctx)
+			s.watch(ctx)
+			for _, f := range all {
+				s.playFault(ctx, name, f)
+			}
+		})
+	})
 }
 
-func (s *site) playFault(ctx context.Context, scene string, f fault) error {
+func (s *site) playFault(ctx context.Context, scene string, f fault) {
 	fires := func(alert string) bool {
 		name, matchers, _ := strings.Cut(alert, " ")
 		return s.prometheus.holds(ctx, `ALERTS{namespace=%q, alertstate="firing", alertname=%q, %s}`,
@@ -179,13 +155,11 @@ func (s *site) playFault(ctx context.Context, scene string, f fault) error {
 		return unwanted
 	})
 	if i := slices.IndexFunc(f.alerts, fires); i >= 0 {
-		return fmt.Errorf("%s fires before its fault", f.alerts[i])
+		must.Fail("%s fires before its fault", f.alerts[i])
 	}
 	s.Say("%s: %s", scene, f.what)
 	began, after := time.Now(), map[string]time.Duration{}
-	if err := f.cause(); err != nil {
-		return err
-	}
+	f.cause()
 	_ = await(ctx, "alerts", func() bool { // those that stay silent are in the table
 		for _, alert := range f.alerts {
 			if after[alert] == 0 && fires(alert) {
@@ -195,30 +169,29 @@ func (s *site) playFault(ctx context.Context, scene string, f fault) error {
 		return len(after) == len(f.alerts)
 	})
 	if i := slices.IndexFunc(wrong, fires); i >= 0 {
-		return fmt.Errorf("%s fires without a cause", wrong[i])
+		must.Fail("%s fires without a cause", wrong[i])
 	}
 	s.mu.Lock()
 	for _, alert := range f.alerts {
 		s.outcomes = append(s.outcomes, outcome{scene, alert, after[alert]})
 	}
 	s.mu.Unlock()
-	return s.showAlerts(ctx, scene)
+	s.showAlerts(ctx, scene)
 }
 
 // showAlerts prints a summary of each alert of the site, and checks that its texts could be filled in.
-func (s *site) showAlerts(ctx context.Context, scene string) error {
-	rules, err := s.prometheus.rules(ctx)
+func (s *site) showAlerts(ctx context.Context, scene string) {
+	rules := must.Get(s.prometheus.rules(ctx))
 	for _, rule := range rules {
 		for _, a := range rule.Alerts {
 			if a.Labels["namespace"] != s.namespace || a.State != "firing" {
 				continue
 			}
 			if text := fmt.Sprint(a.Annotations); strings.Contains(text, "<error") || strings.Contains(text, "  ") {
-				err = errors.Join(err, fmt.Errorf("%s lacks a value in its texts: %s", rule.Name, text))
+				must.Fail("%s lacks a value in its texts: %s", rule.Name, text)
 			}
 			s.Say("%s:   %s: %s", scene, rule.Name, a.Annotations["summary"])
 			break
 		}
 	}
-	return err
 }

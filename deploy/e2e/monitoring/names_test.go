@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
 )
 
@@ -36,7 +37,7 @@ func TestTheManualListsEachMetric(t *testing.T) {
 	for _, root := range []string{"pkg", "services"} {
 		err := filepath.WalkDir(filepath.Join(deploy, "..", root), func(path string, _ fs.DirEntry, err error) error {
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
-				made = append(made, instrumentsOf(must(os.ReadFile(path)))...)
+				made = append(made, instrumentsOf(must.Get(os.ReadFile(path)))...)
 			}
 			return err
 		})
@@ -45,7 +46,7 @@ func TestTheManualListsEachMetric(t *testing.T) {
 		}
 	}
 	release.Keep(t, "metrics", "", made)
-	listed := must(listedMetrics(deploy))
+	listed := listedMetrics(deploy)
 	for _, name := range made {
 		if !listed[name] {
 			t.Errorf("MONITOR.md lacks %s", name)
@@ -71,7 +72,7 @@ func instrumentsOf(source []byte) (names []string) {
 	if !measures.Match(source) {
 		return nil
 	}
-	ast.Inspect(must(parser.ParseFile(token.NewFileSet(), "", source, 0)), func(n ast.Node) bool {
+	ast.Inspect(must.Get(parser.ParseFile(token.NewFileSet(), "", source, 0)), func(n ast.Node) bool {
 		kind, args := "", []ast.Expr(nil)
 		switch n := n.(type) {
 		case *ast.CallExpr:
@@ -117,7 +118,7 @@ func textsOf(args []ast.Expr) (texts []string) {
 			arg = call.Args[0]
 		}
 		if literal, ok := arg.(*ast.BasicLit); ok && literal.Kind == token.STRING {
-			texts = append(texts, must(strconv.Unquote(literal.Value)))
+			texts = append(texts, must.Get(strconv.Unquote(literal.Value)))
 		}
 	}
 	return texts

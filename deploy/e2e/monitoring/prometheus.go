@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
@@ -16,7 +14,9 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -27,47 +27,28 @@ type prometheus struct {
 }
 
 // startPrometheus runs the sample configuration and the rules, changed by edit, with the targets of setTargets.
-func (r *run) startPrometheus(ctx context.Context, dir, addr string, edit func(string) string) (*prometheus, error) {
-	config, err1 := os.ReadFile(filepath.Join(r.deploy, "monitoring/prometheus.yaml"))
-	rules, err2 := os.ReadFile(filepath.Join(r.deploy, "monitoring/rules.yaml"))
-	if err := errors.Join(err1, err2, os.MkdirAll(filepath.Join(dir, "targets"), 0o755)); err != nil {
-		return nil, err
-	}
+func (r *run) startPrometheus(ctx context.Context, dir, addr string, edit func(string) string) *prometheus {
+	config := must.Get(os.ReadFile(filepath.Join(deployDir, "monitoring/prometheus.yaml")))
+	rules := must.Get(os.ReadFile(filepath.Join(deployDir, "monitoring/rules.yaml")))
+	must.Do(os.MkdirAll(filepath.Join(dir, "targets"), 0o755))
 	head, _, found := strings.Cut(edit(string(config)), "static_configs:")
-	if !found {
-		return nil, errors.New("prometheus.yaml has no static_configs to replace")
-	}
+	must.Hold(found, "prometheus.yaml has no static_configs to replace")
 	file := filepath.Join(dir, "prometheus.yaml")
-	err := errors.Join(os.WriteFile(file, []byte(head+"file_sd_configs: [{files: [targets/*.json]}]\n"), 0o600),
-		os.WriteFile(filepath.Join(dir, "rules.yaml"), []byte(edit(string(rules))), 0o600))
-	if err != nil {
-		return nil, err
-	}
+	must.Do(os.WriteFile(file, []byte(head+"file_sd_configs: [{files: [targets/*.json]}]\n"), 0o600))
+	must.Do(os.WriteFile(filepath.Join(dir, "rules.yaml"), []byte(edit(string(rules))), 0o600))
 	p := &prometheus{dir: dir, addr: addr}
-	p.process, err = spawn.Start("prometheus", filepath.Join(dir, "prometheus.log"), exec.CommandContext(ctx, r.server,
-		"--config.file="+file, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+addr))
-	if err != nil {
-		return nil, err
-	}
-	if err := await(ctx, "Prometheus to load the rules", func() bool {
+	p.process = must.Get(spawn.Start("prometheus", filepath.Join(dir, "prometheus.log"), exec.CommandContext(ctx, r.server,
+		"--config.file="+file, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+addr)))
+	must.Do(await(ctx, "Prometheus to load the rules", func() bool {
 		loaded, _ := p.rules(ctx)
 		return len(loaded) > 0
-	}); err != nil {
-		return nil, errors.Join(err, p.process.Kill())
-	}
-	return p, nil
+	}))
+	return p
 }
 
 // await asks until ok says yes, a few times in each scrape interval.
 func await(ctx context.Context, what string, ok func() bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, cluster.Patience, fmt.Errorf("waited %v for %s", cluster.Patience, what))
-	defer cancel()
-	for !ok() {
-		if !backoff.Sleep(ctx, 500*time.Millisecond) {
-			return context.Cause(ctx)
-		}
-	}
-	return nil
+	return wait.Limit{Patience: cluster.Patience, Pause: 500 * time.Millisecond}.Until(ctx, what, ok)
 }
 
 // setTargets replaces the targets of a namespace.
@@ -81,30 +62,13 @@ func (p *prometheus) setTargets(namespace string, processes []*faults.Process) e
 	return errors.Join(err, os.WriteFile(file, text, 0o600), os.Rename(file, file+".json"))
 }
 
-func (p *prometheus) fetch(ctx context.Context, path string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.addr+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close() //nolint:errcheck // only read from
-	body, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", resp.Status, body)
-	}
-	return body, err
-}
-
 // get calls the HTTP API and decodes its data.
 func (p *prometheus) get(ctx context.Context, path string, data any) error {
-	body, err := p.fetch(ctx, "/api/v1/"+path)
+	body, err := harness.Fetch(ctx, "http://"+p.addr+"/api/v1/"+path)
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(body, &struct{ Data any }{data})
+	return json.Unmarshal([]byte(body), &struct{ Data any }{data})
 }
 
 // sample is a series at one time.
@@ -144,12 +108,11 @@ func (p *prometheus) rules(ctx context.Context) (all []rule, err error) {
 }
 
 // failedEvaluations returns how often a rule has failed, as with two series where a join takes one.
-func (p *prometheus) failedEvaluations(ctx context.Context) (string, error) {
-	body, err := p.fetch(ctx, "/metrics")
-	for line := range strings.Lines(string(body)) {
+func (p *prometheus) failedEvaluations(ctx context.Context) string {
+	for line := range strings.Lines(must.Get(harness.Fetch(ctx, "http://"+p.addr+"/metrics"))) {
 		if strings.HasPrefix(line, "prometheus_rule_evaluation_failures_total") {
-			return strings.TrimSpace(line[strings.LastIndex(line, " "):]), nil
+			return strings.TrimSpace(line[strings.LastIndex(line, " "):])
 		}
 	}
-	return "unknown", err
+	return "unknown"
 }

@@ -2,13 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -16,12 +16,12 @@ import (
 // fault is something that is done to a site, and the alerts that must then fire.
 type fault struct {
 	what   string
-	cause  func() error
+	cause  func()
 	alerts []string // a name, with matchers of labels after a space; with "no " before it, one that must not fire
 }
 
 // scene starts a healthy site and returns its faults, which are caused one after the other.
-type scene func(s *site, ctx context.Context) ([]fault, error)
+type scene func(s *site, ctx context.Context) []fault
 
 // scenes have a small site each.
 func scenes() map[string]scene {
@@ -33,17 +33,16 @@ func scenes() map[string]scene {
 }
 
 // outage is played on the site of startCluster.
-func (s *site) outage(ctx context.Context) ([]fault, error) {
+func (s *site) outage(ctx context.Context) []fault {
 	a, b := s.groups[0], s.groups[1]
-	master, err := a.Ready(ctx)
+	master := must.Get(a.Ready(ctx))
 	return []fault{{
-		"a master, a group and a ledger's majority killed", func() error {
+		"a master, a group and a ledger's majority killed", func() {
 			killed := []*faults.Process{a.Nodes[master].Storage(), s.members[0].Process, s.members[1].Process}
 			for _, n := range b.Nodes {
 				killed = append(killed, n.Processes()...)
 			}
 			faults.Kill(killed...)
-			return nil
 		}, []string{
 			`TandemMasterLost tandem_broker="broker-a"`, `TandemFailoverNotReady tandem_broker="broker-a"`,
 			`TandemNoMaster tandem_broker="broker-b"`, `TandemGroupUnreachable broker="broker-b"`,
@@ -52,138 +51,136 @@ func (s *site) outage(ctx context.Context) ([]fault, error) {
 			`no TandemNoMaster tandem_broker="broker-a"`, `no TandemGroupUnreachable broker="broker-a"`,
 		},
 	}, {
-		"all targets gone, as pods go", func() error { return s.prometheus.setTargets(s.namespace, nil) },
+		"all targets gone, as pods go", func() { must.Do(s.prometheus.setTargets(s.namespace, nil)) },
 		[]string{`TandemTargetsGone tandem_cluster="DefaultCluster"`, `TandemTargetsGone tandem_group="books"`},
-	}}, err
+	}}
 }
 
-func (s *site) slave(ctx context.Context) ([]fault, error) {
+func (s *site) slave(ctx context.Context) []fault {
 	c := s.group(cluster.Mixed, 2)
-	if err := s.start(ctx); err != nil {
-		return nil, err
-	}
+	s.start(ctx)
 	s.putMessages(ctx, c, 100)
-	return []fault{{"the only slave cannot reach its master", func() error {
+	return []fault{{"the only slave cannot reach its master", func() {
 		c.Nodes[1].SetPeers([]string{c.Addr(), c.Addrs[1]})
-		return restart(c.Nodes[1].Storage())
-	}, []string{"TandemTooFewSlaves", "TandemPutsFailing", `TandemSlaveBehind tandem_node="1"`}}}, nil
+		restart(c.Nodes[1].Storage())
+	}, []string{"TandemTooFewSlaves", "TandemPutsFailing", `TandemSlaveBehind tandem_node="1"`}}}
 }
 
 // restart ends a process, calls the functions, and starts it with its current settings.
-func restart(p *faults.Process, between ...func() error) error {
-	err := p.Terminate(cluster.Patience)
+func restart(p *faults.Process, between ...func()) {
+	must.Do(p.Terminate(cluster.Patience))
 	for _, f := range between {
-		err = errors.Join(err, f())
+		f()
 	}
-	return errors.Join(err, p.Start())
+	must.Do(p.Start())
 }
 
-func (s *site) masters(ctx context.Context) ([]fault, error) {
+func (s *site) masters(ctx context.Context) []fault {
 	c := s.group(cluster.Services, 2)
-	return []fault{{"a slave restarted as a lone master, on an empty folder", func() error {
+	s.start(ctx)
+	return []fault{{"a slave restarted as a lone master, on an empty folder", func() {
 		n := c.Nodes[1]
 		n.Set(cluster.Storage, "ha.peers=", "brokerRole=ASYNC_MASTER", "ha.masterRole=ASYNC_MASTER", "brokerId=0",
 			"storePathRootDir="+filepath.Join(n.Dir, "empty"))
-		return restart(n.Storage())
-	}, []string{"TandemTwoMasters"}}}, s.start(ctx)
+		restart(n.Storage())
+	}, []string{"TandemTwoMasters"}}}
 }
 
-func (s *site) configSync(ctx context.Context) ([]fault, error) {
+func (s *site) configSync(ctx context.Context) []fault {
 	n := s.group(cluster.Services, 1).Nodes[0]
 	n.Add(cluster.Proxy)
+	s.start(ctx)
 	return []fault{{
-		"the config sync node killed", func() error { n.Sync().Kill(); return nil },
+		"the config sync node killed", func() { n.Sync().Kill() },
 		[]string{"TandemNoConfigSyncLeader", "TandemConfigSyncDown"},
 	}, {
-		"a storage without configsync.address", func() error {
+		"a storage without configsync.address", func() {
 			n.Set(cluster.Storage, "configsync.address=")
-			return errors.Join(n.Sync().Start(), restart(n.Storage()))
+			must.Do(n.Sync().Start())
+			restart(n.Storage())
 		}, []string{"TandemProxyMisconfigured"},
-	}}, s.start(ctx)
+	}}
 }
 
-func (s *site) tables(ctx context.Context) ([]fault, error) {
+func (s *site) tables(ctx context.Context) []fault {
 	n := s.group(cluster.Broker, 1).Nodes[0]
-	return []fault{{"topics.json and its copies overwritten", func() error {
-		return restart(n.Sync(), func() error {
+	s.start(ctx)
+	return []fault{{"topics.json and its copies overwritten", func() {
+		restart(n.Sync(), func() {
 			dir := filepath.Join(n.Dir, "config")
-			return errors.Join(os.WriteFile(filepath.Join(dir, "topics.json"), []byte("{garbage"), 0o600),
-				os.WriteFile(filepath.Join(dir, "topics.json.bak"), []byte("{garbage"), 0o600),
-				os.RemoveAll(filepath.Join(dir, "tandem")))
+			must.Do(os.WriteFile(filepath.Join(dir, "topics.json"), []byte("{garbage"), 0o600))
+			must.Do(os.WriteFile(filepath.Join(dir, "topics.json.bak"), []byte("{garbage"), 0o600))
+			must.Do(os.RemoveAll(filepath.Join(dir, "tandem")))
 		})
-	}, []string{`TandemTableBroken kind="topics"`}}}, s.start(ctx)
+	}, []string{`TandemTableBroken kind="topics"`}}}
 }
 
-func (s *site) disk(ctx context.Context) ([]fault, error) {
+func (s *site) disk(ctx context.Context) []fault {
 	c := s.group(cluster.Broker, 1)
-	return []fault{{"a disk filled", func() error {
+	s.start(ctx)
+	return []fault{{"a disk filled", func() {
 		// Neither the copy of this message nor one of the load fits into what its file has left.
 		const size = fileSize * 6 / 10
-		err := errors.Join(put(ctx, c, topic, size, map[string]string{"TIMER_DELAY_SEC": "15"}), s.disks[0].Fill())
+		must.Do(put(ctx, c, topic, size, map[string]string{"TIMER_DELAY_SEC": "15"}))
+		must.Do(s.disks[0].Fill())
 		s.putMessages(ctx, c, size)
-		return err
-	}, []string{"TandemDiskFilling", "TandemDiskFull", "TandemPutsFailing", "TandemDelayedMessagesLate"}}}, s.start(ctx)
+	}, []string{"TandemDiskFilling", "TandemDiskFull", "TandemPutsFailing", "TandemDelayedMessagesLate"}}}
 }
 
 // subscribe makes a consumer group that stands at the beginning of a topic, and never moves.
-func subscribe(ctx context.Context, c *cluster.Cluster, group, topic string) error {
-	_, err := c.Config.Offsets().Commit(ctx, &config.Offset{Group: group, Topic: topic}, true)
-	return err
+func subscribe(ctx context.Context, c *cluster.Cluster, group, topic string) {
+	must.Get(c.Config.Offsets().Commit(ctx, &config.Offset{Group: group, Topic: topic}, true))
 }
 
-func (s *site) retention(ctx context.Context) ([]fault, error) {
+func (s *site) retention(ctx context.Context) []fault {
 	c := s.group(cluster.Services, 1, "diskSpaceCleanForciblyRatio=70")
-	return []fault{{"a disk beyond diskSpaceCleanForciblyRatio", func() error {
-		err := subscribe(ctx, c, "slow", topic)
-		for i := 0; i < diskSize*8/10/fileSize && err == nil; i++ {
-			err = put(ctx, c, topic, fileSize*9/10, nil)
+	s.start(ctx)
+	return []fault{{"a disk beyond diskSpaceCleanForciblyRatio", func() {
+		subscribe(ctx, c, "slow", topic)
+		for range diskSize * 8 / 10 / fileSize {
+			must.Do(put(ctx, c, topic, fileSize*9/10, nil))
 		}
-		return err
-	}, []string{"TandemRemovedEarly", `TandemMessagesRemoved consumer_group="slow"`}}}, s.start(ctx)
+	}, []string{"TandemRemovedEarly", `TandemMessagesRemoved consumer_group="slow"`}}}
 }
 
-func (s *site) damage(ctx context.Context) ([]fault, error) {
+func (s *site) damage(ctx context.Context) []fault {
 	c := s.group(cluster.Services, 1)
-	return []fault{{"a byte of the log changed, and a scrub", func() error {
-		admin, err := c.Client.Admin(c.Addrs[0])
-		if err = errors.Join(err, put(ctx, c, topic, 1000, nil)); err != nil {
-			return err
-		}
-		log, err := os.OpenFile(filepath.Join(c.Nodes[0].Dir, "commitlog", strings.Repeat("0", 20)), os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		_, err = log.WriteAt([]byte{1}, 500)
-		return errors.Join(err, log.Close(),
-			admin.Scrub(ctx, &storagev1.ScrubRequest{}, func(*storagev1.ScrubResponse) error { return nil }))
-	}, []string{`TandemLogDamaged kind="record"`}}}, s.start(ctx)
+	s.start(ctx)
+	return []fault{{"a byte of the log changed, and a scrub", func() {
+		admin := must.Get(c.Client.Admin(c.Addrs[0]))
+		must.Do(put(ctx, c, topic, 1000, nil))
+		log := must.Get(os.OpenFile(filepath.Join(c.Nodes[0].Dir, "commitlog", strings.Repeat("0", 20)), os.O_WRONLY, 0))
+		must.Get(log.WriteAt([]byte{1}, 500))
+		must.Do(log.Close())
+		must.Do(admin.Scrub(ctx, &storagev1.ScrubRequest{}, func(*storagev1.ScrubResponse) error { return nil }))
+	}, []string{`TandemLogDamaged kind="record"`}}}
 }
 
-func (s *site) consumers(ctx context.Context) ([]fault, error) {
+func (s *site) consumers(ctx context.Context) []fault {
 	c := s.group(cluster.Broker, 1, "transactionTimeOut=1s")
-	return []fault{{"no consumer, no read permission, a message given up, no checker", func() error {
-		app, err := dialProxy(c)
-		if err != nil {
-			return err
-		}
-		_, err = c.Config.Topics().Create(ctx, &config.Topic{Name: "closed", Perm: new(int32(2))}, nil)
-		return errors.Join(err, subscribe(ctx, c, "idle", topic), put(ctx, c, topic, 1, nil),
-			put(ctx, c, topic, 1, map[string]string{"TRAN_MSG": "true", "PGROUP": "shop"}),
-			subscribe(ctx, c, "audit", "closed"), put(ctx, c, "closed", 1, nil), app.giveUp(ctx))
+	s.start(ctx)
+	return []fault{{"no consumer, no read permission, a message given up, no checker", func() {
+		app := dialProxy(c)
+		must.Get(c.Config.Topics().Create(ctx, &config.Topic{Name: "closed", Perm: new(int32(2))}, nil))
+		subscribe(ctx, c, "idle", topic)
+		must.Do(put(ctx, c, topic, 1, nil))
+		must.Do(put(ctx, c, topic, 1, map[string]string{"TRAN_MSG": "true", "PGROUP": "shop"}))
+		subscribe(ctx, c, "audit", "closed")
+		must.Do(put(ctx, c, "closed", 1, nil))
+		app.giveUp(ctx)
 	}, []string{
 		`TandemConsumerBehind consumer_group="idle", topic="orders"`, `TandemMessagesHidden topic="closed"`,
 		`TandemDeadLetters consumer_group="billing"`, "TandemTransactionsUnanswered",
-	}}}, s.start(ctx)
+	}}}
 }
 
-func (s *site) ledger(ctx context.Context) ([]fault, error) {
-	mesh, err := s.startLedger(ctx)
-	return []fault{{"a member of a ledger cut off", func() error {
+func (s *site) ledger(ctx context.Context) []fault {
+	mesh := s.startLedger(ctx)
+	return []fault{{"a member of a ledger cut off", func() {
 		for pair, link := range mesh {
 			if pair[0] == 2 || pair[1] == 2 {
 				link.Cut()
 			}
 		}
-		return nil
-	}, []string{`TandemLedgerPeerDown peer="n2"`, `TandemLedgerMemberBehind tandem_node="n2"`}}}, err
+	}, []string{`TandemLedgerPeerDown peer="n2"`, `TandemLedgerMemberBehind tandem_node="n2"`}}}
 }

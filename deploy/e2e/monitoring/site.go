@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // Small files and disks: a node's disk is in memory, and how full it is does not depend on the machine.
@@ -28,12 +27,11 @@ type site struct {
 	groups    []*cluster.Cluster
 	members   cluster.Ledger
 	disks     []*faults.Disk // of the nodes, in their order
-	loads     sync.WaitGroup
-	stops     []context.CancelFunc
+	loads     harness.Load
 }
 
 func (s *site) launcher(form cluster.Form) *cluster.Launcher {
-	l := cluster.NewLauncher(s.bin, filepath.Join(s.dir, s.namespace, fmt.Sprint(len(s.launchers))))
+	l := s.Launcher(s.namespace, fmt.Sprint(len(s.launchers)))
 	l.Form, s.launchers = form, append(s.launchers, l)
 	return l
 }
@@ -53,49 +51,33 @@ func (s *site) group(form cluster.Form, nodes int, settings ...string) *cluster.
 }
 
 // start starts the groups, and gives each the topic.
-func (s *site) start(ctx context.Context) error {
+func (s *site) start(ctx context.Context) {
 	for _, c := range s.groups {
 		for _, n := range c.Nodes {
-			disk, err := c.Mount(n.Dir, diskSize)
-			if err != nil {
-				return err
-			}
-			s.disks = append(s.disks, disk)
+			s.disks = append(s.disks, must.Get(c.Mount(n.Dir, diskSize)))
 		}
-		if err := errors.Join(c.Heal(), c.Connect(ctx, 0)); err != nil {
-			return err
-		}
+		must.Do(c.Heal())
+		must.Do(c.Connect(ctx, 0))
 	}
 	for _, c := range s.groups {
-		if _, err := c.Ready(ctx); err != nil {
-			return err
-		}
-		if err := c.AddTopic(ctx, topic, "NORMAL"); err != nil {
-			return err
-		}
+		must.Get(c.Ready(ctx))
+		must.Do(c.AddTopic(ctx, topic, "NORMAL"))
 	}
-	return nil
 }
 
 // startLedger starts a ledger under load, whose members reach each other over the links that it returns.
-func (s *site) startLedger(ctx context.Context) (cluster.Mesh, error) {
+func (s *site) startLedger(ctx context.Context) cluster.Mesh {
 	l := s.launcher(cluster.Services)
 	s.members = l.Ledger(l.Dir, "group=books", fmt.Sprint("mappedFileSizeForEntryData=", 8*fileSize),
 		fmt.Sprint("mappedFileSizeForEntryIndex=", fileSize))
-	mesh, err := l.Mesh(s.members.Addrs())
+	mesh := must.Get(l.Mesh(s.members.Addrs()))
 	for _, m := range s.members {
-		if err == nil {
-			_, err = l.Mount(m.Dir, 4*diskSize)
-		}
-	}
-	if err != nil {
-		return nil, err
+		must.Get(l.Mount(m.Dir, 4*diskSize))
 	}
 	s.members.Route(mesh)
-	if err := l.Bootstrap(ctx, s.members); err != nil {
-		return nil, err
-	}
-	return mesh, s.appendEntries(ctx)
+	must.Do(l.Bootstrap(ctx, s.members))
+	s.appendEntries(ctx)
+	return mesh
 }
 
 func (s *site) processes() (all []*faults.Process) {
@@ -111,10 +93,8 @@ func (s *site) processes() (all []*faults.Process) {
 }
 
 // watch makes the processes targets, and waits until the rules have seen all of them healthy a few times.
-func (s *site) watch(ctx context.Context) error {
-	if err := s.prometheus.setTargets(s.namespace, s.processes()); err != nil {
-		return err
-	}
+func (s *site) watch(ctx context.Context) {
+	must.Do(s.prometheus.setTargets(s.namespace, s.processes()))
 	err := await(ctx, "all targets up, and no alert pending", func() bool {
 		return s.prometheus.holds(ctx,
 			`count(up{namespace=%[1]q} == 1 and on (instance) tandem:node:info{tandem_program!=""} offset 3s) == %[2]d
@@ -122,30 +102,22 @@ func (s *site) watch(ctx context.Context) error {
 	})
 	if err != nil {
 		pending, _ := s.prometheus.query(ctx, `ALERTS{namespace=%q}`, s.namespace)
-		return fmt.Errorf("%w; alerts: %v", err, pending)
+		must.Fail("%w; alerts: %v", err, pending)
 	}
-	return nil
 }
 
 // repeat calls f again and again until the site closes. Its failures are what the faults are for.
-func (s *site) repeat(ctx context.Context, pause time.Duration, f func(context.Context) error) {
-	ctx, stop := context.WithCancel(ctx)
-	s.stops = append(s.stops, stop)
-	s.loads.Go(func() {
-		for backoff.Sleep(ctx, pause) {
-			one, cancel := context.WithTimeout(ctx, 3*time.Second)
-			_ = f(one)
-			cancel()
-		}
+func (s *site) repeat(ctx context.Context, f func(context.Context) error) {
+	s.loads.Repeat(ctx, pause, func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		_ = f(ctx)
 	})
 }
 
 // close ends all, and reports the processes that had ended by themselves.
 func (s *site) close() (err error) {
-	for _, stop := range s.stops {
-		stop()
-	}
-	s.loads.Wait()
+	s.loads.Cancel()
 	for _, l := range s.launchers {
 		err = errors.Join(err, l.Deaths(), l.Close())
 	}

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
@@ -146,11 +147,8 @@ func (s *classicSender) send() error {
 type tally struct{ offered, stored, refused, allowed int }
 
 // flood is the neighbour. It prints a line after leadIn, goes on so long, and prints its tally when all is answered.
-func flood(protocol, addr string, rate int, length time.Duration) error {
-	s, err := dial(protocol, addr, noisy)
-	if err != nil {
-		return err
-	}
+func flood(protocol, addr string, rate int, length time.Duration) {
+	s := must.Get(dial(protocol, addr, noisy))
 	defer s.close()
 	var t tally
 	var mu sync.Mutex
@@ -175,5 +173,4 @@ func flood(protocol, addr string, rate int, length time.Duration) error {
 	}
 	all.Wait()
 	fmt.Println(t.offered, t.stored, t.refused)
-	return nil
 }

@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -19,7 +19,7 @@ const (
 )
 
 // start starts the storages on small disks, and the config sync node of the master.
-func (r *run) start(ctx context.Context, l *cluster.Launcher) error {
+func (r *run) start(ctx context.Context, l *cluster.Launcher) {
 	l.Patience = 3 * time.Minute
 	r.Cluster = l.Group(nodes, "maxMessageSize=1MiB", "cleanResourceInterval="+interval.String(),
 		fmt.Sprint("maxLogSize=", r.size), fmt.Sprint("mappedFileSizeCommitLog=", r.size/files))
@@ -27,20 +27,17 @@ func (r *run) start(ctx context.Context, l *cluster.Launcher) error {
 	r.SyncAddrs = r.SyncAddrs[:1]
 	for _, n := range r.Nodes {
 		n.Set(cluster.Storage, "configsync.address="+r.SyncAddrs[0])
-		if _, err := l.Mount(n.Dir, r.size+r.size/4); err != nil {
-			return err
-		}
+		must.Get(l.Mount(n.Dir, r.size+r.size/4))
 	}
-	if err := errors.Join(l.Heal(), r.Connect(ctx, 0)); err != nil {
-		return err
-	}
-	return r.await(ctx, 0, "slaves in sync", func(s *client.NodeStatus) bool { return s.GetInSyncSlaves() == nodes-1 })
+	must.Do(l.Heal())
+	must.Do(r.Connect(ctx, 0))
+	r.await(ctx, 0, "slaves in sync", func(s *client.NodeStatus) bool { return s.GetInSyncSlaves() == nodes-1 })
 }
 
 // await waits until the status of node i is ok.
-func (r *run) await(ctx context.Context, i int, what string, ok func(*client.NodeStatus) bool) error {
-	return r.Await(ctx, what, func() bool {
+func (r *run) await(ctx context.Context, i int, what string, ok func(*client.NodeStatus) bool) {
+	must.Do(r.Await(ctx, what, func() bool {
 		s := r.Status(ctx, i)
 		return s != nil && ok(s)
-	})
+	}))
 }

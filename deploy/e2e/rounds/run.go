@@ -2,7 +2,6 @@ package rounds
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -14,144 +13,103 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // roundsOfLife is how many rounds a cluster lives.
 const roundsOfLife = 5
 
-// Run is one run of a harness.
+// Run is a run of a harness that plays rounds.
 type Run struct {
-	Bin, Dir string
-	Form     cluster.Form
-	Seed     uint64
-	First    int // round
-	Verbose  bool
-	Began    time.Time
-	Faults   Tally
+	*harness.Run
+	Seed    uint64
+	First   int // round
+	Verbose bool
+	Faults  Tally
 
-	name string
+	next int // round
 }
 
-// Main parses the flags, which it adds its own to, and calls run as cluster.Run does.
-func Main(name string, run func(context.Context, *Run) error) {
-	r := &Run{name: strings.ToUpper(name), Began: time.Now()}
-	flag.StringVar(&r.Bin, "bin", "bin", "folder of the binaries (make build)")
+// New defines the flags of rounds.
+func New(run *harness.Run) *Run {
+	r := &Run{Run: run}
 	flag.IntVar(&r.First, "first", 1, "first round; the life of its cluster begins there")
 	flag.Uint64Var(&r.Seed, "seed", 0, "seed of the plan; 0: a random one")
 	flag.BoolVar(&r.Verbose, "v", false, "print each plan of faults")
-	keep := flag.Bool("keep", false, "keep the data folder even when all is well")
-	for flag.Parse(); r.Seed == 0; {
-		r.Seed = uint64(rand.Uint32())
-	}
-	cluster.Run(name, *keep, func(ctx context.Context, dir string) error {
-		r.Dir = dir
-		return run(ctx, r)
-	})
+	return r
 }
 
-// Launcher returns a launcher on a new folder of the run.
-func (r *Run) Launcher(folder string) *cluster.Launcher {
-	l := cluster.NewLauncher(r.Bin, filepath.Join(r.Dir, folder))
-	l.Form = r.Form
-	return l
+// Main is the main function of the harness, with a seed.
+func (r *Run) Main(play func(context.Context)) {
+	r.Run.Main(func(ctx context.Context) {
+		for r.Seed == 0 {
+			r.Seed = uint64(rand.Uint32())
+		}
+		play(ctx)
+	})
 }
 
 // Harness is what Play plays. It has one cluster at a time.
 type Harness interface {
 	// Begin starts a fresh cluster for its nth life, counted from 0. The cluster ends with the launcher and with ctx.
-	Begin(ctx context.Context, l *cluster.Launcher, life int) error
+	Begin(ctx context.Context, l *cluster.Launcher, life int)
 	// Plan returns the same for the same numbers.
 	Plan(d Dice) Plan
 	// Round carries out a plan under load, heals the cluster and checks the history. It returns the round's figures for
-	// its line. An error counts as one more violation.
-	Round(ctx context.Context, round int, p Plan) (string, Violations, error)
-	// End makes the checks at the end of a life. An error is a violation.
-	End(ctx context.Context) error
+	// its line. A failure counts as one more violation.
+	Round(ctx context.Context, round int, p Plan) (string, harness.Violations)
+	// End makes the checks at the end of a life. A failure is a violation.
+	End(ctx context.Context)
 	// Summary has the figures of the run.
 	Summary() string
 }
 
 // Play plays rounds from First on, one at least, for as long as more says so of the next one.
-func (r *Run) Play(ctx context.Context, h Harness, more func(round int) bool) (err error) {
+func (r *Run) Play(ctx context.Context, h Harness, more func(round int) bool) {
 	fmt.Printf("seed %d (replay the plan: -seed %d)\n", r.Seed, r.Seed)
-	next, verdict := r.First, "OK"
-	for first := true; err == nil && (first || more(next)); first = false {
-		next, err = r.life(ctx, h, next, more)
-	}
-	if err != nil {
-		verdict = "ENDED EARLY"
-	}
-	fmt.Printf("%s %s: seed %d, %d rounds; %s; faults: %v (%.0f s)\n",
-		r.name, verdict, r.Seed, next-r.First, h.Summary(), &r.Faults, time.Since(r.Began).Seconds())
-	return err
-}
-
-// life plays rounds with one cluster, and returns the number of the next one.
-func (r *Run) life(ctx context.Context, h Harness, first int, more func(int) bool) (next int, err error) {
-	l := r.Launcher(fmt.Sprint("from-round-", first))
-	ctx, cancel := context.WithCancel(ctx)
+	verdict := "ENDED EARLY"
 	defer func() {
-		cancel()
-		if err = errors.Join(err, l.Close()); err == nil {
-			err = os.RemoveAll(l.Dir)
-		} else {
-			err = fmt.Errorf("%w; this cluster's life again: -seed %d -first %d", err, r.Seed, first)
-		}
+		fmt.Printf("%s %s: seed %d, %d rounds; %s; faults: %v (%.0f s)\n", strings.ToUpper(r.Name), verdict,
+			r.Seed, r.next-r.First, h.Summary(), &r.Faults, time.Since(r.Began).Seconds())
 	}()
-	life := (first - 1) / roundsOfLife
-	if err := h.Begin(ctx, l, life); err != nil {
-		return first, fmt.Errorf("a fresh cluster: %w", err)
+	for r.next = r.First; r.next == r.First || more(r.next); {
+		folder := fmt.Sprint("from-round-", r.next)
+		must.In(fmt.Sprintf("a cluster's life (again: -seed %d -first %d)", r.Seed, r.next), func() {
+			r.Stage(folder, func(l *cluster.Launcher) { r.life(ctx, h, l, more) })
+		})
+		must.Do(os.RemoveAll(filepath.Join(r.Root, folder)))
 	}
-	for next = first; next == first || next <= (life+1)*roundsOfLife && more(next); next++ {
-		if err := r.round(ctx, h, next); err != nil {
-			return next + 1, err
-		}
-	}
-	if err := h.End(ctx); err != nil {
-		return next, fmt.Errorf("VIOLATION at the end of a cluster's life: %w", err)
-	}
-	return next, nil
+	verdict = "OK"
 }
 
-func (r *Run) round(ctx context.Context, h Harness, round int) error {
+// life plays rounds with one cluster.
+func (r *Run) life(ctx context.Context, h Harness, l *cluster.Launcher, more func(int) bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	first, life := r.next, (r.next-1)/roundsOfLife
+	must.In("a fresh cluster", func() { h.Begin(ctx, l, life) })
+	for r.next == first || r.next <= (life+1)*roundsOfLife && more(r.next) {
+		r.next++
+		r.round(ctx, h, r.next-1)
+	}
+	must.In("VIOLATION at its end", func() { h.End(ctx) })
+}
+
+func (r *Run) round(ctx context.Context, h Harness, round int) {
 	began, p := time.Now(), h.Plan(NewDice(r.Seed, round))
 	if r.Verbose {
 		fmt.Println("   plan of", p)
 	}
-	figures, bad, err := h.Round(ctx, round, p)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if err != nil {
-		bad.Add("%v", err)
-	}
+	var figures string
+	var bad harness.Violations
+	bad.Try(func() { figures, bad = h.Round(ctx, round, p) })
+	must.Do(ctx.Err())
 	fmt.Printf("round %3d  %s  %4.1f s  %s\n", round, figures, time.Since(began).Seconds(), bad.Verdict())
-	if len(bad) == 0 {
-		return nil
-	}
-	fmt.Println("   plan of", p)
-	bad.Print()
-	return fmt.Errorf("%d violations in round %d", len(bad), round)
-}
-
-// Violations are what must not happen, and has.
-type Violations []string
-
-// Add adds one.
-func (v *Violations) Add(format string, args ...any) { *v = append(*v, fmt.Sprintf(format, args...)) }
-
-// Verdict is "ok", or their number.
-func (v *Violations) Verdict() string {
-	if len(*v) == 0 {
-		return "ok"
-	}
-	return fmt.Sprintf("%d VIOLATIONS", len(*v))
-}
-
-// Print prints the first ones.
-func (v *Violations) Print() {
-	for _, one := range (*v)[:min(len(*v), 20)] {
-		fmt.Println("   VIOLATION:", one)
+	if len(bad) > 0 {
+		fmt.Println("   plan of", p)
+		bad.Print()
+		must.Fail("%d violations in round %d", len(bad), round)
 	}
 }
 

@@ -6,19 +6,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
 // sound is three messages in two queues: 0 and 2 acknowledged, 1 unknown and there; 3 unknown, 4 refused, both not there.
-func sound() (image, []put) {
-	return image{{{0, 100}, {2, 300}}, {{1, 200}}}, []put{
-		{fate: stored, offset: 100},
-		{fate: maybe, what: "unknown"},
-		{fate: stored, offset: 300, queueOffs: 1},
-		{fate: maybe, what: "unknown"},
-		{fate: absent, what: "not stored"},
+func sound() (harness.Image, []harness.Put) {
+	return harness.Image{{record(0, 100), record(2, 300)}, {record(1, 200)}}, []harness.Put{
+		{Fate: harness.Stored}, {Fate: harness.Maybe}, {Fate: harness.Stored}, {Fate: harness.Maybe}, {Fate: harness.Absent},
 	}
+}
+
+func record(number int, offset int64) harness.Record {
+	return harness.Record{Number: number, Offset: offset}
 }
 
 func expect(t *testing.T, h *history, want string) {
@@ -29,35 +30,8 @@ func expect(t *testing.T, h *history, want string) {
 	}
 }
 
-func TestPuts(t *testing.T) {
-	for _, tc := range []struct {
-		name   string
-		change func(image, []put) image
-		want   string
-	}{
-		{"sound", func(i image, _ []put) image { return i }, ""},
-		{"lost", func(i image, _ []put) image { i[0] = i[0][:1]; return i }, "message 2 was acknowledged at offset 300, queue 0, queue offset 1 and is not there"},
-		{"moved", func(i image, _ []put) image { i[0][1].offset = 301; return i }, "stands at 301"},
-		{"other place in the queue", func(i image, p []put) image { p[2].queueOffs = 2; return i }, "message 2 was acknowledged"},
-		{"other queue", func(i image, p []put) image { p[0].queue = 1; return i }, "message 0 was acknowledged"},
-		{"twice", func(i image, _ []put) image { i[1] = append(i[1], record{1, 400}); return i }, "message 1 (unknown) stands twice"},
-		{"refused and there", func(i image, _ []put) image { i[1] = append(i[1], record{4, 400}); return i }, "message 4 (not stored) stands at"},
-		{"never sent", func(i image, _ []put) image { i[1] = append(i[1], record{5, 400}); return i }, "no client sent"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			img, puts := sound()
-			h := &history{}
-			h.checkPuts("n1", tc.change(img, puts), puts, true)
-			expect(t, h, tc.want)
-			if tc.want == "" && h.maybes != 1 {
-				t.Errorf("%d without PUT_OK, 1 is there", h.maybes)
-			}
-		})
-	}
-}
-
 func TestReaders(t *testing.T) {
-	gone := func(r *reader) { r.seen[1][0] = record{3, 200} }
+	gone := func(r *reader) { r.seen[1][0] = record(3, 200) }
 	for _, tc := range []struct {
 		name     string
 		change   func(*reader)
@@ -68,9 +42,9 @@ func TestReaders(t *testing.T) {
 		{"sound", func(*reader) {}, true, "", 0},
 		{"vanished", gone, true, "saw message 3 at queue 1, queue offset 0", 0},
 		{"vanished without a promise", gone, false, "", 1},
-		{"acknowledged and vanished", func(r *reader) { r.seen[0] = append(r.seen[0], record{2, 500}) }, false, "vanished", 0},
-		{"beyond the end", func(r *reader) { r.seen[1] = append(r.seen[1], record{3, 500}) }, true, "vanished", 0},
-		{"twice", func(r *reader) { r.seen[1] = append(r.seen[1], record{1, 200}) }, true, "saw message 1 twice", 0},
+		{"acknowledged and vanished", func(r *reader) { r.seen[0] = append(r.seen[0], record(2, 500)) }, false, "vanished", 0},
+		{"beyond the end", func(r *reader) { r.seen[1] = append(r.seen[1], record(3, 500)) }, true, "vanished", 0},
+		{"twice", func(r *reader) { r.seen[1] = append(r.seen[1], record(1, 200)) }, true, "saw message 1 twice", 0},
 		{"began later", func(r *reader) { r.from[0], r.seen[0] = 1, r.seen[0][1:] }, true, "", 0},
 		{"garbage", func(r *reader) { r.take(0, &storagev1.StoredMessage{QueueOffset: 2}) }, true, "not what was sent", 0},
 		{"gap", func(r *reader) { r.take(0, stand(3, 9)) }, true, "came at queue offset 3, 2 was due", 0},
@@ -79,7 +53,7 @@ func TestReaders(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			img, puts := sound()
 			r := newReader("reader", make([]int64, queues), nil)
-			r.seen[0], r.seen[1] = append([]record(nil), img[0]...), append([]record(nil), img[1]...)
+			r.seen[0], r.seen[1] = append([]harness.Record(nil), img[0]...), append([]harness.Record(nil), img[1]...)
 			tc.change(r)
 			h := &history{}
 			h.checkReader(r, img, puts, tc.refuse)
@@ -93,18 +67,7 @@ func TestReaders(t *testing.T) {
 
 // stand is message number as it stands at a queue offset.
 func stand(queueOffset int64, number int) *storagev1.StoredMessage {
-	return &storagev1.StoredMessage{QueueOffset: queueOffset, Message: &storagev1.Message{Body: body(number)}}
-}
-
-func TestBodies(t *testing.T) {
-	m := stand(0, 123456)
-	if n, err := parse(m); n != 123456 || err != nil {
-		t.Errorf("%d, %v", n, err)
-	}
-	m.Message.Body[20]++
-	if _, err := parse(m); err == nil {
-		t.Error("another body passed")
-	}
+	return &storagev1.StoredMessage{QueueOffset: queueOffset, Message: &storagev1.Message{Body: harness.Body(number)}}
 }
 
 func TestFiles(t *testing.T) {
@@ -119,23 +82,15 @@ func TestFiles(t *testing.T) {
 		}
 	}
 	read := func(dir string) (log, units map[string][]byte) {
-		t.Helper()
-		log, err := logFiles(dir, 0, 7)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if units, err = queueUnits(dir, 0); err != nil {
-			t.Fatal(err)
-		}
-		return log, units
+		return logFiles(dir, 0, 7), harness.QueueUnits(dir, 0)
 	}
 	const (
 		one  = "commitlog/00000000000000000000"
 		two  = "commitlog/00000000000000000005"
 		tree = "consumequeue/t/0/00000000000000000000"
 	)
-	zeros := strings.Repeat("\x00", unit)
-	entry := strings.Repeat("u", unit)
+	zeros := strings.Repeat("\x00", harness.UnitSize)
+	entry := strings.Repeat("u", harness.UnitSize)
 	a := t.TempDir()
 	write(a, one, "abcde")
 	write(a, two, "fg\x00\x00\x00")
@@ -146,7 +101,7 @@ func TestFiles(t *testing.T) {
 		{"an empty queue", "consumequeue/t/1/00000000000000000000", zeros, ""},
 		{"log", two, "fx\x00\x00\x00", "n1: log file 00000000000000000005 has other bytes"},
 		{"short log", two, "f", "has other bytes"},
-		{"unit", tree, strings.Repeat("v", unit), "n1: queue t/0 has other bytes"},
+		{"unit", tree, strings.Repeat("v", harness.UnitSize), "n1: queue t/0 has other bytes"},
 		{"one unit more", tree, entry + entry, "has other bytes"},
 		{"one queue more", "consumequeue/t/1/00000000000000000000", entry, "queue t/1 is not on n0"},
 	} {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
 )
@@ -64,9 +65,10 @@ func (c *group) runConsumers(ctx context.Context, r *reader, queue int32) error 
 
 // saw reports whether the reader has seen this message at this place before.
 func (r *reader) saw(queue int32, m *consumer.Message) bool {
-	number, err := parse(m)
+	number, err := harness.Number(m)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at, seen := m.GetQueueOffset()-r.from[queue], r.seen[queue]
-	return err == nil && at >= 0 && at < int64(len(seen)) && seen[at] == record{number, m.GetOffset()}
+	return err == nil && at >= 0 && at < int64(len(seen)) &&
+		seen[at] == harness.Record{Number: number, Offset: m.GetOffset()}
 }

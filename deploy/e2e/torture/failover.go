@@ -17,6 +17,8 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -68,34 +70,25 @@ func choose(list string, short bool) (chosen []scene, err error) {
 	return chosen, nil
 }
 
-func (f *failover) run(ctx context.Context) error {
-	scenes, err := choose(f.scenes, f.short)
-	if err != nil {
-		return err
-	}
+func (f *failover) run(ctx context.Context) {
+	scenes := must.Get(choose(f.scenes, f.short))
 	if slices.ContainsFunc(scenes, func(s scene) bool { return s.old }) {
 		fmt.Println("building release 1,", release1)
-		f.oldBin, err = cluster.BuildCommit(ctx, filepath.Join(f.Dir, release1), release1, "storage", "configsync")
-		if err != nil {
-			return err
-		}
+		f.oldBin = must.Get(cluster.BuildCommit(ctx, filepath.Join(f.Root, release1), release1, "storage", "configsync"))
 	}
 	f.began, f.running, f.outcomes = time.Now(), map[string]*trial{}, map[string]*outcome{}
 	three, five := randomScenes(f.Seed, 3, f.duration), randomScenes(f.Seed, 5, f.duration)
 	fmt.Printf("%d scenes, and random faults for %v (replay their plan: -seed %d)\n", len(scenes), f.duration, f.Seed)
-	var all, shown sync.WaitGroup
+	var all sync.WaitGroup
+	var shown harness.Load
 	f.start(ctx, &all, three, 1)
 	f.start(ctx, &all, five, 1)
 	f.start(ctx, &all, scenes, max(f.parallel, 1))
-	showing, stop := context.WithCancel(ctx)
-	shown.Go(func() { f.showProgress(showing) })
+	shown.Go(ctx, f.showProgress)
 	all.Wait()
-	stop()
-	shown.Wait()
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return f.table(scenes, slices.Concat(three, five))
+	shown.Cancel()
+	must.Do(ctx.Err())
+	f.table(scenes, slices.Concat(three, five))
 }
 
 // start plays scenes in their order, so many at a time.
@@ -109,7 +102,7 @@ func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scen
 		all.Go(func() {
 			for s := range next {
 				o := &outcome{}
-				switch err := f.stage(ctx, s, o); {
+				switch err := must.Try(func() { f.stage(ctx, s, o) }); {
 				case ctx.Err() != nil:
 					return
 				case errors.Is(err, faults.ErrNoDisk):
@@ -124,7 +117,7 @@ func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scen
 }
 
 // stage plays a scene on a fresh cluster.
-func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
+func (f *failover) stage(ctx context.Context, s scene, o *outcome) {
 	s.failover, s.refuse, s.required, s.flush = true, true, s.copies/2, cmp.Or(s.flush, "ASYNC_FLUSH")
 	if s.syncTimeout = syncTimeout; f.short && s.ci > 0 {
 		s.syncTimeout = shortSyncTimeout
@@ -138,18 +131,12 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
 	if s.separate {
 		if l.Form == cluster.Broker {
 			o.skipped = "a broker's config sync does not fail alone"
-			return nil
+			return
 		}
 		l.Form, s.configSync = cluster.Services, true
 	}
-	c, err := newGroup(ctx, l, s.settings)
-	if err != nil {
-		return err
-	}
-	file, err := os.Create(filepath.Join(l.Dir, "faults.log"))
-	if err != nil {
-		return err
-	}
+	c := newGroup(ctx, l, s.settings)
+	file := must.Get(os.Create(filepath.Join(l.Dir, "faults.log")))
 	t := &trial{
 		group: c, outcome: o, short: f.short, noisy: f.noisy, log: log.New(file, s.title()+" ", log.Lmicroseconds),
 		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0},
@@ -162,8 +149,8 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) error {
 	f.mu.Lock()
 	f.running[s.title()] = t
 	f.mu.Unlock()
-	t.play(s.play)
-	return file.Close()
+	t.bad.Try(func() { t.play(s.play) })
+	must.Do(file.Close())
 }
 
 func (f *failover) showProgress(ctx context.Context) {
@@ -196,17 +183,17 @@ func (o *outcome) verdict() string {
 }
 
 // table prints the outcomes and fails unless everything held.
-func (f *failover) table(scenes, random []scene) error {
+func (f *failover) table(scenes, random []scene) {
 	fmt.Println("\n                                 no master, s   longest pause, s")
 	fmt.Println("scene/nodes      steps changes     p50     max  producer  reader   PUT_OK    reads")
 	bad, elections, longest := 0, 0, time.Duration(0)
 	for i, s := range slices.Concat(scenes, random) {
 		o := f.outcomes[s.title()]
 		fmt.Printf("%-16s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
-			quantile(o.pauses, 0.5).Seconds(), quantile(o.pauses, 1).Seconds(), o.producers.Seconds(), o.readers.Seconds(),
-			o.confirmed, o.reads, o.verdict())
+			harness.Percentile(o.pauses, 50).Seconds(), harness.Percentile(o.pauses, 100).Seconds(),
+			o.producers.Seconds(), o.readers.Seconds(), o.confirmed, o.reads, o.verdict())
 		if bad += len(o.bad); i >= len(scenes) {
-			elections, longest = elections+o.changes, max(longest, quantile(o.pauses, 1))
+			elections, longest = elections+o.changes, max(longest, harness.Percentile(o.pauses, 100))
 		}
 	}
 	if len(random) > 0 {
@@ -219,16 +206,6 @@ func (f *failover) table(scenes, random []scene) error {
 			bad++
 		}
 	}
-	if bad > 0 {
-		return fmt.Errorf("%d violations", bad)
-	}
+	must.Hold(bad == 0, "%d violations", bad)
 	fmt.Printf("FAILOVER OK (%.0f s)\n", time.Since(f.began).Seconds())
-	return nil
-}
-
-func quantile(all []time.Duration, q float64) time.Duration {
-	if len(all) == 0 {
-		return 0
-	}
-	return slices.Sorted(slices.Values(all))[min(int(q*float64(len(all))), len(all)-1)]
 }

@@ -11,8 +11,10 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
@@ -49,11 +51,11 @@ type group struct {
 	conns   []*grpc.ClientConn
 
 	waiters waiters
-	checked image // at the last check; retention removes only such messages
+	checked harness.Image // at the last check; retention removes only such messages
 }
 
 // newGroup starts a group, which ends with its launcher.
-func newGroup(ctx context.Context, l *cluster.Launcher, s settings) (_ *group, err error) {
+func newGroup(ctx context.Context, l *cluster.Launcher, s settings) *group {
 	c := &group{settings: s, Cluster: l.Group(s.copies, "brokerClusterName=torture", "flushDiskType="+s.flush,
 		"mappedFileSizeCommitLog=1MiB", "mappedFileSizeConsumeQueue=6000", "maxMessageSize=64KiB",
 		fmt.Sprint("defaultTopicQueueNums=", queues), "ha.masterRole=SYNC_MASTER",
@@ -61,47 +63,39 @@ func newGroup(ctx context.Context, l *cluster.Launcher, s settings) (_ *group, e
 	if s.configSync {
 		c.AddSyncs("brokerClusterName=torture")
 	}
-	if err := c.wire(); err != nil {
-		return nil, err
-	}
+	c.wire()
 	if s.smallDisk {
-		if c.disk, err = l.Mount(c.Nodes[0].Dir, faults.SmallDisk); err != nil {
-			return nil, err
-		}
+		c.disk = must.Get(l.Mount(c.Nodes[0].Dir, faults.SmallDisk))
 	}
 	callTimeout := 2 * time.Second
 	if s.failover {
 		callTimeout = 0
 	}
 	if l.Keys() != nil {
-		return c, errors.Join(c.connectAsAccount(ctx, callTimeout), c.Heal())
+		c.useAccount()
 	}
-	return c, errors.Join(c.Connect(ctx, callTimeout), c.Heal())
+	must.Do(c.Connect(ctx, callTimeout))
+	must.Do(c.Heal())
+	return c
 }
 
-// connectAsAccount is Connect for a load that is neither root nor Super.
-func (c *group) connectAsAccount(ctx context.Context, timeout time.Duration) error {
+// useAccount gives the load an account that is neither root nor Super.
+func (c *group) useAccount() {
 	const name, secret = "torture", "a secret"
-	setting, err := c.AccountInFile(name, secret)
+	setting := must.Get(c.AccountInFile(name, secret))
 	for _, n := range c.Nodes {
 		n.Set(cluster.Storage, setting)
 	}
 	c.Account = authz.Account(name, secret)
-	return errors.Join(err, c.Connect(ctx, timeout))
 }
 
 // wire makes what leads to and from the nodes.
-func (c *group) wire() (err error) {
-	if c.links, err = c.Mesh(c.Addrs); err != nil {
-		return err
-	}
+func (c *group) wire() {
+	c.links = must.Get(c.Mesh(c.Addrs))
 	var rawPorts []string
 	for _, n := range c.Nodes {
-		raw, errLink := c.Link(n.HAAddr)
-		conn, errDial := c.Dial(n.Addr)
-		if err := errors.Join(errLink, errDial); err != nil {
-			return err
-		}
+		raw := must.Get(c.Link(n.HAAddr))
+		conn := must.Get(c.Dial(n.Addr))
 		c.raw, c.conns, rawPorts = append(c.raw, raw), append(c.conns, conn), append(rawPorts, n.HAAddr)
 		if c.release1 != "" {
 			n.SetForm(cluster.Services, c.release1)
@@ -111,15 +105,12 @@ func (c *group) wire() (err error) {
 		c.configure(n)
 	}
 	if !c.failover {
-		return nil
+		return
 	}
-	if c.streams, err = c.Mesh(rawPorts); err != nil {
-		return err
-	}
+	c.streams = must.Get(c.Mesh(rawPorts))
 	for pair, link := range c.links {
 		link.Translate(c.raw[pair[1]].Addr(), c.streams[pair].Addr())
 	}
-	return nil
 }
 
 // configure gives a node the current settings for its next start. Without failover times are short, so that a round
@@ -182,27 +173,24 @@ func (c *group) master(ctx context.Context) (int, bool) {
 const healTime = 60 * time.Second
 
 // inSync waits until all nodes have and serve the same. It returns the end of the log and the master.
-func (c *group) inSync(ctx context.Context) (int64, int, error) {
-	ctx, cancel := context.WithTimeout(ctx, healTime)
-	defer cancel()
-	promote := time.Now().Add(3 * time.Second)
-	for next := 0; ; {
-		end, master, why := c.unsettled(ctx)
-		if err := c.Deaths(); err != nil {
-			return 0, 0, err
-		}
+func (c *group) inSync(ctx context.Context) (end int64, master int) {
+	next, promote := 0, time.Now().Add(3*time.Second)
+	limit := wait.Limit{Patience: healTime, Pause: 20 * time.Millisecond}
+	must.Do(limit.For(ctx, "nodes in sync after everything was healed", func(ctx context.Context) error {
+		var why string
+		end, master, why = c.unsettled(ctx)
+		must.Do(c.Deaths())
 		if why == "" {
-			return end, master, nil
+			return nil
 		}
 		if _, ok := c.master(ctx); !ok && !c.failover && time.Now().After(promote) {
 			// A demotion may have left the cluster without a master.
 			_ = c.promote(ctx, next)
 			next, promote = (next+1)%c.copies, time.Now().Add(3*time.Second)
 		}
-		if !backoff.Sleep(ctx, 20*time.Millisecond) {
-			return 0, 0, fmt.Errorf("not in sync %v after everything was healed: %s", healTime, why)
-		}
-	}
+		return errors.New(why)
+	}))
+	return end, master
 }
 
 // unsettled says what keeps the nodes from being in sync, or the end that they share.

@@ -2,101 +2,29 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"strconv"
-	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
-// fate is what the client said of a message.
-type fate uint8
-
-const (
-	maybe  fate = iota // stored or not: no answer, or fewer copies than asked for
-	stored             // PUT_OK
-	absent             // certainly not stored
-)
-
-// put is one numbered message.
-type put struct {
-	fate      fate
-	offset    int64
-	queue     int32
-	queueOffs int64
-	what      string // status or error
-}
-
-// ledger remembers every message that was sent to a cluster. The number of a message is its index.
-type ledger struct {
-	mu       sync.Mutex
-	puts     []put
-	statuses map[string]int
-	kept     atomic.Int64 // puts that may be stored
-}
-
-func newLedger() *ledger { return &ledger{statuses: map[string]int{}} }
-
-// next returns a new message.
-func (l *ledger) next() (int, *client.Message) {
-	l.mu.Lock()
-	n := len(l.puts)
-	l.puts = append(l.puts, put{what: "no outcome"})
-	l.mu.Unlock()
-	q := int32(n % queues)
-	return n, &client.Message{Topic: topic, QueueId: &q, Body: body(n), Keys: []string{"n" + strconv.Itoa(n)}}
-}
-
-// body has a length of its own for each number, so that records end everywhere in a file.
-func body(n int) []byte {
-	return fmt.Appendf(nil, "message %d %s", n, strings.Repeat(string(rune('a'+n%26)), 1+n*7919%700))
-}
-
-func (l *ledger) note(n int, r *client.Result, err error) {
-	p := put{}
-	switch {
-	case err == nil && r.GetStatus() == client.StatusOK:
-		p = put{fate: stored, offset: r.GetOffset(), queue: r.GetQueueId(), queueOffs: r.GetQueueOffset()}
-	case errors.Is(err, client.ErrOutcomeUnknown), err == nil && client.Stored(r.GetStatus()):
-	default:
-		p.fate = absent
-	}
-	if p.fate != absent {
-		l.kept.Add(1)
-	}
-	p.what = "not stored"
-	if err == nil {
-		p.what = client.StatusName(r.GetStatus())
-	} else if p.fate == maybe {
-		p.what = "unknown"
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.statuses[p.what]++
-	if err != nil {
-		p.what += ": " + err.Error()
-	}
-	l.puts[n] = p
-}
+func newPuts() *harness.Puts { return &harness.Puts{Topic: topic, Queues: queues} }
 
 // load puts messages until it is stopped.
 type load struct {
-	stop    chan struct{}
-	wg      sync.WaitGroup
+	harness.Load
+	puts    *harness.Puts
 	pace    time.Duration // pause after each put, or each eight of a stream
 	writers []*timeline   // when each was answered PUT_OK
 	until   time.Time     // when it will be stopped; zero: not known
 	full    func() bool   // with more messages, retention would remove some before they are checked
 }
 
-func startLoad(ctx context.Context, c *group, l *ledger, until time.Time) *load {
-	ld, most := &load{stop: make(chan struct{}), until: until}, l.kept.Load()+(c.logSize-4*logFile)/messageSize
-	ld.full = func() bool { return c.logSize > 0 && l.kept.Load() > most }
+func startLoad(ctx context.Context, c *group, puts *harness.Puts, until time.Time) *load {
+	kept := func() int64 { return int64(puts.Count(harness.Stored) + puts.Count(harness.Maybe)) }
+	ld, most := &load{puts: puts, until: until}, kept()+(c.logSize-4*logFile)/messageSize
+	ld.full = func() bool { return c.logSize > 0 && kept() > most }
 	o := client.ProducerOptions{RetryFor: 200 * time.Millisecond, MaxInFlight: 128, MaxBatch: 16}
 	unary, streams := 4, 2
 	if c.failover {
@@ -109,57 +37,38 @@ func startLoad(ctx context.Context, c *group, l *ledger, until time.Time) *load 
 			write = ld.stream
 		}
 		ld.writers = append(ld.writers, progress)
-		ld.wg.Go(func() { write(ctx, p, l, progress) })
+		ld.Go(ctx, func(ctx context.Context) { write(ctx, p, progress) })
 	}
 	if c.logSize > 0 {
-		ld.wg.Go(func() { ld.wait(ctx, c, p) })
+		ld.Go(ctx, func(ctx context.Context) { ld.wait(ctx, c, p) })
 	}
 	return ld
 }
 
-func (ld *load) ended(ctx context.Context) bool {
-	select {
-	case <-ld.stop:
-		return true
-	default:
-		return ctx.Err() != nil || ld.full()
-	}
-}
+func (ld *load) ended(ctx context.Context) bool { return ld.Ended(ctx) || ld.full() }
 
-func (ld *load) unary(ctx context.Context, p *client.Producer, l *ledger, progress *timeline) {
+func (ld *load) unary(ctx context.Context, p *client.Producer, progress *timeline) {
 	for !ld.ended(ctx) {
-		n, m := l.next()
-		r, err := p.Put(ctx, m)
-		l.note(n, r, err)
-		if l.refused(n) {
-			backoff.Sleep(ctx, 10*time.Millisecond)
-		} else {
+		if ld.puts.PutNext(ctx, p) {
 			progress.mark()
 		}
 		backoff.Sleep(ctx, ld.pace)
 	}
 }
 
-// refused keeps writers from hammering a cluster that takes nothing.
-func (l *ledger) refused(n int) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.puts[n].fate != stored
-}
-
-func (ld *load) stream(ctx context.Context, p *client.Producer, l *ledger, progress *timeline) {
+func (ld *load) stream(ctx context.Context, p *client.Producer, progress *timeline) {
 	for !ld.ended(ctx) {
-		// The error is that of the last message, which its callback has noted.
+		// The error belongs to the last message, which its callback has noted.
 		_ = p.Stream(ctx, func(s *client.Sender) error {
 			for sent := 1; !ld.ended(ctx); sent++ {
-				n, m := l.next()
+				n, m := ld.puts.Next()
 				done := func(o client.Outcome) {
-					if l.note(n, o.Result, o.Err); !l.refused(n) {
+					if ld.puts.Note(n, o.Result, o.Err) {
 						progress.mark()
 					}
 				}
 				if _, err := s.Send(ctx, m, done); err != nil {
-					l.note(n, nil, err)
+					ld.puts.Note(n, nil, err)
 					return err
 				}
 				if sent%8 == 0 {
@@ -170,10 +79,4 @@ func (ld *load) stream(ctx context.Context, p *client.Producer, l *ledger, progr
 		})
 		backoff.Sleep(ctx, 10*time.Millisecond)
 	}
-}
-
-// end stops the writers and waits for the outcomes.
-func (ld *load) end() {
-	close(ld.stop)
-	ld.wg.Wait()
 }

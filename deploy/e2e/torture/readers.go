@@ -1,24 +1,19 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
-
-// record is a message as a node shows it.
-type record struct {
-	number int
-	offset int64
-}
 
 // reader follows all queues, each by itself, and keeps what it saw.
 type reader struct {
@@ -26,15 +21,15 @@ type reader struct {
 	follow func(ctx context.Context, r *reader, queue int32)
 
 	mu   sync.Mutex
-	from []int64    // first queue offset, by queue
-	seen [][]record // by queue, without a gap from there
+	from []int64       // first queue offset, by queue
+	seen harness.Image // by queue, without a gap from there
 	bad  []string
 
 	progress timeline // of queue 0
 }
 
 func newReader(name string, from []int64, follow func(context.Context, *reader, int32)) *reader {
-	return &reader{name: name, follow: follow, from: from, seen: make([][]record, queues)}
+	return &reader{name: name, follow: follow, from: from, seen: make(harness.Image, queues)}
 }
 
 func (r *reader) next(queue int32) int64 {
@@ -45,7 +40,7 @@ func (r *reader) next(queue int32) int64 {
 
 // take adds a message; whatever is not the next one of its queue is a violation.
 func (r *reader) take(queue int32, m *storagev1.StoredMessage) {
-	number, err := parse(m)
+	number, err := harness.Number(m)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	want := r.from[queue] + int64(len(r.seen[queue]))
@@ -56,33 +51,22 @@ func (r *reader) take(queue int32, m *storagev1.StoredMessage) {
 		r.bad = append(r.bad, fmt.Sprintf("queue %d: message %d came at queue offset %d, %d was due", queue, number, m.GetQueueOffset(), want))
 		return
 	}
-	r.seen[queue] = append(r.seen[queue], record{number, m.GetOffset()})
+	r.seen[queue] = append(r.seen[queue], harness.Record{Number: number, Offset: m.GetOffset()})
 	if queue == 0 {
 		r.progress.mark()
 	}
 }
 
-// parse returns the number of a message whose body is complete.
-func parse(m *storagev1.StoredMessage) (int, error) {
-	var n int
-	if _, err := fmt.Sscanf(string(m.GetMessage().GetBody()), "message %d ", &n); err != nil || n < 0 || !bytes.Equal(m.GetMessage().GetBody(), body(n)) {
-		return -1, fmt.Errorf("the body at offset %d is not what was sent", m.GetOffset())
-	}
-	return n, nil
-}
-
 // reading is the readers of one round.
 type reading struct {
-	all    []*reader
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	harness.Load
+	all []*reader
 }
 
 // startReaders starts a reader per node, one that asks whichever node answers, and one that has a stream open.
 // With config sync a consumer comes last.
 func startReaders(ctx context.Context, c *group, from []int64) *reading {
-	ctx, cancel := context.WithCancel(ctx)
-	rd := &reading{cancel: cancel}
+	rd := &reading{}
 	pause, few := 5*time.Millisecond, 0
 	if c.failover {
 		pause, few = time.Second, 200
@@ -101,7 +85,7 @@ func startReaders(ctx context.Context, c *group, from []int64) *reading {
 	}
 	for _, r := range rd.all {
 		for q := range int32(queues) {
-			rd.wg.Go(func() { r.follow(ctx, r, q) })
+			rd.Go(ctx, func(ctx context.Context) { r.follow(ctx, r, q) })
 		}
 	}
 	return rd
@@ -144,25 +128,18 @@ func tail(ctx context.Context, c *group, r *reader, queue int32) {
 	}
 }
 
-func (rd *reading) stop() {
-	rd.cancel()
-	rd.wg.Wait()
-}
-
 // end waits until every reader has come to the ends of the queues, then stops them.
-func (rd *reading) end(ctx context.Context, ends []int64) error {
-	defer rd.stop()
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	for _, r := range rd.all {
-		for q := range int32(queues) {
-			for r.next(q) < ends[q] {
-				if !backoff.Sleep(ctx, 2*time.Millisecond) {
-					return errors.New(r.name + " stays at " + strconv.FormatInt(r.next(q), 10) + " of " + strconv.FormatInt(ends[q], 10) +
-						" in queue " + strconv.Itoa(int(q)) + ", after all nodes are in sync")
+func (rd *reading) end(ctx context.Context, img harness.Image) {
+	defer rd.Cancel()
+	limit := wait.Limit{Patience: 30 * time.Second, Pause: 2 * time.Millisecond}
+	must.Do(limit.For(ctx, "the readers, after all nodes are in sync", func(context.Context) error {
+		for _, r := range rd.all {
+			for q, records := range img {
+				if at := r.next(int32(q)); at < int64(len(records)) {
+					return fmt.Errorf("%s stays at %d of %d in queue %d", r.name, at, len(records), q)
 				}
 			}
 		}
-	}
-	return nil
+		return nil
+	}))
 }

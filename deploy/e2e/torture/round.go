@@ -2,12 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 )
 
@@ -21,52 +22,47 @@ type torture struct {
 
 	// Of this life.
 	group  *group
-	puts   *ledger
+	puts   *harness.Puts
 	ends   []int64  // of the queues, after the last round
 	latest *history // of the last round
 }
 
-func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, life int) (err error) {
+func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, life int) {
 	s := settings{refuse: life%2 == 1, flush: "ASYNC_FLUSH", copies: roles, required: 1, logSize: 32 << 20}
 	if life%4 >= 2 {
 		s.flush = "SYNC_FLUSH"
 	}
 	if t.secure {
-		if err := l.Secure(cluster.Security{Rights: "enforce", TLS: "require"}); err != nil {
-			return err
-		}
+		must.Do(l.Secure(cluster.Security{Rights: "enforce", TLS: "require"}))
 	}
-	t.puts, t.ends = newLedger(), make([]int64, queues)
-	if t.group, err = newGroup(ctx, l, s); err != nil {
-		return err
-	}
-	return t.group.prepare(ctx, 2*time.Second)
+	t.puts, t.ends = newPuts(), make([]int64, queues)
+	t.group = newGroup(ctx, l, s)
+	t.group.prepare(ctx, 2*time.Second)
 }
 
-func (t *torture) Round(ctx context.Context, _ int, p rounds.Plan) (string, rounds.Violations, error) {
+func (t *torture) Round(ctx context.Context, _ int, p rounds.Plan) (string, harness.Violations) {
 	c, h, from := t.group, &history{}, t.ends
 	rd := startReaders(ctx, c, from)
-	defer rd.stop()
+	defer rd.Cancel()
 	ld := startLoad(ctx, c, t.puts, time.Now().Add(p.Lasts))
 	p.CarryOut(ctx, t.inflict)
 	err := c.Heal()
-	if ld.end(); err == nil {
-		t.ends, err = h.check(ctx, c, t.puts, rd)
-	}
+	ld.Stop()
+	must.Do(err)
+	h.bad.Try(func() { t.ends = h.check(ctx, c, t.puts, rd) })
 	put := 0
 	for q := range t.ends {
 		put += int(t.ends[q] - from[q])
 	}
 	t.latest, t.messages, t.reads, t.vanished = h, t.messages+put, t.reads+h.reads, t.vanished+h.vanished
-	return fmt.Sprintf("refuse=%-5t %-11s %6d messages", c.refuse, c.flush, put), h.bad, err
+	return fmt.Sprintf("refuse=%-5t %-11s %6d messages", c.refuse, c.flush, put), h.bad
 }
 
 // End takes the counts that span a life.
-func (t *torture) End(context.Context) error {
+func (t *torture) End(context.Context) {
 	t.maybes += t.latest.maybes
 	t.waited.Add(t.latest.waited)
-	t.statuses.Add(t.puts.statuses)
-	return nil
+	t.statuses.Add(t.puts.TakeStatuses())
 }
 
 func (t *torture) Summary() string {
@@ -77,37 +73,32 @@ func (t *torture) Summary() string {
 
 // check waits until a healed cluster without writers is in sync, ends the readers and checks the history. It returns
 // the ends of the queues.
-func (h *history) check(ctx context.Context, c *group, l *ledger, rd *reading) ([]int64, error) {
-	end, _, err := c.inSync(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var ends []int64
-	var img image
+func (h *history) check(ctx context.Context, c *group, puts *harness.Puts, rd *reading) (ends []int64) {
+	end, _ := c.inSync(ctx)
+	var img harness.Image
 	for id, n := range c.Nodes {
-		got, err := c.readAll(ctx, id)
-		if err != nil {
-			return nil, err
-		}
-		h.checkPuts(n.Name, got, l.puts, id == 0)
+		var got harness.Image
+		must.In(n.Name, func() { got = puts.Read(ctx, c.message(id), queues, c.checked) })
+		bad, maybes := puts.Check(n.Name, got)
+		h.bad = append(h.bad, bad...)
 		if id == 0 {
-			img, ends = got, got.ends()
-		} else if !slices.EqualFunc(img, got, slices.Equal[[]record]) {
-			h.bad.Add("%s: its queues show other messages than those of n0", n.Name)
+			img, h.maybes = got, maybes
+		} else if !slices.EqualFunc(img, got, slices.Equal[[]harness.Record]) {
+			h.bad.Add("%s: its queues show other messages than the queues of n0", n.Name)
 		}
 	}
 	c.checked = img
-	if err := errors.Join(h.checkBytes(ctx, c, end), h.checkWaiters(ctx, c)); err != nil {
-		return nil, err
-	}
-	if err := rd.end(ctx, ends); err != nil {
-		h.bad.Add("%v", err)
-	}
+	h.checkBytes(ctx, c, end)
+	h.checkWaiters(ctx, c)
+	h.bad.Try(func() { rd.end(ctx, img) })
 	for _, r := range rd.all {
-		h.checkReader(r, img, l.puts, c.refuse)
+		h.checkReader(r, img, puts.All, c.refuse)
 		for _, s := range r.seen {
 			h.reads += len(s)
 		}
 	}
-	return ends, nil
+	for _, records := range img {
+		ends = append(ends, int64(len(records)))
+	}
+	return ends
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 )
 
 // scene is what happens to one cluster with ha.failover.
@@ -127,7 +128,7 @@ func kills(t *trial) {
 		t.wait(rand.N(timeout / 8)) // anywhere between two heartbeats
 		t.replace(replaced, 0, dead)
 	}
-	t.within("the median time without a master", quantile(t.pauses, 0.5), medianOfKills)
+	t.within("the median time without a master", harness.Percentile(t.pauses, 50), medianOfKills)
 }
 
 func killTwo(t *trial) {

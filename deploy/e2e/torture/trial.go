@@ -11,6 +11,9 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -63,49 +66,41 @@ type outcome struct {
 
 // play runs a scene under load and checks the history.
 func (t *trial) play(scene func(*trial)) {
-	if err := t.prepare(t.ctx, 20*time.Second); err != nil {
-		t.bad.Add("a fresh cluster: %v", err)
-		return
-	}
-	l := newLedger()
+	must.In("a fresh cluster", func() { t.prepare(t.ctx, 20*time.Second) })
+	puts := newPuts()
 	rd := startReaders(t.ctx, t.group, make([]int64, queues))
-	defer rd.stop()
-	ld := startLoad(t.ctx, t.group, l, time.Time{})
+	defer rd.Cancel()
+	ld := startLoad(t.ctx, t.group, puts, time.Time{})
 	t.writers, t.reader = ld.writers, &rd.all[len(rd.all)-1].progress
 	for id := range t.Nodes {
-		ld.wg.Go(func() {
-			for i := 0; !ld.ended(t.ctx); i++ {
+		ld.Go(t.ctx, func(ctx context.Context) {
+			for i := 0; !ld.ended(ctx); i++ {
 				if i%5 == 0 || id == t.role(0) || !t.serves() { // refusals cost CPU too
-					t.probe(l, id)
+					t.probe(puts, id)
 				}
-				backoff.Sleep(t.ctx, probeEvery)
+				backoff.Sleep(ctx, probeEvery)
 			}
 		})
 	}
 	t.awaitClients()
 	scene(t)
-	ld.end()
-	t.confirmed = l.statuses[client.StatusName(client.StatusOK)]
-	err := context.Cause(t.ctx)
-	if err == nil {
-		_, err = t.check(t.ctx, t.group, l, rd)
-	}
-	if err != nil {
-		t.bad.Add("%v", err)
-	}
+	ld.Stop()
+	t.confirmed = puts.Count(harness.Stored)
+	must.Do(context.Cause(t.ctx))
+	t.check(t.ctx, t.group, puts, rd)
 }
 
 // probe puts a message to one node, master or not. So the time without a master does not depend on how clients search,
 // and a master that was replaced keeps getting puts.
-func (t *trial) probe(l *ledger, id int) {
+func (t *trial) probe(puts *harness.Puts, id int) {
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
-	n, m := l.next()
+	n, m := puts.Next()
 	r, err := t.message(id).Put(ctx, &storagev1.PutRequest{Message: m})
 	if err != nil && errdefs.ReasonOf(grpcx.FromStatus(err)) != "NOT_MASTER" {
 		err = client.ErrOutcomeUnknown.Wrap(err)
 	}
-	if l.note(n, r.GetResult(), err); l.refused(n) {
+	if !puts.Note(n, r.GetResult(), err) {
 		return
 	}
 	t.mu.Lock()
@@ -144,15 +139,16 @@ func (t *trial) wait(d time.Duration) { backoff.Sleep(t.ctx, d) }
 
 // await ends the trial unless something comes true within healTime.
 func (t *trial) await(what string, done func() bool) {
-	for began := time.Now(); !done() && backoff.Sleep(t.ctx, probeEvery); {
+	err := wait.Limit{Patience: healTime, Pause: probeEvery}.Until(t.ctx, what, func() bool {
 		t.must(t.Deaths())
-		if time.Since(began) > healTime {
-			for id := range t.Nodes {
-				st, err := t.status(t.ctx, id)
-				t.log.Printf("n%d: %v, error %v", id, st, err)
-			}
-			t.abort(fmt.Errorf("waited %v for %s", healTime, what))
+		return done()
+	})
+	if err != nil && t.ctx.Err() == nil {
+		for id := range t.Nodes {
+			st, err := t.status(t.ctx, id)
+			t.log.Printf("n%d: %v, error %v", id, st, err)
 		}
+		t.abort(err)
 	}
 }
 

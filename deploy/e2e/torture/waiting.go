@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/waiting"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -30,10 +30,10 @@ type waiters struct {
 
 // prepare waits for a fresh cluster. With retention it puts messages that wait for up to d, and then more than
 // maxLogSize: retention has to carry them forward, and removes a file for each one that the load fills.
-func (c *group) prepare(ctx context.Context, d time.Duration) error {
-	_, master, err := c.inSync(ctx)
-	if err != nil || c.logSize == 0 {
-		return err
+func (c *group) prepare(ctx context.Context, d time.Duration) {
+	_, master := c.inSync(ctx)
+	if c.logSize == 0 {
+		return
 	}
 	p := c.Client.Producer(client.ProducerOptions{RetryFor: healTime})
 	defer c.answerChecks(ctx)
@@ -47,11 +47,8 @@ func (c *group) prepare(ctx context.Context, d time.Duration) error {
 		for range bytes / logFile * 17 {
 			_, _ = p.Put(ctx, m) // the check sees whether files went
 		}
-		if err := c.readDelivered(ctx, master); err != nil { // before retention has it
-			return err
-		}
+		c.readDelivered(ctx, master) // before retention has it
 	}
-	return nil
 }
 
 // answerChecks lasts as long as the cluster. Were it to end earlier, transactions would stay open.
@@ -74,14 +71,11 @@ func (ld *load) wait(ctx context.Context, c *group, p *client.Producer) {
 	}
 }
 
-func (c *group) readDelivered(ctx context.Context, id int) error {
+func (c *group) readDelivered(ctx context.Context, id int) {
 	for q := range int32(waiting.Queues) {
 		for next := &c.waiters.next[q]; ; {
 			req := &client.GetRequest{Topic: waiting.Topic, QueueId: q, QueueOffset: *next, MaxMessages: 1024}
-			r, err := c.message(id).Get(ctx, req)
-			if err != nil {
-				return fmt.Errorf("%s: %w", c.Nodes[id].Name, err)
-			}
+			r := must.Get(c.message(id).Get(ctx, req))
 			if len(r.GetMessages()) == 0 {
 				break
 			}
@@ -91,7 +85,6 @@ func (c *group) readDelivered(ctx context.Context, id int) error {
 			*next = r.GetNextQueueOffset()
 		}
 	}
-	return nil
 }
 
 // pending says what a node with retention has yet to do before the history is checked.
@@ -117,15 +110,13 @@ func (c *group) retained(end int64) int64 {
 }
 
 // checkWaiters reads one node: the others have the same bytes.
-func (h *history) checkWaiters(ctx context.Context, c *group) error {
+func (h *history) checkWaiters(ctx context.Context, c *group) {
 	if c.logSize == 0 {
-		return nil
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, healTime)
 	defer cancel()
-	if err := c.readDelivered(ctx, 0); err != nil {
-		return err
-	}
+	c.readDelivered(ctx, 0)
 	v := c.waiters.Judge()
 	h.bad = slices.Concat(h.bad, v.Lost, v.Early, v.Forbidden)
 	h.waited = v.Confirmed
@@ -134,5 +125,4 @@ func (h *history) checkWaiters(ctx context.Context, c *group) error {
 			h.bad.Add("delivered more than once: %v", e)
 		}
 	}
-	return nil
 }

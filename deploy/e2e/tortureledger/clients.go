@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
 
@@ -30,7 +31,7 @@ func (c *counts) values() (all [sceneWriters]int64) {
 
 // underClients does the steps of a scene while its client appends and tails. No append may fail. The tail, and a new
 // one from the first entry at the end, must see each entry once, in the order of its writer.
-func (s *scene) underClients(ctx context.Context, steps int, step func(context.Context, int) error) error {
+func (s *scene) underClients(ctx context.Context, steps int, step func(context.Context, int)) {
 	ctx, fail := context.WithCancelCause(ctx)
 	var reader, writers sync.WaitGroup
 	defer reader.Wait()
@@ -46,37 +47,33 @@ func (s *scene) underClients(ctx context.Context, steps int, step func(context.C
 			}
 		})
 	}
-	err := s.awaitAppends(ctx, &written)
-	for i := 0; i < steps && err == nil; i++ {
-		if err = step(ctx, i); err == nil {
-			err = s.awaitAppends(ctx, &written)
+	err := must.Try(func() {
+		s.awaitAppends(ctx, &written)
+		for i := range steps {
+			step(ctx, i)
+			s.awaitAppends(ctx, &written)
 		}
-	}
-	if err != nil {
-		return errors.Join(err, context.Cause(ctx))
-	}
+	})
+	must.Do(errors.Join(context.Cause(ctx), err)) // a failed client is the reason why a step ends early
 	stop.Store(true)
 	writers.Wait()
 	reader.Go(func() { fail(s.tail(ctx, &reread)) })
 	all := written.values()
-	err = s.Await(ctx, "the tails", func() bool { return tailed.values() == all && reread.values() == all })
-	if err != nil {
-		return err
-	}
+	must.Do(s.Await(ctx, "the tails", func() bool { return tailed.values() == all && reread.values() == all }))
 	fmt.Printf("no append has failed, and two tails have read each once; entries of the writers: %v\n", all)
-	return context.Cause(ctx)
+	must.Do(context.Cause(ctx))
 }
 
-func (s *scene) awaitAppends(ctx context.Context, written *counts) error {
+func (s *scene) awaitAppends(ctx context.Context, written *counts) {
 	before := written.values()
-	return s.Await(ctx, "appends", func() bool {
+	must.Do(s.Await(ctx, "appends", func() bool {
 		for w, n := range written.values() {
 			if n < before[w]+perStep {
 				return false
 			}
 		}
 		return true
-	})
+	}))
 }
 
 // write appends numbered entries until it is stopped, and counts those that are acknowledged.

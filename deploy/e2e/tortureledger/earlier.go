@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -17,7 +18,7 @@ import (
 const earlierTerms = 20
 
 // foundEarlier runs a group of the same name, ids and addresses on other folders, and stops it for good.
-func (c *group) foundEarlier(ctx context.Context) error {
+func (c *group) foundEarlier(ctx context.Context) {
 	for _, n := range c.nodes {
 		own, name := n.Settings, "earlier-"+n.Name
 		defer func() { n.Settings = own }()
@@ -26,24 +27,19 @@ func (c *group) foundEarlier(ctx context.Context) error {
 			Name: name, Bin: n.Bin, Log: filepath.Join(c.Dir, name+".log"), Debug: n.Debug, Settings: n.Settings,
 		})
 	}
-	err := c.Bootstrap(ctx, c.nodes)
-	if err == nil {
-		err = c.Await(ctx, "the terms of the earlier group", func() bool {
-			leader, term, ok := c.leader(ctx)
-			if ok && term < earlierTerms { // one that fails is made again
-				_, _ = ledgerv1.NewElectionServiceClient(c.conns[leader]).
-					TransferLeadership(ctx, &ledgerv1.TransferLeadershipRequest{})
-			}
-			return term >= earlierTerms
-		})
-	}
-	if err == nil {
-		c.earlierLast, err = c.atRest(ctx)
-	}
+	must.Do(c.Bootstrap(ctx, c.nodes))
+	must.Do(c.Await(ctx, "the terms of the earlier group", func() bool {
+		leader, term, ok := c.leader(ctx)
+		if ok && term < earlierTerms { // one that fails is made again
+			_, _ = ledgerv1.NewElectionServiceClient(c.conns[leader]).
+				TransferLeadership(ctx, &ledgerv1.TransferLeadershipRequest{})
+		}
+		return term >= earlierTerms
+	}))
+	c.earlierLast = c.atRest(ctx)
 	for _, n := range c.nodes {
 		n.Kill()
 	}
-	return err
 }
 
 // intrude runs the earlier group's node in the place of a member, long enough to stand for election. It must neither

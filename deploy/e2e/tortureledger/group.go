@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
-	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +11,8 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -47,39 +47,32 @@ type group struct {
 // newGroup starts three nodes, with files so small that rounds fill several, and waits until they have a leader. With
 // tortured there was an earlier group, and n0 has a disk of its own that can be filled, if one may be mounted. The
 // group ends with its launcher.
-func newGroup(ctx context.Context, l *cluster.Launcher, t timing, tortured bool) (_ *group, err error) {
+func newGroup(ctx context.Context, l *cluster.Launcher, t timing, tortured bool) *group {
 	c := &group{Launcher: l, timing: t, nodes: l.Ledger(l.Dir, "group=torture",
 		"mappedFileSizeForEntryData=256KiB", "mappedFileSizeForEntryIndex=32KiB", fmt.Sprint("minElectionTimeout=", t.least),
 		fmt.Sprint("maxElectionTimeout=", t.most), fmt.Sprint("heartBeatTimeInterval=", t.heartbeat))}
 	if tortured {
-		if c.disk, err = l.Mount(c.nodes[0].Dir, faults.SmallDisk); err != nil && !errors.Is(err, faults.ErrNoDisk) {
-			return nil, err
+		if disk, err := l.Mount(c.nodes[0].Dir, faults.SmallDisk); !errors.Is(err, faults.ErrNoDisk) {
+			c.disk = must.Get(disk, err)
 		}
 	}
-	if c.links, err = l.Mesh(c.nodes.Addrs()); err != nil {
-		return nil, err
-	}
+	c.links = must.Get(l.Mesh(c.nodes.Addrs()))
 	c.nodes.Route(c.links)
 	for _, n := range c.nodes {
-		conn, err := l.Dial(n.Addr)
-		if err != nil {
-			return nil, err
-		}
-		c.conns = append(c.conns, conn)
+		c.conns = append(c.conns, must.Get(l.Dial(n.Addr)))
 	}
 	if tortured {
-		if err := c.foundEarlier(ctx); err != nil {
-			return nil, err
-		}
+		c.foundEarlier(ctx)
 	}
-	if err = l.Bootstrap(ctx, c.nodes); err == nil {
-		_, err = c.atRest(ctx)
-	}
-	return c, err
+	must.Do(l.Bootstrap(ctx, c.nodes))
+	c.atRest(ctx)
+	return c
 }
 
 // restTime is how long the nodes may take to come to rest once nothing is in their way.
 const restTime = 2 * time.Minute
+
+var resting = wait.Limit{Patience: restTime, Pause: 20 * time.Millisecond}
 
 func (c *group) ledger(id int) ledgerv1.LedgerServiceClient {
 	return ledgerv1.NewLedgerServiceClient(c.conns[id])
@@ -129,66 +122,54 @@ func (c *group) awaitLeader(ctx context.Context, after int64) (id int, term int6
 }
 
 // heal undoes all faults.
-func (c *group) heal() error {
+func (c *group) heal() {
 	if c.disk != nil {
-		if err := c.disk.Free(); err != nil {
-			return err
-		}
+		must.Do(c.disk.Free())
 	}
-	return c.Heal()
+	must.Do(c.Heal())
 }
 
 // atRest waits until all nodes have the same log and know all of it to be committed, and returns the last index. No client may append
 // meanwhile.
-func (c *group) atRest(ctx context.Context) (int64, error) {
-	return c.settled(ctx, func(all []*ledgerv1.StatusResponse) (int64, string) {
-		for id, st := range all {
-			if st.GetLastIndex() != all[0].GetLastIndex() || st.GetCommittedIndex() != st.GetLastIndex() {
-				return 0, fmt.Sprintf("%s: %v", c.nodes[id].Name, st)
-			}
-		}
-		return all[0].GetLastIndex(), ""
-	})
+func (c *group) atRest(ctx context.Context) int64 {
+	return c.settled(ctx, func(st, first *ledgerv1.StatusResponse) bool {
+		return st.GetLastIndex() == first.GetLastIndex() && st.GetCommittedIndex() == st.GetLastIndex()
+	}).GetLastIndex()
 }
 
 // purged waits until all logs begin at the highest floor of any node, and returns it.
-func (c *group) purged(ctx context.Context) (int64, error) {
-	return c.settled(ctx, func(all []*ledgerv1.StatusResponse) (int64, string) {
-		for id, st := range all {
-			if st.GetFloor() != all[0].GetFloor() || st.GetFirstIndex() != st.GetFloor() {
-				return 0, fmt.Sprintf("%s: %v", c.nodes[id].Name, st)
-			}
-		}
-		return all[0].GetFloor(), ""
-	})
+func (c *group) purged(ctx context.Context) int64 {
+	return c.settled(ctx, func(st, first *ledgerv1.StatusResponse) bool {
+		return st.GetFloor() == first.GetFloor() && st.GetFirstIndex() == st.GetFloor()
+	}).GetFloor()
 }
 
-// settled waits until one node leads, all others follow it closely as voters, and ok says nothing against it.
-func (c *group) settled(ctx context.Context, ok func([]*ledgerv1.StatusResponse) (int64, string)) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, restTime)
-	defer cancel()
-	for {
-		all := c.statuses(ctx)
+// settled waits until one node leads, all others follow it closely as voters, and ok accepts the status of each beside
+// the status of the first node, which it returns.
+func (c *group) settled(
+	ctx context.Context, ok func(st, first *ledgerv1.StatusResponse) bool,
+) *ledgerv1.StatusResponse {
+	var all []*ledgerv1.StatusResponse
+	must.Do(resting.For(ctx, "nodes at rest after everything was healed", func(ctx context.Context) error {
+		all = c.statuses(ctx)
 		why := c.unsettled(all)
-		if why == "" {
-			var last int64
-			if last, why = ok(all); why == "" {
-				for _, n := range c.nodes {
-					n.Excuse(false)
-				}
-				return last, c.Deaths()
+		for id, st := range all {
+			if why == "" && !ok(st, all[0]) {
+				why = fmt.Sprintf("%s: %v", c.nodes[id].Name, st)
 			}
 		}
-		if err := c.Deaths(); err != nil {
-			return 0, err
+		if why == "" {
+			return nil
 		}
-		if err := c.Heal(); err != nil { // one that ended on a full disk is started again
-			return 0, err
-		}
-		if !backoff.Sleep(ctx, 20*time.Millisecond) {
-			return 0, fmt.Errorf("not at rest %v after everything was healed: %s", restTime, why)
-		}
+		must.Do(c.Deaths())
+		must.Do(c.Heal()) // a node that ended on a full disk is started again
+		return errors.New(why)
+	}))
+	for _, n := range c.nodes {
+		n.Excuse(false)
 	}
+	must.Do(c.Deaths())
+	return all[0]
 }
 
 // closely is a lag that a follower has while it follows.
@@ -220,12 +201,10 @@ func (c *group) unsettled(all []*ledgerv1.StatusResponse) string {
 }
 
 // inspect ends all nodes in order and has each folder checked.
-func (c *group) inspect(ctx context.Context) error {
-	failed := c.Stop()
+func (c *group) inspect(ctx context.Context) {
+	must.Do(c.Stop())
 	for _, n := range c.nodes {
-		if out, err := exec.CommandContext(ctx, n.Bin, "check", n.Dir).CombinedOutput(); err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s: ledger check: %w: %s", n.Name, err, strings.TrimSpace(string(out))))
-		}
+		out, err := cluster.Output(ctx, "", n.Bin, "check", n.Dir)
+		must.Hold(err == nil, "%w\n%s", err, out)
 	}
-	return failed
 }

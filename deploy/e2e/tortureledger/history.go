@@ -7,7 +7,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/tandemlog/tandem/deploy/e2e/rounds"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 )
 
 // fate is what a client got.
@@ -57,7 +57,7 @@ func (h *history) add(o op) {
 
 // verdict is what a round's check found.
 type verdict struct {
-	bad            rounds.Violations
+	bad            harness.Violations
 	checked        int  // operations in the linearization
 	appends, reads int  // done
 	lateOrLost     []op // appends of unknown fate that are not in the log yet

@@ -7,9 +7,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
@@ -29,30 +30,25 @@ const (
 
 // load is the clients of one round.
 type load struct {
+	harness.Load
 	c     *group
 	h     *history
 	count func(string)  // takes the reasons of appends that were not acknowledged
 	began time.Time     // of the run: operations are recorded in times since then
 	pace  time.Duration // between two operations of a client
-	stop  chan struct{}
-	wg    sync.WaitGroup
 }
 
 // startLoad starts eight clients that spread the round's operations over its time. round is part of what they append.
-func startLoad(ctx context.Context, c *group, h *history, count func(string), began time.Time, round int, lasts time.Duration) (*load, error) {
-	l := &load{c: c, h: h, count: count, began: began, pace: lasts * (streamers + callers) / maxOps, stop: make(chan struct{})}
+func startLoad(ctx context.Context, c *group, h *history, count func(string), began time.Time, round int, lasts time.Duration) *load {
+	l := &load{c: c, h: h, count: count, began: began, pace: lasts * (streamers + callers) / maxOps}
 	for i := range streamers + callers {
 		addrs := c.nodes.Addrs()
 		for range i % copies { // each begins with another node
 			addrs = append(addrs[1:], addrs[0])
 		}
-		cl, err := ledger.Dial(ledger.Options{Addresses: addrs, Timeout: patience, TryTimeout: time.Second})
-		if err != nil {
-			l.end()
-			return nil, err
-		}
+		cl := must.Get(ledger.Dial(ledger.Options{Addresses: addrs, Timeout: patience, TryTimeout: time.Second}))
 		w := &worker{l: l, c: cl, number: i, round: round}
-		l.wg.Go(func() {
+		l.Go(ctx, func(ctx context.Context) {
 			if i < streamers {
 				w.streams(ctx)
 			} else {
@@ -61,22 +57,7 @@ func startLoad(ctx context.Context, c *group, h *history, count func(string), be
 			_ = cl.Close() // all outcomes are there
 		})
 	}
-	return l, nil
-}
-
-// end stops the clients and waits for the outcomes.
-func (l *load) end() {
-	close(l.stop)
-	l.wg.Wait()
-}
-
-func (l *load) ended(ctx context.Context) bool {
-	select {
-	case <-l.stop:
-		return true
-	default:
-		return ctx.Err() != nil
-	}
+	return l
 }
 
 func (l *load) now() time.Duration { return time.Since(l.began) }
@@ -109,7 +90,7 @@ func idOf(body []byte) (string, error) {
 
 // calls makes one call after the other: two appends, then a read.
 func (w *worker) calls(ctx context.Context, a *ledger.Appender) {
-	for i := 0; !w.l.ended(ctx) && w.l.h.begin(); i++ {
+	for i := 0; !w.l.Ended(ctx) && w.l.h.begin(); i++ {
 		if i%3 == 2 {
 			w.read(ctx)
 		} else {
@@ -184,11 +165,11 @@ func entriesOf(es []*ledgerv1.LedgerEntry) ([]entry, error) {
 // streams appends over a stream, and over the next one where that ends.
 func (w *worker) streams(ctx context.Context) {
 	a := w.c.Appender(ledger.AppenderOptions{MaxInFlight: inFlight, MaxBatch: 4})
-	for !w.l.ended(ctx) {
+	for !w.l.Ended(ctx) {
 		more := true
 		// The error is that of the last entry, which its callback has noted.
 		_ = a.Stream(ctx, func(s *ledger.Sender) error {
-			for more = w.l.h.begin(); more && !w.l.ended(ctx); more = w.l.h.begin() {
+			for more = w.l.h.begin(); more && !w.l.Ended(ctx); more = w.l.h.begin() {
 				id, body := w.next()
 				o := op{client: w.number, id: id, call: w.l.now()}
 				_, err := s.Send(ctx, body, func(out ledger.Outcome) {

@@ -2,12 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 )
 
@@ -33,43 +34,33 @@ type torture struct {
 	diskLost  atomic.Bool                 // in this round
 }
 
-func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, _ int) (err error) {
+func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, _ int) {
 	t.book, t.carried = newBook(), nil
-	t.group, err = newGroup(ctx, l, shortTimes, true)
-	return err
+	t.group = newGroup(ctx, l, shortTimes, true)
 }
 
-func (t *torture) Round(ctx context.Context, round int, p rounds.Plan) (string, rounds.Violations, error) {
-	v, err := t.check(ctx, round, p)
+func (t *torture) Round(ctx context.Context, round int, p rounds.Plan) (string, harness.Violations) {
+	v := t.check(ctx, round, p)
 	t.checked, t.appends, t.reads, t.carried = t.checked+v.checked, t.appends+v.appends, t.reads+v.reads, v.lateOrLost
-	return fmt.Sprintf("%4d appends, %4d reads, %2d open", v.appends, v.reads, len(v.lateOrLost)), v.bad, err
+	return fmt.Sprintf("%4d appends, %4d reads, %2d open", v.appends, v.reads, len(v.lateOrLost)), v.bad
 }
 
 // check runs one plan and checks the history.
-func (t *torture) check(ctx context.Context, round int, p rounds.Plan) (*verdict, error) {
+func (t *torture) check(ctx context.Context, round int, p rounds.Plan) *verdict {
 	c, b, h := t.group, t.book, newHistory(t.carried)
 	from := b.next()
 	t.diskLost.Store(false)
-	l, err := startLoad(ctx, c, h, t.errors.Count, t.Began, round, p.Lasts)
-	if err != nil {
-		return &verdict{}, err
-	}
+	l := startLoad(ctx, c, h, t.errors.Count, t.Began, round, p.Lasts)
+	defer l.Stop()
 	p.CarryOut(ctx, t.inflict)
-	err = errors.Join(t.badLog, c.heal())
-	if r := t.replacing.Swap(nil); r != nil && err == nil {
-		err = r.finish(ctx, restTime)
+	must.Do(t.badLog)
+	c.heal()
+	if r := t.replacing.Swap(nil); r != nil {
+		must.Do(r.finish(ctx, restTime))
 	}
-	l.end()
-	if err != nil {
-		return &verdict{}, err
-	}
-	last, err := c.atRest(ctx)
-	if err != nil {
-		return &verdict{}, err
-	}
-	if err := c.readAll(ctx, b, b.next(), last); err != nil {
-		return &verdict{}, err
-	}
+	l.Stop()
+	last := c.atRest(ctx)
+	c.readAll(ctx, b, b.next(), last)
 	v := h.check(b, from)
 	for _, o := range h.ops {
 		if _, stands := b.at[o.id]; o.id != "" && o.fate == unknown && stands {
@@ -77,50 +68,36 @@ func (t *torture) check(ctx context.Context, round int, p rounds.Plan) (*verdict
 			t.open++
 		}
 	}
-	return v, nil
+	return v
 }
 
 // readAll adds to the book what all nodes have from an index on, which must be the same.
-func (c *group) readAll(ctx context.Context, b *book, from, last int64) error {
+func (c *group) readAll(ctx context.Context, b *book, from, last int64) {
 	for id, n := range c.nodes {
-		log, err := c.readLog(ctx, id, from, last)
-		if err != nil {
-			return err
-		}
+		log := must.Get(c.readLog(ctx, id, from, last))
 		if id == 0 {
-			if err := b.add(log); err != nil {
-				return fmt.Errorf("%s: %w", n.Name, err)
-			}
+			must.Dof(b.add(log), "%s", n.Name)
 		}
-		if differ := sameLog(b.entries[from:], log); differ != "" {
-			return fmt.Errorf("%s shows another log than n0: %s", n.Name, differ)
-		}
+		differ := sameLog(b.entries[from:], log)
+		must.Hold(differ == "", "%s shows another log than n0: %s", n.Name, differ)
 	}
-	return nil
 }
 
 // End holds all logs against what was read before, stops the nodes and has their folders checked.
-func (t *torture) End(ctx context.Context) error {
+func (t *torture) End(ctx context.Context) {
 	c, b := t.group, t.book
-	floor, err := c.purged(ctx)
-	if err != nil {
-		return err
-	}
+	floor := c.purged(ctx)
 	for id, n := range c.nodes {
-		log, err := c.readLog(ctx, id, floor, b.next()-1)
-		if err != nil {
-			return err
-		}
-		if differ := sameLog(b.entries[floor:], log); differ != "" {
-			return fmt.Errorf("%s: what was committed has changed: %s", n.Name, differ)
-		}
+		log := must.Get(c.readLog(ctx, id, floor, b.next()-1))
+		differ := sameLog(b.entries[floor:], log)
+		must.Hold(differ == "", "%s: what was committed has changed: %s", n.Name, differ)
 	}
 	t.entries, t.open = t.entries+len(b.entries), t.open+len(t.carried)
 	if len(b.entries) > 0 {
 		t.elections += int(b.entries[len(b.entries)-1].term)
 	}
 	t.fullDiskUnavailable = t.fullDiskUnavailable || c.disk == nil
-	return c.inspect(ctx)
+	c.inspect(ctx)
 }
 
 func (t *torture) Summary() string {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -19,18 +19,18 @@ import (
 const closeWithin = 4 * time.Minute
 
 // reported returns a group's lag and its removed messages, those from before its resets included.
-func (r *run) reported(ctx context.Context, g group) (lag, removed int64, err error) {
+func (r *run) reported(ctx context.Context, g group) (lag, removed int64) {
 	for _, b := range r.brokers {
-		err = errors.Join(err, b.Config.Offsets().LagOfAllQueues(ctx, g.name, "", func(l *config.Lag) error {
+		must.Do(b.Config.Offsets().LagOfAllQueues(ctx, g.name, "", func(l *config.Lag) error {
 			lag, removed = lag+l.GetLag(), removed+l.GetRemoved()
 			return nil
 		}))
 	}
-	return lag, removed + r.removedBeforeReset[g], err
+	return lag, removed + r.removedBeforeReset[g]
 }
 
 // audit pauses the load, and waits until every message is accounted for and Tandem's figures agree.
-func (r *run) audit(ctx context.Context) error {
+func (r *run) audit(ctx context.Context) {
 	defer r.load.pause(r.load.pause(true))
 	marks := r.history.counts["marked"]
 	for _, p := range r.load.clients {
@@ -40,54 +40,43 @@ func (r *run) audit(ctx context.Context) error {
 		}
 	}
 	// On a busy machine a client is up to 1,000 sends behind. Only one that makes no progress has failed.
-	var err error
-	for counts := r.history.counts; err == nil && counts["marked"] != marks; {
+	for counts := r.history.counts; counts["marked"] != marks; {
 		sent := counts["sent"]
-		err = r.await(ctx, "the last sends", func() bool { return counts["marked"] == marks || counts["sent"] > sent })
+		r.await(ctx, "the last sends", func() bool { return counts["marked"] == marks || counts["sent"] > sent })
 	}
-	if err == nil {
-		err = r.closeAccounts(ctx)
-	}
-	if err == nil && r.parker != nil && len(r.open) == 0 {
+	r.closeAccounts(ctx)
+	if r.parker != nil && len(r.open) == 0 {
 		r.parker.release(ctx)
-		err = r.closeAccounts(ctx)
+		r.closeAccounts(ctx)
 	}
-	if err == nil && len(r.open) > 0 {
-		err = errors.New("the account does not close")
-	}
-	return err
+	must.Hold(len(r.open) == 0, "the account does not close")
 }
 
-func (r *run) closeAccounts(ctx context.Context) error {
+func (r *run) closeAccounts(ctx context.Context) {
 	began := time.Now()
 	for said := began; ; {
-		if err := errors.Join(r.collect(ctx), r.await(ctx, "the history", func() bool { return true })); err != nil {
-			return err
-		}
+		r.collect(ctx)
+		r.await(ctx, "the history", func() bool { return true })
 		r.open = nil
 		var figures []string
 		for _, g := range r.groups {
-			lag, removed, err := r.reported(ctx, g)
-			if err != nil {
-				return err
-			}
+			lag, removed := r.reported(ctx, g)
 			a := r.facts.account(g, r.history)
 			r.open = slices.Concat(r.open, a.disagreements(g, lag, removed), a.unfinished)
 			figures = append(figures, fmt.Sprintf("%s %d, %d", g.name, lag, removed))
 		}
 		if len(r.open) == 0 {
 			r.Say("  the account closes after %.0f s; lag and removed: %s", time.Since(began).Seconds(), strings.Join(figures, "; "))
-			return nil
+			return
 		}
 		if time.Since(began) > closeWithin || !backoff.Sleep(ctx, time.Second) {
-			return ctx.Err()
+			must.Do(ctx.Err())
+			return
 		}
 		if time.Since(said) > 15*time.Second {
 			said = time.Now()
 			r.Say("  %d open, such as %s", len(r.open), r.open[len(r.open)-1])
-			if err := os.WriteFile(filepath.Join(r.dir, "open"), []byte(strings.Join(r.open, "\n")), 0o600); err != nil {
-				return err
-			}
+			must.Do(os.WriteFile(filepath.Join(r.dir, "open"), []byte(strings.Join(r.open, "\n")), 0o600))
 		}
 	}
 }

@@ -10,17 +10,12 @@ import (
 // classicClients are the names of the Java and the Go application.
 var classicClients = []string{"classic", "classicgo"}
 
-func (r *run) startClassic(ctx context.Context) error {
+func (r *run) startClassic(ctx context.Context) {
 	for _, name := range classicClients {
-		if _, err := r.startClient(ctx, name, r.nameServer, r.among(classics...)...); err != nil {
-			return err
-		}
+		r.startClient(ctx, name, r.nameServer, r.among(classics...)...)
 		// The Go client never unlocks a queue: if it came first, the Java client would wait a minute for its share.
-		if err := r.await(ctx, "the Java client", func() bool { return r.history.counts["started"] > 0 }); err != nil {
-			return err
-		}
+		r.await(ctx, "the Java client", func() bool { return r.history.counts["started"] > 0 })
 	}
-	return nil
 }
 
 // judgeClassic adds what the account does not show of the classic clients.

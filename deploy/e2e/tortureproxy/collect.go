@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"compress/zlib"
 	"context"
-	"fmt"
 	"io"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -15,45 +15,39 @@ import (
 )
 
 // collect reads what was stored since its last call, at the master.
-func (r *run) collect(ctx context.Context) error {
+func (r *run) collect(ctx context.Context) {
 	if len(r.brokers) > 1 {
-		return r.readLogs()
+		r.readLogs()
+		return
 	}
 	var end int64
-	master, err := r.Master(ctx, "a master", func(s *client.NodeStatus) bool {
+	master := must.Get(r.Master(ctx, "a master", func(s *client.NodeStatus) bool {
 		end = min(s.GetWatermarks().GetReadableOffset(), s.GetWatermarks().GetDispatchedOffset())
 		return true
-	})
-	if err != nil {
-		return err
-	}
-	c, err := client.Dial(ctx, r.ClientOptions(r.Addrs[master]))
-	if err != nil {
-		return err
-	}
+	}))
+	c := must.Get(client.Dial(ctx, r.ClientOptions(r.Addrs[master])))
 	defer c.Close() //nolint:errcheck // only read
-	queues, err := c.Reader().Queues(ctx, "")
+	queues := must.Get(c.Reader().Queues(ctx, ""))
 	for _, q := range queues {
 		_, ours := r.facts.readable[q.GetTopic()]
-		if err == nil && (ours || strings.HasPrefix(q.GetTopic(), rocketmq.DeadLetterPrefix)) {
-			err = r.collectQueue(ctx, c.Reader(), q)
+		if ours || strings.HasPrefix(q.GetTopic(), rocketmq.DeadLetterPrefix) {
+			r.collectQueue(ctx, c.Reader(), q)
 		}
 	}
 	r.collected = end
-	return err
 }
 
-func (r *run) collectQueue(ctx context.Context, reader *client.Reader, q *client.Queue) error {
+func (r *run) collectQueue(ctx context.Context, reader *client.Reader, q *client.Queue) {
 	f, at := r.facts, place{topic: q.GetTopic(), id: q.GetQueueId()}
-	if f.begins[at] = q.GetMinQueueOffset(); f.ends[at] < f.begins[at] {
-		return fmt.Errorf("retention has overtaken this program in %v", at)
-	}
+	f.begins[at] = q.GetMinQueueOffset()
+	must.Hold(f.ends[at] >= f.begins[at], "retention has overtaken this program in %v", at)
 	for hidden, offset := false, r.collected; f.ends[at] < q.GetMaxQueueOffset(); {
 		if !hidden {
 			resp, err := reader.Get(ctx,
 				&client.GetRequest{Topic: at.topic, QueueId: at.id, QueueOffset: f.ends[at], MaxMessages: 1024})
-			if hidden = errdefs.ClassOf(err) == errdefs.InvalidArgument; err != nil && !hidden {
-				return err
+			hidden = errdefs.ClassOf(err) == errdefs.InvalidArgument
+			if !hidden {
+				must.Do(err)
 			}
 			f.add(resp.GetMessages()...)
 			continue
@@ -62,14 +56,12 @@ func (r *run) collectQueue(ctx context.Context, reader *client.Reader, q *client
 		switch m, err := reader.GetByOffset(ctx, offset); {
 		case errdefs.ReasonOf(err) == "NO_RECORD": // the blank at the end of a file
 			offset += fileSize - offset%fileSize
-		case err != nil:
-			return err
 		default:
+			must.Do(err)
 			offset += int64(m.GetSize())
 			f.add(m)
 		}
 	}
-	return nil
 }
 
 // add notes messages that are the next ones of their queue.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +10,8 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -20,6 +21,8 @@ import (
 const (
 	// outage is how long a process is gone: longer than ha.failoverTimeout and than a client waits for an answer.
 	outage = 6 * time.Second
+	// calm is the time between two faults.
+	calm = 6 * time.Second
 	// auditEvery is the time of faults between two pauses of the load.
 	auditEvery = 200 * time.Second
 	// logSize is the storages' maxLogSize in MiB. The load needs longer than auditEvery to fill it.
@@ -29,35 +32,28 @@ const (
 
 type step struct {
 	name string
-	do   func() error
+	do   func()
 }
 
 // playFaults alternates between faults and what an operator does. The pauses of the load do not count as its time.
-func (r *run) playFaults(ctx context.Context) error {
-	var spans cluster.Spans
+func (r *run) playFaults(ctx context.Context) {
+	var spans harness.Spans
 	var played, audited time.Duration
-	for i := max(r.skip, 0); played < r.duration; i++ {
+	for i := 0; played < r.duration; i++ {
 		began := time.Now()
-		master, err := r.Ready(ctx)
-		if err != nil {
-			return err
-		}
+		master := must.Get(r.Ready(ctx))
 		acts, plan := r.operations(ctx), r.faultPlan(ctx, master)
 		act, fault := acts[i%len(acts)], plan[i%len(plan)]
 		r.Say("%s; then %s (node %d leads)", act.name, fault.name, master)
-		if err := act.do(); err != nil {
-			return err
-		}
+		act.do()
 		backoff.Sleep(ctx, time.Second)
-		if err := errors.Join(fault.do(), r.awaitClients(ctx)); err != nil {
-			return err
-		}
-		spans = append(spans, cluster.Span{From: began, To: time.Now()})
-		backoff.Sleep(ctx, r.calm)
+		fault.do()
+		r.awaitClients(ctx)
+		spans.Add(began)
+		backoff.Sleep(ctx, calm)
 		if played += time.Since(began); played-audited >= auditEvery || played >= r.duration {
-			if audited, err = played, r.audit(ctx); err != nil {
-				return err
-			}
+			audited = played
+			r.audit(ctx)
 		}
 	}
 	r.Note("faults: faults; crashes of a listener", "%d; %d", len(spans), r.crashes.Load())
@@ -70,22 +66,21 @@ func (r *run) playFaults(ctx context.Context) error {
 		r.Check("faults: repeats outside of the faults, group "+g.name, fmt.Sprint(len(all), " of ", of), "< 0.1 %",
 			len(all)*1000 < max(of, 1))
 	}
-	return nil
 }
 
 // faultPlan has the kinds of faults mixed, so that a short run has one of each.
 func (r *run) faultPlan(ctx context.Context, master int) []step {
-	end := func(how func(*faults.Process), all ...*faults.Process) func() error {
-		return func() error {
+	end := func(how func(*faults.Process), all ...*faults.Process) func() {
+		return func() {
 			for _, p := range all {
 				how(p)
 			}
 			backoff.Sleep(ctx, outage)
-			return faults.Resume(all...)
+			must.Do(faults.Resume(all...))
 		}
 	}
-	links := func(how func(*faults.Link), d time.Duration, cut bool) func() error {
-		return func() error {
+	links := func(how func(*faults.Link), d time.Duration, cut bool) func() {
+		return func() {
 			for _, l := range r.links {
 				how(l)
 				defer l.Heal()
@@ -94,25 +89,24 @@ func (r *run) faultPlan(ctx context.Context, master int) []step {
 				}
 			}
 			backoff.Sleep(ctx, d)
-			return nil
 		}
 	}
-	kill := func(all ...*faults.Process) func() error {
-		return func() error {
+	kill := func(all ...*faults.Process) func() {
+		return func() {
 			if slices.Contains(all, r.Nodes[master].Storage()) {
 				r.kills = append(r.kills, time.Now())
 			}
-			return end((*faults.Process).Kill, all...)()
+			end((*faults.Process).Kill, all...)()
 		}
 	}
-	stop := func(all ...*faults.Process) func() error { return func() error { return restart(all...) } }
+	stop := func(all ...*faults.Process) func() { return func() { restart(all...) } }
 	freeze := func(p *faults.Process) { p.Freeze(true) }
 	storage, sync, slave := r.Nodes[master].Storage(), r.Nodes[master].Sync(), r.Nodes[(master+1)%len(r.Nodes)]
 	return []step{
 		{"answers are lost, and the links are cut", links(func(l *faults.Link) { l.Hold(faults.Down) }, time.Second, true)},
 		{"kill -9 of the master and its config sync node", kill(storage, sync)},
 		{"restart of proxy 0", stop(r.proxy(0))},
-		{"planned change of the master", func() error { return r.ChangeMaster(ctx, master) }},
+		{"planned change of the master", func() { must.Do(r.ChangeMaster(ctx, master)) }},
 		{"slow links", links(func(l *faults.Link) { l.Slow(150 * time.Millisecond) }, 2*outage, false)},
 		{"kill -9 of proxy 1", kill(r.proxy(1))},
 		{"kill -9 of the leading config sync node", kill(sync)},
@@ -130,23 +124,27 @@ func (r *run) faultPlan(ctx context.Context, master int) []step {
 }
 
 // restart ends processes at the same time, as an operator does, and starts them again.
-func restart(all ...*faults.Process) error {
-	return errors.Join(faults.Terminate(cluster.Patience, all...), faults.Resume(all...))
+func restart(all ...*faults.Process) {
+	must.Do(faults.Terminate(cluster.Patience, all...))
+	must.Do(faults.Resume(all...))
 }
 
 func (r *run) operations(ctx context.Context) []step {
-	send := func(kind string) func() error {
-		return func() error { r.load.order(r.load.clients[0], fragile.topic, kind); return nil }
+	send := func(kind string) func() {
+		return func() { r.load.order(r.load.clients[0], fragile.topic, kind) }
 	}
-	resize := func(topic string, read, write int32) func() error {
-		return func() error { return r.resize(ctx, topic, read, write) }
+	resize := func(topic string, read, write int32) func() {
+		return func() { r.resize(ctx, topic, read, write) }
 	}
-	reset := func(g, other group, back time.Duration) func() error {
-		return func() error { return errors.Join(r.reset(ctx, g, back), r.reset(ctx, other, back)) }
+	reset := func(g, other group, back time.Duration) func() {
+		return func() {
+			r.reset(ctx, g, back)
+			r.reset(ctx, other, back)
+		}
 	}
 	return []step{
 		{"a message crashes its listener once", send("crash-once")},
-		{"the log is filled", func() error { return r.flood(ctx) }},
+		{"the log is filled", func() { r.flood(ctx) }},
 		{"normal grows to 8 queues", resize(push.topic, 8, 8)},
 		{"simple and classic-tx are reset to the end", reset(simple, classicTx, 0)},
 		{"normal shrinks to 2 queues at once", resize(push.topic, 2, 2)},
@@ -164,23 +162,18 @@ func (r *run) operations(ctx context.Context) []step {
 }
 
 // resize gives a topic so many queues in each broker group.
-func (r *run) resize(ctx context.Context, topic string, read, write int32) error {
-	err := r.collect(ctx)
+func (r *run) resize(ctx context.Context, topic string, read, write int32) {
+	r.collect(ctx)
 	r.facts.readable[topic] = read
 	for _, b := range r.brokers {
-		_, failed := b.Config.Topics().Update(ctx, &config.Topic{Name: topic, ReadQueues: read, WriteQueues: write},
-			[]string{"read_queues", "write_queues"}, false, config.Condition{})
-		err = errors.Join(err, failed)
+		must.Get(b.Config.Topics().Update(ctx, &config.Topic{Name: topic, ReadQueues: read, WriteQueues: write},
+			[]string{"read_queues", "write_queues"}, false, config.Condition{}))
 	}
-	return err
 }
 
 // reset moves a group to the end of its topic, or to so long ago.
-func (r *run) reset(ctx context.Context, g group, back time.Duration) error {
-	_, removed, err := r.reported(ctx, g)
-	if err != nil {
-		return err
-	}
+func (r *run) reset(ctx context.Context, g group, back time.Duration) {
+	_, removed := r.reported(ctx, g)
 	r.removedBeforeReset[g] = removed
 	req := &config.ResetRequest{Group: g.name, Topic: g.topic, To: &configsyncv1.ResetRequest_Latest{Latest: true}}
 	if back > 0 {
@@ -188,10 +181,8 @@ func (r *run) reset(ctx context.Context, g group, back time.Duration) error {
 	}
 	for _, b := range r.brokers {
 		now := time.Now().Truncate(time.Millisecond) // as in the history
-		offsets, err := b.Config.Offsets().Reset(ctx, req)
-		if err = errors.Join(err, r.collect(ctx)); err != nil {
-			return err
-		}
+		offsets := must.Get(b.Config.Offsets().Reset(ctx, req))
+		r.collect(ctx)
 		for _, o := range offsets {
 			at := place{b.name, g.topic, o.GetQueueId()}
 			from := max(o.GetOldOffset(), r.facts.begins[at]) // what was removed before is counted as that
@@ -199,31 +190,22 @@ func (r *run) reset(ctx context.Context, g group, back time.Duration) error {
 			r.facts.replayed = append(r.facts.replayed, span{g.name, at, o.GetNewOffset(), r.facts.ends[at], now})
 		}
 	}
-	return nil
 }
 
 // flood has retention remove all messages of the load, finished or not.
-func (r *run) flood(ctx context.Context) error {
+func (r *run) flood(ctx context.Context) {
 	producer, filler := r.Client.Producer(client.ProducerOptions{Resend: true}), make([]byte, 128<<10)
-	if err := r.collect(ctx); err != nil {
-		return err
-	}
+	r.collect(ctx)
 	began, before := time.Now(), r.facts.ends[place{topic: push.topic}]
 	for i := range 8 * (logSize + 2) {
-		if _, err := producer.Put(ctx, &client.Message{Topic: "filler", Body: filler}); err != nil {
-			return err
-		}
+		must.Get(producer.Put(ctx, &client.Message{Topic: "filler", Body: filler}))
 		if i%64 == 63 {
-			if err := r.collect(ctx); err != nil {
-				return err
-			}
+			r.collect(ctx)
 		}
 	}
-	var err error
-	waited := r.Await(ctx, "retention", func() bool {
-		err = r.collect(ctx)
-		return err != nil || r.facts.begins[place{topic: push.topic}] >= before
-	})
-	r.floods = append(r.floods, cluster.Span{From: began, To: time.Now()})
-	return errors.Join(err, waited)
+	must.Do(r.Await(ctx, "retention", func() bool {
+		r.collect(ctx)
+		return r.facts.begins[place{topic: push.topic}] >= before
+	}))
+	r.floods.Add(began)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
@@ -132,7 +133,7 @@ func (l *load) next(stream, kind string, work time.Duration, padding string) str
 }
 
 // fill puts so many messages of 1 KiB into a queue, past the proxies.
-func (r *run) fill(ctx context.Context, b *broker, at place, count int) error {
+func (r *run) fill(ctx context.Context, b *broker, at place, count int) {
 	stream, padding := fmt.Sprintf("%s-go-%s%d", at.topic, b.name, at.id), strings.Repeat("x", 1<<10)
 	all := make([]*client.Message, count)
 	r.load.mu.Lock()
@@ -142,17 +143,13 @@ func (r *run) fill(ctx context.Context, b *broker, at place, count int) error {
 	}
 	r.load.mu.Unlock()
 	for batch := range slices.Chunk(all, 100) {
-		results, err := b.Client.Producer(client.ProducerOptions{}).PutBatch(ctx, batch)
-		if err != nil {
-			return fmt.Errorf("fill %v: %w", at, err)
-		}
+		results := must.Get(b.Client.Producer(client.ProducerOptions{}).PutBatch(ctx, batch))
 		for i, result := range results {
 			if result.GetStatus() == client.StatusOK {
 				r.note("sent", "-", identify(batch[i].GetBody()))
 			}
 		}
 	}
-	return nil
 }
 
 func (l *load) draw(topic string) string {

@@ -10,7 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -29,21 +30,20 @@ type entry struct {
 }
 
 // readLog returns the records in a node's folder from an offset on, and where they end.
-func readLog(dir, broker string, at int64) (all []entry, end int64, _ error) {
+func readLog(dir, broker string, at int64) (all []entry, end int64) {
 	for {
 		first := at - at%fileSize
 		file, err := os.ReadFile(filepath.Join(dir, "commitlog", fmt.Sprintf("%020d", first)))
 		if errors.Is(err, fs.ErrNotExist) {
-			return all, at, nil
-		} else if err != nil {
-			return nil, 0, err
+			return all, at
 		}
+		must.Do(err)
 		for at < first+fileSize {
 			var v record.View
 			rest := file[min(at-first, int64(len(file))):]
 			size, kind, unfinished := record.CheckView(rest, at, record.CheckOptions{CRC: true, Offset: true}, &v)
 			if unfinished != nil || kind == record.End {
-				return all, at, nil //nolint:nilerr // it is being written, or its writer was killed
+				return all, at // it is being written, or its writer was killed
 			}
 			if kind == record.Record {
 				all = append(all, entryOf(broker, &v))
@@ -66,18 +66,14 @@ func entryOf(broker string, v *record.View) entry {
 }
 
 // readLogs adds what the masters have stored since its last call.
-func (r *run) readLogs() error {
+func (r *run) readLogs() {
 	for _, b := range r.brokers {
-		more, end, err := readLog(b.Nodes[b.master].Dir, b.name, b.end)
-		if err != nil {
-			return err
-		}
+		more, end := readLog(b.Nodes[b.master].Dir, b.name, b.end)
 		b.log, b.end = append(b.log, more...), end
 		for _, e := range more {
 			r.facts.addNext(e.message, e.stored)
 		}
 	}
-	return nil
 }
 
 // truncate removes the tail of a broker group's log from an offset on, and returns it. A message that has no other
@@ -114,7 +110,7 @@ func (f *facts) truncate(all []*broker, b *broker, end int64, mayLose func(messa
 // excessCopies returns the messages of which a group has stored more retries and dead letters than its listeners have
 // failed, or a retry beyond its attempts. It also returns the most copies of one message. A copy that a kill follows at
 // once does not count: without the answer, its client has to store it again.
-func excessCopies(g group, log []entry, h *history, kills cluster.Spans) (all []string, most int) {
+func excessCopies(g group, log []entry, h *history, kills harness.Spans) (all []string, most int) {
 	copies := map[message]int{}
 	for _, e := range log {
 		waits := e.goal != e.place.topic && strings.HasPrefix(e.goal+"_", rocketmq.RetryPrefix+g.name+"_")

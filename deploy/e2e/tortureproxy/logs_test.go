@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 )
 
 func TestOnlyMessagesWithoutAnotherRecordAreGivenUp(t *testing.T) {
@@ -23,10 +23,10 @@ func TestOnlyMessagesWithoutAnotherRecordAreGivenUp(t *testing.T) {
 func TestExcessCopies(t *testing.T) {
 	h := historyOf(t, "1 j sent - normal 1\n2 j failed classic normal 1\n")
 	dead := entry{message: message{"normal", 1}, goal: "%DLQ%classic", time: time.UnixMilli(5000)}
-	kill := cluster.Spans{{From: time.UnixMilli(5100), To: time.UnixMilli(5100)}}
+	kill := harness.Spans{{From: time.UnixMilli(5100), To: time.UnixMilli(5100)}}
 	for i, c := range []struct {
 		log   []entry
-		kills cluster.Spans
+		kills harness.Spans
 		want  int
 	}{{[]entry{dead}, nil, 0}, {[]entry{dead, dead}, nil, 1}, {[]entry{dead, dead}, kill, 0}} {
 		if got, _ := excessCopies(classic, c.log, h, c.kills); len(got) != c.want {

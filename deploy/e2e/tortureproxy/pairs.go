@@ -3,17 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
@@ -28,8 +27,8 @@ type pairs struct {
 
 	writable        map[string]int32 // queues, by topic
 	hidden          int32            // queues of the topic normal that are no longer read
-	outages, killed cluster.Spans
-	proxiesKilled   cluster.Spans
+	outages, killed harness.Spans
+	proxiesKilled   harness.Spans
 	remaps          []time.Time // when the FIFO topic got other queues
 	tails           []entry     // all that was truncated
 	afterRetirement []string    // what a group still had or got when it could be removed
@@ -37,12 +36,12 @@ type pairs struct {
 
 // startPairs starts a sync and an async pair, and the clients. Each node has a proxy. All are behind one address, and
 // behind one more for each broker group.
-func (r *run) startPairs(ctx context.Context, _ *cluster.Launcher) error {
+func (r *run) startPairs(ctx context.Context, _ *cluster.Launcher) {
 	var storages, syncs, proxies []string
 	for _, role := range []string{"SYNC_MASTER", "ASYNC_MASTER"} {
 		name := strings.ToLower(strings.TrimSuffix(role, "_MASTER"))
-		l := cluster.NewLauncher(r.bin, filepath.Join(r.dir, name))
-		l.Form, l.Broker = r.form, name
+		l := r.Run.Launcher(r.scene, name)
+		l.Broker = name
 		b := &broker{Cluster: l.Group(2, append([]string{"ha.masterRole=" + role}, fileSettings...)...), name: name}
 		b.Nodes[0].Set(cluster.Storage, "brokerRole="+role)
 		b.AddSyncs()
@@ -53,27 +52,22 @@ func (r *run) startPairs(ctx context.Context, _ *cluster.Launcher) error {
 		r.brokers = append(r.brokers, b)
 	}
 	r.Cluster = r.brokers[0].Cluster
-	all, err := r.Link(proxies...)
-	if err != nil {
-		return err
-	}
+	all := must.Get(r.Link(proxies...))
 	r.nameServer, r.endpoints = all.Addr(), [2]string{all.Addr(), all.Addr()}
-	err = r.addProxies("storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
+	r.addProxies("storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
 	for _, b := range r.brokers {
-		err = errors.Join(err, b.Heal(), b.Connect(ctx, 0))
+		must.Do(b.Heal())
+		must.Do(b.Connect(ctx, 0))
 	}
 	for _, b := range r.brokers {
-		err = inTurn(func() error { return err }, func() error { return b.ready(ctx) },
-			func() error { return r.createTables(ctx, b.Cluster) })
+		b.ready(ctx)
+		r.createTables(ctx, b.Cluster)
 	}
-	if err != nil {
-		return err
-	}
-	return r.startClients(ctx)
+	r.startClients(ctx)
 }
 
 // addProxies gives each node a proxy with these settings, and with a port for each broker group.
-func (r *run) addProxies(settings ...string) error {
+func (r *run) addProxies(settings ...string) {
 	nodes := r.nodes()
 	listen, advertise := make([][]string, len(nodes)), []string(nil)
 	for _, b := range r.brokers {
@@ -82,17 +76,13 @@ func (r *run) addProxies(settings ...string) error {
 			ports[i] = r.Addr()
 			listen[i] = append(listen[i], b.name+"/"+ports[i])
 		}
-		link, err := r.Link(ports...)
-		if err != nil {
-			return err
-		}
+		link := must.Get(r.Link(ports...))
 		advertise = append(advertise, b.name+"/"+link.Addr())
 	}
 	for i, n := range nodes {
 		n.Add(cluster.Proxy, settings...)
 		n.Set(cluster.Proxy, "classic.listen="+strings.Join(listen[i], ","), "classic.advertise="+strings.Join(advertise, ","))
 	}
-	return nil
 }
 
 func (r *run) nodes() (all []*cluster.Node) {
@@ -102,27 +92,14 @@ func (r *run) nodes() (all []*cluster.Node) {
 	return all
 }
 
-// inTurn calls the functions until one fails.
-func inTurn(all ...func() error) error {
-	for _, f := range all {
-		if err := f(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // playPairs plays shuffled decks of steps. The pauses of the load do not count as its time.
-func (r *run) playPairs(ctx context.Context) error {
+func (r *run) playPairs(ctx context.Context) {
 	seed := cmp.Or(r.seed, rand.Uint64N(1e6)+1)
 	p := &pairs{run: r, dice: rand.New(rand.NewPCG(seed, 0)), long: r.duration / 5}
 	p.writable = maps.Clone(r.facts.readable)
 	p.short = max(p.long/10, 4*time.Second) // a slave stands in after 3 s
 	r.Say("seed %d", seed)
-	deck, err := p.firstDeck(ctx)
-	if err != nil {
-		return err
-	}
+	deck := p.firstDeck(ctx)
 	var names []string
 	defer func() { p.judge(seed, names) }()
 	var played, audited time.Duration
@@ -135,43 +112,37 @@ func (r *run) playPairs(ctx context.Context) error {
 			deck = p.deck(ctx)
 		}
 		if played-audited >= auditEvery {
-			if audited, err = played, r.audit(ctx); err != nil {
-				return err
-			}
+			audited = played
+			r.audit(ctx)
 		}
 		began, s := time.Now(), deck[0]
 		deck, names = deck[1:], append(names, s.name)
-		if err := p.take(ctx, s); err != nil {
-			return fmt.Errorf("step %s: %w", s.name, err)
-		}
+		must.In("step "+s.name, func() { p.take(ctx, s) })
 		played += time.Since(began)
 	}
-	return r.audit(ctx)
+	r.audit(ctx)
 }
 
 // firstDeck returns the steps that -steps names, else a shuffled deck.
-func (p *pairs) firstDeck(ctx context.Context) (chosen []step, _ error) {
+func (p *pairs) firstDeck(ctx context.Context) (chosen []step) {
 	deck := p.deck(ctx)
 	if p.steps == "" {
-		return deck, nil
+		return deck
 	}
 	for name := range strings.SplitSeq(p.steps, ",") {
 		i := slices.IndexFunc(deck, func(s step) bool { return s.name == name })
-		if i < 0 {
-			return nil, fmt.Errorf("there is no step %q; see steps.go", name)
-		}
+		must.Hold(i >= 0, "there is no step %q; see steps.go", name)
 		chosen = append(chosen, deck[i])
 	}
-	return chosen, nil
+	return chosen
 }
 
 // take plays a step, and waits until all nodes and producers are back.
-func (p *pairs) take(ctx context.Context, s step) error {
+func (p *pairs) take(ctx context.Context, s step) {
 	p.Say("%s", s.name)
 	outages := len(p.outages)
-	if err := inTurn(s.do, func() error { return p.awaitClients(ctx) }); err != nil {
-		return err
-	}
+	s.do()
+	p.awaitClients(ctx)
 	if len(p.outages) > outages {
 		p.outages[outages].To = time.Now()
 	}
@@ -183,23 +154,22 @@ func (p *pairs) take(ctx context.Context, s step) error {
 			p.facts.lost[m] = cmp.Or(p.facts.lost[m], untaken)
 		}
 	}
-	return ctx.Err()
+	must.Do(ctx.Err())
 }
 
 // disturb notes that sends may fail from now until the end of the step.
 func (p *pairs) disturb() {
-	p.outages = append(p.outages, cluster.Span{From: time.Now(), To: time.Now()})
+	p.outages.Add(time.Now())
 }
 
 // kill is kill -9.
 func (p *pairs) kill(all ...*faults.Process) {
 	p.disturb()
-	span := cluster.Span{From: time.Now()}
+	began := time.Now()
 	faults.Kill(all...)
-	span.To = time.Now()
-	p.killed = append(p.killed, span)
+	p.killed.Add(began)
 	if slices.ContainsFunc(p.nodes(), func(n *cluster.Node) bool { return slices.Contains(all, n.Process(cluster.Proxy)) }) {
-		p.proxiesKilled = append(p.proxiesKilled, span)
+		p.proxiesKilled.Add(began)
 	}
 }
 

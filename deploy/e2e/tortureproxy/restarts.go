@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
@@ -19,7 +19,7 @@ const release2 = "a6b26c9"
 
 // playRolling restarts all processes twice while the ordered group works off a backlog: first each node as a whole
 // while messages are sent, then process by process while the log stands still.
-func (r *run) playRolling(ctx context.Context) error {
+func (r *run) playRolling(ctx context.Context) {
 	for range 150 {
 		for _, p := range r.load.clients {
 			r.load.order(p, fifo.topic, "good")
@@ -28,22 +28,18 @@ func (r *run) playRolling(ctx context.Context) error {
 	for _, together := range []bool{true, false} {
 		r.load.pause(!together)
 		for _, some := range r.restartOrder(together) {
-			master, err := r.Ready(ctx)
+			master := must.Get(r.Ready(ctx))
 			r.Say("restart of %s and %d more (node %d leads)", some[0].Name, len(some)-1, master)
-			if err = errors.Join(err, restart(some...), r.awaitConsumption(ctx)); err != nil {
-				return err
-			}
+			restart(some...)
+			r.awaitConsumption(ctx)
 		}
 	}
-	if err := r.audit(ctx); err != nil {
-		return err
-	}
+	r.audit(ctx)
 	r.judgeOverlaps()
 	repeats, _ := r.repeats(fifo, func(message, story) bool { return true })
 	r.None("rolling: repeats", repeats)
-	refused, err := r.logged("INVALID_RECEIPT_HANDLE", cluster.Proxy)
+	refused := r.logged("INVALID_RECEIPT_HANDLE", cluster.Proxy)
 	r.None("rolling: refused acknowledgements", refused)
-	return err
 }
 
 // restartOrder returns the processes that are restarted at the same time: storage and config sync of each node,
@@ -65,84 +61,80 @@ func (r *run) restartOrder(together bool) (all [][]*faults.Process) {
 }
 
 // awaitConsumption waits until the ordered group has finished a message in each queue, on average.
-func (r *run) awaitConsumption(ctx context.Context) error {
-	if _, err := r.Ready(ctx); err != nil {
-		return err
-	}
+func (r *run) awaitConsumption(ctx context.Context) {
+	must.Get(r.Ready(ctx))
 	h := r.history
 	h.read()
 	had := h.counts["consumed"]
-	return r.await(ctx, "the listeners", func() bool {
+	r.await(ctx, "the listeners", func() bool {
 		return h.counts["consumed"] >= min(had+8, len(h.sent))
 	})
 }
 
 // logged returns the lines with a text in the logs of a service and of brokers, those of earlier forms too.
-func (r *run) logged(text, service string) (lines []string, err error) {
-	files, err := os.ReadDir(r.dir)
+func (r *run) logged(text, service string) (lines []string) {
+	files := must.Get(os.ReadDir(r.dir))
 	for _, f := range files {
 		if !strings.HasPrefix(f.Name(), service) && !strings.HasPrefix(f.Name(), "broker") {
 			continue
 		}
-		log, readErr := os.ReadFile(filepath.Join(r.dir, f.Name()))
+		log := must.Get(os.ReadFile(filepath.Join(r.dir, f.Name())))
 		for line := range strings.Lines(string(log)) {
 			if strings.Contains(line, text) {
 				lines = append(lines, line)
 			}
 		}
-		err = errors.Join(err, readErr)
 	}
-	return lines, err
+	return lines
 }
 
 // playUpgrade upgrades node 1 and a proxy, moves the master to and fro, and then upgrades the rest.
-func (r *run) playUpgrade(ctx context.Context) error {
-	upgrade := func(all ...*faults.Process) error {
+func (r *run) playUpgrade(ctx context.Context) {
+	upgrade := func(all ...*faults.Process) {
 		for _, p := range all {
-			p.Bin = filepath.Join(r.bin, filepath.Base(p.Bin))
+			p.Bin = filepath.Join(r.Bin, filepath.Base(p.Bin))
 		}
-		return restart(all...)
+		restart(all...)
 	}
 	upgradeProxy := func(i int) step {
-		return step{fmt.Sprint("upgrade of proxy ", i), func() error { return upgrade(r.proxy(i)) }}
+		return step{fmt.Sprint("upgrade of proxy ", i), func() { upgrade(r.proxy(i)) }}
 	}
 	upgradeNode := func(i int) step {
 		n := r.Nodes[i]
-		if r.form.Of(i) == cluster.Broker {
-			return step{fmt.Sprintf("node %d becomes a broker", i), func() error { return n.Turn(cluster.Broker, r.bin) }}
+		if r.Form.Of(i) == cluster.Broker {
+			return step{fmt.Sprintf("node %d becomes a broker", i), func() { must.Do(n.Turn(cluster.Broker, r.Bin)) }}
 		}
-		return step{fmt.Sprint("upgrade of node ", i), func() error { return upgrade(n.Storage(), n.Sync()) }}
+		return step{fmt.Sprint("upgrade of node ", i), func() { upgrade(n.Storage(), n.Sync()) }}
 	}
 	promote := func(node int, release string) step {
-		return step{fmt.Sprintf("node %d (%s) becomes master", node, release), func() error {
-			return r.ChangeMaster(ctx, (node+len(r.Nodes)-1)%len(r.Nodes))
+		return step{fmt.Sprintf("node %d (%s) becomes master", node, release), func() {
+			must.Do(r.ChangeMaster(ctx, (node+len(r.Nodes)-1)%len(r.Nodes)))
 		}}
 	}
-	copied := step{"node 2 (release 2) copies the snapshots", func() error { return r.awaitSnapshot(ctx, 2) }}
+	copied := step{"node 2 (release 2) copies the snapshots", func() { r.awaitSnapshot(ctx, 2) }}
 	steps := []step{
 		upgradeNode(1), promote(1, "new"), copied, promote(2, "release 2"), upgradeProxy(0),
 		promote(1, "new"), copied, promote(0, "release 2"), upgradeNode(2), upgradeNode(0),
 	}
-	if r.form.Of(1) != cluster.Broker {
+	if r.Form.Of(1) != cluster.Broker {
 		steps = append(steps, upgradeProxy(1))
 	}
 	for _, s := range steps {
 		r.Say("%s", s.name)
-		if err := errors.Join(s.do(), r.awaitClients(ctx)); err != nil {
-			return err
-		}
-		backoff.Sleep(ctx, r.calm/3)
+		s.do()
+		r.awaitClients(ctx)
+		backoff.Sleep(ctx, calm/3)
 	}
-	unreadable, err := r.logged("cannot be read", cluster.ConfigSync)
+	unreadable := r.logged("cannot be read", cluster.ConfigSync)
 	r.None("upgrade: snapshots that a node could not read", unreadable)
-	return errors.Join(err, r.audit(ctx))
+	r.audit(ctx)
 }
 
 // awaitSnapshot waits until a node of release 2 has saved two further snapshots. It saves none that it cannot read.
-func (r *run) awaitSnapshot(ctx context.Context, node int) error {
+func (r *run) awaitSnapshot(ctx context.Context, node int) {
 	var last []byte
 	changes := -1
-	return r.await(ctx, "snapshots at a node of release 2", func() bool {
+	r.await(ctx, "snapshots at a node of release 2", func() bool {
 		data, _ := os.ReadFile(filepath.Join(r.Nodes[node].Dir, "config/tandem/inflight")) // or none yet
 		if bytes.Contains(data, []byte(simple.name)) && !bytes.Equal(data, last) {
 			last, changes = data, changes+1

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -24,75 +25,63 @@ func credentialsOf(secret string) []string {
 }
 
 // playSecure takes a group of release 2 to enforced rights and TLS on all ports, as the manual says.
-func (r *run) playSecure(ctx context.Context) error {
-	round := func(rightsMode, tlsMode string) func() error {
-		return func() error { return r.round(ctx, cluster.Security{Rights: rightsMode, TLS: tlsMode}) }
+func (r *run) playSecure(ctx context.Context) {
+	round := func(rightsMode, tlsMode string) func() {
+		return func() { r.round(ctx, cluster.Security{Rights: rightsMode, TLS: tlsMode}) }
 	}
 	for _, s := range []step{
 		{"upgrade", round("", "")},
 		{"rights.mode audit", round(authz.Audit, "")},
-		{"an account with the least grants", func() error { return r.grantUntilNothingIsDenied(ctx) }},
+		{"an account with the least grants", func() { r.grantUntilNothingIsDenied(ctx) }},
 		{"rights.mode enforce", round(authz.Enforce, "")},
 		{"tls.mode accept", round(authz.Enforce, grpcx.TLSAccept)},
 		{"tls.mode dial", round(authz.Enforce, grpcx.TLSDial)},
-		{"the clients get a new secret, and speak TLS", func() error { return r.rotateSecret(ctx) }},
+		{"the clients get a new secret, and speak TLS", func() { r.rotateSecret(ctx) }},
 		{"tls.mode require", round(authz.Enforce, grpcx.TLSRequire)},
-		{"a new cluster key", func() error { return r.rotateKey(ctx) }},
+		{"a new cluster key", func() { r.rotateKey(ctx) }},
 	} {
 		r.Say("%s", s.name)
-		if err := s.do(); err != nil {
-			return err
-		}
-		if err := r.awaitClients(ctx); err != nil {
-			return err
-		}
+		s.do()
+		r.awaitClients(ctx)
 		r.Say("  sends confirmed: %d; failed: %d", r.history.counts["sent"], r.history.counts["unsent"])
 	}
-	if err := r.audit(ctx); err != nil {
-		return err
-	}
+	r.audit(ctx)
 	failed := r.history.counts["unsent"]
 	r.Check("secure: failed sends", failed, "0", failed == 0)
-	return errors.Join(r.checkEncrypted(ctx), r.revokeAndKill(ctx))
+	r.checkEncrypted(ctx)
+	r.revokeAndKill(ctx)
 }
 
 // round restarts all processes in turn with this tree's programs and these settings: the proxies first, and the master
 // last. A master of release 2 does not hand over when it is stopped, so another node is promoted before.
-func (r *run) round(ctx context.Context, s cluster.Security) error {
-	if err := r.Secure(s); err != nil {
-		return err
-	}
-	master, err := r.Ready(ctx)
-	if err = errors.Join(err, r.Connect(ctx, 0)); err != nil {
-		return err
-	}
+func (r *run) round(ctx context.Context, s cluster.Security) {
+	must.Do(r.Secure(s))
+	master := must.Get(r.Ready(ctx))
+	must.Do(r.Connect(ctx, 0))
 	for _, n := range r.Nodes[:2] {
 		if s.TLS == grpcx.TLSRequire {
 			n.Set(cluster.Proxy, "allowPlainText=false")
 		}
-		if s.Rights == authz.Enforce && r.form.Of(n.ID) == cluster.Services {
-			if err := errors.Join(restart(n.Process(cluster.Proxy)), r.awaitClients(ctx)); err != nil {
-				return err
-			}
+		if s.Rights == authz.Enforce && r.Form.Of(n.ID) == cluster.Services {
+			restart(n.Process(cluster.Proxy))
+			r.awaitClients(ctx)
 		}
 	}
 	for i := range r.Nodes {
 		n := r.Nodes[(master+1+i)%len(r.Nodes)]
 		if n.ID == master && s == (cluster.Security{}) {
-			err = r.ChangeMaster(ctx, master)
+			must.Do(r.ChangeMaster(ctx, master))
 		}
-		if err = errors.Join(err, n.Turn(r.form, r.bin), r.awaitClients(ctx)); err != nil {
-			return err
-		}
+		must.Do(n.Turn(r.Form, r.Bin))
+		r.awaitClients(ctx)
 	}
-	return nil
 }
 
 // awaitReports waits until every process reports what ok wants. It returns the reports.
 func (r *run) awaitReports(
 	ctx context.Context, what string, ok func(*config.ProcessRights) bool,
-) (all []*config.ProcessRights, err error) {
-	err = r.await(ctx, what, func() bool {
+) (all []*config.ProcessRights) {
+	r.await(ctx, what, func() bool {
 		byInstance := map[string]*config.ProcessRights{}
 		for _, addr := range r.SyncAddrs {
 			some, _ := r.Config.Rights().Processes(ctx, addr, true) // The count below misses a node that fails.
@@ -109,16 +98,16 @@ func (r *run) awaitReports(
 		}
 		return len(all) >= 2*len(r.Nodes)+2 && !slices.ContainsFunc(all, func(p *config.ProcessRights) bool { return !ok(p) })
 	})
-	return all, err
+	return all
 }
 
 // denials counts those of the application's account, once all processes have the accounts.
-func (r *run) denials(ctx context.Context) (count int64, err error) {
-	_, err = r.awaitReports(ctx, "the accounts in all processes", func(p *config.ProcessRights) bool {
+func (r *run) denials(ctx context.Context) (count int64) {
+	r.awaitReports(ctx, "the accounts in all processes", func(p *config.ProcessRights) bool {
 		return p.GetStatus().GetDocumentId() != ""
 	})
-	err = errors.Join(err, r.audit(ctx)) // Meanwhile the reports catch up.
-	all, errReports := r.awaitReports(ctx, "all processes", func(*config.ProcessRights) bool { return true })
+	r.audit(ctx) // Meanwhile the reports catch up.
+	all := r.awaitReports(ctx, "all processes", func(*config.ProcessRights) bool { return true })
 	for _, p := range all {
 		for _, d := range p.GetDenials() {
 			if d.GetAccount() == application {
@@ -126,71 +115,62 @@ func (r *run) denials(ctx context.Context) (count int64, err error) {
 			}
 		}
 	}
-	return count, errors.Join(err, errReports)
+	return count
 }
 
-func (r *run) grantUntilNothingIsDenied(ctx context.Context) error {
+func (r *run) grantUntilNothingIsDenied(ctx context.Context) {
 	var grants []string
 	for _, g := range r.groups {
 		grants = append(grants, "Pub,Sub Topic:"+g.topic, "Sub Group:"+g.name)
 	}
 	slices.Sort(grants)
 	a := &config.Account{Name: application, Rules: cluster.Grants(slices.Compact(grants)...)}
-	if err := r.AddAccount(ctx, a, firstSecret); err != nil {
-		return err
-	}
-	before, errBefore := r.denials(ctx)
-	err := r.awaitClients(ctx)
-	after, errAfter := r.denials(ctx)
+	must.Do(r.AddAccount(ctx, a, firstSecret))
+	before := r.denials(ctx)
+	r.awaitClients(ctx)
+	after := r.denials(ctx)
 	r.Check("secure: calls that audit would have denied; of them after the grants", fmt.Sprint(after, "; ", after-before),
 		"some; 0", before > 0 && after == before)
-	return errors.Join(errBefore, err, errAfter)
 }
 
-func (r *run) rotateSecret(ctx context.Context) error {
-	set := func(s *configsyncv1.SetSecret) error {
+func (r *run) rotateSecret(ctx context.Context) {
+	set := func(s *configsyncv1.SetSecret) {
 		change := &configsyncv1.RightsChange_SetSecret{SetSecret: s}
-		return r.ChangeRights(ctx, &config.RightsChange{Account: application, Change: change})
+		must.Do(r.ChangeRights(ctx, &config.RightsChange{Account: application, Change: change}))
 	}
-	err := errors.Join(set(&configsyncv1.SetSecret{Secret: nextSecret, KeepPrevious: true}), r.awaitClients(ctx))
+	set(&configsyncv1.SetSecret{Secret: nextSecret, KeepPrevious: true})
+	r.awaitClients(ctx)
 	r.load.pause(true)
 	defer r.load.pause(false)
-	if err = errors.Join(err, r.audit(ctx)); err != nil { // No send is under way after it.
-		return err
-	}
+	r.audit(ctx) // No send is under way after it.
 	r.env = append(credentialsOf(nextSecret), "TANDEM_TLS=1", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH="+r.Certificate())
 	// The Python client cannot verify a certificate against a list of IP addresses, so it gets one for both proxies.
-	both, err := r.Link(r.Nodes[0].ProxyAddr, r.Nodes[1].ProxyAddr)
-	if err != nil {
-		return err
-	}
+	both := must.Get(r.Link(r.Nodes[0].ProxyAddr, r.Nodes[1].ProxyAddr))
 	for _, p := range r.load.clients {
 		if p.name == "python" {
 			p.words[slices.Index(p.words, r.endpoints[1])] = both.Addr()
 		}
 	}
-	return errors.Join(r.restartClients(ctx), set(&configsyncv1.SetSecret{}))
+	r.restartClients(ctx)
+	set(&configsyncv1.SetSecret{})
 }
 
 // rotateKey lists the new key last, then first, and then alone. No process is restarted.
-func (r *run) rotateKey(ctx context.Context) error {
-	file, err := os.ReadFile(r.KeyFile())
+func (r *run) rotateKey(ctx context.Context) {
+	file := must.Get(os.ReadFile(r.KeyFile()))
 	old, next := strings.TrimSpace(string(file)), rights.NewKey()
 	for _, keys := range [][]string{{old, next}, {next, old}, {next}} {
-		if err = errors.Join(err, r.SetKeys(keys...)); err != nil {
-			return err
-		}
-		_, err = r.awaitReports(ctx, "the keys in all processes", func(p *config.ProcessRights) bool {
+		must.Do(r.SetKeys(keys...))
+		r.awaitReports(ctx, "the keys in all processes", func(p *config.ProcessRights) bool {
 			return slices.Equal(p.GetStatus().GetKeyIds(), r.Keys().IDs())
 		})
-		err = errors.Join(err, r.awaitClients(ctx))
+		r.awaitClients(ctx)
 	}
-	return err
 }
 
 // checkEncrypted adds whether the raw links have TLS.
-func (r *run) checkEncrypted(ctx context.Context) error {
-	master, err := r.Ready(ctx)
+func (r *run) checkEncrypted(ctx context.Context) {
+	master := must.Get(r.Ready(ctx))
 	encrypted := 0
 	for _, s := range r.Status(ctx, master).GetSlaves() {
 		if s.GetTls() {
@@ -198,24 +178,20 @@ func (r *run) checkEncrypted(ctx context.Context) error {
 		}
 	}
 	r.Check("secure: raw links with TLS", encrypted, "2", encrypted == 2)
-	return err
 }
 
 // revokeAndKill disables an account, and kills the master's node as soon as that is confirmed.
-func (r *run) revokeAndKill(ctx context.Context) error {
+func (r *run) revokeAndKill(ctx context.Context) {
 	const former = "former"
 	disable := &configsyncv1.RightsChange_Update{Update: &configsyncv1.UpdateAccount{Disabled: new(true)}}
-	master, err := r.Ready(ctx)
-	err = errors.Join(err, r.AddAccount(ctx, &config.Account{Name: former}, firstSecret),
-		r.ChangeRights(ctx, &config.RightsChange{Account: former, Change: disable}))
-	if err != nil {
-		return err
-	}
+	master := must.Get(r.Ready(ctx))
+	must.Do(r.AddAccount(ctx, &config.Account{Name: former}, firstSecret))
+	must.Do(r.ChangeRights(ctx, &config.RightsChange{Account: former, Change: disable}))
 	r.Say("kill -9 of node %d, the master", master)
 	r.Nodes[master].Sync().Kill()
-	if err = errors.Join(r.KillMaster(ctx, master), r.Heal(), r.awaitClients(ctx)); err != nil {
-		return err
-	}
+	must.Do(r.KillMaster(ctx, master))
+	must.Do(r.Heal())
+	r.awaitClients(ctx)
 	var wrong []string
 	for _, addr := range r.SyncAddrs {
 		for _, c := range []struct {
@@ -228,7 +204,7 @@ func (r *run) revokeAndKill(ctx context.Context) error {
 		}
 	}
 	r.None("secure: accounts and revocations that a change of the master has undone", wrong)
-	return r.audit(ctx)
+	r.audit(ctx)
 }
 
 func (r *run) logIn(ctx context.Context, addr string, credentials grpcx.Credentials) error {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"syscall"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -23,77 +23,70 @@ var (
 )
 
 // startPair returns the start of a sync pair with these settings, and a proxy at each node.
-func (r *run) startPair(settings ...string) func(context.Context, *cluster.Launcher) error {
-	return func(ctx context.Context, l *cluster.Launcher) error {
-		err := r.startOnly(ctx, l, 2, settings...)
-		if err != nil {
-			return err
-		}
-		return errors.Join(r.AddProxy(ctx, r.Nodes[0]), r.AddProxy(ctx, r.Nodes[1]), r.install(ctx))
+func (r *run) startPair(settings ...string) func(context.Context, *cluster.Launcher) {
+	return func(ctx context.Context, l *cluster.Launcher) {
+		r.startOnly(ctx, l, 2, settings...)
+		must.Do(r.AddProxy(ctx, r.Nodes[0]))
+		must.Do(r.AddProxy(ctx, r.Nodes[1]))
+		r.install(ctx)
 	}
 }
 
 // backlog puts so many messages, evenly into the queues of a topic.
-func (r *run) backlog(ctx context.Context, topic string, count int) (err error) {
+func (r *run) backlog(ctx context.Context, topic string, count int) {
 	queues := r.facts.readable[topic]
 	for id := range queues {
-		err = errors.Join(err, r.fill(ctx, r.brokers[0], place{topic: topic, id: id}, count/int(queues)))
+		r.fill(ctx, r.brokers[0], place{topic: topic, id: id}, count/int(queues))
 	}
-	return err
 }
 
 // startJava starts the client of each protocol at a node's proxy.
-func (r *run) startJava(ctx context.Context, n *cluster.Node, grpc, classic []group) ([]*program, error) {
-	first, err := r.startClient(ctx, "java", n.ProxyAddr, grpc...)
-	second, failed := r.startClient(ctx, "classic", n.ProxyAddr, classic...)
-	return []*program{first, second}, errors.Join(err, failed)
+func (r *run) startJava(ctx context.Context, n *cluster.Node, grpc, classic []group) []*program {
+	first := r.startClient(ctx, "java", n.ProxyAddr, grpc...)
+	second := r.startClient(ctx, "classic", n.ProxyAddr, classic...)
+	return []*program{first, second}
 }
 
 // frozen runs f while the clients can neither fetch nor commit.
-func frozen(clients []*program, f func() error) error {
-	signal := func(s syscall.Signal) (err error) {
+func frozen(clients []*program, f func()) {
+	signal := func(s syscall.Signal) {
 		for _, p := range clients {
-			err = errors.Join(err, p.Signal(s))
+			must.Do(p.Signal(s))
 		}
-		return err
 	}
-	return errors.Join(signal(syscall.SIGSTOP), f(), signal(syscall.SIGCONT))
+	signal(syscall.SIGSTOP)
+	f()
+	signal(syscall.SIGCONT)
 }
 
 // awaitMore waits until the listeners of each group have finished so many further messages.
-func (r *run) awaitMore(ctx context.Context, count int, groups ...group) error {
+func (r *run) awaitMore(ctx context.Context, count int, groups ...group) {
 	r.history.read()
 	times, goals := r.history.times, map[string]int{}
 	for _, g := range groups {
 		goals["consumed "+g.name] = len(times["consumed "+g.name]) + count
 	}
 	for key, goal := range goals {
-		if err := r.await(ctx, fmt.Sprint(goal, " messages ", key), func() bool { return len(times[key]) >= goal }); err != nil {
-			return err
-		}
+		r.await(ctx, fmt.Sprint(goal, " messages ", key), func() bool { return len(times[key]) >= goal })
 	}
-	return nil
 }
 
 // playStandIn kills the master under slow consumers with a backlog, which lasts until the master is back.
-func (r *run) playStandIn(ctx context.Context) error {
+func (r *run) playStandIn(ctx context.Context) {
 	const (
 		backlog = 3200
 		cached  = 400 // more than a slow consumer can hold
 	)
 	master, slave := r.Nodes[0], r.Nodes[1]
 	r.load.work, r.env = 15*time.Millisecond, []string{"STEADY_SLOW=1"}
-	err := errors.Join(r.backlog(ctx, push.topic, backlog), r.backlog(ctx, fifo.topic, 80))
-	_, failed := r.startJava(ctx, slave, []group{push}, []group{classic})
-	if err = errors.Join(err, failed, r.awaitMore(ctx, 100, push, classic)); err != nil {
-		return err
-	}
+	r.backlog(ctx, push.topic, backlog)
+	r.backlog(ctx, fifo.topic, 80)
+	r.startJava(ctx, slave, []group{push}, []group{classic})
+	r.awaitMore(ctx, 100, push, classic)
 	r.Say("kill -9 of the master")
 	killed := time.Now()
 	faults.Kill(core(master)...)
-	if err := r.awaitMore(ctx, cached, push, classic); err != nil {
-		return err
-	}
+	r.awaitMore(ctx, cached, push, classic)
 	for _, g := range []group{push, classic} {
 		back := r.history.backAfter("consumed "+g.name, killed, time.Now()).Round(100 * time.Millisecond)
 		r.Check("standin: the next message after a kill -9 of the master, group "+g.name, back, "<= 10s", back <= 10*time.Second)
@@ -101,14 +94,9 @@ func (r *run) playStandIn(ctx context.Context) error {
 	r.Say("new consumers start")
 	r.env = nil
 	began := time.Now()
-	newcomers, err := r.startJava(ctx, slave, []group{late, fifo}, []group{classicLate, classicFIFO})
-	if err != nil {
-		return err
-	}
+	newcomers := r.startJava(ctx, slave, []group{late, fifo}, []group{classicLate, classicFIFO})
 	for _, g := range []group{late, classicLate} {
-		if err := r.await(ctx, "the whole backlog in group "+g.name, func() bool { return r.finished(g) == backlog }); err != nil {
-			return err
-		}
+		r.await(ctx, "the whole backlog in group "+g.name, func() bool { return r.finished(g) == backlog })
 		times := r.history.times["consumed "+g.name]
 		r.Note("standin: a new consumer reads the whole backlog, group "+g.name, "%d in %.1f s, with its start",
 			backlog, times[len(times)-1].Sub(began).Seconds())
@@ -117,7 +105,7 @@ func (r *run) playStandIn(ctx context.Context) error {
 	r.history.read()
 	ordered := r.history.counts["java began fifo"] + r.history.counts["classic began classic-fifo"]
 	r.Check("standin: messages of orderly consumers without a master", ordered, "0", ordered == 0)
-	return r.bringBack(ctx, newcomers)
+	r.bringBack(ctx, newcomers)
 }
 
 // finished counts the confirmed messages that a group has consumed.
@@ -130,24 +118,21 @@ func (r *run) finished(g group) (n int) {
 
 // bringBack starts the master. The idle consumers are frozen meanwhile, so it can learn their offsets only from the
 // slave.
-func (r *run) bringBack(ctx context.Context, idle []*program) error {
+func (r *run) bringBack(ctx context.Context, idle []*program) {
 	r.Say("the master returns")
 	started := time.Now()
 	var back time.Time
-	err := frozen(idle, func() error {
-		err := errors.Join(faults.Resume(core(r.Nodes[0])...), r.brokers[0].ready(ctx))
+	frozen(idle, func() {
+		must.Do(faults.Resume(core(r.Nodes[0])...))
+		r.brokers[0].ready(ctx)
 		back = time.Now()
 		for _, g := range []group{late, classicLate} {
-			lag, _, failed := r.reported(ctx, g)
-			offsets, unknown := r.Config.Offsets().Query(ctx, g.name, g.topic)
+			lag, _ := r.reported(ctx, g)
+			offsets := must.Get(r.Config.Offsets().Query(ctx, g.name, g.topic))
 			r.Check("standin: lag at the returned master, group "+g.name, lag, "0", lag == 0 && len(offsets) == 4)
-			err = errors.Join(err, failed, unknown)
 		}
-		return err
 	})
-	if err = errors.Join(err, r.audit(ctx)); err != nil {
-		return err
-	}
+	r.audit(ctx)
 	for _, g := range r.among(push, classic, late, classicLate) {
 		again, _ := r.repeats(g, func(_ message, s story) bool { return s.began.After(started) })
 		old, _ := r.repeats(g, func(_ message, s story) bool {
@@ -159,59 +144,50 @@ func (r *run) bringBack(ctx context.Context, idle []*program) error {
 		r.None("standin: again although older than 5 s, group "+g.name, old)
 	}
 	r.judgeOverlaps()
-	return nil
 }
 
 // playSlaveRead has a backlog read, and then a second one during which the slave is killed.
-func (r *run) playSlaveRead(ctx context.Context) error {
+func (r *run) playSlaveRead(ctx context.Context) {
 	const backlog = 12000 // three times what the classic client holds
 	master, slave := r.Nodes[0], r.Nodes[1]
 	r.load.work = 10 * time.Millisecond
-	fill := func() error {
-		err := r.backlog(ctx, push.topic, backlog)
+	fill := func() {
+		r.backlog(ctx, push.topic, backlog)
 		backoff.Sleep(ctx, 2*time.Second) // the master asks its slave once a second what it has
-		return err
 	}
-	err := fill()
-	consumers, failed := r.startJava(ctx, master, []group{push}, []group{classic})
-	if err = errors.Join(err, failed, r.audit(ctx)); err != nil {
-		return err
-	}
-	atMaster, err := r.bytesRead(ctx, master)
-	atSlave, failed := r.bytesRead(ctx, slave)
+	fill()
+	consumers := r.startJava(ctx, master, []group{push}, []group{classic})
+	r.audit(ctx)
+	atMaster := r.bytesRead(ctx, master)
+	atSlave := r.bytesRead(ctx, slave)
 	for i, g := range r.groups {
 		share := 100 * float64(atSlave[i]) / float64(atSlave[i]+atMaster[i])
 		r.Check("slaveread: bytes read at the slave, group "+g.name,
 			fmt.Sprintf("%.1f %% of %.1f MB", share, float64(atSlave[i]+atMaster[i])/1e6), ">= 90 %", share >= 90)
 	}
-	if err = errors.Join(err, failed, frozen(consumers, fill), r.awaitMore(ctx, backlog/10, r.groups...)); err != nil {
-		return err
-	}
-	beforeMaster, err := r.bytesRead(ctx, master)
-	beforeSlave, failed := r.bytesRead(ctx, slave)
+	frozen(consumers, fill)
+	r.awaitMore(ctx, backlog/10, r.groups...)
+	beforeMaster := r.bytesRead(ctx, master)
+	beforeSlave := r.bytesRead(ctx, slave)
 	r.Say("kill -9 of the slave")
 	faults.Kill(core(slave)...)
-	if err = errors.Join(err, failed, r.audit(ctx)); err != nil {
-		return err
-	}
-	atMaster, err = r.bytesRead(ctx, master)
+	r.audit(ctx)
+	atMaster = r.bytesRead(ctx, master)
 	for i, g := range r.groups {
 		first, rest := float64(beforeSlave[i]-atSlave[i])/1e6, float64(atMaster[i]-beforeMaster[i])/1e6
 		r.Check("slaveread: read at the slave until its kill -9; then at the master, group "+g.name,
 			fmt.Sprintf("%.1f MB; %.1f MB", first, rest), "some of each", first > 0 && rest > 0)
 	}
-	return err
 }
 
 // bytesRead returns what a storage has read for each group.
-func (r *run) bytesRead(ctx context.Context, n *cluster.Node) ([]int64, error) {
+func (r *run) bytesRead(ctx context.Context, n *cluster.Node) []int64 {
 	bytes := make([]int64, len(r.groups))
-	conn, err := r.Dial(n.Addr)
-	for i := 0; i < len(bytes) && err == nil; i++ {
-		var traffic *storagev1.GetTrafficResponse
-		traffic, err = storagev1.NewMessageServiceClient(conn).GetTraffic(ctx,
-			&storagev1.GetTrafficRequest{Kind: storagev1.TrafficKind_TRAFFIC_KIND_READ, Group: r.groups[i].name})
+	conn := must.Get(r.Dial(n.Addr))
+	for i := range bytes {
+		traffic := must.Get(storagev1.NewMessageServiceClient(conn).GetTraffic(ctx,
+			&storagev1.GetTrafficRequest{Kind: storagev1.TrafficKind_TRAFFIC_KIND_READ, Group: r.groups[i].name}))
 		bytes[i] = traffic.GetDay().GetCount().GetBytes()
 	}
-	return bytes, err
+	return bytes
 }

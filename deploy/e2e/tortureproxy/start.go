@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -41,24 +41,19 @@ type broker struct {
 	end int64
 }
 
-func (b *broker) ready(ctx context.Context) (err error) {
-	b.master, err = b.Ready(ctx)
-	return err
+func (b *broker) ready(ctx context.Context) {
+	b.master = must.Get(b.Ready(ctx))
 }
 
 // fileSettings let a log have many files.
 var fileSettings = []string{fmt.Sprint("mappedFileSizeCommitLog=", fileSize), "maxMessageSize=256KiB"}
 
 // openHistory creates the history, which is closed when ctx ends, and the facts.
-func (r *run) openHistory(ctx context.Context) error {
-	file, err := os.OpenFile(filepath.Join(r.dir, "history"), os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
-	}
+func (r *run) openHistory(ctx context.Context) {
+	file := must.Get(os.OpenFile(filepath.Join(r.dir, "history"), os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600))
 	context.AfterFunc(ctx, func() { _ = file.Close() })
 	r.historyFile, r.history, r.removedBeforeReset = file, newHistory(&tail{file: file}), map[group]int64{}
 	r.facts = newFacts(r.load.kind)
-	return nil
 }
 
 // note adds an event of this program to the history.
@@ -67,32 +62,25 @@ func (r *run) note(what, group string, m message) {
 }
 
 // startOnly starts the only broker group of a scene, with these settings of its storages.
-func (r *run) startOnly(ctx context.Context, l *cluster.Launcher, nodes int, settings ...string) (err error) {
-	r.Cluster, err = l.Start(ctx, nodes, append(settings, fileSettings...)...)
-	if r.brokers = []*broker{{Cluster: r.Cluster}}; err != nil {
-		return err
-	}
-	return r.createTables(ctx, r.Cluster)
+func (r *run) startOnly(ctx context.Context, l *cluster.Launcher, nodes int, settings ...string) {
+	r.Cluster = must.Get(l.Start(ctx, nodes, append(settings, fileSettings...)...))
+	r.brokers = []*broker{{Cluster: r.Cluster}}
+	r.createTables(ctx, r.Cluster)
 }
 
 // startThree starts a group of three nodes, and then proxies and clients. They end with ctx.
-func (r *run) startThree(ctx context.Context, l *cluster.Launcher) error {
-	err := r.startOnly(ctx, l, 3,
+func (r *run) startThree(ctx context.Context, l *cluster.Launcher) {
+	r.startOnly(ctx, l, 3,
 		fmt.Sprintf("maxLogSize=%dMiB", logSize), "transactionTimeOut=2s", "transactionCheckInterval=4s")
-	if err == nil {
-		err = r.startProxies(ctx)
+	r.startProxies(ctx)
+	if slices.Contains(r.groups, parking) {
+		r.startParker(ctx)
 	}
-	if err == nil && slices.Contains(r.groups, parking) {
-		err = r.startParker(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	return r.startClients(ctx)
+	r.startClients(ctx)
 }
 
 // startProxies starts two, and the links to them. Classic clients have one address for both.
-func (r *run) startProxies(ctx context.Context) error {
+func (r *run) startProxies(ctx context.Context) {
 	a, b := r.Nodes[0].ProxyAddr, r.Nodes[1].ProxyAddr
 	all := [][]string{{a}, {b}}
 	if slices.Contains(r.groups, classic) {
@@ -100,10 +88,7 @@ func (r *run) startProxies(ctx context.Context) error {
 	}
 	var settings []string
 	for _, targets := range all {
-		link, err := r.Link(targets...)
-		if err != nil {
-			return err
-		}
+		link := must.Get(r.Link(targets...))
 		if r.links = append(r.links, link); len(targets) > 1 {
 			r.nameServer, settings = link.Addr(), []string{"classic.advertise=" + link.Addr()}
 		}
@@ -112,14 +97,9 @@ func (r *run) startProxies(ctx context.Context) error {
 		r.endpoints[i] = r.links[i].Addr() + ";" + r.links[1-i].Addr()
 	}
 	for _, n := range r.Nodes[:2] {
-		if err := r.AddProxy(ctx, n, settings...); err != nil {
-			return err
-		}
-		if _, err := r.Ready(ctx); err != nil { // a broker is restarted for its settings
-			return err
-		}
+		must.Do(r.AddProxy(ctx, n, settings...))
+		must.Get(r.Ready(ctx)) // a broker is restarted for its settings
 	}
-	return nil
 }
 
 // tail reads a file that is also appended to.
@@ -136,67 +116,55 @@ func (t *tail) Read(b []byte) (int, error) {
 
 func (r *run) stop(cancel func()) {
 	cancel()
-	r.background.Wait()
+	r.background.Stop()
 	for _, b := range r.brokers {
 		_ = b.Close() // nothing is sent any more
 	}
 }
 
-func (r *run) createTables(ctx context.Context, c *cluster.Cluster) error {
-	err := errors.Join(c.AddTopic(ctx, push.topic, "MIXED"), c.AddTopic(ctx, fifo.topic, "FIFO"),
-		c.AddTopic(ctx, tx.topic, "TRANSACTION"), c.AddTopic(ctx, "filler", "NORMAL"))
+func (r *run) createTables(ctx context.Context, c *cluster.Cluster) {
+	must.Do(c.AddTopic(ctx, push.topic, "MIXED"))
+	must.Do(c.AddTopic(ctx, fifo.topic, "FIFO"))
+	must.Do(c.AddTopic(ctx, tx.topic, "TRANSACTION"))
+	must.Do(c.AddTopic(ctx, "filler", "NORMAL"))
 	for _, g := range r.groups {
-		_, failed := c.Config.Groups().Create(ctx, &config.Group{
+		must.Get(c.Config.Groups().Create(ctx, &config.Group{
 			Name: g.name, ConsumeMessageOrderly: g == fifo, RetryMaxTimes: new(int32(g.retries)),
 			RetryPolicyJson: `{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[1000]}}`,
-		}, nil)
-		err = errors.Join(err, failed)
+		}, nil))
 	}
-	return err
 }
 
-func (r *run) startParker(ctx context.Context) error {
-	co, err := coordinator.Dial(coordinator.Options{
+func (r *run) startParker(ctx context.Context) {
+	co := must.Get(coordinator.Dial(coordinator.Options{
 		Storage: client.Options{Addresses: r.Addrs}, Config: config.Options{Addresses: r.SyncAddrs},
-	})
-	if err != nil {
-		return err
-	}
+	}))
 	r.parker = &parker{co: co, parked: map[string]message{}, note: r.note}
-	r.background.Go(func() {
+	r.background.Go(ctx, func(ctx context.Context) {
 		r.parker.run(ctx)
 		_ = co.Close()
 	})
-	return nil
 }
 
 // install prepares the programs of the clients.
-func (r *run) install(ctx context.Context) (err error) {
-	if r.programs, err = clients.Steady(ctx, r.dir); err != nil || !slices.Contains(r.groups, classic) {
-		return err
+func (r *run) install(ctx context.Context) {
+	r.programs = must.Get(clients.Steady(ctx, r.dir))
+	if slices.Contains(r.groups, classic) {
+		maps.Copy(r.programs, must.Get(clients.SteadyClassic(ctx, r.dir)))
 	}
-	more, err := clients.SteadyClassic(ctx, r.dir)
-	maps.Copy(r.programs, more)
-	return err
 }
 
-func (r *run) startClients(ctx context.Context) error {
-	err := r.install(ctx)
+func (r *run) startClients(ctx context.Context) {
+	r.install(ctx)
 	for i, name := range []string{"java", "python"} {
-		if err == nil {
-			_, err = r.startClient(ctx, name, r.endpoints[i], r.among(push, simple, fifo, tx)...)
-		}
-	}
-	if err != nil {
-		return err
+		r.startClient(ctx, name, r.endpoints[i], r.among(push, simple, fifo, tx)...)
 	}
 	if slices.Contains(r.groups, fragile) {
-		r.background.Go(func() { r.supervise(ctx, r.command("python", r.endpoints[0], fragile)) })
+		r.background.Go(ctx, func(ctx context.Context) { r.supervise(ctx, r.command("python", r.endpoints[0], fragile)) })
 	}
 	if slices.Contains(r.groups, classic) {
-		return r.startClassic(ctx)
+		r.startClassic(ctx)
 	}
-	return nil
 }
 
 // among returns the given groups that the scene has.
@@ -213,12 +181,10 @@ func (r *run) command(name, address string, groups ...group) []string {
 }
 
 // startClient starts one that takes part in the load, as a member of these groups.
-func (r *run) startClient(ctx context.Context, name, address string, groups ...group) (*program, error) {
-	p, err := r.startProgram(ctx, name, r.command(name, address, groups...))
-	if err == nil {
-		p.classic, r.load.clients = slices.Contains(classicClients, name), append(r.load.clients, p)
-	}
-	return p, err
+func (r *run) startClient(ctx context.Context, name, address string, groups ...group) *program {
+	p := must.Get(r.startProgram(ctx, name, r.command(name, address, groups...)))
+	p.classic, r.load.clients = slices.Contains(classicClients, name), append(r.load.clients, p)
+	return p
 }
 
 func (r *run) startProgram(ctx context.Context, name string, words []string) (*program, error) {
@@ -233,21 +199,15 @@ func (r *run) startProgram(ctx context.Context, name string, words []string) (*p
 }
 
 // restartClients ends each gRPC client by closing its input, and starts it with the present environment.
-func (r *run) restartClients(ctx context.Context) error {
+func (r *run) restartClients(ctx context.Context) {
 	r.load.mu.Lock()
 	defer r.load.mu.Unlock()
 	for _, p := range r.load.clients {
-		if err := p.input.Close(); err != nil {
-			return err
-		}
+		must.Do(p.input.Close())
 		p.Wait()
-		next, err := r.startProgram(ctx, p.name, p.words)
-		if err != nil {
-			return err
-		}
+		next := must.Get(r.startProgram(ctx, p.name, p.words))
 		p.Process, p.input = next.Process, next.input
 	}
-	return nil
 }
 
 // supervise starts the member of the group fragile again whenever it has ended.

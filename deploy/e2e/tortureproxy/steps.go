@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
@@ -19,30 +19,31 @@ func (p *pairs) deck(ctx context.Context) []step {
 	sync, async := p.brokers[0], p.brokers[1]
 	first := p.dice.IntN(2)
 	retired, restored := p.brokers[first], p.brokers[1-first]
-	resize := func(topic string, read, write int32) func() error {
-		return func() error { return p.resizeBy(ctx, topic, read, write) }
+	resize := func(topic string, read, write int32) func() {
+		return func() { p.resizeBy(ctx, topic, read, write) }
 	}
 	all := []step{
-		{"sync-master-down", func() error { return p.masterDown(ctx, sync, p.long, async) }},
-		{"async-master-down", func() error { return p.lagging(ctx, async, p.long/3, nil) }},
-		{"sync-slave-down", func() error { return p.slaveDown(ctx, sync) }},
-		{"sync-promoted", func() error { return p.promoteInSync(ctx, sync) }},
-		{"sync-forced", func() error { return p.lagging(ctx, sync, p.short, message.oneWay) }},
-		{"async-forced", func() error { return p.lagging(ctx, async, p.short, func(message) bool { return true }) }},
-		{"handover", func() error {
+		{"sync-master-down", func() { p.masterDown(ctx, sync, p.long, async) }},
+		{"async-master-down", func() { p.lagging(ctx, async, p.long/3, nil) }},
+		{"sync-slave-down", func() { p.slaveDown(ctx, sync) }},
+		{"sync-promoted", func() { p.promoteInSync(ctx, sync) }},
+		{"sync-forced", func() { p.lagging(ctx, sync, p.short, message.oneWay) }},
+		{"async-forced", func() { p.lagging(ctx, async, p.short, func(message) bool { return true }) }},
+		{"handover", func() {
 			p.disturb()
-			return errors.Join(sync.ChangeMaster(ctx, sync.master), async.ChangeMaster(ctx, async.master))
+			must.Do(sync.ChangeMaster(ctx, sync.master))
+			must.Do(async.ChangeMaster(ctx, async.master))
 		}},
-		{"retire", func() error { return p.retire(ctx, retired) }},
-		{"restore", func() error { return p.restore(ctx, restored) }},
-		{"proxies-restarted", func() error { return p.restartProxies(ctx, p.nodes()...) }},
-		{"proxies-killed", func() error { return p.killProxies(ctx) }},
+		{"retire", func() { p.retire(ctx, retired) }},
+		{"restore", func() { p.restore(ctx, restored) }},
+		{"proxies-restarted", func() { p.restartProxies(ctx, p.nodes()...) }},
+		{"proxies-killed", func() { p.killProxies(ctx) }},
 		{"normal-grows", resize(push.topic, 2, 2)},
 		{"normal-shrinks", resize(push.topic, -1, -1)},
 		{"fifo-grows", resize(fifo.topic, 1, 1)},
 		{"fifo-shrinks", resize(fifo.topic, 0, -2)},
-		{"reset-back", func() error { return p.resetAll(ctx, p.short) }},
-		{"reset-forward", func() error { return p.resetAll(ctx, 0) }},
+		{"reset-back", func() { p.resetAll(ctx, p.short) }},
+		{"reset-forward", func() { p.resetAll(ctx, 0) }},
 	}
 	p.dice.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
@@ -56,7 +57,7 @@ func core(n *cluster.Node) []*faults.Process {
 func (b *broker) roles() (master, slave *cluster.Node) { return b.Nodes[b.master], b.Nodes[1-b.master] }
 
 // masterDown kills a master and the other pair's slave. The proxy of the remaining slave starts anew in their absence.
-func (p *pairs) masterDown(ctx context.Context, b *broker, d time.Duration, other *broker) error {
+func (p *pairs) masterDown(ctx context.Context, b *broker, d time.Duration, other *broker) {
 	master, slave := b.roles()
 	otherMaster, otherSlave := other.roles()
 	down := append(core(master), core(otherSlave)...)
@@ -69,23 +70,21 @@ func (p *pairs) masterDown(ctx context.Context, b *broker, d time.Duration, othe
 		}
 	}
 	for _, n := range restarted {
-		if err := p.restartProxy(ctx, n); err != nil {
-			return err
-		}
+		p.restartProxy(ctx, n)
 	}
 	backoff.Sleep(ctx, d*2/3)
-	return faults.Resume(down...)
+	must.Do(faults.Resume(down...))
 }
 
 // slaveDown kills a slave. Groups are reset in its absence, and listeners fail.
-func (p *pairs) slaveDown(ctx context.Context, b *broker) error {
+func (p *pairs) slaveDown(ctx context.Context, b *broker) {
 	_, slave := b.roles()
 	p.kill(core(slave)...)
 	p.poison()
 	backoff.Sleep(ctx, p.long/2)
-	err := p.resetAll(ctx, p.short)
+	p.resetAll(ctx, p.short)
 	backoff.Sleep(ctx, p.long/2)
-	return errors.Join(err, faults.Resume(core(slave)...))
+	must.Do(faults.Resume(core(slave)...))
 }
 
 // poison sends some messages on which all listeners fail.
@@ -97,98 +96,89 @@ func (p *pairs) poison() {
 
 // lagging lets a slave fall behind, and kills its master. The slave stands in for so long. Then it is promoted by
 // force, with mayLose for what it lacks; without mayLose the master returns.
-func (p *pairs) lagging(ctx context.Context, b *broker, d time.Duration, mayLose func(message) bool) error {
+func (p *pairs) lagging(ctx context.Context, b *broker, d time.Duration, mayLose func(message) bool) {
 	master, slave := b.roles()
 	p.poison() // the slave gets these messages, and lacks their retries
 	backoff.Sleep(ctx, 200*time.Millisecond)
 	p.kill(core(slave)...)
 	backoff.Sleep(ctx, p.short)
 	p.kill(core(master)...)
-	err := faults.Resume(core(slave)...)
-	if backoff.Sleep(ctx, d); err == nil && mayLose != nil {
-		err = p.promote(ctx, b, mayLose, "--force")
+	must.Do(faults.Resume(core(slave)...))
+	backoff.Sleep(ctx, d)
+	if mayLose != nil {
+		p.promote(ctx, b, mayLose, "--force")
 	}
-	return errors.Join(err, faults.Resume(core(master)...))
+	must.Do(faults.Resume(core(master)...))
 }
 
 // promoteInSync replaces a killed sync master by its slave, which has all that was confirmed.
-func (p *pairs) promoteInSync(ctx context.Context, b *broker) error {
+func (p *pairs) promoteInSync(ctx context.Context, b *broker) {
 	master, _ := b.roles()
 	p.kill(core(master)...)
 	backoff.Sleep(ctx, p.short)
-	return errors.Join(p.promote(ctx, b, message.oneWay), faults.Resume(core(master)...))
+	p.promote(ctx, b, message.oneWay)
+	must.Do(faults.Resume(core(master)...))
 }
 
-func (p *pairs) promote(ctx context.Context, b *broker, mayLose func(message) bool, flags ...string) error {
+func (p *pairs) promote(ctx context.Context, b *broker, mayLose func(message) bool, flags ...string) {
 	_, slave := b.roles()
-	if err := p.await(ctx, "the slave", func() bool { return b.Status(ctx, slave.ID) != nil }); err != nil {
-		return err
-	}
-	return p.replace(ctx, b, slave, mayLose, func() error {
-		return p.ctl(ctx, append([]string{"promote", slave.Addr, "--yes", "--addr", slave.Addr}, flags...)...)
+	p.await(ctx, "the slave", func() bool { return b.Status(ctx, slave.ID) != nil })
+	p.replace(ctx, b, slave, mayLose, func() {
+		must.Do(p.ctl(ctx, append([]string{"promote", slave.Addr, "--yes", "--addr", slave.Addr}, flags...)...))
 	})
 }
 
 // replace gives up what the stopped master's log has beyond that of the next one, and then has begin make that the
 // master. It fills the queues past their old ends at once, so a consumer that stays at its old offset skips messages.
 func (p *pairs) replace(
-	ctx context.Context, b *broker, next *cluster.Node, mayLose func(message) bool, begin func() error,
-) error {
-	_, end, err := readLog(next.Dir, b.name, 0)
-	if err = errors.Join(err, p.readLogs()); err != nil {
-		return err
-	}
+	ctx context.Context, b *broker, next *cluster.Node, mayLose func(message) bool, begin func(),
+) {
+	_, end := readLog(next.Dir, b.name, 0)
+	p.readLogs()
 	p.history.read()
 	tail := p.facts.truncate(p.brokers, b, end, mayLose)
 	p.Say("  node %d of %s becomes master at offset %d, without %d records", next.ID, b.name, end, len(tail))
 	p.tails, b.master = append(p.tails, tail...), next.ID
-	if err := begin(); err != nil {
-		return err
-	}
+	begin()
 	lost := map[place]int{}
 	for _, e := range tail {
 		lost[e.place]++
 	}
 	for at, count := range lost {
 		if writable := p.writable[at.topic]; at.id < writable {
-			err = errors.Join(err, p.fill(ctx, b, at, count+1))
+			p.fill(ctx, b, at, count+1)
 		}
 	}
 	backoff.Sleep(ctx, p.short/2)
-	return err
 }
 
 // restore makes a backup, and restores it a while later. Proxies of other nodes and all clients keep running.
-func (p *pairs) restore(ctx context.Context, b *broker) error {
+func (p *pairs) restore(ctx context.Context, b *broker) {
 	master, _ := b.roles()
 	first, began := b.Nodes[0], time.Now()
 	file := filepath.Join(p.dir, fmt.Sprint("backup-", began.Unix()))
 	later := func(m message) bool { return m.oneWay() || !p.history.sentAt[m].Before(began) }
 	all := append(core(first), core(b.Nodes[1])...)
 	p.poison()
-	if err := p.ctl(ctx, "backup", file+".tar", "--addr", master.Addr); err != nil {
-		return err
-	}
+	must.Do(p.ctl(ctx, "backup", file+".tar", "--addr", master.Addr))
 	backoff.Sleep(ctx, p.short)
 	p.disturb()
-	err := errors.Join(faults.Terminate(cluster.Patience, all...), p.readLogs())
+	must.Do(faults.Terminate(cluster.Patience, all...))
+	p.readLogs()
 	for _, n := range b.Nodes {
-		err = errors.Join(err, os.Rename(n.Dir, file+"-"+n.Name))
+		must.Do(os.Rename(n.Dir, file+"-"+n.Name))
 	}
-	if err = errors.Join(err, p.ctl(ctx, "restore", file+".tar", first.Dir)); err != nil {
-		return err
-	}
-	return p.replace(ctx, b, first, later, func() error {
-		return inTurn(func() error { return faults.Resume(all...) }, func() error { return b.ready(ctx) })
+	must.Do(p.ctl(ctx, "restore", file+".tar", first.Dir))
+	p.replace(ctx, b, first, later, func() {
+		must.Do(faults.Resume(all...))
+		b.ready(ctx)
 	})
 }
 
 // retire retires a broker group, and takes that back. A short scene does not wait until the group can be removed.
-func (p *pairs) retire(ctx context.Context, b *broker) error {
+func (p *pairs) retire(ctx context.Context, b *broker) {
 	if p.hidden > 0 { // their messages would hold the removal up
-		if err := p.resizeBy(ctx, push.topic, p.hidden, 0); err != nil {
-			return err
-		}
+		p.resizeBy(ctx, push.topic, p.hidden, 0)
 	}
 	p.remaps = append(p.remaps, time.Now())
 	command := []string{"retire", b.name, "--addr", p.nameServer, "--yes", "--force"}
@@ -207,22 +197,18 @@ func (p *pairs) retire(ctx context.Context, b *broker) error {
 	switch {
 	case err == nil:
 		p.Say("  %s can be removed", b.name)
-		if err := p.checkRemovable(ctx, b); err != nil {
-			return err
-		}
+		p.checkRemovable(ctx, b)
 	case !over || p.duration >= fullLength:
-		return err
+		must.Do(err)
 	}
 	p.remaps = append(p.remaps, time.Now())
-	return p.ctl(ctx, append(command, "--undo")...)
+	must.Do(p.ctl(ctx, append(command, "--undo")...))
 }
 
 // checkRemovable notes what a group has not finished in a retired broker group, and what that stores from now on.
-func (p *pairs) checkRemovable(ctx context.Context, b *broker) error {
+func (p *pairs) checkRemovable(ctx context.Context, b *broker) {
 	p.history.read()
-	if err := p.readLogs(); err != nil {
-		return err
-	}
+	p.readLogs()
 	for _, e := range b.log {
 		for _, g := range p.groups {
 			s := p.history.stories[inGroup{g.name, e.message}]
@@ -234,35 +220,30 @@ func (p *pairs) checkRemovable(ctx context.Context, b *broker) error {
 	}
 	had := len(b.log)
 	backoff.Sleep(ctx, p.short/2)
-	err := p.readLogs()
+	p.readLogs()
 	for _, e := range b.log[had:] {
 		p.afterRetirement = append(p.afterRetirement, fmt.Sprintf("%v is stored in %v", e.message, e.place))
 	}
-	return err
 }
 
 // restartProxies is a rolling restart. A broker takes its node with it.
-func (p *pairs) restartProxies(ctx context.Context, nodes ...*cluster.Node) error {
+func (p *pairs) restartProxies(ctx context.Context, nodes ...*cluster.Node) {
 	for _, n := range nodes {
 		if n.Process(cluster.Proxy) == n.Storage() {
 			p.disturb()
 		}
-		if err := inTurn(func() error { return p.restartProxy(ctx, n) }, func() error { return p.awaitClients(ctx) }); err != nil {
-			return err
-		}
+		p.restartProxy(ctx, n)
+		p.awaitClients(ctx)
 	}
-	return nil
 }
 
-func (p *pairs) restartProxy(ctx context.Context, n *cluster.Node) error {
-	if err := n.Process(cluster.Proxy).Terminate(cluster.Patience); err != nil {
-		return err
-	}
-	return p.AddProxy(ctx, n)
+func (p *pairs) restartProxy(ctx context.Context, n *cluster.Node) {
+	must.Do(n.Process(cluster.Proxy).Terminate(cluster.Patience))
+	must.Do(p.AddProxy(ctx, n))
 }
 
 // killProxies kills the proxies of both slaves, and so the slaves that are brokers.
-func (p *pairs) killProxies(ctx context.Context) error {
+func (p *pairs) killProxies(ctx context.Context) {
 	var all []*faults.Process
 	for _, b := range p.brokers {
 		_, slave := b.roles()
@@ -270,11 +251,11 @@ func (p *pairs) killProxies(ctx context.Context) error {
 	}
 	p.kill(all...)
 	backoff.Sleep(ctx, p.short/2)
-	return faults.Resume(all...)
+	must.Do(faults.Resume(all...))
 }
 
 // resizeBy changes the numbers of a topic's queues, which stay within 2 and 8.
-func (p *pairs) resizeBy(ctx context.Context, topic string, read, write int32) error {
+func (p *pairs) resizeBy(ctx context.Context, topic string, read, write int32) {
 	if topic == fifo.topic {
 		p.remaps = append(p.remaps, time.Now())
 	}
@@ -283,19 +264,18 @@ func (p *pairs) resizeBy(ctx context.Context, topic string, read, write int32) e
 		p.hidden = max(p.hidden+p.facts.readable[topic]-read, 0)
 	}
 	p.writable[topic] = min(max(p.writable[topic]+write, 2), read)
-	return p.resize(ctx, topic, read, p.writable[topic])
+	p.resize(ctx, topic, read, p.writable[topic])
 }
 
-func (p *pairs) resetAll(ctx context.Context, back time.Duration) (err error) {
+func (p *pairs) resetAll(ctx context.Context, back time.Duration) {
 	for _, g := range p.groups {
-		err = errors.Join(err, p.reset(ctx, g, back))
+		p.reset(ctx, g, back)
 	}
-	return err
 }
 
 // ctl runs tandemctl.
 func (p *pairs) ctl(ctx context.Context, words ...string) error {
-	out, err := cluster.Output(ctx, "", append([]string{filepath.Join(p.bin, "tandemctl")}, words...)...)
+	out, err := cluster.Output(ctx, "", append([]string{filepath.Join(p.Bin, "tandemctl")}, words...)...)
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
 	}

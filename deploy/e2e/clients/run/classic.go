@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -21,7 +22,7 @@ type classicAddress struct {
 
 // placeClassic gives classic clients their address, behind which two proxies take the connections in turn. With
 // several broker groups, each has one more.
-func (s *site) placeClassic(layout string, groups []string) error {
+func (s *site) placeClassic(layout string, groups []string) {
 	prefixes := []string{""}
 	for _, name := range groups {
 		if len(groups) > 1 {
@@ -29,22 +30,16 @@ func (s *site) placeClassic(layout string, groups []string) error {
 		}
 	}
 	for _, prefix := range prefixes {
-		first, err := s.ports.Take(vip + 1)
-		if err != nil {
-			return err
-		}
+		first := must.Get(s.ports.Take(vip + 1))
 		a := classicAddress{port: first + vip, prefix: prefix}
 		if layout != one {
-			err = s.balanceClassic(&a)
+			s.balanceClassic(&a)
 		}
-		if s.classic = append(s.classic, a); err != nil {
-			return err
-		}
+		s.classic = append(s.classic, a)
 	}
-	return nil
 }
 
-func (s *site) balanceClassic(a *classicAddress) error {
+func (s *site) balanceClassic(a *classicAddress) {
 	for _, n := range s.proxies {
 		target := n.ProxyAddr
 		if a.prefix != "" {
@@ -53,14 +48,10 @@ func (s *site) balanceClassic(a *classicAddress) error {
 		a.targets = append(a.targets, target)
 	}
 	for _, port := range []int{a.port, a.port - vip} {
-		link, err := faults.NewLink(port, a.targets...)
-		if err != nil {
-			return err
-		}
+		link := must.Get(faults.NewLink(port, a.targets...))
 		s.links = append(s.links, link)
 		go link.Run()
 	}
-	return nil
 }
 
 // classicSettings returns those of the i-th proxy.

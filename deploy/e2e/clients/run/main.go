@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -19,7 +18,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -28,79 +28,61 @@ import (
 type choice string
 
 // of returns the chosen names.
-func (c choice) of(all []string) (names []string, err error) {
+func (c choice) of(all []string) (names []string) {
 	if c == "" {
-		return all, nil
+		return all
 	}
 	for word := range strings.SplitSeq(string(c), ",") {
 		fitting := slices.DeleteFunc(slices.Clone(all), func(n string) bool { return !strings.HasPrefix(n, word+"-") })
 		if slices.Contains(all, word) {
 			fitting = []string{word}
 		}
-		if len(fitting) == 0 {
-			return nil, fmt.Errorf("%q is none of %s", word, strings.Join(all, ", "))
-		}
+		must.Hold(len(fitting) > 0, "%q is none of %s", word, strings.Join(all, ", "))
 		names = append(names, fitting...)
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(n string) bool { return !slices.Contains(names, n) }), nil
+	return slices.DeleteFunc(slices.Clone(all), func(n string) bool { return !slices.Contains(names, n) })
 }
 
 // run is one run of the command.
 type run struct {
-	bin       string
-	form      cluster.Form
+	*harness.Run
 	rights    bool
 	clients   []*clients.Client
 	scenarios []string
-	report    *cluster.Report
 }
 
 func main() {
-	bin := flag.String("bin", "bin", "folder of Tandem's binaries")
+	r := &run{Run: harness.New("clients").WithForm()}
 	who := flag.String("clients", "", "clients or languages, separated by commas; empty: all")
 	only := flag.String("only", "", "scenarios; empty: all")
 	where := flag.String("layouts", "", "one, two, brokers, restarts, failover; empty: all")
 	quick := flag.Bool("quick", false, "the choice of CI")
-	secured := flag.Bool("rights", false, "enforce rights, and give each client the least grants")
-	var form cluster.Form
-	cluster.FormFlag(&form)
-	if flag.Parse(); *quick {
+	flag.BoolVar(&r.rights, "rights", false, "enforce rights, and give each client the least grants")
+	flag.Parse()
+	if *quick {
 		*who, *where = clients.Java+",python,node,go,"+clients.Classic+","+clients.ClassicGo+",mqadmin", "two"
 		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err,request-reply,admin"
 	}
-	cluster.Main("clients", func(ctx context.Context, dir string, report *cluster.Report) error {
+	r.Main(func(ctx context.Context) {
 		all := []string{
 			clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go,
 			clients.Classic, clients.ClassicOld, clients.ClassicVIP, clients.ClassicGo, clients.ClassicGoNext,
 			clients.ClassicCpp, clients.Admin,
 		}
-		names, errWho := choice(*who).of(all)
-		chosen, errOnly := choice(*only).of(scenarios)
-		layouts, errWhere := choice(*where).of([]string{one, two, brokers, restarts, failover})
-		if err := errors.Join(errWho, errOnly, errWhere); err != nil {
-			return err
-		}
-		if !*secured {
-			chosen = slices.DeleteFunc(slices.Clone(chosen), func(n string) bool { return slices.Contains(rightsOnly, n) })
-		}
-		r := &run{bin: *bin, form: form, rights: *secured, scenarios: chosen, report: report}
+		names, layouts := choice(*who).of(all), choice(*where).of([]string{one, two, brokers, restarts, failover})
+		r.scenarios = slices.DeleteFunc(slices.Clone(choice(*only).of(scenarios)),
+			func(n string) bool { return !r.rights && slices.Contains(rightsOnly, n) })
 		for _, name := range names {
-			report.Say("preparing %s", name)
-			c, err := clients.Install(ctx, name)
-			if err == nil && name == clients.Python {
-				err = compareProtos(ctx, c, report)
-			}
-			if err != nil {
-				return err
+			r.Say("preparing %s", name)
+			c := must.Get(clients.Install(ctx, name))
+			if name == clients.Python {
+				compareProtos(ctx, c, &r.Report)
 			}
 			r.clients = append(r.clients, c)
 		}
 		for _, layout := range layouts {
-			if err := r.play(ctx, layout, filepath.Join(dir, layout)); err != nil {
-				return fmt.Errorf("layout %s: %w", layout, err)
-			}
+			must.In("layout "+layout, func() { r.play(ctx, layout, filepath.Join(r.Root, layout)) })
 		}
-		return nil
 	})
 }
 
@@ -112,36 +94,32 @@ func (r *run) scenariosOf(c *clients.Client, layout string) []string {
 }
 
 // prepare creates what the clients need. It returns the scenarios of each, and the accounts that try a wrong secret.
-func (r *run) prepare(ctx context.Context, s *site, layout string) (wanted [][]string, impostors []string, err error) {
+func (r *run) prepare(ctx context.Context, s *site, layout string) (wanted [][]string, impostors []string) {
 	for _, c := range r.clients {
 		names := r.scenariosOf(c, layout)
 		for _, name := range names {
-			err = errors.Join(err, s.create(ctx, name, c.Resource(layout, name)))
+			s.create(ctx, name, c.Resource(layout, name))
 		}
-		if wanted = append(wanted, names); r.rights && err == nil {
-			err = s.createAccounts(ctx, stemOf(c, layout), names)
+		wanted = append(wanted, names)
+		if r.rights {
+			s.createAccounts(ctx, stemOf(c, layout), names)
 		}
 		if slices.Contains(names, "err-secret") {
 			impostors = append(impostors, stemOf(c, layout)+"-producer")
 		}
 	}
-	return wanted, impostors, err
+	return wanted, impostors
 }
 
 // play runs the gRPC clients and mqadmin at once, and then the classic ones, against a new cluster.
-func (r *run) play(ctx context.Context, layout, dir string) error {
+func (r *run) play(ctx context.Context, layout, dir string) {
 	if !slices.ContainsFunc(r.clients, func(c *clients.Client) bool { return len(r.scenariosOf(c, layout)) > 0 }) {
-		return nil
+		return
 	}
-	s := &site{form: r.form, rights: r.rights, ports: spawn.NewPorts()}
+	s := &site{form: r.Form, rights: r.rights, ports: spawn.NewPorts()}
 	defer s.close()
-	if err := s.start(ctx, layout, r.bin, dir); err != nil {
-		return err
-	}
-	wanted, impostors, err := r.prepare(ctx, s, layout)
-	if err != nil {
-		return err
-	}
+	s.start(ctx, layout, r.Bin, dir)
+	wanted, impostors := r.prepare(ctx, s, layout)
 	passed := make([]int, len(r.clients))
 	var all errgroup.Group
 	var first sync.WaitGroup // the gRPC clients, which are listed first
@@ -155,63 +133,56 @@ func (r *run) play(ctx context.Context, layout, dir string) error {
 		} else {
 			first.Add(1)
 		}
-		all.Go(func() (err error) {
+		all.Go(func() error {
 			if !clients.IsClassic(c.Name) {
 				defer first.Done()
 			} else if c.Name != clients.Admin { // that one takes longest, and mostly waits
 				first.Wait() // more processes at once would starve the clients, whose scenarios have time limits
 				backoff.Sleep(ctx, delay)
 			}
-			passed[i], err = r.judge(ctx, s, c, filepath.Join(dir, c.Name), layout, wanted[i])
-			return err
+			return must.Try(func() { passed[i] = r.judge(ctx, s, c, filepath.Join(dir, c.Name), layout, wanted[i]) })
 		})
 	}
 	if layout == restarts {
 		running, over := context.WithCancel(ctx)
 		go func() { _ = all.Wait(); over() }() // its error is returned below
-		var n int
-		n, err = s.restartProxies(running)
-		r.report.Note(layout+": stops of a proxy", "%d", n)
+		r.Note(layout+": stops of a proxy", "%d", s.restartProxies(running))
 	}
-	err = errors.Join(err, all.Wait())
+	err := all.Wait()
 	for i, c := range r.clients {
 		if n := len(wanted[i]); n > 0 {
-			r.report.Check(layout+": scenarios of "+c.Name, passed[i], strconv.Itoa(n), passed[i] == n)
+			r.Check(layout+": scenarios of "+c.Name, passed[i], strconv.Itoa(n), passed[i] == n)
 		}
 	}
 	if r.rights {
-		err = errors.Join(err, s.judgeDenials(ctx, layout, impostors, r.report))
+		s.judgeDenials(ctx, layout, impostors, &r.Report)
 	}
 	for _, g := range s.groups {
 		err = errors.Join(err, g.Deaths())
 	}
-	return err
+	must.Do(err)
 }
 
 // judge runs a client's program, prints its results, and returns how many scenarios have passed.
 func (r *run) judge(
 	ctx context.Context, s *site, c *clients.Client, home, layout string, names []string,
-) (int, error) {
+) int {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	if err := os.MkdirAll(home, 0o755); err != nil {
-		return 0, err
-	}
+	must.Do(os.MkdirAll(home, 0o755))
 	cmd := c.Command(ctx, home, s.address(c), layout, names)
 	if r.rights {
 		cmd.Env = append(cmd.Env, "TANDEM_ACCESS_KEY="+stemOf(c, layout), "TANDEM_SECRET_KEY="+secret)
 	}
 	out, in := io.Pipe()
 	cmd.Stdout = in
-	p, err := spawn.Start(c.Name, home+".log", cmd)
-	if err != nil {
-		return 0, err
-	}
+	p := must.Get(spawn.Start(c.Name, home+".log", cmd))
 	go func() { _ = in.CloseWithError(p.Finish(ctx)) }() // never fails
 	passed, lines := 0, bufio.NewScanner(out)
 	for lines.Scan() {
 		if lines.Text() == "kill the master" {
-			err = errors.Join(err, s.killMaster(ctx), os.WriteFile(filepath.Join(home, "killed"), nil, 0o600))
+			s.killMaster(ctx)
+			must.Do(os.WriteFile(filepath.Join(home, "killed"), nil, 0o600))
 		}
 		var result struct {
 			Scenario, Detail string
@@ -225,7 +196,8 @@ func (r *run) judge(
 			verdict = "ok"
 			passed++
 		}
-		r.report.Say("%-4s %s %s %s: %s", verdict, layout, c.Name, result.Scenario, result.Detail)
+		r.Say("%-4s %s %s %s: %s", verdict, layout, c.Name, result.Scenario, result.Detail)
 	}
-	return passed, errors.Join(err, lines.Err())
+	must.Do(lines.Err())
+	return passed
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -15,7 +14,8 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 )
 
@@ -34,14 +34,12 @@ var leftOut = regexp.MustCompile(`\.(PullMessage|UpdateOffset|GetOffset|QueryOff
 
 // compareProtos checks that Tandem's definition of the protocol is the one that the Python client carries: the same
 // messages, enums and calls, with the same names, numbers, types, presence and oneofs.
-func compareProtos(ctx context.Context, python *clients.Client, r *cluster.Report) error {
+func compareProtos(ctx context.Context, python *clients.Client, r *harness.Report) {
 	cmd := exec.CommandContext(ctx, python.Interpreter(), "-c", printDescriptors)
 	cmd.Env, cmd.Stderr = append(os.Environ(), "HOME="+python.Dir), os.Stderr // the import opens a log there
-	out, err := cmd.Output()
+	out := must.Get(cmd.Output())
 	var set descriptorpb.FileDescriptorSet
-	if err = cmp.Or(err, proto.Unmarshal(out, &set)); err != nil {
-		return fmt.Errorf("read the descriptors of %s: %w", python.Name, err)
-	}
+	must.Dof(proto.Unmarshal(out, &set), "read the descriptors of %s", python.Name)
 	theirs := definitions(set.GetFile()...)
 	ours := definitions(protodesc.ToFileDescriptorProto(v2.File_apache_rocketmq_v2_definition_proto),
 		protodesc.ToFileDescriptorProto(v2.File_apache_rocketmq_v2_service_proto))
@@ -54,7 +52,6 @@ func compareProtos(ctx context.Context, python *clients.Client, r *cluster.Repor
 		}
 	}
 	r.None(fmt.Sprintf("of %d definitions, unlike those of %s", len(ours), python.Name), different)
-	return nil
 }
 
 // definitions returns messages, enums and calls by their full names, without what depends on the compiler.

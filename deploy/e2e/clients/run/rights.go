@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	authzv1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -36,15 +37,14 @@ func stemOf(c *clients.Client, layout string) string {
 }
 
 // secure has a broker group enforce rights. The first is the home of the accounts, and gives the others its key.
-func (s *site) secure(l *cluster.Launcher) error {
+func (s *site) secure(l *cluster.Launcher) {
 	if len(s.groups) > 0 {
-		key, err := os.ReadFile(s.groups[0].KeyFile())
-		if err = errors.Join(err, os.MkdirAll(l.Dir, 0o755), l.SetKeys(string(key))); err != nil {
-			return err
-		}
+		key := must.Get(os.ReadFile(s.groups[0].KeyFile()))
+		must.Do(os.MkdirAll(l.Dir, 0o755))
+		must.Do(l.SetKeys(string(key)))
 		l.Common = append(l.Common, "rights.home="+strings.Join(s.groups[0].SyncAddrs, ","))
 	}
-	return l.Secure(cluster.Security{Rights: authz.Enforce})
+	must.Do(l.Secure(cluster.Security{Rights: authz.Enforce}))
 }
 
 // grants returns the least that each role of a client needs for its scenarios.
@@ -76,23 +76,20 @@ func grants(stem string, scenarios, brokers []string) map[string][]string {
 }
 
 // createAccounts makes those of a client, and waits until all proxies have them.
-func (s *site) createAccounts(ctx context.Context, stem string, scenarios []string) error {
+func (s *site) createAccounts(ctx context.Context, stem string, scenarios []string) {
 	home, req := s.groups[0], &configsyncv1.ChangeRightsRequest{}
 	for role, texts := range grants(stem, scenarios, []string{"a", "b"}) {
 		account := &config.Account{Name: stem + "-" + role, Super: role == "admin", Rules: cluster.Grants(texts...)}
 		create := &configsyncv1.RightsChange_Create{Create: &configsyncv1.CreateAccount{Account: account, Secret: secret}}
 		req.Changes = append(req.Changes, &config.RightsChange{Account: account.GetName(), Change: create})
 	}
-	resp, err := home.Config.Rights().Change(ctx, req)
-	if err != nil {
-		return err
-	}
-	return home.Await(ctx, "the accounts at the proxies", func() bool {
+	resp := must.Get(home.Config.Rights().Change(ctx, req))
+	must.Do(home.Await(ctx, "the accounts at the proxies", func() bool {
 		all, err := s.guards(ctx)
 		return err == nil && !slices.ContainsFunc(all, func(g *authzv1.ListDenialsResponse) bool {
 			return g.GetStatus().GetCounter() < resp.GetVersion().GetCounter()
 		})
-	})
+	}))
 }
 
 // guards returns what each proxy says of its rights.
@@ -117,10 +114,9 @@ var provoked = regexp.MustCompile(`-producer BAD_CREDENTIALS|-admin-user |-err-r
 
 // judgeDenials checks that the grants have sufficed also for what clients do silently, and that each wrong secret is
 // in the log of a proxy.
-func (s *site) judgeDenials(ctx context.Context, layout string, impostors []string, report *cluster.Report) error {
-	all, err := s.guards(ctx)
+func (s *site) judgeDenials(ctx context.Context, layout string, impostors []string, report *harness.Report) {
 	var unexpected []string
-	for _, g := range all {
+	for _, g := range must.Get(s.guards(ctx)) {
 		for _, d := range g.GetDenials() {
 			text := fmt.Sprint(d.GetAccount(), " ", d.GetReason(), " ", d.GetMethod(), " ", d.GetAction(), " ", d.GetResource())
 			if !provoked.MatchString(text) {
@@ -131,8 +127,8 @@ func (s *site) judgeDenials(ctx context.Context, layout string, impostors []stri
 	report.None(layout+": denials that no scenario has asked for", unexpected)
 	var lines []string
 	for _, n := range s.proxies {
-		log, failure := os.ReadFile(filepath.Clean(n.Process(cluster.Proxy).Log))
-		lines, err = append(lines, strings.Split(string(log), "\n")...), errors.Join(err, failure)
+		log := must.Get(os.ReadFile(n.Process(cluster.Proxy).Log))
+		lines = append(lines, strings.Split(string(log), "\n")...)
 	}
 	report.None(layout+": wrong secrets that are not logged", slices.DeleteFunc(impostors, func(account string) bool {
 		return slices.ContainsFunc(lines, func(line string) bool {
@@ -142,5 +138,4 @@ func (s *site) judgeDenials(ctx context.Context, layout string, impostors []stri
 	report.None(layout+": lines of a log with a secret", slices.DeleteFunc(lines, func(line string) bool {
 		return !strings.Contains(line, secret) && !strings.Contains(line, "first-secret")
 	}))
-	return err
 }

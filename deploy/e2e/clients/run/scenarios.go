@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
@@ -102,7 +102,7 @@ func rightReason(scenario, detail string) bool {
 }
 
 // create makes the topics of a scenario in all broker groups, and its consumer group in the first.
-func (s *site) create(ctx context.Context, scenario, name string) error {
+func (s *site) create(ctx context.Context, scenario, name string) {
 	topics, kind, group := []string{name}, "NORMAL", &config.Group{Name: name}
 	switch scenario {
 	case "fifo", "fifo-retry":
@@ -122,11 +122,10 @@ func (s *site) create(ctx context.Context, scenario, name string) error {
 	case "err-topic", "err-name":
 		topics = nil
 	}
-	_, err := s.groups[0].Config.Groups().Create(ctx, group, nil)
+	must.Get(s.groups[0].Config.Groups().Create(ctx, group, nil))
 	for _, g := range s.groups {
 		for _, topic := range topics {
-			err = errors.Join(err, g.AddTopic(ctx, topic, kind))
+			must.Do(g.AddTopic(ctx, topic, kind))
 		}
 	}
-	return err
 }

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/spawn"
@@ -36,7 +35,8 @@ type site struct {
 	endpoint string
 	groups   []*cluster.Cluster
 	proxies  []*cluster.Node
-	balancer net.Listener
+	balancer net.Listener // of calls
+	front    *faults.Link // the balancer of connections, in the layout restarts
 	turn     atomic.Uint32
 	classic  []classicAddress // the first is the name server
 	links    []*faults.Link   // the balancers of classic
@@ -62,53 +62,42 @@ func (s *site) shape(layout string) (names []string, nodes, firstProxy, proxies 
 	return names, nodes, firstProxy, proxies
 }
 
-func (s *site) start(ctx context.Context, layout, bin, dir string) (err error) {
+func (s *site) start(ctx context.Context, layout, bin, dir string) {
 	names, nodes, firstProxy, proxies := s.shape(layout)
 	var storages, syncs []string
 	for _, name := range names {
 		l := cluster.NewLauncher(bin, filepath.Join(dir, name))
 		if l.Form = s.form; s.rights {
-			if err := s.secure(l); err != nil {
-				return err
-			}
+			s.secure(l)
 		}
 		g, err := l.Start(ctx, nodes,
 			"autoCreateTopicEnable=false", "mappedFileSizeCommitLog=64MiB",
 			// tx-commit keeps its transaction open for 5 s, and tx-rollback watches for a check for 15 s.
 			"transactionTimeOut=10s", "transactionCheckInterval=10s")
-		if s.groups = append(s.groups, g); err != nil {
-			return err
-		}
+		s.groups = append(s.groups, g) // to be closed, also after an error
+		must.Do(err)
 		for i := range g.Addrs {
 			storages, syncs = append(storages, name+"/"+g.Addrs[i]), append(syncs, name+"/"+g.SyncAddrs[i])
 		}
 	}
 	s.proxies = s.groups[0].Nodes[firstProxy:][:proxies]
-	if err := s.placeClassic(layout, names); err != nil {
-		return err
-	}
+	s.placeClassic(layout, names)
 	for i, n := range s.proxies {
-		err := s.groups[0].AddProxy(ctx, n, append(s.classicSettings(i),
-			"storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))...)
-		if err == nil {
-			err = s.awaitReady(ctx, n)
-		}
-		if s.endpoint = n.ProxyAddr; err != nil {
-			return err
-		}
+		must.Do(s.groups[0].AddProxy(ctx, n, append(s.classicSettings(i),
+			"storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))...))
+		s.awaitReady(ctx, n)
+		s.endpoint = n.ProxyAddr
 	}
-	if layout == one {
-		return nil
-	}
-	if s.balancer, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil {
-		return err
-	}
-	if s.endpoint = s.balancer.Addr().String(); layout == restarts {
-		go balanceConnections(ctx, s.balancer, func() string { return s.proxy(s.turn.Load()).ProxyAddr })
-	} else {
+	switch layout {
+	case one:
+	case restarts:
+		s.front = must.Get(s.groups[0].Link(s.proxy(0).ProxyAddr))
+		s.endpoint = s.front.Addr()
+	default:
+		s.balancer = must.Get(new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"))
+		s.endpoint = s.balancer.Addr().String()
 		go s.balanceCalls()
 	}
-	return nil
 }
 
 func (s *site) close() {
@@ -140,54 +129,30 @@ func (s *site) balanceCalls() {
 	_ = server.Serve(s.balancer) // until close
 }
 
-// balanceConnections passes each connection to the proxy whose turn it is. As with any balancer that watches
-// readiness, a proxy gets no new connections shortly before it stops.
-func balanceConnections(ctx context.Context, ln net.Listener, next func() string) {
-	pass := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // the client reports what is lost
-		_ = to.Close()
-	}
-	for in, err := ln.Accept(); err == nil; in, err = ln.Accept() {
-		out, err := new(net.Dialer).DialContext(ctx, "tcp", next())
-		if err != nil {
-			_ = in.Close()
-			continue
-		}
-		go pass(in, out)
-		go pass(out, in)
-	}
-}
-
 // restartProxies stops the proxy that has the clients and starts it again, until ctx ends.
-func (s *site) restartProxies(ctx context.Context) (stops int, err error) {
-	for ; err == nil && backoff.Sleep(ctx, 2*time.Second); stops++ {
-		n := s.proxy(s.turn.Add(1) - 1)
+func (s *site) restartProxies(ctx context.Context) (stops int) {
+	for ; backoff.Sleep(ctx, 2*time.Second); stops++ {
+		// As with any balancer that watches readiness, a proxy gets no new connections shortly before it stops.
+		s.front.SetTargets(s.proxy(uint32(stops + 1)).ProxyAddr)
+		n := s.proxy(uint32(stops))
 		p := n.Process(cluster.Proxy)
 		backoff.Sleep(ctx, 500*time.Millisecond)
-		if err = cmp.Or(p.Terminate(cluster.Patience), p.Start()); err == nil {
-			err = s.awaitReady(context.WithoutCancel(ctx), n)
-		}
+		must.Do(p.Terminate(cluster.Patience))
+		must.Do(p.Start())
+		s.awaitReady(context.WithoutCancel(ctx), n)
 	}
-	return stops, err
+	return stops
 }
 
 // killMaster kills all processes of the master's node, and does not wait for the next master.
-func (s *site) killMaster(ctx context.Context) error {
-	master, err := s.groups[0].Ready(ctx)
-	if err != nil {
-		return err
-	}
-	for _, p := range s.groups[0].Nodes[master].Processes() {
-		p.Kill()
-	}
-	return nil
+func (s *site) killMaster(ctx context.Context) {
+	master := must.Get(s.groups[0].Ready(ctx))
+	faults.Kill(s.groups[0].Nodes[master].Processes()...)
 }
 
 // awaitReady waits for a node's proxy, and for its group, which the restart of a broker disturbs.
-func (s *site) awaitReady(ctx context.Context, n *cluster.Node) error {
-	if _, err := s.groups[0].Ready(ctx); err != nil {
-		return err
-	}
-	return s.groups[0].Await(ctx, "a proxy",
-		func() bool { return grpcx.CheckLocal(ctx, n.ProxyAddr, grpcx.TLS{}) == nil })
+func (s *site) awaitReady(ctx context.Context, n *cluster.Node) {
+	must.Get(s.groups[0].Ready(ctx))
+	must.Do(s.groups[0].Await(ctx, "a proxy",
+		func() bool { return grpcx.CheckLocal(ctx, n.ProxyAddr, grpcx.TLS{}) == nil }))
 }
