@@ -51,7 +51,7 @@ func (c *directCall) pack(m any) (any, error) {
 	return b, nil
 }
 
-// unpack makes m the message that was packed. That of an uncopied method is moved: the sender must be done with it.
+// unpack makes m the message that was packed. An uncopied method's message is moved: the sender must be done with it.
 func unpack(packed, m any) error {
 	if u, ok := m.(*undecoded); ok { // a request from this process is not counted
 		m = u.request

@@ -81,8 +81,8 @@ func (b *Batch) Done(n int) {
 	}
 }
 
-// Confirm is Done that waits until the attempts are counted, for a caller that a message may crash. The batch then has
-// those of its first n messages that no other member is known to hold.
+// Confirm is Done that waits until the attempts are counted, for a caller that a message may crash. The batch then
+// keeps its first n messages, except the messages that another member is known to hold.
 func (b *Batch) Confirm(ctx context.Context, n int) {
 	var errs []error
 	if b.c != nil && len(b.Messages) > 0 {

@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 )
 
-// Errors that callers tell apart. Those of the class Unavailable pass when the broker has a master again.
+// Errors that callers tell apart. Errors of the class Unavailable pass when the broker has a master again.
 var (
 	// ErrInvalidHandle: the handle is malformed, forged, of another group, topic or broker, or no longer current.
 	ErrInvalidHandle = receipt.ErrInvalid
@@ -64,7 +64,7 @@ const (
 
 // Options name the nodes of one broker. Of both, Addresses, TLS, Timeout, MaxMessage and the providers count.
 // Credentials that only one of them has count for both.
-// Storages and config sync nodes share one Roster: that of Storage, else that of Config.
+// Storages and config sync nodes share one Roster: Storage.Roster if it is set, else Config.Roster.
 type Options struct {
 	Storage client.Options
 	Config  config.Options

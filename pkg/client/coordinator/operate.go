@@ -25,7 +25,7 @@ func (c *Client) Progress(
 	return call(ctx, c, service.GetProgress, req)
 }
 
-// DeadLetterQueues says where the dead letters of a group are, or those of all for "".
+// DeadLetterQueues says where the dead letters of a group are. The name "" means all groups.
 func (c *Client) DeadLetterQueues(
 	ctx context.Context, group string,
 ) (*configsyncv1.ListDeadLetterQueuesResponse, error) {

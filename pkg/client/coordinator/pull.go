@@ -53,7 +53,7 @@ func (c *Client) ServePullers(ctx context.Context, serve func(PullerStream, *Ser
 	})
 }
 
-// LockQueues locks or unlocks queues for a puller, and returns those of them that it holds now.
+// LockQueues locks or unlocks queues for a puller, and returns the requested queues that it holds now.
 func (c *Client) LockQueues(
 	ctx context.Context, req *configsyncv1.LockQueuesRequest,
 ) ([]*configsyncv1.TopicQueue, error) {

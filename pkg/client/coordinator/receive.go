@@ -55,7 +55,7 @@ type Request struct {
 	Filter string
 }
 
-// Delivery is a message that a member holds. Its topic is that of the request, also when it was in a retry topic.
+// Delivery is a message that a member holds. It has the request's topic, also when it was in a retry topic.
 type Delivery struct {
 	*client.StoredMessage
 	// Handle is what Ack, ChangeInvisible and DeadLetter take: letters, digits, `-` and `_`.

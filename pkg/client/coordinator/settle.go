@@ -56,7 +56,7 @@ type round struct {
 }
 
 // Ack finishes messages, and returns an error or nil for each handle. A message that is finished already is no error.
-// Concurrent calls share a request, except those of a sampled trace.
+// Concurrent calls share a request, except calls in a sampled trace.
 func (c *Client) Ack(ctx context.Context, group, topic string, handles ...string) []error {
 	errs := make([]error, len(handles))
 	var all []*report

@@ -8,7 +8,7 @@ import (
 
 // Sizes, bytes.
 const (
-	// PrefixSize is that of the two lengths before the header.
+	// PrefixSize is the size of the two lengths before the header.
 	PrefixSize = 8
 	// MaxHeader bounds headers that are read.
 	MaxHeader = 64 << 10

@@ -123,7 +123,7 @@ func (s *Server) deleteUser(ctx context.Context, r *request) (answer, error) {
 	})
 }
 
-// putACL is both createAcl and updateAcl: each entry replaces that of its resource.
+// putACL is both createAcl and updateAcl: each entry replaces the earlier entry for its resource.
 func (s *Server) putACL(ctx context.Context, r *request) (answer, error) {
 	var acl aclData
 	r.decode(&acl)

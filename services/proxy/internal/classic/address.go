@@ -87,7 +87,7 @@ func (s *Server) link(name string) *link {
 	return nil
 }
 
-// links returns the broker groups that a request can mean: the one that it names, that of its port, or all.
+// links returns the broker groups that a request can mean: the group that it names, its port's group, or all.
 func (r *request) links() []*link {
 	s := r.conn.s
 	if len(s.links) == 1 {

@@ -122,7 +122,7 @@ func (l *link) describeTraffic(ctx context.Context, table map[string]string) err
 	return nil
 }
 
-// masterStatus is that of the broker group of a request.
+// masterStatus returns the broker group that a request means, and the status of its master.
 func (r *request) masterStatus(ctx context.Context) (*link, *client.NodeStatus, error) {
 	l := r.link()
 	if r.err != nil {
@@ -132,7 +132,7 @@ func (r *request) masterStatus(ctx context.Context) (*link, *client.NodeStatus, 
 	return l, st, err
 }
 
-// brokerConfig has those of RocketMQ's settings whose values the proxy knows.
+// brokerConfig answers with the RocketMQ settings whose values the proxy knows.
 func (s *Server) brokerConfig(ctx context.Context, r *request) (answer, error) {
 	l, st, err := r.masterStatus(ctx)
 	if err != nil {

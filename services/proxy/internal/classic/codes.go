@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// code is that of an answer (RocketMQ: ResponseCode).
+// code is the result code of an answer (RocketMQ: ResponseCode).
 type code int32
 
 const (

@@ -170,7 +170,7 @@ func (cs *commits) commitChecked(ctx context.Context, cursors []*cursor, durable
 		case !current:
 			failure = errUnchecked
 		case p == nil:
-		case p.lower: // a check meanwhile would take the new reset epoch for that of somebody else
+		case p.lower: // a check meanwhile would take the new reset epoch for another client's reset
 			failure = worse(failure, c.inTurn(ctx, func() error { return cs.send(ctx, []*pendingCommit{p}, true) }))
 		default:
 			bySession[p.by.GetSession()] = append(bySession[p.by.GetSession()], p)

@@ -137,7 +137,7 @@ func (c *conn) caller() access.Caller {
 	return c.who
 }
 
-// speaksForClient makes the request's account that of the connection's client.
+// speaksForClient records the request's account as the account of the connection's client.
 func (r *request) speaksForClient() {
 	r.conn.mu.Lock()
 	defer r.conn.mu.Unlock()

@@ -13,7 +13,7 @@ type ends struct {
 
 	mu     sync.Mutex
 	queues map[queue]*end
-	live   bool               // they are those of the present master
+	live   bool               // the bounds come from the present master
 	cancel context.CancelFunc // of the stream
 }
 

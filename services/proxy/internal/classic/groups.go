@@ -24,7 +24,7 @@ const (
 	maxDetailed = 100
 )
 
-// groups are the consumer groups that have a client at this proxy. Its lock is taken before that of a connection.
+// groups are the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
 type groups struct {
 	links []*link
 
@@ -147,7 +147,7 @@ func (c *conn) notify(group string) {
 	c.push(membersChanged, map[string]string{"consumerGroup": group}, nil, nil)
 }
 
-// membersAt returns those of a connection, by group.
+// membersAt returns the members that use a connection, by group.
 func (gs *groups) membersAt(c *conn) map[string]*member {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -194,7 +194,7 @@ type standing struct {
 	alone      bool // it is the only member
 }
 
-// standing returns that of a connection in a group. consumes says that the client acts as a member.
+// standing returns a connection's standing in a group. consumes says that the client acts as a member.
 func (gs *groups) standing(c *conn, name string, consumes bool) (standing, error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()

@@ -22,7 +22,7 @@ type link struct {
 	s          *Server
 	advertised string // host:port; empty: the address that the client has connected to
 	host       string
-	port       uint16 // 0: that of the connection
+	port       uint16 // 0: the port that the client has connected to
 	added      []byte // the properties that records get on their way to a client
 
 	serving atomic.Pointer[coordinator.Serving] // its last coordinator
@@ -34,7 +34,7 @@ type link struct {
 	notes   chan *configsyncv1.ClientNote
 }
 
-// once is something that happens once.
+// once is an event that goroutines can wait for: the first call of fire closes done.
 type once struct {
 	done chan struct{}
 	fire func()

@@ -126,7 +126,7 @@ type lockRequest struct {
 	MQSet                   []messageQueue
 }
 
-// changeLocks returns the queues that the client holds afterwards. Those of a request are in one broker group.
+// changeLocks returns the queues that the client holds afterwards. A request's queues are in one broker group.
 func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]messageQueue, error) {
 	var body lockRequest
 	r.decode(&body)

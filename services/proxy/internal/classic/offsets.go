@@ -90,7 +90,7 @@ func (s *Server) position(ctx context.Context, q groupQueue, forMember bool) (*c
 // awaitsCommit reports whether a request is a commit whose sender waits for the result, as tools do.
 func (r *request) awaitsCommit() bool { return r.Code == updateOffset && !r.OneWay() && !r.unmarked() }
 
-// commitsForTool reports whether a request is such a commit, and not that of a push consumer.
+// commitsForTool reports whether a request is a commit whose sender awaits the answer and is no push consumer.
 func (r *request) commitsForTool() bool {
 	if !r.awaitsCommit() {
 		return false
@@ -99,7 +99,7 @@ func (r *request) commitsForTool() bool {
 	return m == nil || m.GetConsumeType() == activeConsumer
 }
 
-// commit takes an offset. That of a consumer is carried out in order, so that what the client does next comes after it.
+// commit takes an offset. A consumer's commit is carried out in order, so the client's next request comes after it.
 func (s *Server) commit(ctx context.Context, r *request) (answer, error) {
 	q, offset := r.groupQueue(), r.number("commitOffset", unknownToCPP, math.MaxInt64)
 	if r.err != nil || offset < 0 { // clients commit -1 for a queue that they have not read

@@ -39,7 +39,7 @@ type sender struct {
 	kind        configsyncv1.PullerKind
 	broadcaster string // its client id, if it broadcasts
 	cpp         bool
-	// alone: the group has no other member, so no commit can be that of an earlier owner.
+	// alone: the group has no other member, so no commit can come from an earlier owner.
 	alone bool
 }
 
@@ -62,7 +62,7 @@ type offer struct {
 type position struct {
 	sentOff time.Time // when the client last got an order to move
 	sender
-	// low is its lowest unfinished offset, asked that of its last pull, next the one after what it has got.
+	// low is the client's lowest unfinished offset, asked its last pull's offset, next the offset after what it has got.
 	low, asked, next int64
 	pulled           bool
 	active           time.Time // its last pull or commit; zero after it has unlocked the queue
@@ -165,7 +165,7 @@ func (p *position) committed(offset int64, inOrder bool, now time.Time) bool {
 	if !inOrder {
 		offset = max(offset, p.commit)
 	} else {
-		// Clients only raise their offset, unless the application seeks. That of a push consumer cannot.
+		// Clients only raise their offset, unless the application seeks. A push consumer cannot seek.
 		p.lower = p.lower || p.kind != pushed && (offset < p.stated || p.stated < 0 && !p.moved && p.alone)
 		p.stated = offset
 	}

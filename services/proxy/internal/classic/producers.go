@@ -22,7 +22,7 @@ type shownProducer struct {
 	Version  int32  `json:"version"`
 }
 
-// producersHere returns the connections of a producer group at this proxy; for an empty name those of all groups.
+// producersHere returns the connections of a producer group at this proxy. An empty name means all groups.
 func (s *Server) producersHere(group string) (found []shownProducer) {
 	for c, id := range s.clients.all() {
 		c.mu.Lock()

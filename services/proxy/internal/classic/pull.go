@@ -48,7 +48,7 @@ type pull struct {
 	asked, next  int64 // the client's offset, and the first that has not been looked at
 	most, bytes  int32
 	hold         time.Duration
-	subscription *subscription // nil: that of the heartbeat
+	subscription *subscription // nil: the heartbeat's subscription counts
 	version      int64
 	bounds       bounds
 	kind         configsyncv1.PullerKind // as far as the request shows it

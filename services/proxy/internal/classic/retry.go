@@ -194,7 +194,7 @@ func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
 	return answer{}, err
 }
 
-// names reports whether an id can be that of a message: it is empty, the message's own, or made of its offset.
+// names reports whether an id can belong to a message: it is empty, the message's own, or made of its offset.
 func names(id string, m *client.StoredMessage) bool {
 	const offsetDigits = 16
 	byOffset := m.GetOffsetMessageId()

@@ -22,7 +22,7 @@ const (
 // replySuffix follows the cluster's name in the topic that replies are sent to.
 const replySuffix = "_REPLY_TOPIC"
 
-// route lists the queues of a topic, also those of a broker group that is down: clients divide queues and choose
+// route lists the queues of a topic, also in a broker group that is down: clients divide queues and choose
 // them for ordered messages by this list.
 func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 	name := r.text("topic")
@@ -71,7 +71,7 @@ func permOf(t route.Topic, share route.Share) int32 {
 	return share.Config.GetPerm() &^ permWrite
 }
 
-// A producer hides why it has got no route, and asks for that of TBW102 in its place. After a denial it gets one, so
+// A producer hides why it has got no route, and asks for TBW102's route in its place. After a denial it gets one, so
 // that it sends and its application sees the denial. After an outage it gets none: the topic may exist and be ordered,
 // and keys would go to other queues. fallbackTime is how long after the failure that holds for a connection.
 const fallbackTime = 5 * time.Second

@@ -27,7 +27,7 @@ const requestTime = 2500 * time.Millisecond
 // Options are the settings of a Server.
 type Options struct {
 	ClusterName string
-	// Advertise has the host:port at which clients reach a broker group, by its name; under "" that of all others.
+	// Advertise has the host:port at which clients reach a broker group, by its name; "" stands for all other groups.
 	Advertise map[string]string
 	// Ports has the port that serves only one broker group, by its name.
 	Ports map[string]uint16

@@ -89,7 +89,7 @@ func (r *request) namedLink() *link {
 }
 
 // A name server keeps the write queues of an ordered topic in orderNamespace, as broker-a:4;broker-b:4, so that
-// producers go on counting those of a broker that is down. Here routes do that for each topic that has `order`.
+// producers go on counting the queues of a broker that is down. Here routes do that for each topic that has `order`.
 const orderNamespace = "ORDER_TOPIC_CONFIG"
 
 func onKey() right {

@@ -34,7 +34,7 @@ func (c *Core) Everywhere(ctx context.Context, f func(context.Context, *route.Br
 }
 
 // Join reports a member with its subscriptions, which fixes where a new group starts: it gets what is sent from now on.
-// The group's settings are nil for the defaults. The error is that of Everywhere.
+// The group's settings are nil for the defaults. As with Everywhere, an error is only worth a log line.
 func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Group) error {
 	at, topics := map[*route.Broker][]*coordinator.Subscription{}, map[string]route.Topic{}
 	for _, sub := range m.GetSubscriptions() {

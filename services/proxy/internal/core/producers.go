@@ -23,8 +23,8 @@ type Producer struct {
 	groups []string // producer groups about whose transactions it is asked; sorted, guarded by Producers.mu
 }
 
-// Producers are those of this proxy. The master of each broker group knows them through a relay, and chooses among
-// those of all proxies.
+// Producers holds the producers at this proxy. The master of each broker group knows them through a relay, and chooses
+// among the producers of all proxies.
 type Producers struct {
 	relays []*client.Relay
 
@@ -62,7 +62,7 @@ func (ps *Producers) Run(ctx context.Context, failed func(error)) {
 	all.Wait()
 }
 
-// Add has a producer asked about its own transactions, and about those of others in these producer groups.
+// Add lets a producer be asked about its own transactions, and about other producers' transactions in these groups.
 func (ps *Producers) Add(p *Producer, groups []string) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

@@ -17,7 +17,7 @@ const (
 	answerTime = 300 * time.Millisecond
 )
 
-// Terms are what a consumer receives by. Most are those of a coordinator.Request.
+// Terms are what a consumer receives by. Most fields mean the same as in coordinator.Request.
 type Terms struct {
 	Subscription
 	Filter              Filter

@@ -15,7 +15,7 @@ const (
 	// a row it gets up to backlogBatch. Not at once, as a short burst should be spread over all members.
 	backlogBatch, backlogAfter = 128, 8
 	maxPolling                 = 20 * time.Second
-	// defaultRequestTimeout is that of RocketMQ's clients.
+	// defaultRequestTimeout is the default request timeout of RocketMQ's clients.
 	defaultRequestTimeout = 3 * time.Second
 )
 

@@ -14,7 +14,7 @@ import (
 // maxListed bounds the queues of one broker group in an answer. The proxy chooses among all queues, listed or not.
 const maxListed = 256
 
-// QueryRoute lists the queues of a topic, also those of a broker group that is down. The proxy chooses the queue of a
+// QueryRoute lists the queues of a topic, also in a broker group that is down. The proxy chooses the queue of a
 // send by itself, so the permissions only say whether a producer may send at all.
 func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2.QueryRouteResponse, error) {
 	resp := &v2.QueryRouteResponse{}

@@ -20,7 +20,8 @@ import (
 // maxEntries bounds the messages of a send and the entries of an acknowledgement.
 const maxEntries = 4096
 
-// SendMessage stores the messages of a request. Those of one message group, or of none, go to one queue, all or none.
+// SendMessage stores the messages of a request. Messages with the same message group, or without one, go to one queue,
+// all or none.
 func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*v2.SendMessageResponse, error) {
 	messages, resp := req.GetMessages(), &v2.SendMessageResponse{}
 	if s.o.Tracer != nil && len(messages) > 0 {

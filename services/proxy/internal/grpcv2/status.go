@@ -118,7 +118,7 @@ func putError(r *client.Result) error {
 		cmp.Or(r.GetReason(), "see `tandemctl status`"))
 }
 
-// overall returns the outcome of a call from those of its entries, of which there is at least one.
+// overall returns the outcome of a call from the outcomes of its entries, of which there is at least one.
 func overall[E interface{ GetStatus() *v2.Status }](entries []E) error {
 	first := entries[0].GetStatus()
 	for _, e := range entries[1:] {

@@ -44,7 +44,7 @@ func (s *Server) RelayChecks(ctx context.Context) error {
 	return nil
 }
 
-// handoverTime is how long a Telemetry stream that takes no check holds up those of the other producers.
+// handoverTime is how long a Telemetry stream that takes no check holds up the checks for other producers.
 const handoverTime = 100 * time.Millisecond
 
 // ask gives a check to the stream. One that has not taken the last check is hardly waited for.

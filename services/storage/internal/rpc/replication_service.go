@@ -20,7 +20,7 @@ type Lineage interface {
 	OnRangeChecksum(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error)
 	// OnDrain calls send once, when no put waits any more, and holds puts back until it returns.
 	OnDrain(ctx context.Context, r epoch.DrainRequest, send func(end int64) error) error
-	// OnTakeOver returns the number of the epoch that this node has begun in place of that of r.
+	// OnTakeOver returns the number of the epoch that this node has begun in place of the epoch that r names.
 	OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, error)
 }
 

@@ -136,7 +136,7 @@ func countRead(who *authz.Caller, records ...store.Record) (size int) {
 }
 
 // checkRecords checks the messages of a topic that the caller may read or look up. A rule on Topic:* or Group:* covers
-// the topics in which messages wait or are copies, and must not show those of a topic that another rule denies.
+// the topics in which messages wait or are copies, and must not show the messages of a topic that another rule denies.
 func checkRecords(who *authz.Caller, anyOf rights.Action, topic string, records ...store.Record) error {
 	waits := rocketmq.IsInternalTopic(topic)
 	if !waits && anyOf == rights.Sub && !rights.IsCopy(topic) && !record.IsLight(topic) || who.Unrestricted() {

@@ -44,7 +44,7 @@ type view struct {
 	unsettled map[*queue.Queue]bool // they need another look
 }
 
-// look returns those of the queues whose bounds are not the ones that were shown.
+// look returns the queues whose bounds differ from the bounds that were last shown.
 func (s *Store) look(v *view, queues []*queue.Queue) (news []QueueInfo) {
 	for _, q := range queues {
 		built := q.Max()

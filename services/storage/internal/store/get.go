@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
 
-// GetStatus says what a read met; the numbers are those of the proto's GetStatus.
+// GetStatus says what a read met; its numbers are the same as in the proto's GetStatus.
 type GetStatus int32
 
 // Statuses of a read.

@@ -24,7 +24,7 @@ type Head struct {
 
 const maxHeadText = 256
 
-// Head returns that of the message at a queue offset; none where no readable, undamaged message is there, or
+// Head returns the head of the message at a queue offset; none where no readable, undamaged message is there, or
 // where shown, which may be nil, refuses it.
 func (s *Store) Head(topic string, queueID int32, queueOffset int64, shown func(*record.View) bool) (Head, error) {
 	q := s.queues.Lookup(topic, queueID)

@@ -22,7 +22,7 @@ type Keys interface {
 var ErrNoKeyIndex = errdefs.New(errdefs.FailedPrecondition, "KEY_INDEX_DISABLED", "this node has no key index").
 	WithRemedy("ask another node, or set messageIndexEnable to auto or true and restart this one")
 
-// KeyGet asks for messages by key. The limits are those of Get.
+// KeyGet asks for messages by key. Its limits mean the same as in Get.
 type KeyGet struct {
 	keyindex.Query
 	MaxMessages, MaxBytes, HardBytes int

@@ -55,7 +55,7 @@ func (s *Store) draftLight(d *record.Draft, index int, p *Pending) error {
 	return nil
 }
 
-// appendLight is Append for a batch that moves the cursor of a light queue, be it that of its own topic.
+// appendLight is Append for a batch that moves the cursor of a light queue, which may be the batch's own topic.
 func (s *Store) appendLight(r *epoch, b *commitlog.Batch, drafts []lightDraft) (commitlog.Appended, error) {
 	r.light.Lock()
 	defer r.light.Unlock()

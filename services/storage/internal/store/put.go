@@ -22,7 +22,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/traffic"
 )
 
-// Status says where the bytes of a message are; the numbers are those of the proto's PutStatus.
+// Status says where the bytes of a message are; its numbers are the same as in the proto's PutStatus.
 type Status int32
 
 // Statuses, see services/storage/README.md for what each one promises.
@@ -89,7 +89,7 @@ type Pending struct {
 
 	next int64 // end of what must be flushed and acked, bytes
 	acks int
-	// The marks of the epoch that took the message: those of another epoch may pass next with other bytes.
+	// The marks of the epoch that took the message: another epoch's marks may pass next with other bytes.
 	flushed, acked *watermark.Mark // nil: not waited for
 	began          time.Time       // when all that may wait before the append was behind
 	deadline       time.Time       // of the wait for slaves
@@ -98,8 +98,8 @@ type Pending struct {
 	only           *epoch          // the one that may take the message; nil: any
 }
 
-// scratch is the memory of one Begin. Where hundreds of goroutines put, that of the pool is in the CPU's cache and their stacks
-// are not.
+// scratch is the memory of one Begin. Where hundreds of goroutines put, the pool's memory is in the CPU's cache
+// and their stacks are not.
 type scratch struct {
 	draft   record.Draft
 	rec     []byte

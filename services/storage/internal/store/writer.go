@@ -70,7 +70,7 @@ func (w Writer) Confirm(ctx context.Context, end int64) error {
 	if p.Offset = end; p.acks > 0 {
 		p.acked = s.replicas.Acked(p.acks)
 	}
-	if now, err := s.Writer(); err != nil || now != w { // else the marks are those of w's epoch
+	if now, err := s.Writer(); err != nil || now != w { // else the marks belong to w's epoch
 		return errEpochEnded
 	}
 	if err := s.wait(ctx, &p); err != nil || p.Status == PutOK {
