@@ -12,17 +12,17 @@ import (
 )
 
 // address returns the host:port at which the client of a connection reaches a broker group.
-func (c *conn) address(l *link) string {
-	return cmp.Or(l.advertised, c.storeHost(l).String())
+func (c *conn) address(b *broker) string {
+	return cmp.Or(b.advertised, c.storeHost(b).String())
 }
 
 // Addresses returns the host:port at which clients reach each broker group, as far as that follows from the options and
 // from the address that the proxy listens on.
 func (s *Server) Addresses(listen net.Addr) map[string]string {
 	all, local := map[string]string{}, addrOf(listen)
-	for _, l := range s.links {
-		if all[l.Name] = l.advertised; l.advertised == "" && local.IsValid() && !local.Addr().IsUnspecified() {
-			all[l.Name] = netip.AddrPortFrom(local.Addr(), cmp.Or(l.port, local.Port())).String()
+	for _, b := range s.brokers {
+		if all[b.Name] = b.advertised; b.advertised == "" && local.IsValid() && !local.Addr().IsUnspecified() {
+			all[b.Name] = netip.AddrPortFrom(local.Addr(), cmp.Or(b.port, local.Port())).String()
 		}
 	}
 	return all
@@ -32,35 +32,35 @@ func (s *Server) Addresses(listen net.Addr) map[string]string {
 func (s *Server) HandOver(addresses map[string]string) { s.successor.Store(&addresses) }
 
 // routeAddress is address as routes name it.
-func (c *conn) routeAddress(l *link) string {
-	if other := c.s.successor.Load(); other != nil && (*other)[l.Name] != "" {
-		return (*other)[l.Name]
+func (c *conn) routeAddress(b *broker) string {
+	if other := c.s.successor.Load(); other != nil && (*other)[b.Name] != "" {
+		return (*other)[b.Name]
 	}
-	return c.address(l)
+	return c.address(b)
 }
 
 // storeHost is address as records and message ids hold it. Tools connect there to read a message by its id.
-func (c *conn) storeHost(l *link) netip.AddrPort {
+func (c *conn) storeHost(b *broker) netip.AddrPort {
 	ip := c.local.Addr()
-	if found, ok := c.s.resolved.Load(l.host); ok {
+	if found, ok := c.s.resolved.Load(b.host); ok {
 		ip, _ = found.(netip.Addr)
 	}
-	return netip.AddrPortFrom(ip, cmp.Or(l.port, c.local.Port()))
+	return netip.AddrPortFrom(ip, cmp.Or(b.port, c.local.Port()))
 }
 
 // locate sets where clients reach the broker group. Its own port comes before the port of the common address.
-func (l *link) locate(o Options) {
-	addr, own := o.Advertise[l.Name]
+func (b *broker) locate(o Options) {
+	addr, own := o.Advertise[b.Name]
 	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // checked, or empty
 	number, _ := strconv.ParseUint(port, 10, 16)
-	if l.host, l.port = host, uint16(number); !own {
-		l.port = cmp.Or(o.Ports[l.Name], l.port)
+	if b.host, b.port = host, uint16(number); !own {
+		b.port = cmp.Or(o.Ports[b.Name], b.port)
 	}
 	if host != "" {
-		l.advertised = net.JoinHostPort(host, itoa(int(l.port)))
+		b.advertised = net.JoinHostPort(host, itoa(int(b.port)))
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
-		l.s.resolved.Store(host, ip)
+		b.s.resolved.Store(host, ip)
 	}
 }
 
@@ -68,47 +68,47 @@ func (l *link) locate(o Options) {
 // may still be known to clients; only their message ids then have the proxy's local address.
 func (s *Server) resolveHosts(ctx context.Context) {
 	for ctx.Err() == nil && len(s.o.Advertise) > 0 {
-		for _, l := range s.links {
-			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", l.host); err == nil && len(ips) > 0 {
-				s.resolved.Store(l.host, ips[0].Unmap())
+		for _, b := range s.brokers {
+			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", b.host); err == nil && len(ips) > 0 {
+				s.resolved.Store(b.host, ips[0].Unmap())
 			}
 		}
 		backoff.Sleep(ctx, time.Minute)
 	}
 }
 
-// link returns the broker group of a name, or nil.
-func (s *Server) link(name string) *link {
-	for _, l := range s.links {
-		if l.Name == name {
-			return l
+// broker returns the broker group of a name, or nil.
+func (s *Server) broker(name string) *broker {
+	for _, b := range s.brokers {
+		if b.Name == name {
+			return b
 		}
 	}
 	return nil
 }
 
-// links returns the broker groups that a request can mean: the group that it names, its port's group, or all.
-func (r *request) links() []*link {
+// brokers returns the broker groups that a request can mean: the group that it names, its port's group, or all.
+func (r *request) brokers() []*broker {
 	s := r.conn.s
-	if len(s.links) == 1 {
-		return s.links
+	if len(s.brokers) == 1 {
+		return s.brokers
 	}
 	name := cmp.Or(r.Field("bname"), r.Field("n"), r.Field("brokerName"))
-	if l := cmp.Or(s.link(name), r.conn.only); l != nil && (name == "" || name == l.Name) {
-		return []*link{l}
+	if b := cmp.Or(s.broker(name), r.conn.only); b != nil && (name == "" || name == b.Name) {
+		return []*broker{b}
 	}
 	if name != "" {
 		r.fail(refuse(systemError, "this proxy has no broker group %.64q; give all proxies the same", name))
 	}
-	return s.links
+	return s.brokers
 }
 
-// link returns the broker group that a request means.
-func (r *request) link() *link {
-	links := r.links()
-	if len(links) > 1 {
+// broker returns the broker group that a request means.
+func (r *request) broker() *broker {
+	brokers := r.brokers()
+	if len(brokers) > 1 {
 		r.fail(refuse(noPermission, "the request does not name its broker group, and this port serves several; "+
 			"give each a port of its own in classic.listen of the proxy, as NAME/host:port"))
 	}
-	return links[0]
+	return brokers[0]
 }

@@ -27,12 +27,12 @@ var unmeasured = []string{
 	"remainTransientStoreBufferNumbs", "startAcceptSendRequestTimeStamp", "consumeQueueDiskRatio",
 }
 
-func (l *link) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
-	master, err := l.Storage().FindMaster(ctx)
+func (b *broker) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
+	master, err := b.Storage().FindMaster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	admin, err := l.Storage().Admin(master)
+	admin, err := b.Storage().Admin(master)
 	if err != nil {
 		return nil, err
 	}
@@ -42,11 +42,11 @@ func (l *link) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
 // runtimeInfo has no figures at a port of several broker groups, and for a group without a master. It is no error:
 // after one, tools show none of the other groups.
 func (s *Server) runtimeInfo(ctx context.Context, r *request) (answer, error) {
-	links := r.links()
+	brokers := r.brokers()
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	active := !slices.ContainsFunc(links, (*link).Down)
+	active := !slices.ContainsFunc(brokers, (*broker).Down)
 	table := map[string]string{
 		"brokerVersionDesc": "Tandem", "brokerVersion": itoa(int32(remoting.Version)), "putMessageDistributeTime": "null",
 	}
@@ -56,10 +56,10 @@ func (s *Server) runtimeInfo(ctx context.Context, r *request) (answer, error) {
 	for _, name := range [...]string{"put", "getTransferred", "getTransfered", "getFound", "getMiss", "getTotal"} {
 		table[name+"Tps"] = strings.Join([]string{notMeasured, notMeasured, notMeasured}, " ")
 	}
-	if active && len(links) == 1 {
-		err := links[0].describeLog(ctx, table)
+	if active && len(brokers) == 1 {
+		err := brokers[0].describeLog(ctx, table)
 		if err == nil {
-			err = unlessUncounted(links[0].describeTraffic(ctx, table))
+			err = unlessUncounted(brokers[0].describeTraffic(ctx, table))
 		}
 		active = err == nil
 		s.logFailure("RuntimeInfo", r.conn, err)
@@ -68,8 +68,8 @@ func (s *Server) runtimeInfo(ctx context.Context, r *request) (answer, error) {
 	return jsonAnswer(object{"table": table})
 }
 
-func (l *link) describeLog(ctx context.Context, table map[string]string) error {
-	st, err := l.masterStatus(ctx)
+func (b *broker) describeLog(ctx context.Context, table map[string]string) error {
+	st, err := b.masterStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (l *link) describeLog(ctx context.Context, table map[string]string) error {
 		table["commitLogDiskRatio"] = fmt.Sprintf("%.4f", used/(used+free))
 		table["commitLogDirCapacity"] = fmt.Sprintf("Total : %.3f GiB, Free : %.3f GiB.", (used+free)/(1<<30), free/(1<<30))
 	}
-	first, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+	first, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
 		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: marks.GetFirstOffset()})
 	})
 	if err == nil { // an empty log has none
@@ -94,12 +94,12 @@ func (l *link) describeLog(ctx context.Context, table map[string]string) error {
 	return nil
 }
 
-func (l *link) describeTraffic(ctx context.Context, table map[string]string) error {
-	put, err := l.traffic(ctx, storedMessages, "", "")
+func (b *broker) describeTraffic(ctx context.Context, table map[string]string) error {
+	put, err := b.traffic(ctx, storedMessages, "", "")
 	if err != nil {
 		return err
 	}
-	got, err := l.traffic(ctx, readMessages, "", "")
+	got, err := b.traffic(ctx, readMessages, "", "")
 	if err != nil {
 		return err
 	}
@@ -123,23 +123,23 @@ func (l *link) describeTraffic(ctx context.Context, table map[string]string) err
 }
 
 // masterStatus returns the broker group that a request means, and the status of its master.
-func (r *request) masterStatus(ctx context.Context) (*link, *client.NodeStatus, error) {
-	l := r.link()
+func (r *request) masterStatus(ctx context.Context) (*broker, *client.NodeStatus, error) {
+	b := r.broker()
 	if r.err != nil {
 		return nil, nil, r.err
 	}
-	st, err := l.masterStatus(ctx)
-	return l, st, err
+	st, err := b.masterStatus(ctx)
+	return b, st, err
 }
 
 // brokerConfig answers with the RocketMQ settings whose values the proxy knows.
 func (s *Server) brokerConfig(ctx context.Context, r *request) (answer, error) {
-	l, st, err := r.masterStatus(ctx)
+	b, st, err := r.masterStatus(ctx)
 	if err != nil {
 		return answer{}, err
 	}
 	settings := object{
-		"brokerClusterName": s.o.ClusterName, "brokerName": l.Name, "brokerId": 0,
+		"brokerClusterName": s.o.ClusterName, "brokerName": b.Name, "brokerId": 0,
 		"brokerRole": strings.TrimPrefix(st.GetRole().String(), "ROLE_"), "mappedFileSizeCommitLog": st.GetFileSize(),
 		"autoCreateTopicEnable": s.o.CreateTopics, "defaultTopicQueueNums": s.o.Queues, "maxMessageSize": s.o.MaxBody,
 		"enablePropertyFilter": true, "traceOn": true, "slaveReadEnable": false,
@@ -180,8 +180,8 @@ func (s *Server) systemTopics(context.Context, *request) (answer, error) {
 		rocketmq.TopicTransactionCheckMax, rocketmq.TopicSelfTest, rocketmq.TopicOffsetMoved, rocketmq.TopicTimer,
 		traceTopic, "BenchmarkTest", s.o.ClusterName, s.o.ClusterName + replySuffix,
 	}
-	for _, l := range s.links {
-		names = append(names, l.Name)
+	for _, b := range s.brokers {
+		names = append(names, b.Name)
 	}
 	slices.Sort(names)
 	return jsonAnswer(object{"topicList": slices.Compact(names)})

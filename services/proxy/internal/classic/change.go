@@ -24,10 +24,10 @@ import (
 const filterTypePrefix = "TOPIC_FILTER_TYPE_"
 
 // each calls change with the broker groups of a request, until one fails.
-func (r *request) each(change func(*link) error) (answer, error) {
-	for _, l := range r.links() {
+func (r *request) each(change func(*broker) error) (answer, error) {
+	for _, b := range r.brokers() {
 		if r.err == nil {
-			r.fail(change(l))
+			r.fail(change(b))
 		}
 	}
 	return answer{}, r.err
@@ -96,13 +96,13 @@ func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
 		}
 	}
 	fields := []string{"read_queues", "write_queues", "perm", "filter_type", "sys_flag", "order", "attributes"}
-	return r.each(func(l *link) error {
-		before, err := l.Tables().Topics().Get(ctx, t.GetName())
+	return r.each(func(b *broker) error {
+		before, err := b.Tables().Topics().Get(ctx, t.GetName())
 		if err = r.createdIfMissing(err, rights.Topic(t.GetName())); err == nil {
 			t.Attributes, err = changeAttributes(before.GetAttributes(), changes, rocketmq.TopicAttributes())
 		}
 		if err == nil {
-			_, err = l.Tables().Topics().Update(ctx, t, fields, true, config.Condition{Etag: before.GetEtag()})
+			_, err = b.Tables().Topics().Update(ctx, t, fields, true, config.Condition{Etag: before.GetEtag()})
 		}
 		return err
 	})
@@ -110,7 +110,9 @@ func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
 
 func (s *Server) deleteTopic(ctx context.Context, r *request) (answer, error) {
 	name := r.topic("topic")
-	return r.each(func(l *link) error { return unlessMissing(l.Tables().Topics().Delete(ctx, name, config.Condition{})) })
+	return r.each(func(b *broker) error {
+		return unlessMissing(b.Tables().Topics().Delete(ctx, name, config.Condition{}))
+	})
 }
 
 // deleteRoute succeeds once no broker group has the topic: routes follow the tables.
@@ -119,10 +121,10 @@ func (s *Server) deleteRoute(ctx context.Context, r *request) (answer, error) {
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	for _, l := range s.links {
-		_, err := l.Tables().Topics().Get(ctx, name)
+	for _, b := range s.brokers {
+		_, err := b.Tables().Topics().Get(ctx, name)
 		if err == nil {
-			err = refuse(systemError, "the topic %s keeps its route while %s has it; delete it there", name, l.Name)
+			err = refuse(systemError, "the topic %s keeps its route while %s has it; delete it there", name, b.Name)
 		}
 		if err = unlessMissing(err); err != nil {
 			return answer{}, err
@@ -195,13 +197,13 @@ func (s *Server) updateGroup(ctx context.Context, r *request) (answer, error) {
 	r.decode(&data)
 	r.fail(core.CheckGroup(data.GroupName))
 	g, fields := data.group()
-	return r.each(func(l *link) error {
-		before, err := l.Tables().Groups().Get(ctx, g.GetName())
+	return r.each(func(b *broker) error {
+		before, err := b.Tables().Groups().Get(ctx, g.GetName())
 		if err = r.createdIfMissing(err, rights.Group(g.GetName())); err == nil {
 			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes, rocketmq.GroupAttributes())
 		}
 		if err = cmp.Or(err, data.checkEffect(before)); err == nil {
-			_, err = l.Tables().Groups().Update(ctx, g, fields, true, config.Condition{Etag: before.GetEtag()})
+			_, err = b.Tables().Groups().Update(ctx, g, fields, true, config.Condition{Etag: before.GetEtag()})
 		}
 		return err
 	})
@@ -209,16 +211,16 @@ func (s *Server) updateGroup(ctx context.Context, r *request) (answer, error) {
 
 func (s *Server) deleteGroup(ctx context.Context, r *request) (answer, error) {
 	name, withOffsets := r.group("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
-	return r.each(func(l *link) error {
+	return r.each(func(b *broker) error {
 		if withOffsets {
-			err := l.Tables().Offsets().Remove(ctx, name)
+			err := b.Tables().Offsets().Remove(ctx, name)
 			if errdefs.ClassOf(err) == errdefs.Unimplemented {
-				return refuse(notSupported, "config sync of %s cannot remove offsets; upgrade it, or keep them", l.Name)
+				return refuse(notSupported, "config sync of %s cannot remove offsets; upgrade it, or keep them", b.Name)
 			} else if err != nil {
 				return err
 			}
 		}
-		return unlessMissing(l.Tables().Groups().Delete(ctx, name, config.Condition{}))
+		return unlessMissing(b.Tables().Groups().Delete(ctx, name, config.Condition{}))
 	})
 }
 
@@ -242,26 +244,26 @@ func (s *Server) resetOffsets(ctx context.Context, r *request) (answer, error) {
 		return answer{}, err
 	}
 	if req.QueueId != nil && len(shares) > 1 {
-		r.link() // says what to do
+		r.broker() // says what to do
 		return answer{}, r.err
 	}
 	var table byQueue
-	for l := range shares {
-		offsets, err := l.reset(ctx, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
+	for b := range shares {
+		offsets, err := b.reset(ctx, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
 		if err != nil {
 			return answer{}, err
 		}
 		for _, o := range offsets {
-			table.add(messageQueue{l.Name, o.GetQueueId(), req.GetTopic()}, o.GetNewOffset())
+			table.add(messageQueue{b.Name, o.GetQueueId(), req.GetTopic()}, o.GetNewOffset())
 		}
 	}
 	return table.answer(""), nil
 }
 
 // reset returns the offsets that hold afterwards. Without force, none is moved forward.
-func (l *link) reset(ctx context.Context, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
+func (b *broker) reset(ctx context.Context, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
 	req.DryRun = !force
-	offsets, err := l.Tables().Offsets().Reset(ctx, req)
+	offsets, err := b.Tables().Offsets().Reset(ctx, req)
 	if errdefs.ClassOf(err) == errdefs.NotFound { // neither messages nor offsets
 		return nil, nil
 	}
@@ -271,7 +273,7 @@ func (l *link) reset(ctx context.Context, req *config.ResetRequest, force bool) 
 		case 0 <= o.GetOldOffset() && o.GetOldOffset() <= o.GetNewOffset():
 			o.NewOffset = o.GetOldOffset()
 		default:
-			_, err = l.Tables().Offsets().Reset(ctx, &config.ResetRequest{
+			_, err = b.Tables().Offsets().Reset(ctx, &config.ResetRequest{
 				Group: req.GetGroup(), Topic: req.GetTopic(), QueueId: new(o.GetQueueId()),
 				To: &configsyncv1.ResetRequest_Offset{Offset: o.GetNewOffset()},
 			})

@@ -162,14 +162,14 @@ func (c *conn) answered(a parcel) {
 }
 
 // pass sends a frame to the other proxies.
-func (l *link) pass(ctx context.Context, to string, p parcel) error {
+func (b *broker) pass(ctx context.Context, to string, p parcel) error {
 	content := append(frame.Append(nil, p.Command, len(p.body)), p.body...)
 	if len(content) > maxNote {
 		return errdefs.Invalid("body", "has %d bytes; %d can go to a client of another proxy", len(content), maxNote)
 	}
-	l.s.useCoordinators()
+	b.s.useCoordinators()
 	select {
-	case l.notes <- &configsyncv1.ClientNote{ClientId: to, Content: content}:
+	case b.notes <- &configsyncv1.ClientNote{ClientId: to, Content: content}:
 		return nil
 	case <-ctx.Done():
 		return errUnreachable(to)
@@ -177,8 +177,8 @@ func (l *link) pass(ctx context.Context, to string, p parcel) error {
 }
 
 // noted takes a frame from another proxy. Most are for neither this proxy nor its clients.
-func (l *link) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
-	cs, id, content := l.s.clients, note.GetClientId(), note.GetContent()
+func (b *broker) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
+	cs, id, content := b.s.clients, note.GetClientId(), note.GetContent()
 	header, size, err := remoting.ReadHeader(bytes.NewReader(content), maxNote)
 	if err != nil || size > len(content) {
 		return
@@ -192,16 +192,16 @@ func (l *link) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
 		default:
 		}
 	} else if id == "" {
-		work.Go(func() { l.nameProducers(header) })
-	} else if c := l.s.recipient(id, header); c != nil {
+		work.Go(func() { b.nameProducers(header) })
+	} else if c := b.s.recipient(id, header); c != nil {
 		work.Go(func() {
 			ctx, cancel := bounded()
 			defer cancel()
 			a, err := c.ask(ctx, id, p)
 			if err == nil {
-				err = l.pass(ctx, header.Remark, a)
+				err = b.pass(ctx, header.Remark, a)
 			}
-			l.s.logFailure("Relay", c, err)
+			b.s.logFailure("Relay", c, err)
 		})
 	}
 }
@@ -214,7 +214,7 @@ func (s *Server) reply(ctx context.Context, r *request) (answer, error) {
 	if checkClientID(replyTo) != nil {
 		r.fail(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
 	}
-	host := r.conn.storeHost(r.links()[0])
+	host := r.conn.storeHost(r.brokers()[0])
 	fields := map[string]string{
 		"producerGroup": r.text(n.group), "topic": r.text(n.topic), "defaultTopic": "TBW102",
 		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.int32(n.sysFlag)), "flag": itoa(r.int32(n.flag)),

@@ -32,7 +32,7 @@ var errUnchecked = errors.New("the positions have changed")
 
 // commits takes offsets to the coordinator of a broker group.
 type commits struct {
-	link     *link
+	broker   *broker
 	due      chan struct{} // capacity 1
 	flushing chan struct{} // capacity 1: held during a flush
 
@@ -40,8 +40,8 @@ type commits struct {
 	pending map[*cursor]bool
 }
 
-func newCommits(l *link) *commits {
-	return &commits{link: l, due: make(chan struct{}, 1), flushing: make(chan struct{}, 1), pending: map[*cursor]bool{}}
+func newCommits(b *broker) *commits {
+	return &commits{broker: b, due: make(chan struct{}, 1), flushing: make(chan struct{}, 1), pending: map[*cursor]bool{}}
 }
 
 // add has cursors checked soon, and their last commits made. An unchanged one is made too: a crash may have lost it.
@@ -63,7 +63,7 @@ func (cs *commits) run(ctx context.Context) {
 		}
 		call, cancel := context.WithTimeout(ctx, requestTime)
 		if err := cs.flush(call); ctx.Err() == nil {
-			cs.link.s.logFailure("Commit", nil, err)
+			cs.broker.s.logFailure("Commit", nil, err)
 		}
 		cancel()
 		backoff.Sleep(ctx, commitPause)
@@ -119,7 +119,7 @@ func (cs *commits) check(ctx context.Context, cursors []*cursor) error {
 		checks.Go(func() error {
 			err := c.check(ctx)
 			if err != nil && !passing(ctx, err) { // it must not hold up the others
-				cs.link.s.logFailure("Commit", c.conn, err)
+				cs.broker.s.logFailure("Commit", c.conn, err)
 				c.with(func(p *position) { p.commit = -1 })
 				return nil
 			}
@@ -197,7 +197,7 @@ func (cs *commits) send(ctx context.Context, all []*pendingCommit, durable bool)
 	for _, p := range all {
 		req.Offsets = append(req.Offsets, p.offset)
 	}
-	resp, err := cs.link.Coordinator.Commit(ctx, req)
+	resp, err := cs.broker.Coordinator.Commit(ctx, req)
 	switch n, reason := len(all), errdefs.ReasonOf(err); {
 	case err == nil && first.lower:
 		first.with(func(p *position) { p.lowered(first.offset.GetOffset(), resp.GetResetEpoch()) })
@@ -211,7 +211,7 @@ func (cs *commits) send(ctx context.Context, all []*pendingCommit, durable bool)
 	case n > 1:
 		return worse(cs.send(ctx, all[:n/2], durable), cs.send(ctx, all[n/2:], durable))
 	default:
-		cs.link.s.logFailure("Commit", first.conn, err)
+		cs.broker.s.logFailure("Commit", first.conn, err)
 	}
 	return nil
 }
@@ -221,13 +221,13 @@ func (cs *commits) send(ctx context.Context, all []*pendingCommit, durable bool)
 func (s *Server) saveOffsets(ctx context.Context, c *conn, group string) {
 	var all sync.WaitGroup
 	defer all.Wait()
-	for _, l := range s.links {
-		cursors := slices.DeleteFunc(c.cursorsOf(l, group), func(c *cursor) (idle bool) {
+	for _, b := range s.brokers {
+		cursors := slices.DeleteFunc(c.cursorsOf(b, group), func(c *cursor) (idle bool) {
 			c.with(func(p *position) { idle = p.commit < 0 })
 			return idle
 		})
 		if len(cursors) > 0 {
-			all.Go(func() { s.logFailure("Commit", c, l.commits.commit(ctx, cursors, true)) })
+			all.Go(func() { s.logFailure("Commit", c, b.commits.commit(ctx, cursors, true)) })
 		}
 	}
 }

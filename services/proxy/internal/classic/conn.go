@@ -49,7 +49,7 @@ const parallelReads = 8
 type conn struct {
 	s       *Server
 	nc      net.Conn
-	only    *link // the broker group of its port; nil: any
+	only    *broker // the broker group of its port; nil: any
 	local   netip.AddrPort
 	from    netip.AddrPort
 	remote  string       // from as text, or empty
@@ -106,7 +106,7 @@ func (s *signal) fire() {
 	}
 }
 
-func newConn(s *Server, nc net.Conn, only *link) *conn {
+func newConn(s *Server, nc net.Conn, only *broker) *conn {
 	c := &conn{
 		s: s, nc: nc, only: only, local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}),
@@ -189,7 +189,7 @@ func (c *conn) run() {
 	c.close()
 	c.s.forget(c)
 	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
-	if slices.ContainsFunc(c.s.links, func(l *link) bool { return !l.Up() }) {
+	if slices.ContainsFunc(c.s.brokers, func(b *broker) bool { return !b.Up() }) {
 		c.abandonSends()
 	}
 	defer c.abandonSends()

@@ -39,8 +39,8 @@ func shownSubscription(topic, expression string, sql bool) object {
 // describe returns the members of a group at the first coordinator that has any. Each has all classic members, and the
 // gRPC members that read a topic of its broker group.
 func (s *Server) describe(ctx context.Context, group string) (d *configsyncv1.DescribeGroupResponse, err error) {
-	for _, l := range s.reachable() {
-		if d, err = l.Coordinator.Describe(ctx, group); err != nil || len(d.GetMembers()) > 0 {
+	for _, b := range s.reachable() {
+		if d, err = b.Coordinator.Describe(ctx, group); err != nil || len(d.GetMembers()) > 0 {
 			break
 		}
 	}
@@ -156,9 +156,9 @@ func (s *Server) runningInfo(ctx context.Context, r *request) (answer, error) {
 
 // consumeDirectly has one member consume a stored message now. No offset changes.
 func (s *Server) consumeDirectly(ctx context.Context, r *request) (answer, error) {
-	l, body, err := s.recordAt(ctx, r, r.offsetOfID("msgId"))
+	b, body, err := s.recordAt(ctx, r, r.offsetOfID("msgId"))
 	if err != nil {
 		return answer{}, err
 	}
-	return s.askMember(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": l.Name}, body)
+	return s.askMember(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": b.Name}, body)
 }

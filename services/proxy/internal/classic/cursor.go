@@ -22,8 +22,8 @@ const (
 )
 
 type groupQueue struct {
-	link  *link
-	group string
+	broker *broker
+	group  string
 	queue
 }
 
@@ -74,11 +74,11 @@ func (c *conn) findCursor(q groupQueue) *cursor {
 }
 
 // cursorsOf returns those in a group, or in all for "", at a broker group, or at all for nil.
-func (c *conn) cursorsOf(l *link, group string) (all []*cursor) {
+func (c *conn) cursorsOf(b *broker, group string) (all []*cursor) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for q, cursor := range c.cursors {
-		if (l == nil || q.link == l) && (group == "" || q.group == group) {
+		if (b == nil || q.broker == b) && (group == "" || q.group == group) {
 			all = append(all, cursor)
 		}
 	}
@@ -93,13 +93,13 @@ func (c *cursor) with(f func(*position)) {
 }
 
 // lookedUp changes the choice of a connection in a queue. Without memory for it, the client is checked as any other.
-func (c *conn) lookedUp(l *link, q queue, change func(*choice)) {
+func (c *conn) lookedUp(b *broker, q queue, change func(*choice)) {
 	if !c.take(choiceCost) {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key := groupQueue{link: l, queue: q}
+	key := groupQueue{broker: b, queue: q}
 	looked, known := c.choices[key]
 	if known {
 		c.count(-choiceCost)
@@ -114,10 +114,10 @@ func (c *conn) lookedUp(l *link, q queue, change func(*choice)) {
 }
 
 // takeChoice returns the choice of a connection in a queue, which counts for one pull.
-func (c *conn) takeChoice(l *link, q queue) choice {
+func (c *conn) takeChoice(b *broker, q queue) choice {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key := groupQueue{link: l, queue: q}
+	key := groupQueue{broker: b, queue: q}
 	looked, known := c.choices[key]
 	if !known {
 		return choice{offset: -1}
@@ -151,14 +151,14 @@ func (c *cursor) pulls(from sender, asked, commit int64) {
 	c.mu.Lock()
 	if c.jumps(asked) {
 		c.mu.Unlock()
-		looked = c.conn.takeChoice(c.link, c.queue)
+		looked = c.conn.takeChoice(c.broker, c.queue)
 		c.mu.Lock()
 	}
 	c.pull(from, asked, looked, now)
 	commits := commit >= 0 && c.committed(commit, false, now)
 	c.mu.Unlock()
 	if commits {
-		c.link.commits.add(c)
+		c.broker.commits.add(c)
 	}
 }
 
@@ -173,7 +173,7 @@ func (c *cursor) commits(from sender, offset int64) {
 	commits, deaf := c.committed(offset, true, now), c.needsNotice(now)
 	c.mu.Unlock()
 	if commits {
-		c.link.commits.add(c)
+		c.broker.commits.add(c)
 	}
 	if deaf {
 		c.conn.noticeMoves()
@@ -201,12 +201,12 @@ func (c *cursor) check(ctx context.Context) error {
 			if current {
 				return nil
 			}
-			claim.CopyEnd = c.conn.copyEnd(c.link, c.group)
-			at, err := c.link.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, claim)
+			claim.CopyEnd = c.conn.copyEnd(c.broker, c.group)
+			at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, claim)
 			if err != nil {
 				return err
 			}
-			c.with(func(p *position) { p.judged(at, doubts, c.link.servingOf(at)) })
+			c.with(func(p *position) { p.judged(at, doubts, c.broker.servingOf(at)) })
 			if at.GetVerdict() == move || at.GetServing() == nil {
 				c.conn.noticeMoves()
 				c.conn.wake()
@@ -216,41 +216,41 @@ func (c *cursor) check(ctx context.Context) error {
 }
 
 // servingOf returns the coordinator that has answered; one of release 3 says that only in its stream.
-func (l *link) servingOf(at *checked) *coordinator.Serving {
-	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: l.serving.Load().GetEpoch()})
+func (b *broker) servingOf(at *checked) *coordinator.Serving {
+	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.serving.Load().GetEpoch()})
 }
 
 // doubtAll has the positions of a connection in a group, or in all for "", checked again: at once where the client is
 // working on the queue, else when it comes back to it.
-func (c *conn) doubtAll(l *link, group string) {
+func (c *conn) doubtAll(b *broker, group string) {
 	now := time.Now()
-	for _, cursor := range c.cursorsOf(l, group) {
+	for _, cursor := range c.cursorsOf(b, group) {
 		urgent := false
 		cursor.with(func(p *position) {
 			p.doubt()
 			urgent = p.working(now) || p.broadcaster != ""
 		})
 		if urgent {
-			l.commits.add(cursor)
+			b.commits.add(cursor)
 		}
 	}
 	c.wake()
 }
 
-func (c *conn) copyEnd(l *link, group string) int64 {
+func (c *conn) copyEnd(b *broker, group string) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.copyEnds[groupQueue{link: l, group: group}]
+	return c.copyEnds[groupQueue{broker: b, group: group}]
 }
 
 // noteCopy notes the end of a retry that no slave is known to have.
-func (c *conn) noteCopy(l *link, group string, end int64) {
+func (c *conn) noteCopy(b *broker, group string, end int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.copyEnds == nil {
 		c.copyEnds = map[groupQueue]int64{}
 	}
-	key := groupQueue{link: l, group: group}
+	key := groupQueue{broker: b, group: group}
 	if c.copyEnds[key] == 0 {
 		c.count(choiceCost)
 	}
@@ -286,7 +286,7 @@ func (c *conn) sendNotices() {
 		cursor.with(func(p *position) {
 			if p.needsNotice(now) {
 				of := subject{cursor.group, cursor.topic, p.cpp}
-				q := messageQueue{cursor.link.Name, cursor.id, cursor.topic}
+				q := messageQueue{cursor.broker.Name, cursor.id, cursor.topic}
 				all[of] = append(all[of], movedQueue{q, p.target(now)})
 			}
 		})

@@ -5,7 +5,7 @@
 // order, and starts a goroutine for each other one. Answers are queued, and written together. All that a connection
 // holds counts against one budget of memory.
 //
-// Each broker group has a link: one stream to its coordinator for the members of all consumer groups, one to its
+// Each broker group (type broker) has one stream to its coordinator for the members of all consumer groups, one to its
 // storage that wakes held pulls, and the commits that are still to be made. The streams open at their first use.
 //
 // A connection has a cursor for each queue that it pulls or commits. position.go says when the coordinator checks it.

@@ -77,20 +77,20 @@ func (e *ends) lost() {
 	}
 }
 
-func (l *link) watchEnds(ctx context.Context) {
-	l.keep(ctx, l.ends.used, "WatchQueues", func() error {
+func (b *broker) watchEnds(ctx context.Context) {
+	b.keep(ctx, b.ends.used, "WatchQueues", func() error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		l.ends.mu.Lock()
-		l.ends.cancel = cancel
-		l.ends.mu.Unlock()
-		err := l.Coordinator.AtStorageOf(ctx, l.serving.Load(), func(m storagev1.MessageServiceClient) error {
-			defer l.ends.lost()
+		b.ends.mu.Lock()
+		b.ends.cancel = cancel
+		b.ends.mu.Unlock()
+		err := b.Coordinator.AtStorageOf(ctx, b.serving.Load(), func(m storagev1.MessageServiceClient) error {
+			defer b.ends.lost()
 			stream, err := m.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
 			for err == nil {
 				var resp *storagev1.WatchQueuesResponse
 				if resp, err = stream.Recv(); err == nil {
-					l.ends.arrived(resp)
+					b.ends.arrived(resp)
 				}
 			}
 			return err

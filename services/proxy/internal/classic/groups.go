@@ -26,17 +26,17 @@ const (
 
 // groups are the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
 type groups struct {
-	links []*link
+	brokers []*broker
 
 	mu    sync.Mutex // guards the following, with all groups and presences
 	all   map[string]*group
-	dirty map[*link]map[string]bool // the groups to report; nil while the link has no stream
+	dirty map[*broker]map[string]bool // the groups to report; nil while the broker group has no stream
 }
 
 type group struct {
 	name      string
 	presences map[*conn]*presence
-	views     map[*link]*view
+	views     map[*broker]*view
 	locks     map[lockedQueue]heldLock
 	changed   signal // a view has come
 }
@@ -58,7 +58,7 @@ type presence struct {
 }
 
 type lockedQueue struct {
-	link *link
+	broker *broker
 	queue
 }
 
@@ -68,8 +68,8 @@ type heldLock struct {
 	at             time.Time
 }
 
-func newGroups(links []*link) *groups {
-	return &groups{links: links, all: map[string]*group{}, dirty: map[*link]map[string]bool{}}
+func newGroups(brokers []*broker) *groups {
+	return &groups{brokers: brokers, all: map[string]*group{}, dirty: map[*broker]map[string]bool{}}
 }
 
 // enter returns the presence of a connection in a group, a new one if need be. It needs the lock.
@@ -85,7 +85,7 @@ func (gs *groups) enter(c *conn, name string) (*presence, error) {
 	}
 	g := gs.all[name]
 	if g == nil {
-		g = &group{name: name, presences: map[*conn]*presence{}, views: map[*link]*view{}}
+		g = &group{name: name, presences: map[*conn]*presence{}, views: map[*broker]*view{}}
 		gs.all[name] = g
 		gs.touch(name)
 		c.s.useCoordinators()
@@ -100,9 +100,9 @@ func (gs *groups) enter(c *conn, name string) (*presence, error) {
 
 // touch has a group reported to all coordinators. It needs the lock.
 func (gs *groups) touch(name string) {
-	for l, names := range gs.dirty {
+	for b, names := range gs.dirty {
 		names[name] = true
-		nudge(l.reports)
+		nudge(b.reports)
 	}
 }
 
@@ -229,11 +229,11 @@ func (g *group) hasOnly(id string) bool {
 }
 
 // isFor reports whether routes name the connection's port for a broker group. A client has a connection for each port.
-func (c *conn) isFor(l *link) bool {
+func (c *conn) isFor(b *broker) bool {
 	if c.only != nil {
-		return c.only == l
+		return c.only == b
 	}
-	_, hasPort := c.s.o.Ports[l.Name]
+	_, hasPort := c.s.o.Ports[b.Name]
 	return !hasPort
 }
 
@@ -260,8 +260,8 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 		return nil, nil, refuse(noPermission,
 			"the group %s is consumed by gRPC clients; classic ones get messages when the last of these has left", name)
 	}
-	for _, l := range gs.links {
-		if v := p.views[l]; v != nil && v.current && v.GetCertain() {
+	for _, b := range gs.brokers {
+		if v := p.views[b]; v != nil && v.current && v.GetCertain() {
 			if p.member == nil || slices.Contains(v.GetClientIds(), p.member.GetClientId()) {
 				ids = v.GetClientIds()
 			}
@@ -272,19 +272,19 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 }
 
 // viewed takes a coordinator's view of a group, and returns the connections that a reset may have moved.
-func (gs *groups) viewed(l *link, news *configsyncv1.PullerView) (moved []*conn) {
+func (gs *groups) viewed(b *broker, news *configsyncv1.PullerView) (moved []*conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g := gs.all[news.GetGroup()]
 	if g == nil {
 		return nil
 	}
-	before := cmp.Or(g.views[l], &view{})
+	before := cmp.Or(g.views[b], &view{})
 	v := &view{PullerView: news, current: true, served: before.served}
 	if news.GetCertain() {
 		v.served = !news.GetExcluded()
 	}
-	g.views[l] = v
+	g.views[b] = v
 	g.changed.fire()
 	for c, p := range g.presences {
 		if before.GetExcluded() != news.GetExcluded() {
@@ -300,35 +300,35 @@ func (gs *groups) viewed(l *link, news *configsyncv1.PullerView) (moved []*conn)
 	return moved
 }
 
-func (gs *groups) connected(l *link) {
+func (gs *groups) connected(b *broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	gs.dirty[l] = map[string]bool{}
+	gs.dirty[b] = map[string]bool{}
 	for name := range gs.all {
-		gs.dirty[l][name] = true
+		gs.dirty[b][name] = true
 	}
-	nudge(l.reports)
+	nudge(b.reports)
 }
 
-func (gs *groups) disconnected(l *link) {
+func (gs *groups) disconnected(b *broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	delete(gs.dirty, l)
+	delete(gs.dirty, b)
 	for _, g := range gs.all {
-		if v := g.views[l]; v != nil {
+		if v := g.views[b]; v != nil {
 			v.current = false
 		}
 	}
 }
 
 // take returns the reports that are due at a coordinator.
-func (gs *groups) take(l *link) (reports []*configsyncv1.PullerReport) {
+func (gs *groups) take(b *broker) (reports []*configsyncv1.PullerReport) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	defer clear(gs.dirty[l])
-	for name := range gs.dirty[l] {
+	defer clear(gs.dirty[b])
+	for name := range gs.dirty[b] {
 		if g := gs.all[name]; g != nil {
-			reports = append(reports, g.report(l, time.Now()))
+			reports = append(reports, g.report(b, time.Now()))
 		} else {
 			reports = append(reports, &configsyncv1.PullerReport{Group: name, Closed: true})
 		}
@@ -336,15 +336,15 @@ func (gs *groups) take(l *link) (reports []*configsyncv1.PullerReport) {
 	return reports
 }
 
-func (g *group) report(l *link, now time.Time) *configsyncv1.PullerReport {
-	v := g.views[l]
+func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
+	v := g.views[b]
 	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil}
 	for c, p := range g.presences {
 		if report.Incomplete = report.GetIncomplete() || now.Before(p.unnamedUntil); p.member == nil {
 			continue
 		}
 		puller := proto.CloneOf(p.member.Puller)
-		puller.Elsewhere = !c.isFor(l)
+		puller.Elsewhere = !c.isFor(b)
 		if len(report.GetPullers()) >= maxDetailed {
 			puller.Subscriptions = nil
 		}
@@ -355,7 +355,7 @@ func (g *group) report(l *link, now time.Time) *configsyncv1.PullerReport {
 	}
 	report.Served = v.served
 	for q, held := range g.locks {
-		if age := now.Sub(held.at); q.link == l && age < lockTime {
+		if age := now.Sub(held.at); q.broker == b && age < lockTime {
 			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
 				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
 				Address: held.address,
@@ -366,7 +366,7 @@ func (g *group) report(l *link, now time.Time) *configsyncv1.PullerReport {
 }
 
 // locked notes which of the queues that a member has asked about it holds now.
-func (gs *groups) locked(l *link, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
+func (gs *groups) locked(b *broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g, now := gs.all[req.GetGroup()], time.Now()
@@ -374,7 +374,7 @@ func (gs *groups) locked(l *link, req *configsyncv1.LockQueuesRequest, held []*c
 		return
 	}
 	for _, q := range req.GetQueues() {
-		if key := (lockedQueue{l, queue{q.GetTopic(), q.GetQueueId()}}); g.locks[key].owner == req.GetClientId() {
+		if key := (lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}); g.locks[key].owner == req.GetClientId() {
 			delete(g.locks, key)
 		}
 	}
@@ -382,7 +382,7 @@ func (gs *groups) locked(l *link, req *configsyncv1.LockQueuesRequest, held []*c
 		g.locks = map[lockedQueue]heldLock{}
 	}
 	for _, q := range held {
-		key := lockedQueue{l, queue{q.GetTopic(), q.GetQueueId()}}
+		key := lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}
 		g.locks[key] = heldLock{req.GetClientId(), req.GetAddress(), now}
 	}
 }

@@ -157,9 +157,9 @@ func (s *Server) prepare(c *conn, groups []string) {
 	ctx, cancel := bounded()
 	defer cancel()
 	for _, name := range groups {
-		for _, l := range s.links {
-			if !l.Leaderless() && name != toolsGroup && ctx.Err() == nil {
-				_, _, err := s.retryTopic(ctx, l, name)
+		for _, b := range s.brokers {
+			if !b.Leaderless() && name != toolsGroup && ctx.Err() == nil {
+				_, _, err := s.retryTopic(ctx, b, name)
 				s.logFailure("CreateGroup", c, err) // a pull creates the group too, and a retry the topic
 			}
 		}

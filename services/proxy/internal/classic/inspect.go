@@ -25,8 +25,8 @@ const maxTimed = 256
 
 func (s *Server) clusterInfo(_ context.Context, r *request) (answer, error) {
 	brokers := object{}
-	for _, l := range s.links {
-		brokers[l.Name] = s.brokerData(r.conn, l)
+	for _, b := range s.brokers {
+		brokers[b.Name] = s.brokerData(r.conn, b)
 	}
 	return jsonAnswer(object{
 		"brokerAddrTable": brokers, "clusterAddrTable": object{s.o.ClusterName: slices.Sorted(maps.Keys(brokers))},
@@ -36,8 +36,8 @@ func (s *Server) clusterInfo(_ context.Context, r *request) (answer, error) {
 // topicList leaves out the broker groups that do not answer, as a name server does, unless none does.
 func (s *Server) topicList(ctx context.Context, r *request) (answer, error) {
 	names := []string{}
-	for _, l := range s.reachable() {
-		err := l.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
+	for _, b := range s.reachable() {
+		err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
 			if r.sees(rights.Topic(t.GetName())) {
 				names = append(names, t.GetName())
 			}
@@ -51,11 +51,11 @@ func (s *Server) topicList(ctx context.Context, r *request) (answer, error) {
 	return jsonAnswer(object{"topicList": slices.Compact(names)})
 }
 
-func (s *Server) reachable() []*link {
-	if led := slices.DeleteFunc(slices.Clone(s.links), (*link).Leaderless); len(led) > 0 {
+func (s *Server) reachable() []*broker {
+	if led := slices.DeleteFunc(slices.Clone(s.brokers), (*broker).Leaderless); len(led) > 0 {
 		return led
 	}
-	return s.links
+	return s.brokers
 }
 
 // topicTable shows the type MIXED as NORMAL. The Dashboard lists no MIXED topic, and all that clients create are such.
@@ -71,7 +71,7 @@ func (s *Server) groupTable(ctx context.Context, r *request) (answer, error) {
 
 // export answers with a table as RocketMQ's file has it, which is also the form of this answer.
 func (r *request) export(ctx context.Context, kind config.Kind, resource func(string) rights.Resource) (answer, error) {
-	tables := r.link().Tables()
+	tables := r.broker().Tables()
 	if r.err != nil {
 		return answer{}, r.err
 	}
@@ -126,16 +126,16 @@ func filterTable(file []byte, shown func(name string) bool) ([]byte, error) {
 }
 
 // shares returns what the broker groups of a request have of its topic, at least one.
-func (s *Server) shares(ctx context.Context, r *request, topic string) (map[*link]route.Share, error) {
-	links := r.links()
+func (s *Server) shares(ctx context.Context, r *request, topic string) (map[*broker]route.Share, error) {
+	brokers := r.brokers()
 	if r.err != nil {
 		return nil, r.err
 	}
 	t, err := s.core.Current(ctx, topic)
-	shares := map[*link]route.Share{}
-	for _, l := range links {
-		if share, there := t.At(l.Broker); there {
-			shares[l] = share
+	shares := map[*broker]route.Share{}
+	for _, b := range brokers {
+		if share, there := t.At(b.Broker); there {
+			shares[b] = share
 		}
 	}
 	if err == nil && len(shares) == 0 {
@@ -149,7 +149,7 @@ func (s *Server) topicConfig(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	t := shares[s.links[slices.IndexFunc(s.links, func(l *link) bool { return shares[l].Config != nil })]].Config
+	t := shares[s.brokers[slices.IndexFunc(s.brokers, func(b *broker) bool { return shares[b].Config != nil })]].Config
 	attributes := map[string]string{}
 	maps.Copy(attributes, t.GetAttributes())
 	return jsonAnswer(object{
@@ -183,14 +183,14 @@ func (s *Server) topicStats(ctx context.Context, r *request) (answer, error) {
 		return answer{}, err
 	}
 	var table byQueue
-	for l, share := range shares {
-		ends, err := l.queues(ctx, topic)
+	for b, share := range shares {
+		ends, err := b.queues(ctx, topic)
 		for id := range max(share.Config.GetReadQueues(), share.Config.GetWriteQueues()) {
 			var last int64
 			if err == nil && id < maxTimed {
-				last, err = l.storeTime(ctx, queue{topic, id}, ends[id].max-1)
+				last, err = b.storeTime(ctx, queue{topic, id}, ends[id].max-1)
 			}
-			table.add(messageQueue{l.Name, id, topic},
+			table.add(messageQueue{b.Name, id, topic},
 				object{"minOffset": ends[id].min, "maxOffset": ends[id].max, "lastUpdateTimestamp": last})
 		}
 		if err != nil {
@@ -202,10 +202,10 @@ func (s *Server) topicStats(ctx context.Context, r *request) (answer, error) {
 }
 
 // queues returns the bounds of a topic's queues, by id.
-func (l *link) queues(ctx context.Context, topic string) (map[int32]bounds, error) {
+func (b *broker) queues(ctx context.Context, topic string) (map[int32]bounds, error) {
 	all := map[int32]bounds{}
 	for req := (&storagev1.ListQueuesRequest{Topic: topic}); ; {
-		resp, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
+		resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
 			return m.ListQueues(ctx, req)
 		})
 		for _, q := range resp.GetQueues() {
@@ -222,8 +222,8 @@ func (s *Server) groupsOfTopic(ctx context.Context, r *request) (answer, error) 
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	for _, l := range s.reachable() { // tools ask only one address
-		err := l.Tables().Offsets().Lag(ctx, "", topic, func(lag *config.Lag) error {
+	for _, b := range s.reachable() { // tools ask only one address
+		err := b.Tables().Offsets().Lag(ctx, "", topic, func(lag *config.Lag) error {
 			if lag.GetTopic() == topic && r.sees(rights.Group(lag.GetGroup())) {
 				names = append(names, lag.GetGroup())
 			}

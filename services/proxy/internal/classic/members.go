@@ -70,13 +70,13 @@ func (s *Server) assignment(ctx context.Context, r *request) (answer, error) {
 		return answer{}, err
 	}
 	var all []messageQueue
-	for _, l := range s.links {
-		share, there := t.At(l.Broker)
+	for _, b := range s.brokers {
+		share, there := t.At(b.Broker)
 		if !there {
 			share = route.Share{Readable: fallback.GetReadQueues()}
 		}
 		for id := range share.Readable {
-			all = append(all, messageQueue{l.Name, id, body.Topic})
+			all = append(all, messageQueue{b.Name, id, body.Topic})
 		}
 	}
 	mine, err := divide(all, slices.Index(ids, body.ClientID), len(ids), body.StrategyName)
@@ -138,31 +138,31 @@ func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]me
 		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remote,
 	}
 	for _, q := range body.MQSet {
-		if q.BrokerName != name || s.link(name) == nil {
+		if q.BrokerName != name || s.broker(name) == nil {
 			return nil, errdefs.Invalid("mqSet", "its queues are not all in one broker group of this proxy")
 		}
 		req.Queues = append(req.Queues, &configsyncv1.TopicQueue{Topic: q.Topic, QueueId: q.QueueID})
 	}
-	l := s.link(name)
-	req.Renewal = r.conn.worksOn(l, req)
+	b := s.broker(name)
+	req.Renewal = r.conn.worksOn(b, req)
 	if !r.OneWay() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lockRequestTime)
 		defer cancel()
 	}
 	if unlock { // the next owner begins at the offsets of this one
-		if err := l.commits.flush(ctx); err != nil {
+		if err := b.commits.flush(ctx); err != nil {
 			return nil, err
 		}
 	}
-	queues, err := l.Coordinator.LockQueues(ctx, req)
+	queues, err := b.Coordinator.LockQueues(ctx, req)
 	if errdefs.ReasonOf(err) == "LOCKS_UNKNOWN" {
 		err = errors.Join(err, errQuiet)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.groups.locked(l, req, queues)
+	s.groups.locked(b, req, queues)
 	held := []messageQueue{}
 	for _, q := range queues {
 		held = append(held, messageQueue{name, q.GetQueueId(), q.GetTopic()})
@@ -172,10 +172,10 @@ func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]me
 
 // worksOn reports whether the client has had the locks of a request before, and notes an unlock. Clients take queues
 // one by one, and before they pull; they renew all at once.
-func (c *conn) worksOn(l *link, req *configsyncv1.LockQueuesRequest) bool {
+func (c *conn) worksOn(b *broker, req *configsyncv1.LockQueuesRequest) bool {
 	works, now := len(req.GetQueues()) > 1, time.Now()
 	for _, q := range req.GetQueues() {
-		if cursor := c.findCursor(groupQueue{l, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
+		if cursor := c.findCursor(groupQueue{b, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
 			cursor.with(func(p *position) {
 				works = works || p.working(now)
 				if req.GetUnlock() {

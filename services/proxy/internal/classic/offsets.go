@@ -15,7 +15,7 @@ import (
 )
 
 func (r *request) groupQueue() groupQueue {
-	return groupQueue{r.link(), r.group("consumerGroup"), r.queue()}
+	return groupQueue{r.broker(), r.group("consumerGroup"), r.queue()}
 }
 
 // unknownToCPP is the offset by which the C++ client learns that it must ask again later. It takes -1 and every error
@@ -59,7 +59,7 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	default:
 		offset = -1
 	}
-	cursor.with(func(p *position) { p.queried(at, offset, q.link.servingOf(at)) })
+	cursor.with(func(p *position) { p.queried(at, offset, q.broker.servingOf(at)) })
 	if offset < 0 {
 		return answer{code: queryNotFound, remark: "the group has no offset in this queue"}, nil
 	}
@@ -69,22 +69,22 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 // position returns where a group is in a queue. For a member it first starts a group that is new only in this broker
 // group.
 func (s *Server) position(ctx context.Context, q groupQueue, forMember bool) (*checked, error) {
-	l := q.link
-	if err := l.commits.flush(ctx); err != nil { // the queue's last owner may be at this proxy
+	b := q.broker
+	if err := b.commits.flush(ctx); err != nil { // the queue's last owner may be at this proxy
 		return nil, err
 	}
-	at, err := l.Coordinator.Position(ctx, q.group, q.topic, q.id)
-	if err != nil || at.Offset != nil || at.GetStarted() || !forMember || len(s.links) == 1 || isRetry(q.topic) {
+	at, err := b.Coordinator.Position(ctx, q.group, q.topic, q.id)
+	if err != nil || at.Offset != nil || at.GetStarted() || !forMember || len(s.brokers) == 1 || isRetry(q.topic) {
 		return at, err
 	}
 	t, err := s.core.Topic(ctx, q.topic)
 	if err == nil {
-		err = s.core.AlignStart(ctx, l.Broker, t, q.group)
+		err = s.core.AlignStart(ctx, b.Broker, t, q.group)
 	}
 	if err != nil && !errors.Is(err, route.ErrNoTopic) {
 		return nil, err
 	}
-	return l.Coordinator.Position(ctx, q.group, q.topic, q.id)
+	return b.Coordinator.Position(ctx, q.group, q.topic, q.id)
 }
 
 // awaitsCommit reports whether a request is a commit whose sender waits for the result, as tools do.
@@ -122,18 +122,18 @@ func (s *Server) commit(ctx context.Context, r *request) (answer, error) {
 
 // commitForTool sets an offset whatever it was, and returns when that is saved.
 func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offset int64) error {
-	if err := q.link.commits.flush(ctx); err != nil { // an older commit must not come after it
+	if err := q.broker.commits.flush(ctx); err != nil { // an older commit must not come after it
 		return err
 	}
 	send := func() (resp *configsyncv1.CommitBatchResponse, err error) {
-		resp, err = q.link.Coordinator.Commit(ctx, &configsyncv1.CommitBatchRequest{
+		resp, err = q.broker.Coordinator.Commit(ctx, &configsyncv1.CommitBatchRequest{
 			Offsets: []*config.Offset{{Group: q.group, Topic: q.topic, QueueId: q.id, Offset: offset}},
 			Durable: true, Lower: true,
 		})
 		// Release 3 names no session, and lowers nothing.
-		if held := resp.GetOffsets(); len(held) == 1 && held[0] > offset && q.link.serving.Load().GetSession() == 0 {
+		if held := resp.GetOffsets(); len(held) == 1 && held[0] > offset && q.broker.serving.Load().GetSession() == 0 {
 			err = refuse(systemError, "the group stays at offset %d: upgrade %s, or use `tandemctl offset reset`",
-				held[0], q.link.Name)
+				held[0], q.broker.Name)
 		}
 		return resp, err
 	}
@@ -156,12 +156,12 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 
 // search returns the first offset from a time on, with the bounds of the queue. A queue without messages has zeros.
 func (r *request) search(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
-	l, q := r.link(), r.queue()
+	b, q := r.broker(), r.queue()
 	if r.err != nil {
 		return nil, r.err
 	}
 	req := &storagev1.SearchOffsetRequest{Topic: q.topic, QueueId: q.id, StoreTimestamp: max(from, 0)}
-	resp, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.SearchOffsetResponse, error) {
+	resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.SearchOffsetResponse, error) {
 		return m.SearchOffset(ctx, req)
 	})
 	if errdefs.ReasonOf(err) == "NO_QUEUE" {
@@ -175,7 +175,7 @@ func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
 		resp, err := r.search(ctx, at)
 		if err == nil {
-			r.conn.lookedUp(r.link(), r.queue(), func(c *choice) {
+			r.conn.lookedUp(r.broker(), r.queue(), func(c *choice) {
 				c.offset, c.start = resp.GetQueueOffset(), &configsyncv1.GroupStart{Timestamp: &at}
 			})
 		}
@@ -188,7 +188,7 @@ func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
 func (s *Server) maxOffset(ctx context.Context, r *request) (answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.lookedUp(r.link(), r.queue(), func(c *choice) {
+		r.conn.lookedUp(r.broker(), r.queue(), func(c *choice) {
 			c.offset, c.start = resp.GetMaxQueueOffset(), &configsyncv1.GroupStart{}
 		})
 	}
@@ -198,7 +198,7 @@ func (s *Server) maxOffset(ctx context.Context, r *request) (answer, error) {
 func (s *Server) minOffset(ctx context.Context, r *request) (answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.lookedUp(r.link(), r.queue(), func(c *choice) { c.seek = true })
+		r.conn.lookedUp(r.broker(), r.queue(), func(c *choice) { c.seek = true })
 	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }
@@ -208,7 +208,7 @@ func (s *Server) earliestTime(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	at, err := r.link().storeTime(ctx, r.queue(), resp.GetMinQueueOffset())
+	at, err := r.broker().storeTime(ctx, r.queue(), resp.GetMinQueueOffset())
 	if at == 0 {
 		at = -1
 	}
@@ -216,11 +216,11 @@ func (s *Server) earliestTime(ctx context.Context, r *request) (answer, error) {
 }
 
 // storeTime returns when a message was stored, or 0 if the queue lacks it or may not be read.
-func (l *link) storeTime(ctx context.Context, q queue, offset int64) (int64, error) {
+func (b *broker) storeTime(ctx context.Context, q queue, offset int64) (int64, error) {
 	if offset < 0 {
 		return 0, nil
 	}
-	resp, err := l.get(ctx, &storagev1.GetRequest{Topic: q.topic, QueueId: q.id, QueueOffset: offset, MaxMessages: 1})
+	resp, err := b.get(ctx, &storagev1.GetRequest{Topic: q.topic, QueueId: q.id, QueueOffset: offset, MaxMessages: 1})
 	if class := errdefs.ClassOf(err); class == errdefs.PermissionDenied || class == errdefs.InvalidArgument {
 		return 0, nil
 	}

@@ -38,8 +38,8 @@ func (s *Server) producersHere(group string) (found []shownProducer) {
 }
 
 // nameProducers answers the producersAnywhere of another proxy.
-func (l *link) nameProducers(question *frame.Command) {
-	found := l.s.producersHere(question.Fields["producerGroup"])
+func (b *broker) nameProducers(question *frame.Command) {
+	found := b.s.producersHere(question.Fields["producerGroup"])
 	if len(found) == 0 {
 		return
 	}
@@ -47,9 +47,9 @@ func (l *link) nameProducers(question *frame.Command) {
 	defer cancel()
 	body, err := json.Marshal(found)
 	if err == nil {
-		err = l.pass(ctx, question.Remark, parcel{&frame.Command{Flag: frame.FlagResponse}, body})
+		err = b.pass(ctx, question.Remark, parcel{&frame.Command{Flag: frame.FlagResponse}, body})
 	}
-	l.s.logFailure("Relay", nil, err)
+	b.s.logFailure("Relay", nil, err)
 }
 
 // producersAnywhere is producersHere for all proxies.

@@ -55,7 +55,7 @@ type pull struct {
 }
 
 func (r *request) parsePull() (p *pull, commit int64) {
-	p = &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.link(), r.group("consumerGroup"), r.queue()}}
+	p = &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.broker(), r.group("consumerGroup"), r.queue()}}
 	flags := r.int32("sysFlag")
 	p.asked, p.version = r.number("queueOffset", -1, math.MaxInt64), r.optional("subVersion", 0)
 	p.next, p.most = max(p.asked, 0), min(int32(r.number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
@@ -109,7 +109,7 @@ func (s *Server) hold(p *pull, cursor *cursor) (answer, error) {
 	until := time.Now().Add(p.hold)
 	for {
 		woken := p.conn.woken()
-		known, live, changed := p.link.ends.watch(p.queue)
+		known, live, changed := p.broker.ends.watch(p.queue)
 		if live {
 			p.bounds = known
 		}
@@ -160,9 +160,9 @@ func (p *pull) withinQuota(until time.Time) bool {
 
 // mayPull checks a pull against the tables.
 func (s *Server) mayPull(ctx context.Context, p *pull) error {
-	l, name := p.link, p.group
+	b, name := p.broker, p.group
 	if name != toolsGroup {
-		group, err := s.core.GroupAt(ctx, l.Broker, name)
+		group, err := s.core.GroupAt(ctx, b.Broker, name)
 		if err != nil {
 			return err
 		}
@@ -171,13 +171,13 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 		}
 	}
 	topic, id := p.topic, p.id
-	_, share, err := s.share(ctx, l, topic, func(_ route.Topic, share route.Share) bool { return id < share.Readable })
+	_, share, err := s.share(ctx, b, topic, func(_ route.Topic, share route.Share) bool { return id < share.Readable })
 	switch {
 	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see routed
-		if l.Leaderless() {
+		if b.Leaderless() {
 			return nil // the pull waits at an empty queue
 		}
-		_, _, err = s.retryTopic(ctx, l, name)
+		_, _, err = s.retryTopic(ctx, b, name)
 	case err == nil && id >= share.Readable:
 		err = refuse(noPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
 	}
@@ -222,7 +222,7 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 // place returns the verdict on the position of a pull, and whose it is. For a client that must move it sets p.next.
 func (p *pull) place(cursor *cursor) (by *coordinator.Serving, verdict configsyncv1.Verdict, _ error) {
 	if p.group == toolsGroup {
-		return p.link.serving.Load(), stay, nil
+		return p.broker.serving.Load(), stay, nil
 	}
 	for {
 		cursor.mu.Lock()
@@ -274,9 +274,9 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 		return systemError, nil, 0, err
 	}
 	defer done()
-	e := p.conn.encoder(p.link)
+	e := p.conn.encoder(p.broker)
 	e.onlyIPv4 = p.r.Language == frame.CPP
-	got, err := p.link.Node.Read(ctx, by, &storagev1.GetRequest{
+	got, err := p.broker.Node.Read(ctx, by, &storagev1.GetRequest{
 		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: p.bytes,
 		TagFilter: sub.tags, Group: countedGroup(p.group),
 	}, e.room())

@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-func (l *link) storedAt(ctx context.Context, offset int64) (*client.StoredMessage, error) {
-	resp, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+func (b *broker) storedAt(ctx context.Context, offset int64) (*client.StoredMessage, error) {
+	resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
 		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
 	})
 	return resp.GetMessage(), err
@@ -28,9 +28,9 @@ func (l *link) storedAt(ctx context.Context, offset int64) (*client.StoredMessag
 // be read. The id of a delayed or a half message leads to the record that waits, and counts for the topic that it was
 // sent to.
 func (r *request) messageAt(
-	ctx context.Context, l *link, offset int64, anyOf rights.Action,
+	ctx context.Context, b *broker, offset int64, anyOf rights.Action,
 ) (*client.StoredMessage, error) {
-	stored, err := l.storedAt(ctx, offset)
+	stored, err := b.storedAt(ctx, offset)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (r *request) messageAt(
 			return nil, err
 		}
 	}
-	_, share, err := s.share(ctx, l, topic, func(_ route.Topic, share route.Share) bool { return share.Readable > 0 })
+	_, share, err := s.share(ctx, b, topic, func(_ route.Topic, share route.Share) bool { return share.Readable > 0 })
 	if err == nil && share.Readable == 0 {
 		err = refuse(noPermission, "the topic %s may not be read", topic)
 	}
@@ -69,28 +69,28 @@ func sentTo(stored *client.StoredMessage) string {
 }
 
 // recordAt returns the record of an id. The id does not say which broker group of a shared port it is of.
-func (s *Server) recordAt(ctx context.Context, r *request, offset int64) (at *link, record []byte, _ error) {
-	links, topic := r.links(), r.Fields["topic"]
+func (s *Server) recordAt(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
+	brokers, topic := r.brokers(), r.Fields["topic"]
 	if r.err != nil {
 		return nil, nil, r.err
 	}
 	var denial error // of a message in one broker group, while another may have the one that is meant
-	for _, l := range links {
-		m, err := r.messageAt(ctx, l, offset, subOrGet)
+	for _, b := range brokers {
+		m, err := r.messageAt(ctx, b, offset, subOrGet)
 		switch class := errdefs.ClassOf(err); {
-		case len(links) > 1 && (class == errdefs.InvalidArgument || class == errdefs.OutOfRange):
+		case len(brokers) > 1 && (class == errdefs.InvalidArgument || class == errdefs.OutOfRange):
 		case errors.Is(err, rights.ErrDenied):
 			denial = err
 		case err != nil:
 			return nil, nil, err
-		case len(links) > 1 && topic != "" && topic != sentTo(m):
+		case len(brokers) > 1 && topic != "" && topic != sentTo(m):
 		case at != nil:
-			r.link() // says what to do
+			r.broker() // says what to do
 			return nil, nil, r.err
 		default:
-			e := r.conn.encoder(l)
+			e := r.conn.encoder(b)
 			e.add(viewOf(m))
-			at, record = l, e.out
+			at, record = b, e.out
 		}
 	}
 	if at == nil {
@@ -126,23 +126,23 @@ func (s *Server) byKey(ctx context.Context, r *request) (answer, error) {
 		FromTimestamp: max(0, r.optional("beginTimestamp", 0)), ToTimestamp: max(0, r.optional("endTimestamp", 0)),
 		MaxMessages: int32(min(r.number("maxNum", 1, math.MaxInt32), maxPulled)), MaxBytes: int32(min(room, 2<<20)),
 	}
-	links := r.links()
+	brokers := r.brokers()
 	if r.err != nil {
 		return answer{}, r.err
 	}
 	var body []byte
-	for _, l := range links {
-		_, _, err := s.share(ctx, l, req.GetTopic(), anyShare)
+	for _, b := range brokers {
+		_, _, err := s.share(ctx, b, req.GetTopic(), anyShare)
 		if errors.Is(err, route.ErrNoTopic) {
 			continue
 		}
-		resp, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+		resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
 			return m.GetByKey(ctx, req)
 		})
 		if err != nil {
 			return answer{}, err
 		}
-		e := r.conn.encoder(l)
+		e := r.conn.encoder(b)
 		for _, m := range resp.GetMessages() {
 			if err := r.needMessage(subOrGet, core.Described(sentTo(m), m.GetMessage()), m.GetOffset()); err != nil {
 				return answer{}, err

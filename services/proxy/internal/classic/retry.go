@@ -36,25 +36,25 @@ const (
 )
 
 // retryTopic creates a group and its retry topic where they are missing.
-func (s *Server) retryTopic(ctx context.Context, l *link, name string) (*config.Group, string, error) {
+func (s *Server) retryTopic(ctx context.Context, b *broker, name string) (*config.Group, string, error) {
 	if err := core.CheckGroup(name); err != nil {
 		return nil, "", err
 	}
-	group, err := s.core.GroupAt(ctx, l.Broker, name)
+	group, err := s.core.GroupAt(ctx, b.Broker, name)
 	if err != nil {
 		return nil, "", err
 	}
 	topic := rocketmq.RetryPrefix + name
-	return group, topic, l.EnsureTopic(ctx, topic, 1)
+	return group, topic, b.EnsureTopic(ctx, topic, 1)
 }
 
 // retry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it is
 // exhausted. The limit of retries is the client's, and without one the group's.
 func (s *Server) retry(
-	ctx context.Context, c *conn, l *link, name string, m *client.Message,
+	ctx context.Context, c *conn, b *broker, name string, m *client.Message,
 	exhausted func(limit int64) bool, limit int64,
 ) (*client.Result, error) {
-	group, topic, err := s.retryTopic(ctx, l, name)
+	group, topic, err := s.retryTopic(ctx, b, name)
 	if err != nil {
 		return nil, err
 	}
@@ -73,28 +73,28 @@ func (s *Server) retry(
 	if m.Topic = topic; exhausted(limit) {
 		m.Topic = rocketmq.DeadLetterPrefix + name
 		delete(m.GetProperties(), record.PropertyDelay)
-		if err := l.EnsureTopic(ctx, m.GetTopic(), 1); err != nil {
+		if err := b.EnsureTopic(ctx, m.GetTopic(), 1); err != nil {
 			return nil, err
 		}
 	}
-	return l.putCopy(ctx, c, name, m)
+	return b.putCopy(ctx, c, name, m)
 }
 
 // retrySent is retry for a copy that the client has made. The Java client names the attempts only in its first try to
 // send it, so later tries are judged by the delay level. An orderly consumer sends only what it has given up.
 func (s *Server) retrySent(
-	ctx context.Context, c *conn, l *link, group string, m *client.Message, limit int64,
+	ctx context.Context, c *conn, b *broker, group string, m *client.Message, limit int64,
 ) (*client.Result, error) {
 	level, _ := strconv.ParseInt(m.GetProperties()[record.PropertyDelay], 10, 16) // 0 without one
 	failed := m.GetProperties()[propRetryTopic] != ""
 	if failed && m.GetReconsumeTimes() == 0 && level >= firstRetryLevel {
 		m.ReconsumeTimes = int32(level - firstRetryLevel + 1)
 	}
-	l, err := s.homeOf(ctx, m, l)
+	b, err := s.homeOf(ctx, m, b)
 	if err != nil {
 		return nil, err
 	}
-	return s.retry(ctx, c, l, group, m, func(limit int64) bool {
+	return s.retry(ctx, c, b, group, m, func(limit int64) bool {
 		return int64(m.GetReconsumeTimes()) >= limit || failed && s.groups.orderly(group)
 	}, limit)
 }
@@ -102,22 +102,22 @@ func (s *Server) retrySent(
 // homeOf returns the broker group that has the original of a copy and a master, else the one that the client has chosen
 // at random. Only there does a new master that lacks the copy go back to the original. After an error the client
 // tries again, and nothing is stored yet.
-func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *link) (*link, error) {
+func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *broker) (*broker, error) {
 	props := m.GetProperties()
 	req := &storagev1.GetByKeyRequest{
 		Topic: props[propRetryTopic], Key: props[record.PropertyUniqueKey], Unique: true, MaxMessages: 1,
 	}
 	ctx, cancel := context.WithTimeout(ctx, homeTime)
 	defer cancel()
-	for _, l := range s.links {
-		if l == chosen || !l.Up() || req.GetTopic() == "" || req.GetKey() == "" {
+	for _, b := range s.brokers {
+		if b == chosen || !b.Up() || req.GetTopic() == "" || req.GetKey() == "" {
 			continue
 		}
-		found, err := read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+		found, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
 			return m.GetByKey(ctx, req)
 		})
 		if len(found.GetMessages()) > 0 {
-			return l, nil
+			return b, nil
 		}
 		if err != nil && (ctx.Err() != nil || outage(err)) { // other errors last, as where there is no index
 			return nil, err
@@ -128,7 +128,7 @@ func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *link) (*
 
 // putCopy stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
 // stored and readable is a success, also without a slave.
-func (l *link) putCopy(ctx context.Context, c *conn, group string, m *client.Message) (*client.Result, error) {
+func (b *broker) putCopy(ctx context.Context, c *conn, group string, m *client.Message) (*client.Result, error) {
 	origin := m.GetProperties()[propRetryTopic]
 	if checkTopic(origin) != nil {
 		origin = m.GetTopic()
@@ -136,7 +136,8 @@ func (l *link) putCopy(ctx context.Context, c *conn, group string, m *client.Mes
 	// The copy would get the traceparent of route.Untraced.
 	put, cancel := context.WithTimeout(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), copyTime)
 	defer cancel()
-	results, err := l.put(put, 0, route.Batch{Messages: []node.Message{node.MessageOf(m)}}, l.serving.Load().StandIn != nil)
+	results, err := b.put(put, 0, route.Batch{Messages: []node.Message{node.MessageOf(m)}},
+		b.serving.Load().StandIn != nil)
 	if err != nil {
 		return nil, err
 	}
@@ -144,16 +145,16 @@ func (l *link) putCopy(ctx context.Context, c *conn, group string, m *client.Mes
 	if result.GetStatus() == client.StatusOK && result.GetAckedSlaves() > 0 {
 		return result, nil
 	}
-	held, err := l.Coordinator.ConfirmCopy(ctx, group, origin, result)
+	held, err := b.Coordinator.ConfirmCopy(ctx, group, origin, result)
 	readable := result.GetStatus() == client.StatusOK || result.GetStatus() == client.StatusSlaveNotAvailable
 	if err != nil && (!readable || errors.Is(err, coordinator.ErrCopyNotConfirmed)) {
 		return nil, err
 	}
 	if held || err != nil {
-		c.noteCopy(l, group, result.GetOffset()+int64(result.GetSize()))
+		c.noteCopy(b, group, result.GetOffset()+int64(result.GetSize()))
 	}
 	if err != nil { // the coordinator learns of the copy before it takes the client's next commit
-		c.doubtAll(l, group)
+		c.doubtAll(b, group)
 	}
 	result.Status, result.Reason = client.StatusOK, ""
 	return result, nil
@@ -161,19 +162,19 @@ func (l *link) putCopy(ctx context.Context, c *conn, group string, m *client.Mes
 
 // sendBack copies a message that a consumer has failed on.
 func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
-	l, group, offset := r.link(), r.group("group"), r.offset("offset")
+	b, group, offset := r.broker(), r.group("group"), r.offset("offset")
 	level, limit := int64(r.int32("delayLevel")), r.optional("maxReconsumeTimes", -1)
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	stored, err := r.messageAt(ctx, l, offset, rights.Sub)
+	stored, err := r.messageAt(ctx, b, offset, rights.Sub)
 	if err != nil {
 		return answer{}, err
 	}
 	m, attempts := stored.GetMessage(), int64(min(max(stored.GetReconsumeTimes(), 0), 1<<30))
 	props := map[string]string{}
 	maps.Copy(props, m.GetProperties())
-	id := record.OffsetMessageID(r.conn.storeHost(l), offset)
+	id := record.OffsetMessageID(r.conn.storeHost(b), offset)
 	if !names(r.Fields["originMsgId"], stored) { // a later master has put another message there
 		return answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
 			offset, cmp.Or(props[record.PropertyUniqueKey], id), r.Fields["originMsgId"])
@@ -187,7 +188,7 @@ func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
 	if err := s.core.CheckRetry(ctx, r.who, group); err != nil {
 		return answer{}, err
 	}
-	_, err = s.retry(ctx, r.conn, l, group, &client.Message{
+	_, err = s.retry(ctx, r.conn, b, group, &client.Message{
 		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(), ReconsumeTimes: int32(attempts + 1),
 	}, func(limit int64) bool { return level < 0 || attempts >= limit }, limit)

@@ -251,7 +251,7 @@ func (r *request) needFound(anyOf rights.Action, topic string, offset int64) err
 func (r *request) checkRoute() error {
 	s, name := r.conn.s, r.Fields["topic"]
 	if name == rocketmq.TopicAutoCreate || name == rocketmq.RetryPrefix+toolsGroup || name == s.o.ClusterName ||
-		s.link(name) != nil {
+		s.broker(name) != nil {
 		return r.who.Authenticate()
 	}
 	err := r.who.CheckRoute(name)

@@ -45,17 +45,17 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 		return answer{}, err
 	}
 	var brokers, queues []object
-	for _, l := range s.links {
+	for _, b := range s.brokers {
 		entry, perm := fallback, fallback.GetPerm()
-		if share, there := t.At(l.Broker); there {
+		if share, there := t.At(b.Broker); there {
 			entry, perm = share.Config, permOf(t, share)
-		} else if named := s.link(name); named != nil && named != l && name != s.o.ClusterName {
+		} else if named := s.broker(name); named != nil && named != b && name != s.o.ClusterName {
 			continue
 		}
 		if entry != nil {
-			brokers = append(brokers, s.brokerData(r.conn, l))
+			brokers = append(brokers, s.brokerData(r.conn, b))
 			queues = append(queues, object{
-				"brokerName": l.Name, "perm": perm, "topicSysFlag": entry.GetSysFlag(),
+				"brokerName": b.Name, "perm": perm, "topicSysFlag": entry.GetSysFlag(),
 				"readQueueNums": entry.GetReadQueues(), "writeQueueNums": entry.GetWriteQueues(),
 			})
 		}
@@ -101,7 +101,7 @@ func (s *Server) routed(ctx context.Context, name string) (t route.Topic, fallba
 	case isRetry(name) && (err == nil || missing && checkTopic(name) == nil):
 		return t, queuesOf(1, permReadWrite), nil
 	// RocketMQ has topics of these names, by which createTopic of the Java client finds the brokers.
-	case missing && (name == s.o.ClusterName || s.link(name) != nil):
+	case missing && (name == s.o.ClusterName || s.broker(name) != nil):
 		return t, queuesOf(1, permReadWrite), nil
 	}
 	return t, nil, err
@@ -114,9 +114,9 @@ func queuesOf(n, perm int32) *config.Topic {
 }
 
 // brokerData names the proxy as the master, so a change of the real one is nothing that clients must learn.
-func (s *Server) brokerData(c *conn, l *link) object {
+func (s *Server) brokerData(c *conn, b *broker) object {
 	return object{
-		"brokerAddrs": object{"0": c.routeAddress(l)}, "brokerName": l.Name, "cluster": s.o.ClusterName,
+		"brokerAddrs": object{"0": c.routeAddress(b)}, "brokerName": b.Name, "cluster": s.o.ClusterName,
 		"enableActingMaster": false, // the Rust client demands the field
 	}
 }
@@ -125,19 +125,19 @@ func anyShare(route.Topic, route.Share) bool { return true }
 
 // share returns what a broker group has of a topic. It refuses only by the current table, not by the cache.
 func (s *Server) share(
-	ctx context.Context, l *link, topic string, fits func(route.Topic, route.Share) bool,
+	ctx context.Context, b *broker, topic string, fits func(route.Topic, route.Share) bool,
 ) (route.Topic, route.Share, error) {
 	t, err := s.core.Topic(ctx, topic)
-	share, there := t.At(l.Broker)
+	share, there := t.At(b.Broker)
 	if err == nil && (!there || !fits(t, share)) {
 		t, err = s.core.Current(ctx, topic)
-		share, there = t.At(l.Broker)
+		share, there = t.At(b.Broker)
 	}
 	if err == nil && !there {
 		err = t.Incomplete()
 	}
 	if err == nil && !there {
-		err = route.ErrNoTopic.With("topic", topic).With("broker", l.Name).
+		err = route.ErrNoTopic.With("topic", topic).With("broker", b.Name).
 			WithRemedy("create it there: `tandemctl topic create %s`", topic)
 	}
 	return t, share, err

@@ -88,7 +88,7 @@ func (r *request) messages() (messages []node.Message) {
 // RocketMQ does not check it for these clients.
 func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	n := r.sendNames()
-	l, messages, queueID := r.link(), r.messages(), r.int32(n.queueID)
+	b, messages, queueID := r.broker(), r.messages(), r.int32(n.queueID)
 	queues, maxAttempts := r.optional(n.queues, 0), r.optional(n.maxAttempts, -1)
 	if r.err != nil {
 		return answer{}, r.err
@@ -105,13 +105,13 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	}
 	if isRetry(first.Topic) && len(messages) == 1 { // a consumer whose send back has failed
 		group := strings.TrimPrefix(first.Topic, rocketmq.RetryPrefix)
-		result, err := s.retrySent(ctx, r.conn, l, group, first.Proto(), maxAttempts)
+		result, err := s.retrySent(ctx, r.conn, b, group, first.Proto(), maxAttempts)
 		if err != nil {
 			return answer{}, err
 		}
-		return sent(r.conn, l, first.Topic, []*client.Result{result})
+		return sent(r.conn, b, first.Topic, []*client.Result{result})
 	}
-	t, queueID, refusal := s.destination(ctx, r.who, l, first.Topic, queueID, queues)
+	t, queueID, refusal := s.destination(ctx, r.who, b, first.Topic, queueID, queues)
 	if refusal != nil && !r.OneWay() {
 		return answer{}, refusal
 	}
@@ -125,16 +125,16 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 		first.SetProperty(propReplyTo, s.introduce(r, id)) // the reply repeats it
 	}
 	if r.OneWay() {
-		return answer{}, l.putOneWay(ctx, t, queueID, batch, refusal)
+		return answer{}, b.putOneWay(ctx, t, queueID, batch, refusal)
 	}
-	results, err := l.put(ctx, queueID, batch, t.Spares(l.Broker))
-	if !route.Final(results, err) && r.mayBeOneWay() && !needsItsQueue(batch) && t.Spares(l.Broker) {
-		results, err = l.divert(ctx, t, queueID, batch)
+	results, err := b.put(ctx, queueID, batch, t.Spares(b.Broker))
+	if !route.Final(results, err) && r.mayBeOneWay() && !needsItsQueue(batch) && t.Spares(b.Broker) {
+		results, err = b.divert(ctx, t, queueID, batch)
 	}
 	if err != nil {
 		return answer{}, err
 	}
-	return sent(r.conn, l, first.Topic, results)
+	return sent(r.conn, b, first.Topic, results)
 }
 
 // needsItsQueue reports whether a batch had better fail than go to another broker group.
@@ -143,13 +143,15 @@ func needsItsQueue(batch route.Batch) bool {
 }
 
 // divert stores a batch in another broker group, even if the time of its request is over.
-func (l *link) divert(ctx context.Context, t route.Topic, queueID int32, batch route.Batch) ([]*client.Result, error) {
+func (b *broker) divert(
+	ctx context.Context, t route.Topic, queueID int32, batch route.Batch,
+) ([]*client.Result, error) {
 	batch.Turn.End()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
 	defer cancel()
-	results, err := l.s.core.Divert(ctx, t, l.Broker, queueID, batch)
+	results, err := b.s.core.Divert(ctx, t, b.Broker, queueID, batch)
 	if err == nil {
-		l.s.countSent(results)
+		b.s.countSent(results)
 	}
 	return results, err
 }
@@ -157,22 +159,22 @@ func (l *link) divert(ctx context.Context, t route.Topic, queueID int32, batch r
 // oneWayTries of requestTime each outlast an election.
 const oneWayTries = 3
 
-// putOneWay stores a batch whose client learns of no failure, and so repeats nothing. What l cannot take, or refuses,
-// goes to another broker group where the topic allows that; else it waits for l's next master.
-func (l *link) putOneWay(ctx context.Context, t route.Topic, queueID int32, batch route.Batch, refusal error) error {
+// putOneWay stores a batch whose client learns of no failure, and so repeats nothing. What b cannot take, or refuses,
+// goes to another broker group where the topic allows that; else it waits for b's next master.
+func (b *broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, batch route.Batch, refusal error) error {
 	results, err := []*client.Result(nil), refusal
 	for try := 1; ; try++ {
-		spared := !batch.Half && t.Spares(l.Broker)
-		if refusal == nil && (!spared || !l.Down()) {
-			if results, err = l.put(ctx, queueID, batch, false); route.Final(results, err) {
+		spared := !batch.Half && t.Spares(b.Broker)
+		if refusal == nil && (!spared || !b.Down()) {
+			if results, err = b.put(ctx, queueID, batch, false); route.Final(results, err) {
 				break
 			}
 		}
 		if spared {
-			results, err = l.divert(ctx, t, queueID, batch)
+			results, err = b.divert(ctx, t, queueID, batch)
 			break
 		}
-		if refusal != nil || try == oneWayTries || l.Gone() || isClosed(l.s.stopping) {
+		if refusal != nil || try == oneWayTries || b.Gone() || isClosed(b.s.stopping) {
 			break
 		}
 		var cancel context.CancelFunc
@@ -198,14 +200,14 @@ func timed(m *node.Message) (is bool) {
 
 // destination returns the topic and the queue of a send. The topic is also returned with a refusal.
 func (s *Server) destination(
-	ctx context.Context, who access.Caller, l *link, topic string, queueID int32, queues int64,
+	ctx context.Context, who access.Caller, b *broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
 	fits := func(t route.Topic, share route.Share) bool { return max(queueID, 0) < t.Accepting(share) }
-	t, share, err := s.share(ctx, l, topic, fits)
-	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == l.Name) &&
+	t, share, err := s.share(ctx, b, topic, fits)
+	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == b.Name) &&
 		!strings.HasPrefix(topic, rocketmq.DeadLetterPrefix) {
-		if err = who.Creating(topic, func() error { return s.createTopic(ctx, l, t, topic, queues) }); err == nil {
-			t, share, err = s.share(ctx, l, topic, fits)
+		if err = who.Creating(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
+			t, share, err = s.share(ctx, b, topic, fits)
 		}
 	}
 	switch {
@@ -220,40 +222,40 @@ func (s *Server) destination(
 	return t, queueID, err
 }
 
-// createTopic creates a topic at l. One that is new to all broker groups is created in the others too, or the client's
+// createTopic creates a topic at b. One that is new to all broker groups is created in the others too, or the client's
 // next route would have only the first.
-func (s *Server) createTopic(ctx context.Context, l *link, t route.Topic, topic string, asked int64) error {
-	if topic == l.Name { // `clusterRT` and `sendMsgStatus` send there
-		return l.EnsureTopic(ctx, topic, 1)
+func (s *Server) createTopic(ctx context.Context, b *broker, t route.Topic, topic string, asked int64) error {
+	if topic == b.Name { // `clusterRT` and `sendMsgStatus` send there
+		return b.EnsureTopic(ctx, topic, 1)
 	}
-	if s.core.Retiring(ctx, l.Broker) {
-		return refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", l.Name)
+	if s.core.Retiring(ctx, b.Broker) {
+		return refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
 	}
 	queues := s.o.Queues
 	if asked > 0 {
 		queues = int32(min(asked, int64(queues)))
 	}
-	for _, other := range s.links {
-		if other != l && len(t.Shares) == 0 && !other.Down() && !s.core.Retiring(ctx, other.Broker) {
+	for _, other := range s.brokers {
+		if other != b && len(t.Shares) == 0 && !other.Down() && !s.core.Retiring(ctx, other.Broker) {
 			s.logFailure("CreateTopic", nil, other.EnsureTopic(ctx, topic, queues)) // its first send tries again
 		}
 	}
-	return l.EnsureTopic(ctx, topic, queues)
+	return b.EnsureTopic(ctx, topic, queues)
 }
 
 // put stores a batch. A delay level above the storage's highest becomes that one, as in RocketMQ.
-func (l *link) put(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
-	results, err := l.Put(ctx, queueID, batch, elsewhere)
+func (b *broker) put(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
+	results, err := b.Put(ctx, queueID, batch, elsewhere)
 	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
 		m := batch.Messages[0]
 		if _, invalid := strconv.ParseUint(m.Property(record.PropertyDelay), 10, 31); invalid == nil {
 			m.SetProperty(record.PropertyDelay, e.Meta["max"])
 			batch.Messages = append([]node.Message{m}, batch.Messages[1:]...)
-			results, err = l.Put(ctx, queueID, batch, elsewhere)
+			results, err = b.Put(ctx, queueID, batch, elsewhere)
 		}
 	}
 	if err == nil {
-		l.s.countSent(results)
+		b.s.countSent(results)
 	}
 	return results, err
 }
@@ -265,7 +267,7 @@ func (s *Server) countSent(results []*client.Result) {
 }
 
 // sent returns the answer to a send.
-func sent(c *conn, l *link, topic string, results []*client.Result) (answer, error) {
+func sent(c *conn, b *broker, topic string, results []*client.Result) (answer, error) {
 	first := results[0]
 	a := answer{remark: first.GetReason()}
 	switch first.GetStatus() {
@@ -281,7 +283,7 @@ func sent(c *conn, l *link, topic string, results []*client.Result) (answer, err
 	default:
 		return a, putError(first)
 	}
-	host := c.storeHost(l)
+	host := c.storeHost(b)
 	ids := make([]string, 0, 1) // on the stack, unless it is a batch
 	for _, r := range results {
 		ids = append(ids, record.OffsetMessageID(host, r.GetOffset()))
@@ -298,7 +300,7 @@ func sent(c *conn, l *link, topic string, results []*client.Result) (answer, err
 	}
 	if handle := first.GetRecallHandle(); handle != "" {
 		// Clients read the broker group from RocketMQ's form, where the last word is a message id.
-		text := strings.Join([]string{"v1", topic, l.Name, "0", handle}, " ")
+		text := strings.Join([]string{"v1", topic, b.Name, "0", handle}, " ")
 		a.list = append(a.list, frame.Field{Name: "recallHandle", Value: base64.URLEncoding.EncodeToString([]byte(text))})
 	}
 	return a, nil
@@ -314,12 +316,12 @@ func (s *Server) recall(ctx context.Context, r *request) (answer, error) {
 	topic := r.topic("topic")
 	text, err := base64.URLEncoding.DecodeString(r.text("recallHandle"))
 	words := strings.Split(string(text), " ")
-	if err != nil || len(words) != 5 || s.link(words[2]) == nil {
+	if err != nil || len(words) != 5 || s.broker(words[2]) == nil {
 		r.fail(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").WithRemedy("pass it on unchanged"))
 	}
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	id, err := s.link(words[2]).Producer.Recall(ctx, topic, words[4])
+	id, err := s.broker(words[2]).Producer.Recall(ctx, topic, words[4])
 	return answer{fields: map[string]string{"msgId": id}}, err
 }

@@ -53,7 +53,7 @@ type Server struct {
 	o        Options
 	core     *core.Core
 	requests map[int32]*kind
-	links    []*link
+	brokers  []*broker
 	groups   *groups
 	clients  *clients
 	memory   atomic.Int64 // bytes
@@ -77,9 +77,9 @@ func New(o Options, c *core.Core) (*Server, error) {
 	s := &Server{o: o, core: c, requests: requests, stopping: make(chan struct{}), conns: map[*conn]bool{}}
 	s.sendTimes.timeout = o.SendTimeout
 	for _, b := range c.Brokers() {
-		s.links = append(s.links, newLink(s, b))
+		s.brokers = append(s.brokers, newBroker(s, b))
 	}
-	s.groups, s.clients = newGroups(s.links), newClients()
+	s.groups, s.clients = newGroups(s.brokers), newClients()
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
 		s.mu.Lock()
@@ -100,7 +100,7 @@ func (s *Server) connections() []*conn {
 // Serve takes over a connection, and returns at once.
 func (s *Server) Serve(nc net.Conn) { s.serve(nc, nil) }
 
-func (s *Server) serve(nc net.Conn, only *link) {
+func (s *Server) serve(nc net.Conn, only *broker) {
 	c := newConn(s, nc, only)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,7 +123,7 @@ func (s *Server) serve(nc net.Conn, only *link) {
 
 // Accept serves a further port until ctx ends. With the name of a broker group, that is the one which requests mean.
 // secure makes the handshake of a connection.
-func (s *Server) Accept(ctx context.Context, ln net.Listener, broker string, secure func(net.Conn) (net.Conn, error)) {
+func (s *Server) Accept(ctx context.Context, ln net.Listener, name string, secure func(net.Conn) (net.Conn, error)) {
 	var handshakes sync.WaitGroup
 	defer handshakes.Wait()
 	defer context.AfterFunc(ctx, func() { _ = ln.Close() })()
@@ -141,7 +141,7 @@ func (s *Server) Accept(ctx context.Context, ln net.Listener, broker string, sec
 		handshakes.Go(func() {
 			stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 			if nc, err := secure(raw); stop() && err == nil {
-				s.serve(nc, s.link(broker))
+				s.serve(nc, s.broker(name))
 			} else {
 				_ = raw.Close() // secure has reported it
 			}
@@ -149,17 +149,17 @@ func (s *Server) Accept(ctx context.Context, ln net.Listener, broker string, sec
 	}
 }
 
-// Run keeps the links to the broker groups until ctx ends. Then it answers what is under way, and closes all
+// Run keeps the streams to the broker groups until ctx ends. Then it answers what is under way, and closes all
 // connections.
 func (s *Server) Run(ctx context.Context) error {
 	ctx = route.Untraced(ctx)
 	var all sync.WaitGroup
 	all.Go(func() { s.resolveHosts(ctx) })
 	all.Go(func() { s.followRights(ctx) })
-	for _, l := range s.links {
-		all.Go(func() { l.relay(ctx) })
-		all.Go(func() { l.watchEnds(ctx) })
-		all.Go(func() { l.commits.run(ctx) })
+	for _, b := range s.brokers {
+		all.Go(func() { b.relay(ctx) })
+		all.Go(func() { b.watchEnds(ctx) })
+		all.Go(func() { b.commits.run(ctx) })
 	}
 	<-ctx.Done()
 	all.Wait() // without the streams, the coordinators keep the members while they move to another proxy

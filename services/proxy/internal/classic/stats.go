@@ -15,7 +15,7 @@ import (
 // Tools take the lag as the difference from the end, so the group's offset is shown as the end less its lag: that is
 // also right for gRPC consumers, and after retention. Waiting retries are shown as if they were in their queue.
 func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
-	links, group, topic := r.links(), r.group("consumerGroup"), r.Fields["topic"]
+	brokers, group, topic := r.brokers(), r.group("consumerGroup"), r.Fields["topic"]
 	if r.err != nil {
 		return answer{}, r.err
 	}
@@ -25,8 +25,8 @@ func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 	}
 	var table byQueue
 	timed := 0
-	for _, l := range links {
-		lags, err := r.lagsAt(ctx, l, group, named)
+	for _, b := range brokers {
+		lags, err := r.lagsAt(ctx, b, group, named)
 		if err != nil {
 			return answer{}, err
 		}
@@ -34,28 +34,28 @@ func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 			end := lag.GetMaxOffset() + lag.GetRetries().GetMessages()
 			offset, last := end-lag.GetLag(), int64(0)
 			if timed++; timed <= maxTimed {
-				if last, err = l.storeTime(ctx, queue{lag.GetTopic(), lag.GetQueueId()}, offset-1); err != nil {
+				if last, err = b.storeTime(ctx, queue{lag.GetTopic(), lag.GetQueueId()}, offset-1); err != nil {
 					return answer{}, err
 				}
 			}
-			table.add(messageQueue{l.Name, lag.GetQueueId(), lag.GetTopic()}, object{
+			table.add(messageQueue{b.Name, lag.GetQueueId(), lag.GetTopic()}, object{
 				"brokerOffset": end, "consumerOffset": offset, "pullOffset": offset, "lastTimestamp": last,
 			})
 		}
 	}
-	tps, err := meanRate(ctx, links, readMessages, topic, group)
+	tps, err := meanRate(ctx, brokers, readMessages, topic, group)
 	return table.answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)), err
 }
 
 // lagsAt returns where a group stands in every read queue of its topics, as RocketMQ lists them: tools take an empty
 // answer for an error, and connectors begin at these offsets. Tools also fail at a topic that has no route.
-func (r *request) lagsAt(ctx context.Context, l *link, group string, topics []string) (all []*config.Lag, _ error) {
+func (r *request) lagsAt(ctx context.Context, b *broker, group string, topics []string) (all []*config.Lag, _ error) {
 	byTopic, prefix := map[string][]*config.Lag{}, ""
 	if len(topics) == 1 {
 		prefix = topics[0]
 	}
 	found := slices.Clone(topics)
-	if err := l.Tables().Offsets().LagOfAllQueues(ctx, group, prefix, func(lag *config.Lag) error {
+	if err := b.Tables().Offsets().LagOfAllQueues(ctx, group, prefix, func(lag *config.Lag) error {
 		if byTopic[lag.GetTopic()] = append(byTopic[lag.GetTopic()], lag); len(topics) == 0 {
 			found = append(found, lag.GetTopic())
 		}
@@ -72,8 +72,8 @@ func (r *request) lagsAt(ctx context.Context, l *link, group string, topics []st
 		if err != nil && !errors.Is(err, route.ErrNoTopic) {
 			return nil, err
 		}
-		if share, there := t.At(l.Broker); there {
-			lags, err := l.withAllQueues(ctx, group, share.Config, byTopic[topic])
+		if share, there := t.At(b.Broker); there {
+			lags, err := b.withAllQueues(ctx, group, share.Config, byTopic[topic])
 			if err != nil {
 				return nil, err
 			}
@@ -84,23 +84,23 @@ func (r *request) lagsAt(ctx context.Context, l *link, group string, topics []st
 }
 
 // withAllQueues adds the read queues of a topic that lags lacks, at the offsets from which the group would read them.
-func (l *link) withAllQueues(
+func (b *broker) withAllQueues(
 	ctx context.Context, group string, t *config.Topic, lags []*config.Lag,
 ) (_ []*config.Lag, err error) {
 	var ends map[int32]bounds
 	offsets, listed := map[int32]int64{}, map[int32]bool{}
 	if len(lags) == 0 { // else only queues without any message are missing
-		if ends, err = l.queues(ctx, t.GetName()); err == nil {
-			offsets, err = l.startOffsets(ctx, group, t.GetName())
+		if ends, err = b.queues(ctx, t.GetName()); err == nil {
+			offsets, err = b.startOffsets(ctx, group, t.GetName())
 		}
 	}
 	for _, lag := range lags {
 		listed[lag.GetQueueId()] = true
 	}
 	for id := range t.GetReadQueues() {
-		if b := ends[id]; !listed[id] {
+		if held := ends[id]; !listed[id] {
 			lags = append(lags, &config.Lag{
-				Topic: t.GetName(), QueueId: id, MaxOffset: b.max, Lag: max(0, b.max-max(b.min, offsets[id])),
+				Topic: t.GetName(), QueueId: id, MaxOffset: held.max, Lag: max(0, held.max-max(held.min, offsets[id])),
 			})
 		}
 	}
@@ -108,10 +108,10 @@ func (l *link) withAllQueues(
 }
 
 // startOffsets returns the offsets that a deleted group has left behind, or else the ends of a deleted topic.
-func (l *link) startOffsets(ctx context.Context, group, topic string) (map[int32]int64, error) {
-	held, err := l.Tables().Offsets().Query(ctx, group, topic)
+func (b *broker) startOffsets(ctx context.Context, group, topic string) (map[int32]int64, error) {
+	held, err := b.Tables().Offsets().Query(ctx, group, topic)
 	if err == nil && len(held) == 0 {
-		held, err = l.Tables().Offsets().Starts(ctx, group, topic)
+		held, err = b.Tables().Offsets().Starts(ctx, group, topic)
 	}
 	offsets := map[int32]int64{}
 	for _, at := range held {

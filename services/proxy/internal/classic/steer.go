@@ -49,43 +49,43 @@ func routeRequests() []kind {
 }
 
 func (s *Server) wipeWritePerm(ctx context.Context, r *request) (answer, error) {
-	l := r.namedLink()
+	b := r.namedBroker()
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	n, err := l.Offered(ctx)
+	n, err := b.Offered(ctx)
 	if err == nil {
-		err = l.Wipe(ctx)
+		err = b.Wipe(ctx)
 	}
 	return answer{fields: map[string]string{"wipeTopicCount": itoa(n)}}, err
 }
 
 // addWritePerm gives no topic a permission that its entry lacks.
 func (s *Server) addWritePerm(ctx context.Context, r *request) (answer, error) {
-	l := r.namedLink()
+	b := r.namedBroker()
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	if s.core.Retiring(ctx, l.Broker) {
-		return answer{}, refuse(systemError, "%s is being retired; first use `tandemctl retire %[1]s --undo`", l.Name)
+	if s.core.Retiring(ctx, b.Broker) {
+		return answer{}, refuse(systemError, "%s is being retired; first use `tandemctl retire %[1]s --undo`", b.Name)
 	}
-	n, err := l.Offered(ctx)
+	n, err := b.Offered(ctx)
 	if err == nil {
-		err = l.Unwipe(ctx)
+		err = b.Unwipe(ctx)
 	}
 	return answer{fields: map[string]string{"addTopicCount": itoa(n)}}, err
 }
 
-// namedLink returns the broker group of the field brokerName, whatever the port.
-func (r *request) namedLink() *link {
+// namedBroker returns the broker group of the field brokerName, whatever the port.
+func (r *request) namedBroker() *broker {
 	name := r.text("brokerName")
-	l := r.conn.s.link(name)
-	if l == nil {
+	b := r.conn.s.broker(name)
+	if b == nil {
 		r.fail(refuse(systemError, "this proxy has no broker group %.64q; `clusterList` shows them", name))
 		return nil
 	}
 	r.changed = append(r.changed, name)
-	return l
+	return b
 }
 
 // A name server keeps the write queues of an ordered topic in orderNamespace, as broker-a:4;broker-b:4, so that

@@ -19,10 +19,10 @@ const (
 // unit is one of the getters of a count.
 type unit = func(*storagev1.TrafficCount) int64
 
-func (l *link) traffic(
+func (b *broker) traffic(
 	ctx context.Context, kind storagev1.TrafficKind, topic, group string,
 ) (*storagev1.GetTrafficResponse, error) {
-	return read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
+	return read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
 		return m.GetTraffic(ctx, &storagev1.GetTrafficRequest{Kind: kind, Topic: topic, Group: group})
 	})
 }
@@ -68,12 +68,12 @@ func (r *request) statistic() (kind storagev1.TrafficKind, topic, group string, 
 }
 
 func (s *Server) statsData(ctx context.Context, r *request) (answer, error) {
-	l := r.link()
+	b := r.broker()
 	kind, topic, group, of := r.statistic()
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	t, err := l.traffic(ctx, kind, topic, group)
+	t, err := b.traffic(ctx, kind, topic, group)
 	if err != nil {
 		return answer{}, err
 	}
@@ -88,16 +88,18 @@ func (s *Server) statsData(ctx context.Context, r *request) (answer, error) {
 
 // meanRate returns the messages a second of the last minute. At a port of several broker groups it is their mean, as
 // tools ask once for each and add up.
-func meanRate(ctx context.Context, links []*link, kind storagev1.TrafficKind, topic, group string) (float64, error) {
+func meanRate(
+	ctx context.Context, brokers []*broker, kind storagev1.TrafficKind, topic, group string,
+) (float64, error) {
 	sum := 0.0
-	for _, l := range links {
-		t, err := l.traffic(ctx, kind, topic, group)
+	for _, b := range brokers {
+		t, err := b.traffic(ctx, kind, topic, group)
 		if err = unlessUncounted(err); err != nil {
 			return 0, err
 		}
 		sum += perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages)
 	}
-	return sum / float64(len(links)), nil
+	return sum / float64(len(brokers)), nil
 }
 
 // countedGroup returns the group for which the messages of a pull count. What tools look at is not consumed.

@@ -72,7 +72,7 @@ func (s *Server) beginTransaction(c *conn, m *node.Message, group string) {
 
 // check asks the client about a transaction.
 func (c *conn) check(from *route.Broker, check *client.Check) bool {
-	half, l := check.GetMessage(), c.s.link(from.Name)
+	half, b := check.GetMessage(), c.s.broker(from.Name)
 	c.mu.Lock()
 	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducers])
 	language := c.producer.language
@@ -83,20 +83,20 @@ func (c *conn) check(from *route.Broker, check *client.Check) bool {
 	if !c.caller().May(rights.Pub, rights.Topic(half.GetMessage().GetTopic())) { // a producer group is only a name
 		return false
 	}
-	e, id := c.encoder(l), half.GetMessage().GetProperties()[record.PropertyUniqueKey]
+	e, id := c.encoder(b), half.GetMessage().GetProperties()[record.PropertyUniqueKey]
 	e.onlyIPv4 = language == frame.CPP.String()
 	e.add(viewOf(half))
 	_, sent := c.push(checkTransaction, map[string]string{
 		"tranStateTableOffset": itoa(half.GetQueueOffset()), "commitLogOffset": itoa(half.GetOffset()),
 		"msgId": id, "transactionId": id, "offsetMsgId": record.OffsetMessageID(e.host, half.GetOffset()),
-		"topic": half.GetMessage().GetTopic(), "bname": l.Name,
+		"topic": half.GetMessage().GetTopic(), "bname": b.Name,
 	}, e.out, nil)
 	return sent
 }
 
 // endTransaction commits a transaction or rolls it back. Clients do not wait for it; after a failure they are asked.
 func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error) {
-	l, group, offset, id := r.link(), r.text("producerGroup"), r.offset("commitLogOffset"), r.text("msgId")
+	b, group, offset, id := r.broker(), r.text("producerGroup"), r.offset("commitLogOffset"), r.text("msgId")
 	decision := client.Undecided
 	switch outcome := r.int32("commitOrRollback"); outcome {
 	case record.TransactionNone:
@@ -111,7 +111,7 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 		return answer{}, r.err
 	}
 	if !r.who.Unrestricted() { // older clients name no topic, and newer ones leave out its namespace
-		half, err := l.storedAt(ctx, offset)
+		half, err := b.storedAt(ctx, offset)
 		if err == nil {
 			err = r.needFound(rights.Pub, sentTo(half), offset)
 		}
@@ -119,16 +119,16 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 			return answer{}, err
 		}
 	}
-	return answer{}, l.Producer.EndTransactionAt(ctx, group, offset, id, decision)
+	return answer{}, b.Producer.EndTransactionAt(ctx, group, offset, id, decision)
 }
 
 // resumeCheck puts a transaction that was given up as a new half message, about which its producer group is asked.
 func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
-	l, offset := r.link(), r.offsetOfID("msgId")
+	b, offset := r.broker(), r.offsetOfID("msgId")
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	stored, err := r.messageAt(ctx, l, offset, rights.Update)
+	stored, err := r.messageAt(ctx, b, offset, rights.Update)
 	if err != nil {
 		return answer{}, err
 	}
@@ -142,7 +142,7 @@ func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // else queue 0
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
-	_, share, err := s.share(ctx, l, topic, anyShare)
+	_, share, err := s.share(ctx, b, topic, anyShare)
 	if err != nil {
 		return answer{}, err
 	}
@@ -150,7 +150,7 @@ func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
 		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
 	})
-	results, err := l.put(ctx, int32(queueID)%max(share.Writable, 1), route.Batch{Messages: []node.Message{half}}, false)
+	results, err := b.put(ctx, int32(queueID)%max(share.Writable, 1), route.Batch{Messages: []node.Message{half}}, false)
 	if err == nil && results[0].GetStatus() != client.StatusOK {
 		err = putError(results[0])
 	}

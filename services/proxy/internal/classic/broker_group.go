@@ -16,8 +16,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// link is a broker group, with what this proxy follows of it.
-type link struct {
+// broker is a broker group, with what this proxy follows of it.
+type broker struct {
 	*route.Broker
 	s          *Server
 	advertised string // host:port; empty: the address that the client has connected to
@@ -45,20 +45,21 @@ func newOnce() once {
 	return once{done, sync.OnceFunc(func() { close(done) })}
 }
 
-func newLink(s *Server, b *route.Broker) *link {
-	l := &link{
-		Broker: b, s: s, used: newOnce(), reports: make(chan struct{}, 1), notes: make(chan *configsyncv1.ClientNote),
+func newBroker(s *Server, routed *route.Broker) *broker {
+	b := &broker{
+		Broker: routed, s: s, used: newOnce(),
+		reports: make(chan struct{}, 1), notes: make(chan *configsyncv1.ClientNote),
 	}
-	l.commits, l.ends.used, l.ends.queues = newCommits(l), newOnce(), map[queue]*end{}
-	l.added = addedProperties(s.o.ClusterName)
-	l.serving.Store(&coordinator.Serving{})
-	l.locate(s.o)
-	return l
+	b.commits, b.ends.used, b.ends.queues = newCommits(b), newOnce(), map[queue]*end{}
+	b.added = addedProperties(s.o.ClusterName)
+	b.serving.Store(&coordinator.Serving{})
+	b.locate(s.o)
+	return b
 }
 
 func (s *Server) useCoordinators() {
-	for _, l := range s.links {
-		l.used.fire()
+	for _, b := range s.brokers {
+		b.used.fire()
 	}
 }
 
@@ -70,7 +71,7 @@ func nudge(ch chan struct{}) {
 }
 
 // keep calls follow again and again, from the first use until ctx ends.
-func (l *link) keep(ctx context.Context, used once, what string, follow func() error) {
+func (b *broker) keep(ctx context.Context, used once, what string, follow func() error) {
 	select {
 	case <-used.done:
 	case <-ctx.Done():
@@ -79,10 +80,10 @@ func (l *link) keep(ctx context.Context, used once, what string, follow func() e
 		began := time.Now()
 		err := follow()
 		if e := errdefs.As(err); e != nil && e.Class == errdefs.Unimplemented {
-			err = e.WithRemedy("upgrade the nodes of %s: classic consumers need those of this release", l.Name)
+			err = e.WithRemedy("upgrade the nodes of %s: classic consumers need those of this release", b.Name)
 		}
 		if ctx.Err() == nil {
-			l.s.logFailure(what, nil, err)
+			b.s.logFailure(what, nil, err)
 		}
 		if time.Since(began) > time.Minute {
 			pause.Reset()
@@ -91,35 +92,35 @@ func (l *link) keep(ctx context.Context, used once, what string, follow func() e
 }
 
 // relay keeps the coordinator up to date with the members at this proxy, and takes its views of their groups.
-func (l *link) relay(ctx context.Context) {
+func (b *broker) relay(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
-	l.keep(ctx, l.used, "RelayPullers", func() error {
-		return l.Coordinator.ServePullers(ctx, func(stream coordinator.PullerStream, by *coordinator.Serving) error {
-			if !proto.Equal(l.serving.Swap(by), by) {
-				l.ends.restart()
+	b.keep(ctx, b.used, "RelayPullers", func() error {
+		return b.Coordinator.ServePullers(ctx, func(stream coordinator.PullerStream, by *coordinator.Serving) error {
+			if !proto.Equal(b.serving.Swap(by), by) {
+				b.ends.restart()
 			}
-			for _, c := range l.s.connections() { // this coordinator may have another log, or a reset was missed
-				c.doubtAll(l, "")
+			for _, c := range b.s.connections() { // this coordinator may have another log, or a reset was missed
+				c.doubtAll(b, "")
 			}
-			l.s.groups.connected(l)
-			defer l.s.groups.disconnected(l)
+			b.s.groups.connected(b)
+			defer b.s.groups.disconnected(b)
 			var sender sync.WaitGroup
 			defer sender.Wait()
 			ended := make(chan struct{})
 			defer close(ended)
-			sender.Go(func() { l.report(stream, ended) })
+			sender.Go(func() { b.report(stream, ended) })
 			for {
 				news, err := stream.Recv()
 				switch {
 				case err != nil:
 					return err
 				case news.GetView() != nil:
-					for _, c := range l.s.groups.viewed(l, news.GetView()) {
-						c.doubtAll(l, news.GetView().GetGroup())
+					for _, c := range b.s.groups.viewed(b, news.GetView()) {
+						c.doubtAll(b, news.GetView().GetGroup())
 					}
 				case news.GetNote() != nil:
-					l.noted(news.GetNote(), &work)
+					b.noted(news.GetNote(), &work)
 				}
 			}
 		})
@@ -127,17 +128,17 @@ func (l *link) relay(ctx context.Context) {
 }
 
 // report sends until the stream has ended; its receiver learns why.
-func (l *link) report(stream coordinator.PullerStream, ended <-chan struct{}) {
+func (b *broker) report(stream coordinator.PullerStream, ended <-chan struct{}) {
 	type request = configsyncv1.RelayPullersRequest
 	for err := error(nil); err == nil; {
 		select {
-		case <-l.reports:
-			for _, report := range l.s.groups.take(l) {
+		case <-b.reports:
+			for _, report := range b.s.groups.take(b) {
 				if err == nil {
 					err = stream.Send(&request{News: &configsyncv1.RelayPullersRequest_Report{Report: report}})
 				}
 			}
-		case note := <-l.notes:
+		case note := <-b.notes:
 			err = stream.Send(&request{News: &configsyncv1.RelayPullersRequest_Note{Note: note}})
 		case <-ended:
 			return
@@ -146,15 +147,15 @@ func (l *link) report(stream coordinator.PullerStream, ended <-chan struct{}) {
 }
 
 // read makes a call at the master storage, or at the slave that stands in for it.
-func read[R any](ctx context.Context, l *link, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
+func read[R any](ctx context.Context, b *broker, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
 	var resp R
-	err := l.Coordinator.AtStorageOf(ctx, l.serving.Load(), func(m storagev1.MessageServiceClient) (err error) {
+	err := b.Coordinator.AtStorageOf(ctx, b.serving.Load(), func(m storagev1.MessageServiceClient) (err error) {
 		resp, err = call(m)
 		return err
 	})
 	return resp, err
 }
 
-func (l *link) get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	return read(ctx, l, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) { return m.Get(ctx, req) })
+func (b *broker) get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	return read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) { return m.Get(ctx, req) })
 }
