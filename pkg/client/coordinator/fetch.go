@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 const (
@@ -247,7 +248,7 @@ func (f *fetch) get(ctx context.Context, r *run, from int64, count int32) (resp 
 func (f *fetch) matches(r *run, m *client.StoredMessage) bool {
 	if receipt.Source(r.GetSource()) != receipt.Original {
 		// Group a with topic b_c has the same retry topic as group a_b with topic c.
-		if cmp.Or(m.GetMessage().GetProperties()[propertyRetryTopic], f.req.Topic) != f.req.Topic {
+		if cmp.Or(m.GetMessage().GetProperties()[rocketmq.PropertyRetryTopic], f.req.Topic) != f.req.Topic {
 			return false
 		}
 		m.Message.Topic = f.req.Topic

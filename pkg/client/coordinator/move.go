@@ -26,7 +26,6 @@ const (
 	moverWait = time.Second
 	maxPuts   = 32 // at a time, of one batch
 
-	propertyRetryTopic = "RETRY_TOPIC"
 	// compressionFlags are the bits of a system flag that describe the body.
 	compressionFlags = 0x701
 )
@@ -177,13 +176,13 @@ func addOrigin(props map[string]string, d Delivery, retry bool) {
 	m := d.GetMessage()
 	id := cmp.Or(props[record.PropertyUniqueKey], d.GetOffsetMessageId())
 	props["ORIGIN_MESSAGE_ID"] = cmp.Or(props["ORIGIN_MESSAGE_ID"], id)
-	if topic := m.GetTopic(); strings.HasPrefix(topic, "%") && cmp.Or(props[propertyRetryTopic], topic) != topic {
+	if topic := m.GetTopic(); strings.HasPrefix(topic, "%") && cmp.Or(props[rocketmq.PropertyRetryTopic], topic) != topic {
 		// The rights on that topic hold for the copy of a dead letter too.
-		props[rocketmq.PropertyFirstTopic] = cmp.Or(props[rocketmq.PropertyFirstTopic], props[propertyRetryTopic])
+		props[rocketmq.PropertyFirstTopic] = cmp.Or(props[rocketmq.PropertyFirstTopic], props[rocketmq.PropertyRetryTopic])
 	}
-	props[propertyRetryTopic] = m.GetTopic()
+	props[rocketmq.PropertyRetryTopic] = m.GetTopic()
 	rocketmq.DropFalseOrigins(props)
 	if !retry {
-		props["DLQ_ORIGIN_TOPIC"], props["DLQ_ORIGIN_MESSAGE_ID"] = m.GetTopic(), id
+		props[rocketmq.PropertyDeadTopic], props["DLQ_ORIGIN_MESSAGE_ID"] = m.GetTopic(), id
 	}
 }

@@ -14,12 +14,11 @@ import (
 
 // Properties (RocketMQ: MessageConst).
 const (
-	propProducers  = "PGROUP"
-	propRetryTopic = "RETRY_TOPIC"
-	propOriginID   = "ORIGIN_MESSAGE_ID"
-	propReplyTo    = "REPLY_TO_CLIENT"
-	propRegion     = "MSG_REGION"
-	propCluster    = "CLUSTER"
+	propProducers = "PGROUP"
+	propOriginID  = "ORIGIN_MESSAGE_ID"
+	propReplyTo   = "REPLY_TO_CLIENT"
+	propRegion    = "MSG_REGION"
+	propCluster   = "CLUSTER"
 
 	region = "DefaultRegion"
 )

@@ -86,7 +86,7 @@ func (s *Server) retrySent(
 	ctx context.Context, c *conn, b *broker, group string, m *client.Message, limit int64,
 ) (*client.Result, error) {
 	level, _ := strconv.ParseInt(m.GetProperties()[record.PropertyDelay], 10, 16) // 0 without one
-	failed := m.GetProperties()[propRetryTopic] != ""
+	failed := m.GetProperties()[rocketmq.PropertyRetryTopic] != ""
 	if failed && m.GetReconsumeTimes() == 0 && level >= firstRetryLevel {
 		m.ReconsumeTimes = int32(level - firstRetryLevel + 1)
 	}
@@ -105,7 +105,7 @@ func (s *Server) retrySent(
 func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *broker) (*broker, error) {
 	props := m.GetProperties()
 	req := &storagev1.GetByKeyRequest{
-		Topic: props[propRetryTopic], Key: props[record.PropertyUniqueKey], Unique: true, MaxMessages: 1,
+		Topic: props[rocketmq.PropertyRetryTopic], Key: props[record.PropertyUniqueKey], Unique: true, MaxMessages: 1,
 	}
 	ctx, cancel := context.WithTimeout(ctx, homeTime)
 	defer cancel()
@@ -129,7 +129,7 @@ func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *broker) 
 // putCopy stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
 // stored and readable is a success, also without a slave.
 func (b *broker) putCopy(ctx context.Context, c *conn, group string, m *client.Message) (*client.Result, error) {
-	origin := m.GetProperties()[propRetryTopic]
+	origin := m.GetProperties()[rocketmq.PropertyRetryTopic]
 	if checkTopic(origin) != nil {
 		origin = m.GetTopic()
 	}
@@ -179,8 +179,8 @@ func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
 		return answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
 			offset, cmp.Or(props[record.PropertyUniqueKey], id), r.Fields["originMsgId"])
 	}
-	if props[propRetryTopic] == "" || !rights.IsCopy(sentTo(stored)) { // a producer can set the property too
-		props[propRetryTopic] = sentTo(stored)
+	if props[rocketmq.PropertyRetryTopic] == "" || !rights.IsCopy(sentTo(stored)) { // a producer can set the property too
+		props[rocketmq.PropertyRetryTopic] = sentTo(stored)
 	}
 	props[propOriginID] = cmp.Or(props[propOriginID], id)
 	props[record.PropertyDelay] = itoa(cmp.Or(level, firstRetryLevel+attempts))

@@ -29,7 +29,7 @@ const (
 	propBornHost     = "__BORNHOST"
 	propBornAt       = "BORN_TIMESTAMP"
 	propTraceContext = "TRACE_CONTEXT"
-	propDeadTopic    = "DLQ_ORIGIN_TOPIC"
+	propDeadTopic    = rocketmq.PropertyDeadTopic
 	propDeadID       = "DLQ_ORIGIN_MESSAGE_ID"
 	propTraceParent  = record.PropertyTraceParent // a user property, where OpenTelemetry's instrumentations look for it
 )
@@ -47,7 +47,8 @@ const MaxUnpacked = compression.MaxPlain
 func reserved(name string) bool {
 	switch name {
 	case propID, propDeliverAt, propHalf, propProducers, propBornHost, propBornAt, propDeadTopic, propDeadID,
-		"TRACE_ON", "MSG_REGION", "KEYS", "TAGS", "WAIT", "DELAY", "RETRY_TOPIC", "REAL_TOPIC", "REAL_QID", "MIN_OFFSET",
+		"TRACE_ON", "MSG_REGION", "KEYS", "TAGS", "WAIT", "DELAY", rocketmq.PropertyRetryTopic,
+		"REAL_TOPIC", "REAL_QID", "MIN_OFFSET",
 		"MAX_OFFSET", "BUYER_ID", "ORIGIN_MESSAGE_ID", "TRANSFER_FLAG", "CORRECTION_FLAG", "MQ2_FLAG", "RECONSUME_TIME",
 		"MAX_RECONSUME_TIMES", "CONSUME_START_TIME", "POP_CK", "POP_CK_OFFSET", "1ST_POP_TIME", "DUP_INFO",
 		"TRAN_PREPARED_QUEUE_OFFSET", "EXTEND_UNIQ_INFO", "INSTANCE_ID", "CORRELATION_ID", "REPLY_TO_CLIENT", "TTL",

@@ -67,7 +67,7 @@ func codeOf(err error) v2.Code {
 		return v2.Code_INVALID_TRANSACTION_ID
 	case "DELAY_TOO_LONG":
 		return v2.Code_ILLEGAL_DELIVERY_TIME
-	case "NOT_MASTER":
+	case errdefs.ReasonNotMaster:
 		return v2.Code_HA_NOT_AVAILABLE
 	case client.ErrOutcomeUnknown.Reason:
 		return v2.Code_PROXY_TIMEOUT

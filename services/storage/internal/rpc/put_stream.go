@@ -234,9 +234,6 @@ const postponed store.Status = 0
 
 var errNewTopic = errdefs.New(errdefs.Unavailable, "TOPIC_NEW", "the topic is new: put the message by a call of its own")
 
-// reasonNotMaster is the reason of the guard's error (mastership.ErrNotMaster).
-const reasonNotMaster = "NOT_MASTER"
-
 // begin appends one message. What is wrong with the message or with this node's role is its status, so that the stream
 // goes on; the rest ends the stream.
 func (r *putReader) begin(ctx context.Context, m *storagev1.Message, w store.Wait) (store.Pending, error) {
@@ -257,7 +254,7 @@ func (r *putReader) begin(ctx context.Context, m *storagev1.Message, w store.Wai
 	switch class := errdefs.ClassOf(err); {
 	case class == errdefs.InvalidArgument, class == errdefs.Unimplemented, class == errdefs.NotFound, class == errdefs.PermissionDenied:
 		refused.Status = store.MessageIllegal
-	case errdefs.ReasonOf(err) == reasonNotMaster:
+	case errdefs.ReasonOf(err) == errdefs.ReasonNotMaster:
 		refused.Status = store.NotMaster
 	default:
 		return refused, err

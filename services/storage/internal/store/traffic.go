@@ -56,7 +56,8 @@ func (t Traffic) put(now time.Time, m *Message) {
 	if !failed {
 		return
 	}
-	if topic, named := record.FindProperty(m.Properties, "RETRY_TOPIC"); named && len(topic) <= rocketmq.MaxTopic {
+	topic, named := record.FindProperty(m.Properties, rocketmq.PropertyRetryTopic)
+	if named && len(topic) <= rocketmq.MaxTopic {
 		t.SentBack.Add(now, 1, 0, traffic.Name{Topic: string(topic), Group: group})
 	}
 }

@@ -20,11 +20,8 @@ const (
 	maxAhead     = 32
 )
 
-// Reasons of the configsync's errors.
-const (
-	reasonExists    = "ENTRY_EXISTS"
-	reasonNotMaster = "NOT_MASTER"
-)
+// reasonExists is the reason with which the configsync refuses to create a topic that it has.
+const reasonExists = "ENTRY_EXISTS"
 
 // creations are under way; each topic has one at most, for which all puts to it wait.
 type creations struct {
@@ -190,7 +187,7 @@ func (v *View) tryCreate(ctx context.Context, topic string) error {
 
 // leader is whom to ask after err: the master that it names, or else the local configsync.
 func (v *View) leader(err error) string {
-	if e := errdefs.As(err); e != nil && e.Reason == reasonNotMaster && e.Meta["master"] != "" {
+	if e := errdefs.As(err); e != nil && e.Reason == errdefs.ReasonNotMaster && e.Meta["master"] != "" {
 		return e.Meta["master"]
 	}
 	return v.o.Address
@@ -199,7 +196,7 @@ func (v *View) leader(err error) string {
 // passes reports whether it is worth to ask again.
 func passes(err error) bool {
 	again := []errdefs.Class{errdefs.Unavailable, errdefs.ResourceExhausted, errdefs.Aborted, errdefs.DeadlineExceeded}
-	return slices.Contains(again, errdefs.ClassOf(err)) || errdefs.ReasonOf(err) == reasonNotMaster
+	return slices.Contains(again, errdefs.ClassOf(err)) || errdefs.ReasonOf(err) == errdefs.ReasonNotMaster
 }
 
 // refusal is the error of a topic that the configsync does not take.
