@@ -10,7 +10,8 @@
 //
 // A call to a server of the same process can be direct (ServerOptions.Direct): it takes the same way from otelgrpc on,
 // without HTTP/2 and sockets, and for the methods of ServerOptions.Uncopied without protobuf.
-// It ends with its context or its server, not with its connection.
+// It ends with its context or its server, not with its connection. A trusted caller in the process can also pass Go
+// values, by Enter: its call is measured, traced and bounded in memory as a call of the method, but passes no Guard.
 //
 // The end of a server:
 //

@@ -5,6 +5,8 @@
 // `broker`, else over gRPC. Either way a caller can leave a disk that hangs, and gets the same results and errors. The
 // tests that run against both ways are appender_test.go of the storage's app and consumer_test.go of the broker's.
 //
+// A proxy that exports traces appends by AppendOverGRPC also in `broker`, as only a call makes the spans of a put.
+//
 // What this package does not do: it checks no rights, as a proxy is a node and checks its own clients. It leaves the
 // search for nodes and all retries to pkg/client.
 package node

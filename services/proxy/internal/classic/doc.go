@@ -8,6 +8,9 @@
 // Each broker group (type broker) has one stream to its coordinator for the members of all consumer groups, one to its
 // storage that wakes held pulls, and the commits that are still to be made. The streams open at their first use.
 //
+// Sends and pulls go through the broker group's node.Node, with properties and records as bytes. The sends of a
+// connection to one queue are stored in their order of arrival. A pull patches the stored records (records.go).
+//
 // A connection has a cursor for each queue that it pulls or commits. position.go says when the coordinator checks it.
 //
 // Each request is verified by its own signature, and checked against the right that the table declares for it.

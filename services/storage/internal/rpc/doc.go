@@ -5,5 +5,8 @@
 // returns errdefs errors; the interceptors of pkg/grpcx make codes and details of them. No reply exceeds the limit that
 // the server was given: lists have pages, reads stop before it, ranges are streamed.
 //
-// What this package does not do: it decides nothing and keeps no state between calls.
+// InProcess is the same door for the proxy of this process, with Go values (node.Storage). Its puts wait in a queue for
+// the one goroutine that appends them, so that a caller can leave a disk that hangs.
+//
+// What this package does not do: it decides nothing, and keeps no state between calls but that queue.
 package rpc

@@ -8,7 +8,8 @@
 // Both waits are on watermarks that rise on their own, so they follow one another without a goroutine, a
 // callback or a future. Passing the deadline is a status, not an error: the message is in the log.
 //
-// The get rule: readers see what lies completely below Readable, by queue offset, filtered by tag.
+// The get rule: readers see what lies completely below Readable, by queue offset, filtered by tag. Each record is
+// copied once, into the reader's buffer if it has one (Layout), and checked there.
 //
 // Queue offsets are given inside the append lock from one cursor per queue. Begin of an epoch sets the cursors up from
 // the queues and from the part of the log that is not dispatched yet, so no offset is given twice or left out.

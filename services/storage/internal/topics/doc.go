@@ -28,7 +28,7 @@
 //
 // A look at a known topic costs no allocation and no lock. A change copies one of 256 parts of the table.
 //
-// The caller has checked the topic's name (message.CheckTopic): a view does not judge characters.
+// The caller has checked the topic's name (record.CheckTopic): a view does not judge characters.
 //
 // RocketMQ's names: TopicConfigManager, of which this is the reading side and createTopicInSendMessageMethod;
 // SendMessageProcessor and PullMessageProcessor have the checks.
