@@ -67,7 +67,7 @@ func codeOf(err error) v2.Code {
 		return v2.Code_INVALID_TRANSACTION_ID
 	case "DELAY_TOO_LONG":
 		return v2.Code_ILLEGAL_DELIVERY_TIME
-	case "NOT_MASTER":
+	case errdefs.ReasonNotMaster:
 		return v2.Code_HA_NOT_AVAILABLE
 	case client.ErrOutcomeUnknown.Reason:
 		return v2.Code_PROXY_TIMEOUT
@@ -118,7 +118,7 @@ func putError(r *client.Result) error {
 		cmp.Or(r.GetReason(), "see `tandemctl status`"))
 }
 
-// overall returns the outcome of a call from those of its entries, of which there is at least one.
+// overall returns the outcome of a call from the outcomes of its entries, of which there is at least one.
 func overall[E interface{ GetStatus() *v2.Status }](entries []E) error {
 	first := entries[0].GetStatus()
 	for _, e := range entries[1:] {
