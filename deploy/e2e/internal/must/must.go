@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"time"
@@ -84,7 +83,7 @@ func Try(steps func()) (err error) {
 // In calls steps, and begins the text of their failure with what.
 func In(what string, steps func()) { Dof(Try(steps), "%s", what) }
 
-// callers returns the lines of the harness on the stack, the innermost first.
+// callers returns the lines of the scene on the stack, the innermost first.
 func callers() string {
 	var lines []string
 	for skip := 0; ; skip++ {
@@ -92,7 +91,8 @@ func callers() string {
 		if !ok {
 			return strings.Join(lines, ", ")
 		}
-		if _, name, ours := strings.Cut(file, "deploy/e2e/"); ours && filepath.Base(name) != "must.go" {
+		_, name, ours := strings.Cut(file, "deploy/e2e/")
+		if ours && name != "internal/must/must.go" && name != "internal/harness/run.go" {
 			lines = append(lines, fmt.Sprint(name, ":", line))
 		}
 	}
