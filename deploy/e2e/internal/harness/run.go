@@ -85,6 +85,7 @@ func (r *Run) Launcher(folder ...string) *cluster.Launcher {
 // Stage calls play with a launcher on a folder below Root, and closes the launcher, also after a failure.
 func (r *Run) Stage(folder string, play func(*cluster.Launcher)) {
 	l := r.Launcher(folder)
+	defer l.Close() //nolint:errcheck // for a crash, which would else leave disks mounted
 	must.Do(errors.Join(must.Try(func() { play(l) }), l.Close()))
 }
 
