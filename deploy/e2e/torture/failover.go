@@ -106,7 +106,7 @@ func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scen
 				case ctx.Err() != nil:
 					return
 				case errors.Is(err, faults.ErrNoDisk):
-					o.skipped = err.Error()
+					o.skipped = faults.ErrNoDisk.Error() // err has a second line, which would break the table
 				case err != nil:
 					o.bad.Add("%v", err)
 				}
