@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -53,8 +54,7 @@ func (t *torture) check(ctx context.Context, round int, p rounds.Plan) *verdict 
 	l := startLoad(ctx, c, h, t.errors.Count, t.Began, round, p.Lasts)
 	defer l.Stop()
 	p.CarryOut(ctx, t.inflict)
-	must.Do(t.badLog)
-	c.heal()
+	must.Do(errors.Join(t.badLog, must.Try(c.heal))) // the load needs a healed group to end
 	if r := t.replacing.Swap(nil); r != nil {
 		must.Do(r.finish(ctx, restTime))
 	}
