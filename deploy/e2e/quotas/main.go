@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -104,11 +105,13 @@ func (r *run) besideNeighbour(ctx context.Context, protocol string, s sender) (t
 	began := time.Now()
 	out := must.Get(cmd.StdoutPipe())
 	must.Do(cmd.Start())
-	must.Get(fmt.Fscanln(out, new(string))) // its leadIn is over
-	took = timeSends(s, phase)
-	must.Get(fmt.Fscanln(out, &t.offered, &t.stored, &t.refused))
+	failed := must.Try(func() {
+		must.Get(fmt.Fscanln(out, new(string))) // its leadIn is over
+		took = timeSends(s, phase)
+		must.Get(fmt.Fscanln(out, &t.offered, &t.stored, &t.refused))
+	})
 	t.allowed = int(float64(quota) * (time.Since(began) + time.Second).Seconds()) // its bucket was full
-	must.Do(cmd.Wait())
+	must.Do(errors.Join(failed, cmd.Wait()))
 	return took, t
 }
 
