@@ -143,19 +143,20 @@ func (r *run) play(ctx context.Context, layout, dir string) {
 			return must.Try(func() { passed[i] = r.judge(ctx, s, c, filepath.Join(dir, c.Name), layout, wanted[i]) })
 		})
 	}
+	var err error // collected, so that a failure hides neither the clients' results nor the death of a process
 	if layout == restarts {
 		running, over := context.WithCancel(ctx)
 		go func() { _ = all.Wait(); over() }() // its error is returned below
-		r.Note(layout+": stops of a proxy", "%d", s.restartProxies(running))
+		err = must.Try(func() { r.Note(layout+": stops of a proxy", "%d", s.restartProxies(running)) })
 	}
-	err := all.Wait()
+	err = errors.Join(err, all.Wait())
 	for i, c := range r.clients {
 		if n := len(wanted[i]); n > 0 {
 			r.Check(layout+": scenarios of "+c.Name, passed[i], strconv.Itoa(n), passed[i] == n)
 		}
 	}
 	if r.rights {
-		s.judgeDenials(ctx, layout, impostors, &r.Report)
+		err = errors.Join(err, must.Try(func() { s.judgeDenials(ctx, layout, impostors, &r.Report) }))
 	}
 	for _, g := range s.groups {
 		err = errors.Join(err, g.Deaths())
