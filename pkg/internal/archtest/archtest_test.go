@@ -94,6 +94,7 @@ func TestRulesBite(t *testing.T) {
 		{"own service", "services/storage/internal/rpc/a.go", "package rpc\n" + imports(in("services/storage/internal/store")), checkImports, ""},
 		{"other service", "services/ledger/a.go", "package main\n" + imports(in("services/storage/internal/store")), checkImports, "another service"},
 		{"app of another service", "services/ledger/app/a.go", "package app\n" + imports(in("services/storage/app")), checkImports, "another service"},
+		{"app of another service in a test", "services/ledger/app/a_test.go", "package app\n" + imports(in("services/storage/app")), checkImports, ""},
 		{"other service in a test", "services/ledger/a_test.go", "package main\n" + imports(in("services/storage/internal/store")), checkImports, "another service"},
 		{"pkg on a service", "pkg/testkit/a.go", "package testkit\n" + imports(in("services/storage/internal/store")), checkImports, "another service"},
 		{"generated code", "gen/tandem/x.go", "package x\n" + imports(in("pkg/grpcx")), checkImports, ""},

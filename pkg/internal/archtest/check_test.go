@@ -156,7 +156,7 @@ func checkImports(packs []*pack) []string {
 
 // refuse says why a file of package from may not import target, or nothing.
 func refuse(from, target, rule string, test bool) string {
-	if from == "services/broker/app" && target == serviceOf(target)+"/app" {
+	if (from == "services/broker/app" || test && serviceOf(from) != "") && target == serviceOf(target)+"/app" {
 		return ""
 	}
 	if s, t := serviceOf(from), serviceOf(target); t != "" && s != t {

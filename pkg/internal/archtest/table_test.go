@@ -12,7 +12,7 @@ const (
 
 // testOnly packages may be imported by tests and by whoever has the right to anything.
 func testOnly() []string {
-	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/topics/topicstest", "pkg/internal/archtest"}
+	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/topics/topicstest", "pkg/internal/archtest", "services/internal/programtest"}
 }
 
 // table says for each package what it may import of this module. A short name is a package of the same service, for one
@@ -69,6 +69,7 @@ func table() map[string]string {
 		"pkg/client/clienttest":            "client client/internal/fake grpcx gen rocketmq/record",
 		"pkg/client/internal/fake":         "grpcx",
 		"pkg/client/clienttest/configtest": "client/clienttest client/internal/fake grpcx gen",
+		"services/internal/programtest":    "service/servicetest",
 		"pkg/testkit":                      anything,
 		"pkg/testkit/release":              "service service/servicetest testkit",
 		"pkg/testkit/rightstest":           "grpcx grpcx/authz rights testkit",

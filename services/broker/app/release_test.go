@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -21,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
+	"github.com/tandemlog/tandem/services/internal/programtest"
 )
 
 // TestReleasedNames: commands, flags, keys, variables and exit codes of all releases are there, and the keys that are
@@ -76,10 +76,7 @@ func TestReleasedFolder(t *testing.T) {
 // TestReleasedBackupAndExport makes the same broker of a release's backup and export, by the commands in the manual.
 func TestReleasedBackupAndExport(t *testing.T) {
 	t.Parallel()
-	// A broker may not import tandemctl. What a test has listed counts for the cache of its result.
-	_ = filepath.WalkDir("../../tandemctl", func(string, os.DirEntry, error) error { return nil })
-	ctl := filepath.Join(t.TempDir(), "tandemctl")
-	mustRun(t, ".", "go", "build", "-ldflags=-s -w", "-o", ctl, "../../tandemctl")
+	ctl := filepath.Join(programtest.Folder(t, "tandemctl"), "tandemctl")
 	release.Each(t, 3, func(t *testing.T, from release.Release) {
 		r := unpackReleased(t, from)
 		mustRun(t, r.dir, ctl, "restore", "backup.tar", "restored")

@@ -157,7 +157,7 @@ func TestTheReplicatorConsumesAsASystemGroup(t *testing.T) {
 func TestADroppedTransactionIsConsumedAndCheckedAgain(t *testing.T) {
 	t.Parallel()
 	const droppedTopic = rocketmq.TopicTransactionCheckMax
-	group, err := startSecured(t.TempDir(), cluster.Services, "transactionCheckMax=1")
+	group, err := startSecured(scratch, t.TempDir(), cluster.Services, "transactionCheckMax=1")
 	if group != nil {
 		t.Cleanup(func() { _ = group.Close() })
 	}

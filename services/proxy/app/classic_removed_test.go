@@ -10,9 +10,6 @@ import (
 
 func TestTheGoClientMayGiveUpARemovedMessage(t *testing.T) {
 	t.Parallel()
-	if out, err := binaries(); err != nil {
-		t.Fatal(err, out)
-	}
 	small, err := cluster.NewLauncher(scratch, t.TempDir()).Start(t.Context(), 1,
 		"mappedFileSizeCommitLog=1MiB", "maxMessageSize=256KiB", "maxLogSize=2MiB", "cleanResourceInterval=100ms")
 	if err != nil {

@@ -24,9 +24,6 @@ import (
 func newPair(t *testing.T, settings ...string) *rig {
 	t.Helper()
 	return newRigAt(t, func() (*cluster.Cluster, error) {
-		if out, err := binaries(); err != nil {
-			return nil, fmt.Errorf("%w: %s", err, out)
-		}
 		c, err := cluster.NewLauncher(scratch, t.TempDir()).Start(t.Context(), 2,
 			append(settings, "mappedFileSizeCommitLog=16MiB", "ha.refuseWithoutReplicas=false")...)
 		t.Cleanup(func() { _ = c.Close() })

@@ -48,9 +48,6 @@ func TestReleasedSnapshotAndReceipts(t *testing.T) {
 // startReleased starts a broker group on the folders of a release's master and slave.
 func startReleased(t *testing.T, from release.Release) *cluster.Cluster {
 	t.Helper()
-	if out, err := binaries(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
 	dir := from.Folders(t, "storage")
 	for name, node := range map[string]string{"slave": "n0", "master": "n1"} {
 		if err := os.Rename(filepath.Join(dir, name), filepath.Join(dir, node)); err != nil {

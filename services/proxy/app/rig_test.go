@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -22,8 +21,12 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	configsyncapp "github.com/tandemlog/tandem/services/configsync/app"
+	"github.com/tandemlog/tandem/services/internal/programtest"
+	storageapp "github.com/tandemlog/tandem/services/storage/app"
 )
 
 const childVariable = "PROXY_TEST_CHILD"
@@ -39,11 +42,18 @@ func TestMain(m *testing.M) {
 	if os.Getenv(childVariable) != "" {
 		os.Exit(service.Main(Spec(""))) //nolint:forbidigo // it is the service now
 	}
+	if serve, ok := backends[filepath.Base(os.Args[0])]; ok {
+		grpcx.PoolBuffers()
+		os.Exit(serve()) //nolint:forbidigo // likewise
+	}
 	var err error
 	if scratch, err = os.MkdirTemp("", "tandem-proxy-test-"); err != nil {
 		panic(err)
 	}
 	defer os.RemoveAll(scratch)
+	if err := linkBackends(); err != nil {
+		panic(err)
+	}
 	m.Run()
 	for _, group := range []*cluster.Cluster{started, guarded} {
 		if group != nil {
@@ -52,18 +62,26 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// binaries builds the services behind a proxy, which it may not import.
-var binaries = sync.OnceValues(func() ([]byte, error) {
-	for _, sources := range []string{"../..", "../../../pkg"} { // what a test has listed counts for the cache of its result
-		filepath.WalkDir(sources, func(string, os.DirEntry, error) error { return nil })
+// backends are the services behind a proxy. Started under the name of one, the test binary is that service.
+var backends = map[string]func() int{
+	"storage":    func() int { return service.Main(storageapp.Spec("")) },
+	"configsync": func() int { return service.Main(configsyncapp.Spec("")) },
+}
+
+// linkBackends puts the backends into scratch: built programs where there are some, else the test binary.
+func linkBackends() error {
+	self, err := os.Executable()
+	for name := range backends {
+		program := self
+		if built := programtest.Built(); built != "" {
+			program = filepath.Join(built, name)
+		}
+		err = errors.Join(err, os.Symlink(program, filepath.Join(scratch, name)))
 	}
-	return exec.Command("go", "build", "-ldflags=-s -w", "-o", scratch, "../../storage", "../../configsync").CombinedOutput()
-})
+	return err
+}
 
 func startBroker(dir string, nodes int) (*cluster.Cluster, error) {
-	if out, err := binaries(); err != nil {
-		return nil, fmt.Errorf("%w: %s", err, out)
-	}
 	return cluster.NewLauncher(scratch, dir).Start(context.Background(), nodes, "autoCreateTopicEnable=false",
 		"mappedFileSizeCommitLog=16MiB", "telemetry.exporter=stdout", "telemetry.sampleRatio=0")
 }

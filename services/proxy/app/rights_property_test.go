@@ -316,7 +316,7 @@ func (w *world) receiveAll(user *rig, own string, rules ruleSet) (returned int) 
 }
 
 func newWorld(t *testing.T) *world {
-	group, err := startSecured(t.TempDir(), cluster.Services, "messageDelayLevel=1s 2h", "transactionTimeOut=1h",
+	group, err := startSecured(scratch, t.TempDir(), cluster.Services, "messageDelayLevel=1s 2h", "transactionTimeOut=1h",
 		"enableLmq=true")
 	if group != nil {
 		t.Cleanup(func() { group.Close() })

@@ -60,11 +60,8 @@ func (c login) sign(f fields, body string) {
 }
 
 // startSecured starts one node that enforces rights.
-func startSecured(dir string, form cluster.Form, settings ...string) (*cluster.Cluster, error) {
-	if out, err := binaries(); err != nil {
-		return nil, fmt.Errorf("%w: %s", err, out)
-	}
-	l := cluster.NewLauncher(scratch, dir)
+func startSecured(bin, dir string, form cluster.Form, settings ...string) (*cluster.Cluster, error) {
+	l := cluster.NewLauncher(bin, dir)
 	l.Form = form
 	if err := l.Secure(cluster.Security{Rights: authz.Enforce}); err != nil {
 		return nil, err
@@ -76,7 +73,7 @@ func startSecured(dir string, form cluster.Form, settings ...string) (*cluster.C
 
 // secured is shared for the tests of rights.
 var secured = sync.OnceValues(func() (_ *cluster.Cluster, err error) {
-	guarded, err = startSecured(filepath.Join(scratch, "secured"), cluster.Services)
+	guarded, err = startSecured(scratch, filepath.Join(scratch, "secured"), cluster.Services)
 	return guarded, err
 })
 

@@ -3,7 +3,6 @@ package app
 import (
 	"encoding/binary"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/services/internal/programtest"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
 )
@@ -77,10 +77,7 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 
 // brokerRig is newSecuredRig for the proxy inside a broker.
 func brokerRig(t *testing.T) *rig {
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", scratch, "../../broker").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	group, err := startSecured(t.TempDir(), cluster.Broker)
+	group, err := startSecured(programtest.Folder(t, "broker"), t.TempDir(), cluster.Broker)
 	if group != nil {
 		t.Cleanup(func() { _ = group.Close() })
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -16,18 +15,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/services/internal/programtest"
 )
 
 // twoGroups starts broker-a as two brokers, and broker-b as separate services with one proxy. All proxies list both
 // groups. The stage has one address: the clients' port of a broker.
 func twoGroups(t *testing.T) *stage {
 	t.Helper()
-	bin, s := brokerFolder(t), &stage{t: t}
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", bin,
-		"../../../storage", "../../../configsync", "../../../proxy")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	bin, s := programtest.Folder(t, "broker", "storage", "configsync", "proxy"), &stage{t: t}
 	var storages, tables []string
 	for i, form := range []cluster.Form{cluster.Broker, cluster.Services} {
 		l, name := cluster.NewLauncher(bin, t.TempDir()), fmt.Sprintf("broker-%c", 'a'+i)

@@ -10,12 +10,13 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/internal/programtest"
 )
 
 // TestTwoGroupsWithRights has two groups of one broker each, and no proxy that lists both.
 func TestTwoGroupsWithRights(t *testing.T) {
 	t.Parallel()
-	bin, key, s := brokerFolder(t), rights.NewKey(), &stage{t: t}
+	bin, key, s := programtest.Folder(t, "broker"), rights.NewKey(), &stage{t: t}
 	var addrs []string
 	for _, name := range []string{"broker-a", "broker-b"} {
 		l := cluster.NewLauncher(bin, t.TempDir())

@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,19 +18,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
-
-// brokerFolder returns a folder with the broker's binary, which tandemctl may not import.
-func brokerFolder(t *testing.T) string {
-	t.Helper()
-	for _, sources := range []string{"../../..", "../../../../pkg"} { // what a test has listed counts for its cached result
-		filepath.WalkDir(sources, func(string, os.DirEntry, error) error { return nil })
-	}
-	dir := t.TempDir()
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir, "../../../broker").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	return dir
-}
 
 // stage is real broker groups, and tandemctl aimed at all of them.
 type stage struct {

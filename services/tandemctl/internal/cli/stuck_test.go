@@ -16,11 +16,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/services/internal/programtest"
 )
 
 // TestStuckGroups runs on real brokers. With -v it shows each command with its output.
 func TestStuckGroups(t *testing.T) {
-	bin := brokerFolder(t)
+	bin := programtest.Folder(t, "broker")
 	t.Run("diagnosis", func(t *testing.T) {
 		t.Parallel()
 		s := newStage(t, bin, []int{1, 1})

@@ -17,8 +17,12 @@ import (
 // TestPlaygroundAgain: installed binaries outside of a checkout go on with a folder on the same ports, whoever is master and however
 // the last run ended.
 func TestPlaygroundAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short builds no programs; make test-long runs this test")
+	}
 	bin := t.TempDir()
-	install := exec.Command("go", "install", "-trimpath", "../../../storage", "../../../configsync", "../../../broker", "../..")
+	install := exec.Command("go", "install", "-trimpath", "-ldflags=-s -w",
+		"../../../storage", "../../../configsync", "../../../broker", "../..")
 	install.Env = append(os.Environ(), "GOBIN="+bin, "CGO_ENABLED=0")
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -1,0 +1,50 @@
+package programtest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
+)
+
+// Built returns the folder of built programs that TANDEM_TEST_BIN names, or "".
+func Built() string {
+	dir := os.Getenv("TANDEM_TEST_BIN")
+	_, _ = os.ReadDir(dir) // what a test has listed counts for the cache of its result
+	return dir
+}
+
+// Folder returns a folder with these programs. Unless Built has them, it builds them, or with -short skips the test.
+func Folder(t *testing.T, programs ...string) string {
+	t.Helper()
+	if dir := Built(); dir != "" {
+		return dir
+	}
+	if testing.Short() {
+		t.Skip("-short builds no programs; make race runs this test")
+	}
+	dir, out := t.TempDir(), &strings.Builder{}
+	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", dir)
+	for _, program := range programs {
+		build.Args = append(build.Args, "github.com/tandemlog/tandem/services/"+program)
+	}
+	build.Stdout, build.Stderr = out, out
+	servicetest.Fork(t, build)
+	if err := build.Wait(); err != nil {
+		t.Fatalf("%v: %v\n%s", build, err, out)
+	}
+	listSources()
+	return dir
+}
+
+// listSources makes a change of any source end the cached result of the test.
+func listSources() {
+	_, file, _, _ := runtime.Caller(0)
+	for _, sources := range []string{"../../..", "../../../../pkg"} {
+		_ = filepath.WalkDir(filepath.Join(file, sources), func(string, os.DirEntry, error) error { return nil })
+	}
+}
