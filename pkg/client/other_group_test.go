@@ -8,6 +8,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 func TestAStorageOfAnotherGroupIsNeverUsed(t *testing.T) {
@@ -26,15 +27,17 @@ func TestAStorageOfAnotherGroupIsNeverUsed(t *testing.T) {
 		}
 		master.Stop()
 		_, err := c.Producer(client.ProducerOptions{Resend: true, RetryFor: 200 * time.Millisecond}).Put(ctx, message(2))
-		if err == nil || len(bodies(other)) > 0 {
+		if errdefs.ReasonOf(err) != "OUTCOME_UNKNOWN" && errdefs.ClassOf(err) != errdefs.Unavailable &&
+			errdefs.ClassOf(err) != errdefs.DeadlineExceeded || len(bodies(other)) > 0 {
 			t.Errorf("%v; the other group has %v", err, bodies(other))
 		}
 		if _, err := c.FindMaster(ctx); err == nil || !strings.Contains(err.Error(), "belongs to broker-b") {
 			t.Errorf("FindMaster: %v", err)
 		}
 		slave.Stop()
-		if resp, err := c.Reader().Get(ctx, &client.GetRequest{Topic: message(1).GetTopic()}); err == nil {
-			t.Errorf("read from the other group: %v", resp)
+		resp, refusal := c.Reader().Get(ctx, &client.GetRequest{Topic: message(1).GetTopic()})
+		if errdefs.ClassOf(refusal) != errdefs.Unavailable && errdefs.ClassOf(refusal) != errdefs.DeadlineExceeded {
+			t.Errorf("read from the other group: %v: %v", resp, refusal)
 		}
 		admin, err := c.Admin(other.Addr())
 		if err == nil {
@@ -59,7 +62,7 @@ func TestTheOnlyAddressNamesAMasterOfAnotherGroup(t *testing.T) {
 		other.OnStatus(differ)
 		c, ctx := dial(t, client.Options{}, slave), within(t, time.Minute)
 		_, err := c.Producer(client.ProducerOptions{RetryFor: -1}).Put(ctx, message(1))
-		if err == nil || len(bodies(other)) > 0 {
+		if errdefs.ReasonOf(err) != "NO_OPEN_MASTER" || len(bodies(other)) > 0 {
 			t.Errorf("%s: %v; the other group has %v", name, err, bodies(other))
 		}
 		if _, err := c.FindMaster(ctx); err == nil || !strings.Contains(err.Error(), other.Addr()+" is not used") {

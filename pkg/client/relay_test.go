@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // Like a master of release 2, the fake has no RelayChecks.
@@ -33,7 +34,8 @@ func TestARelayChoosesTheProducerAtAnOlderMaster(t *testing.T) {
 			r.Remove("c")
 		}
 	}
-	if stop(); got != "ccba" || <-ended == nil {
-		t.Errorf("asked %s", got)
+	stop()
+	if err := <-ended; got != "ccba" || errdefs.ClassOf(err) != errdefs.Canceled {
+		t.Errorf("asked %s: %v", got, err)
 	}
 }

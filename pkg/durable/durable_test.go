@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
@@ -73,8 +74,8 @@ func TestWriteAndRead(t *testing.T) {
 			if len(infos) != 3 {
 				t.Errorf("temporary files are left: %+v", infos)
 			}
-			if err := durable.MkdirAll(f, filepath.Join(file, "sub")); err == nil {
-				t.Error("made a directory below a file")
+			if err := durable.MkdirAll(f, filepath.Join(file, "sub")); !errors.Is(err, syscall.ENOTDIR) {
+				t.Errorf("made a directory below a file: %v", err)
 			}
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -193,8 +194,8 @@ func TestClientFollowsItsFiles(t *testing.T) {
 		_, err = pb.NewTestServiceClient(conn).UnaryCall(t.Context(), payload(1))
 		return err
 	}
-	if err := try(); err == nil {
-		t.Error("trusted a CA that it does not have")
+	if err := try(); !strings.Contains(fmt.Sprint(err), "unknown authority") {
+		t.Errorf("trusted a CA that it does not have: %v", err)
 	}
 	write(t, caFile, append(old.pem, fresh.pem...))
 	if err := try(); err != nil {
@@ -211,8 +212,8 @@ func TestUnexpectedPeersAreCounted(t *testing.T) {
 		TLS: files, Log: log.logger(), Providers: grpcx.Providers{MeterProvider: metric.NewMeterProvider(metric.WithReader(reader))},
 	}, &service{}, listen(t))
 	for range 20 {
-		if err := call(t, f, grpcx.TLS{}); err == nil {
-			t.Fatal("plain text was served on a TLS port")
+		if err := call(t, f, grpcx.TLS{}); errdefs.ReasonOf(err) != "UNREACHABLE" {
+			t.Fatalf("plain text was served on a TLS port: %v", err)
 		}
 	}
 	if err := call(t, f, grpcx.TLS{CAFile: files.CAFile}); err != nil {
@@ -231,8 +232,9 @@ func TestUnexpectedPeersAreCounted(t *testing.T) {
 	if n := strings.Count(log.String(), "handshake failed"); n != 1 {
 		t.Errorf("logged %d times", n)
 	}
-	if err := call(t, f, grpcx.TLS{CAFile: newAuthority(t).files(t, "other").CAFile}); err == nil {
-		t.Fatal("a client that does not trust the server was served")
+	refusal := call(t, f, grpcx.TLS{CAFile: newAuthority(t).files(t, "other").CAFile})
+	if !strings.Contains(fmt.Sprint(refusal), "unknown authority") {
+		t.Fatalf("a client that does not trust the server was served: %v", refusal)
 	}
 	for strings.Count(log.String(), "handshake failed") < 2 {
 		select {
@@ -250,8 +252,9 @@ func TestUnexpectedPeersOnAPlainPort(t *testing.T) {
 	f := start(t, grpcx.ServerOptions{
 		Log: log.logger(), Providers: grpcx.Providers{MeterProvider: metric.NewMeterProvider(metric.WithReader(reader))},
 	}, &service{}, listen(t))
-	if err := call(t, f, grpcx.TLS{CAFile: newAuthority(t).files(t, "node").CAFile}); err == nil {
-		t.Fatal("TLS was served on a plain port")
+	refusal := call(t, f, grpcx.TLS{CAFile: newAuthority(t).files(t, "node").CAFile})
+	if errdefs.ReasonOf(refusal) != "UNREACHABLE" {
+		t.Fatalf("TLS was served on a plain port: %v", refusal)
 	}
 	if err := call(t, f, grpcx.TLS{}); err != nil {
 		t.Error(err)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -150,11 +151,12 @@ func life(t *testing.T, fsys vfs.FS, dir string, o mappedfile.Options) {
 		_, err := q.Create(start, nil)
 		mustIs(t, err, mappedfile.ErrMisplaced)
 	}
-	if _, err := q.First().WriteAt(make([]byte, 2), size-1); err == nil {
-		t.Error("written across the end of a file")
+	if _, err := q.First().WriteAt(make([]byte, 2), size-1); !strings.Contains(fmt.Sprint(err), "outside of the file") {
+		t.Errorf("written across the end of a file: %v", err)
 	}
-	if _, err := q.First().WritevAt([][]byte{make([]byte, 1), make([]byte, 1)}, size-1); err == nil {
-		t.Error("written across the end of a file")
+	_, refusal := q.First().WritevAt([][]byte{make([]byte, 1), make([]byte, 1)}, size-1)
+	if !strings.Contains(fmt.Sprint(refusal), "outside of the file") {
+		t.Errorf("written across the end of a file: %v", refusal)
 	}
 	must(t, q.Truncate(size+100))
 	if got := content(t, q.Last()); !slices.Equal(starts(q), []int64{0, size}) || !bytes.Equal(got, append(letters(1)[:100], make([]byte, size-100)...)) {

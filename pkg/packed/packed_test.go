@@ -3,6 +3,7 @@ package packed
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -48,7 +49,8 @@ func TestInt32(t *testing.T) {
 		}
 	}
 	for _, n := range []int64{math.MaxInt32 + 1, math.MinInt32 - 1} {
-		if r := NewReader(binary.AppendVarint(nil, n), false); r.Int32() != 0 || r.Err() == nil {
+		if r := NewReader(binary.AppendVarint(nil, n), false); r.Int32() != 0 ||
+			!strings.Contains(fmt.Sprint(r.Err()), "or above") {
 			t.Errorf("%d is taken", n)
 		}
 	}

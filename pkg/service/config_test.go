@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -262,8 +263,9 @@ func TestServiceLinksAreIgnored(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	if _, _, err := loadTest(t, "", []string{"TANDEM_STORAGE_LISTEN_PORT=1"}, nil); err == nil {
-		t.Error("an unknown variable that ends in _PORT was ignored")
+	_, _, refusal := loadTest(t, "", []string{"TANDEM_STORAGE_LISTEN_PORT=1"}, nil)
+	if errdefs.ReasonOf(refusal) != "UNKNOWN_KEY" {
+		t.Errorf("an unknown variable that ends in _PORT was ignored: %v", refusal)
 	}
 }
 
@@ -306,8 +308,8 @@ func TestEnvNames(t *testing.T) {
 		HAPort int                `yaml:"haPort"`
 		HA     struct{ Port int } `yaml:"ha"`
 	}
-	if _, err := newSettings(&clash{}); err == nil {
-		t.Error("two keys with one variable were accepted")
+	if _, err := newSettings(&clash{}); !strings.Contains(fmt.Sprint(err), "one environment variable") {
+		t.Errorf("two keys with one variable were accepted: %v", err)
 	}
 }
 
@@ -326,8 +328,9 @@ func TestSizes(t *testing.T) {
 	}
 	for _, text := range []string{"", "KiB", "1KB", "1.5GiB", "9999999TiB", "1e3"} {
 		var s Size
-		if err := s.UnmarshalText([]byte(text)); err == nil {
-			t.Errorf("%q was read as %d", text, s)
+		if err := s.UnmarshalText([]byte(text)); !strings.Contains(fmt.Sprint(err), "is no size") &&
+			!strings.Contains(fmt.Sprint(err), "is too large") {
+			t.Errorf("%q was read as %d: %v", text, s, err)
 		}
 	}
 }

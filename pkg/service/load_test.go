@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // What a reader of the file cannot see is named.
@@ -45,8 +47,9 @@ func TestAddressesInAListWithinBraces(t *testing.T) {
 		t.Errorf("%q, %v", cfg.HA.Peers, err)
 	}
 	for _, item := range []string{"a: 1", "{a:1}", "a:[1]", "a:"} {
-		if cfg, _, err := loadTest(t, "ha: {peers: ["+item+"]}", nil, nil); err == nil {
-			t.Errorf("%s is read as %q", item, cfg.HA.Peers)
+		if cfg, _, err := loadTest(t, "ha: {peers: ["+item+"]}", nil, nil); errdefs.ReasonOf(err) != "BAD_VALUE" &&
+			errdefs.ReasonOf(err) != "CONFIG_FILE" {
+			t.Errorf("%s is read as %q: %v", item, cfg.HA.Peers, err)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -356,8 +357,8 @@ func TestDebugListener(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if _, err := net.Dial("tcp", tel.DebugAddr().String()); err == nil {
-		t.Error("the debug listener still listens")
+	if _, err := net.Dial("tcp", tel.DebugAddr().String()); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("the debug listener still listens: %v", err)
 	}
 }
 

@@ -60,8 +60,8 @@ func TestSlaveAndMasterUnderstandEachOther(t *testing.T) {
 		t.Errorf("%d frames before the end", n)
 	}
 	s.Close()
-	if s.TrySend([]byte("x")) == nil {
-		t.Error("sent on a closed connection")
+	if err := s.TrySend([]byte("x")); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("sent on a closed connection: %v", err)
 	}
 }
 

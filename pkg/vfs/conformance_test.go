@@ -168,8 +168,8 @@ func TestTruncate(t *testing.T) {
 		if !bytes.Equal(contents(t, f), want) {
 			t.Error("truncated data came back")
 		}
-		if err := f.Truncate(-1); err == nil {
-			t.Error("negative length")
+		if err := f.Truncate(-1); !errors.Is(err, syscall.EINVAL) {
+			t.Errorf("negative length: %v", err)
 		}
 	})
 }
@@ -206,8 +206,8 @@ func TestZero(t *testing.T) {
 				t.Fatalf("after zero %v", r)
 			}
 		}
-		if f.Zero(-1, 5) == nil {
-			t.Error("negative offset")
+		if err := f.Zero(-1, 5); !errors.Is(err, syscall.EINVAL) {
+			t.Errorf("negative offset: %v", err)
 		}
 	})
 }
@@ -293,11 +293,11 @@ func TestDirectories(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 		must(t, d.SyncDir(d.path("x")))
-		if err := d.Remove(d.path("x")); err == nil {
-			t.Error("removed a directory that is not empty")
+		if err := d.Remove(d.path("x")); !errors.Is(err, syscall.ENOTEMPTY) {
+			t.Errorf("removed a directory that is not empty: %v", err)
 		}
-		if err := d.MkdirAll(d.path("x", "a", "z"), 0o755); err == nil {
-			t.Error("made a directory below a file")
+		if err := d.MkdirAll(d.path("x", "a", "z"), 0o755); !errors.Is(err, syscall.ENOTDIR) {
+			t.Errorf("made a directory below a file: %v", err)
 		}
 		must(t, d.Remove(d.path("x", "y")))
 		must(t, d.RemoveAll(d.path("x")))
@@ -334,8 +334,8 @@ func TestRename(t *testing.T) {
 		if got := contents(t, d.open(t, "z/b", os.O_RDONLY)); string(got) != "new" {
 			t.Errorf("in the renamed directory: %q", got)
 		}
-		if err := d.Rename(d.path("z"), d.path("z", "in")); err == nil {
-			t.Error("moved a directory into itself")
+		if err := d.Rename(d.path("z"), d.path("z", "in")); !errors.Is(err, syscall.EINVAL) {
+			t.Errorf("moved a directory into itself: %v", err)
 		}
 	})
 }
@@ -362,8 +362,8 @@ func TestLockExcludes(t *testing.T) {
 		l, err = other.Lock(d.path("lock"))
 		must(t, err)
 		must(t, l.Close())
-		if l.Close() == nil {
-			t.Error("second close")
+		if err := l.Close(); !errors.Is(err, os.ErrClosed) {
+			t.Errorf("second close: %v", err)
 		}
 	})
 }

@@ -359,11 +359,11 @@ func TestGivenUpCallsLeaveNothingBehind(t *testing.T) {
 	c := dial(t, g, config.Options{TryTimeout: 10 * time.Millisecond})
 	for range 10 {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
-		if _, err := c.Offsets().Commit(ctx, offset(1), false); err == nil {
-			t.Error("the commit ended well")
+		if _, err := c.Offsets().Commit(ctx, offset(1), false); errdefs.ClassOf(err) != errdefs.DeadlineExceeded {
+			t.Errorf("the commit ended well: %v", err)
 		}
-		if _, err := c.Offsets().Query(ctx, "g", "t"); err == nil {
-			t.Error("the query ended well")
+		if _, err := c.Offsets().Query(ctx, "g", "t"); errdefs.ClassOf(err) != errdefs.DeadlineExceeded {
+			t.Errorf("the query ended well: %v", err)
 		}
 		cancel()
 	}

@@ -7,6 +7,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/clienttest/configtest"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 func TestANodeOfAnotherGroupIsNeverUsed(t *testing.T) {
@@ -24,11 +25,12 @@ func TestANodeOfAnotherGroupIsNeverUsed(t *testing.T) {
 	for _, n := range own.Nodes {
 		n.Stop()
 	}
-	if _, err := c.Topics().Get(t.Context(), "t"); err == nil {
-		t.Error("a topic is read without a node of the group")
+	if _, err := c.Topics().Get(t.Context(), "t"); errdefs.ClassOf(err) != errdefs.Unavailable &&
+		errdefs.ClassOf(err) != errdefs.DeadlineExceeded {
+		t.Errorf("a topic is read without a node of the group: %v", err)
 	}
-	if addr, err := c.FindMaster(t.Context()); err == nil {
-		t.Errorf("%s leads", addr)
+	if addr, err := c.FindMaster(t.Context()); errdefs.ClassOf(err) != errdefs.Unavailable {
+		t.Errorf("%s leads: %v", addr, err)
 	}
 	if n := other.Nodes[0]; n.Calls("CreateTopic")+n.Calls("GetTopic") > 0 || n.Calls("Status") == 0 {
 		t.Errorf("the other group got %d changes and %d reads", n.Calls("CreateTopic"), n.Calls("GetTopic"))

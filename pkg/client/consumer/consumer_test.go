@@ -554,8 +554,8 @@ func TestLastFailedCommitIsReported(t *testing.T) {
 		return nil
 	}})
 	r.awaitCount(0, 3)
-	if err := stop(); err == nil {
-		t.Error("the failure was not reported")
+	if err := stop(); errdefs.ClassOf(err) != errdefs.Unavailable && errdefs.ClassOf(err) != errdefs.DeadlineExceeded {
+		t.Errorf("the failure was not reported: %v", err)
 	}
 }
 

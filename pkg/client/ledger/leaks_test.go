@@ -3,11 +3,14 @@ package ledger_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
@@ -29,11 +32,12 @@ func TestBrokenCallsLeaveNothingBehind(t *testing.T) {
 			_, err := s.Send(ctx, []byte("x"), nil)
 			return err
 		})
-		if err == nil {
-			t.Error("the stream ended well")
+		if !strings.Contains(fmt.Sprint(err), "deadline exceeded") {
+			t.Errorf("the stream ended well: %v", err)
 		}
-		if err := c.Tail(ctx, ledger.TailOptions{}, func(*ledger.Entry) error { return nil }); err == nil {
-			t.Error("the tail ended well")
+		refusal := c.Tail(ctx, ledger.TailOptions{}, func(*ledger.Entry) error { return nil })
+		if errdefs.ClassOf(refusal) != errdefs.DeadlineExceeded {
+			t.Errorf("the tail ended well: %v", refusal)
 		}
 		cancel()
 	}

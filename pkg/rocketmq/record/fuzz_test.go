@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"runtime"
 	"testing"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // seeds adds sound records of all kinds, each also cut and with a length that claims much.
@@ -115,11 +117,11 @@ func TestClaimsAreNotAllocated(t *testing.T) {
 	n := allocated(func() {
 		for range 100 {
 			var v View
-			if Decode(rec, &v) == nil {
-				t.Error("decoded")
+			if err := Decode(rec, &v); errdefs.ReasonOf(err) != "RECORD_CORRUPT" {
+				t.Errorf("decoded: %v", err)
 			}
-			if _, _, err := Check(rec, 0, all); err == nil {
-				t.Error("sound")
+			if _, _, err := Check(rec, 0, all); errdefs.ReasonOf(err) != "RECORD_CORRUPT" {
+				t.Errorf("sound: %v", err)
 			}
 			if _, ok := Next(rec, 0); ok {
 				t.Error("found a record")

@@ -63,8 +63,8 @@ func TestCommands(t *testing.T) {
 	if err := p.End(); err != nil {
 		t.Error(err)
 	}
-	if _, err := p.Do("add"); err == nil {
-		t.Error("a worker that has ended answers")
+	if _, err := p.Do("add"); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("a worker that has ended answers: %v", err)
 	}
 }
 

@@ -3,9 +3,11 @@ package memfs_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -282,8 +284,8 @@ func TestASyncThatFailedIsNotMadeGoodByAnother(t *testing.T) {
 			}
 			return memfs.Proceed
 		})
-		if a.Sync() == nil {
-			t.Error("the hook did not work")
+		if err := a.Sync(); !errors.Is(err, syscall.EIO) {
+			t.Errorf("the hook did not work: %v", err)
 		}
 		f.SetHook(nil)
 		store(4096, "LAST")
@@ -357,8 +359,8 @@ func TestWhatADiskWouldForgive(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
 	must(t, a.Truncate(8192))
-	if _, err := a.Map(8192, true); err == nil {
-		t.Error("a writable mapping of a hole")
+	if _, err := a.Map(8192, true); !strings.Contains(fmt.Sprint(err), "neither allocated nor written") {
+		t.Errorf("a writable mapping of a hole: %v", err)
 	}
 	m, err := a.Map(8192, false)
 	must(t, err)

@@ -177,8 +177,9 @@ func FuzzBrokerConf(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		load(t, "broker.conf", text) // must not panic
-		if load(t, "broker.conf", "#\n"+text+"\n\n\naclEnable=true\n").err == nil {
-			t.Error("it is valid")
+		refusal := load(t, "broker.conf", "#\n"+text+"\n\n\naclEnable=true\n").err
+		if errdefs.ClassOf(refusal) != errdefs.InvalidArgument {
+			t.Errorf("it is valid: %v", refusal)
 		}
 	})
 }

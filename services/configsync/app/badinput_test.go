@@ -177,8 +177,9 @@ func TestUpdates(t *testing.T) {
 	if x := up.GetTopic(); err != nil || x.GetReadQueues() != 8 || x.GetPerm() != 6 || x.GetUnknownJson() != `{"colour":"red"}` || x.GetEtag() == got.GetTopic().GetEtag() {
 		t.Errorf("%v, %v", up, err)
 	}
-	if _, err := m.topics().DeleteTopic(ctx, &configsyncv1.DeleteTopicRequest{Name: "TopicU", IfEtag: got.GetTopic().GetEtag()}); err == nil {
-		t.Error("deleted with an old etag")
+	_, refusal := m.topics().DeleteTopic(ctx, &configsyncv1.DeleteTopicRequest{Name: "TopicU", IfEtag: got.GetTopic().GetEtag()})
+	if !strings.Contains(fmt.Sprint(refusal), "etag: the entry or the table was changed") {
+		t.Errorf("deleted with an old etag: %v", refusal)
 	}
 	for i := range 25 {
 		m.create(fmt.Sprintf("Page%02d", i))

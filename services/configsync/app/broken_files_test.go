@@ -129,8 +129,8 @@ func TestBothBroken(t *testing.T) {
 		if st.GetOpen() || st.GetRemedy() == "" || st.GetKinds()[0].GetState() != configsyncv1.SyncState_SYNC_STATE_BROKEN {
 			t.Errorf("%s: %v", what, st)
 		}
-		if _, err := m.tryCommit("Topic0", "Group0", 1); err == nil {
-			t.Errorf("%s: it took a commit", what)
+		if _, err := m.tryCommit("Topic0", "Group0", 1); !strings.Contains(fmt.Sprint(err), "TABLE_BROKEN") {
+			t.Errorf("%s: it took a commit: %v", what, err)
 		}
 		m.halt()
 	}
@@ -154,8 +154,9 @@ func TestBothBroken(t *testing.T) {
 	m.cfg.Peers = nil
 	m.start()
 	m.await("its refusal", func(st *configsyncv1.StatusResponse) bool { return st.GetReason() == "TABLE_BROKEN" })
-	if _, err := m.importText(configsyncv1.Kind_KIND_TOPICS, merge, before["topics.json"]); err == nil {
-		t.Error("a merge into a broken table was taken")
+	_, refusal := m.importText(configsyncv1.Kind_KIND_TOPICS, merge, before["topics.json"])
+	if !strings.Contains(fmt.Sprint(refusal), "is not complete") {
+		t.Errorf("a merge into a broken table was taken: %v", refusal)
 	}
 	for _, k := range entry.Kinds() {
 		if _, err := m.importText(configsyncv1.Kind(k), configsyncv1.ImportMode_IMPORT_MODE_REPLACE, before[k.File()]); err != nil {

@@ -44,7 +44,7 @@ func TestTheBrokersCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 		conn, err := dial(t.Context(), "tcp", strings.Replace(server.Listener.Addr().String(), "127.0.0.1", tc.host, 1))
-		if (err == nil) != tc.good {
+		if (err == nil) != tc.good || err != nil && !strings.Contains(err.Error(), "not localhost") {
 			t.Errorf("%+v: %v", tc, err)
 		}
 		if err == nil {

@@ -11,7 +11,9 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -185,8 +187,8 @@ func TestMutualTLS(t *testing.T) {
 	pool.AppendCertsFromPEM(pem)
 	for _, s := range g {
 		s.bootstrap().start()
-		if _, err := s.admin().Status(t.Context(), &ledgerv1.StatusRequest{}); err == nil {
-			t.Error("plain text is served")
+		if _, err := s.admin().Status(t.Context(), &ledgerv1.StatusRequest{}); status.Code(err) != codes.Unavailable {
+			t.Errorf("plain text is served: %v", err)
 		}
 		s.hangUp()
 		s.conn, err = grpc.NewClient(s.cfg.Listen, grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
@@ -30,7 +31,8 @@ func TestAGroupOfThree(t *testing.T) {
 	wantReason(t, "append without a group", err, "NOT_LEADER")
 	_, err = g[1].ledger().GetBounds(t.Context(), &ledgerv1.GetBoundsRequest{})
 	wantReason(t, "read without a group", err, "NO_LEADER")
-	if st := g[1].status(); st.GetVoter() || st.GetReason() == "" || st.GetRemedy() == "" || g[1].app.ready(t.Context()) == nil {
+	if st := g[1].status(); st.GetVoter() || st.GetReason() == "" || st.GetRemedy() == "" ||
+		errdefs.ReasonOf(g[1].app.ready(t.Context())) != "NOT_READY" {
 		t.Errorf("a node without a group says %v", st)
 	}
 	_, err = g[1].admin().Bootstrap(t.Context(), &ledgerv1.BootstrapRequest{Members: memberIDs[:2]})
@@ -179,8 +181,8 @@ func TestKilledLeader(t *testing.T) {
 		}
 		l := leader(t, g)
 		l.hangUp()
-		if err := l.signal(syscall.SIGKILL); err == nil {
-			t.Error("a killed child left with exit code 0")
+		if err := l.signal(syscall.SIGKILL); !strings.Contains(fmt.Sprint(err), "signal: killed") {
+			t.Errorf("a killed child left with %v", err)
 		}
 		body := fmt.Sprint("without ", l.cfg.SelfID)
 		last = c.put(g, body).GetIndex()
@@ -358,8 +360,9 @@ func TestBlackHole(t *testing.T) {
 	}
 	wg.Wait()
 	last := c.put(others(g, old), "second").GetIndex()
-	if _, err := old.ledger().GetBounds(t.Context(), &ledgerv1.GetBoundsRequest{}); err == nil {
-		t.Error("a member that reaches no node confirms a read")
+	if _, err := old.ledger().GetBounds(t.Context(), &ledgerv1.GetBoundsRequest{}); reason(err) != "NO_LEADER" &&
+		reason(err) != "NOT_LEADER" {
+		t.Errorf("a member that reaches no node confirms a read: %v", err)
 	}
 	stall(links, g, old, false)
 	for _, s := range g {

@@ -9,7 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
@@ -83,8 +87,8 @@ func TestOneVoteATerm(t *testing.T) {
 		t.Error("a vote was given that is not on the disk")
 	}
 	<-s.over
-	if err := s.halt(); err == nil {
-		t.Error("the node goes on although its vote could not be saved")
+	if err := s.halt(); errdefs.ReasonOf(err) != "LOG_FAULTED" {
+		t.Errorf("the node goes on although its vote could not be saved: %v", err)
 	}
 	s.mem.SetHook(nil)
 	s.start().mustVote("n1", 30, granted)
@@ -238,8 +242,8 @@ func TestRubbishPeers(t *testing.T) {
 		tc.change(r)
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		if tc.want == "" { // refused without an answer, with an alarm
-			if _, err := s.pushes().Append(ctx, r); err == nil {
-				t.Errorf("%s was taken", tc.name)
+			if _, err := s.pushes().Append(ctx, r); status.Code(err) != codes.DeadlineExceeded {
+				t.Errorf("%s was taken: %v", tc.name, err)
 			}
 			tc.want = "OTHER_LEADER"
 		} else if _, why := s.push(r); why != tc.want {

@@ -131,13 +131,22 @@ func TestOldMajorityComesBack(t *testing.T) {
 		t.Fatal(b, err)
 	}
 	g[0].end()
-	short, cancel := context.WithTimeout(t.Context(), g[0].cfg.MinElectionTimeout)
-	defer cancel()
-	if e, err := seen.Get(short, shared+5, ledger.Linearizable); err == nil {
-		t.Errorf("a client went back to the old generation: %v", e)
+	for _, how := range []ledger.Consistency{ledger.Local, ledger.Linearizable} {
+		short, cancel := context.WithTimeout(t.Context(), g[0].cfg.MinElectionTimeout)
+		e, err := seen.Get(short, shared+5, how)
+		cancel()
+		if class := errdefs.ClassOf(err); class != errdefs.Unavailable && class != errdefs.DeadlineExceeded {
+			t.Errorf("a client went back to the old generation: %v, %v", e, err)
+		}
 	}
-	if addr, err := seen.FindLeader(t.Context()); err == nil {
-		t.Errorf("a client found the old leader %s", addr)
+	// Get returns only what it has met last, which may be its deadline. Tail returns the refusal of each node.
+	err = seen.Tail(t.Context(), ledger.TailOptions{From: shared + 5, Consistency: ledger.Local},
+		func(e *ledger.Entry) error { return fmt.Errorf("entry %d is read", e.GetIndex()) })
+	if !strings.Contains(fmt.Sprint(err), "of a generation before") {
+		t.Errorf("the old generation was not refused: %v", err)
+	}
+	if addr, err := seen.FindLeader(t.Context()); !strings.Contains(fmt.Sprint(err), "of a generation before") {
+		t.Errorf("a client found the old leader %s: %v", addr, err)
 	}
 
 	for _, s := range g[1:] {

@@ -172,7 +172,7 @@ func TestConnectionsOfABalancerWithTheProxyProtocol(t *testing.T) {
 		both.must(err)
 		_, err = v2.NewMessagingServiceClient(conn).SendMessage(both.ctx(),
 			&v2.SendMessageRequest{Messages: []*v2.Message{both.message("x", nil)}})
-		if conn.Close(); (err == nil) != (c.from != "") {
+		if conn.Close(); (err == nil) != (c.from != "") || err != nil && grpcstatus.Code(err) != codes.Unavailable {
 			t.Errorf("case %d: %v", i, err)
 		} else if err == nil {
 			if host := both.take(1, &request{})[0].GetSystemProperties().GetBornHost(); !strings.HasPrefix(host, c.from) {
@@ -231,7 +231,8 @@ func TestGoSeesAFailedAcknowledgement(t *testing.T) {
 	short, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	// UNAVAILABLE would close its connection.
-	if resp, err := down.AckMessage(short, req); err == nil || grpcstatus.Code(err) == codes.Unavailable {
+	resp, err := down.AckMessage(short, req)
+	if code := grpcstatus.Code(err); code != codes.Aborted && code != codes.DeadlineExceeded {
 		t.Errorf("without a coordinator: %v, %v", resp, err)
 	}
 	r.expect(v2.Code_OK)(r.AckMessage(ctx, req))

@@ -9,7 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -66,8 +68,8 @@ func TestAnAnswerThatIsLateInTheBuffers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(r.ctx(), 3*time.Second)
 	defer cancel()
 	req := &request{Group: r.name, MessageQueue: &v2.MessageQueue{Topic: r.name}, AutoRenew: true}
-	if _, err := r.receiveWith(ctx, req); err == nil {
-		t.Fatal("an answer has passed the stalled link")
+	if _, err := r.receiveWith(ctx, req); status.Code(err) != codes.DeadlineExceeded {
+		t.Fatalf("an answer has passed the stalled link: %v", err)
 	}
 	link.Resume(testkit.Down)
 

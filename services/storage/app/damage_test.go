@@ -429,8 +429,9 @@ func TestAScrubCanBeEndedAndIsAlone(t *testing.T) {
 		return err == nil && sum.GetFromOffset() == 256<<10
 	})
 	for _, req := range []*storagev1.ScrubRequest{{FromOffset: 1 << 40}, {ToOffset: 1 << 40}, {BytesPerSecond: -1}} {
-		if _, _, err := n.scrub(req); err == nil {
-			t.Errorf("%v was taken", req)
+		if _, _, err := n.scrub(req); errdefs.ReasonOf(err) != "OFFSET_OUTSIDE" &&
+			errdefs.ReasonOf(err) != "INVALID_FIELD" {
+			t.Errorf("%v was taken: %v", req, err)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -214,8 +215,8 @@ func (n *node) command(args ...string) *exec.Cmd {
 func (n *node) kill() {
 	n.t.Helper()
 	n.hangUp()
-	if err := n.signal(syscall.SIGKILL); err == nil {
-		n.t.Error("a killed child left with exit code 0")
+	if err := n.signal(syscall.SIGKILL); !strings.Contains(fmt.Sprint(err), "signal: killed") {
+		n.t.Errorf("a killed child left with %v", err)
 	}
 }
 

@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -54,8 +55,8 @@ func TestLightQueuesAreRebuiltAsRocketMQsAndGoOn(t *testing.T) {
 	n.hasLight("%LMQ%a", 101)
 	n.hasLight("%LMQ%b", 100)
 	n.halt()
-	if _, err := os.Stat(filepath.Join(root, "abort")); err == nil {
-		t.Error("RocketMQ is asked to build queues that are complete")
+	if _, err := os.Stat(filepath.Join(root, "abort")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("RocketMQ is asked to build queues that are complete: %v", err)
 	}
 	n.cfg.EnableLmq = false
 	n.start().awaitWritable().put([]byte("x"), into("%LMQ%a"))

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -118,8 +121,8 @@ func TestACancelledPutIsReplicated(t *testing.T) {
 	}()
 	g[0].await("the append", func(st *storagev1.StatusResponse) bool { return st.GetWatermarks().GetWrittenOffset() > 0 })
 	cancel()
-	if err := <-done; err == nil {
-		t.Error("a put that was given up has a result")
+	if err := <-done; status.Code(err) != codes.Canceled {
+		t.Errorf("a put that was given up has a result: %v", err)
 	}
 	g[1].await("the message", func(st *storagev1.StatusResponse) bool { return st.GetWatermarks().GetWrittenOffset() > 0 })
 	link.Resume(testkit.Up)

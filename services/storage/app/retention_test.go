@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -67,7 +68,8 @@ func TestBadRetentionSettings(t *testing.T) {
 	}
 	for text, want := range map[string]Hours{"24": day, "24h": day, "1440m": day, "1d": day, "d": 0, "999999d": 0, "99999999999": 0} {
 		var h Hours
-		if err := h.UnmarshalText([]byte(text)); h != want || (err != nil) != (want == 0) {
+		if err := h.UnmarshalText([]byte(text)); h != want || (err != nil) != (want == 0) ||
+			err != nil && !strings.Contains(err.Error(), "is no time") {
 			t.Errorf("%s: %v, %v", text, h, err)
 		}
 	}
@@ -80,7 +82,7 @@ func TestALogSizeWithoutItsUnitIsRefused(t *testing.T) {
 	for size, refused := range map[service.Size]bool{500: true, 8<<10 - 1: true, 8 << 10: false} {
 		c := defaultConfig()
 		c.MaxLogSize = size
-		if err := c.Validate(); (err != nil) != refused {
+		if err := c.Validate(); (err != nil) != refused || refused && asError(err).Field != "maxLogSize" {
 			t.Errorf("%v: %v", size, err)
 		}
 	}
@@ -237,8 +239,9 @@ func TestRetentionFreesAFullDisk(t *testing.T) {
 	n.onTmpfs(4, 0)
 	n.start().awaitWritable().fillDisk(60 << 10)
 	n.halt()
-	if os.WriteFile(filepath.Join(n.cfg.StorePathRootDir, "../rest"), make([]byte, 1<<20), 0o600) == nil {
-		t.Fatal("the disk is not full")
+	refusal := os.WriteFile(filepath.Join(n.cfg.StorePathRootDir, "../rest"), make([]byte, 1<<20), 0o600)
+	if !errors.Is(refusal, syscall.ENOSPC) {
+		t.Fatalf("the disk is not full: %v", refusal)
 	}
 	n.cfg.DiskSpaceCleanForciblyRatio = 50
 	s := n.start().await("room", func(s *storagev1.StatusResponse) bool {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 )
@@ -80,8 +81,8 @@ func TestMutualTLS(t *testing.T) {
 	plain.conn = nil
 	plain.dial()
 	defer plain.hangUp()
-	if _, err := plain.tryPut([]byte("in plain text")); err == nil {
-		t.Error("a put in plain text was taken")
+	if _, err := plain.tryPut([]byte("in plain text")); errdefs.ReasonOf(err) != "UNREACHABLE" {
+		t.Errorf("a put in plain text was taken: %v", err)
 	}
 	if got := g[0].end64(); got != end {
 		t.Errorf("the log grew from %d to %d", end, got)

@@ -220,8 +220,9 @@ func TestStorageWithoutItsConfigsync(t *testing.T) {
 	n.await("the table", func(st *storagev1.StatusResponse) bool {
 		return st.GetTopicTable().GetCurrent() && st.GetTopicTable().GetTopics() == 1
 	})
-	if _, err := n.tryPut([]byte("x"), to("orders", 7)); errdefs.As(err) == nil {
-		t.Errorf("a queue that the table has not: %v", err)
+	_, refusal := n.tryPut([]byte("x"), to("orders", 7))
+	if !strings.Contains(fmt.Sprint(refusal), "7 is not a queue of topic orders") {
+		t.Errorf("a queue that the table has not: %v", refusal)
 	}
 	stop()
 	n.await("the loss", func(st *storagev1.StatusResponse) bool {

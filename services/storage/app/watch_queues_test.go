@@ -2,7 +2,9 @@ package app
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -81,7 +83,8 @@ func TestGetMany(t *testing.T) {
 	if err := record.Decode(got[1].GetRecords()[0], &view); err != nil || string(view.Body) != "one" {
 		t.Errorf("the raw record has the body %q, %v", view.Body, err)
 	}
-	if _, err := n.message().GetMany(t.Context(), &storagev1.GetManyRequest{Reads: reads[2:]}); err == nil {
-		t.Error("the failure of the first read is no error")
+	_, refusal := n.message().GetMany(t.Context(), &storagev1.GetManyRequest{Reads: reads[2:]})
+	if !strings.Contains(fmt.Sprint(refusal), "topic: is empty") {
+		t.Errorf("the failure of the first read is no error: %v", refusal)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -88,8 +89,8 @@ func TestCommitsSavedAfterTheirEpoch(t *testing.T) {
 	must(t, err)
 	disk.SetQuota(disk.Used())
 	own := r.Snapshot(entry.ConsumerOffsets)
-	if err := r.Flush(t.Context()); err == nil {
-		t.Fatal("the disk is not full")
+	if err := r.Flush(t.Context()); errdefs.ReasonOf(err) != "DISK_FULL" {
+		t.Fatalf("the disk is not full: %v", err)
 	}
 	r.Resign()
 	must(t, next.Lead(t.Context(), 5))
@@ -275,8 +276,8 @@ func TestRunSavesInTime(t *testing.T) {
 		if got := offsetOf(reopen(t, r, memfs.OnlySynced)); got != 10 {
 			t.Errorf("after 200 ms: %d", got)
 		}
-		if _, err := f.Stat("/c/consumerOffset.json"); err == nil {
-			t.Error("the file is written too early")
+		if _, err := f.Stat("/c/consumerOffset.json"); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the file is written too early: %v", err)
 		}
 		time.Sleep(5 * time.Second) //nolint:forbidigo // synctest's clock
 		synctest.Wait()

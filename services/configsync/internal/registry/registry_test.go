@@ -310,7 +310,8 @@ func TestFullDiskChangesNothing(t *testing.T) {
 	if err := r.saveCommits(t.Context()); !errors.Is(err, vfs.ErrNoSpace) {
 		t.Errorf("%v", err)
 	}
-	if err := r.saveFiles(t.Context()); !errors.Is(err, vfs.ErrNoSpace) || r.State(entry.Topics).SaveError == nil {
+	if err := r.saveFiles(t.Context()); !errors.Is(err, vfs.ErrNoSpace) ||
+		errdefs.ReasonOf(r.State(entry.Topics).SaveError) != "DISK_FULL" {
 		t.Errorf("%v", err)
 	}
 	if offsetOf(r) != 7 {
@@ -348,7 +349,7 @@ func TestBrokenTableHealsFromAPeer(t *testing.T) {
 		t.Errorf("a peer with nothing: %v", err)
 	}
 	must(t, r.saveFiles(t.Context()))
-	if again := reopen(t, r, memfs.All); again.CheckComplete(entry.Topics) == nil {
+	if again := reopen(t, r, memfs.All); errdefs.ReasonOf(again.CheckComplete(entry.Topics)) != "TABLE_BROKEN" {
 		t.Error("it was written over")
 	}
 	if _, err := pull(t, r, master, entry.Topics); err != nil || r.CheckComplete(entry.Topics) != nil || r.Snapshot(entry.Topics).Len() != 2 {
@@ -393,7 +394,8 @@ func TestAPeerMustHaveAsMuchToHeal(t *testing.T) {
 	putTopics(t, peer, "a")
 	hole := error(disk.ErrBroken)
 	r.stores[entry.Topics].broken.Store(&hole)
-	if _, err := r.Join(t.Context(), peer.Snapshot(entry.Topics)); !errors.Is(err, disk.ErrBroken) || r.CheckComplete(entry.Topics) == nil {
+	if _, err := r.Join(t.Context(), peer.Snapshot(entry.Topics)); !errors.Is(err, disk.ErrBroken) ||
+		errdefs.ReasonOf(r.CheckComplete(entry.Topics)) != "TABLE_BROKEN" {
 		t.Errorf("an older peer: %v", err)
 	}
 	if _, err := r.Join(t.Context(), r.Snapshot(entry.Topics)); err != nil || r.CheckComplete(entry.Topics) != nil {

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"testing"
@@ -38,7 +39,7 @@ func TestWatchLeavesOutLaterEpochs(t *testing.T) {
 	var got []int64
 	q := &Queues{client: &growing{epochs: []int64{0, 3, 5}}}
 	err := q.Watch(t.Context(), 3, func(ends Ends, _ bool) { got = append(got, ends.Max("T", 0)) })
-	if err == nil || !slices.Equal(got, []int64{1, 2}) {
+	if !errors.Is(err, io.EOF) || !slices.Equal(got, []int64{1, 2}) {
 		t.Errorf("ends %v, %v", got, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
@@ -192,8 +193,8 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 			}
 			return memfs.Proceed
 		})
-		if _, _, err := entrylog.Open(left, root, options()); err == nil {
-			t.Errorf("%s cannot be read, but the log opens", name)
+		if _, _, err := entrylog.Open(left, root, options()); !errors.Is(err, syscall.EIO) {
+			t.Errorf("%s cannot be read, but the log opens: %v", name, err)
 		}
 	}
 	// Gone for good: the entries stay, the vote does not.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -187,8 +188,8 @@ func TestWhatDoesNotFollowIsRefused(t *testing.T) {
 	_, _, _, err := l.View(1, 1, 1)
 	wantErr(t, err, entrylog.ErrClosed)
 	for _, o := range []entrylog.Options{{DataFileSize: 100}, {IndexFileSize: 4097}, {MaxEntry: 48}, {MaxEntry: 4<<20 + 1}} {
-		if _, _, err := entrylog.Open(memfs.New(), root, o); err == nil {
-			t.Errorf("%+v is taken", o)
+		if _, _, err := entrylog.Open(memfs.New(), root, o); errdefs.ReasonOf(err) != "INVALID_FIELD" {
+			t.Errorf("%+v is taken: %v", o, err)
 		}
 	}
 }

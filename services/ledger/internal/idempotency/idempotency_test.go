@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
@@ -193,8 +194,8 @@ func TestBrokenKeysFile(t *testing.T) {
 		"a long run":   func(b []byte) []byte { b[len(b)-2] = 2; return b },
 		"behind index": func(b []byte) []byte { b[len(b)-5] = 9; return b },
 	} {
-		if err := w.decode(change(bytes.Clone(good))); err == nil {
-			t.Errorf("%s: taken", name)
+		if err := w.decode(change(bytes.Clone(good))); errdefs.ReasonOf(err) != "KEYS_CORRUPT" {
+			t.Errorf("%s: taken: %v", name, err)
 		}
 		if !bytes.Equal(w.encode(), good) {
 			t.Errorf("%s: the window has changed", name)
@@ -208,8 +209,8 @@ func TestQueueIsBounded(t *testing.T) {
 	if err := put(2000); err != nil {
 		t.Errorf("a large one alone: %v", err)
 	}
-	if err := put(1); err == nil {
-		t.Error("more bytes than allowed")
+	if err := put(1); errdefs.ReasonOf(err) != "APPENDS_FULL" {
+		t.Errorf("more bytes than allowed: %v", err)
 	}
 	if n := len(q.take()); n != 1 || q.calls.bytes != 0 {
 		t.Errorf("%d taken, %d bytes left", n, q.calls.bytes)
@@ -219,10 +220,10 @@ func TestQueueIsBounded(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if err := put(1); err == nil {
-		t.Error("more requests than allowed")
+	if err := put(1); errdefs.ReasonOf(err) != "APPENDS_FULL" {
+		t.Errorf("more requests than allowed: %v", err)
 	}
-	if left := q.close(); len(left) != 3 || put(1) == nil {
+	if left := q.close(); len(left) != 3 || errdefs.ReasonOf(put(1)) != "NODE_STOPPED" {
 		t.Errorf("%d left at the end", len(left))
 	}
 }

@@ -85,8 +85,9 @@ func TestReadsSeeWhatWasAcknowledged(t *testing.T) {
 		old := c.leader()
 		c.isolate(old.id, true)
 		pass(900 * time.Millisecond)
-		if _, err := old.node.Read(t.Context()); err == nil {
-			t.Error("a leader without a quorum and a lease confirms a read")
+		if _, err := old.node.Read(t.Context()); !errors.Is(err, node.ErrNotLeader) &&
+			errdefs.ReasonOf(err) != "NO_LEADER" {
+			t.Errorf("a leader without a quorum and a lease confirms a read: %v", err)
 		}
 		c.isolate(old.id, false)
 	})

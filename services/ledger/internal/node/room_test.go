@@ -58,8 +58,9 @@ func TestDiskFull(t *testing.T) {
 			if leader.node.Soft().Role != consensus.Leader {
 				break
 			}
-			if _, err := leader.put(t.Context(), big); err == nil {
-				t.Fatal("a full disk takes an entry")
+			if _, err := leader.put(t.Context(), big); !errors.Is(err, vfs.ErrNoSpace) &&
+				!errors.Is(err, node.ErrTransferring) && !errors.Is(err, node.ErrNotLeader) {
+				t.Fatalf("a full disk takes an entry: %v", err)
 			}
 			pass(250 * time.Millisecond)
 		}

@@ -2,15 +2,19 @@ package peer_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -283,8 +287,11 @@ func TestBulkAndBlackHoles(t *testing.T) {
 		t.Errorf("%d messages were dropped", dropped)
 	}
 	a.tr.Send([]raft.Message{{Type: raft.ReadIndex, From: "a", To: "b", Term: 7, ReadID: 3, Nonce: 4}})
-	if m := a.next(); m.Type != raft.ReadIndexAnswer || m.ReadID != 3 || m.Nonce != 4 || m.Refused != raft.NoLeader || a.tr.Status("b").Err == nil {
+	if m := a.next(); m.Type != raft.ReadIndexAnswer || m.ReadID != 3 || m.Nonce != 4 || m.Refused != raft.NoLeader {
 		t.Errorf("a read that no node answers: %+v", m)
+	}
+	if err := a.tr.Status("b").Err; status.Code(err) != codes.DeadlineExceeded && status.Code(err) != codes.Unavailable {
+		t.Errorf("the status of the stalled peer: %v", err)
 	}
 	proxy.Resume(testkit.Up)
 	for round := uint64(1000); ; round++ {
@@ -381,7 +388,7 @@ func TestUnaryPushesThatTheNodeMerges(t *testing.T) {
 	b.full = true
 	if _, err := ledgerv1.NewPushServiceClient(conn).Commit(t.Context(), &ledgerv1.CommitRequest{
 		Envelope: &ledgerv1.Envelope{Group: "g", From: "a", To: "b", Term: 1},
-	}); err == nil {
-		t.Error("a full inbox takes a push")
+	}); !strings.Contains(fmt.Sprint(err), "too many wait") {
+		t.Errorf("a full inbox takes a push: %v", err)
 	}
 }

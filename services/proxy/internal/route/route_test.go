@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
@@ -125,8 +126,8 @@ func TestAGroupThatIsNotPolledYetIsAskedForItsTopics(t *testing.T) {
 		if _, there := topic.At(c.brokers[1]); err != nil || !there || len(topic.Shares) != 2 {
 			t.Errorf("%d shares, %v; that of the group which is not polled: %v", len(topic.Shares), err, there)
 		}
-		if topic.Incomplete() == nil {
-			t.Error("the topic counts as complete without the group that is down")
+		if err := topic.Incomplete(); errdefs.ReasonOf(err) != "TABLES_UNKNOWN" {
+			t.Errorf("the topic counts as complete without the group that is down: %v", err)
 		}
 		<-time.After(time.Second) // its lookup ends
 	})

@@ -3,8 +3,10 @@ package commitlog_test
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -313,11 +315,11 @@ func TestOpenAndCloseMakesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	closeLog(t, l, true)
-	if _, err := fsys.Stat(root + "/commitlog"); err == nil {
-		t.Error("a commitlog folder was made")
+	if _, err := fsys.Stat(root + "/commitlog"); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("a commitlog folder was made: %v", err)
 	}
-	if _, err := fsys.Stat(root + "/abort"); err == nil {
-		t.Error("the abort file is still there")
+	if _, err := fsys.Stat(root + "/abort"); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the abort file is still there: %v", err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
@@ -201,7 +202,8 @@ func failAt(t *testing.T, o commitlog.Options, k int, action memfs.Action) int {
 			}
 		}
 		// A handle keeps the name that its file was made under.
-		if failed.Kind == memfs.KindSync && filepath.Base(failed.Name) == "commitlog.new" && l.Err() == nil {
+		if failed.Kind == memfs.KindSync && filepath.Base(failed.Name) == "commitlog.new" &&
+			errdefs.ReasonOf(l.Err()) != "LOG_FAULTED" {
 			t.Fatalf("op %d: a failed sync of %s is no fault", k, failed.Name)
 		}
 		checkAfterFailure(t, l, fsys, o, failed)

@@ -2,6 +2,7 @@ package commitlog_test
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"testing"
 
@@ -108,8 +109,8 @@ func TestFullFromTheStart(t *testing.T) {
 	}
 	_, err := appendOne(l, numbered(0, 10))
 	mustIs(t, err, vfs.ErrNoSpace)
-	if _, err := fsys.Stat(root + "/abort"); err == nil {
-		t.Error("there is an abort file")
+	if _, err := fsys.Stat(root + "/abort"); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("there is an abort file: %v", err)
 	}
 	fsys.SetQuota(0)
 	put(t, l, numbered(0, 10))

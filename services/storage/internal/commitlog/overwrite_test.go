@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -94,7 +95,7 @@ func TestOverwriteRefusesBeforeItChangesAnything(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Overwrite(from, want[from:to], 1<<20); err == nil || l.Err() != nil {
+	if _, err := l.Overwrite(from, want[from:to], 1<<20); errdefs.ReasonOf(err) != "FILE_BUSY" || l.Err() != nil {
 		t.Errorf("under a reader's hands: %v, %v", err, l.Err())
 	}
 	release()
@@ -173,8 +174,8 @@ func TestOverwriteFaults(t *testing.T) {
 			closeLog(t, l, true)
 			return
 		}
-		if err == nil {
-			t.Errorf("step %d: %v %s failed unseen", step, hit.Kind, hit.Name)
+		if !errors.Is(err, syscall.EIO) {
+			t.Errorf("step %d: %v %s failed unseen: %v", step, hit.Kind, hit.Name, err)
 		}
 		_ = l.Close(err == nil)
 		again, _ := open(t, killed(fsys), options())
@@ -257,8 +258,8 @@ func TestRepairNotes(t *testing.T) {
 	}
 	l, _ = open(t, fsys, options())
 	closeLog(t, l, true)
-	if _, err := fsys.Stat(filepath.Join(root, overwrite.Note)); err == nil {
-		t.Error("a broken note stays")
+	if _, err := fsys.Stat(filepath.Join(root, overwrite.Note)); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("a broken note stays: %v", err)
 	}
 	for range 2 {
 		if _, err := overwrite.Keep(fsys, root, 200, []byte("again"), 1000); err != nil {

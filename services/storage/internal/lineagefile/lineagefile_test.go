@@ -2,6 +2,7 @@ package lineagefile
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -68,7 +69,7 @@ func TestTheSameIsNotWrittenAgain(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	if err := f.Write(next); err == nil || f.SaveOptional(err) {
+	if err := f.Write(next); !strings.Contains(fmt.Sprint(err), "disk on fire") || f.SaveOptional(err) {
 		t.Fatalf("error %v", err)
 	}
 	disk.SetHook(nil)
@@ -105,7 +106,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		if tc.ok && !epoch.AsCareful(lineage(), next) || epoch.AsCareful(epoch.Lineage{SyncFlush: true}, epoch.Lineage{}) {
 			t.Errorf("%s: an async flush that the disk does not know of passes, or this does not", name)
 		}
-		if err := f.Write(next); (err == nil) != tc.ok {
+		if err := f.Write(next); (err == nil) != tc.ok || err != nil && errdefs.ReasonOf(err) != "DISK_FULL" {
 			t.Errorf("%s: %v", name, err)
 		}
 		full(disk, false)

@@ -165,11 +165,12 @@ func TestADrainIsGivenUp(t *testing.T) {
 			t.Fatalf("%d %v", end, err)
 		}
 		e := errdefs.As(m.m.CheckWritable())
-		if e == nil || e.Meta["reason"] != "HANDING_OVER" || e.Remedy == "" || m.m.Enter() == nil {
+		if e == nil || e.Meta["reason"] != "HANDING_OVER" || e.Remedy == "" ||
+			errdefs.ReasonOf(m.m.Enter()) != "NOT_MASTER" {
 			t.Errorf("takes puts while it is drained: %v", e)
 		}
-		if _, _, err := c.nodes[2].Drain(t.Context(), "0", req); err == nil {
-			t.Error("drained twice")
+		if _, _, err := c.nodes[2].Drain(t.Context(), "0", req); errdefs.ReasonOf(err) != "NOT_DRAINED" {
+			t.Errorf("drained twice: %v", err)
 		}
 		if m.links.InSync() != 2 {
 			t.Error("a drain ended links")
@@ -196,7 +197,7 @@ func TestADrainIsGivenUp(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		if _, _, err := c.nodes[1].Drain(t.Context(), "2", req); errdefs.As(err) == nil {
+		if _, _, err := c.nodes[1].Drain(t.Context(), "2", req); errdefs.ReasonOf(err) != "NOT_DRAINED" {
 			t.Errorf("a slave is drained: %v", err)
 		}
 	})
@@ -327,7 +328,8 @@ func TestAPromotionHalfWay(t *testing.T) {
 		}
 		young.fs.SetHook(nil)
 		s := young.m.State()
-		if s.Writable || s.Role != epoch.RoleSyncMaster || s.Reason != mastership.HalfWay || s.Remedy == "" || young.m.Enter() == nil {
+		if s.Writable || s.Role != epoch.RoleSyncMaster || s.Reason != mastership.HalfWay || s.Remedy == "" ||
+			errdefs.ReasonOf(young.m.Enter()) != "NOT_MASTER" {
 			t.Errorf("state %+v", s)
 		}
 		young.refusedSecond(t)
@@ -401,8 +403,8 @@ func TestDemote(t *testing.T) {
 		wait(0)
 		select {
 		case err := <-ended:
-			if err == nil {
-				t.Error("a put was confirmed that one slave lacks")
+			if errdefs.ReasonOf(err) != "DEMOTED" {
+				t.Errorf("a put was confirmed that one slave lacks: %v", err)
 			}
 		default:
 			t.Error("a put still waits")

@@ -2,6 +2,7 @@ package mastership_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -98,8 +99,8 @@ func TestTwoCandidatesOfOneNumber(t *testing.T) {
 		go func() { _, err := loser.m.Promote(t.Context(), false); ended <- err }()
 		c.until("one of five has promised", func() bool { return voter.m.State().Lineage.Promised.Number == 3 })
 		loser.kill()
-		if <-ended == nil {
-			t.Fatal("promoted by two of five")
+		if err := <-ended; !strings.Contains(fmt.Sprint(err), "the promotion ended before") {
+			t.Fatalf("promoted by two of five: %v", err)
 		}
 		c.isolate(true, 4)
 		c.isolate(false, 0, 2, 3)

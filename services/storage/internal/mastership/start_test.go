@@ -1,6 +1,7 @@
 package mastership_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -226,13 +227,13 @@ func TestWaitingPutsEndWhenSteppingDown(t *testing.T) {
 		synctest.Wait() // for the put's goroutine to say so
 		select {
 		case err := <-ended:
-			if err == nil {
-				t.Error("a waiting put was confirmed")
+			if errdefs.ReasonOf(err) != "STEPPED_DOWN" {
+				t.Errorf("a waiting put was confirmed: %v", err)
 			}
 		default:
 			t.Error("answered while a put still waits")
 		}
-		if m.isWritable() || m.m.Enter() == nil {
+		if m.isWritable() || errdefs.ReasonOf(m.m.Enter()) != "NOT_MASTER" {
 			t.Error("takes puts after a promise")
 		}
 	})
@@ -244,8 +245,8 @@ func TestNoAnswerWithoutTheDisk(t *testing.T) {
 		req := epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: epoch.Key{Number: 7, ID: 77}}
 		for _, n := range c.nodes {
 			breakDisk(n)
-			if h, err := n.m.OnPromise(t.Context(), req); err == nil {
-				t.Errorf("node %d answered %+v without a disk", n.o.NodeID, h)
+			if h, err := n.m.OnPromise(t.Context(), req); !strings.Contains(fmt.Sprint(err), "disk on fire") {
+				t.Errorf("node %d answered %+v without a disk: %v", n.o.NodeID, h, err)
 			}
 			n.fs.SetHook(nil)
 		}
@@ -358,8 +359,8 @@ func TestCleanStopAsksPeersBeforeItAcceptsWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		old.lostPromise = func(string, int64) bool {
-			if old.proc.Load().m.CheckWritable() == nil {
-				t.Error("the old master accepts writes before a peer has answered")
+			if err := old.proc.Load().m.CheckWritable(); errdefs.ReasonOf(err) != "NOT_MASTER" {
+				t.Errorf("the old master accepts writes before a peer has answered: %v", err)
 			}
 			return false
 		}

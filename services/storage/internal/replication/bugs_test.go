@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"sync"
@@ -210,7 +211,7 @@ func TestSloppyPeers(t *testing.T) {
 	want := int64(knocks + knocks/10 + len(silent))
 	eventually(t, "all are counted", func() bool { return m.BadFirsts() == want })
 	for _, c := range silent {
-		if n, err := c.Read(make([]byte, 1)); n != 0 || err == nil {
+		if n, err := c.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
 			t.Errorf("a silent connection got %d bytes, %v", n, err)
 		}
 		c.Close()

@@ -214,8 +214,9 @@ func TestTokens(t *testing.T) {
 		<-gone
 
 		for _, start := range []int64{-1, 101} {
-			if _, _, err := b.m.Grant(replication.Grant{NodeID: 1, Start: start}); err == nil {
-				t.Errorf("start %d was granted", start)
+			_, _, refusal := b.m.Grant(replication.Grant{NodeID: 1, Start: start})
+			if errdefs.ReasonOf(refusal) != "HISTORY_GONE" {
+				t.Errorf("start %d was granted: %v", start, refusal)
 			}
 		}
 		if _, _, err := b.m.Grant(replication.Grant{NodeID: -1}); errdefs.ClassOf(err) != errdefs.InvalidArgument {
@@ -489,8 +490,8 @@ func TestRunReportsAFailedListener(t *testing.T) {
 		go func() { done <- m.Run(t.Context(), ln) }()
 		synctest.Wait()
 		_ = ln.Close()
-		if err := <-done; err == nil {
-			t.Error("Run returned nil")
+		if err := <-done; errdefs.ReasonOf(err) != "LINK_BROKEN" {
+			t.Errorf("Run returned %v", err)
 		}
 	})
 }

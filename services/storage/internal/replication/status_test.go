@@ -1,6 +1,8 @@
 package replication_test
 
 import (
+	"errors"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -107,7 +109,8 @@ func TestSilentSlavesAreDropped(t *testing.T) {
 			"nothing": b.knock(), "seven bytes": b.knock(make([]byte, 7)), "half a preamble": b.knock(hello([16]byte{}, 0)[:20]),
 		} {
 			s.Conn().SetReadDeadline(time.Time{})
-			if n, err := s.Conn().Read(make([]byte, 1)); n != 0 || err == nil || time.Since(start) > 20*time.Second {
+			if n, err := s.Conn().Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) ||
+				time.Since(start) > 20*time.Second {
 				t.Errorf("%s: %d bytes, %v after %v", what, n, err, time.Since(start))
 			}
 		}

@@ -1,6 +1,7 @@
 package revive
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -54,8 +55,9 @@ func TestACopyIsAPlainMessage(t *testing.T) {
 			t.Errorf("%+v, %v", d, err)
 		}
 	}
-	if _, err := (pending{popped: popped{Group: "../g", Topic: "T"}}).retry(v); err == nil {
-		t.Error("a path is taken as a group")
+	_, refusal := (pending{popped: popped{Group: "../g", Topic: "T"}}).retry(v)
+	if !strings.Contains(fmt.Sprint(refusal), "is not allowed") {
+		t.Errorf("a path is taken as a group: %v", refusal)
 	}
 }
 

@@ -1,6 +1,8 @@
 package store_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"go.opentelemetry.io/otel/sdk/metric"
@@ -19,8 +21,8 @@ func TestPutsAreCounted(t *testing.T) {
 	if _, err := r.PutBatch(t.Context(), []store.Message{*msg("two"), *msg("three")}, byStore); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Put(t.Context(), msg(""), byStore); err == nil {
-		t.Fatal("an empty body was taken")
+	if _, err := r.Put(t.Context(), msg(""), byStore); !strings.Contains(fmt.Sprint(err), "body: is empty") {
+		t.Fatalf("an empty body was taken: %v", err)
 	}
 	want := map[string]int64{
 		"storage.put.messages": 3, "storage.put.bytes": r.log.End(),

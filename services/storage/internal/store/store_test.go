@@ -288,7 +288,7 @@ func TestDeadlineIsTime(t *testing.T) {
 			if d := time.Since(start); res.Status != store.FlushSlaveTimeout || d < 3*time.Second || d > 3*time.Second+time.Millisecond {
 				t.Errorf("%v after %v", res.Status, d)
 			}
-			if res.Offset < 0 || res.Err == nil {
+			if res.Offset < 0 || errdefs.ReasonOf(res.Err) != "FLUSH_SLAVE_TIMEOUT" {
 				t.Errorf("a message in the log without place or reason: %+v", res)
 			}
 		}
@@ -431,7 +431,7 @@ func TestDiskFullIsAStatus(t *testing.T) {
 	r := newRig(t, store.Options{}, newSlaves(0))
 	r.fs.SetQuota(fileSize / 2)
 	res, err := r.Put(t.Context(), msg("x"), byStore)
-	if err != nil || res.Status != store.DiskFull || res.Offset != -1 || res.Err == nil {
+	if err != nil || res.Status != store.DiskFull || res.Offset != -1 || errdefs.ReasonOf(res.Err) != "DISK_FULL" {
 		t.Fatalf("%+v, %v", res, err)
 	}
 	r.fs.SetQuota(1 << 30)

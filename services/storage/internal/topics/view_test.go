@@ -230,7 +230,7 @@ func TestShrinks(t *testing.T) {
 		r.set(topic("A", 8, 8, 6), topic("B", 8, 8, 6))
 		r.set(topic("A", 2, 2, 6))
 		r.wantQueues("A", 2)
-		if err := r.CheckRead("A", 2); errdefs.As(err) == nil {
+		if err := r.CheckRead("A", 2); !strings.Contains(fmt.Sprint(err), "2 is not a read queue") {
 			t.Errorf("a queue that is gone: %v", err)
 		}
 		r.fake.Delete("A")
@@ -382,8 +382,8 @@ func TestNoTableYet(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if n, err := r.WriteQueues(t.Context(), ""); err == nil {
-			t.Errorf("a topic without a name: %d", n)
+		if n, err := r.WriteQueues(t.Context(), ""); !strings.Contains(fmt.Sprint(err), "topic: is empty") {
+			t.Errorf("a topic without a name: %d: %v", n, err)
 		}
 		pass(3 * time.Second)
 		if n := strings.Count(r.log.String(), "is not known yet"); n != 1 {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -172,8 +173,8 @@ func TestParseTime(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "-2h", "yesterday", "-5"} {
-		if got, err := parseTime(text, now); err == nil {
-			t.Errorf("%q: %v", text, got)
+		if got, err := parseTime(text, now); !strings.Contains(fmt.Sprint(err), "is none of") {
+			t.Errorf("%q: %v: %v", text, got, err)
 		}
 	}
 }

@@ -55,8 +55,8 @@ func TestCommandsInPagesAndRemedies(t *testing.T) {
 		t.Errorf("only %d commands found", checked)
 	}
 	for _, line := range []string{"stats", "offset log", "put --topics demo", "status -z"} {
-		if parses(strings.Fields(line)) == nil {
-			t.Errorf("%s passes", line)
+		if err := parses(strings.Fields(line)); !strings.Contains(fmt.Sprint(err), "has no ") {
+			t.Errorf("%s passes: %v", line, err)
 		}
 	}
 }

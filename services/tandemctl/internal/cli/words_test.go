@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -60,8 +61,8 @@ func TestByteSize(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "x", "-1", "9999999999999g", "5 TB"} {
-		if err := new(byteSize).Set(text); err == nil {
-			t.Errorf("%q passed", text)
+		if err := new(byteSize).Set(text); !strings.Contains(fmt.Sprint(err), "write bytes, or a size") {
+			t.Errorf("%q passed: %v", text, err)
 		}
 	}
 }

@@ -360,8 +360,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 		ask(t, conn, &frame.Command{Code: 402}, "")
 		conns = append(conns, conn)
 	}
-	if _, err := dial(t, addr).Read(make([]byte, 1)); err == nil {
-		t.Error("a fourth one was taken")
+	if _, err := dial(t, addr).Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("a fourth one was taken: %v", err)
 	}
 	if n := counted(t, reader, "closed", "TOO_MANY"); n != 1 {
 		t.Errorf("%d are counted", n)

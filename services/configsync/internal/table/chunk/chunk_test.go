@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -223,8 +224,8 @@ func TestBrokenChunks(t *testing.T) {
 			// With a good checksum the parser is on its own.
 			if n < len(c)-4 {
 				cut := reseal(c[:n+4], func([]byte) {})
-				if _, err := together(d.Kind, cut); err == nil {
-					t.Errorf("example %d: %d bytes are taken", i, n)
+				if _, err := together(d.Kind, cut); errdefs.ReasonOf(err) != "BROKEN_CHUNK" {
+					t.Errorf("example %d: %d bytes are taken: %v", i, n, err)
 				}
 			}
 		}

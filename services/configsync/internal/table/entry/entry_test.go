@@ -194,8 +194,8 @@ func TestUnknownShapes(t *testing.T) {
 		t.Errorf("%+v, %v", c, err)
 	}
 	for _, text := range []string{`{-1:0}`, `{x:0}`, `{0:-2}`, `{0:1,0:2}`, `{"a":1}`, `{3000000000:1}`, `{0:1.5}`, `[]`} {
-		if _, err := ReadOffsets(fastjson.NewReader([]byte(text))); err == nil {
-			t.Errorf("offsets %s are taken", text)
+		if _, err := ReadOffsets(fastjson.NewReader([]byte(text))); errdefs.ClassOf(err) != errdefs.InvalidArgument {
+			t.Errorf("offsets %s are taken: %v", text, err)
 		}
 	}
 }

@@ -96,7 +96,9 @@ func TestPackedHasOneForm(t *testing.T) {
 			}
 			var u Unpacker
 			if r := packed.NewReader(good[:at], false); r.Err() == nil {
-				if u.Read(r, v.Kind(), Absent(v), false); r.Err() == nil {
+				u.Read(r, v.Kind(), Absent(v), false)
+				if why := fmt.Sprint(r.Err()); !strings.Contains(why, "ends in the middle") &&
+					!strings.Contains(why, "a number that is not one") {
 					t.Fatalf("example %d: %d bytes of %d are taken", i, at, len(good))
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 )
@@ -87,8 +88,9 @@ func TestEveryBitOfASealedEntryCounts(t *testing.T) {
 		for bit := range 8 * len(b) {
 			c := bytes.Clone(b)
 			c[bit/8] ^= 1 << (bit % 8)
-			if h, err := entry.Read(c); err == nil {
-				t.Errorf("bit %d flipped and taken: %+v", bit, h)
+			if h, err := entry.Read(c); errdefs.ReasonOf(err) != "ENTRY_CORRUPT" &&
+				errdefs.ReasonOf(err) != "ENTRY_KIND" {
+				t.Errorf("bit %d flipped and taken: %+v: %v", bit, h, err)
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 )
@@ -29,8 +30,9 @@ func TestRecord(t *testing.T) {
 		`{`, `{"version":2,"members":[{"id":"a","voter":true}]}`, `{"version":1,"members":[{"id":"a"}]}`,
 		`{"version":1,"members":[{"id":"a","voter":true},{"id":"a","voter":true}]}`,
 	} {
-		if r, err := entry.DecodeRecord(at, []byte(bad)); err == nil {
-			t.Errorf("%s: %+v", bad, r)
+		if r, err := entry.DecodeRecord(at, []byte(bad)); errdefs.ReasonOf(err) != "ENTRY_CORRUPT" &&
+			errdefs.ReasonOf(err) != "ENTRY_KIND" {
+			t.Errorf("%s: %+v: %v", bad, r, err)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package meta_test
 import (
 	"errors"
 	"os"
+	"syscall"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
@@ -86,8 +87,8 @@ func TestJavaFilesAreReadAsProperties(t *testing.T) {
 	if err := fsys.MkdirAll(root+"/"+meta.CheckpointFile, os.ModePerm); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := meta.ReadCheckpoint(fsys, root); err == nil {
-		t.Error("a folder is read as a checkpoint")
+	if _, _, err := meta.ReadCheckpoint(fsys, root); !errors.Is(err, syscall.EISDIR) {
+		t.Errorf("a folder is read as a checkpoint: %v", err)
 	}
 }
 
@@ -98,8 +99,8 @@ func TestWhatContradictsItselfIsBroken(t *testing.T) {
 		if err := meta.WriteHard(fsys, root, h); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := meta.ReadHard(fsys, root); err == nil {
-			t.Errorf("%+v is taken", h)
+		if _, _, err := meta.ReadHard(fsys, root); errdefs.ReasonOf(err) != "FILE_CORRUPT" {
+			t.Errorf("%+v is taken: %v", h, err)
 		}
 	}
 	l := meta.Fresh()
@@ -107,8 +108,8 @@ func TestWhatContradictsItselfIsBroken(t *testing.T) {
 	if err := meta.WriteLog(fsys, root, l); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := meta.ReadLog(fsys, root); err == nil {
-		t.Error("a mark before the base is taken")
+	if _, _, err := meta.ReadLog(fsys, root); errdefs.ReasonOf(err) != "FILE_CORRUPT" {
+		t.Errorf("a mark before the base is taken: %v", err)
 	}
 }
 

@@ -1,10 +1,13 @@
 package checkpoint_test
 
 import (
+	"errors"
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
@@ -61,8 +64,8 @@ func TestEachWriteFails(t *testing.T) {
 			}
 			return memfs.Proceed
 		})
-		if err := c.Write(); err == nil {
-			t.Error("written although the disk failed")
+		if err := c.Write(); !errors.Is(err, syscall.EIO) && errdefs.ReasonOf(err) != "DISK_FULL" {
+			t.Errorf("written although the disk failed: %v", err)
 		}
 		fsys.SetHook(nil)
 		if err := c.Write(); err != nil {
@@ -87,8 +90,8 @@ func TestFullDisk(t *testing.T) {
 	fsys.SetQuota(1)
 	c := open(t, fsys)
 	c.Set(checkpoint.Index, 5)
-	if err := c.Write(); err == nil {
-		t.Error("written to a full disk")
+	if err := c.Write(); errdefs.ReasonOf(err) != "DISK_FULL" {
+		t.Errorf("written to a full disk: %v", err)
 	}
 	fsys.SetQuota(0)
 	if err := c.Write(); err != nil {

@@ -558,8 +558,8 @@ func TestRunFlushesAtIntervals(t *testing.T) {
 		check(t, err)
 		check(t, s.Commit(100, 0))
 		synctest.Wait()
-		if _, err := fsys.Stat("/s/tandem/queues"); err == nil {
-			t.Error("written before its time")
+		if _, err := fsys.Stat("/s/tandem/queues"); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("written before its time: %v", err)
 		}
 		tick, stop := context.WithTimeout(ctx, DefaultFlushInterval+1)
 		<-tick.Done()

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -414,8 +415,8 @@ func TestReporterStuckAndStopped(t *testing.T) {
 		go func() { done <- r.Run() }()
 		synctest.Wait()
 		r.Stop()
-		if err := <-done; err == nil {
-			t.Error("Run returned nil")
+		if err := <-done; !errors.Is(err, link.ErrStuck) {
+			t.Errorf("Run returned %v", err)
 		}
 	})
 }
@@ -474,8 +475,8 @@ func TestTune(t *testing.T) {
 	if err := link.Tune(a, "reno"); err != nil {
 		t.Errorf("reno: %v", err)
 	}
-	if err := link.Tune(a, "no-such-algorithm"); err == nil {
-		t.Error("an unknown algorithm was taken")
+	if err := link.Tune(a, "no-such-algorithm"); !errors.Is(err, syscall.ENOENT) {
+		t.Errorf("an unknown algorithm was taken: %v", err)
 	}
 	p, _ := net.Pipe()
 	if err := link.Tune(p, "reno"); err != nil {

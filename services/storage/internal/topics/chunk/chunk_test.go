@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
@@ -141,8 +142,8 @@ func TestDamaged(t *testing.T) {
 		if i >= 4 {
 			seal(cut)
 		}
-		if d, err := read(cut); err == nil {
-			t.Fatalf("cut at %d: %+v", i, d)
+		if d, err := read(cut); errdefs.ReasonOf(err) != "BROKEN_CHUNK" {
+			t.Fatalf("cut at %d: %+v: %v", i, d, err)
 		}
 	}
 }
