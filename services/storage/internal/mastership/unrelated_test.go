@@ -75,6 +75,7 @@ func manual(t *testing.T, epochs int64, configure func(*node)) *cluster {
 		c.nodes[0].kill()
 		c.nodes[0].start()
 	}
+	c.nothingLost() // a node that has not followed yet belongs to no group
 	return c
 }
 
