@@ -19,7 +19,8 @@ WEBTOOLS := $(TOOLS)/biome-2.6.11-typescript-7.1.2
 CHARTS   := $(TOOLS)/helm-4.2.0-shellcheck-0.11.0
 KUBE     := $(TOOLS)/kubernetes-1.34.3
 PROM     := $(TOOLS)/prometheus-2.34.0
-PKGS     := ./pkg/... ./services/...
+# The tests of whole services take longest, so they start first.
+PKGS     := ./services/*/app ./services/... ./pkg/...
 
 .PHONY: help
 help: ## Show this list.
@@ -105,14 +106,31 @@ failover: build ## How soon the next leader acknowledges after a kill -9, and wh
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -kills $(KILLS)
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -isolate 1m
 
-.PHONY: test
-test: ## Unit and service tests.
-	go test -shuffle=on -timeout 9m $(PKGS)
+# Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
+GOTEST := go test -vet=off -shuffle=on
 
-# The race detector makes sweeps in one goroutine ten times as long without seeing more in them: -short leaves them out.
+# Each of these takes seconds of CPU and has many goroutines, so only make race runs them.
+HEAVY := NoRequestReturnsAMessageOfADeniedTopic GoldenStoresOpenedAndClosed CheckSaysWhatTheNextStartDoes \
+  ADivergingFolderIsTruncated SloppyPeers WhatRocketMQLeftWaitingIsDeliveredOnce WhatWaitsEntersAQueueThatIsRead \
+  MasterOnAFullDisk SlaveOnAFullDisk ARestartWithoutAFreeByte TheMastersDiskIsGone RottenRecords EightSlaves \
+  ASlaveStartsWhereTheMastersLogDoes AnotherLogIsRefused CapturedMasterBreaksOff AStopUnderLoad FiftyTransfers \
+  ListsOfLargeEntries LagMetric
+
+.PHONY: test
+test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
+	@$(GOTEST) -short -p 4 -parallel 6 -timeout 9m -skip '^Test($(subst $() ,|,$(HEAVY)))$$' $(PKGS)
+
+.PHONY: test-long
+test-long: ## What make test shortens or skips: whole sweeps, planted faults, large files, installed programs.
+	@args=$$(.ci/long-tests); $(GOTEST) -timeout 15m $$args
+
+# One goroutine runs each test of these packages, so the race detector would only make them ten times as long.
+NO_RACE := archtest|inflight|epoch|consensus(/.*)?|table(/.*)?
+
 .PHONY: race
-race: ## The same tests with the race detector (needs a C compiler).
-	GORACE=atexit_sleep_ms=0 go test -race -short -vet=off -shuffle=on -timeout 15m $(PKGS)
+race: build ## The tests of make test with the race detector, also the heaviest and those that run bin/ (needs a C compiler).
+	@pkgs=$$(go list $(PKGS) | grep -Ev '/internal/($(NO_RACE))$$'); \
+	  GORACE=atexit_sleep_ms=0 TANDEM_TEST_BIN=$(abspath $(BIN)) $(GOTEST) -race -short -p 3 -timeout 15m $$pkgs
 
 # Simulations and sweeps are left out: pauses only make them long.
 .PHONY: delays
@@ -157,27 +175,37 @@ lint: $(BUF) $(LINT) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that 
 	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I deploy/e2e/clients/steady deploy/e2e/clients/programs/classic
 	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py
 	go mod tidy -diff
-	go test -count=1 ./pkg/internal/archtest
 
 .PHONY: lint-deploy
 lint-deploy: build $(CHARTS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts (needs micromamba).
-	$(CHARTS)/bin/shellcheck .ci/run $$(find deploy -name '*.sh')
+	$(CHARTS)/bin/shellcheck .ci/run .ci/stage .ci/long-tests $$(find deploy -name '*.sh')
 	go test -count=1 ./deploy/e2e/kubernetes -run Chart -helm $(abspath $(CHARTS))/bin/helm -bin $(abspath $(BIN))
 
+# The stages run one after the other: on two cores, a busy neighbour makes a harness miss its bounds on time.
 .PHONY: ci
-ci: lint lint-deploy test race build ## What CI runs: lint, tests, builds, the demo, 20 rounds of torture, automatic failover, one version of RocketMQ beside it, its clients, the console (Java 17, Maven, pip, npm, micromamba, Chromium).
-	@go run ./deploy/e2e/demo -bin $(BIN)
-	go test -timeout 5m ./deploy/e2e/...
-	@$(MAKE) -o build console
-	@go run ./deploy/e2e/torture -bin $(BIN) -rounds 10
-	@go run ./deploy/e2e/torture -bin $(BIN) -rounds 10 -first 11 -secure
-	@go run ./deploy/e2e/torture -bin $(BIN) -form mixed -failover 60s -scenes all -short -noisy -parallel 4
-	@go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
-	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s -scenes faults,rolling,pairs \
-	  -steps sync-master-down,async-forced,reset-back
-	@go run ./deploy/e2e/interop -bin $(BIN)
-	@go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
+ci: ## What CI runs: ci-code, then ci-system, with the time of each stage.
+	@.ci/stage ci-code $(MAKE) ci-code
+	@.ci/stage ci-system $(MAKE) ci-system
+
+.PHONY: ci-code
+ci-code: ## The first half of ci: lint, lint-deploy, test, test-long and race (a C compiler, pip, npm, micromamba).
+	@for target in lint lint-deploy test test-long race; do .ci/stage $$target $(MAKE) $$target; done
+
+.PHONY: ci-system
+ci-system: build ## The second half: the demo, the console, 20 rounds of torture, automatic failover, one version of RocketMQ beside it, its clients (Java 17, Maven, pip, npm, Chromium).
+	@.ci/stage demo go run ./deploy/e2e/demo -bin $(BIN)
+	@.ci/stage e2e go test -vet=off -timeout 5m ./deploy/e2e/...
+	@.ci/stage console $(MAKE) -o build console
+	@.ci/stage torture go run ./deploy/e2e/torture -bin $(BIN) -rounds 10
+	@.ci/stage torture-secure go run ./deploy/e2e/torture -bin $(BIN) -rounds 10 -first 11 -secure
+	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -failover 60s -scenes all -short -noisy -parallel 4
+	@.ci/stage delivery go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 \
+	  -transactions 6000 -slack 20s
+	@.ci/stage torture-ledger go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
+	@.ci/stage torture-proxy go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
+	  -scenes faults,rolling,pairs -steps sync-master-down,async-forced,reset-back
+	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
+	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
 
 .PHONY: images
 images: ## Build the container images (needs a Docker engine).

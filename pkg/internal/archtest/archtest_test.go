@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/fstest"
 )
@@ -12,9 +13,11 @@ import (
 // tree is the module that this file is in.
 func tree() fs.FS { return os.DirFS("../../..") }
 
+var parsedTree = sync.OnceValues(func() ([]*pack, error) { return load(tree()) })
+
 func loadTree(t *testing.T) []*pack {
 	t.Helper()
-	packs, err := load(tree())
+	packs, err := parsedTree()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -209,9 +209,6 @@ func TestConfirmDropsWhatAnotherMemberHolds(t *testing.T) {
 
 // TestAStalledMemberKeepsTheOrder: while it reads offset 0, its lease ends and another member finishes that message.
 func TestAStalledMemberKeepsTheOrder(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short leaves out the wait of 10 s for a lease to end; make test runs it")
-	}
 	t.Parallel()
 	s, other := newSharing(t, 1, plain(2)...), coordinator.Request{Ordered: true, MaxMessages: 1}
 	stalled := other

@@ -40,6 +40,9 @@ import (
 func TestRandomSchedules(t *testing.T) {
 	t.Parallel()
 	count := scaled(250, 10000)
+	if testing.Short() {
+		count = 30
+	}
 	var all counts
 	for seed := range count {
 		testkit.Bubble(t, func(t *testing.T) {
@@ -55,6 +58,9 @@ func TestRandomSchedules(t *testing.T) {
 		}
 	}
 	t.Logf("%d schedules: %+v", count, all)
+	if testing.Short() { // too few for the figures below
+		return
+	}
 	if all.Opened < count || all.Polled < all.Opened || all.Full < count/2 || all.Crashed < count/2 ||
 		all.Changes < 5*count || all.Unsure > all.Topics/2 || all.Lowered < count/4 || all.Wiped < count/4 {
 		t.Errorf("the schedules do not show what they should: %+v", all)

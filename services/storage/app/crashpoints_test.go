@@ -117,6 +117,10 @@ func TestCrashPoints(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // repeatable by its seed
 	r.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
 	all = all[:scaled(100, len(all))]
+	want := int64(scaled(len(all)*3/4, least))
+	if testing.Short() {
+		all, want = all[:16], 1
+	}
 	const parts = 2
 	var tried atomic.Int64
 	t.Run("lives", func(t *testing.T) {
@@ -132,7 +136,7 @@ func TestCrashPoints(t *testing.T) {
 		}
 	})
 	t.Logf("%d crash points", tried.Load())
-	if want := int64(scaled(len(all)*3/4, least)); tried.Load() < want && !t.Failed() {
+	if tried.Load() < want && !t.Failed() {
 		t.Errorf("only %d crash points were tried, want %d", tried.Load(), want)
 	}
 }

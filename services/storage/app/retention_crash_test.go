@@ -79,10 +79,14 @@ func (s stillStore) has(topic string, lo, hi int64) {
 }
 
 // everyCrash lets each step of work fail, undone and done, and crashes there and after the failure. finish gets what is
-// left; want has to hold after it, and again after a power loss and the loss of all queues.
-func everyCrash(t *testing.T, work, finish, want func(stillStore)) {
+// left; want has to hold after it, and again after a power loss and the loss of all queues. A sample is every fifth step.
+func everyCrash(t *testing.T, sample bool, work, finish, want func(stillStore)) {
 	t.Helper()
-	for step, reached := 1, true; reached; step++ {
+	stride := 1
+	if sample {
+		stride = 5
+	}
+	for step, reached := 1, true; reached; step += stride {
 		for _, failure := range []memfs.Action{memfs.FailBefore(nil), memfs.FailAfter(nil)} {
 			fsys := memfs.New()
 			s := openStill(t, fsys)
@@ -117,7 +121,7 @@ func everyCrash(t *testing.T, work, finish, want func(stillStore)) {
 func TestCrashPointsOfARemoval(t *testing.T) {
 	t.Parallel()
 	round := func(s stillStore) { s.cleaner.Round(t.Context()) }
-	everyCrash(t, round, round, func(s stillStore) {
+	everyCrash(t, testing.Short(), round, round, func(s stillStore) {
 		if s.log.FirstOffset() != 3*stillFile || s.recovery.Lost > 0 {
 			t.Fatalf("the log begins at %d: %+v, %+v", s.log.FirstOffset(), s.recovery, s.cleaner.State())
 		}
@@ -137,7 +141,7 @@ func TestCrashPointsOfANewStart(t *testing.T) {
 		}
 		return s.queues.Seed(first, []queue.Start{{Topic: "Quiet", Offset: 5}, {Topic: "Busy", Offset: 290}, {Topic: "New", Offset: 5}})
 	}
-	everyCrash(t, func(s stillStore) {
+	everyCrash(t, testing.Short(), func(s stillStore) {
 		s.cleaner.Round(t.Context())
 		_ = link(s) // one of its steps fails
 	}, func(s stillStore) { s.must(link(s)) }, func(s stillStore) {

@@ -24,7 +24,7 @@ func heap() float64 {
 // and another one consumes the same messages as they come.
 func TestAnHourOfFailures(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out the simulated hour; make test plays it")
+		t.Skip("-short leaves out the simulated hour; make test-long plays it")
 	}
 	simulate(t, func(r *rig) {
 		before := heap()

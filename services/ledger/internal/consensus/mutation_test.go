@@ -238,7 +238,7 @@ var mutationSeeds = flag.Uint64("sim.mutationseeds", 2000, "seeds within which a
 // in a build with mutated sources, where it does the search.
 func TestMutations(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out the build of mutated sources; make test runs it")
+		t.Skip("-short leaves out the build of mutated sources; make test-long runs it")
 	}
 	for i, m := range mutations {
 		if os.Getenv(mutationVar) == m.name {

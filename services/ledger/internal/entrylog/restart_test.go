@@ -167,6 +167,9 @@ func TestCommitIndexSurvivesAKill(t *testing.T) {
 
 // TestAStartLooksAsFarAsWasWritten: whoever has had the folder, bytes behind the end are found and cleared.
 func TestAStartLooksAsFarAsWasWritten(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short leaves out large files; make test-long writes them")
+	}
 	o := options()
 	o.DataFileSize = 80 << 20
 	large := entry.New(0, make([]byte, 1<<20))

@@ -27,7 +27,7 @@ func appendSized(l *entrylog.Log, size int) error {
 
 func TestAppendsGoOnWhileACheckpointHangs(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out large files; make test writes them")
+		t.Skip("-short leaves out large files; make test-long writes them")
 	}
 	fsys, o := memfs.New(), options()
 	o.DataFileSize, o.Async = 80<<20, true

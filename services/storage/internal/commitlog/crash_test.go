@@ -93,6 +93,14 @@ func (c crash) verify(t *testing.T, o commitlog.Options, full []byte, ends []int
 	}
 }
 
+// stride is how many crashes or faults a sweep goes on by: each kind has its turn also where it is not 1.
+func stride() int {
+	if testing.Short() {
+		return 7
+	}
+	return 1
+}
+
 // TestCrashWhileAppending crashes a master and a slave before each of their operations.
 func TestCrashWhileAppending(t *testing.T) {
 	for _, o := range []commitlog.Options{options(), syncOptions()} {
@@ -109,8 +117,8 @@ func TestCrashWhileAppending(t *testing.T) {
 				if !bytes.Equal(contents(t, c.l), full) {
 					t.Fatal("the log is not the sample")
 				}
-				for _, cr := range c.all {
-					cr.verify(t, o, full, ends)
+				for i := 0; i < len(c.all); i += stride() {
+					c.all[i].verify(t, o, full, ends)
 				}
 				t.Logf("%d crashes", len(c.all))
 			})

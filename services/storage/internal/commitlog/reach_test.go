@@ -22,7 +22,7 @@ func largeFiles() commitlog.Options {
 // only. After another program, which has left the checkpoint as it was or knows no such part of it, everything is read.
 func TestAStartReadsWhatWasWritten(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out large files; make test writes them")
+		t.Skip("-short leaves out large files; make test-long writes them")
 	}
 	const far = 70 << 20
 	for name, tc := range map[string]struct {
@@ -64,7 +64,7 @@ func TestAStartReadsWhatWasWritten(t *testing.T) {
 // TestTheReachGrowsAheadOfTheLog: a crash at any time finds everything, also after a truncation.
 func TestTheReachGrowsAheadOfTheLog(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out large files; make test writes them")
+		t.Skip("-short leaves out large files; make test-long writes them")
 	}
 	fsys := memfs.New()
 	l, _ := open(t, fsys, largeFiles())
@@ -94,7 +94,7 @@ func TestTheReachGrowsAheadOfTheLog(t *testing.T) {
 // has not. Later records could end where one in that page begins.
 func TestAPowerLossLeavesNothingBeyondTheReach(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out large files; make test writes them")
+		t.Skip("-short leaves out large files; make test-long writes them")
 	}
 	for name, durable := range map[string]int{"the log ends before the reach": 1, "it ends after it": 34} {
 		t.Run(name, func(t *testing.T) {

@@ -32,7 +32,7 @@ func ways() map[string]func(*commitlog.Log, []byte) error {
 // TestAppendsGoOnWhileSyncsHang: neither the checkpoint nor a flush that holds it up is waited for.
 func TestAppendsGoOnWhileSyncsHang(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short leaves out large files; make test writes them")
+		t.Skip("-short leaves out large files; make test-long writes them")
 	}
 	for name, add := range ways() {
 		t.Run(name, func(t *testing.T) {

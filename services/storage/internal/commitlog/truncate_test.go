@@ -143,7 +143,9 @@ func TestTruncationSurvivesACrash(t *testing.T) {
 			before := len(left)
 			take(memfs.Op{})
 			for i, cr := range left {
-				c.verify(t, cr, full, ends, to, i >= before)
+				if i%stride() == 0 || i >= before {
+					c.verify(t, cr, full, ends, to, i >= before)
+				}
 			}
 			c.verifyLive(t, l, full, to)
 			t.Logf("%d crashes", len(left))
@@ -249,7 +251,7 @@ func TestEachStepOfATruncationFails(t *testing.T) {
 			if steps < 5 {
 				t.Fatalf("%s: only %d steps", c.name, steps)
 			}
-			for k := 1; k <= steps; k++ {
+			for k := 1; k <= steps; k += stride() {
 				c.fail(t, base, k, action)
 			}
 		}

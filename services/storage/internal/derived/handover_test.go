@@ -140,8 +140,12 @@ func (h *handed) lead(t *testing.T, count int) {
 
 // Whatever ends the process, RocketMQ finds each message in its queue or builds it.
 func TestRocketMQBuildsWhatQueuesLack(t *testing.T) {
+	seeds, least := uint64(5), 5
+	if testing.Short() {
+		seeds, least = 1, 0
+	}
 	kept, aborted := 0, 0
-	for seed := range uint64(5) {
+	for seed := range seeds {
 		testkit.Bubble(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 0))
 			fsys := newFS(t)
@@ -203,7 +207,7 @@ func TestRocketMQBuildsWhatQueuesLack(t *testing.T) {
 			return
 		}
 	}
-	if kept < 5 || aborted < 5 {
+	if kept < least || aborted < least {
 		t.Errorf("%d stops with complete queues, %d without", kept, aborted)
 	}
 }

@@ -95,6 +95,9 @@ func TestEachRuleIsNeeded(t *testing.T) {
 
 // TestWalksFindMissingRules proves that the walks see: without a rule some seed breaks a property.
 func TestWalksFindMissingRules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short leaves out the search for planted faults; make test-long runs it")
+	}
 	for _, tc := range ruleCases() {
 		if tc.seeds == 0 || tc.seeds > 25000 && !soak() {
 			continue

@@ -177,8 +177,12 @@ func pair(t testing.TB, size int64, frame int) (*memLog, *replication.Master, *m
 
 // TestNoAllocationsPerFrame: master and slave together, from the put to the acknowledgement.
 func TestNoAllocationsPerFrame(t *testing.T) {
+	runs, room := 1000, int64(256<<20)
+	if testing.Short() {
+		runs, room = 200, 64<<20
+	}
 	for _, size := range []int{200, 32 << 10, 200_000} {
-		log, m, _ := pair(t, 256<<20, 0)
+		log, m, _ := pair(t, room, 0)
 		body := make([]byte, size)
 		deadline := time.Now().Add(time.Minute)
 		put := func() {
@@ -189,7 +193,7 @@ func TestNoAllocationsPerFrame(t *testing.T) {
 		for range 50 {
 			put()
 		}
-		if allocs := testing.AllocsPerRun(1000, put); allocs > 0 {
+		if allocs := testing.AllocsPerRun(runs, put); allocs > 0 {
 			t.Errorf("%d bytes: %v allocations", size, allocs)
 		}
 	}
