@@ -57,7 +57,7 @@ func change(c *ledger.Client, kind ledgerv1.ChangeKind, s *testNode) (done *ledg
 	s.t.Helper()
 	poll(s.t, fmt.Sprint(kind, " of ", s.cfg.SelfID), func(context.Context) (err error) {
 		done, err = tryChange(c, kind, s)
-		if r := reason(err); err != nil && r != "MEMBER_BEHIND" && r != "NO_MAJORITY" {
+		if r := reason(err); err != nil && r != "MEMBER_BEHIND" && r != "NO_MAJORITY" && r != "MEMBER_UNREACHABLE" {
 			s.t.Fatalf("%v of %s: %v", kind, s.cfg.SelfID, err)
 		}
 		return err
