@@ -118,7 +118,7 @@ HEAVY := NoRequestReturnsAMessageOfADeniedTopic GoldenStoresOpenedAndClosed Chec
 
 .PHONY: test
 test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
-	@$(GOTEST) -short -p 4 -parallel 6 -timeout 9m -skip '^Test($(subst $() ,|,$(HEAVY)))$$' $(PKGS)
+	@$(GOTEST) -short -p 4 -parallel 4 -timeout 9m -skip '^Test($(subst $() ,|,$(HEAVY)))$$' $(PKGS)
 
 .PHONY: test-long
 test-long: ## What make test shortens or skips: whole sweeps, planted faults, large files, installed programs.
