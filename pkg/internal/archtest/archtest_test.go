@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/fstest"
 )
@@ -12,9 +13,11 @@ import (
 // tree is the module that this file is in.
 func tree() fs.FS { return os.DirFS("../../..") }
 
+var parsedTree = sync.OnceValues(func() ([]*pack, error) { return load(tree()) })
+
 func loadTree(t *testing.T) []*pack {
 	t.Helper()
-	packs, err := load(tree())
+	packs, err := parsedTree()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,6 +97,7 @@ func TestRulesBite(t *testing.T) {
 		{"own service", "services/storage/internal/rpc/a.go", "package rpc\n" + imports(in("services/storage/internal/store")), checkImports, ""},
 		{"other service", "services/ledger/a.go", "package main\n" + imports(in("services/storage/internal/store")), checkImports, "another service"},
 		{"app of another service", "services/ledger/app/a.go", "package app\n" + imports(in("services/storage/app")), checkImports, "another service"},
+		{"app of another service in a test", "services/ledger/app/a_test.go", "package app\n" + imports(in("services/storage/app")), checkImports, ""},
 		{"other service in a test", "services/ledger/a_test.go", "package main\n" + imports(in("services/storage/internal/store")), checkImports, "another service"},
 		{"pkg on a service", "pkg/testkit/a.go", "package testkit\n" + imports(in("services/storage/internal/store")), checkImports, "another service"},
 		{"generated code", "gen/tandem/x.go", "package x\n" + imports(in("pkg/grpcx")), checkImports, ""},
