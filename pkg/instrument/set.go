@@ -55,6 +55,11 @@ func (s *Set) Gauges(name, unit, about string, read func(Observe)) {
 	s.note(name, errors.Join(err, s.register(g, read)))
 }
 
+// Total is Totals for a counter without attributes.
+func (s *Set) Total(name, unit, about string, read func() int64) {
+	s.Totals(name, unit, about, func(observe Observe) { observe(read()) })
+}
+
 // Totals makes a counter whose owner counts by itself; read reports the totals.
 func (s *Set) Totals(name, unit, about string, read func(Observe)) {
 	c, err := s.meter.Int64ObservableCounter(name, metric.WithUnit(unit), metric.WithDescription(about))

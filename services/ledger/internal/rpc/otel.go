@@ -5,8 +5,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
 )
 
@@ -23,14 +23,12 @@ type instruments struct {
 }
 
 func newInstruments(meter metric.Meter) (i instruments, err error) {
-	if meter == nil {
-		meter = noop.NewMeterProvider().Meter("rpc")
-	}
+	set := instrument.New(meter)
 	i.fresh = metric.WithAttributeSet(attribute.NewSet(attribute.Bool("repeated", false)))
 	i.repeated = metric.WithAttributeSet(attribute.NewSet(attribute.Bool("repeated", true)))
-	i.entries, err = meter.Int64Counter("ledger.appended", metric.WithUnit("{entry}"),
-		metric.WithDescription("Entries that were committed for clients of this node; repeated: they had been committed before"))
-	return i, err //nolint:wrapcheck // names the instrument
+	i.entries = set.Counter("ledger.appended", "{entry}",
+		"Entries that were committed for clients of this node; repeated: they had been committed before")
+	return i, set.Err()
 }
 
 func (i *instruments) appended(entries, repeated int) {

@@ -1,14 +1,12 @@
 package replication
 
 import (
-	"context"
-	"log/slog"
 	"sync/atomic"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/link"
 )
 
@@ -51,111 +49,64 @@ type masterCounters struct {
 	badFirst, badReport [numBadReasons]atomic.Int64
 }
 
-// instruments reads the counters when metrics are collected. Every name, unit and attribute of this package is in this file.
-type instruments struct {
-	meter metric.Meter
-	log   *slog.Logger
-}
-
-func newInstruments(meter metric.Meter, log *slog.Logger) instruments {
-	if meter == nil {
-		meter = noop.NewMeterProvider().Meter("")
-	}
-	return instruments{meter: meter, log: log}
-}
-
-func (i instruments) failed(err error) {
-	if err != nil {
-		i.log.Error("metric not registered", "error", err)
-	}
-}
-
-func (i instruments) counter(name, unit, text string, f metric.Int64Callback) {
-	_, err := i.meter.Int64ObservableCounter(name, metric.WithUnit(unit), metric.WithDescription(text), metric.WithInt64Callback(f))
-	i.failed(err)
-}
-
-func (i instruments) gauge(name, unit, text string, f metric.Int64Callback) {
-	_, err := i.meter.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(text), metric.WithInt64Callback(f))
-	i.failed(err)
-}
-
-// traffic registers what both ends count; side is "master" or "slave".
-func (i instruments) traffic(side string, c *link.Counters) {
-	for _, x := range []struct {
-		name, unit, text string
-		n                *atomic.Int64
-	}{
-		{"bytes", "By", "Bytes of the log that went over replication links.", &c.Bytes},
-		{"frames", "{frame}", "Frames with a body.", &c.Frames},
-		{"heartbeats", "{frame}", "Frames without a body.", &c.Heartbeats},
-		{"reports", "{report}", "Reports of slaves.", &c.Reports},
-	} {
-		i.counter("storage.replication."+side+"."+x.name, x.unit, x.text, func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(x.n.Load())
-			return nil
-		})
-	}
+// measureTraffic registers what both ends count; side is "master" or "slave".
+func measureTraffic(set *instrument.Set, side string, c *link.Counters) {
+	prefix := "storage.replication." + side + "."
+	set.Total(prefix+"bytes", "By", "Bytes of the log that went over replication links.", c.Bytes.Load)
+	set.Total(prefix+"frames", "{frame}", "Frames with a body.", c.Frames.Load)
+	set.Total(prefix+"heartbeats", "{frame}", "Frames without a body.", c.Heartbeats.Load)
+	set.Total(prefix+"reports", "{report}", "Reports of slaves.", c.Reports.Load)
 }
 
 func (m *Master) registerMetrics(meter metric.Meter) {
-	i := newInstruments(meter, m.log)
-	i.traffic("master", &m.count.Counters)
-	i.counter("storage.replication.master.bad_firsts", "{connection}", "Connections whose first bytes were not accepted, by reason.",
-		observeBad(&m.count.badFirst))
-	i.counter("storage.replication.master.bad_reports", "{report}", "Reports of sessions that were not accepted, by reason.",
-		observeBad(&m.count.badReport))
-	i.gauge("storage.replication.master.sessions", "{session}", "Slaves that are connected.",
-		func(_ context.Context, o metric.Int64Observer) error {
-			m.mu.Lock()
-			defer m.mu.Unlock()
-			o.Observe(int64(len(m.sessions)))
-			return nil
-		})
-	i.gauge("storage.replication.master.in_sync", "{slave}", "Slaves that are in sync.",
-		func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(int64(m.InSync()))
-			return nil
-		})
-	i.gauge("storage.replication.master.lag", "By", "How far a slave is behind; plain RocketMQ slaves share node -1, the worst counts.",
-		func(_ context.Context, o metric.Int64Observer) error {
+	set := instrument.New(meter)
+	measureTraffic(set, "master", &m.count.Counters)
+	set.Totals("storage.replication.master.bad_firsts", "{connection}",
+		"Connections whose first bytes were not accepted, by reason.", observeBad(&m.count.badFirst))
+	set.Totals("storage.replication.master.bad_reports", "{report}",
+		"Reports of sessions that were not accepted, by reason.", observeBad(&m.count.badReport))
+	set.Gauge("storage.replication.master.sessions", "{session}", "Slaves that are connected.", func() int64 {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		return int64(len(m.sessions))
+	})
+	set.Gauge("storage.replication.master.in_sync", "{slave}", "Slaves that are in sync.",
+		func() int64 { return int64(m.InSync()) })
+	set.Gauges("storage.replication.master.lag", "By",
+		"How far a slave is behind; plain RocketMQ slaves share node -1, the worst counts.",
+		func(observe instrument.Observe) {
 			lags := make(map[int64]int64)
 			for _, s := range m.Slaves() {
 				lags[s.NodeID] = max(lags[s.NodeID], s.LagBytes)
 			}
 			for node, lag := range lags {
-				o.Observe(lag, metric.WithAttributes(attribute.Int64("node", node)))
+				observe(lag, attribute.Int64("node", node))
 			}
-			return nil
 		})
+	set.LogErr(m.log)
 }
 
-func observeBad(by *[numBadReasons]atomic.Int64) metric.Int64Callback {
-	return func(_ context.Context, o metric.Int64Observer) error {
+func observeBad(by *[numBadReasons]atomic.Int64) func(instrument.Observe) {
+	return func(observe instrument.Observe) {
 		for r := badNone + 1; r < numBadReasons; r++ {
 			if n := by[r].Load(); n > 0 {
-				o.Observe(n, metric.WithAttributes(attribute.String("reason", badNames[r])))
+				observe(n, attribute.String("reason", badNames[r]))
 			}
 		}
-		return nil
 	}
 }
 
 func (s *Slave) registerMetrics(meter metric.Meter) {
-	i := newInstruments(meter, s.log)
-	i.traffic("slave", &s.count)
-	i.counter("storage.replication.slave.connects", "{link}", "Links to the upstream that came about.",
-		func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(s.connects.Load())
-			return nil
-		})
-	i.counter("storage.replication.slave.link_ends", "{link}", "Ends of links to the upstream, by reason.",
-		func(_ context.Context, o metric.Int64Observer) error {
+	set := instrument.New(meter)
+	measureTraffic(set, "slave", &s.count)
+	set.Total("storage.replication.slave.connects", "{link}", "Links to the upstream that came about.", s.connects.Load)
+	set.Totals("storage.replication.slave.link_ends", "{link}", "Ends of links to the upstream, by reason.",
+		func(observe instrument.Observe) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			for reason, n := range s.ends {
-				o.Observe(n, metric.WithAttributes(attribute.String("reason", reason)))
+				observe(n, attribute.String("reason", reason))
 			}
-			return nil
 		})
+	set.LogErr(s.log)
 }

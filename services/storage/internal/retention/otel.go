@@ -7,6 +7,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 func byCause(cause string) metric.AddOption {
@@ -14,21 +16,15 @@ func byCause(cause string) metric.AddOption {
 }
 
 // instrument makes the instruments of this package.
-func (c *Cleaner) instrument(m metric.Meter) (err error) {
-	c.removed, err = m.Int64Counter("storage.retention.removed", metric.WithUnit("By"),
-		metric.WithDescription("Bytes of the log that retention has removed, by cause: age, size, disk."))
-	if err != nil {
-		return err
-	}
+func (c *Cleaner) instrument(m metric.Meter) error {
+	set := instrument.New(m)
+	c.removed = set.Counter("storage.retention.removed", "By",
+		"Bytes of the log that retention has removed, by cause: age, size, disk.")
 	for _, cause := range []string{ByAge, BySize, ByDisk} { // an alert on the increase sees the first removal too
 		c.removed.Add(context.Background(), 0, byCause(cause))
 	}
-	_, held := m.Int64ObservableGauge("storage.retention.held", metric.WithUnit("By"),
-		metric.WithDescription("Bytes of the log that are due for removal and stay; Status says why."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(c.State().Held)
-			return nil
-		}))
+	set.Gauge("storage.retention.held", "By", "Bytes of the log that are due for removal and stay; Status says why.",
+		func() int64 { return c.State().Held })
 	_, oldest := m.Float64ObservableGauge("storage.retention.oldest", metric.WithUnit("s"),
 		metric.WithDescription("Age of the first message in the log."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
@@ -37,5 +33,5 @@ func (c *Cleaner) instrument(m metric.Meter) (err error) {
 			}
 			return nil
 		}))
-	return errors.Join(held, oldest)
+	return errors.Join(set.Err(), oldest)
 }

@@ -7,9 +7,10 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/metric/noop"
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
 // The instruments of this package:
@@ -40,9 +41,6 @@ func (s Status) String() string {
 }
 
 func newMetrics(m metric.Meter, t trace.Tracer) (*metrics, error) {
-	if m == nil {
-		m = noop.Meter{}
-	}
 	if t == nil {
 		t = tracenoop.Tracer{}
 	}
@@ -51,30 +49,13 @@ func newMetrics(m metric.Meter, t trace.Tracer) (*metrics, error) {
 		set := attribute.NewSet(attribute.String("status", statusNames[i]))
 		out.byStatus[i] = []metric.RecordOption{metric.WithAttributeSet(set)}
 	}
-	var err error
-	if err = observe(m, "storage.put.messages", "{message}", "Messages appended.", &out.messages); err != nil {
-		return nil, err
-	}
-	if err = observe(m, "storage.put.bytes", "By", "Bytes of records appended.", &out.bytes); err != nil {
-		return nil, err
-	}
-	if out.read, err = m.Int64Counter("storage.get.messages", metric.WithUnit("{message}"),
-		metric.WithDescription("Messages read.")); err != nil {
-		return nil, err
-	}
-	out.duration, err = m.Float64Histogram("storage.put.duration", metric.WithUnit("s"),
-		metric.WithDescription("Time from a put to its status, by status."),
-		metric.WithExplicitBucketBoundaries(0.00005, 0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.5, 1, 5))
-	return out, err
-}
-
-func observe(m metric.Meter, name, unit, text string, n *atomic.Int64) error {
-	_, err := m.Int64ObservableCounter(name, metric.WithUnit(unit), metric.WithDescription(text),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(n.Load())
-			return nil
-		}))
-	return err
+	set := instrument.New(m)
+	set.Total("storage.put.messages", "{message}", "Messages appended.", out.messages.Load)
+	set.Total("storage.put.bytes", "By", "Bytes of records appended.", out.bytes.Load)
+	out.read = set.Counter("storage.get.messages", "{message}", "Messages read.")
+	out.duration = set.Seconds("storage.put.duration", "Time from a put to its status, by status.",
+		0.00005, 0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.5, 1, 5)
+	return out, set.Err()
 }
 
 func (m *metrics) appended(n int, bytes int64) {
