@@ -31,22 +31,9 @@ func (s *Service) Measure(m metric.Meter) error {
 	if s.queues == nil {
 		return nil // the ends of the queues are unknown
 	}
-	var gauges [figures]metric.Int64ObservableGauge
 	groups, all, err := newGroupMeters(m)
 	if err != nil {
 		return fmt.Errorf("make instruments: %w", err)
-	}
-	for i, x := range [figures]struct{ name, about string }{
-		{"tandem.consumer.lag.messages", "Messages that a consumer group has left in a topic"},
-		{"tandem.consumer.hidden.messages", "Those of the lag that lie in queues which consumers may not read"},
-		{"tandem.consumer.removed.messages", "Messages that retention took from a group since its last reset"},
-	} {
-		g, err := m.Int64ObservableGauge(x.name, metric.WithUnit("{message}"),
-			metric.WithDescription(x.about+"; the 1,000 groups and topics with the most."))
-		if err != nil {
-			return fmt.Errorf("make instruments: %w", err)
-		}
-		gauges[i], all = g, append(all, g)
 	}
 	_, err = m.RegisterCallback(func(ctx context.Context, o metric.Observer) error {
 		epoch, _, err := s.role.LeadingEpoch()
@@ -63,7 +50,7 @@ func (s *Service) Measure(m metric.Meter) error {
 		s.observeGroups(ctx, o, groups, lags, ends)
 		s.stored.find(ctx, s.queues, epoch, lags)
 		groups.observeAges(o, lags)
-		for i, g := range gauges {
+		for i, g := range groups.messages {
 			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.messages[i], a.messages[i]) })
 			for _, l := range lags[:min(len(lags), maxMeasured)] {
 				if i == left || l.messages[i] > 0 {

@@ -14,8 +14,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 )
 
-// groupMeters are the instruments by consumer group, and the age of the lag.
+// groupMeters are the instruments by consumer group, and by group and topic.
 type groupMeters struct {
+	messages                       [figures]metric.Int64Observable
 	age, members, dead             metric.Int64Observable
 	retries, deadLetters, filtered metric.Int64Observable
 }
@@ -32,7 +33,15 @@ func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, er
 	counter := func(name, about string) metric.Int64Observable {
 		return keep(m.Int64ObservableCounter(name, metric.WithUnit("{message}"), metric.WithDescription(about+bound)))
 	}
+	byTopic := func(name, about string) metric.Int64Observable {
+		return gauge(name, "{message}", about+"; the 1,000 groups and topics with the most.")
+	}
 	g := &groupMeters{
+		messages: [figures]metric.Int64Observable{
+			byTopic("tandem.consumer.lag.messages", "Messages that a consumer group has left in a topic"),
+			byTopic("tandem.consumer.hidden.messages", "Those of the lag that lie in queues which consumers may not read"),
+			byTopic("tandem.consumer.removed.messages", "Messages that retention took from a group since its last reset"),
+		},
 		age: gauge("tandem.consumer.lag.age", "s",
 			"Age of the oldest message that a consumer group has left in a topic; the 1,000 oldest."),
 		members:     gauge("tandem.consumer.members", "{member}", "Members of a consumer group, of all protocols"+bound),
