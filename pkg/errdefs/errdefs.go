@@ -1,6 +1,7 @@
 package errdefs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,6 +77,14 @@ func Newf(class Class, reason, format string, args ...any) *Error {
 // Invalid is the error of a field that breaks a rule.
 func Invalid(field, format string, args ...any) *Error {
 	return &Error{Class: InvalidArgument, Reason: "INVALID_FIELD", Field: field, Msg: fmt.Sprintf(format, args...)}
+}
+
+// Within returns the error of a field whose value is below least or above most, else nil.
+func Within[T cmp.Ordered](field string, value, least, most T) error {
+	if value < least || value > most {
+		return Invalid(field, "%v is not within %v and %v", value, least, most)
+	}
+	return nil
 }
 
 // Error returns field, message, metadata in the order of their keys, cause and remedy on one line.

@@ -131,21 +131,16 @@ func (c *Config) checkAddresses() error {
 }
 
 func (c *Config) checkTimes() error {
-	for _, d := range []struct {
-		key       string
-		d         time.Duration
-		low, high time.Duration
-	}{
-		{"startWait", c.StartWait, 0, time.Hour},
-		{"syncInterval", c.SyncInterval, 10 * time.Millisecond, 24 * time.Hour},
-		{"syncTimeout", c.SyncTimeout, 10 * time.Millisecond, time.Hour},
-		{"flushConsumerOffsetInterval", c.FlushConsumerOffsetInterval, time.Millisecond, 5 * time.Second},
-		{"storage.interval", c.Storage.Interval, 100 * time.Millisecond, time.Minute},
-		{"storage.timeout", c.Storage.Timeout, time.Millisecond, time.Hour},
-	} {
-		if d.d < d.low || d.d > d.high {
-			return errdefs.Invalid(d.key, "%v is not within %v and %v", d.d, d.low, d.high)
-		}
+	err := cmp.Or(
+		errdefs.Within("startWait", c.StartWait, 0, time.Hour),
+		errdefs.Within("syncInterval", c.SyncInterval, 10*time.Millisecond, 24*time.Hour),
+		errdefs.Within("syncTimeout", c.SyncTimeout, 10*time.Millisecond, time.Hour),
+		errdefs.Within("flushConsumerOffsetInterval", c.FlushConsumerOffsetInterval, time.Millisecond, 5*time.Second),
+		errdefs.Within("storage.interval", c.Storage.Interval, 100*time.Millisecond, time.Minute),
+		errdefs.Within("storage.timeout", c.Storage.Timeout, time.Millisecond, time.Hour),
+	)
+	if err != nil {
+		return err
 	}
 	if c.Storage.Timeout <= c.Storage.Interval {
 		return errdefs.Invalid("storage.timeout", "%v does not exceed storage.interval %v: the role would be lost between two answers",

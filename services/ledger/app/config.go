@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -234,18 +235,14 @@ func (c *Config) checkElections() error {
 }
 
 func (c *Config) checkLimits() error {
-	for _, n := range []struct {
-		key            string
-		n, least, most int64
-	}{
-		{"maxLeadershipTransferWaitIndex", int64(c.MaxLeadershipTransferWaitIndex), 1, 1 << 30},
-		{"maxBatchEntries", int64(c.MaxBatchEntries), 1, 8192},
-		{"maxPendingRequestsNum", int64(c.MaxPendingRequestsNum), 8192, 1 << 24},
-		{"idempotenceWindow", int64(c.IdempotenceWindow), 1, 1 << 24},
-	} {
-		if n.n < n.least || n.n > n.most {
-			return errdefs.Invalid(n.key, "%d is not within %d and %d", n.n, n.least, n.most)
-		}
+	err := cmp.Or(
+		errdefs.Within("maxLeadershipTransferWaitIndex", c.MaxLeadershipTransferWaitIndex, 1, 1<<30),
+		errdefs.Within("maxBatchEntries", c.MaxBatchEntries, 1, 8192),
+		errdefs.Within("maxPendingRequestsNum", c.MaxPendingRequestsNum, 8192, 1<<24),
+		errdefs.Within("idempotenceWindow", c.IdempotenceWindow, 1, 1<<24),
+	)
+	if err != nil {
+		return err
 	}
 	if n := c.MaxBatchSize; n < 1 || n > 64<<20 {
 		return errdefs.Invalid("maxBatchSize", "%v is not within 1B and 64MiB", n)

@@ -269,24 +269,19 @@ func (c *Config) own() []identity.Own {
 }
 
 func (c *Config) checkFiles() error {
-	for _, s := range []struct {
-		key      string
-		size     service.Size
-		low, top int64
-		zero     bool
-	}{
-		{"mappedFileSizeCommitLog", c.MappedFileSizeCommitLog, minLogFile, math.MaxInt32, true}, // a blank record must be able to close it
-		{"mappedFileSizeConsumeQueue", c.MappedFileSizeConsumeQueue, 20, 1 << 30, true},
-		{"maxMessageSize", c.MaxMessageSize, 1, 64 << 20, false},
-		{"haTransferBatchSize", c.HATransferBatchSize, 1 << 10, 4<<20 - 12, false},
-		{"haSlaveFallbehindMax", c.HASlaveFallbehindMax, 1, 1 << 50, false},
-		{"ha.frameSize", c.HA.FrameSize, 1 << 10, 4<<20 - 12, false},
-		{"ha.rollbackKeep", c.HA.RollbackKeep, 0, 1 << 50, true},
-		{"maxReplySize", c.MaxReplySize, 1 << 20, 1 << 30, true},
-	} {
-		if n := int64(s.size); (n != 0 || !s.zero) && (n < s.low || n > s.top) {
-			return errdefs.Invalid(s.key, "%v is not within %v and %v", s.size, service.Size(s.low), service.Size(s.top))
-		}
+	err := cmp.Or(
+		// A blank record must be able to close a file of the log.
+		errdefs.Within("mappedFileSizeCommitLog", cmp.Or(c.MappedFileSizeCommitLog, minLogFile), minLogFile, math.MaxInt32),
+		errdefs.Within("mappedFileSizeConsumeQueue", cmp.Or(c.MappedFileSizeConsumeQueue, 20), 20, 1<<30),
+		errdefs.Within("maxMessageSize", c.MaxMessageSize, 1, 64<<20),
+		errdefs.Within("haTransferBatchSize", c.HATransferBatchSize, 1<<10, 4<<20-12),
+		errdefs.Within("haSlaveFallbehindMax", c.HASlaveFallbehindMax, 1, 1<<50),
+		errdefs.Within("ha.frameSize", c.HA.FrameSize, 1<<10, 4<<20-12),
+		errdefs.Within("ha.rollbackKeep", c.HA.RollbackKeep, 0, 1<<50),
+		errdefs.Within("maxReplySize", cmp.Or(c.MaxReplySize, 1<<20), 1<<20, 1<<30),
+	)
+	if err != nil {
+		return err
 	}
 	if n := c.MappedFileSizeConsumeQueue; n%20 != 0 {
 		return errdefs.Invalid("mappedFileSizeConsumeQueue", "%v is not a multiple of 20, the size of a unit", n)
@@ -297,7 +292,6 @@ func (c *Config) checkFiles() error {
 	if n := c.FlushCommitLogLeastPages; n < 0 || n > 1<<20 {
 		return errdefs.Invalid("flushCommitLogLeastPages", "%d is not within 0 and %d", n, 1<<20)
 	}
-	var err error
 	if c.levels, err = record.ParseDelayLevels(c.MessageDelayLevel); err != nil {
 		return err
 	}

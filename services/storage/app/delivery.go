@@ -41,19 +41,12 @@ func defaultDelivery() Delivery {
 
 func (d *Delivery) checkDelivery() error {
 	return cmp.Or(
-		between("timerMaxDelaySec", d.TimerMaxDelaySec, 1, 40*secondsPerDay),
-		between("mappedFileSizeTimerLog", cmp.Or(d.MappedFileSizeTimerLog, 1<<10), 1<<10, 1<<30),
-		between("transactionTimeOut", d.TransactionTimeOut, time.Millisecond, 24*time.Hour),
-		between("transactionCheckInterval", d.TransactionCheckInterval, 10*time.Millisecond, 24*time.Hour),
-		between("transactionCheckMax", d.TransactionCheckMax, 1, 1_000_000),
+		errdefs.Within("timerMaxDelaySec", d.TimerMaxDelaySec, 1, 40*secondsPerDay),
+		errdefs.Within("mappedFileSizeTimerLog", cmp.Or(d.MappedFileSizeTimerLog, 1<<10), 1<<10, 1<<30),
+		errdefs.Within("transactionTimeOut", d.TransactionTimeOut, time.Millisecond, 24*time.Hour),
+		errdefs.Within("transactionCheckInterval", d.TransactionCheckInterval, 10*time.Millisecond, 24*time.Hour),
+		errdefs.Within("transactionCheckMax", d.TransactionCheckMax, 1, 1_000_000),
 	)
-}
-
-func between[T cmp.Ordered](key string, value, low, high T) error {
-	if value < low || value > high {
-		return errdefs.Invalid(key, "%v is not within %v and %v", value, low, high)
-	}
-	return nil
 }
 
 func (c *Config) waitingRules() waiting.Rules {

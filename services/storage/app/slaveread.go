@@ -18,10 +18,7 @@ import (
 const slavePoll = time.Second
 
 func (c *Config) checkSlaveRead() error {
-	if r := c.AccessMessageInMemoryMaxRatio; r < 0 || r > 100 {
-		return errdefs.Invalid("accessMessageInMemoryMaxRatio", "%d is not within 0 and 100", r)
-	}
-	return nil
+	return errdefs.Within("accessMessageInMemoryMaxRatio", c.AccessMessageInMemoryMaxRatio, 0, 100)
 }
 
 // slaveLogs knows what the slaves of a master can serve. Their acknowledgements do not say that: a slave removes old

@@ -32,12 +32,7 @@ const (
 	maxRate       = 1 << 40 // bytes a second
 )
 
-func checkRate(rate int64) error {
-	if rate < 0 || rate > maxRate {
-		return errdefs.Invalid("bytes_per_second", "%d is not within 0 and %d", rate, int64(maxRate))
-	}
-	return nil
-}
+func checkRate(rate int64) error { return errdefs.Within("bytes_per_second", rate, 0, maxRate) }
 
 // seldom returns a function that calls send at once and then about once a second.
 func seldom(send func(*storagev1.ScrubProgress) error) func(offset, to int64) {
