@@ -26,8 +26,12 @@ func NewMembers(t *Transport, transfer TransferFunc) *Members {
 	return &Members{t: t, transfer: transfer}
 }
 
-// ask hands the node a request and waits for its answer.
-func (s *Members) ask(ctx context.Context, m raft.Message, err error) (*raft.Message, error) {
+// serve hands the node a request, and returns its answer in the wire's form.
+func serve[Request, Response any](
+	ctx context.Context, s *Members, r *Request,
+	decode func(*Request) (raft.Message, error), encode func(group string, answer *raft.Message) *Response,
+) (*Response, error) {
+	m, err := decode(r)
 	if err != nil {
 		return nil, s.t.o.Refused.Count(err)
 	}
@@ -41,7 +45,7 @@ func (s *Members) ask(ctx context.Context, m raft.Message, err error) (*raft.Mes
 	select {
 	case a := <-w.got:
 		a.ReadID = readID
-		return &a, nil
+		return encode(s.t.o.Group, &a), nil
 	case <-ctx.Done():
 		return nil, ErrNoAnswer.Wrap(context.Cause(ctx))
 	}
@@ -49,52 +53,31 @@ func (s *Members) ask(ctx context.Context, m raft.Message, err error) (*raft.Mes
 
 // Vote implements ElectionService.
 func (s *Members) Vote(ctx context.Context, r *ledgerv1.VoteRequest) (*ledgerv1.VoteResponse, error) {
-	m, err := s.t.decoder.vote(r)
-	a, err := s.ask(ctx, m, err)
-	if err != nil {
-		return nil, err
-	}
-	return &ledgerv1.VoteResponse{Envelope: envelopeOf(s.t.o.Group, a), Refused: ledgerv1.Reason(a.Refused)}, nil
+	return serve(ctx, s, r, s.t.decoder.vote, func(group string, a *raft.Message) *ledgerv1.VoteResponse {
+		return &ledgerv1.VoteResponse{Envelope: envelopeOf(group, a), Refused: ledgerv1.Reason(a.Refused)}
+	})
 }
 
 // PreVote implements ElectionService.
 func (s *Members) PreVote(ctx context.Context, r *ledgerv1.PreVoteRequest) (*ledgerv1.PreVoteResponse, error) {
-	m, err := s.t.decoder.preVote(r)
-	a, err := s.ask(ctx, m, err)
-	if err != nil {
-		return nil, err
-	}
-	return &ledgerv1.PreVoteResponse{Envelope: envelopeOf(s.t.o.Group, a), Refused: ledgerv1.Reason(a.Refused)}, nil
+	return serve(ctx, s, r, s.t.decoder.preVote, func(group string, a *raft.Message) *ledgerv1.PreVoteResponse {
+		return &ledgerv1.PreVoteResponse{Envelope: envelopeOf(group, a), Refused: ledgerv1.Reason(a.Refused)}
+	})
 }
 
 // Heartbeat implements ElectionService.
 func (s *Members) Heartbeat(ctx context.Context, r *ledgerv1.HeartbeatRequest) (*ledgerv1.HeartbeatResponse, error) {
-	m, err := s.t.decoder.heartbeat(r)
-	a, err := s.ask(ctx, m, err)
-	if err != nil {
-		return nil, err
-	}
-	return heartbeatAnswerOf(s.t.o.Group, a), nil
+	return serve(ctx, s, r, s.t.decoder.heartbeat, heartbeatAnswerOf)
 }
 
 // ReadIndex implements ElectionService.
 func (s *Members) ReadIndex(ctx context.Context, r *ledgerv1.ReadIndexRequest) (*ledgerv1.ReadIndexResponse, error) {
-	m, err := s.t.decoder.readIndex(r)
-	a, err := s.ask(ctx, m, err)
-	if err != nil {
-		return nil, err
-	}
-	return readIndexAnswerOf(s.t.o.Group, a), nil
+	return serve(ctx, s, r, s.t.decoder.readIndex, readIndexAnswerOf)
 }
 
 // Rejoin implements ElectionService.
 func (s *Members) Rejoin(ctx context.Context, r *ledgerv1.RejoinRequest) (*ledgerv1.RejoinResponse, error) {
-	m, err := s.t.decoder.rejoin(r)
-	a, err := s.ask(ctx, m, err)
-	if err != nil {
-		return nil, err
-	}
-	return rejoinAnswerOf(s.t.o.Group, a), nil
+	return serve(ctx, s, r, s.t.decoder.rejoin, rejoinAnswerOf)
 }
 
 // TakeLeadership implements ElectionService. Whether the node stands for election shows by its asking for votes.
@@ -116,42 +99,30 @@ func (s *Members) TransferLeadership(ctx context.Context, r *ledgerv1.TransferLe
 
 // Compare implements PushService.
 func (s *Members) Compare(ctx context.Context, r *ledgerv1.CompareRequest) (*ledgerv1.CompareResponse, error) {
-	m, err := s.t.decoder.compare(r)
-	a, err := s.ask(ctx, m, err)
-	if err != nil {
-		return nil, err
-	}
-	return &ledgerv1.CompareResponse{Answer: pushAnswerOf(s.t.o.Group, a)}, nil
+	return serve(ctx, s, r, s.t.decoder.compare, func(group string, a *raft.Message) *ledgerv1.CompareResponse {
+		return &ledgerv1.CompareResponse{Answer: pushAnswerOf(group, a)}
+	})
 }
 
 // Truncate implements PushService.
 func (s *Members) Truncate(ctx context.Context, r *ledgerv1.TruncateRequest) (*ledgerv1.TruncateResponse, error) {
-	m, err := s.t.decoder.truncate(r)
-	a, err := s.ask(ctx, m, err)
-	if err != nil {
-		return nil, err
-	}
-	return &ledgerv1.TruncateResponse{Answer: pushAnswerOf(s.t.o.Group, a)}, nil
+	return serve(ctx, s, r, s.t.decoder.truncate, func(group string, a *raft.Message) *ledgerv1.TruncateResponse {
+		return &ledgerv1.TruncateResponse{Answer: pushAnswerOf(group, a)}
+	})
 }
 
 // Append implements PushService.
 func (s *Members) Append(ctx context.Context, r *ledgerv1.PushServiceAppendRequest) (*ledgerv1.PushServiceAppendResponse, error) {
-	m, err := s.t.decoder.append(r)
-	a, err := s.ask(ctx, m, err)
-	if err != nil {
-		return nil, err
-	}
-	return &ledgerv1.PushServiceAppendResponse{Answer: pushAnswerOf(s.t.o.Group, a)}, nil
+	return serve(ctx, s, r, s.t.decoder.append, func(group string, a *raft.Message) *ledgerv1.PushServiceAppendResponse {
+		return &ledgerv1.PushServiceAppendResponse{Answer: pushAnswerOf(group, a)}
+	})
 }
 
 // Commit implements PushService.
 func (s *Members) Commit(ctx context.Context, r *ledgerv1.CommitRequest) (*ledgerv1.CommitResponse, error) {
-	m, err := s.t.decoder.commit(r)
-	a, err := s.ask(ctx, m, err)
-	if err != nil {
-		return nil, err
-	}
-	return &ledgerv1.CommitResponse{Answer: pushAnswerOf(s.t.o.Group, a)}, nil
+	return serve(ctx, s, r, s.t.decoder.commit, func(group string, a *raft.Message) *ledgerv1.CommitResponse {
+		return &ledgerv1.CommitResponse{Answer: pushAnswerOf(group, a)}
+	})
 }
 
 // Push implements PushService: one goroutine reads and delivers, this one answers.
