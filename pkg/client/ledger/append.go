@@ -263,7 +263,7 @@ func (c *Client) ask(ctx context.Context, n *group.Node) (*Bounds, error) {
 		return nil, nodes.Explain(err, n.Addr)
 	}
 	c.learn(b.GetCommittedIndex())
-	c.keep(b)
+	c.bounds.Store(b)
 	return b, nil
 }
 

@@ -81,10 +81,11 @@ type Client struct {
 	tracer trace.Tracer
 	// committed is the highest index that is known to be committed: what is sent from now on gets a higher index.
 	committed atomic.Int64
+	// bounds are as last reported; nil: no node was asked yet.
+	bounds atomic.Pointer[Bounds]
 
 	mu     sync.Mutex
-	reader int     // index of the address that reads go to
-	bounds *Bounds // as last reported; nil: no node was asked yet
+	reader int // index of the address that reads go to
 }
 
 // Dial makes a client. Connections are made when they are first needed.
@@ -112,7 +113,7 @@ func Dial(o Options) (*Client, error) {
 
 // forget drops what is known of the log: a recovered one may be shorter.
 func (c *Client) forget() {
-	c.keep(nil)
+	c.bounds.Store(nil)
 	c.committed.Store(-1)
 }
 
@@ -153,28 +154,15 @@ func (c *Client) bounded(ctx context.Context) (context.Context, context.CancelFu
 
 // limits are the bounds as a node reported them last, with an index that was committed then.
 func (c *Client) limits(ctx context.Context) (*Bounds, error) {
-	if known := c.known(); known != nil {
+	if known := c.bounds.Load(); known != nil {
 		return known, nil
 	}
 	b, err := c.Bounds(ctx, Local)
 	if err != nil {
 		return nil, err
 	}
-	c.keep(b)
+	c.bounds.Store(b)
 	return b, nil
-}
-
-// known returns what was reported last, or nil.
-func (c *Client) known() *Bounds {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.bounds
-}
-
-func (c *Client) keep(b *Bounds) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.bounds = b
 }
 
 // RoleName returns a role in words: leader, follower, candidate, pre-candidate.

@@ -100,7 +100,7 @@ func (s *sharedStream) CloseSend() error { return s.stream.CloseSend() }
 // try knows how.
 func (t *try) shared(ctx context.Context, n *group.Node, l *appendLane, body []byte) *Result {
 	c := t.a.c
-	bounds := c.known()
+	bounds := c.bounds.Load()
 	if bounds == nil || checkBody(body, bounds) != nil || len(body) > largestShared || !share.MayShare(ctx) {
 		return nil
 	}
