@@ -3,7 +3,6 @@ package ledger
 import (
 	"context"
 	"errors"
-	"io"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -50,28 +49,16 @@ func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 // WatchStatus calls f with the status now and then every interval (100 ms to 1 h; 0: 1 s), until f returns an error, ctx ends
 // or the stream breaks.
 func (a *Admin) WatchStatus(ctx context.Context, interval time.Duration, f func(*NodeStatus) error) error {
-	ctx, timer := watchdog.New(ctx, max(interval, time.Second)+a.c.o.Timeout, ErrStalled)
-	defer timer.End()
 	req := &ledgerv1.WatchStatusRequest{}
 	if interval > 0 {
 		req.Interval = durationpb.New(interval)
 	}
-	stream, err := a.n.Admin.WatchStatus(ctx, req)
-	for err == nil {
-		timer.Start()
-		var resp *ledgerv1.WatchStatusResponse
-		if resp, err = stream.Recv(); err != nil {
-			break
-		}
-		timer.Rest()
-		if fErr := f(resp.GetStatus()); fErr != nil {
-			return fErr
-		}
+	silence := max(interval, time.Second) + a.c.o.Timeout
+	each := func(resp *ledgerv1.WatchStatusResponse) error { return f(resp.GetStatus()) }
+	if err := watchdog.Receive(ctx, silence, ErrStalled, a.n.Addr, a.n.Admin.WatchStatus, req, each); err != nil {
+		return err
 	}
-	if errors.Is(err, io.EOF) {
-		return errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the node ended the stream").With("address", a.n.Addr)
-	}
-	return nodes.Explain(timer.Cause(err), a.n.Addr)
+	return errdefs.New(errdefs.Unavailable, "STREAM_ENDED", "the node ended the stream").With("address", a.n.Addr)
 }
 
 // Bootstrap makes the node and the members that it is configured with a new group. All of them must answer and hold nothing.
