@@ -423,10 +423,12 @@ func (a *app) openServer() error {
 	if err != nil {
 		return err
 	}
-	storagev1.RegisterStorageAdminServiceServer(a.server, rpc.NewAdmin(commitlog.Intact{Log: a.log}, flusher{a.log, a.queues}, a.status,
-		a.role, rollback.New(a.fs, a.cfg.StorePathRootDir)).WithRepairer(repairer).WithWatched(a.configLink.Watched))
+	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
+		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Operator: a.role, Repairer: repairer,
+		Rollbacks: rollback.New(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
+	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
-	storagev1.RegisterReplicationServiceServer(a.server, rpc.NewReplication(a.role).WithStarts(a.queueStarts))
+	storagev1.RegisterReplicationServiceServer(a.server, &rpc.Replication{Lineage: a.role, Starts: a.queueStarts})
 	return nil
 }
 

@@ -29,24 +29,15 @@ type Flusher interface {
 type Admin struct {
 	storagev1.UnimplementedStorageAdminServiceServer
 
-	log       RawLog
-	flusher   Flusher
-	status    func() *storagev1.StatusResponse
-	operator  Operator
-	rollbacks Rollbacks
-	repairer  Repairer
-	watched   func(configSync string)
-}
-
-// NewAdmin makes the service; status composes one Status answer.
-func NewAdmin(log RawLog, f Flusher, status func() *storagev1.StatusResponse, o Operator, r Rollbacks) *Admin {
-	return &Admin{log: log, flusher: f, status: status, operator: o, rollbacks: r}
-}
-
-// WithWatched has f called when a config sync node begins or ends to watch the status.
-func (s *Admin) WithWatched(f func(configSync string)) *Admin {
-	s.watched = f
-	return s
+	Log       RawLog
+	Flusher   Flusher
+	Operator  Operator
+	Rollbacks Rollbacks
+	Repairer  Repairer
+	// Compose composes one Status answer.
+	Compose func() *storagev1.StatusResponse
+	// Watched is called when a config sync node begins or ends to watch the status; it may be nil.
+	Watched func(configSync string)
 }
 
 // Status implements StorageAdminService.
@@ -62,15 +53,15 @@ func (s *Admin) WatchStatus(req *storagev1.WatchStatusRequest, stream grpc.Serve
 			return errdefs.Invalid("interval", "%v is not within 100ms and 1h", interval)
 		}
 	}
-	if addr := req.GetConfigSyncAddress(); addr != "" && s.watched != nil {
+	if addr := req.GetConfigSyncAddress(); addr != "" && s.Watched != nil {
 		if err := authz.From(stream.Context()).CheckNode(); err != nil { // the storage will dial it, with its token
 			return err
 		}
 		if err := identity.CheckAddress("config_sync_address", addr); err != nil {
 			return err
 		}
-		s.watched(addr)
-		defer s.watched(addr)
+		s.Watched(addr)
+		defer s.Watched(addr)
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -96,7 +87,7 @@ func (s *Admin) Range(req *storagev1.RangeRequest, stream grpc.ServerStreamingSe
 		return err
 	}
 	for from < to {
-		b, release, err := s.log.View(from, int(min(rangeChunk, to-from)))
+		b, release, err := s.Log.View(from, int(min(rangeChunk, to-from)))
 		if err != nil {
 			return err
 		}
@@ -113,13 +104,13 @@ func (s *Admin) Range(req *storagev1.RangeRequest, stream grpc.ServerStreamingSe
 
 // span checks a range; to 0 is the end of the log now.
 func (s *Admin) span(from, to int64) (int64, int64, error) {
-	end := s.log.End()
+	end := s.Log.End()
 	if to == 0 {
 		to = end
 	}
 	switch {
-	case from < s.log.FirstOffset() || from > end:
-		return 0, 0, errOutside("from_offset", from, s.log.FirstOffset(), end)
+	case from < s.Log.FirstOffset() || from > end:
+		return 0, 0, errOutside("from_offset", from, s.Log.FirstOffset(), end)
 	case to < from || to > end:
 		return 0, 0, errOutside("to_offset", to, from, end)
 	}
@@ -145,7 +136,7 @@ func (s *Admin) Checksum(ctx context.Context, req *storagev1.ChecksumRequest) (*
 	if stretch == 0 {
 		stretch = defaultStretch
 	}
-	all, to, err := rangehash.New(s.log).Range(ctx, from, to, stretch)
+	all, to, err := rangehash.New(s.Log).Range(ctx, from, to, stretch)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +145,7 @@ func (s *Admin) Checksum(ctx context.Context, req *storagev1.ChecksumRequest) (*
 
 // FlushNow implements StorageAdminService.
 func (s *Admin) FlushNow(ctx context.Context, _ *storagev1.FlushNowRequest) (*storagev1.FlushNowResponse, error) {
-	n, err := s.flusher.FlushNow(ctx)
+	n, err := s.Flusher.FlushNow(ctx)
 	if err != nil {
 		return nil, err
 	}

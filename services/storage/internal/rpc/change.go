@@ -37,7 +37,7 @@ func Role(r epoch.Role) storagev1.Role { return wireRoles[r] }
 
 // Promote implements StorageAdminService.
 func (s *Admin) Promote(ctx context.Context, req *storagev1.PromoteRequest) (*storagev1.PromoteResponse, error) {
-	p, err := s.operator.Promote(ctx, req.GetForce())
+	p, err := s.Operator.Promote(ctx, req.GetForce())
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (s *Admin) Promote(ctx context.Context, req *storagev1.PromoteRequest) (*st
 
 // Demote implements StorageAdminService.
 func (s *Admin) Demote(ctx context.Context, _ *storagev1.DemoteRequest) (*storagev1.DemoteResponse, error) {
-	d, err := s.operator.Demote(ctx)
+	d, err := s.Operator.Demote(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func (s *Admin) Demote(ctx context.Context, _ *storagev1.DemoteRequest) (*storag
 
 // ListRollbacks implements StorageAdminService.
 func (s *Admin) ListRollbacks(context.Context, *storagev1.ListRollbacksRequest) (*storagev1.ListRollbacksResponse, error) {
-	all, err := s.rollbacks.List()
+	all, err := s.Rollbacks.List()
 	if err != nil {
 		return nil, err
 	}
@@ -76,13 +76,13 @@ func RollbacksOf(all []commitlog.Kept) []*storagev1.Rollback {
 // ReadRollback implements StorageAdminService.
 func (s *Admin) ReadRollback(req *storagev1.ReadRollbackRequest, stream grpc.ServerStreamingServer[storagev1.ReadRollbackResponse]) error {
 	if req.GetRaw() {
-		return s.rollbacks.Bytes(stream.Context(), req.GetName(), rangeChunk, func(offset int64, b []byte) error {
+		return s.Rollbacks.Bytes(stream.Context(), req.GetName(), rangeChunk, func(offset int64, b []byte) error {
 			// The bytes are copied: gRPC may still send them when they are gone.
 			return stream.Send(&storagev1.ReadRollbackResponse{Offset: offset, Data: append([]byte(nil), b...)})
 		})
 	}
 	g := &gatherer{stream: stream}
-	if err := s.rollbacks.Records(stream.Context(), req.GetName(), g); err != nil {
+	if err := s.Rollbacks.Records(stream.Context(), req.GetName(), g); err != nil {
 		return err
 	}
 	return g.send()

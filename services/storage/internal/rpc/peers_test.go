@@ -84,7 +84,7 @@ func dialPeers(t *testing.T, l rpc.Lineage) *rpc.Peers {
 		t.Fatal(err)
 	}
 	srv := grpc.NewServer()
-	storagev1.RegisterReplicationServiceServer(srv, rpc.NewReplication(l))
+	storagev1.RegisterReplicationServiceServer(srv, &rpc.Replication{Lineage: l})
 	ended := make(chan error, 1)
 	go func() { ended <- srv.Serve(ln) }()
 	p := rpc.NewPeers(func(string) (*grpc.ClientConn, error) {

@@ -28,12 +28,9 @@ type Lineage interface {
 type Replication struct {
 	storagev1.UnimplementedReplicationServiceServer
 
-	lineage Lineage
-	starts  Starts
+	Lineage Lineage
+	Starts  Starts // nil: QueueStarts is not implemented
 }
-
-// NewReplication makes the service.
-func NewReplication(l Lineage) *Replication { return &Replication{lineage: l} }
 
 // Promise implements ReplicationService.
 func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest) (*storagev1.PromiseResponse, error) {
@@ -43,7 +40,7 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	if (req.GetEpoch() == 0) != (req.GetId() == 0) {
 		return nil, errdefs.Invalid("id", "epoch and id are both 0 (ask only) or both set")
 	}
-	h, err := s.lineage.OnPromise(ctx, keyFromWire(req))
+	h, err := s.Lineage.OnPromise(ctx, keyFromWire(req))
 	if err != nil {
 		return nil, err
 	}
@@ -59,14 +56,14 @@ func (s *Replication) Follow(req *storagev1.FollowRequest, stream grpc.ServerStr
 	if p, ok := peer.FromContext(stream.Context()); ok {
 		r.From, _, _ = net.SplitHostPort(p.Addr.String()) // for the eye; a bubble's is none
 	}
-	return s.lineage.OnFollow(stream.Context(), r, func(a epoch.FollowAnswer) error {
+	return s.Lineage.OnFollow(stream.Context(), r, func(a epoch.FollowAnswer) error {
 		return stream.Send(answerToWire(a))
 	})
 }
 
 // RangeChecksum implements ReplicationService.
 func (s *Replication) RangeChecksum(ctx context.Context, req *storagev1.RangeChecksumRequest) (*storagev1.RangeChecksumResponse, error) {
-	sums, to, err := s.lineage.OnRangeChecksum(ctx, req.GetFromOffset(), req.GetToOffset(), req.GetStretchSize())
+	sums, to, err := s.Lineage.OnRangeChecksum(ctx, req.GetFromOffset(), req.GetToOffset(), req.GetStretchSize())
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +72,7 @@ func (s *Replication) RangeChecksum(ctx context.Context, req *storagev1.RangeChe
 
 // Drain implements ReplicationService.
 func (s *Replication) Drain(req *storagev1.DrainRequest, stream grpc.ServerStreamingServer[storagev1.DrainResponse]) error {
-	return s.lineage.OnDrain(stream.Context(), epoch.DrainRequest{
+	return s.Lineage.OnDrain(stream.Context(), epoch.DrainRequest{
 		Cluster: req.GetCluster(), BrokerName: req.GetBrokerName(), NodeID: req.GetNodeId(),
 		Epoch: epoch.Key{Number: req.GetEpoch(), ID: epoch.ID(req.GetId())},
 	}, func(end int64) error { return stream.Send(&storagev1.DrainResponse{EndOffset: end}) })
@@ -83,7 +80,7 @@ func (s *Replication) Drain(req *storagev1.DrainRequest, stream grpc.ServerStrea
 
 // TakeOver implements ReplicationService.
 func (s *Replication) TakeOver(ctx context.Context, r *storagev1.TakeOverRequest) (*storagev1.TakeOverResponse, error) {
-	number, err := s.lineage.OnTakeOver(ctx, epoch.DrainRequest{
+	number, err := s.Lineage.OnTakeOver(ctx, epoch.DrainRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
 		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetId())},
 	})

@@ -198,7 +198,7 @@ func (s *Message) checkRecord(ctx context.Context, who *authz.Caller, r *store.R
 
 // visibleStatus returns the status without the names of damaged topics that the caller may not see.
 func (s *Admin) visibleStatus(ctx context.Context) *storagev1.StatusResponse {
-	status := s.status()
+	status := s.Compose()
 	for _, place := range status.GetDamage().GetPlaces() {
 		topic, rest, isUnit := strings.Cut(place.GetUnit(), "/")
 		if isUnit && !authz.From(ctx).May(authz.See, rights.Topic(topic)) {

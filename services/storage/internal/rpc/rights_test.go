@@ -36,9 +36,9 @@ func TestStatusNamesOnlyDamagedTopicsThatTheCallerMaySee(t *testing.T) {
 	guard.Install(keys.Document(keys.Account("shop", "Pub Topic:orders"), keys.Account("hr", "Pub Topic:payroll"),
 		keys.Account("watcher", "Get Cluster:*")))
 	const unit = "payroll/0 unit 7"
-	admin := NewAdmin(nil, nil, func() *storagev1.StatusResponse {
+	admin := &Admin{Compose: func() *storagev1.StatusResponse {
 		return &storagev1.StatusResponse{Damage: &storagev1.KnownDamage{Places: []*storagev1.DamagedPlace{{Unit: unit}, {}}}}
-	}, nil, nil)
+	}}
 	for account, want := range map[string]string{"shop": "(a topic)/0 unit 7", "hr": unit, "watcher": unit} {
 		who := guard.NewCaller("test", netip.AddrPort{}, account, authz.ByToken(rightstest.As(account).Token()))
 		stream := &firstStatus{ctx: authz.NewContext(t.Context(), who)}

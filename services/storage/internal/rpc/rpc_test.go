@@ -354,7 +354,7 @@ func TestChecksum(t *testing.T) {
 	for i := range log {
 		log[i] = byte(i * 7)
 	}
-	s := rpc.NewAdmin(log, nil, nil, nil, nil)
+	s := &rpc.Admin{Log: log}
 	resp, err := s.Checksum(t.Context(), &storagev1.ChecksumRequest{FromOffset: 5, StretchSize: 4096})
 	if err != nil || resp.GetToOffset() != 20000 || len(resp.GetChecksums()) != 5 {
 		t.Fatalf("%v, %v", resp, err)

@@ -21,12 +21,6 @@ type Repairer interface {
 	Repair(ctx context.Context, r repair.Request) (repair.Summary, error)
 }
 
-// WithRepairer lets the service scrub and repair.
-func (s *Admin) WithRepairer(c Repairer) *Admin {
-	s.repairer = c
-	return s
-}
-
 const (
 	progressEvery = time.Second
 	maxRate       = 1 << 40 // bytes a second
@@ -50,7 +44,7 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 	if err := checkRate(req.GetBytesPerSecond()); err != nil {
 		return err
 	}
-	out, err := s.repairer.Scrub(stream.Context(), check.Scrub{
+	out, err := s.Repairer.Scrub(stream.Context(), check.Scrub{
 		From: req.GetFromOffset(), To: req.GetToOffset(), Rate: req.GetBytesPerSecond(),
 		Emit: func(f check.Finding) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Damage{Damage: damageToWire(f)}})
@@ -76,7 +70,7 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 	if err := checkRepair(req); err != nil {
 		return err
 	}
-	sum, err := s.repairer.Repair(stream.Context(), repair.Request{
+	sum, err := s.Repairer.Repair(stream.Context(), repair.Request{
 		Source: req.GetSource(), From: req.GetFromOffset(), To: req.GetToOffset(), DryRun: req.GetDryRun(), Rate: req.GetBytesPerSecond(),
 		Found: func(f check.Finding) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Damage{Damage: damageToWire(f)}})

@@ -16,23 +16,17 @@ import (
 // Starts returns where the queues start if the log begins at first.
 type Starts func(first int64) ([]queue.Start, error)
 
-// WithStarts lets the service answer QueueStarts.
-func (s *Replication) WithStarts(starts Starts) *Replication {
-	s.starts = starts
-	return s
-}
-
 // QueueStarts implements ReplicationService.
 func (s *Replication) QueueStarts(
 	req *storagev1.QueueStartsRequest, stream grpc.ServerStreamingServer[storagev1.QueueStartsResponse],
 ) error {
-	if s.starts == nil {
+	if s.Starts == nil {
 		return s.UnimplementedReplicationServiceServer.QueueStarts(req, stream)
 	}
 	if req.GetFirstOffset() < 0 {
 		return errdefs.Invalid("first_offset", "%d is negative", req.GetFirstOffset())
 	}
-	all, err := s.starts(req.GetFirstOffset())
+	all, err := s.Starts(req.GetFirstOffset())
 	if err != nil {
 		return err
 	}
