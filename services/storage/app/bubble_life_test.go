@@ -142,7 +142,12 @@ func (l *life) tryPut(p *process) store.Status {
 	body := fmt.Sprintf("%d %s", l.sent, strings.Repeat(string(rune('a'+l.sent%26)), 100+l.sent*617%2600))
 	ctx, cancel := context.WithTimeout(p.ctx, 10*time.Second)
 	defer cancel()
-	r, err := p.store.Put(ctx, &store.Message{Topic: bubbleTopic, QueueID: int32(l.sent % 2), Body: []byte(body)}, store.Wait{Acks: -1}) //nolint:gosec // 0 or 1
+	m := &store.Message{Topic: bubbleTopic, QueueID: int32(l.sent % 2), Body: []byte(body)}
+	pending, err := p.store.Begin(ctx, m, store.Wait{Acks: -1})
+	var r store.Result
+	if err == nil {
+		r, err = p.store.Finish(ctx, &pending)
+	}
 	if err != nil || p.dead.Load() {
 		return 0
 	}

@@ -120,17 +120,6 @@ func putScratch(s *scratch) {
 	}
 }
 
-// Put appends one message and waits as w asks. An error means that nothing was written, unless ctx ended during the
-// wait: then the outcome is unknown to the caller and errors.Is(err, ctx.Err()) holds.
-func (s *Store) Put(ctx context.Context, m *Message, w Wait) (Result, error) {
-	var p Pending
-	if err := s.begin(ctx, m, w, &p); err != nil {
-		return Result{}, err
-	}
-	err := s.finish(ctx, &p)
-	return p.Result, err
-}
-
 // Begin appends one message without waiting. When the message is refused by a status (Offset is -1) Finish returns that
 // at once.
 func (s *Store) Begin(ctx context.Context, m *Message, w Wait) (Pending, error) {

@@ -78,6 +78,15 @@ func newRig(t *testing.T, o store.Options, s *slaves) *rig {
 	return r
 }
 
+// Put appends one message and waits as w asks, as the callers of the store do.
+func (r *rig) Put(ctx context.Context, m *store.Message, w store.Wait) (store.Result, error) {
+	p, err := r.Begin(ctx, m, w)
+	if err != nil {
+		return store.Result{}, err
+	}
+	return r.Finish(ctx, &p)
+}
+
 func (r *rig) open(t *testing.T, o store.Options) {
 	t.Helper()
 	var err error
