@@ -45,15 +45,10 @@ type AppenderOptions struct {
 }
 
 func (o AppenderOptions) withDefaults() AppenderOptions {
-	set := func(v *int, d int) {
-		if *v <= 0 {
-			*v = d
-		}
-	}
-	set(&o.MaxInFlight, 4096)
-	set(&o.MaxInFlightBytes, 16<<20)
-	set(&o.MaxBatch, 512)
-	set(&o.MaxBatchBytes, 256<<10)
+	o.MaxInFlight = cmp.Or(max(o.MaxInFlight, 0), 4096)
+	o.MaxInFlightBytes = cmp.Or(max(o.MaxInFlightBytes, 0), 16<<20)
+	o.MaxBatch = cmp.Or(max(o.MaxBatch, 0), 512)
+	o.MaxBatchBytes = cmp.Or(max(o.MaxBatchBytes, 0), 256<<10)
 	return o
 }
 

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"net"
@@ -50,8 +49,5 @@ func (m *Master) dialer() (remoting.Dial, error) {
 			return nil, errdefs.Invalid("master.tlsCaFile", "%s has no certificate", m.TLSCAFile)
 		}
 	}
-	d := &tls.Dialer{NetDialer: plain, Config: c}
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		return d.DialContext(ctx, network, addr)
-	}, nil
+	return (&tls.Dialer{NetDialer: plain, Config: c}).DialContext, nil
 }

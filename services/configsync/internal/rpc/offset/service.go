@@ -120,7 +120,11 @@ func (s *Service) Commit(ctx context.Context, req *configsyncv1.CommitRequest) (
 	if err != nil {
 		return nil, err
 	}
-	held, err := s.commit(ctx, cs, req.GetDurable(), "offset")
+	if err := s.role.Enter(); err != nil {
+		return nil, err
+	}
+	defer s.role.Leave()
+	held, err := s.commitEntered(ctx, cs, req.GetDurable(), "offset")
 	if err != nil {
 		return nil, err
 	}
@@ -193,16 +197,7 @@ func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (ta
 	return c, s.deletions.Use(ctx, c.Group)
 }
 
-// commit takes checked commits and returns the offsets that hold then.
-func (s *Service) commit(ctx context.Context, cs []table.Commit, wait bool, field string) ([]int64, error) {
-	if err := s.role.Enter(); err != nil {
-		return nil, err
-	}
-	defer s.role.Leave()
-	return s.commitEntered(ctx, cs, wait, field)
-}
-
-// commitEntered is commit for a caller that has entered the role.
+// commitEntered takes checked commits and returns the offsets that hold then. The caller has entered the role.
 func (s *Service) commitEntered(ctx context.Context, cs []table.Commit, wait bool, field string) ([]int64, error) {
 	if err := s.noneStale(cs, field); err != nil {
 		return nil, err
