@@ -15,7 +15,7 @@ type Backoff struct {
 // Next returns the next pause: between half of what is due and all of it.
 func (b *Backoff) Next() time.Duration {
 	b.last = min(max(2*b.last, b.Min), b.Max)
-	return b.last/2 + rand.N(b.last/2+1) //nolint:gosec // spread, not secret
+	return b.last/2 + rand.N(b.last/2+1)
 }
 
 // Wait waits for the next pause; false when ctx ended first.

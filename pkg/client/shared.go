@@ -67,7 +67,7 @@ func shortened(longest, limit time.Duration) time.Duration {
 		return 0
 	}
 	d := max(limit-answerMargin, limit*5/6)
-	return d &^ (1<<max(0, bits.Len64(uint64(d))-4) - 1) //nolint:gosec // not negative
+	return d &^ (1<<max(0, bits.Len64(uint64(d))-4) - 1)
 }
 
 // leastTime is what a call needs whose message may wait that long for slaves.

@@ -17,7 +17,7 @@ import (
 )
 
 // directServers are the running servers of this process that take direct calls, by ServerOptions.Direct.
-var directServers sync.Map //nolint:gochecknoglobals // which addresses are its own is a fact of the whole process
+var directServers sync.Map
 
 // IsDirect reports whether calls to addr go to a server of this process, without a connection.
 func IsDirect(addr string) bool {

@@ -27,7 +27,7 @@ func CheckLocal(ctx context.Context, listen string, t TLS) error {
 	}
 	creds := insecure.NewCredentials()
 	if t.Enabled() {
-		c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true} //nolint:gosec // see above
+		c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}
 		if pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile); err == nil {
 			c.Certificates = []tls.Certificate{pair}
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // rootVerbs begin the names of the methods that store a message or change something on an operator's request.
-var rootVerbs = []string{ //nolint:gochecknoglobals // a table
+var rootVerbs = []string{
 	"Put", "Append", "Recall", "EndTransaction", "Create", "Update", "Delete", "Reset", "Import", "Promote", "Demote",
 	"Repair", "Bootstrap", "Purge", "Change", "TransferLeadership",
 }

@@ -63,7 +63,7 @@ func sums(t *testing.T, r *metric.ManualReader) (map[string]int64, int) {
 			case metricdata.Histogram[float64]:
 				series += len(data.DataPoints)
 				for _, p := range data.DataPoints {
-					out[m.Name] += int64(p.Count) //nolint:gosec // small
+					out[m.Name] += int64(p.Count)
 				}
 			}
 		}

@@ -64,7 +64,7 @@ func CodeOf(c errdefs.Class) codes.Code {
 
 // ClassOf returns the class of a gRPC code.
 func ClassOf(code codes.Code) errdefs.Class {
-	return errdefs.Class(max(slices.Index(classCodes[:], code), int(errdefs.Unknown))) //nolint:gosec // an index of classCodes
+	return errdefs.Class(max(slices.Index(classCodes[:], code), int(errdefs.Unknown)))
 }
 
 // ToStatus turns a handler's error into a gRPC status with ErrorInfo and, where they apply, BadRequest and RetryInfo. A

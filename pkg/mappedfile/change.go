@@ -207,7 +207,7 @@ func (q *Queue) DropBefore(offset int64) (int, error) {
 func (q *Queue) Unlink(offset int64) (*File, error) {
 	files := q.Files()
 	if len(files) < 2 || files[0].End() > offset {
-		return nil, nil //nolint:nilnil // nothing to remove, no error
+		return nil, nil
 	}
 	if err := q.dispose(files[0], nil); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

@@ -70,7 +70,7 @@ func (f *File) holds(mem []byte, addr uintptr) bool {
 // blank makes zeros of the page at addr; false: that cannot be done.
 func (f *File) blank(addr uintptr) bool {
 	page := int64(os.Getpagesize())
-	pos := int64(addr - uintptr(unsafe.Pointer(unsafe.SliceData(f.mem)))) //nolint:gosec // within the file
+	pos := int64(addr - uintptr(unsafe.Pointer(unsafe.SliceData(f.mem))))
 	pos -= pos % page
 	f.repairs.mu.Lock()
 	defer f.repairs.mu.Unlock()

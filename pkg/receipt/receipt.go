@@ -101,7 +101,7 @@ func Parse(handle string) (Receipt, error) {
 		rest, ok = rest[max(n, 0):], ok && n > 0 && v >= 0 && v <= most
 		return v
 	}
-	r := Receipt{ //nolint:gosec // next bounds each number
+	r := Receipt{
 		seal: binary.BigEndian.Uint64(b[1:]), Delivery: binary.BigEndian.Uint64(b[9:]),
 		Source: Source(next(int64(Sources - 1))), QueueID: int32(next(math.MaxInt32)), QueueOffset: next(math.MaxInt64),
 		Position: next(math.MaxInt64), Epoch: next(math.MaxInt64), ResetEpoch: uint32(next(math.MaxUint32)),

@@ -87,7 +87,7 @@ func (s *settings) fail(e *errdefs.Error, key, source string) {
 }
 
 func (s *settings) loadFile(file string) {
-	f, err := os.Open(file) //nolint:gosec // the operator names it
+	f, err := os.Open(file)
 	if err != nil {
 		s.errs = append(s.errs, ErrConfigFile.With(sourceKey, file).Wrap(err).WithRemedy("name another with -config"))
 		return

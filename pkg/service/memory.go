@@ -36,8 +36,8 @@ func limitMemory(log *slog.Logger) {
 // Memory returns the memory of the machine, or the limit of the container where that is lower, bytes.
 func Memory() int64 {
 	var info syscall.Sysinfo_t
-	_ = syscall.Sysinfo(&info)                       // fails only for a bad pointer
-	total := int64(info.Totalram) * int64(info.Unit) //nolint:gosec // far below 2^63
+	_ = syscall.Sysinfo(&info) // fails only for a bad pointer
+	total := int64(info.Totalram) * int64(info.Unit)
 	if limit := containerMemory(os.DirFS("/")); limit > 0 {
 		return min(total, limit)
 	}

@@ -28,7 +28,7 @@ const lowPort, highPort = 12000, 32000
 
 // NewPorts begins anywhere, so that two runs go side by side. Ports of taken addresses on Loopback are not handed out.
 func NewPorts(taken ...string) *Ports {
-	return &Ports{taken: taken, next: lowPort + rand.IntN(highPort-lowPort)} //nolint:gosec // any will do
+	return &Ports{taken: taken, next: lowPort + rand.IntN(highPort-lowPort)}
 }
 
 // Take returns the first of n ports in a row that are free now and that it has not returned before.
@@ -86,6 +86,6 @@ func (p *Ports) holdOne(port int) bool {
 		return false
 	}
 	p.held = append(p.held, c)
-	l, err := net.Listen("tcp", addr) //nolint:noctx,gosec // it is closed at once
+	l, err := net.Listen("tcp", addr) //nolint:noctx // it is closed at once
 	return err == nil && l.Close() == nil
 }

@@ -35,7 +35,7 @@ func Start(name, log string, cmd *exec.Cmd) (*Process, error) {
 	}
 	defer out.Close() //nolint:errcheck // the child has its own descriptor
 	// The child inherits the lock with the descriptor: it lasts as long as the child.
-	if err := unix.Flock(int(out.Fd()), unix.LOCK_SH); err != nil { //nolint:gosec // a descriptor is small
+	if err := unix.Flock(int(out.Fd()), unix.LOCK_SH); err != nil {
 		return nil, fmt.Errorf("lock the log of %s: %w", name, err)
 	}
 	if p.from, err = out.Seek(0, io.SeekEnd); err != nil {
@@ -69,8 +69,8 @@ func Running(log string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defer f.Close()                                          //nolint:errcheck // nothing was written; it ends the lock
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) //nolint:gosec // a descriptor is small
+	defer f.Close() //nolint:errcheck // nothing was written; it ends the lock
+	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return true, nil
 	}

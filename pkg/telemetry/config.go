@@ -67,7 +67,7 @@ type Config struct {
 }
 
 // Docs say in one line what each key of a Config means.
-var Docs = map[string]string{ //nolint:gochecknoglobals // a table
+var Docs = map[string]string{
 	"exporter":        "where spans and metrics go: none, stdout or otlp",
 	"tracesExporter":  "where spans go: none, stdout or otlp; empty: as OTEL_TRACES_EXPORTER says, or else exporter",
 	"metricsExporter": "where metrics go besides /metrics: none or otlp; empty: as OTEL_METRICS_EXPORTER says, or else exporter",

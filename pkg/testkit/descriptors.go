@@ -17,7 +17,7 @@ func LimitDescriptors(t testing.TB, free int) (lift func()) {
 		t.Fatal(err)
 	}
 	limit := highestDescriptor(t) + 1 + free
-	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: uint64(limit), Max: was.Max}); err != nil { //nolint:gosec // small
+	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: uint64(limit), Max: was.Max}); err != nil {
 		t.Fatal(err)
 	}
 	var held []*os.File

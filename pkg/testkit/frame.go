@@ -41,7 +41,7 @@ func Report(offset int64) []byte { return binary.BigEndian.AppendUint64(nil, uin
 func ReadFrame(r io.Reader) (Frame, error) {
 	var head [headerSize]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return Frame{}, err //nolint:wrapcheck // io.EOF as it is
+		return Frame{}, err
 	}
 	f := Frame{Offset: int64(binary.BigEndian.Uint64(head[:]))}
 	size := int32(binary.BigEndian.Uint32(head[8:]))
@@ -88,10 +88,10 @@ func (l link) Send(chunks ...[]byte) {
 func (l link) TrySend(chunks ...[]byte) error {
 	for _, c := range chunks {
 		if err := l.conn.SetWriteDeadline(time.Now().Add(Patience)); err != nil {
-			return err //nolint:wrapcheck // for the test's eyes
+			return err
 		}
 		if _, err := l.conn.Write(c); err != nil {
-			return err //nolint:wrapcheck // for the test's eyes
+			return err
 		}
 	}
 	return nil

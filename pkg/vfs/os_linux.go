@@ -170,12 +170,12 @@ func (osFS) UsedSpace(dir string) (int64, error) {
 	if err := retry(func() error { return unix.Statfs(dir, &st) }); err != nil {
 		return 0, &fs.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	return int64(st.Blocks-st.Bfree) * cmp.Or(st.Frsize, st.Bsize), nil //nolint:gosec // below 2^63
+	return int64(st.Blocks-st.Bfree) * cmp.Or(st.Frsize, st.Bsize), nil
 }
 
 // freeOf returns the free bytes. They are counted in fragments, which are not always the blocks that are best written at once.
 func freeOf(st *unix.Statfs_t) int64 {
-	return int64(st.Bavail) * cmp.Or(st.Frsize, st.Bsize) //nolint:gosec // below 2^63
+	return int64(st.Bavail) * cmp.Or(st.Frsize, st.Bsize)
 }
 
 // osFile keeps raw system calls and Close apart: a descriptor that is closed too early may already be another file.
@@ -200,7 +200,7 @@ func (o *osFile) do(op string, call func(fd int) error) error {
 
 func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := o.f.ReadAt(p, off)
-	return n, err //nolint:wrapcheck // a PathError, or io.EOF as it is
+	return n, err
 }
 
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
@@ -247,7 +247,7 @@ func (o *osFile) InPlace() bool {
 	if err := o.do("fstatfs", func(fd int) error { return unix.Fstatfs(fd, &st) }); err != nil {
 		return false
 	}
-	switch uint32(st.Type) { //nolint:gosec // magic numbers have 32 bits
+	switch uint32(st.Type) {
 	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.TMPFS_MAGIC:
 		return true
 	}

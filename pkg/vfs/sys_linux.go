@@ -132,12 +132,12 @@ func DataEnd(f File, size int64) int64 {
 		return size
 	}
 	for end := int64(0); end < size; {
-		from, err := unix.Seek(int(fd), end, unix.SEEK_DATA) //nolint:gosec // a descriptor fits an int
+		from, err := unix.Seek(int(fd), end, unix.SEEK_DATA)
 		if errors.Is(err, unix.ENXIO) {
 			return end
 		}
 		if err == nil {
-			end, err = unix.Seek(int(fd), from, unix.SEEK_HOLE) //nolint:gosec // the same
+			end, err = unix.Seek(int(fd), from, unix.SEEK_HOLE)
 		}
 		if err != nil || end <= from {
 			break
@@ -245,6 +245,6 @@ func populate(mem []byte, off, n int64) error {
 // touch stores into each page without changing it, also while others store there.
 func touch(mem []byte, page int64) {
 	for at := int64(0); at+4 <= int64(len(mem)); at += page {
-		atomic.AddInt32((*int32)(unsafe.Pointer(&mem[at])), 0) //nolint:gosec // mem starts at a page, so the word is aligned
+		atomic.AddInt32((*int32)(unsafe.Pointer(&mem[at])), 0)
 	}
 }

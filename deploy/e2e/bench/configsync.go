@@ -55,7 +55,7 @@ func (v *revision) leader(ctx context.Context) (*configNode, error) {
 // progress is the next commit of a consumer: each goes on in queues of its own.
 func progress(consumer int, done int64) *configsyncv1.ConsumerOffset {
 	return &configsyncv1.ConsumerOffset{
-		Topic: "benchmark", Group: fmt.Sprintf("some-group-name-%03d", consumer), QueueId: int32(done % 8), Offset: done, //nolint:gosec // below 8
+		Topic: "benchmark", Group: fmt.Sprintf("some-group-name-%03d", consumer), QueueId: int32(done % 8), Offset: done,
 	}
 }
 
@@ -105,7 +105,7 @@ func commitBy(under, offsets int) measurement {
 				sequence++
 				req := &configsyncv1.CommitStreamRequest{Sequence: sequence}
 				for i := range offsets {
-					req.Offsets = append(req.Offsets, progress(i, int64(sequence))) //nolint:gosec // small
+					req.Offsets = append(req.Offsets, progress(i, int64(sequence)))
 				}
 				if err := s.expect(done); err != nil {
 					return err

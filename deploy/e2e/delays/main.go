@@ -49,7 +49,7 @@ func run(late string, args []string) error {
 	if err != nil {
 		return err
 	}
-	test := exec.CommandContext(ctx, "go", append([]string{"test", "-vet=off"}, args...)...) //nolint:gosec // the user's own
+	test := exec.CommandContext(ctx, "go", append([]string{"test", "-vet=off"}, args...)...)
 	// In the environment, it also reaches the services that tests build.
 	test.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)
 	test.Stdout, test.Stderr = os.Stdout, os.Stderr
@@ -63,7 +63,7 @@ func writeOverlay(dir string, pointsOf func(path string) points) (string, error)
 		if err != nil || filepath.Ext(path) != ".go" || strings.Contains(path, "testdata") || pointsOf(path) == nil {
 			return err
 		}
-		source, err := os.ReadFile(path) //nolint:gosec // of the checkout
+		source, err := os.ReadFile(path)
 		if err == nil {
 			source, err = rewrite(path, source, pointsOf(path))
 		}
@@ -75,7 +75,7 @@ func writeOverlay(dir string, pointsOf func(path string) points) (string, error)
 			return err
 		}
 		replace[absolute] = filepath.Join(dir, strconv.Itoa(len(replace)))
-		return os.WriteFile(replace[absolute], source, 0o600) //nolint:gosec // a number in dir
+		return os.WriteFile(replace[absolute], source, 0o600)
 	}
 	for _, root := range []string{"pkg", "services"} {
 		if err := filepath.WalkDir(root, visit); err != nil {

@@ -29,7 +29,7 @@ func rewrite(path string, source []byte, find points) ([]byte, error) {
 	}
 	var all []insertion
 	insert := func(at token.Pos, text string) {
-		place := uint16(crc32.ChecksumIEEE(fmt.Append(nil, path, at))) //nolint:gosec // any bits
+		place := uint16(crc32.ChecksumIEEE(fmt.Append(nil, path, at)))
 		all = append(all, insertion{files.Position(at).Offset, strings.ReplaceAll(text, "$", fmt.Sprint(place))})
 	}
 	for n := range ast.Preorder(file) {

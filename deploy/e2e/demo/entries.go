@@ -51,7 +51,7 @@ func soundEntry(b []byte, index int64) (e entry, size int, ok bool) {
 		return e, 0, false
 	}
 	e = entry{
-		index: int64(binary.BigEndian.Uint64(b[8:])), term: int64(binary.BigEndian.Uint64(b[16:])), //nolint:gosec // as written
+		index: int64(binary.BigEndian.Uint64(b[8:])), term: int64(binary.BigEndian.Uint64(b[16:])),
 		channel: binary.BigEndian.Uint32(b[32:]), body: bytes.Clone(b[entryHeader:size]),
 	}
 	return e, size, e.index == index && crc32.ChecksumIEEE(e.body) == binary.BigEndian.Uint32(b[40:])
@@ -70,7 +70,7 @@ func sumOf(all []entry) []byte {
 func addNumbers(h hash.Hash, all ...int64) {
 	for _, n := range all {
 		var b [8]byte
-		binary.BigEndian.PutUint64(b[:], uint64(n)) //nolint:gosec // its bits
+		binary.BigEndian.PutUint64(b[:], uint64(n))
 		h.Write(b[:])
 	}
 }

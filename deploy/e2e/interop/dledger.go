@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha1" //nolint:gosec // what peer/Ledger.java prints
+	"crypto/sha1"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -106,11 +106,11 @@ const keyed = "with a key"
 func entryLine(e *ledger.Entry) string {
 	switch {
 	case e.GetNoOp():
-		return fmt.Sprintf("%d\t%d\t%d\t0\t%x", e.GetIndex(), e.GetTerm(), noOpChannel, sha1.Sum(nil)) //nolint:gosec // see above
+		return fmt.Sprintf("%d\t%d\t%d\t0\t%x", e.GetIndex(), e.GetTerm(), noOpChannel, sha1.Sum(nil))
 	case len(e.GetClientId()) > 0:
 		return fmt.Sprintf("%d\t%d\t%s", e.GetIndex(), e.GetTerm(), keyed)
 	}
-	return fmt.Sprintf("%d\t%d\t%d\t%d\t%x", e.GetIndex(), e.GetTerm(), e.GetChannel(), len(e.GetBody()), sha1.Sum(e.GetBody())) //nolint:gosec // see above
+	return fmt.Sprintf("%d\t%d\t%d\t%d\t%x", e.GetIndex(), e.GetTerm(), e.GetChannel(), len(e.GetBody()), sha1.Sum(e.GetBody()))
 }
 
 // group is Tandem's three nodes on the folders dledger-n0 to dledger-n2 below one folder.

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"crypto/sha1" //nolint:gosec // a comparison, no secret
+	"crypto/sha1"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -155,7 +155,7 @@ func (l *leading) note(m *client.Message, r *client.Result, err error) {
 
 // lineOf is a line of peer/Records.java.
 func lineOf(m *client.Message, r *client.Result) string {
-	sum := sha1.Sum(m.GetBody()) //nolint:gosec // a comparison, no secret
+	sum := sha1.Sum(m.GetBody())
 	return strings.Join([]string{
 		strconv.FormatInt(r.GetOffset(), 10), m.GetTopic(), strconv.Itoa(int(r.GetQueueId())),
 		strconv.FormatInt(r.GetQueueOffset(), 10), m.GetTag(), m.GetKeys()[0], hex.EncodeToString(sum[:]),

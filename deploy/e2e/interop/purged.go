@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"crypto/sha1" //nolint:gosec // what peer/Ledger.java prints
+	"crypto/sha1"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -45,7 +45,7 @@ func asTandemShows(lines []string) []string {
 	lines = lines[max(0, first):]
 	for i, line := range lines {
 		if f := strings.Split(line, "\t"); len(f) > 2 && f[2] == fmt.Sprint(membersChannel) {
-			lines[i] = fmt.Sprintf("%s\t%s\t%d\t0\t%x", f[0], f[1], noOpChannel, sha1.Sum(nil)) //nolint:gosec // see above
+			lines[i] = fmt.Sprintf("%s\t%s\t%d\t0\t%x", f[0], f[1], noOpChannel, sha1.Sum(nil))
 		}
 	}
 	return lines

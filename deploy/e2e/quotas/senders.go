@@ -4,7 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/hmac"
-	"crypto/sha1" //nolint:gosec // RocketMQ's choice
+	"crypto/sha1"
 	"encoding/base64"
 	"errors"
 	"fmt"

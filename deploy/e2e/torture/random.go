@@ -75,7 +75,7 @@ func randomScenes(seed uint64, copies int, d time.Duration) (scenes []scene) {
 			s.flush = "SYNC_FLUSH"
 		}
 		s.play = func(t *trial) {
-			r := rand.New(rand.NewPCG(seed, uint64(life*10+copies))) //nolint:gosec // replayable
+			r := rand.New(rand.NewPCG(seed, uint64(life*10+copies)))
 			t.awaitGroup()
 			for began := time.Now(); time.Since(began) < d/lives && t.ctx.Err() == nil; {
 				t.measure(bounds{changes: math.MaxInt16, pause: longestPause}, func() { t.strike(newBlows(r, copies)) })

@@ -149,7 +149,7 @@ func logModel(start int) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return start },
 		Step: func(state, input, output any) (bool, any) {
-			held, isAppend, n := state.(int), input.(bool), output.(int) //nolint:forcetypeassert,errcheck // as made above
+			held, isAppend, n := state.(int), input.(bool), output.(int) //nolint:errcheck // as made above
 			if isAppend {
 				return n == held+1, n
 			}

@@ -200,7 +200,7 @@ func (c *group) readLog(ctx context.Context, id int, from, to int64) ([]entry, e
 	var all []entry
 	for from <= to {
 		resp, err := c.ledger(id).GetRange(ctx, &ledgerv1.GetRangeRequest{
-			Index: from, MaxEntries: int32(min(to-from+1, 4096)), MaxBytes: 1 << 20, Consistency: ledgerv1.Consistency_CONSISTENCY_LOCAL, //nolint:gosec // bounded
+			Index: from, MaxEntries: int32(min(to-from+1, 4096)), MaxBytes: 1 << 20, Consistency: ledgerv1.Consistency_CONSISTENCY_LOCAL,
 		})
 		if err != nil {
 			return nil, fmt.Errorf("%s: read its log from %d: %w", c.nodes[id].Name, from, err)

@@ -43,7 +43,7 @@ func nth(key *ledgerv1.IdempotenceKey, i int) *ledgerv1.IdempotenceKey {
 	if key == nil {
 		return nil
 	}
-	return &ledgerv1.IdempotenceKey{ClientId: key.GetClientId(), Sequence: key.GetSequence() + uint64(i), AfterIndex: key.GetAfterIndex()} //nolint:gosec // small
+	return &ledgerv1.IdempotenceKey{ClientId: key.GetClientId(), Sequence: key.GetSequence() + uint64(i), AfterIndex: key.GetAfterIndex()}
 }
 
 // AppendStream implements LedgerService: one answer a request. Entries of a shared stream count as calls of Append,

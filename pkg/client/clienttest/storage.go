@@ -212,7 +212,7 @@ func (s *Storage) writable() error {
 func (s *Storage) store(m *storagev1.Message) *storagev1.PutResult {
 	queue := m.GetQueueId()
 	if m.QueueId == nil {
-		queue = int32(s.turn % s.queues) //nolint:gosec // small
+		queue = int32(s.turn % s.queues)
 		s.turn++
 	}
 	key := queueKey(m.GetTopic(), queue)
@@ -221,7 +221,7 @@ func (s *Storage) store(m *storagev1.Message) *storagev1.PutResult {
 	stored.QueueId = &queue
 	const when = 1_700_000_000_000
 	r := &storagev1.PutResult{
-		Offset: s.first + int64(len(s.log)), Size: int32(len(m.GetBody())), QueueId: queue, QueueOffset: int64(len(s.lists[key])), //nolint:gosec // test sizes
+		Offset: s.first + int64(len(s.log)), Size: int32(len(m.GetBody())), QueueId: queue, QueueOffset: int64(len(s.lists[key])),
 		OffsetMessageId: fmt.Sprintf("7F00000100002A9F%016X", s.first+int64(len(s.log))), MessageId: fmt.Sprintf("ID%d", len(s.log)), StoreTimestamp: when,
 	}
 	if id := m.GetProperties()[record.PropertyUniqueKey]; id != "" {

@@ -201,9 +201,9 @@ func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage
 			}
 		}
 		if f.req.Match == nil {
-			want = min(want, int32(room-len(found))) //nolint:gosec // at most maxGet
+			want = min(want, int32(room-len(found)))
 		}
-		resp, err := f.get(ctx, r, end, int32(min(int64(want), limit-end))) //nolint:gosec // at most want
+		resp, err := f.get(ctx, r, end, int32(min(int64(want), limit-end)))
 		if err != nil {
 			return nil, 0, err
 		}

@@ -80,7 +80,7 @@ func (c *Client) moveLater(ctx context.Context, all []Delivery, retry bool) {
 	case <-ctx.Done():
 		return
 	}
-	started := c.spawn(func() { //nolint:contextcheck // outlives the call
+	started := c.spawn(func() {
 		defer func() { <-c.movers }()
 		if err := c.moveAll(c.life, all, retry); err != nil {
 			c.failed(fmt.Errorf("move failed messages out of topic %s: %w", all[0].GetMessage().GetTopic(), err))

@@ -116,9 +116,9 @@ func (c *Client) settle(ctx context.Context, all ...*report) []error {
 	for i := range errs {
 		if err != nil {
 			errs[i] = err
-		} else if why, refused := r.refused[int32(at+i)]; refused { //nolint:gosec // below maxReports
+		} else if why, refused := r.refused[int32(at+i)]; refused {
 			errs[i] = ErrInvalidHandle.WithMsg("%s", why)
-			if slices.Contains(r.denied, int32(at+i)) { //nolint:gosec // likewise
+			if slices.Contains(r.denied, int32(at+i)) {
 				errs[i] = errdefs.New(errdefs.PermissionDenied, nodes.ReasonDenied, why)
 			}
 		}

@@ -119,7 +119,7 @@ func (t *try) shared(ctx context.Context, n *group.Node, l *appendLane, body []b
 	t.last = nodes.Explain(out.Err, n.Addr)
 	if out.Result == share.Lost {
 		t.maybe = true
-		t.key = &ledgerv1.IdempotenceKey{ClientId: out.Stream.(*sharedStream).id, Sequence: out.Number, AfterIndex: after} //nolint:errcheck,forcetypeassert // as made above
+		t.key = &ledgerv1.IdempotenceKey{ClientId: out.Stream.(*sharedStream).id, Sequence: out.Number, AfterIndex: after} //nolint:errcheck // as made above
 	}
 	return nil
 }

@@ -100,7 +100,7 @@ func (g *Guard) measure() error {
 		func(observe instrument.Observe) { observe(g.refused.Load()) })
 	set.Gauge("tandem.rights.version", "{change}", "The counter of the accounts' version; -1: none is loaded.", func() int64 {
 		if d := g.Document(); d != nil {
-			return int64(d.Version.Counter) //nolint:gosec // it grows by one
+			return int64(d.Version.Counter)
 		}
 		return -1
 	})

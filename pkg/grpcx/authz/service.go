@@ -27,7 +27,7 @@ func (g *Guard) Status() *authzv1.GuardStatus {
 	if s.snapshot != nil && s.snapshot.Document() != nil {
 		v := s.snapshot.Document().Version
 		out.Loaded, out.DocumentId, out.Epoch, out.Counter = true, v.ID, v.Epoch, v.Counter
-		out.UnreadableAccounts = int32(len(s.snapshot.Unreadable())) //nolint:gosec // a document has 4 MiB at most
+		out.UnreadableAccounts = int32(len(s.snapshot.Unreadable()))
 	}
 	return out
 }

@@ -200,7 +200,7 @@ func Claims(b []byte) int {
 	if len(b) < 4 {
 		return 0
 	}
-	return int(max(0, int32(binary.BigEndian.Uint32(b)))) //nolint:gosec // the format's own type
+	return int(max(0, int32(binary.BigEndian.Uint32(b))))
 }
 
 // Begins reports whether window, from log offset at on, begins with a record, sound or not: with its magic, or with its own offset.

@@ -2,7 +2,7 @@ package remoting
 
 import (
 	"crypto/hmac"
-	"crypto/sha1" //nolint:gosec // RocketMQ's choice
+	"crypto/sha1"
 	"encoding/base64"
 	"maps"
 	"slices"

@@ -149,5 +149,5 @@ func unknown(magic uint32) bool {
 func (s *store) record(offset int64) (size int32, magic uint32, place int64, err error) {
 	var b [36]byte
 	_, err = s.log.readAt(b[:], offset)
-	return int32(binary.BigEndian.Uint32(b[:])), binary.BigEndian.Uint32(b[4:]), int64(binary.BigEndian.Uint64(b[28:])), err //nolint:gosec // bit patterns
+	return int32(binary.BigEndian.Uint32(b[:])), binary.BigEndian.Uint32(b[4:]), int64(binary.BigEndian.Uint64(b[28:])), err
 }

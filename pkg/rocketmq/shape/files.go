@@ -162,7 +162,7 @@ func (q *queue) unit(i int64) (u unit, err error) {
 		return u, err
 	}
 	return unit{
-		int64(binary.BigEndian.Uint64(b[:])), int32(binary.BigEndian.Uint32(b[8:])), int64(binary.BigEndian.Uint64(b[12:])), //nolint:gosec // bit patterns
+		int64(binary.BigEndian.Uint64(b[:])), int32(binary.BigEndian.Uint32(b[8:])), int64(binary.BigEndian.Uint64(b[12:])),
 	}, nil
 }
 

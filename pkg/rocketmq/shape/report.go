@@ -21,7 +21,7 @@ func (f *Folder) Write(out io.Writer, root string, asJSON bool) error {
 		if f.Err() == nil {
 			return nil
 		}
-		return json.NewEncoder(out).Encode(struct { //nolint:wrapcheck // of the caller's writer
+		return json.NewEncoder(out).Encode(struct {
 			Folder string `json:"folder"`
 			Form   Form   `json:"form"`
 		}{root, f.Form()})
@@ -42,7 +42,7 @@ func (f *Folder) Write(out io.Writer, root string, asJSON bool) error {
 	}
 	for _, line := range lines {
 		if _, err := fmt.Fprintln(out, line); err != nil {
-			return err //nolint:wrapcheck // of the caller's writer
+			return err
 		}
 	}
 	return nil

@@ -85,7 +85,7 @@ func (s *store) readCheckpoint() error {
 	if len(data) < size {
 		return nil
 	}
-	number := func(at int) int64 { return int64(binary.BigEndian.Uint64(data[at:])) } //nolint:gosec // bit pattern
+	number := func(at int) int64 { return int64(binary.BigEndian.Uint64(data[at:])) }
 	since := number(tandem) == 0 || number(noted) != number(0)
 	s.Own = s.Own && (!since || s.has(AdoptedFile))
 	for _, at := range []int{0, 8} {

@@ -57,7 +57,7 @@ func readTopic(r *fastjson.Reader) (t Topic, err error) {
 			return err
 		case number != nil:
 			n, err := r.Int(0, 1<<31-1)
-			*number = int32(n) //nolint:gosec // bounded
+			*number = int32(n)
 			return err
 		case string(key) == "attributes" && !r.Null():
 			return r.Object(func(key []byte) error {

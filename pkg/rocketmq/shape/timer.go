@@ -23,7 +23,7 @@ func (s *store) countTimed() error {
 	}
 	var now int64 // ms: what was due before is delivered
 	if len(check) >= 8 {
-		now = int64(binary.BigEndian.Uint64(check)) //nolint:gosec // bit pattern
+		now = int64(binary.BigEndian.Uint64(check))
 	}
 	last, err := s.timerLog(now)
 	if err != nil {
@@ -66,8 +66,8 @@ func (s *store) timerLog(now int64) (last int64, err error) {
 					at = end // nothing more in this file
 					break
 				}
-				due := int64(binary.BigEndian.Uint64(part[16:])) + int64(int32(binary.BigEndian.Uint32(part[24:]))) //nolint:gosec // bit patterns
-				offset := int64(binary.BigEndian.Uint64(part[28:]))                                                 //nolint:gosec // as above
+				due := int64(binary.BigEndian.Uint64(part[16:])) + int64(int32(binary.BigEndian.Uint32(part[24:])))
+				offset := int64(binary.BigEndian.Uint64(part[28:]))
 				last = max(last, offset)
 				count := &s.Waiting.Timed
 				if pops[binary.BigEndian.Uint32(part[40:])] {

@@ -24,7 +24,7 @@ func Read(service, about, dir string, args []string, out io.Writer) (folder stri
 		if _, err := fmt.Fprintf(out, "%s\n\n%s\n", usage, about); err != nil {
 			return "", false, fmt.Errorf("write the output: %w", err)
 		}
-		return "", false, err //nolint:wrapcheck // a word between this package and its caller
+		return "", false, err
 	case err != nil:
 		return "", false, errdefs.Invalid("check", "%v; %s", err, usage)
 	case fs.NArg() > 1:

@@ -15,7 +15,7 @@ import (
 // Command is the test binary as a child that is not started yet; variable tells its TestMain to be the service. It does not outlive
 // the test.
 func Command(variable string, args ...string) *exec.Cmd {
-	cmd := exec.Command(os.Args[0], args...) //nolint:gosec,noctx // this binary; the test ends it
+	cmd := exec.Command(os.Args[0], args...) //nolint:noctx // this binary; the test ends it
 	cmd.Env = append(os.Environ(), variable+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL} // its own group: see package spawn
 	return cmd
@@ -42,7 +42,7 @@ func Run(t testing.TB, variable string, args ...string) (string, error) {
 	cmd.Stdout, cmd.Stderr = out, out
 	Fork(t, cmd)
 	err := cmd.Wait()
-	return out.String(), err //nolint:wrapcheck // says enough
+	return out.String(), err
 }
 
 // End sends the child a signal and returns how it ended.
@@ -51,7 +51,7 @@ func End(t testing.TB, cmd *exec.Cmd, s syscall.Signal) error {
 	if err := cmd.Process.Signal(s); err != nil {
 		t.Errorf("signal: %v", err)
 	}
-	return cmd.Wait() //nolint:wrapcheck // says enough
+	return cmd.Wait()
 }
 
 // Settings returns the -set flags that turn the configuration std into c. Both point to the same type of struct.

@@ -29,7 +29,7 @@ func Serve(name string, c service.Common, build func(*service.Env) ([]service.Ac
 	tel, err := telemetry.Open(ctx, "tandem-"+name, "test", c.Telemetry)
 	if err != nil {
 		cancel()
-		return nil, err //nolint:wrapcheck // says what it did
+		return nil, err
 	}
 	tel.MeterProvider = seen{tel.MeterProvider}
 	env := &service.Env{Telemetry: tel, Name: name, Version: "test", Budget: c.ShutdownTimeout}

@@ -162,7 +162,7 @@ func call(t testing.TB, conn *grpc.ClientConn, m protoreflect.MethodDescriptor, 
 	defer cancel()
 	path, resp := "/"+string(m.Parent().FullName())+"/"+string(m.Name()), dynamicpb.NewMessage(m.Output())
 	if !m.IsStreamingServer() && !m.IsStreamingClient() {
-		return conn.Invoke(ctx, path, req, resp) //nolint:wrapcheck // a test's
+		return conn.Invoke(ctx, path, req, resp)
 	}
 	s, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: m.IsStreamingServer(), ClientStreams: m.IsStreamingClient()}, path)
 	if err == nil {
@@ -177,5 +177,5 @@ func call(t testing.TB, conn *grpc.ClientConn, m protoreflect.MethodDescriptor, 
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
-	return err //nolint:wrapcheck // a test's
+	return err
 }

@@ -20,7 +20,7 @@ func (m seenMeter) Int64Counter(name string, o ...metric.Int64CounterOption) (me
 	if err == nil {
 		c.Add(context.Background(), 0)
 	}
-	return c, err //nolint:wrapcheck // it stands for the real one
+	return c, err
 }
 
 func (m seenMeter) Float64Histogram(name string, o ...metric.Float64HistogramOption) (metric.Float64Histogram, error) {
@@ -28,5 +28,5 @@ func (m seenMeter) Float64Histogram(name string, o ...metric.Float64HistogramOpt
 	if err == nil {
 		h.Record(context.Background(), 0)
 	}
-	return h, err //nolint:wrapcheck // as above
+	return h, err
 }

@@ -32,7 +32,7 @@ func (f *FS) CrashClone(keep Keep) *FS {
 	defer f.mu.Unlock()
 	c := cloner{keep: keep, files: map[*file]*file{}, dirs: map[*dir]*dir{}, names: keep == All}
 	if keep >= torn {
-		c.rnd = rand.New(rand.NewPCG(uint64(keep), 0)) //nolint:gosec // repeatable by its seed
+		c.rnd = rand.New(rand.NewPCG(uint64(keep), 0))
 		c.names = c.coin()
 	}
 	out := New()

@@ -350,7 +350,7 @@ func (f *file) gather(n int) {
 		f.live.pages[i] = &pages[i]
 		f.owned.set(i)
 	}
-	f.arena = unsafe.Slice(&pages[0][0], n*pageSize) //nolint:gosec // an array of arrays is their bytes side by side
+	f.arena = unsafe.Slice(&pages[0][0], n*pageSize)
 }
 
 // unmap ends a mapping; the last one scatters the pages again and spoils the memory for who still looks at it.

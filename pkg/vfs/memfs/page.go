@@ -14,7 +14,7 @@ const (
 type page [pageSize]byte
 
 func (p *page) words() *[pageWords]uint64 {
-	return (*[pageWords]uint64)(unsafe.Pointer(p)) //nolint:gosec // every page starts at a multiple of 8
+	return (*[pageWords]uint64)(unsafe.Pointer(p))
 }
 
 func pagesFor(size int64) int { return int((size + pageSize - 1) / pageSize) }

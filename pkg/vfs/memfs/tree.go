@@ -403,7 +403,7 @@ func (f *FS) lock(name string, flag int, shared bool) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	file := h.(*handle).file //nolint:errcheck,forcetypeassert // OpenFile of this FS
+	file := h.(*handle).file //nolint:errcheck // OpenFile of this FS
 	f.mu.Lock()
 	taken := f.locked[file] == exclusive || f.locked[file] > 0 && !shared
 	if !taken && shared {

@@ -122,7 +122,7 @@ func (a *app) openTables() error {
 		return err
 	}
 	a.registry, err = registry.Open(a.fs, dir, registry.Options{
-		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums), //nolint:gosec // bounded by Validate
+		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums),
 		RouteGrace: a.cfg.RouteGraceTime,
 		Logger:     a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"),
 	})

@@ -18,7 +18,7 @@ import (
 )
 
 // damages are what can become of a file.
-var damages = map[string]func(t *testing.T, name string){ //nolint:gochecknoglobals // a table
+var damages = map[string]func(t *testing.T, name string){
 	"empty":   func(t *testing.T, name string) { write(t, name, "") },
 	"half":    func(t *testing.T, name string) { b, _ := os.ReadFile(name); write(t, name, string(b[:len(b)/2])) },
 	"garbage": func(t *testing.T, name string) { write(t, name, "\x00\x17 not json at all") },
@@ -174,7 +174,7 @@ func TestKills(t *testing.T) {
 	t.Parallel()
 	m := newNode(t, 0, asyncMaster, func(c *Config) { c.FlushConsumerOffsetInterval = 20 * time.Millisecond })
 	made := map[string]bool{}
-	rnd := rand.New(rand.NewPCG(5, 6)) //nolint:gosec // reproducible
+	rnd := rand.New(rand.NewPCG(5, 6))
 	durable := int64(-1)
 	for round := range scaled(4, 200) {
 		m.spawn().awaitOpen()

@@ -39,7 +39,7 @@ func (m *Master) dialer() (remoting.Dial, error) {
 		return plain.DialContext, nil
 	}
 	// RocketMQ's clients check no certificate unless configured to (tls.client.authServer), and a broker without one makes its own.
-	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: m.TLSCAFile == ""} //nolint:gosec // see above
+	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: m.TLSCAFile == ""}
 	if m.TLSCAFile != "" {
 		pem, err := os.ReadFile(m.TLSCAFile)
 		if err != nil {

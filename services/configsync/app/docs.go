@@ -6,7 +6,7 @@ import (
 )
 
 // docs say in one line what each key of the config means; -print-config prints them.
-var docs = authz.WithDocs(map[string]string{ //nolint:gochecknoglobals // a table
+var docs = authz.WithDocs(map[string]string{
 	"brokerClusterName": "cluster of this broker; the same as its storage's",
 	"brokerName":        "name of this broker; the same as its storage's",
 	"brokerId":          "of this node; the same as its storage's",

@@ -81,7 +81,7 @@ func TestAStreamOfHugeNames(t *testing.T) {
 	}
 	const offsets, requests = 1000, 3
 	for i := range requests {
-		req := &configsyncv1.CommitStreamRequest{Sequence: uint64(i) + 1} //nolint:gosec // small
+		req := &configsyncv1.CommitStreamRequest{Sequence: uint64(i) + 1}
 		for range offsets {
 			req.Offsets = append(req.Offsets, &configsyncv1.ConsumerOffset{Topic: strings.Repeat("é", 2500), Group: groupA, Offset: 7})
 		}

@@ -46,7 +46,7 @@ func TestRandomSchedules(t *testing.T) {
 	var all counts
 	for seed := range count {
 		testkit.Bubble(t, func(t *testing.T) {
-			w := newWorld(t, uint64(seed)) //nolint:gosec // small
+			w := newWorld(t, uint64(seed))
 			w.run()
 			all.add(&w.counts)
 			if t.Failed() {
@@ -156,7 +156,7 @@ func (r *simRole) set(x storage.Role) {
 
 func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{
-		t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 1)), //nolint:gosec // by seed
+		t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 1)),
 		owner: map[int64]*simNode{}, oracle: newOracle(),
 	}
 	w.logs = newSimLogs(w)
@@ -251,7 +251,7 @@ func (n *simNode) alive() bool { return n.parts() != nil && !n.dead.Load() }
 // crashSoon has the node crash at one of its next steps of writing.
 func (n *simNode) crashSoon() {
 	at := n.fs.Ops() + 1 + n.w.dice(12)
-	keep := []memfs.Keep{memfs.OnlySynced, memfs.All, memfs.Torn(uint32(n.w.dice(1 << 20)))}[n.w.dice(3)] //nolint:gosec // small
+	keep := []memfs.Keep{memfs.OnlySynced, memfs.All, memfs.Torn(uint32(n.w.dice(1 << 20)))}[n.w.dice(3)]
 	fs := n.fs
 	fs.SetHook(func(op memfs.Op) memfs.Action {
 		switch {
@@ -378,7 +378,7 @@ func (w *world) act(n *simNode) {
 			w.holds(n, name)
 		}
 	case 6:
-		level := int32(1 + w.dice(3)) //nolint:gosec // small
+		level := int32(1 + w.dice(3))
 		d := &configsyncv1.DelayOffset{Level: level, Offset: w.logs.consume(epoch, entry.DelayKey(level))}
 		if w.dice(4) == 0 {
 			w.logs.reset[entry.DelayKey(level)] = true

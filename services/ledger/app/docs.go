@@ -6,7 +6,7 @@ import (
 )
 
 // docs say in one line what each key of the config means; -print-config prints them.
-var docs = authz.WithDocs(map[string]string{ //nolint:gochecknoglobals // a table
+var docs = authz.WithDocs(map[string]string{
 	"group":              "name of the group; the same on all members",
 	"selfId":             "which of the members this node is",
 	"peers":              "the first members, this node included, as DLedger writes them: n0-host:port; the same on all; empty: it is alone, or will be added",

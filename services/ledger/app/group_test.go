@@ -93,7 +93,7 @@ func appendInAllWays(t *testing.T, g []*testNode, l *testNode) int64 {
 	}
 	for i := range 20 {
 		bodies := [][]byte{[]byte(fmt.Sprint(4 + 2*i)), []byte(fmt.Sprint(5 + 2*i))}
-		if err := stream.Send(&ledgerv1.AppendStreamRequest{Sequence: uint64(100 + 2*i), Bodies: bodies}); err != nil { //nolint:gosec // small
+		if err := stream.Send(&ledgerv1.AppendStreamRequest{Sequence: uint64(100 + 2*i), Bodies: bodies}); err != nil {
 			t.Fatal(err)
 		}
 	}

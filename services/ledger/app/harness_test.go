@@ -355,7 +355,7 @@ type client struct {
 func newClient(t testing.TB) *client {
 	c := &client{t: t, id: make([]byte, 16), after: -1}
 	for i := range c.id {
-		c.id[i] = byte(rand.Uint32()) //nolint:gosec // any bytes
+		c.id[i] = byte(rand.Uint32())
 	}
 	return c
 }

@@ -176,7 +176,7 @@ func BenchmarkAppendStream(b *testing.B) {
 	b.SetBytes(1024)
 	b.ReportAllocs()
 	b.ResetTimer()
-	requests := uint64(b.N+batch-1) / batch //nolint:gosec // positive
+	requests := uint64(b.N+batch-1) / batch
 	sent := make(chan error, 1)
 	go func() {
 		for i := range requests {

@@ -61,10 +61,10 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 		Leader: string(s.Leader), LeaderAddress: addresses[s.Leader], Voter: s.Voter, FirstIndex: int64(a.log.First()),
 		LastIndex: int64(a.log.Last()), CommittedIndex: int64(s.Committed), SyncedIndex: int64(synced),
 		FlushMode: ledgerv1.FlushMode_FLUSH_MODE_SYNC, Lease: s.UnderLease, Transferee: string(s.Transferee), Refused: a.refused.Counts(),
-		DroppedMessages: int64(s.Dropped), DiskFullRefusals: int64(s.NoRoom), LogSize: a.log.Size(), //nolint:gosec // counters
-		StartedAt: timestamppb.New(started), Version: a.env.Version, Elections: int64(s.Counters.Elections), //nolint:gosec // a counter
-		PushRetries: int64(s.Counters.Retries), WindowStart: int64(a.appender.WindowStart()), //nolint:gosec // a counter
-		DiskFullTransfers: int64(s.HandedOver), //nolint:gosec // a counter
+		DroppedMessages: int64(s.Dropped), DiskFullRefusals: int64(s.NoRoom), LogSize: a.log.Size(),
+		StartedAt: timestamppb.New(started), Version: a.env.Version, Elections: int64(s.Counters.Elections),
+		PushRetries: int64(s.Counters.Retries), WindowStart: int64(a.appender.WindowStart()),
+		DiskFullTransfers: int64(s.HandedOver),
 		Floor:             int64(a.node.Purgeable().Floor), Generation: peer.EncodeGeneration(s.Generation),
 		Members: peer.EncodeMembers(s.Record), MembersIndex: int64(s.Record.At.Index), Key: uint64(s.Key),
 		GroupId: new(s.Group.ID), GroupIdSettled: s.Group.Settled, ClaimedBy: string(a.claimedBy()),
@@ -74,7 +74,7 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 	}
 	for r, n := range s.Counters.Refused {
 		if n > 0 {
-			out.Refused[strings.TrimPrefix(ledgerv1.Reason(r).String(), "REASON_")] += int64(n) //nolint:gosec // a counter
+			out.Refused[strings.TrimPrefix(ledgerv1.Reason(r).String(), "REASON_")] += int64(n)
 		}
 	}
 	out.Reason, out.Remedy = a.problemOf(&s)
@@ -132,6 +132,6 @@ func (a *app) openMetrics() error {
 	set.Gauge("ledger.index.first", "{entry}", "Index of the first entry", func() int64 { return int64(a.log.First()) })
 	set.Gauge("ledger.log.size", "By", "Bytes from the first entry to the end of the log", a.log.Size)
 	set.Gauge("ledger.disk_full.transfers", "{transfer}", "Leaderships that were handed over because the disk was full",
-		func() int64 { return int64(a.node.HandedOver()) }) //nolint:gosec // a counter
+		func() int64 { return int64(a.node.HandedOver()) })
 	return errors.Join(set.Err(), telemetry.MeasureDisk(a.env.MeterProvider, a.fs, a.cfg.StorePath))
 }

@@ -3,7 +3,7 @@ package app
 import "github.com/tandemlog/tandem/pkg/grpcx/authz"
 
 // docs say in one line what each key of the config means; -print-config prints them.
-var docs = authz.WithDocs(map[string]string{ //nolint:gochecknoglobals // a table
+var docs = authz.WithDocs(map[string]string{
 	"listen":      "address on this host: the endpoint of RocketMQ's gRPC clients, and the name server of its classic ones",
 	"storages":    "gRPC addresses of the storages; of several broker groups: NAME/host:port, the same on all proxies",
 	"configsyncs": "gRPC addresses of the config sync nodes, written like those of the storages",
@@ -42,7 +42,7 @@ var docs = authz.WithDocs(map[string]string{ //nolint:gochecknoglobals // a tabl
 })
 
 // foreign are keys of RocketMQ's proxy, and what takes their place.
-var foreign = map[string]string{ //nolint:gochecknoglobals // a table
+var foreign = map[string]string{
 	"grpcServerPort":             "set `listen`",
 	"remotingListenPort":         "set `classic.listen`",
 	"remotingAccessAddr":         "set `classic.advertise`",

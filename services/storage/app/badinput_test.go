@@ -314,10 +314,10 @@ func TestStartsThatFail(t *testing.T) {
 				n.cfg.StorePathRootDir = "/proc/store"
 				return nil
 			}
-			if err := os.Chmod(dir, 0o555); err != nil { //nolint:gosec // a test of just that
+			if err := os.Chmod(dir, 0o555); err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(func() { _ = os.Chmod(dir, 0o755) }) //nolint:gosec // as it was
+			t.Cleanup(func() { _ = os.Chmod(dir, 0o755) })
 			return nil
 		}},
 	} {

@@ -27,7 +27,7 @@ func (n *node) onBtrfs(t *testing.T, size int64) *btrfs {
 	if _, err := exec.LookPath("mkfs.btrfs"); err != nil || os.Getuid() != 0 {
 		t.Skipf("a btrfs of its own needs root and btrfs-progs; TestAFileTruncatedUnderItsMap needs neither: %v", err)
 	}
-	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, size<<20), os.Mkdir(d.dir, 0o755)); err != nil { //nolint:gosec // a mount point
+	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, size<<20), os.Mkdir(d.dir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	d.run("mkfs.btrfs", "-q", "--mixed", "-d", "single", "-m", "single", d.image) // so that what is freed is free for all

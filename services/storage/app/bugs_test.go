@@ -134,7 +134,7 @@ func TestCrashAcrossAFile(t *testing.T) {
 	var want []string
 	for after := 0; after < 3; {
 		body := fmt.Sprintf("message %d %s", len(want), noise(500))
-		queue := int32(len(want) % 2) //nolint:gosec // 0 or 1
+		queue := int32(len(want) % 2)
 		r := made.put([]byte(body), func(r *storagev1.PutRequest) { r.Message.QueueId = &queue })
 		want = append(want, body)
 		if r.GetOffset() >= 256<<10 {

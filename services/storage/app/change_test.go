@@ -48,7 +48,7 @@ func newMesh(t *testing.T, n int, change ...func(*Config)) *mesh {
 	for _, a := range m.nodes {
 		a.start()
 	}
-	m.nodes[0].awaitWritable().awaitSlaves(int32(n - 1)) //nolint:gosec // a handful
+	m.nodes[0].awaitWritable().awaitSlaves(int32(n - 1))
 	return m
 }
 
@@ -272,7 +272,7 @@ func TestPlannedChanges(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	l := m.load(4)
-	r := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // reproducible
+	r := rand.New(rand.NewPCG(3, 4))
 	var worst, pause time.Duration
 	for range scaled(3, 50) {
 		old := m.masterIndex()

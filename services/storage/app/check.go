@@ -93,7 +93,7 @@ func checkForm(fsys vfs.FS, dir string, owner lineagefile.Broker, out io.Writer,
 
 // terminal returns f when it is one.
 func terminal(f *os.File) io.Writer {
-	if _, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS); err != nil { //nolint:gosec // a descriptor fits an int
+	if _, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS); err != nil {
 		return nil
 	}
 	return f

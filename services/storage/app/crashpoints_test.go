@@ -78,7 +78,7 @@ func liveThrough(t *testing.T, at crashPoint) (steps [2]int, came bool) {
 				case powerLost:
 					p.die(memfs.OnlySynced, errDead)
 				default:
-					p.die(memfs.Torn(uint32(at.step)), errDead) //nolint:gosec // a seed
+					p.die(memfs.Torn(uint32(at.step)), errDead)
 				}
 				return memfs.FailBefore(errDead)
 			}
@@ -112,9 +112,9 @@ func TestCrashPoints(t *testing.T) {
 			}
 		}
 	}
-	seed := uint64(time.Now().UnixNano()) //nolint:gosec // any
+	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
-	r := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // repeatable by its seed
+	r := rand.New(rand.NewPCG(seed, 0))
 	r.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
 	all = all[:scaled(100, len(all))]
 	want := int64(scaled(len(all)*3/4, least))

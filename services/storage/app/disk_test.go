@@ -32,7 +32,7 @@ func TestPowerLoss(t *testing.T) {
 		if run == 0 {
 			disk = n.inMemory()
 		} else {
-			disk = n.fs.(*memfs.FS) //nolint:forcetypeassert // set below
+			disk = n.fs.(*memfs.FS)
 		}
 		n.start().awaitWritable()
 		var mu sync.Mutex

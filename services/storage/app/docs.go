@@ -6,7 +6,7 @@ import (
 )
 
 // docs say in one line what each key of the config means; -print-config prints them.
-var docs = authz.WithDocs(map[string]string{ //nolint:gochecknoglobals // a table
+var docs = authz.WithDocs(map[string]string{
 	"brokerClusterName": "cluster of this broker; the same on all its nodes; letters, digits and -_.%|",
 	"brokerName":        "name of this broker; the same on the master and its slaves; letters, digits and -_.%|",
 	"brokerId":          "of this node, unlike that of any other of the broker; a SLAVE's is not 0",
@@ -96,7 +96,7 @@ var docs = authz.WithDocs(map[string]string{ //nolint:gochecknoglobals // a tabl
 })
 
 // rocketMQ are keys of broker.conf that a storage does not have, and what takes their place.
-var rocketMQ = map[string]string{ //nolint:gochecknoglobals // a table
+var rocketMQ = map[string]string{
 	"cleanFileForciblyEnable":     "leave it out: diskSpaceCleanForciblyRatio turns that on, and is off unless it is set",
 	"diskSpaceWarningLevelRatio":  "leave it out: puts answer DISK_FULL when the disk has no room for the next file",
 	"storePathCommitLog":          "leave it out where it is commitlog/ below storePathRootDir; else link that to the broker's folder first: `ln -s FOLDER commitlog`, or move its files there",

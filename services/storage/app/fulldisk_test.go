@@ -16,7 +16,7 @@ import (
 func (n *node) fillUp() (free func()) {
 	n.t.Helper()
 	name := filepath.Join(filepath.Dir(n.cfg.StorePathRootDir), "another writer")
-	f, err := os.Create(name) //nolint:gosec // of the test's disk
+	f, err := os.Create(name)
 	if err != nil {
 		n.t.Fatal(err)
 	}

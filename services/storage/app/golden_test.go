@@ -155,7 +155,7 @@ func TestCapturedMasterBreaksOff(t *testing.T) {
 			t.Parallel()
 			m := testkit.ListenMaster(t)
 			n := javaSlave(t, m).start()
-			r := rand.New(rand.NewPCG(uint64(i), 5)) //nolint:gosec // reproducible
+			r := rand.New(rand.NewPCG(uint64(i), 5))
 			want := int64(1)
 			for link := range scaled(4, 30) {
 				s := m.AcceptPlain()

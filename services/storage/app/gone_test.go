@@ -23,7 +23,7 @@ func TestTheMastersDiskIsGone(t *testing.T) {
 			for _, n := range g {
 				n.spawn()
 			}
-			g[0].awaitWritable().awaitSlaves(int32(slaves)) //nolint:gosec // a handful
+			g[0].awaitWritable().awaitSlaves(int32(slaves))
 			l := putting(t, g)
 			l.more(100)
 			g[0].kill()
@@ -48,7 +48,7 @@ func TestTheMastersDiskIsGone(t *testing.T) {
 				l.more(50)
 			}
 			g[0].spawn()
-			best.awaitSlaves(int32(slaves)) //nolint:gosec // a handful
+			best.awaitSlaves(int32(slaves))
 			if st := g[0].status(); st.GetOpen() || st.GetRole() != storagev1.Role_ROLE_SLAVE {
 				t.Errorf("the old master came back as %v, open: %t", st.GetRole(), st.GetOpen())
 			}

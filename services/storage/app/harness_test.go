@@ -348,7 +348,7 @@ func (n *node) tryPut(body []byte, change ...func(*storagev1.PutRequest)) (*stor
 // fill puts count messages of random size, all stored.
 func (n *node) fill(count int) {
 	n.t.Helper()
-	r := rand.New(rand.NewPCG(uint64(n.end64()), uint64(count))) //nolint:gosec // reproducible
+	r := rand.New(rand.NewPCG(uint64(n.end64()), uint64(count)))
 	for left := count; left > 0; {
 		req := &storagev1.PutBatchRequest{}
 		queue := r.Int32N(8)

@@ -19,7 +19,7 @@ import (
 // losePower ends the node and starts it again on what its disk has: only what was synced, and another boot of the machine.
 func (n *node) losePower() {
 	n.t.Helper()
-	disk := n.fs.(*memfs.FS).CrashClone(memfs.OnlySynced) //nolint:forcetypeassert // the test made it one
+	disk := n.fs.(*memfs.FS).CrashClone(memfs.OnlySynced)
 	n.halt()
 	n.fs = disk
 	root := n.cfg.StorePathRootDir

@@ -190,7 +190,7 @@ func TestAStopUnderLoad(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tail, err := g[1+i%2].message().GetStream(ctx, &storagev1.GetStreamRequest{Topic: "TopicTest", QueueId: int32(i % 8)}) //nolint:gosec // small
+		tail, err := g[1+i%2].message().GetStream(ctx, &storagev1.GetStreamRequest{Topic: "TopicTest", QueueId: int32(i % 8)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -211,7 +211,7 @@ func illegalFrames(t *testing.T) {
 				n.awaitMetric(1, "storage_replication_slave_link_ends_total", `reason="`+c.reason+`"`)
 			}
 			runtime.ReadMemStats(&after)
-			if grown := int64(after.HeapSys) - int64(before.HeapSys); grown > 512<<20 { //nolint:gosec // sizes of memory
+			if grown := int64(after.HeapSys) - int64(before.HeapSys); grown > 512<<20 {
 				t.Errorf("the heap grew by %d bytes", grown)
 			}
 			s = m.AcceptPlain()

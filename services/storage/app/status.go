@@ -85,10 +85,10 @@ func (a *app) status() *storagev1.StatusResponse {
 		out.Reason, out.Remedy = reasonSavedRole, fmt.Sprintf("nothing, if this node is to be a %s, as the last promote or demote made it: `brokerRole: %s` counts for an empty folder only. Else `tandemctl %s NODE`", is, a.cfg.BrokerRole, other)
 	}
 	if st.Role.Master() {
-		out.RequiredAcks = int32(a.cfg.HA.Required) //nolint:gosec // a handful of slaves
+		out.RequiredAcks = int32(a.cfg.HA.Required)
 		out.OtherRequired = make(map[int64]int32, len(st.OtherRequired))
 		for id, n := range st.OtherRequired {
-			out.OtherRequired[id] = int32(n) //nolint:gosec // a handful of slaves
+			out.OtherRequired[id] = int32(n)
 		}
 	}
 	a.progress(out, &st)
@@ -121,7 +121,7 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 	w.ReadableOffset = a.log.Readable().Load()
 	if st.Role.Master() {
 		w.AckedOffset = a.master.Acked(a.cfg.HA.Required).Load()
-		out.InSyncSlaves = int32(a.master.InSync()) //nolint:gosec // a handful of slaves
+		out.InSyncSlaves = int32(a.master.InSync())
 	}
 	for _, s := range a.master.Slaves() {
 		if !st.Role.Master() && s.State == replication.LinkDisconnected {

@@ -20,7 +20,7 @@ import (
 
 func noise(n int) []byte {
 	b := make([]byte, n)
-	r := rand.New(rand.NewPCG(7, uint64(n))) //nolint:gosec // reproducible
+	r := rand.New(rand.NewPCG(7, uint64(n)))
 	for i := range b {
 		b[i] = byte(r.Uint32())
 	}

@@ -28,8 +28,8 @@ func put(ctx context.Context, args *worker.Args, a *worker.Answer) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close()                 //nolint:errcheck // nothing is under way
-	acks := int32(args.Int("acks")) //nolint:gosec // a small number
+	defer c.Close() //nolint:errcheck // nothing is under way
+	acks := int32(args.Int("acks"))
 	producer := c.Producer(client.ProducerOptions{Acks: &acks})
 	size := args.Int("body")
 	message := func() *client.Message { return &client.Message{Topic: "benchmark", Body: make([]byte, size)} }

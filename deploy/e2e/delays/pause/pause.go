@@ -28,14 +28,14 @@ func Maybe(place uint16) {
 	if now < next[place] || maphash.Comparable(seed, now>>28<<16|int64(place))%10 != 0 {
 		return
 	}
-	d := time.Duration(math.Pow(50, rand.Float64()) * float64(time.Millisecond)) //nolint:gosec // no secret
+	d := time.Duration(math.Pow(50, rand.Float64()) * float64(time.Millisecond))
 	next[place] = now + 10*int64(d)
 	sleep(d)
 }
 
 // Late pauses for 50 ms, three times in four.
 func Late() {
-	if rand.IntN(4) > 0 { //nolint:gosec // no secret
+	if rand.IntN(4) > 0 {
 		sleep(50 * time.Millisecond)
 	}
 }

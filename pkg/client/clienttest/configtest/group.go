@@ -227,7 +227,7 @@ func page(names []string, token string, size int32) (cut []string, next string) 
 func etag(m proto.Message) uint64 {
 	h := uint64(14695981039346656037)
 	for _, c := range fmt.Sprint(m) {
-		h = (h ^ uint64(c)) * 1099511628211 //nolint:gosec // a hash
+		h = (h ^ uint64(c)) * 1099511628211
 	}
 	return h | 1
 }

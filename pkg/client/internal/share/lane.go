@@ -188,7 +188,7 @@ func (l *Lane[Q, A]) Do(ctx context.Context, limit time.Duration, request Q, byt
 	if s == nil || limit < s.stream.LeastTime() || t.Await(ctx, s) != nil || ctx.Err() != nil {
 		return Outcome[Q, A]{}
 	}
-	c := l.calls.Get().(*call[Q, A]) //nolint:errcheck,forcetypeassert // the pool holds nothing else
+	c := l.calls.Get().(*call[Q, A]) //nolint:errcheck // the pool holds nothing else
 	c.request, c.bytes, c.deadline = request, bytes, time.Since(s.opened)+min(limit, forever)
 	// A call that finds no room would go alone only after those before it, and these make room.
 	if s.add(c) || t != nil && t.Await(ctx, nil) == nil && s.add(c) {

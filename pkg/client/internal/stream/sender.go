@@ -142,7 +142,7 @@ func (s *Sender[V, R, Req, Resp]) enqueue(i *Item[V, R]) (<-chan struct{}, error
 	if len(s.queue) == s.sent+1 { // the writer may be waiting; later ones it finds by itself
 		s.signal()
 	}
-	return nil, nil //nolint:nilnil // no channel, no error: enqueued
+	return nil, nil
 }
 
 // signal wakes all who wait for a change. s.mu is held.

@@ -44,7 +44,7 @@ func (s *Sender[V, R, Req, Resp]) Session(
 
 // number returns the number on the stream of the item at that place of the queue. s.mu is held.
 func (s *Sender[V, R, Req, Resp]) number(place int) uint64 {
-	return s.next - uint64(len(s.queue)) + uint64(place) - s.base //nolint:gosec // not negative
+	return s.next - uint64(len(s.queue)) + uint64(place) - s.base
 }
 
 // write sends requests until there is nothing more to send or the stream fails; why it fails is found by read.
@@ -177,7 +177,7 @@ func (s *Sender[V, R, Req, Resp]) settle(err error) error {
 	if from == 0 {
 		from = next
 	}
-	lost := int(min(max(from, open), next) - open) //nolint:gosec // bounded by what is in flight
+	lost := int(min(max(from, open), next) - open)
 	for _, i := range s.queue[held : held+lost] {
 		i.Maybe = true
 	}

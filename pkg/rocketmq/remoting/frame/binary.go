@@ -23,7 +23,7 @@ func (c *cursor) i32() int32 {
 	if b == nil {
 		return 0
 	}
-	return int32(binary.BigEndian.Uint32(b)) //nolint:gosec // two's complement
+	return int32(binary.BigEndian.Uint32(b))
 }
 
 func (c *cursor) i16() int32 {
@@ -31,7 +31,7 @@ func (c *cursor) i16() int32 {
 	if b == nil {
 		return 0
 	}
-	return int32(int16(binary.BigEndian.Uint16(b))) //nolint:gosec // two's complement
+	return int32(int16(binary.BigEndian.Uint16(b)))
 }
 
 func (p *Parser) parseBinary(header []byte, c *Command) error {
@@ -57,11 +57,11 @@ func (p *Parser) parseBinary(header []byte, c *Command) error {
 }
 
 func appendBinary(b []byte, c *Command) []byte {
-	b = binary.BigEndian.AppendUint16(b, uint16(c.Code)) //nolint:gosec // two's complement
+	b = binary.BigEndian.AppendUint16(b, uint16(c.Code))
 	b = append(b, byte(c.Language))
-	b = binary.BigEndian.AppendUint16(b, uint16(c.Version)) //nolint:gosec // two's complement
-	b = binary.BigEndian.AppendUint32(b, uint32(c.Opaque))  //nolint:gosec // two's complement
-	b = binary.BigEndian.AppendUint32(b, uint32(c.Flag))    //nolint:gosec // two's complement
+	b = binary.BigEndian.AppendUint16(b, uint16(c.Version))
+	b = binary.BigEndian.AppendUint32(b, uint32(c.Opaque))
+	b = binary.BigEndian.AppendUint32(b, uint32(c.Flag))
 	b = appendText32(b, c.Remark)
 	at := len(b)
 	b = append(b, 0, 0, 0, 0)
@@ -69,11 +69,11 @@ func appendBinary(b []byte, c *Command) []byte {
 		b = binary.BigEndian.AppendUint16(b, uint16(len(f.Name)))
 		b = appendText32(append(b, f.Name...), f.Value)
 	}
-	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-at-4)) //nolint:gosec // a header is small
+	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-at-4))
 	return b
 }
 
 func appendText32(b []byte, s string) []byte {
-	b = binary.BigEndian.AppendUint32(b, uint32(len(s))) //nolint:gosec // a header is small
+	b = binary.BigEndian.AppendUint32(b, uint32(len(s)))
 	return append(b, s...)
 }

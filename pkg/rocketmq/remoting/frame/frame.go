@@ -52,8 +52,8 @@ type Prefix struct {
 func ParsePrefix(b []byte, maxFrame int) (Prefix, error) {
 	length, second := binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])
 	header := int(second & 0xffffff)
-	if length < 4 || uint64(length) > uint64(maxFrame) { //nolint:gosec // a bound is positive
-		err := ErrLength.With("length", int32(length)).With("max", maxFrame) //nolint:gosec // as Java shows it
+	if length < 4 || uint64(length) > uint64(maxFrame) {
+		err := ErrLength.With("length", int32(length)).With("max", maxFrame)
 		if name := otherProtocol(b); name != "" {
 			err = err.With("looks_like", name)
 		}
@@ -123,7 +123,7 @@ func Append(b []byte, c *Command, bodySize int) []byte {
 		b = appendJSON(b, c)
 	}
 	header := len(b) - at - PrefixSize
-	binary.BigEndian.PutUint32(b[at:], uint32(4+header+bodySize))               //nolint:gosec // bounded by who reads
-	binary.BigEndian.PutUint32(b[at+4:], uint32(c.Encoding)<<24|uint32(header)) //nolint:gosec // as above
+	binary.BigEndian.PutUint32(b[at:], uint32(4+header+bodySize))
+	binary.BigEndian.PutUint32(b[at+4:], uint32(c.Encoding)<<24|uint32(header))
 	return b
 }

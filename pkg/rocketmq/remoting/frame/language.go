@@ -28,7 +28,7 @@ func (l Language) String() string {
 func languageOf(name string) Language {
 	for i, n := range languages {
 		if n == name {
-			return Language(i) //nolint:gosec // there are few
+			return Language(i)
 		}
 	}
 	return Other

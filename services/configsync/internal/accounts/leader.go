@@ -181,7 +181,7 @@ func (t *term) document(ctx context.Context) (*rights.Document, error) {
 
 // versionEpoch is the epoch of the versions that this term makes of d.
 func (t *term) versionEpoch(d *rights.Document) uint64 {
-	return d.EpochBase + uint64(t.epoch) //nolint:gosec // epochs are positive
+	return d.EpochBase + uint64(t.epoch)
 }
 
 // checkFollowers fails where a change would not reach a process, as when the home was restored from a backup.

@@ -70,7 +70,7 @@ func (s *session) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 		span := &l.spans[0]
 		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{
 			Topic: l.at.Topic, QueueId: l.at.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
-			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))), //nolint:gosec // at most maxCopies
+			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))),
 		})
 		if err == nil && resp.GetNextQueueOffset() <= span.From {
 			err = errNotShown.With("queue_offset", span.From)

@@ -68,7 +68,7 @@ func (s *session) restore(ctx context.Context) error {
 		}
 	}
 	if from.delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
-		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40)) //nolint:gosec // unique, not secret
+		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func newSession(c *Coordinator, epoch int64, over, done <-chan struct{}) *sessio
 		ended: newSignal(), wanted: newSignal(), tried: newSignal(), resent: newResendLog(),
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
 	}
-	s.deliveries.Store(rand.Uint64()>>2 + 1) //nolint:gosec // unique, not secret
+	s.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
 	s.marks.turn = make(turn, 1)
 	s.mixed.Store(new([]string))

@@ -135,7 +135,7 @@ func (s *saved) read(r *inflight.Reader, format byte) {
 		}
 	}
 	for i, n := 0, r.Count(); i < n && r.Err() == nil; i++ {
-		q := &queue{ //nolint:gosec // bounded
+		q := &queue{
 			source: receipt.Source(r.Uvarint(uint64(receipt.Sources - 1))),
 			id:     int32(r.Uvarint(entry.MaxQueues - 1)),
 		}

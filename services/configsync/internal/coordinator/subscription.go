@@ -118,7 +118,7 @@ func (sub *subscription) queue(source receipt.Source, id int32) *queue {
 
 // setBounds takes news of a stored topic.
 func (sub *subscription) setBounds(topic string, bounds map[int32]storage.Bounds) {
-	source := receipt.Source(slices.Index(sub.stored[:], topic)) //nolint:gosec // it is one of them
+	source := receipt.Source(slices.Index(sub.stored[:], topic))
 	for id, b := range bounds {
 		if id < 0 || id >= entry.MaxQueues {
 			continue // no offset can be committed for it

@@ -102,17 +102,17 @@ type Reader struct {
 	leases   map[uint64]*Lease
 }
 
-func (r *Reader) number(limit uint64) int64 { return int64(r.Uvarint(limit)) } //nolint:gosec // bounded
+func (r *Reader) number(limit uint64) int64 { return int64(r.Uvarint(limit)) }
 
-func (r *Reader) count() int32 { return int32(r.Uvarint(math.MaxInt32 - 1)) } //nolint:gosec // bounded
+func (r *Reader) count() int32 { return int32(r.Uvarint(math.MaxInt32 - 1)) }
 
-func (r *Reader) suspicion() uint8 { return uint8(r.Uvarint(isolated)) } //nolint:gosec // bounded
+func (r *Reader) suspicion() uint8 { return uint8(r.Uvarint(isolated)) }
 
 // remaining returns when a time ends of which so much was left at the snapshot.
 func (r *Reader) remaining(left int64) int64 { return r.Now + max(0, left-max(r.Age, 0)) }
 
 func (r *Reader) head() Queue {
-	return Queue{ //nolint:gosec // bounded
+	return Queue{
 		resetEpoch: uint32(r.number(math.MaxUint32)), next: r.number(maxSaved), ordered: r.number(1) == 1,
 	}
 }
@@ -137,7 +137,7 @@ func (r *Reader) Read() Queue {
 		e := entry{offset: from + r.number(maxSaved), attempts: r.count()}
 		left, flags := r.number(maxLeft), r.number(uint64(due+1)<<phaseShift-1)
 		from, e.until = e.offset+1, r.remaining(left)
-		e.phase, e.counted = phase(flags>>phaseShift), flags&isCounted != 0 //nolint:gosec // bounded
+		e.phase, e.counted = phase(flags>>phaseShift), flags&isCounted != 0
 		if flags&hasHistory != 0 {
 			e.excused, e.suspicion = min(r.count(), e.attempts), r.suspicion()
 		}

@@ -106,7 +106,7 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
 	}
 	runs, room = q.retake(now, l, room, spill && len(q.open) > min(crowded, int(l.MaxOpen/2)))
 	if n := min(room, q.fresh(l.MaxOpen)); n > 0 {
-		runs = append(runs, Run{ //nolint:gosec // n is at most MaxOpen
+		runs = append(runs, Run{
 			Offset: q.next, Count: int32(n), Action: Deliver, Delivery: l.Delivery, ScanEnd: q.end,
 		})
 		q.open = slices.Grow(q.open, n)

@@ -42,7 +42,7 @@ func (r *Registry) Run(ctx context.Context) error {
 // nextSave is at most SaveInterval. Nodes that got the same change at the same time should not write large files together.
 func (r *Registry) nextSave() time.Duration {
 	d := r.o.SaveInterval
-	return d - rand.N(d/4+1) //nolint:gosec // spread, not secret
+	return d - rand.N(d/4+1)
 }
 
 // last saves everything at the end.

@@ -83,7 +83,7 @@ func unknownJSON(fields []entry.Field) string {
 	return b.String()
 }
 
-var filterTypes = map[configsyncv1.TopicFilterType]string{ //nolint:gochecknoglobals // a table
+var filterTypes = map[configsyncv1.TopicFilterType]string{
 	configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_SINGLE_TAG: entry.SingleTag,
 	configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_MULTI_TAG:  entry.MultiTag,
 }

@@ -40,7 +40,7 @@ type (
 )
 
 // groupFields as topicFields.
-var groupFields = []field[*groupConfig, *wireGroup]{ //nolint:gochecknoglobals // a table
+var groupFields = []field[*groupConfig, *wireGroup]{
 	plain("consume_enable", func(c *groupConfig, g *wireGroup) { c.ConsumeEnable = g.GetConsumeEnable() }),
 	plain("consume_from_min_enable",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeFromMinEnable = g.GetConsumeFromMinEnable() }),

@@ -46,7 +46,7 @@ type (
 )
 
 // topicFields set a field of a config from a request, under the names of an update mask.
-var topicFields = []field[*topicConfig, *wireTopic]{ //nolint:gochecknoglobals // a table
+var topicFields = []field[*topicConfig, *wireTopic]{
 	plain("read_queues", func(c *topicConfig, t *wireTopic) { c.ReadQueues = t.GetReadQueues() }),
 	plain("write_queues", func(c *topicConfig, t *wireTopic) { c.WriteQueues = t.GetWriteQueues() }),
 	plain("perm", func(c *topicConfig, t *wireTopic) { c.Perm = entry.Perm(t.GetPerm()) }),

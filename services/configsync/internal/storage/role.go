@@ -110,7 +110,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		}
 		w.o.Log.Debug("the storage's status ended", slog.Any("error", err))
 		w.fail(err)
-		pause := time.NewTimer(w.o.Interval/2 + rand.N(w.o.Interval)) //nolint:gosec // spread, not secret
+		pause := time.NewTimer(w.o.Interval/2 + rand.N(w.o.Interval))
 		select {
 		case <-pause.C:
 		case <-ctx.Done():

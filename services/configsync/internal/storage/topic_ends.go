@@ -26,7 +26,7 @@ func NewTopicEnds(queues Lister) *TopicEnds { return &TopicEnds{queues: queues, 
 // Of returns the bounds of a topic's queues, nil where no storage knows them.
 func (e *TopicEnds) Of(ctx context.Context, topic string) (map[int32]Bounds, error) {
 	if e.queues == nil {
-		return nil, nil //nolint:nilnil // nil: no storage
+		return nil, nil
 	}
 	if e.known[topic] == nil && !e.all {
 		ask := topic

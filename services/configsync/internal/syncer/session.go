@@ -109,7 +109,7 @@ func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took boo
 func (se *session) rounds(ctx context.Context) {
 	for {
 		d := se.s.o.Interval
-		t := time.NewTimer(d - d/10 + rand.N(d/5+1)) //nolint:gosec // spread, not secret
+		t := time.NewTimer(d - d/10 + rand.N(d/5+1))
 		select {
 		case <-t.C:
 		case <-se.again:

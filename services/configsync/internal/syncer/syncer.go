@@ -209,7 +209,7 @@ func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, er
 	a := Answer{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differ: map[entry.Kind]entry.Version{}}
 	a.Lineages, a.PollsCaller = wire.LineagesOf(resp.GetLineages()), resp.GetPollsCaller()
 	for _, c := range resp.GetKinds() {
-		switch k := entry.Kind(c.GetKind()); c.GetResult() { //nolint:gosec // an unknown number is no kind
+		switch k := entry.Kind(c.GetKind()); c.GetResult() {
 		case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
 			a.Broken = append(a.Broken, k)
 		case configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED, configsyncv1.CheckResult_CHECK_RESULT_UNSPECIFIED:

@@ -3,7 +3,7 @@ package entrylog_test
 import (
 	"bufio"
 	"bytes"
-	"crypto/sha1" //nolint:gosec // what the archive has
+	"crypto/sha1"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -123,7 +123,7 @@ func compare(t *testing.T, l *entrylog.Log, want []line) {
 			t.Fatalf("entry %d: %d, %v", i, n, err)
 		}
 		h, err := entry.Read(b)
-		sum := sha1.Sum(h.Body(b)) //nolint:gosec // what the archive has
+		sum := sha1.Sum(h.Body(b))
 		release()
 		got := line{
 			Index: int64(h.Index), Term: int64(h.Term), Pos: h.Pos, Magic: 1, Size: h.Size, Channel: int(h.Channel),

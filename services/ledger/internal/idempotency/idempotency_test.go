@@ -180,7 +180,7 @@ func TestKeysOfRelease1(t *testing.T) {
 func TestBrokenKeysFile(t *testing.T) {
 	w := newWindow(10)
 	for i := range raft.Index(5) {
-		w.pass(raft.Mark{Index: i, Term: 1}, &Key{Sequence: 2 * uint64(i)}) //nolint:gosec // small
+		w.pass(raft.Mark{Index: i, Term: 1}, &Key{Sequence: 2 * uint64(i)})
 	}
 	good := w.encode()
 	for name, change := range map[string]func(b []byte) []byte{

@@ -29,7 +29,7 @@ func appendPayload(b []byte, channel int32, body []byte, key *Key) []byte {
 	start := len(b)
 	b = append(append(b, make([]byte, entry.HeaderSize)...), body...)
 	if key != nil {
-		b = binary.BigEndian.AppendUint32(b, uint32(channel)) //nolint:gosec // the format's own type
+		b = binary.BigEndian.AppendUint32(b, uint32(channel))
 		b = append(b, key.Client[:]...)
 		b = binary.BigEndian.AppendUint64(b, key.Sequence)
 		channel = Channel
@@ -55,7 +55,7 @@ func Read(h *entry.Header, b []byte) Content {
 	}
 	t := body[n:]
 	return Content{
-		Body: body[:n:n], Channel: int32(binary.BigEndian.Uint32(t)), Keyed: true, //nolint:gosec // the format's own type
+		Body: body[:n:n], Channel: int32(binary.BigEndian.Uint32(t)), Keyed: true,
 		Key: Key{Client: Client(t[4:20]), Sequence: binary.BigEndian.Uint64(t[20:])},
 	}
 }

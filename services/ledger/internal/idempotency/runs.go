@@ -54,7 +54,7 @@ func (s *runs) live() []run { return s.queue[s.head:] }
 func (s *runs) add(k *Key, index raft.Index) {
 	if n := len(s.queue); n > s.head {
 		r := &s.queue[n-1]
-		if k.Sequence == r.Sequence+uint64(r.count) && index == r.last()+1 && k.Sequence%blockKeys != 0 && k.Client == r.Client { //nolint:gosec // positive
+		if k.Sequence == r.Sequence+uint64(r.count) && index == r.last()+1 && k.Sequence%blockKeys != 0 && k.Client == r.Client {
 			r.count++
 			s.open.mark(k.Sequence)
 			return
@@ -80,8 +80,8 @@ func (s *runs) find(k *Key) (raft.Index, bool) {
 	}
 	for _, at := range slices.Backward(b.runs) {
 		r := &s.queue[at-s.gone]
-		if k.Sequence-r.Sequence < uint64(r.count) { //nolint:gosec // positive
-			return r.index + raft.Index(k.Sequence-r.Sequence), true //nolint:gosec // within a block
+		if k.Sequence-r.Sequence < uint64(r.count) {
+			return r.index + raft.Index(k.Sequence-r.Sequence), true
 		}
 	}
 	return raft.NoIndex, false
@@ -99,7 +99,7 @@ func (s *runs) drop() raft.Index {
 		b.seen = [blockKeys / 64]uint64{}
 		for _, at := range b.runs {
 			for i := range s.queue[at-s.gone].count {
-				b.mark(s.queue[at-s.gone].Sequence + uint64(i)) //nolint:gosec // positive
+				b.mark(s.queue[at-s.gone].Sequence + uint64(i))
 			}
 		}
 	}
@@ -121,15 +121,15 @@ func (s *runs) dropTo(index raft.Index) {
 // any reports whether one of n keys from k on is known.
 func (s *runs) any(k Key, n int) bool {
 	for n > 0 {
-		here := min(n, blockKeys-int(k.Sequence%blockKeys)) //nolint:gosec // within a block
+		here := min(n, blockKeys-int(k.Sequence%blockKeys))
 		if b := s.blocks[blockOf(&k)]; b != nil {
 			for i := range here {
-				if b.has(k.Sequence + uint64(i)) { //nolint:gosec // positive
+				if b.has(k.Sequence + uint64(i)) {
 					return true
 				}
 			}
 		}
-		k.Sequence += uint64(here) //nolint:gosec // positive
+		k.Sequence += uint64(here)
 		n -= here
 	}
 	return false

@@ -64,14 +64,14 @@ func (w *window) encode() []byte {
 	b := make([]byte, 0, keysHeader+len(live)*keySize)
 	b = append(b, keysMagic...)
 	for _, n := range []int64{int64(w.start), int64(w.applied.Index), int64(w.applied.Term)} {
-		b = binary.BigEndian.AppendUint64(b, uint64(n)) //nolint:gosec // the format's own type
+		b = binary.BigEndian.AppendUint64(b, uint64(n))
 	}
-	b = binary.BigEndian.AppendUint32(b, uint32(len(live))) //nolint:gosec // bounded by the window
+	b = binary.BigEndian.AppendUint32(b, uint32(len(live)))
 	for i := range live {
 		b = append(b, live[i].Client[:]...)
 		b = binary.BigEndian.AppendUint64(b, live[i].Sequence)
 		b = binary.BigEndian.AppendUint64(b, uint64(live[i].index))
-		b = binary.BigEndian.AppendUint32(b, uint32(live[i].count)) //nolint:gosec // bounded by the block
+		b = binary.BigEndian.AppendUint32(b, uint32(live[i].count))
 	}
 	return b
 }
@@ -89,7 +89,7 @@ func (w *window) decode(b []byte) error {
 	default:
 		return errKeys.With("field", "magic")
 	}
-	n := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) } //nolint:gosec // the format's own type
+	n := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
 	start, applied := raft.Index(n(8)), raft.Mark{Index: raft.Index(n(16)), Term: raft.Term(n(24))}
 	count := int(binary.BigEndian.Uint32(b[32:]))
 	switch {

@@ -83,7 +83,7 @@ func (d *decoder) refused(m *raft.Message, r ledgerv1.Reason) error {
 	if r < 0 || r >= ledgerv1.Reason(raft.NumReasons) {
 		return ErrBadMessage.WithField("refused").With("refused", int32(r))
 	}
-	m.Refused = raft.Reason(r) //nolint:gosec // bounded above
+	m.Refused = raft.Reason(r)
 	return nil
 }
 

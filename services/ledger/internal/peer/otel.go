@@ -22,7 +22,7 @@ func newInstruments(meter metric.Meter, t *Transport) (i instruments, err error)
 	for n := range i.attributes {
 		for k := range i.attributes[n] {
 			i.attributes[n][k] = metric.WithAttributeSet(attribute.NewSet(
-				attribute.String("type", raft.MessageType(n).String()), attribute.Bool("dropped", k == 1))) //nolint:gosec // below 256
+				attribute.String("type", raft.MessageType(n).String()), attribute.Bool("dropped", k == 1)))
 		}
 	}
 	set := instrument.New(meter)

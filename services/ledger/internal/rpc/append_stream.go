@@ -120,7 +120,7 @@ func (r *streamReader) settle(ctx context.Context, p *underWay, answer *ledgerv1
 // answer sends what was committed, and how much the client may have under way.
 func (r *streamReader) answer(a *ledgerv1.AppendStreamResponse) error {
 	entries, bytes := r.place.Share()
-	a.CommittedIndex, a.WindowEntries, a.WindowBytes = r.s.committed(), int32(entries), bytes //nolint:gosec // bounded by the batch
+	a.CommittedIndex, a.WindowEntries, a.WindowBytes = r.s.committed(), int32(entries), bytes
 	quotaEntries, quotaBytes := r.who.SendWindow()
 	a.WindowEntries, a.WindowBytes = min(a.WindowEntries, quotaEntries), min(a.WindowBytes, quotaBytes)
 	a.Generation, a.MembersIndex = r.s.generation(), r.s.membersIndex()

@@ -160,7 +160,7 @@ func (s *Ledger) AppendBatch(ctx context.Context, req *ledgerv1.AppendBatchReque
 		return nil, s.fail(err)
 	}
 	return &ledgerv1.AppendBatchResponse{
-		Indexes: indexesOf(nil, done.Indexes), Term: int64(done.Term), RepeatedEntries: int32(done.Repeated), //nolint:gosec // bounded by the batch
+		Indexes: indexesOf(nil, done.Indexes), Term: int64(done.Term), RepeatedEntries: int32(done.Repeated),
 		CommittedIndex: s.committed(), Generation: s.generation(), MembersIndex: s.membersIndex(),
 	}, nil
 }
@@ -245,7 +245,7 @@ func (s *Ledger) checkBodies(bodies [][]byte, channel int32, field string) error
 	case len(bodies) > s.limits.MaxBatchEntries:
 		return errdefs.Invalid(field, "has %d entries, more than %d", len(bodies), s.limits.MaxBatchEntries).WithRemedy("send them in parts")
 	case idempotency.Reserved(channel):
-		return errdefs.Invalid("channel", "%#x is among those that the ledger uses itself (0x54444D00 to 0x54444DFF)", uint32(channel)) //nolint:gosec // printed
+		return errdefs.Invalid("channel", "%#x is among those that the ledger uses itself (0x54444D00 to 0x54444DFF)", uint32(channel))
 	}
 	total := int64(0)
 	for i, b := range bodies {
@@ -275,7 +275,7 @@ func (s *Ledger) GetBounds(ctx context.Context, req *ledgerv1.GetBoundsRequest) 
 	}
 	b := &ledgerv1.GetBoundsResponse{
 		FirstIndex: int64(s.log.First()), CommittedIndex: int64(committed), Window: int64(s.appends.Window()),
-		MaxBodySize: int64(s.limits.MaxBody), MaxBatchEntries: int32(s.limits.MaxBatchEntries), //nolint:gosec // bounded by the config
+		MaxBodySize: int64(s.limits.MaxBody), MaxBatchEntries: int32(s.limits.MaxBatchEntries),
 		MaxBatchSize: s.limits.MaxBatchBytes, AppendTimeout: durationpb.New(s.limits.AppendTimeout),
 		Generation: s.generation(), GroupId: s.groupID(),
 	}

@@ -79,7 +79,7 @@ func (v value) rank() int64 {
 	if v.kind != float {
 		v.f = float64(v.i)
 	}
-	r := int64(math.Float64bits(math.Abs(v.f))) //nolint:gosec // the sign bit is clear
+	r := int64(math.Float64bits(math.Abs(v.f)))
 	if math.Signbit(v.f) {
 		return -r - 1
 	}

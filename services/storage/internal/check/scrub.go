@@ -186,7 +186,7 @@ func (l *live) ReadAt(ctx context.Context, p []byte, offset int64) error {
 			if l.valid() != nil || offset < l.log.FirstOffset() {
 				return ErrLogTruncated
 			}
-			return err //nolint:wrapcheck // says what it did
+			return err
 		}
 		n := copy(p, b)
 		release()
@@ -211,7 +211,7 @@ func (l *live) pace(ctx context.Context, n int64) error {
 		case <-t.C:
 		}
 	}
-	return ctx.Err() //nolint:wrapcheck // as it is
+	return ctx.Err()
 }
 
 // liveQueues are the queues of a store in use.

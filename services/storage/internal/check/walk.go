@@ -135,7 +135,7 @@ func (w *walk) look(ctx context.Context) (size int64, kind record.Kind, bad *rec
 	n := room
 	if len(b) >= record.BlankSize {
 		rest := fileEnd(w.log, w.at) - w.at
-		claim := int64(int32(binary.BigEndian.Uint32(b))) //nolint:gosec // bit pattern
+		claim := int64(int32(binary.BigEndian.Uint32(b)))
 		switch magic := binary.BigEndian.Uint32(b[posMagic:]); {
 		case magic == record.MagicBlank && claim != rest:
 			return 0, 0, &record.CorruptError{Offset: w.at, Field: "blankSize", Want: rest, Got: claim}, nil
@@ -145,7 +145,7 @@ func (w *walk) look(ctx context.Context) (size int64, kind record.Kind, bad *rec
 		case magic != record.MagicV1 && magic != record.MagicV2:
 			n = header // or there is nothing: no more bytes are needed to say so
 		case !isRecord(b, w.at):
-			at := int64(binary.BigEndian.Uint64(b[posOffset:])) //nolint:gosec // bit pattern
+			at := int64(binary.BigEndian.Uint64(b[posOffset:]))
 			return 0, 0, &record.CorruptError{Offset: w.at, Field: "physicalOffset", Want: w.at, Got: at}, nil
 		case claim > room || claim > maxRecord:
 			return 0, 0, &record.CorruptError{Offset: w.at, Field: "totalSize", Want: room, Got: claim}, nil
@@ -167,7 +167,7 @@ func (w *walk) look(ctx context.Context) (size int64, kind record.Kind, bad *rec
 func isRecord(b []byte, offset int64) bool {
 	magic := binary.BigEndian.Uint32(b[posMagic:])
 	return (magic == record.MagicV1 || magic == record.MagicV2) &&
-		int64(binary.BigEndian.Uint64(b[posOffset:])) == offset //nolint:gosec // bit pattern
+		int64(binary.BigEndian.Uint64(b[posOffset:])) == offset
 }
 
 // sound goes after the record in view.
@@ -283,7 +283,7 @@ func (w *walk) claim(ctx context.Context) (int64, error) {
 		return record.BlankSize, nil
 	}
 	magic := binary.BigEndian.Uint32(b[posMagic:])
-	size := int64(int32(binary.BigEndian.Uint32(b))) //nolint:gosec // bit pattern
+	size := int64(int32(binary.BigEndian.Uint32(b)))
 	if magic != record.MagicV1 && magic != record.MagicV2 || size < header || size > fileEnd(w.log, w.at)-w.at {
 		return 0, nil
 	}
@@ -331,7 +331,7 @@ func (w *walk) soundAt(ctx context.Context, offset int64) (bool, error) {
 	if err != nil || len(b) < header || !isRecord(b, offset) {
 		return false, err
 	}
-	size := int64(int32(binary.BigEndian.Uint32(b))) //nolint:gosec // bit pattern
+	size := int64(int32(binary.BigEndian.Uint32(b)))
 	if size < header || size > w.probe.room(offset) || size > maxRecord {
 		return false, nil
 	}

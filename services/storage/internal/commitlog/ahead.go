@@ -53,7 +53,7 @@ func (l *Log) makeNext(forStores bool) (*mappedfile.File, error) {
 	defer l.makeMu.Unlock()
 	start := l.tailEnd.Load()
 	if last := l.queue.Last(); last == nil || last.End() != start {
-		return nil, nil //nolint:nilnil // nothing to make, no error
+		return nil, nil
 	}
 	f, err := l.queue.Create(start, func(f *mappedfile.File) (err error) {
 		if forStores {

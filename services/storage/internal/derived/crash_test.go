@@ -288,7 +288,7 @@ func TestEveryCrashIsFollowedByTheFullQueues(t *testing.T) {
 		}
 	}
 	for _, kind := range []string{"killed", "power", "torn", "closed"} {
-		if resumed[kind] < int(seeds)/4 { //nolint:gosec // small
+		if resumed[kind] < int(seeds)/4 {
 			t.Errorf("a summary was of use only %d times after %q", resumed[kind], kind)
 		}
 	}

@@ -164,7 +164,7 @@ func (d *Dispatcher) wants(b []byte) int64 {
 	if len(b) < header {
 		return min(header, room)
 	}
-	size := int64(int32(binary.BigEndian.Uint32(b))) //nolint:gosec // bit pattern
+	size := int64(int32(binary.BigEndian.Uint32(b)))
 	switch binary.BigEndian.Uint32(b[4:]) {
 	case record.MagicV1, record.MagicV2:
 		if size > room || (len(b) >= physicalOffset+8 && !d.isPlace(b)) {
@@ -182,7 +182,7 @@ func (d *Dispatcher) wants(b []byte) int64 {
 
 // isPlace reports whether the record says that it is where it is.
 func (d *Dispatcher) isPlace(b []byte) bool {
-	return int64(binary.BigEndian.Uint64(b[physicalOffset:])) == d.pos //nolint:gosec // bit pattern
+	return int64(binary.BigEndian.Uint64(b[physicalOffset:])) == d.pos
 }
 
 // gather hands the record in d.view to the queues.
@@ -270,7 +270,7 @@ func (d *Dispatcher) recordAt(at int64) (bool, error) {
 	if magic := binary.BigEndian.Uint32(b[4:]); magic != record.MagicV1 && magic != record.MagicV2 {
 		return magic == record.MagicBlank, nil
 	}
-	return len(b) < physicalOffset+8 || int64(binary.BigEndian.Uint64(b[physicalOffset:])) == at, nil //nolint:gosec // bit pattern
+	return len(b) < physicalOffset+8 || int64(binary.BigEndian.Uint64(b[physicalOffset:])) == at, nil
 }
 
 // badSpot is a place where no sound record begins.

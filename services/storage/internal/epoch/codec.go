@@ -58,7 +58,7 @@ func (l *Lineage) UnmarshalText(text []byte) error {
 }
 
 // keys of the lines before the list, in their order.
-var keys = [...]string{ //nolint:gochecknoglobals // a table
+var keys = [...]string{
 	"role", "promise", "candidate", "empty", "unclean", "open", "sync-flush", "boot", "held", "cluster", "broker", "file-size",
 	"required", "elected", "group",
 }

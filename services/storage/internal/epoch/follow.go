@@ -20,7 +20,7 @@ const (
 	ActionCompare         // find by checksums how far both logs are equal below Offset, then follow again
 )
 
-var actionNames = [...]string{"unset", "stream", "truncate", "reset", "refuse", "revoke", "progress", "compare"} //nolint:gochecknoglobals // a table
+var actionNames = [...]string{"unset", "stream", "truncate", "reset", "refuse", "revoke", "progress", "compare"}
 
 // String returns the action in lower case.
 func (a Action) String() string {

@@ -195,7 +195,7 @@ func TestConfigSyncScenesFindMissingRules(t *testing.T) {
 // drawSyncWalk mixes faults of config sync nodes into a walk.
 func drawSyncWalk(seed uint64) (c timedConfig, trace []simAct) {
 	c, walk := drawWalk(seed)
-	r := rand.New(rand.NewPCG(seed, 0x5c)) //nolint:gosec // a seeded walk
+	r := rand.New(rand.NewPCG(seed, 0x5c))
 	c = c.withConfigSync(pick(r, 0, 0, nodeSet(r.IntN(1<<simMost))))
 	events := strings.Fields("syncKill syncKill syncKill syncStick syncCrash syncStart syncThaw topic topic")
 	for _, a := range walk {

@@ -70,7 +70,7 @@ var (
 )
 
 func drawWalk(seed uint64) (c timedConfig, trace []simAct) {
-	r := rand.New(rand.NewPCG(seed, 0x7a6f)) //nolint:gosec // a seeded walk
+	r := rand.New(rand.NewPCG(seed, 0x7a6f))
 	c, nodes := drawTimedConfig(r)
 	c.seed = seed
 	gap, faults := pick(r, 3, 6, 12, 24), timedFaults

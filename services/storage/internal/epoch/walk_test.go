@@ -42,7 +42,7 @@ func drawConfig(r *rand.Rand) simConfig {
 
 // walk plays one seed; it returns what has become of it and how that came about.
 func walk(w disabledRules, seed uint64) (*simState, []simAct) {
-	r := rand.New(rand.NewPCG(seed, 0x7a6e)) //nolint:gosec // a seeded walk
+	r := rand.New(rand.NewPCG(seed, 0x7a6e))
 	c := drawConfig(r)
 	if c.change = seed>>2%4 == 3; c.change && seed>>4%2 == 0 {
 		c = simConfig{nodes: 3, required: 1 + r.IntN(2), refuse: c.refuse, keep: simRecords, change: true}

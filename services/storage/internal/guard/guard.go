@@ -41,7 +41,7 @@ func (g *Guard) lockFile() string { return filepath.Join(g.root, "lock") }
 func (g *Guard) Hold() error {
 	info, err := g.Stat(g.lockFile())
 	if err != nil {
-		return err //nolint:wrapcheck // a PathError
+		return err
 	}
 	g.lock.Store(info.ID)
 	g.held.Store(true)
@@ -132,7 +132,7 @@ func (g *Guard) MkdirAll(dir string, perm fs.FileMode) error {
 	if err := g.look(); err != nil { // it would make the folder anew
 		return err
 	}
-	return g.FS.MkdirAll(dir, perm) //nolint:wrapcheck // a PathError
+	return g.FS.MkdirAll(dir, perm)
 }
 
 // Rename implements vfs.FS.
@@ -148,7 +148,7 @@ func (g *Guard) Remove(name string) error {
 	if err := g.Err(); err != nil {
 		return err
 	}
-	return g.FS.Remove(name) //nolint:wrapcheck // a PathError
+	return g.FS.Remove(name)
 }
 
 // RemoveAll implements vfs.FS.
@@ -156,7 +156,7 @@ func (g *Guard) RemoveAll(name string) error {
 	if err := g.Err(); err != nil {
 		return err
 	}
-	return g.FS.RemoveAll(name) //nolint:wrapcheck // a PathError
+	return g.FS.RemoveAll(name)
 }
 
 // SyncDir implements vfs.FS.
@@ -172,5 +172,5 @@ func (g *Guard) Lock(name string) (io.Closer, error) {
 	if err := g.Err(); err != nil {
 		return nil, err
 	}
-	return g.FS.Lock(name) //nolint:wrapcheck // says what it did
+	return g.FS.Lock(name)
 }

@@ -44,11 +44,11 @@ func (f *File) CheckOwner(b Broker) error {
 // folder.
 func Adopt(fsys vfs.FS, root string, b Broker) (was Broker, err error) {
 	if _, err := fsys.Stat(root); err != nil {
-		return was, err //nolint:wrapcheck // a PathError
+		return was, err
 	}
 	lock, err := durable.Lock(fsys, filepath.Join(root, "lock"))
 	if err != nil {
-		return was, err //nolint:wrapcheck // says what it did
+		return was, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	f := New(fsys, root)

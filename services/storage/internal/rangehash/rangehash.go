@@ -18,7 +18,7 @@ const (
 	tailSize   = 64 << 10
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli) //nolint:gochecknoglobals // a table
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ErrRange is a range that the log does not have.
 var ErrRange = errdefs.New(errdefs.OutOfRange, "RANGE_OUTSIDE_LOG", "the range is not inside the log")
@@ -121,7 +121,7 @@ func (s Sums) Compare(ctx context.Context, from, to int64, ask Ask) (int64, erro
 			return 0, fmt.Errorf("ask for checksums: %w", err)
 		}
 		if err := c.Step(mine, theirs, upTo); err != nil {
-			return 0, err //nolint:wrapcheck // a sentinel
+			return 0, err
 		}
 	}
 }

@@ -161,7 +161,7 @@ func completeRecords(b []byte, at, fileEnd int64) (int, error) {
 		case errors.As(err, &bad) && bad.Short:
 			return n, nil
 		case err != nil:
-			return n, err //nolint:wrapcheck // names offset and field
+			return n, err
 		case kind == record.End && fileEnd-at-int64(n) < record.BlankSize:
 			return len(b), nil
 		case kind == record.End:
@@ -195,5 +195,5 @@ func (j *job) replace(at int64, data []byte, r *Range) error {
 	}
 	units, err := j.o.Queues.Mend(at, at+int64(len(data)))
 	r.Units += units
-	return err //nolint:wrapcheck // says what it did
+	return err
 }

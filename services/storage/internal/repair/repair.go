@@ -160,7 +160,7 @@ func (j *job) found(f check.Finding) error {
 // finish counts, logs and reports r.
 func (j *job) finish(ctx context.Context, r Range) error {
 	if err := ctx.Err(); err != nil {
-		return err //nolint:wrapcheck // as it is
+		return err
 	}
 	if r.Err != nil && !j.survives(r.Err) {
 		return r.Err

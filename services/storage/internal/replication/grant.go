@@ -153,7 +153,7 @@ func readFirst(conn net.Conn, deadline time.Time) (f firstBytes, bad badReason) 
 }
 
 // badFirsts says why first bytes are not accepted.
-var badFirsts = [...]badReason{ //nolint:gochecknoglobals // a table
+var badFirsts = [...]badReason{
 	wire.Report: badNone, wire.Text: badText, wire.TLS: badTLS, wire.Negative: badNegative,
 	wire.Controller: badController, wire.Remoting: badRemoting, wire.Unknown: badUnknown,
 }

@@ -28,7 +28,7 @@ func New(fsys vfs.FS, root string) *Ranges { return &Ranges{fs: fsys, root: root
 
 // List lists them by name.
 func (r *Ranges) List() ([]commitlog.Kept, error) {
-	return commitlog.ListRollbacks(r.fs, r.root) //nolint:wrapcheck // says what it was about
+	return commitlog.ListRollbacks(r.fs, r.root)
 }
 
 // Visitor takes what is in a range, in the order of the log. Bytes and views are valid until it returns.

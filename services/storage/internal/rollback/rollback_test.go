@@ -34,7 +34,7 @@ func logOf(offset int64, count int) (log []byte, starts []int64) {
 
 // blankOf is the blank record that fills the rest of a file.
 func blankOf(n int64) []byte {
-	return append(record.AppendBlank(nil, int32(n)), make([]byte, n-record.BlankSize)...) //nolint:gosec // small
+	return append(record.AppendBlank(nil, int32(n)), make([]byte, n-record.BlankSize)...)
 }
 
 // keep writes a kept range as commitlog does: files named by their first byte.

@@ -27,7 +27,7 @@ type Rollbacks interface {
 	Bytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error
 }
 
-var wireRoles = map[epoch.Role]storagev1.Role{ //nolint:gochecknoglobals // a table
+var wireRoles = map[epoch.Role]storagev1.Role{
 	epoch.RoleAsyncMaster: storagev1.Role_ROLE_ASYNC_MASTER, epoch.RoleSyncMaster: storagev1.Role_ROLE_SYNC_MASTER,
 	epoch.RoleSlave: storagev1.Role_ROLE_SLAVE,
 }

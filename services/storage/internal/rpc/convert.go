@@ -142,7 +142,7 @@ func setResult(out *storagev1.PutResult, r *store.Result) {
 	out.Status, out.Offset, out.Size = storagev1.PutStatus(r.Status), r.Offset, r.Size
 	out.QueueId, out.QueueOffset = r.QueueID, r.QueueOffset
 	out.MessageId, out.StoreTimestamp = r.MessageID, r.StoreTimestamp
-	out.AckedSlaves, out.FlushedSlaves = int32(r.Acked), int32(r.Flushed) //nolint:gosec // a handful of slaves
+	out.AckedSlaves, out.FlushedSlaves = int32(r.Acked), int32(r.Flushed)
 	if r.Offset >= 0 {
 		out.OffsetMessageId = record.OffsetMessageID(r.StoreHost, r.Offset)
 	}

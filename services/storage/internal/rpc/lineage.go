@@ -32,7 +32,7 @@ func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 	return &storagev1.PromiseResponse{
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: uint64(h.Promised.ID),
 		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
-		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required), //nolint:gosec // a handful of slaves
+		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
 		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot),
 	}
 }
@@ -42,7 +42,7 @@ func RequiredInForce(r epoch.Required) *storagev1.RequiredInForce {
 	if r == (epoch.Required{}) {
 		return nil
 	}
-	return &storagev1.RequiredInForce{Least: int32(r.Least), Most: int32(r.Most)} //nolint:gosec // a handful of slaves
+	return &storagev1.RequiredInForce{Least: int32(r.Least), Most: int32(r.Most)}
 }
 
 func requiredFromWire(r *storagev1.RequiredInForce) epoch.Required {
@@ -83,7 +83,7 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: uint64(p.Epoch.ID),
-		Required:  int32(p.Required), //nolint:gosec // a handful of slaves
+		Required:  int32(p.Required),
 		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		Members: p.Members, FirstEpoch: Epochs(epoch.List{p.First})[0],
 	}
@@ -133,7 +133,7 @@ func answerFromWire(r *storagev1.FollowResponse) (epoch.FollowAnswer, error) {
 		return epoch.FollowAnswer{}, err
 	}
 	a := epoch.FollowAnswer{
-		Action: epoch.Action(r.GetAction()), Offset: r.GetOffset(), Reason: r.GetReason(), Remedy: r.GetRemedy(), //nolint:gosec // unknown numbers are refused by DecideAnswer
+		Action: epoch.Action(r.GetAction()), Offset: r.GetOffset(), Reason: r.GetReason(), Remedy: r.GetRemedy(),
 		Epochs: l, FileSize: r.GetFileSize(), FrameSize: r.GetFrameSize(), HAAddress: r.GetHaAddress(),
 		Readable: r.GetReadableOffset(), End: r.GetEndOffset(), WritableMaster: r.GetOpenMaster(), Path: r.GetUpstream(), First: r.GetFirstOffset(),
 		Elected: r.GetElected(), Required: requiredFromWire(r.GetRequiredInForce()), TLS: r.GetTls(),

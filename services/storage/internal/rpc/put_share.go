@@ -28,5 +28,5 @@ func (s *putShares) share(counted *int) (messages int32, bytes int64) {
 	defer s.mu.Unlock()
 	*counted = s.streams.Count(time.Now(), *counted)
 	n := s.streams.Active()
-	return int32(max(sharedMessages/n, leastMessages)), int64(max(sharedBytes/n, leastBytes)) //nolint:gosec // bounded
+	return int32(max(sharedMessages/n, leastMessages)), int64(max(sharedBytes/n, leastBytes))
 }

@@ -205,7 +205,7 @@ func (r *putReader) append(ctx context.Context, ms []*storagev1.Message, w store
 	for i, m := range ms {
 		p, err := r.begin(ctx, m, w)
 		if err != nil {
-			failed = from(next+uint64(i), err) //nolint:gosec // i is not negative
+			failed = from(next+uint64(i), err)
 			break
 		}
 		ps = append(ps, p)

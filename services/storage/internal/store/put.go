@@ -139,7 +139,7 @@ func (s *Store) Prepare(topic string) func(context.Context) {
 }
 
 func (s *Store) begin(ctx context.Context, m *Message, w Wait, p *Pending) (err error) {
-	sc := scratchPool.Get().(*scratch) //nolint:errcheck,forcetypeassert // the pool holds nothing else
+	sc := scratchPool.Get().(*scratch) //nolint:errcheck // the pool holds nothing else
 	defer putScratch(sc)
 	if err := s.draft(ctx, m, 0, sc, p); err != nil {
 		return err
@@ -250,7 +250,7 @@ func (s *Store) queueFor(ctx context.Context, m *Message) (int32, error) {
 	case err != nil:
 		return 0, err
 	case m.QueueID < 0:
-		return s.topics.ReadableQueue(m.Topic, int32(s.turn.Add(1)%uint32(n))), nil //nolint:gosec // n is above 0
+		return s.topics.ReadableQueue(m.Topic, int32(s.turn.Add(1)%uint32(n))), nil
 	case int(m.QueueID) >= n:
 		return 0, errdefs.Invalid("queue_id", "%d is not a queue of topic %s, which has %d", m.QueueID, m.Topic, n)
 	}
@@ -345,7 +345,7 @@ func (s *Store) append(ctx context.Context, p *Pending, b *commitlog.Batch, topi
 		return nil //nolint:nilerr // refused: the status says it
 	}
 	p.Status, p.Offset, p.QueueOffset, p.StoreTimestamp = PutOK, a.Offset, a.QueueOffset, a.StoreTimestamp
-	p.Size, p.next = int32(len(b.Records[0])), a.Next //nolint:gosec // bounded by Limits
+	p.Size, p.next = int32(len(b.Records[0])), a.Next
 	s.metrics.appended(len(b.Records), a.Next-a.Offset)
 	s.traffic.Stored.Add(p.began, len(b.Records), a.Next-a.Offset, traffic.Name{Topic: topic})
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {

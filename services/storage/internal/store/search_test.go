@@ -15,7 +15,7 @@ import (
 func TestSearchOffset(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		r := newRig(t, store.Options{}, newSlaves(0))
-		rnd := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // reproducible
+		rnd := rand.New(rand.NewPCG(1, 2))
 		var stored []int64
 		for range 300 {
 			time.Sleep(time.Duration(rnd.IntN(4)) * time.Millisecond) //nolint:forbidigo // the bubble's clock

@@ -45,7 +45,7 @@ func (w Writer) Append(ctx context.Context, d record.Draft) (end int64, err erro
 	if s.queues.Batched(d.Topic) {
 		return 0, errdefs.Invalid("topic", "%s is of RocketMQ's type BatchCQ", d.Topic)
 	}
-	sc := scratchPool.Get().(*scratch) //nolint:errcheck,forcetypeassert // the pool holds nothing else
+	sc := scratchPool.Get().(*scratch) //nolint:errcheck // the pool holds nothing else
 	defer putScratch(sc)
 	d.StoreHost, d.BornHost = s.o.StoreHost, cmp.Or(d.BornHost, s.o.StoreHost)
 	p := Pending{Result: Result{QueueID: d.QueueID}, began: s.o.Now(), only: w.epoch}

@@ -213,7 +213,7 @@ func (v *View) askFor(ctx context.Context, addr, topic string) (*chunk.Version, 
 	if err != nil {
 		return nil, err
 	}
-	queues := int32(v.o.Queues) //nolint:gosec // bounded by the config
+	queues := int32(v.o.Queues)
 	resp, err := configsyncv1.NewTopicServiceClient(conn).CreateTopic(ctx, &configsyncv1.CreateTopicRequest{
 		Topic: &configsyncv1.Topic{Name: topic, ReadQueues: queues, WriteQueues: queues},
 	})

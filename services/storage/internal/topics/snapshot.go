@@ -28,7 +28,7 @@ type config struct {
 // inUse returns how many queues are both written and read, at least 1.
 func (c config) inUse() int32 { return max(min(c.read, c.write), 1) }
 
-var seed = maphash.MakeSeed() //nolint:gochecknoglobals // the same for all snapshots
+var seed = maphash.MakeSeed()
 
 func part(topic string) uint64 { return maphash.String(seed, topic) % parts }
 

@@ -98,7 +98,7 @@ func (v *View) receive(stream grpc.ServerStreamingClient[configsyncv1.WatchRespo
 	case h.GetVersion().GetKind() != configsyncv1.Kind_KIND_TOPICS:
 		return nil, errBadAnswer.WithMsg("the configsync answers with another table").With("kind", h.GetVersion().GetKind())
 	case h.GetUnchanged():
-		return nil, nil //nolint:nilnil // that is what it says
+		return nil, nil
 	}
 	var a chunk.Assembly
 	for {

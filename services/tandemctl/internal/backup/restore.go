@@ -93,7 +93,7 @@ func (m *Manifest) startsFile() []byte {
 
 // writeFile makes a durable file of that size, with zeros after data.
 func writeFile(name string, size int64, data io.Reader) error {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644) //nolint:gosec // as a storage makes them
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func (h *Histogram) Add(d time.Duration) {
 
 // bucketOf returns the bucket of a value, 0 or more.
 func bucketOf(v int64) int {
-	shift := max(bits.Len64(uint64(v))-stepBits-1, 0) //nolint:gosec // not negative
+	shift := max(bits.Len64(uint64(v))-stepBits-1, 0)
 	return min(shift*steps+int(v>>shift), buckets-1)
 }
 

@@ -85,7 +85,7 @@ func keptBy(s *clienttest.Storage, name string, bodies ...string) {
 	at := int64(1000)
 	for i, b := range bodies {
 		queue := int32(i % 2)
-		ms = append(ms, &client.StoredMessage{Offset: at, Size: int32(len(b)), StoreTimestamp: 1_700_000_000_000, QueueOffset: int64(i), Message: &client.Message{ //nolint:gosec // small
+		ms = append(ms, &client.StoredMessage{Offset: at, Size: int32(len(b)), StoreTimestamp: 1_700_000_000_000, QueueOffset: int64(i), Message: &client.Message{
 			Topic: "t", QueueId: &queue, Body: []byte(b), Tag: "x", BornTimestamp: 5, Flag: 7,
 			Properties: map[string]string{"UNIQ_KEY": b, "TAGS": "x", "a": "b"},
 		}})

@@ -116,7 +116,7 @@ func kindsOf(names []string) ([]config.Kind, error) {
 		if i < 0 {
 			return nil, usagef("--tables %q is none of %s", n, strings.Join(human.Tables, ", "))
 		}
-		kinds = append(kinds, config.Kind(i+1)) //nolint:gosec // one of four
+		kinds = append(kinds, config.Kind(i+1))
 	}
 	return kinds, nil
 }

@@ -18,7 +18,7 @@ func tableFile(name string, data []byte) *config.File {
 	if i < 0 {
 		return nil
 	}
-	return &config.File{Kind: config.Kind(i + 1), Name: name, Data: data} //nolint:gosec // one of four
+	return &config.File{Kind: config.Kind(i + 1), Name: name, Data: data}
 }
 
 // tablesIn returns the tables of a file: by its name where that is RocketMQ's, else by its content.

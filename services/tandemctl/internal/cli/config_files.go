@@ -21,7 +21,7 @@ import (
 )
 
 // kindFiles are RocketMQ's files, in the order of the tables' numbers.
-var kindFiles = []string{"topics.json", "consumerOffset.json", "delayOffset.json", "subscriptionGroup.json"} //nolint:gochecknoglobals // a table
+var kindFiles = []string{"topics.json", "consumerOffset.json", "delayOffset.json", "subscriptionGroup.json"}
 
 // exportFlags are the flags of config export.
 type exportFlags struct {

@@ -73,7 +73,7 @@ func TestTopic(t *testing.T) {
 func TestATopicThatHidesMessages(t *testing.T) {
 	g := configtest.Start(t, 1)
 	for q, end := range []int64{3, 0, 7, 0, 1, 0} {
-		g.SetEnd("orders", int32(q), end) //nolint:gosec // a handful
+		g.SetEnd("orders", int32(q), end)
 	}
 	const advice = "the storage has messages in queue 2, 4, which cannot be read now: `tandemctl topic update orders --read-queues 5`"
 	if r := configCtl(t, g, "", "topic", "create", "orders", "--queues", "2"); r.code != exitOK || !strings.Contains(strings.Join(strings.Fields(r.err), " "), advice) {

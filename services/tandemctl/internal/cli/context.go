@@ -39,7 +39,7 @@ const withoutContext = "without context"
 func (a *app) chosenContext(cmd *cobra.Command, current bool) (_ *contexts.Context, err error) {
 	for c := cmd; c != nil; c = c.Parent() {
 		if c.Annotations[withoutContext] != "" || c.Name() == "playground" || c.Name() == "completion" || c.Name() == "help" {
-			return nil, nil //nolint:nilnil // none
+			return nil, nil
 		}
 	}
 	name, store := a.context, a.contexts()
@@ -49,7 +49,7 @@ func (a *app) chosenContext(cmd *cobra.Command, current bool) (_ *contexts.Conte
 		}
 	}
 	if name == "" || name == contexts.None {
-		return nil, nil //nolint:nilnil // none
+		return nil, nil
 	}
 	saved, err := store.Load(name)
 	if err != nil {

@@ -124,7 +124,7 @@ func parseDuration(text string) (time.Duration, error) {
 			more, err = time.ParseDuration(rest)
 		}
 		if err == nil {
-			return time.Duration(n)*24*time.Hour + more, nil //nolint:gosec // 16 bits
+			return time.Duration(n)*24*time.Hour + more, nil
 		}
 	}
 	return 0, errors.New("write a time with its unit, such as 500ms, 3s, 5m, 2h or 1d")

@@ -195,7 +195,7 @@ func (a *app) getQueue(
 	for left := f.max; left > 0 && err == nil; {
 		var resp *client.GetResponse
 		resp, err = r.Get(ctx, &client.GetRequest{
-			Topic: f.topic, QueueId: q.GetQueueId(), QueueOffset: at, MaxMessages: int32(min(left, 1024)), TagFilter: f.filter, //nolint:gosec // bounded
+			Topic: f.topic, QueueId: q.GetQueueId(), QueueOffset: at, MaxMessages: int32(min(left, 1024)), TagFilter: f.filter,
 		})
 		if err != nil {
 			return err

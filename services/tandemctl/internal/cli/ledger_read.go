@@ -107,7 +107,7 @@ func (a *app) ledgerGet(ctx context.Context, f *ledgerReadFlags) error {
 		p := a.entryPrinter(f)
 		how := f.consistency()
 		for left := f.max; left > 0; {
-			resp, err := c.GetRange(ctx, &ledgerv1.GetRangeRequest{Index: at, MaxEntries: int32(min(left, 1024)), Consistency: how}) //nolint:gosec // bounded
+			resp, err := c.GetRange(ctx, &ledgerv1.GetRangeRequest{Index: at, MaxEntries: int32(min(left, 1024)), Consistency: how})
 			if err != nil {
 				return err
 			}

@@ -453,7 +453,7 @@ func (a *app) groupOf(ctx context.Context, c *client.Client, acks int32) *group 
 	if err != nil {
 		return nil
 	}
-	known, by := int32(len(st.GetSlaves())), "--acks" //nolint:gosec // a handful
+	known, by := int32(len(st.GetSlaves())), "--acks"
 	if acks < 0 {
 		acks, by = st.GetRequiredAcks(), "ha.required"
 	}

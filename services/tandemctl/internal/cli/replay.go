@@ -199,7 +199,7 @@ func (r *replayer) firstBehind(ctx context.Context, q *client.Queue, from int64)
 
 func (r *replayer) get(ctx context.Context, q *client.Queue, at int64, n int) (*client.GetResponse, error) {
 	return r.reader.Get(ctx, &client.GetRequest{
-		Topic: q.GetTopic(), QueueId: q.GetQueueId(), QueueOffset: at, MaxMessages: int32(n), //nolint:gosec // bounded by the caller
+		Topic: q.GetTopic(), QueueId: q.GetQueueId(), QueueOffset: at, MaxMessages: int32(n),
 	})
 }
 

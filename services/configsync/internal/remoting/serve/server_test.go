@@ -336,7 +336,7 @@ func TestPipelined(t *testing.T) {
 	conn := dial(t, addr)
 	var b []byte
 	for i := range int32(100) {
-		b = frame.Append(b, &frame.Command{Code: 402, Opaque: i, Encoding: frame.Encoding(i % 2)}, 0) //nolint:gosec // 0 or 1
+		b = frame.Append(b, &frame.Command{Code: 402, Opaque: i, Encoding: frame.Encoding(i % 2)}, 0)
 	}
 	go func() {
 		for len(b) > 0 {

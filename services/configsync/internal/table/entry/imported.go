@@ -11,7 +11,7 @@ import (
 const MaxQueues = 65_535
 
 // fileNames are the fields as RocketMQ's files call them, by the names that Validate has.
-var fileNames = map[string]string{ //nolint:gochecknoglobals // a table
+var fileNames = map[string]string{
 	"read_queues": "readQueueNums", "write_queues": "writeQueueNums", "filter_type": "topicFilterType", "sys_flag": "topicSysFlag",
 	"retry_queues": "retryQueueNums", "retry_max": "retryMaxTimes", "broker_id": "brokerId", "slow_broker_id": "whichBrokerWhenConsumeSlowly",
 	"consume_timeout_minutes": "consumeTimeoutMinute", "retry_policy": "groupRetryPolicy", "topic": "name", "group": "name",

@@ -74,10 +74,10 @@ func New(channel int32, body []byte) []byte {
 // Prepare makes a payload of b, whose body follows HeaderSize bytes for the header.
 func Prepare(b []byte, channel int32) {
 	binary.BigEndian.PutUint32(b[0:], magicEntry)
-	binary.BigEndian.PutUint32(b[4:], uint32(len(b))) //nolint:gosec // bounded by MaxSize
+	binary.BigEndian.PutUint32(b[4:], uint32(len(b)))
 	binary.BigEndian.PutUint32(b[32:], uint32(channel))
 	binary.BigEndian.PutUint32(b[40:], crc32.ChecksumIEEE(b[HeaderSize:]))
-	binary.BigEndian.PutUint32(b[44:], uint32(len(b)-HeaderSize)) //nolint:gosec // bounded by MaxSize
+	binary.BigEndian.PutUint32(b[44:], uint32(len(b)-HeaderSize))
 }
 
 // PutNoOp makes the payload of the entry that opens a term of the first 48 bytes of b.
@@ -129,15 +129,15 @@ func ReadHeader(b []byte) (Header, error) {
 	if len(b) < HeaderSize {
 		return Header{}, ErrCorrupt.With("field", "header").With("have", len(b))
 	}
-	magic := int32(binary.BigEndian.Uint32(b)) //nolint:gosec // the format's own type
+	magic := int32(binary.BigEndian.Uint32(b))
 	chain := binary.BigEndian.Uint32(b[36:])
-	length := int64(int32(binary.BigEndian.Uint32(b[44:]))) //nolint:gosec // the format's own type
+	length := int64(int32(binary.BigEndian.Uint32(b[44:])))
 	h := Header{
-		Size:    int(int32(binary.BigEndian.Uint32(b[4:]))), //nolint:gosec // the format's own type
+		Size:    int(int32(binary.BigEndian.Uint32(b[4:]))),
 		Index:   raft.Index(binary.BigEndian.Uint64(b[8:])),
 		Term:    raft.Term(binary.BigEndian.Uint64(b[16:])),
-		Pos:     int64(binary.BigEndian.Uint64(b[24:])), //nolint:gosec // the format's own type
-		Channel: int32(binary.BigEndian.Uint32(b[32:])), //nolint:gosec // the format's own type
+		Pos:     int64(binary.BigEndian.Uint64(b[24:])),
+		Channel: int32(binary.BigEndian.Uint32(b[32:])),
 		BodyCRC: binary.BigEndian.Uint32(b[40:]),
 		Sealed:  chain != 0, Synced: chain&sealBit != 0,
 	}
@@ -199,7 +199,7 @@ func (h *Header) Body(b []byte) []byte { return b[HeaderSize:h.Size:h.Size] }
 // PutBlank writes the record that closes a file with rest bytes left; what is behind its 8 bytes must be zeros.
 func PutBlank(b []byte, rest int64) {
 	binary.BigEndian.PutUint32(b[0:], 0xFFFFFFFF)
-	binary.BigEndian.PutUint32(b[4:], uint32(rest)) //nolint:gosec // at most a file's size, which DLedger keeps in an int
+	binary.BigEndian.PutUint32(b[4:], uint32(rest))
 }
 
 // IsBlank reports whether rest, all that is left of a file, is a record that closes it.

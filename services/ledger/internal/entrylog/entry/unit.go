@@ -26,8 +26,8 @@ func UnitOf(h *Header) Unit { return Unit{Pos: h.Pos, Size: h.Size, Index: h.Ind
 // AppendUnit appends the bytes of u to dst.
 func AppendUnit(dst []byte, u Unit) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, magicEntry)
-	dst = binary.BigEndian.AppendUint64(dst, uint64(u.Pos))  //nolint:gosec // the format's own type
-	dst = binary.BigEndian.AppendUint32(dst, uint32(u.Size)) //nolint:gosec // bounded by MaxSize
+	dst = binary.BigEndian.AppendUint64(dst, uint64(u.Pos))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(u.Size))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(u.Index))
 	return binary.BigEndian.AppendUint64(dst, uint64(u.Term))
 }
@@ -40,8 +40,8 @@ func ReadUnit(b []byte) (u Unit, ok bool) {
 	}
 	magic := binary.BigEndian.Uint32(b)
 	u = Unit{
-		Pos:   int64(binary.BigEndian.Uint64(b[4:])),       //nolint:gosec // the format's own type
-		Size:  int(int32(binary.BigEndian.Uint32(b[12:]))), //nolint:gosec // the format's own type
+		Pos:   int64(binary.BigEndian.Uint64(b[4:])),
+		Size:  int(int32(binary.BigEndian.Uint32(b[12:]))),
 		Index: raft.Index(binary.BigEndian.Uint64(b[16:])),
 		Term:  raft.Term(binary.BigEndian.Uint64(b[24:])),
 	}

@@ -119,10 +119,10 @@ func (f *folder) note(file, format string, args ...any) error {
 func (f *folder) check(ctx context.Context) (err error) {
 	var left bool
 	if f.r.Clean, left, err = commitlog.Closed(f.fsys, f.root); err != nil {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	if f.same, err = commitlog.SameRun(f.fsys, f.root, f.o.Run); err != nil {
-		return err //nolint:wrapcheck // as above
+		return err
 	}
 	if left {
 		if err := f.note("abort", "is there for RocketMQ, which has to build queues that lack messages; the log was closed in order"); err != nil {

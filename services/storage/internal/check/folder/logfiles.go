@@ -106,7 +106,7 @@ func (l *logFiles) FileSize() int64 { return l.size }
 // ReadAt implements Log.
 func (l *logFiles) ReadAt(ctx context.Context, p []byte, offset int64) error {
 	if err := ctx.Err(); err != nil {
-		return err //nolint:wrapcheck // as it is
+		return err
 	}
 	start := offset - offset%l.size
 	if start != l.start {

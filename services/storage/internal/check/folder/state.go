@@ -245,7 +245,7 @@ func (f *folder) judgeHeld(held, end int64) error {
 	}
 	kept, err := commitlog.ListRollbacks(f.fsys, f.root)
 	if err != nil {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	for _, k := range kept {
 		if k.Complete && k.From == end && k.To >= held {
@@ -299,7 +299,7 @@ func (f *folder) judgeSummary(queues *queueFiles) error {
 func (f *folder) listKept() error {
 	all, err := commitlog.ListRollbacks(f.fsys, f.root)
 	if err != nil {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	for _, k := range all {
 		x := check.Finding{
@@ -315,7 +315,7 @@ func (f *folder) listKept() error {
 	}
 	mended, err := overwrite.List(f.fsys, f.root)
 	if err != nil {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	for _, k := range mended {
 		x := check.Finding{

@@ -73,7 +73,7 @@ func Withdraw(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, 
 func Pending(fsys vfs.FS, root string) (*Repair, error) {
 	data, source, err := durable.ReadChecked(fsys, note(root))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && source != durable.Main { // a backup is of a repair that has ended
-		return nil, nil //nolint:nilnil // no repair, no error
+		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read note of a repair: %w", err)
@@ -94,7 +94,7 @@ func Sound(b []byte, at, fileEnd int64) error {
 		size, kind, err := record.Check(b, at, record.CheckOptions{CRC: true, Offset: true})
 		switch {
 		case err != nil:
-			return err //nolint:wrapcheck // names offset and field
+			return err
 		case kind == record.Blank && at+int64(size) != fileEnd:
 			return &record.CorruptError{Offset: at, Field: "blankSize", Want: fileEnd - at, Got: int64(size)}
 		case kind == record.End && (end != fileEnd || end-at >= record.BlankSize):

@@ -51,7 +51,7 @@ func (m *Writer) Overwrite(f *mappedfile.File, r Repair, keep int64) (d Done, fa
 		return d, false, nil
 	}
 	if err := f.Reserve(); err != nil {
-		return Done{}, false, err //nolint:wrapcheck // says what it did
+		return Done{}, false, err
 	}
 	kept, err := Keep(m.FS, m.Root, r.From, old, keep)
 	if err != nil {
@@ -73,7 +73,7 @@ func (m *Writer) Overwrite(f *mappedfile.File, r Repair, keep int64) (d Done, fa
 func (m *Writer) write(f *mappedfile.File, r Repair) (fatal bool, err error) {
 	err = m.alone(f, func() error {
 		_, err := f.WriteAt(r.Data, r.From-f.Start())
-		return err //nolint:wrapcheck // says what it did
+		return err
 	})
 	if errors.Is(err, mappedfile.ErrBusy) {
 		if werr := Withdraw(m.FS, m.Root); werr != nil {
@@ -108,7 +108,7 @@ func (m *Writer) tryAlone(f *mappedfile.File, write func() error) error {
 	m.writes.Add(1)
 	defer m.writes.Add(1)
 	if err := f.Drain(min(busyTry, m.Grace)); err != nil {
-		return err //nolint:wrapcheck // names the file
+		return err
 	}
 	defer f.Admit()
 	return write()
@@ -154,7 +154,7 @@ func (m *Writer) Finish(q *mappedfile.Queue) error {
 			m.Log.Warn("interrupted repair finished", "from", r.From, "to", r.To)
 		}
 		if err := f.Sync(); err != nil {
-			return err //nolint:wrapcheck // names the file
+			return err
 		}
 	}
 	return Withdraw(m.FS, m.Root)

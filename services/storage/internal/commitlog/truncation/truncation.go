@@ -44,7 +44,7 @@ func Withdraw(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, 
 func Pending(fsys vfs.FS, root string) (*Op, error) {
 	data, _, err := durable.ReadChecked(fsys, noteFile(root))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil //nolint:nilnil // no truncation, no error
+		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read note of a truncation: %w", err)

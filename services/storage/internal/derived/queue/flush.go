@@ -29,7 +29,7 @@ type rowSync struct {
 	from, to int64
 }
 
-func (r rowSync) sync() error { return r.q.row.Sync(r.files, r.from, r.to) } //nolint:wrapcheck // names the queue
+func (r rowSync) sync() error { return r.q.row.Sync(r.files, r.from, r.to) }
 
 // Run flushes at every interval until ctx ends; then it returns nil. The error of a flush that failed ends it, unless the
 // disk is only full.
@@ -90,7 +90,7 @@ func (s *Set) flush() error {
 	}
 	if u != nil {
 		if err := u.Save(s.fsys, s.root); err != nil {
-			return err //nolint:wrapcheck // says what it did
+			return err
 		}
 		s.saved = u.Dispatched
 		if s.o.Checkpoint != nil && stamp > 0 {
@@ -165,9 +165,9 @@ func (s *Set) syncAll(w toSync) error {
 		}
 	}
 	if err != nil {
-		return err //nolint:wrapcheck // names the queue
+		return err
 	}
-	return queuefile.Each(len(w.dirs), func(i int) error { //nolint:wrapcheck // names the folder
+	return queuefile.Each(len(w.dirs), func(i int) error {
 		if err := s.fsys.SyncDir(w.dirs[i]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return ErrSync.With("folder", filepath.Base(w.dirs[i])).Wrap(err)
 		}

@@ -40,19 +40,19 @@ func (s *Set) loadSummary() (*summary.Summary, error) {
 	u, err := summary.Load(s.fsys, s.root)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil //nolint:nilnil // no summary is no error
+		return nil, nil
 	case errors.Is(err, durable.ErrCorrupt), errors.Is(err, summary.ErrFormat):
 		s.o.Log.Warn("summary of queues is broken, all queues are built anew", slog.Any("error", err))
-		return nil, nil //nolint:nilnil // it can be made again
+		return nil, nil
 	}
-	return u, err //nolint:wrapcheck // summary says what it is
+	return u, err
 }
 
 // load makes entries for the queues on disk and in the summary.
 func (s *Set) load(u *summary.Summary) error {
 	found, foreign, err := queuefile.Scan(s.fsys, s.dir, func(topic string) bool { return legal([]byte(topic)) == nil })
 	if err != nil {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	if foreign > 0 {
 		s.o.Log.Warn("foreign names among the consume queues are left alone", slog.Int("count", foreign))
@@ -62,7 +62,7 @@ func (s *Set) load(u *summary.Summary) error {
 		remembered = u.FileSize
 	}
 	if s.fileSize, err = queuefile.Length(found, s.o.FileSize, remembered, UnitSize); err != nil {
-		return err //nolint:wrapcheck // names the file
+		return err
 	}
 	s.fileSize = cmp.Or(s.fileSize, DefaultFileSize)
 	for _, d := range found {
@@ -130,7 +130,7 @@ func (s *Set) check(listed []summary.Extent) error {
 		return nil
 	})
 	if err != nil {
-		return err //nolint:wrapcheck // names the queue
+		return err
 	}
 	for i, e := range listed {
 		if q := s.topics[e.Topic][e.ID]; !complete[i] {
@@ -147,7 +147,7 @@ func (s *Set) check(listed []summary.Extent) error {
 // noteEnds reads what Resume and Settle need while the file of a restored queue is open, so that they need not open it.
 func (q *Queue) noteEnds() (err error) {
 	if q.tidy, err = q.row.EndsAt(q.max * UnitSize); err != nil || q.min == q.max {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	u, err := q.unit(q.min)
 	if err == nil && !u.Blank() {

@@ -70,10 +70,10 @@ func (q *Queue) judge() error {
 	if lo == hi && !q.foreign {
 		zeros, err := q.row.Zeros()
 		if err != nil {
-			return err //nolint:wrapcheck // says what it did
+			return err
 		}
 		if zeros && hi == 0 {
-			return q.row.Clear() //nolint:wrapcheck // says what it did
+			return q.row.Clear()
 		}
 		q.foreign = !zeros // units or not, it is not known what they are
 	}
@@ -89,7 +89,7 @@ func (q *Queue) judge() error {
 		return err
 	}
 	if err := q.row.Adopt(lo * UnitSize); err != nil {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	return q.shorten(hi)
 }
@@ -119,7 +119,7 @@ func (q *Queue) kept(at int64, b []byte) ([]byte, error) {
 			break
 		}
 		if err := q.row.ReadAt(there, pos); err != nil {
-			return nil, err //nolint:wrapcheck // says what it did
+			return nil, err
 		}
 		for ; len(there) > 0; i += UnitSize {
 			old, u := unit.Decode(there), unit.Decode(b[i:])
@@ -257,7 +257,7 @@ func (s *Set) findBatched() error {
 	for _, d := range found {
 		s.addBatched(d.Topic)
 	}
-	return err //nolint:wrapcheck // says what it did
+	return err
 }
 
 func (s *Set) addBatched(topic string) {

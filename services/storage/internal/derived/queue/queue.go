@@ -112,7 +112,7 @@ func (q *Queue) load(at int64, dst []Unit) error {
 		pos := at * UnitSize
 		n := int(min(int64(len(dst)), loadUnits, (q.row.Start(pos)+q.set.fileSize-pos)/UnitSize))
 		if err := q.row.ReadAt(b[:n*UnitSize], pos); err != nil {
-			return err //nolint:wrapcheck // says what it did
+			return err
 		}
 		for i := range dst[:n] {
 			dst[i] = unit.Decode(b[i*UnitSize:])

@@ -256,7 +256,7 @@ func (s *Set) saveTruncation(truncations map[*Queue]int64) error {
 	}
 	for range 2 {
 		if err := u.Save(s.fsys, s.root); err != nil {
-			return err //nolint:wrapcheck // says what it did
+			return err
 		}
 	}
 	s.saved = u.Dispatched
@@ -268,7 +268,7 @@ func (q *Queue) truncate(at int64) error {
 		q.next, q.written, q.searched = 0, 0, None
 		q.endAt(0)
 		q.show(0, 0, false)
-		return q.row.Clear() //nolint:wrapcheck // says what it did
+		return q.row.Clear()
 	}
 	q.next, q.searched = at, None
 	q.show(min(q.min, at), at, true)

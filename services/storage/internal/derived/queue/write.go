@@ -56,7 +56,7 @@ func (q *Queue) chunkAt() int64 { return q.next - int64(len(q.chunk)/UnitSize) }
 func (q *Queue) write(at int64, b []byte) error {
 	q.touch(at)
 	if err := q.row.WriteAt(b, at*UnitSize); err != nil {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	q.written = max(q.written, at+int64(len(b)/UnitSize))
 	return nil
@@ -105,7 +105,7 @@ func (q *Queue) begin(at int64) error {
 	}
 	start := q.row.Start(at * UnitSize)
 	if err := q.row.Adopt(start); err != nil {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	if err := q.fillFront(start, at); err != nil {
 		return err
@@ -137,7 +137,7 @@ func (q *Queue) fillFront(start, at int64) error {
 		return nil
 	}
 	if err := q.row.Ensure(start); err != nil {
-		return err //nolint:wrapcheck // says what it did
+		return err
 	}
 	var units [loadUnits]Unit
 	b := make([]byte, 0, loadUnits*UnitSize)
@@ -171,5 +171,5 @@ func (q *Queue) shorten(at int64) error {
 		q.touch(at)
 	}
 	q.written = min(q.written, at)
-	return err //nolint:wrapcheck // says what it did
+	return err
 }

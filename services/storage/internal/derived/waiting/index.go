@@ -97,7 +97,7 @@ func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err err
 			}
 		}
 		t = newTable(x.files)
-		t.files.salt, t.end = rand.Uint64(), x.o.Start() //nolint:gosec // no secret
+		t.files.salt, t.end = rand.Uint64(), x.o.Start()
 	}
 	_, x.previous = t.snapshot(anchor{})
 	x.table.Store(t)

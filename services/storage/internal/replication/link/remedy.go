@@ -1,7 +1,7 @@
 package link
 
 // remedies say what to do about a connection that was refused for its first bytes, by reason.
-var remedies = map[string]string{ //nolint:gochecknoglobals // a table
+var remedies = map[string]string{
 	"silent":          "none is needed where a port scan or a health check connects; a check of health belongs on the debug port",
 	"short":           "none is needed where a port scan or a health check connects; a check of health belongs on the debug port",
 	"text":            "this is the raw port of replication: HTTP belongs on the debug port, gRPC on `listen`",

@@ -66,7 +66,7 @@ const (
 	maxBytes   = 4 << 20 // of a chunk
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli) //nolint:gochecknoglobals // a table
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // head precedes the entries; equal in all chunks of a row but for seq and last.
 type head struct {

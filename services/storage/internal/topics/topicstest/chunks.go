@@ -32,7 +32,7 @@ func encode(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk
 		flags |= 2
 	}
 	b := []byte{2, 1, flags}
-	b = binary.AppendUvarint(b, uint64(seq)) //nolint:gosec // from 0
+	b = binary.AppendUvarint(b, uint64(seq))
 	for _, v := range []chunk.Version{d.From, d.To} {
 		b = binary.AppendVarint(b, v.State)
 		b = binary.AppendVarint(b, v.Counter)

@@ -267,7 +267,7 @@ func send(d *chunk.Delta, first bool, send func(*configsyncv1.WatchResponse) err
 func (f *Fake) transfer(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	d := &chunk.Delta{To: f.version, Sum: uint64(f.version.Counter)} //nolint:gosec // any number does
+	d := &chunk.Delta{To: f.version, Sum: uint64(f.version.Counter)}
 	at := slices.IndexFunc(f.history, func(c change) bool { return have != nil && c.from == *have })
 	names := map[string]bool{}
 	switch {

@@ -24,5 +24,5 @@ func Each(n int, f func(i int) error) error {
 			return nil
 		})
 	}
-	return g.Wait() //nolint:wrapcheck // the error of f
+	return g.Wait()
 }

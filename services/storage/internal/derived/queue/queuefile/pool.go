@@ -113,7 +113,7 @@ func (p *Pool) admit(k fileKey, f vfs.File, removed int64) (*handle, error) {
 		if err := f.Close(); err != nil {
 			return nil, fmt.Errorf("close queue file: %w", err)
 		}
-		return nil, nil //nolint:nilnil // open it again
+		return nil, nil
 	}
 	e := p.use(k)
 	if e == nil {

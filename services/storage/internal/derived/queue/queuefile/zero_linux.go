@@ -8,7 +8,7 @@ import (
 
 // nextData returns the first offset at or behind off that is not in a hole of the file; false when there is none.
 func nextData(fd uintptr, off int64) (int64, bool) {
-	at, err := unix.Seek(int(fd), off, unix.SEEK_DATA) //nolint:gosec // a descriptor fits an int
+	at, err := unix.Seek(int(fd), off, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO):
 		return off, false
@@ -20,5 +20,5 @@ func nextData(fd uintptr, off int64) (int64, bool) {
 
 // willRead has the kernel read n bytes of the file at off, and no more.
 func willRead(fd uintptr, off, n int64) {
-	_ = unix.Fadvise(int(fd), off, n, unix.FADV_WILLNEED) //nolint:gosec // a descriptor fits an int; advice may fail
+	_ = unix.Fadvise(int(fd), off, n, unix.FADV_WILLNEED)
 }

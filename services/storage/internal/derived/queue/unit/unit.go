@@ -37,16 +37,16 @@ func (u Unit) Is(w Unit) bool {
 
 // Append appends the unit's bytes.
 func Append(dst []byte, u Unit) []byte {
-	dst = binary.BigEndian.AppendUint64(dst, uint64(u.Offset))    //nolint:gosec // bit pattern
-	dst = binary.BigEndian.AppendUint32(dst, uint32(u.Size))      //nolint:gosec // bit pattern
-	return binary.BigEndian.AppendUint64(dst, uint64(u.TagsCode)) //nolint:gosec // bit pattern
+	dst = binary.BigEndian.AppendUint64(dst, uint64(u.Offset))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(u.Size))
+	return binary.BigEndian.AppendUint64(dst, uint64(u.TagsCode))
 }
 
 // Decode decodes the unit that b, of Size bytes at least, begins with.
 func Decode(b []byte) Unit {
 	return Unit{
-		Offset:   int64(binary.BigEndian.Uint64(b)),      //nolint:gosec // bit pattern
-		Size:     int32(binary.BigEndian.Uint32(b[8:])),  //nolint:gosec // bit pattern
-		TagsCode: int64(binary.BigEndian.Uint64(b[12:])), //nolint:gosec // bit pattern
+		Offset:   int64(binary.BigEndian.Uint64(b)),
+		Size:     int32(binary.BigEndian.Uint32(b[8:])),
+		TagsCode: int64(binary.BigEndian.Uint64(b[12:])),
 	}
 }
