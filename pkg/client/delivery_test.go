@@ -35,7 +35,8 @@ func TestDelaysCopyTheMessageAndReplaceEachOther(t *testing.T) {
 		if !maps.Equal(got.GetProperties(), map[string]string{"a": "b", name: "2"}) {
 			t.Errorf("%s: %v", name, got.GetProperties())
 		}
-		if got.Properties = m.GetProperties(); !proto.Equal(got, m) || m.GetProperties()["DELAY"] != "9" {
+		got.Properties = m.GetProperties()
+		if !proto.Equal(got, m) || m.GetProperties()["DELAY"] != "9" {
 			t.Errorf("%s: %v from %v", name, got, m)
 		}
 	}
@@ -49,7 +50,8 @@ func TestDecisionsAreRepeatedUntilAMasterConfirms(t *testing.T) {
 	}
 	ctx, tries := within(t, 20*time.Second), 0
 	master.OnDecision(func() error {
-		if tries++; tries%2 == 1 {
+		tries++
+		if tries%2 == 1 {
 			return errdefs.New(errdefs.Unavailable, "NOT_CONFIRMED", "too few slaves")
 		}
 		return nil
@@ -58,7 +60,8 @@ func TestDecisionsAreRepeatedUntilAMasterConfirms(t *testing.T) {
 	half, err2 := fresh().PutHalf(ctx, "g", message(2))
 	id, err3 := fresh().Recall(ctx, "t", timed.GetRecallHandle())
 	err = errors.Join(err, err2, err3, fresh().EndTransaction(ctx, "g", half.GetTransactionId(), client.Commit))
-	if master.Elapse(); err != nil || id != timed.GetMessageId() || !slices.Equal(bodies(master), []string{"000002"}) {
+	master.Elapse()
+	if err != nil || id != timed.GetMessageId() || !slices.Equal(bodies(master), []string{"000002"}) {
 		t.Fatalf("recalled %q, delivered %v: %v", id, bodies(master), err)
 	}
 	err = fresh().EndTransaction(ctx, "g", half.GetTransactionId(), client.RollBack)
@@ -71,7 +74,8 @@ func TestAResentHalfMessageKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	n, keys := clienttest.Start(t, clienttest.Options{}), make(chan string, 2)
 	n.OnPut(func(m *client.Message) (client.Status, error) {
-		if keys <- m.GetProperties()["UNIQ_KEY"]; len(keys) == 1 {
+		keys <- m.GetProperties()["UNIQ_KEY"]
+		if len(keys) == 1 {
 			return 0, errdefs.New(errdefs.Internal, "PANIC", "lost")
 		}
 		return client.StatusOK, nil
@@ -101,7 +105,8 @@ func TestChecksFollowTheMaster(t *testing.T) {
 			next.Elapse()
 			decided := 0
 			next.OnDecision(func() error {
-				if decided++; decided == 2 {
+				decided++
+				if decided == 2 {
 					stop()
 				}
 				return nil

@@ -67,7 +67,8 @@ func servers(t *testing.T, r *client.Reader, way string) string {
 		if m.GetQueueOffset() != next {
 			t.Fatalf("message %d in place of %d", m.GetQueueOffset(), next)
 		}
-		if next++; next%32 == 0 {
+		next++
+		if next%32 == 0 {
 			by.WriteByte("ms"[m.GetMessage().GetBody()[0]-'0'])
 		}
 		if next == 160 {

@@ -26,7 +26,8 @@ func AccompanyFor(t *testing.T, c *Client, limit time.Duration, reachable ...str
 		l := c.lane(n, p.waitsFor(n, limit))
 		l.Enter()
 		for began := time.Now(); !l.Enter(); backoff.Sleep(t.Context(), time.Millisecond) {
-			if l.Leave(); time.Since(began) > 10*time.Second {
+			l.Leave()
+			if time.Since(began) > 10*time.Second {
 				t.Fatal("no stream was opened")
 			}
 		}

@@ -30,7 +30,8 @@ func hangAtPut(t *testing.T, n *clienttest.Storage) {
 	t.Helper()
 	var hangs atomic.Bool
 	n.OnStatus(func(st *storagev1.StatusResponse) {
-		if st.Failover = (&storagev1.FailoverStatus{}); hangs.Load() {
+		st.Failover = (&storagev1.FailoverStatus{})
+		if hangs.Load() {
 			<-t.Context().Done()
 		}
 	})

@@ -122,7 +122,8 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 		case share.GivenUp:
 			return nil, nodes.Explain(out.Err, n.Addr)
 		case share.Lost:
-			if lost = nodes.Explain(out.Err, n.Addr); !p.o.Resend {
+			lost = nodes.Explain(out.Err, n.Addr)
+			if !p.o.Resend {
 				return nil, ErrOutcomeUnknown.Wrap(lost)
 			}
 			if _, ok := ctx.Deadline(); !ok {
@@ -224,7 +225,8 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		err = nodes.Explain(err, n.Addr)
 		v := attempt.Judge(err, attempt.HasLeft(&to))
 		maybe = maybe || v == attempt.Unknown
-		if t.Repeat(); v == attempt.NotStored || v == attempt.Unknown && !p.o.Resend || awaitTurn(ctx, t) != nil {
+		t.Repeat()
+		if v == attempt.NotStored || v == attempt.Unknown && !p.o.Resend || awaitTurn(ctx, t) != nil {
 			break
 		}
 		n, err = r.Next(ctx, n, err)

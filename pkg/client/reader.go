@@ -194,7 +194,8 @@ func (r *Reader) Tail(ctx context.Context, o TailOptions, f func(*StoredMessage)
 			continue
 		}
 		if !t.connected {
-			if first = nodes.Join(first, err); !elsewhere(err) || try+1 >= len(r.c.nodes.Addresses()) {
+			first = nodes.Join(first, err)
+			if !elsewhere(err) || try+1 >= len(r.c.nodes.Addresses()) {
 				return first
 			}
 			continue
@@ -244,7 +245,8 @@ func (t *tail) skips(err error) bool {
 	case t.asked == 0:
 		return false
 	}
-	if t.asked++; t.asked >= len(t.r.c.nodes.Addresses()) {
+	t.asked++
+	if t.asked >= len(t.r.c.nodes.Addresses()) {
 		t.o.OnSkip(t.next, t.lowest)
 		t.next = t.lowest
 	}
@@ -283,7 +285,8 @@ func (t *tail) follow(ctx context.Context, n *nodes.Node) (progress bool, err er
 		if err != nil {
 			return progress, nodes.Explain(err, n.Addr)
 		}
-		if progress = t.hand(resp.GetMessages(), resp.GetNextQueueOffset()) || progress; t.fErr != nil {
+		progress = t.hand(resp.GetMessages(), resp.GetNextQueueOffset()) || progress
+		if t.fErr != nil {
 			return progress, nil
 		}
 		if d, ok := t.r.detours.Choose(resp.GetSlaveHints(), t.next); ok && progress {

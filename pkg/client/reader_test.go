@@ -169,7 +169,8 @@ func TestTailEndsWhereAllRefuse(t *testing.T) {
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		err := dial(t, client.Options{}, a).Reader().Tail(ctx, client.TailOptions{Topic: "t", OnRetry: func(error, time.Duration) {
-			if retries++; retries > 1 { // the first is for the outage
+			retries++
+			if retries > 1 { // the first is for the outage
 				cancel()
 			}
 		}}, func(*client.StoredMessage) error {
@@ -271,7 +272,8 @@ func TestWatchStatus(t *testing.T) {
 		if st.GetRole() != storagev1.Role_ROLE_SYNC_MASTER {
 			t.Errorf("%v", st)
 		}
-		if n++; n == 2 {
+		n++
+		if n == 2 {
 			return enough
 		}
 		return nil

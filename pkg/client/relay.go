@@ -47,7 +47,8 @@ func (r *Relay) Remove(id string) {
 func (r *Relay) change(id string, apply func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if apply(); r.changed != nil {
+	apply()
+	if r.changed != nil {
 		r.changed[id] = true
 	}
 	select {

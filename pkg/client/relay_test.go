@@ -30,7 +30,8 @@ func TestARelayChoosesTheProducerAtAnOlderMaster(t *testing.T) {
 	got := ""
 	for range 4 {
 		master.Elapse()
-		if got += <-asked; got == "cc" {
+		got += <-asked
+		if got == "cc" {
 			r.Remove("c")
 		}
 	}

@@ -107,7 +107,8 @@ func openShared(ctx context.Context, n *nodes.Node, w nodes.Waits) (*putStream, 
 	}
 	first, err := s.stream.Recv()
 	slaves, flush := first.GetSlaveTimeout().AsDuration(), first.GetFlushTimeout().AsDuration()
-	if s.longestWait = max(slaves, flush); w.Timeout == 0 {
+	s.longestWait = max(slaves, flush)
+	if w.Timeout == 0 {
 		n.SlaveTimeout.Store(int64(slaves))
 	}
 	if w.Flush == 0 {

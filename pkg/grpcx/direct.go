@@ -95,7 +95,8 @@ func (d *direct) close(addr string) {
 	directServers.CompareAndDelete(addr, d)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.peer = nil; len(d.running) == 0 {
+	d.peer = nil
+	if len(d.running) == 0 {
 		close(d.idle)
 	}
 }
@@ -134,7 +135,8 @@ func beginDirect(ctx context.Context, cc *grpc.ClientConn, method string, from *
 func (d *direct) ended(c *directCall) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if delete(d.running, c); d.peer == nil && len(d.running) == 0 {
+	delete(d.running, c)
+	if d.peer == nil && len(d.running) == 0 {
 		close(d.idle)
 	}
 }
@@ -200,7 +202,8 @@ func (from *directCaller) stream(
 // arrived turns a caller's context into a handler's.
 func (c *directCall) arrived(ctx context.Context) context.Context {
 	md, sent := metadata.FromOutgoingContext(ctx)
-	if ctx = metadata.NewIncomingContext(ctx, c.caller.bearer.add(md)); sent {
+	ctx = metadata.NewIncomingContext(ctx, c.caller.bearer.add(md))
+	if sent {
 		ctx = metadata.NewOutgoingContext(ctx, nil)
 	}
 	return grpc.NewContextWithServerTransportStream(peer.NewContext(ctx, c.peer), c)

@@ -151,7 +151,8 @@ func (c *directCall) receive(reply any) error {
 
 // finish ends the call on the caller's side, and returns err.
 func (c *directCall) finish(err error) error {
-	if c.cancel(nil); errors.Is(err, io.EOF) {
+	c.cancel(nil)
+	if errors.Is(err, io.EOF) {
 		c.observed.end(nil)
 	} else {
 		c.observed.end(err)

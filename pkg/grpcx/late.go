@@ -151,10 +151,12 @@ func (s *frameScanner) scan(b []byte, reset func(stream uint64)) {
 	for {
 		skipped := min(s.skip, len(b))
 		copied := copy(s.header[s.filled:], b[skipped:])
-		if b, s.skip, s.filled = b[skipped+copied:], s.skip-skipped, s.filled+copied; s.filled < frameHeaderSize {
+		b, s.skip, s.filled = b[skipped+copied:], s.skip-skipped, s.filled+copied
+		if s.filled < frameHeaderSize {
 			return
 		}
-		if s.skip, s.filled = int(binary.BigEndian.Uint32(s.header[:])>>8), 0; s.header[3] == frameReset {
+		s.skip, s.filled = int(binary.BigEndian.Uint32(s.header[:])>>8), 0
+		if s.header[3] == frameReset {
 			reset(uint64(binary.BigEndian.Uint32(s.header[5:]) &^ (1 << 31)))
 		}
 	}

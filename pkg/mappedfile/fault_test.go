@@ -157,7 +157,8 @@ func TestDiscardOnAFullDisk(t *testing.T) {
 	mustIs(t, err, vfs.ErrNoSpace)
 	full(false)
 	n, err := f.WriteAt([]byte("new"), 100)
-	if must(t, err); n != 3 {
+	must(t, err)
+	if n != 3 {
 		t.Errorf("%d bytes written", n)
 	}
 	b := content(t, f)

@@ -302,7 +302,8 @@ func TestCrashWhileMaking(t *testing.T) {
 				if !op.Kind.Mutates() {
 					return memfs.Proceed
 				}
-				if n++; k == 0 {
+				n++
+				if k == 0 {
 					check(t, fsys.CrashClone(memfs.All), 1)
 					check(t, fsys.CrashClone(memfs.OnlySynced), 1)
 				}

@@ -27,7 +27,8 @@ func TestPages(t *testing.T) {
 			var p mappedfile.Pages
 			now, found := int64(1_700_000_000_000), 0
 			for pos := int64(0); pos < large; pos += page {
-				if p.Use(f, pos, page, now); pos >= large/2 && fsys.ready[pos] {
+				p.Use(f, pos, page, now)
+				if pos >= large/2 && fsys.ready[pos] {
 					found++
 				}
 				now += c.pause

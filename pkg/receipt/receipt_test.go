@@ -40,7 +40,8 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		again, err := Parse(r.Handle(7))
-		if again.seal = r.seal; err != nil || again != r || r.SealedBy(7) && r.Handle(7) != good {
+		again.seal = r.seal
+		if err != nil || again != r || r.SealedBy(7) && r.Handle(7) != good {
 			t.Errorf("%+v, %+v, %v", r, again, err)
 		}
 	})

@@ -200,7 +200,8 @@ func (a *Account) Revoke(isDefault bool, resource Resource, actions Action) bool
 	if i < 0 || a.Rules[i].Actions&actions == 0 {
 		return false
 	}
-	if a.Rules[i].Actions &^= actions; a.Rules[i].Actions == 0 {
+	a.Rules[i].Actions &^= actions
+	if a.Rules[i].Actions == 0 {
 		a.Rules = slices.Delete(a.Rules, i, i+1)
 	}
 	return true

@@ -86,7 +86,8 @@ func TestRotationOfASecret(t *testing.T) {
 		if _, err := s.ByToken(Token("app", "next")); err != nil || (oldErr == nil) != now.Before(end) {
 			t.Errorf("at %v: new %v, old %v", now, err, oldErr)
 		}
-		if d.Expire(now); s.Outdated(now) || s.Outdated(end) != now.Before(end) ||
+		d.Expire(now)
+		if s.Outdated(now) || s.Outdated(end) != now.Before(end) ||
 			(d.Accounts[1].OldSecret == nil) == now.Before(end) {
 			t.Errorf("at %v the snapshot lasts until %v, and the account is %+v", now, s.until, d.Accounts[1])
 		}

@@ -18,7 +18,8 @@ func TestPartsShareTheBudgetsOfTheProcess(t *testing.T) {
 	}
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	for limit, want := range map[int64]int64{8 << 30: 4 << 30, math.MaxInt64: math.MaxInt64} {
-		if debug.SetMemoryLimit(limit); env.MemoryLimit() != limit || part.MemoryLimit() != want {
+		debug.SetMemoryLimit(limit)
+		if env.MemoryLimit() != limit || part.MemoryLimit() != want {
 			t.Errorf("of %d bytes the process has %d, and a part %d", limit, env.MemoryLimit(), part.MemoryLimit())
 		}
 	}

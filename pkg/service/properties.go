@@ -101,7 +101,8 @@ func (s *settings) parseProperties(file, text string) (all []Property) {
 			s.fail(ErrConfigFile.WithMsg("not a valid property: %s", err).WithRemedy(`write / or \\ for \`), "", source)
 			continue
 		}
-		if p.Source = source; p.Key != "" {
+		p.Source = source
+		if p.Key != "" {
 			all = append(all, p)
 		}
 	}

@@ -39,7 +39,8 @@ func (r *running) count(change int) {
 	if r.n == 0 {
 		r.cpus = runtime.GOMAXPROCS(1)
 	}
-	if r.n += change; r.n == 0 {
+	r.n += change
+	if r.n == 0 {
 		runtime.GOMAXPROCS(r.cpus)
 	}
 }

@@ -189,7 +189,8 @@ func (r *fileRow) read(p []byte, at int64) error {
 		if _, err := f.f.ReadAt(p[:n], at-f.start); err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("read file: %w", err)
 		}
-		if p, at = p[n:], at+n; len(p) == 0 {
+		p, at = p[n:], at+n
+		if len(p) == 0 {
 			return nil
 		}
 	}

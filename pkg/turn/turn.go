@@ -35,7 +35,8 @@ func (l *Lines) Take(q Queue, t *Turn) {
 	if l.last == nil {
 		l.last = map[Queue]*Turn{}
 	}
-	if t.lines, t.queue, t.prev = l, q, l.last[q]; t.prev != nil {
+	t.lines, t.queue, t.prev = l, q, l.last[q]
+	if t.prev != nil {
 		t.prev.next = t
 	}
 	l.last[q] = t
@@ -96,7 +97,8 @@ func (t *Turn) await(ctx context.Context, mayFollow func(way any) bool) error {
 		if !free && t.wake == nil {
 			t.wake = make(chan struct{}, 1)
 		}
-		if t.lines.mu.Unlock(); free {
+		t.lines.mu.Unlock()
+		if free {
 			return nil
 		}
 		select {

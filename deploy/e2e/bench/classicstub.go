@@ -71,7 +71,8 @@ func (s *classicStub) serve(nc net.Conn) {
 		if _, short := io.ReadFull(in, body); err != nil || short != nil {
 			return
 		}
-		if s.handle(c, r, body); in.Buffered() == 0 {
+		s.handle(c, r, body)
+		if in.Buffered() == 0 {
 			c.flush()
 		}
 	}
@@ -82,7 +83,8 @@ func (s *classicStub) handle(c *stubConn, r *frame.Command, body []byte) {
 	text := ""
 	switch r.Code {
 	case routeCode:
-		if text = fmt.Sprintf(stubRoute, s.addr, queuesOfLoad); strings.HasPrefix(r.Fields["topic"], rocketmq.RetryPrefix) {
+		text = fmt.Sprintf(stubRoute, s.addr, queuesOfLoad)
+		if strings.HasPrefix(r.Fields["topic"], rocketmq.RetryPrefix) {
 			answer.Code = noTopicCode
 		}
 	case heartbeatCode:

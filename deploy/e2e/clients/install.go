@@ -152,7 +152,8 @@ func Install(ctx context.Context, name string) (*Client, error) {
 	}
 	c := &Client{Name: name, Dir: filepath.Join(root, name)}
 	files, steps, run := c.recipe()
-	if c.run = run; run == nil {
+	c.run = run
+	if run == nil {
 		return nil, fmt.Errorf("no client is named %q: write for example %s", name, Java)
 	}
 	if err := os.MkdirAll(c.Dir, 0o755); err != nil {

@@ -38,7 +38,8 @@ func (l *Launcher) Group(nodes int, settings ...string) *Cluster {
 		role := "ASYNC_MASTER"
 		if nodes > 1 {
 			n.SetPeers(c.Addrs)
-			if role = "SLAVE"; n.ID == 0 {
+			role = "SLAVE"
+			if n.ID == 0 {
 				role = "SYNC_MASTER"
 			}
 		}

@@ -158,7 +158,8 @@ func (s *shop) pages(t *testing.T, b *browser) {
 	b.shows("tbody", "order-1", "EUR")
 	newest := b.text("tbody")
 	b.shoot("messages")
-	if b.follow("[rel=next]"); b.count("tbody tr") == 0 || b.text("tbody") == newest {
+	b.follow("[rel=next]")
+	if b.count("tbody tr") == 0 || b.text("tbody") == newest {
 		t.Error("there is no second page of messages")
 	}
 	b.follow(`.tab[href="/groups"]`)

@@ -78,7 +78,8 @@ func TestLargeCluster(t *testing.T) {
 			took = b.visit(p.path)
 		}
 		b.shows("main", p.shows)
-		if t.Logf("%5d ms  %s", took.Milliseconds(), p.path); took > time.Second {
+		t.Logf("%5d ms  %s", took.Milliseconds(), p.path)
+		if took > time.Second {
 			t.Errorf("%s: more than a second", p.path)
 		}
 	}

@@ -74,11 +74,13 @@ func TestLogin(t *testing.T) {
 	b.visit("/messages?topic=orders")
 	b.shows("tbody", "body of orders")
 	for _, path := range []string{"/", "/topics?system=1", "/groups", "/dead-letters", "/message?offset=0"} {
-		if b.open(path); strings.Contains(b.text("body"), "salaries") {
+		b.open(path)
+		if strings.Contains(b.text("body"), "salaries") {
 			t.Errorf("%s shows the topic of another account:\n%s", path, b.text("body"))
 		}
 	}
-	if b.open("/messages?topic=salaries"); b.count("tbody tr") > 0 || b.count(".notice") == 0 {
+	b.open("/messages?topic=salaries")
+	if b.count("tbody tr") > 0 || b.count(".notice") == 0 {
 		t.Errorf("a search without the right shows:\n%s", b.text("body"))
 	}
 	if status := b.open("/dead-letters?group=payroll"); status != 403 {

@@ -50,7 +50,8 @@ func newSite(ctx context.Context, l *cluster.Launcher, compose string) *site {
 	}
 	first := c.group.Nodes[0]
 	c.units["proxy"] = &unit{first.Add(cluster.Proxy, "autoCreateTopicEnable=true"), l.Dir, first.ProxyAddr}
-	if c.nodes = (&processes{l, c.units}); compose != "" {
+	c.nodes = (&processes{l, c.units})
+	if compose != "" {
 		c.nodes = &containers{file: compose, units: c.units}
 	}
 	for name, u := range c.units {

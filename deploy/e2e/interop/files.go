@@ -87,7 +87,8 @@ func (w *walker) step() int64 {
 		case magic != magicV1 && magic != magicV2 || at+size > start+w.size:
 			must.Fail("%s: no record at offset %d: size %d, magic %08x", w.dir, at, size, magic)
 		}
-		if at += size; at == start+w.size {
+		at += size
+		if at == start+w.size {
 			return at
 		}
 	}

@@ -73,7 +73,8 @@ func (s *site) playHealthy(ctx context.Context) {
 		var empty []string
 		queries := 0
 		for _, broker := range []string{"", "broker-a", "broker-b"} { // all, and each form by itself
-			if one["broker"] = broker; broker == "" {
+			one["broker"] = broker
+			if broker == "" {
 				queries, empty = s.tryDashboard(ctx, &d, nil)
 			} else {
 				_, more := s.tryDashboard(ctx, &d, one)

@@ -59,7 +59,8 @@ func TestQueriesUseListedMetrics(t *testing.T) {
 	for _, query := range queries {
 		for _, name := range series.FindAllString(noSeries.ReplaceAllString(query, " "), -1) {
 			runtime := strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_")
-			if used++; !strings.HasSuffix(name, "(") && !runtime && !known[family(name)] {
+			used++
+			if !strings.HasSuffix(name, "(") && !runtime && !known[family(name)] {
 				t.Errorf("%s is no metric: %s", name, query)
 			}
 		}
@@ -89,7 +90,8 @@ func TestEachAlertHasARunbookAndItsRowInTheManual(t *testing.T) {
 			t.Errorf("%s lacks a summary or a runbook", r.Alert)
 		}
 	}
-	if slices.Sort(want); !slices.Equal(slices.Sorted(slices.Values(got)), want) {
+	slices.Sort(want)
+	if !slices.Equal(slices.Sorted(slices.Values(got)), want) {
 		t.Errorf("the manual has\n%q, the rules\n%q", slices.Sorted(slices.Values(got)), want)
 	}
 }

@@ -88,7 +88,8 @@ func (r *run) checkUnscaled(ctx context.Context, addr string) (alerts []string) 
 	if promtool, missing := exec.LookPath("promtool"); missing == nil { // conda-forge's package lacks it
 		out, failed := exec.CommandContext(ctx, promtool, "check", "config",
 			filepath.Join(deployDir, "monitoring/prometheus.yaml")).CombinedOutput()
-		if r.Check("promtool accepts them", failed == nil, "true", failed == nil); failed != nil {
+		r.Check("promtool accepts them", failed == nil, "true", failed == nil)
+		if failed != nil {
 			r.Say("%s", out)
 		}
 	}

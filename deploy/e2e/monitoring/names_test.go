@@ -92,7 +92,8 @@ func instrumentsOf(source []byte) (names []string) {
 		} else if slices.Contains(texts, "s") || kind == "Seconds" {
 			unit = "_seconds"
 		}
-		if name = strings.TrimSuffix(name, unit) + unit; counter.MatchString(kind) {
+		name = strings.TrimSuffix(name, unit) + unit
+		if counter.MatchString(kind) {
 			name += "_total"
 		}
 		names = append(names, name)

@@ -31,7 +31,8 @@ func (h *history) checkReader(r *reader, img harness.Image, puts []harness.Put, 
 	times := map[int]int{}
 	for q, seen := range r.seen {
 		for i, rec := range seen {
-			if times[rec.Number]++; times[rec.Number] == 2 {
+			times[rec.Number]++
+			if times[rec.Number] == 2 {
 				h.bad.Add("%s saw message %d twice", r.name, rec.Number)
 			}
 			at := r.from[q] + int64(i)

@@ -19,12 +19,14 @@ var handedOver = bounds{changes: 1, pause: unnoticed, planned: true}
 // syncStatus returns the status of a node's config sync node; nil if it does not answer.
 func (t *trial) syncStatus(id int) *configsyncv1.StatusResponse {
 	c, err := config.Dial(config.Options{Addresses: []string{t.Nodes[id].SyncAddr}})
-	if t.must(err); err != nil {
+	t.must(err)
+	if err != nil {
 		return nil
 	}
 	defer c.Close() //nolint:errcheck // nothing is under way
 	admin, err := c.Admin("")
-	if t.must(err); err != nil {
+	t.must(err)
+	if err != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)

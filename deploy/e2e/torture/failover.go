@@ -119,7 +119,8 @@ func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scen
 // stage plays a scene on a fresh cluster.
 func (f *failover) stage(ctx context.Context, s scene, o *outcome) {
 	s.failover, s.refuse, s.required, s.flush = true, true, s.copies/2, cmp.Or(s.flush, "ASYNC_FLUSH")
-	if s.syncTimeout = syncTimeout; f.short && s.ci > 0 {
+	s.syncTimeout = syncTimeout
+	if f.short && s.ci > 0 {
 		s.syncTimeout = shortSyncTimeout
 	}
 	if s.old {
@@ -192,7 +193,8 @@ func (f *failover) table(scenes, random []scene) {
 		fmt.Printf("%-16s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
 			harness.Percentile(o.pauses, 50).Seconds(), harness.Percentile(o.pauses, 100).Seconds(),
 			o.producers.Seconds(), o.readers.Seconds(), o.confirmed, o.reads, o.verdict())
-		if bad += len(o.bad); i >= len(scenes) {
+		bad += len(o.bad)
+		if i >= len(scenes) {
 			elections, longest = elections+o.changes, max(longest, harness.Percentile(o.pauses, 100))
 		}
 	}

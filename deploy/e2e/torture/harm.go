@@ -42,7 +42,8 @@ func (t *trial) inflict(h harm, ids ...int) (heal func()) {
 	return func() {
 		t.log.Printf("end of %s: %v", h, ids)
 		for _, l := range links {
-			if t.disturbed[l]--; t.disturbed[l] == 0 {
+			t.disturbed[l]--
+			if t.disturbed[l] == 0 {
 				l.Heal()
 			}
 		}
@@ -65,7 +66,8 @@ func (t *trial) suffer(h harm, d time.Duration, ids ...int) {
 // setHit notes whether a node is under a fault, and when the others cease or begin to be a quorum.
 func (t *trial) setHit(id int, hit bool) {
 	had := len(t.hit) <= t.required
-	if delete(t.hit, id); hit {
+	delete(t.hit, id)
+	if hit {
 		t.hit[id] = true
 	}
 	if has := len(t.hit) <= t.required; has && !had {

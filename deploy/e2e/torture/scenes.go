@@ -224,7 +224,8 @@ func mixedVersions(t *trial) {
 		t.step(bounds{changes: 1, pause: 3*timeout + replaced}, func() {
 			epoch := t.promised()
 			defer t.inflict(dead, t.role(0))()
-			if t.wait(3 * timeout); t.promised() > epoch {
+			t.wait(3 * timeout)
+			if t.promised() > epoch {
 				t.bad.Add("a group of mixed versions has begun an election")
 			}
 		})

@@ -106,7 +106,8 @@ func (t *trial) probe(puts *harness.Puts, id int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if at := r.GetResult().GetOffset(); at >= t.newest {
-		if t.newest = at; t.masters[len(t.masters)-1] != id {
+		t.newest = at
+		if t.masters[len(t.masters)-1] != id {
 			t.masters = append(t.masters, id)
 			t.log.Printf("n%d answers PUT_OK", id)
 		}

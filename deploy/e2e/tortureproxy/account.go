@@ -124,7 +124,8 @@ func (f *facts) account(g group, h *history) account {
 				break
 			}
 		}
-		if a.ends[end]++; end == missing {
+		a.ends[end]++
+		if end == missing {
 			a.unfinished = append(a.unfinished, fmt.Sprintf("%v (%s) in group %s, stored at %v, sent at %s",
 				m, f.kind(m), g.name, f.copies[m], h.sentAt[m].Format("15:04:05.0")))
 		}

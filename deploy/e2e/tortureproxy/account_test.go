@@ -12,7 +12,8 @@ func historyOf(t *testing.T, text string) *history {
 	h := newHistory(&file)
 	for _, b := range []byte(text) { // a line may be read before it is complete
 		file.WriteByte(b)
-		if h.read(); h.err != nil {
+		h.read()
+		if h.err != nil {
 			t.Fatal(h.err)
 		}
 	}

@@ -137,7 +137,8 @@ func (r *run) repeats(g group, counts func(message, story) bool) (all []string, 
 		if s.consumed == 0 || replayed || !counts(m, s) {
 			continue
 		}
-		if of++; s.consumed > len(copies) {
+		of++
+		if s.consumed > len(copies) {
 			all = append(all, fmt.Sprintf("%v in group %s, first at %s", m, g.name, s.first.Format("15:04:05.0")))
 		}
 	}

@@ -51,7 +51,8 @@ func (r *run) playFaults(ctx context.Context) {
 		r.awaitClients(ctx)
 		spans.Add(began)
 		backoff.Sleep(ctx, calm)
-		if played += time.Since(began); played-audited >= auditEvery || played >= r.duration {
+		played += time.Since(began)
+		if played-audited >= auditEvery || played >= r.duration {
 			audited = played
 			r.audit(ctx)
 		}

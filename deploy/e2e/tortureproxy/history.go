@@ -61,7 +61,8 @@ func newHistory(in io.Reader) *history {
 func (h *history) read() {
 	for h.err == nil {
 		line, err := h.in.ReadString('\n')
-		if h.partial += line; errors.Is(err, io.EOF) {
+		h.partial += line
+		if errors.Is(err, io.EOF) {
 			return
 		}
 		h.err, h.partial = errors.Join(err, h.add(h.partial)), ""
@@ -89,7 +90,8 @@ func (h *history) add(line string) error {
 		s.began = at
 	case "consumed":
 		h.times[what+" "+e.group] = append(h.times[what+" "+e.group], at)
-		if s.consumed++; s.consumed == 1 {
+		s.consumed++
+		if s.consumed == 1 {
 			s.first, s.line = at, h.lines
 		}
 	case "failed":

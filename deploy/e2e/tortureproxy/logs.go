@@ -144,7 +144,8 @@ func movedKeys(queues map[message]place, h *history, remaps []time.Time) (all []
 		}
 		before, follows := last[m.stream]
 		explains := func(t time.Time) bool { return t.Before(h.sentAt[m]) && h.sentAt[before].Sub(t) < routeAge }
-		if last[m.stream] = m; follows && queues[before] != at && !slices.ContainsFunc(remaps, explains) {
+		last[m.stream] = m
+		if follows && queues[before] != at && !slices.ContainsFunc(remaps, explains) {
 			all = append(all, fmt.Sprintf("%v went to %v at %s, and %v to %v",
 				m, at, h.sentAt[m].Format("15:04:05.0"), before, queues[before]))
 		}

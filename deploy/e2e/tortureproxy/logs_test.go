@@ -44,7 +44,8 @@ func TestKeysAndMembersOfOrderedQueues(t *testing.T) {
 	if len(moved) != 1 || len(explained) != 0 || len(sharedQueues(queues, h)) != 1 {
 		t.Errorf("moved %q, despite a resize %q, shared %q", moved, explained, sharedQueues(queues, h))
 	}
-	if queues[message{"b", 1}] = second; len(sharedQueues(queues, h)) != 0 {
+	queues[message{"b", 1}] = second
+	if len(sharedQueues(queues, h)) != 0 {
 		t.Error("members in different queues count as sharing one")
 	}
 }

@@ -89,7 +89,8 @@ func (r *run) startProxies(ctx context.Context) {
 	var settings []string
 	for _, targets := range all {
 		link := must.Get(r.Link(targets...))
-		if r.links = append(r.links, link); len(targets) > 1 {
+		r.links = append(r.links, link)
+		if len(targets) > 1 {
 			r.nameServer, settings = link.Addr(), []string{"classic.advertise=" + link.Addr()}
 		}
 	}

@@ -90,7 +90,8 @@ func (b *Book) note(n int, confirmed bool, p promise, due int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	e := &b.entries[n]
-	if e.promise, e.Due = p, max(e.Due, due); confirmed {
+	e.promise, e.Due = p, max(e.Due, due)
+	if confirmed {
 		b.confirmed[e.Kind]++
 	} else {
 		b.failed++
@@ -157,7 +158,8 @@ func (b *Book) transact(ctx context.Context, p *client.Producer, k Kind) {
 	if ok && (k == Committed || k == CheckCommitted) {
 		outcome = always
 	}
-	if b.note(n, ok, outcome, time.Now().UnixMilli()); ok && k < CheckCommitted {
+	b.note(n, ok, outcome, time.Now().UnixMilli())
+	if ok && k < CheckCommitted {
 		_ = p.EndTransaction(ctx, group, r.GetTransactionId(), outcome.decision()) // or else a check comes
 	}
 }
@@ -186,7 +188,10 @@ func (b *Book) Saw(m *client.StoredMessage) {
 	e := b.entry(m)
 	if e == nil {
 		b.foreign = append(b.foreign, fmt.Sprintf("the message at offset %d was never sent", m.GetOffset()))
-	} else if e.Copies++; e.Copies == 1 {
+		return
+	}
+	e.Copies++
+	if e.Copies == 1 {
 		e.Stored, e.Seen = m.GetStoreTimestamp(), time.Now().UnixMilli()
 	}
 }

@@ -37,7 +37,8 @@ func TestJudge(t *testing.T) {
 		}
 	}
 	var b Book
-	if b.Saw(&client.StoredMessage{}); len(b.Judge().Forbidden) != 1 {
+	b.Saw(&client.StoredMessage{})
+	if len(b.Judge().Forbidden) != 1 {
 		t.Error("a message that was never sent passes")
 	}
 }

@@ -84,7 +84,8 @@ func (b *Broker) close() (err error) {
 	if b.closed {
 		return nil
 	}
-	if b.closed = true; b.coordinator != nil {
+	b.closed = true
+	if b.coordinator != nil {
 		err = b.coordinator.Close()
 	}
 	if b.storage != nil {

@@ -182,7 +182,8 @@ func (c *Cluster) Broker(name string) (*Broker, error) {
 	}
 	var names []string
 	for _, b := range c.everyBroker() {
-		if names = append(names, b.Name); b.Name == name {
+		names = append(names, b.Name)
+		if b.Name == name {
 			return b, nil
 		}
 	}

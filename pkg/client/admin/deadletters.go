@@ -184,13 +184,15 @@ func chooseDeadLetters(ctx context.Context, b *Broker, q DeadLetterQuery) (all [
 				&storagev1.SearchOffsetRequest{Topic: dq.topic(), QueueId: dq.GetQueueId(), StoreTimestamp: at})
 			return resp.GetQueueOffset(), err
 		})
-		if dq.chosen = []span{s}; err == nil && len(q.IDs) > 0 {
+		dq.chosen = []span{s}
+		if err == nil && len(q.IDs) > 0 {
 			err = dq.chooseIDs(ctx, s, q.IDs)
 		}
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, dq); q.Waiting {
+		all = append(all, dq)
+		if q.Waiting {
 			dq.chosen = without(dq.chosen, dq.GetResent())
 		}
 	}

@@ -142,7 +142,8 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout
 			ask(ctx, o.Patience, s.place().named)
 			continue
 		}
-		if s.answers[r.addr] = r.said; stragglers == nil {
+		s.answers[r.addr] = r.said
+		if stragglers == nil {
 			stragglers = time.AfterFunc(o.Patience, hurry)
 		}
 		ask(ctx, o.Patience, slices.Concat(s.also, s.place().named))

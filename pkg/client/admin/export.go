@@ -61,7 +61,10 @@ func (d DeadLetter) Export() Exported {
 	body, plain := d.Body()
 	if plain && utf8.Valid(body) {
 		e.Body = string(body)
-	} else if e.BodyBase64 = body; !plain {
+		return e
+	}
+	e.BodyBase64 = body
+	if !plain {
 		e.SysFlag = m.GetSysFlag()
 	}
 	return e

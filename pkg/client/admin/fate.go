@@ -187,7 +187,8 @@ func stateOfCopy(ctx context.Context, co *coordinator.Client, m Message, group s
 		}
 		return s, err
 	}
-	if s.Resent = m.property(rocketmq.PropertyResent) != ""; waits {
+	s.Resent = m.property(rocketmq.PropertyResent) != ""
+	if waits {
 		s.State = StatePostponed
 		return s, nil
 	}

@@ -177,7 +177,8 @@ func (c *Cluster) noSuchGroup(ctx context.Context, group string) error {
 func (d *GroupDescription) add(p *groupPart) {
 	d.Queues, d.Removed = append(d.Queues, p.queues...), d.Removed+p.removed
 	for _, q := range p.queues {
-		if d.Lag, d.WaitingRetries = d.Lag+q.Lag, d.WaitingRetries+q.WaitingRetries; q.Oldest != nil {
+		d.Lag, d.WaitingRetries = d.Lag+q.Lag, d.WaitingRetries+q.WaitingRetries
+		if q.Oldest != nil {
 			d.Oldest = earlier(d.Oldest, q.Oldest.Stored)
 		}
 	}
@@ -202,7 +203,8 @@ func (d *GroupDescription) addMember(m *configsyncv1.GroupMember, at time.Time, 
 	i, _ := slices.BinarySearchFunc(d.Members, m.GetClientId(), func(x GroupMember, id string) int {
 		return strings.Compare(x.ClientID, id)
 	})
-	if i += nth; i == len(d.Members) || d.Members[i].ClientID != m.GetClientId() {
+	i += nth
+	if i == len(d.Members) || d.Members[i].ClientID != m.GetClientId() {
 		d.Members = slices.Insert(d.Members, i, GroupMember{ClientID: m.GetClientId(), Subscriptions: []Subscription{}})
 	}
 	x := &d.Members[i]

@@ -92,7 +92,8 @@ func examineGroup(d *GroupDescription, parts []In[*groupPart]) []Finding {
 	seen := map[string]int{}
 	for i := range e.found {
 		f := &e.found[i]
-		if seen[f.Code]++; seen[f.Code] == maxAlike && e.alike[f.Code] > maxAlike {
+		seen[f.Code]++
+		if seen[f.Code] == maxAlike && e.alike[f.Code] > maxAlike {
 			f.Text += fmt.Sprintf(" (and %d more like this)", e.alike[f.Code]-maxAlike)
 		}
 	}
@@ -105,7 +106,8 @@ func examineGroup(d *GroupDescription, parts []In[*groupPart]) []Finding {
 func (e *examination) add(code, text, remedy string) { e.keep(Finding{code, text, remedy, false}) }
 
 func (e *examination) keep(f Finding) {
-	if e.alike[f.Code]++; e.alike[f.Code] <= maxAlike {
+	e.alike[f.Code]++
+	if e.alike[f.Code] <= maxAlike {
 		e.found = append(e.found, f)
 	}
 }

@@ -137,7 +137,8 @@ func (p *groupPart) queue(l *config.Lag, shared *configsyncv1.GroupQueue, lock *
 		q.Oldest = &Unfinished{QueueOffset: floor, Progress: Progress{State: StateWaiting, Holder: lock.GetClientId()}}
 	} else {
 		q.Oldest, stalled = unfinished(shared.GetOldest()), shared.GetStalled().AsDuration()
-		if q.InFlight = shared.GetInFlight() + shared.GetDue(); shared.GetMostFailed() != nil {
+		q.InFlight = shared.GetInFlight() + shared.GetDue()
+		if shared.GetMostFailed() != nil {
 			q.MostFailed = unfinished(shared.GetMostFailed())
 		}
 	}

@@ -83,14 +83,16 @@ func SumLag(rows []In[*config.Lag]) (sums []In[LagSum]) {
 			sums, last = append(sums, In[LagSum]{row.Broker, LagSum{Topic: l.GetTopic(), Group: l.GetGroup()}}), last+1
 		}
 		sum := &sums[last].Value
-		if sum.Queues++; l.GetLag() < 0 {
+		sum.Queues++
+		if l.GetLag() < 0 {
 			sum.Unknown++
 			continue
 		}
 		sum.Lag, sum.Most = sum.Lag+l.GetLag(), max(sum.Most, l.GetLag())
 		sum.WaitingRetries += l.GetRetries().GetMessages()
 		sum.RetriesUnknown = sum.RetriesUnknown || l.GetRetries().GetUnknown()
-		if sum.Removed += removedUnread(l); l.GetHidden() {
+		sum.Removed += removedUnread(l)
+		if l.GetHidden() {
 			sum.Hidden += l.GetLag()
 		}
 	}

@@ -114,7 +114,8 @@ func (dq *deadQueue) resend(ctx context.Context, o ResendOptions, done *Resent) 
 	for len(left)+len(req.GetQueueOffsets()) > 0 {
 		for len(left) > 0 && len(req.GetQueueOffsets()) < resendBatch {
 			req.QueueOffsets = append(req.QueueOffsets, left[0].begin)
-			if left[0].begin++; left[0].begin == left[0].end {
+			left[0].begin++
+			if left[0].begin == left[0].end {
 				left = left[1:]
 			}
 		}

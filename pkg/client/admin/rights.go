@@ -90,12 +90,14 @@ func chooseHome(otherwise *Broker, lists []*processList) (*Broker, error) {
 			otherwise = l.broker
 		}
 		if l.self().GetHome() {
-			if homes = append(homes, l.broker); l.self().GetStatus().GetDocumentId() != "" {
+			homes = append(homes, l.broker)
+			if l.self().GetStatus().GetDocumentId() != "" {
 				filled = append(filled, l.broker)
 			}
 		}
 	}
-	if homes, filled = slices.Compact(homes), slices.Compact(filled); len(filled) > 0 {
+	homes, filled = slices.Compact(homes), slices.Compact(filled)
+	if len(filled) > 0 {
 		homes = filled
 	}
 	switch len(homes) {
@@ -204,7 +206,8 @@ func (c *Cluster) askOthers(
 		note("proxy", "", p.Address)
 	}
 	note("ledger", "", c.o.Ledger...)
-	if note("", "", further...); len(others) == 0 {
+	note("", "", further...)
+	if len(others) == 0 {
 		return nil
 	}
 	caller, err := config.Dial(c.o.config(Nodes{ConfigSyncs: []string{others[0].GetAddress()}}))

@@ -59,7 +59,8 @@ func (s *Storage) Elapse() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range s.waiters {
-		if w.asked = w.half && w.outcome == waits; !w.half {
+		w.asked = w.half && w.outcome == waits
+		if !w.half {
 			s.end(w, delivered)
 		}
 	}
@@ -76,7 +77,8 @@ func (s *Storage) OnDecision(f func() error) {
 // end reports whether w has this outcome: the first one holds.
 func (s *Storage) end(w *waiter, outcome storagev1.TransactionOutcome) bool {
 	if w.outcome == waits {
-		if w.outcome = outcome; outcome == delivered {
+		w.outcome = outcome
+		if outcome == delivered {
 			s.store(w.message)
 		}
 	}

@@ -19,7 +19,8 @@ import (
 // dial makes a client of some addresses of the group, or of all.
 func dial(t *testing.T, g *configtest.Group, o config.Options, addrs ...string) *config.Client {
 	t.Helper()
-	if o.Addresses = addrs; len(addrs) == 0 {
+	o.Addresses = addrs
+	if len(addrs) == 0 {
 		o.Addresses = g.Addrs()
 	}
 	c, err := config.Dial(o)

@@ -119,7 +119,8 @@ func (r *Rights) Process(ctx context.Context, address string, withDenials bool) 
 	return p, r.at(ctx, address, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		guard := authzv1.NewGuardServiceClient(conn)
 		st, err := guard.Status(ctx, &authzv1.StatusRequest{})
-		if p.Status = st.GetStatus(); err != nil || !withDenials || p.GetStatus().GetMode() == "off" {
+		p.Status = st.GetStatus()
+		if err != nil || !withDenials || p.GetStatus().GetMode() == "off" {
 			return err
 		}
 		list, err := guard.ListDenials(ctx, &authzv1.ListDenialsRequest{})

@@ -90,7 +90,8 @@ func (t *Topics) NoteElsewhere(ctx context.Context, own string, byBroker map[str
 			Ordered: Ordered(e),
 		}
 		same := func(n *Elsewhere) bool { return proto.Equal(n, note) }
-		if needed = needed || note.GetOrdered(); broker != own && !slices.ContainsFunc(have.GetElsewhere(), same) {
+		needed = needed || note.GetOrdered()
+		if broker != own && !slices.ContainsFunc(have.GetElsewhere(), same) {
 			req.Elsewhere = append(req.Elsewhere, note)
 		}
 	}

@@ -134,7 +134,8 @@ func (c *Consumer) compare(ctx context.Context) error {
 		}
 		c.has(h.GetQueueId(), h.GetResetEpoch(), h.GetOffset())
 	}
-	if c.permit(may); !may {
+	c.permit(may)
+	if !may {
 		return ErrGroupDisabled.With("group", c.o.Group)
 	}
 	return nil

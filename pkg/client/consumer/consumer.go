@@ -101,7 +101,8 @@ func (c *Consumer) discoverLoop(ctx context.Context, start func(*queue)) error {
 		case final(err):
 			return err
 		case err != nil:
-			if pause = nodes.Backoff(try); ctx.Err() == nil {
+			pause = nodes.Backoff(try)
+			if ctx.Err() == nil {
 				c.retry(err, pause)
 			}
 		default:

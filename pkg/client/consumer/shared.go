@@ -156,7 +156,8 @@ func (s *Shared) heartbeats(ctx context.Context) {
 func (s *Shared) receive(ctx context.Context, start func(*coordinator.Batch, coordinator.Delivery)) error {
 	r, ordered := s.request, s.o.Ordered
 	for try := 0; ; try++ {
-		if r.MaxMessages = s.reserve(ctx, ordered); ctx.Err() != nil {
+		r.MaxMessages = s.reserve(ctx, ordered)
+		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the usual end
 		}
 		b, err := s.co.Receive(ctx, r)
@@ -169,7 +170,8 @@ func (s *Shared) receive(ctx context.Context, start func(*coordinator.Batch, coo
 			continue
 		}
 		n := len(b.Messages)
-		if try, ordered = -1, b.Ordered; ordered {
+		try, ordered = -1, b.Ordered
+		if ordered {
 			n = min(n, 1)
 		}
 		b.Confirm(ctx, n) // a message that crashes its handler must reach the dead letters too

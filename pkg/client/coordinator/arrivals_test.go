@@ -16,7 +16,8 @@ func TestOnlyBatchesWhoseConnectionHoldsHaveArrived(t *testing.T) {
 			1: {"", old, sound}, 2: {"", old, broken}, 3: {"", time.Now(), sound}, 4: {"", time.Now(), broken},
 		}}
 		got, _ := a.due(closing)
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			t.Errorf("closing %v: %v, want %v", closing, got, want)
 		}
 	}

@@ -63,7 +63,8 @@ func (b *Batch) reports(n int, how configsyncv1.Transit, answered bool) []*repor
 	for _, m := range b.Messages[n:] {
 		all = append(all, &report{Handle: m.Handle, Outcome: returned})
 	}
-	if all = append(all, b.details.unread...); answered {
+	all = append(all, b.details.unread...)
+	if answered {
 		for _, r := range all[n:] {
 			r.Transit = configsyncv1.Transit_TRANSIT_LEFT_OUT
 		}

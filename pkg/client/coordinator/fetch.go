@@ -54,7 +54,8 @@ func (f *fetch) all(ctx context.Context) (err error) {
 	f.readAhead(ctx, runs)
 	for stopped := false; len(runs) > 0; {
 		r := runs[0]
-		if runs = runs[1:]; stopped || f.bytes >= maxBatchBytes {
+		runs = runs[1:]
+		if stopped || f.bytes >= maxBatchBytes {
 			f.giveBack(r, r.GetQueueOffset())
 			continue
 		}
@@ -196,7 +197,8 @@ func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage
 	end = r.GetQueueOffset()
 	for want, scans := r.GetCount(), 0; end < limit && scans < maxScans; want = min(4*want, maxGet) {
 		if end >= endOf(r) {
-			if scans++; len(found) >= int(r.GetCount()) {
+			scans++
+			if len(found) >= int(r.GetCount()) {
 				break
 			}
 		}

@@ -110,7 +110,8 @@ func (c *Client) replay(ctx context.Context, n *node, version int64) error {
 			req.Settlements, req.Replay = slices.Clip(reports[:maxReports]), configsyncv1.Replay_REPLAY_MORE
 		}
 		resp, err := n.service.Settle(ctx, req)
-		if c.journal.add(req.GetSettlements(), resp); err != nil || req.GetReplay() == end {
+		c.journal.add(req.GetSettlements(), resp)
+		if err != nil || req.GetReplay() == end {
 			return err
 		}
 		reports = reports[maxReports:]

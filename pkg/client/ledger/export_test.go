@@ -28,7 +28,8 @@ func Accompany(t *testing.T, c *Client, reachable ...string) {
 		l := c.lane(n, 0)
 		l.Enter()
 		for began := time.Now(); !l.Enter(); backoff.Sleep(t.Context(), time.Millisecond) {
-			if l.Leave(); time.Since(began) > 10*time.Second {
+			l.Leave()
+			if time.Since(began) > 10*time.Second {
 				t.Fatal("no stream was opened")
 			}
 		}

@@ -16,7 +16,8 @@ const window = 100
 // dial makes a client of some addresses of the group, or of all.
 func dial(t *testing.T, g *clienttest.Ledger, o ledger.Options, addrs ...string) *ledger.Client {
 	t.Helper()
-	if o.Addresses = addrs; len(addrs) == 0 {
+	o.Addresses = addrs
+	if len(addrs) == 0 {
 		o.Addresses = g.Addrs()
 	}
 	c, err := ledger.Dial(o)

@@ -68,7 +68,8 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) 
 			return err
 		}
 		c.turn(n)
-		if wrongServices++; !nodes.IsWrongService(err) {
+		wrongServices++
+		if !nodes.IsWrongService(err) {
 			wrongServices = 0
 		}
 		if wrongServices == len(c.nodes.Known()) {
@@ -171,14 +172,16 @@ func (c *Client) Tail(ctx context.Context, o TailOptions, f func(*Entry) error) 
 			}
 		}
 		c.turn(n)
-		if t.wrongServices++; !nodes.IsWrongService(err) {
+		t.wrongServices++
+		if !nodes.IsWrongService(err) {
 			t.wrongServices = 0
 		}
 		if !elsewhere(err) || t.connected && t.wrongServices == len(c.nodes.Known()) {
 			return err
 		}
 		if !t.connected {
-			if first = nodes.Join(first, err); try+1 >= len(c.nodes.Known()) {
+			first = nodes.Join(first, err)
+			if try+1 >= len(c.nodes.Known()) {
 				return first
 			}
 			continue

@@ -67,7 +67,8 @@ func TestTailGoesOnAtTheNextNode(t *testing.T) {
 		if e.GetIndex() != int64(next) || string(e.GetBody()) != fmt.Sprint(next) {
 			return fmt.Errorf("entry %d: %v", next, e)
 		}
-		if next++; next%10 == 5 {
+		next++
+		if next%10 == 5 {
 			n := g.Nodes[next/10]
 			n.Stop()
 			g.Lead((next/10 + 1) % 3)
@@ -189,7 +190,8 @@ func TestAdmin(t *testing.T) {
 	}
 	seen := 0
 	err = must(t, c, "").WatchStatus(t.Context(), 100*time.Millisecond, func(st *ledger.NodeStatus) error {
-		if seen++; seen == 3 {
+		seen++
+		if seen == 3 {
 			return errEnough
 		}
 		if st.GetId() != "n1" {

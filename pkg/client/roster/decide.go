@@ -85,7 +85,8 @@ func (v verdict) chooseLog(listed []entry, reports map[string]Report, inUse uint
 	votes, order, silent := map[uint64]int{}, []uint64{inUse}, false
 	for _, e := range listed {
 		r, known := reports[e.addr]
-		if silent = silent || !known; r.Group == v.group && r.LogID != 0 {
+		silent = silent || !known
+		if r.Group == v.group && r.LogID != 0 {
 			votes[r.LogID]++
 			order = append(order, r.LogID)
 		}

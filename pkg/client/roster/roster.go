@@ -150,7 +150,8 @@ func (r *Roster) survey(ctx context.Context) {
 			}
 		})
 	}
-	if all.Wait(); stragglers != nil {
+	all.Wait()
+	if stragglers != nil {
 		stragglers.Stop()
 		r.surveyed.Store(true)
 	}

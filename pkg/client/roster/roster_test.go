@@ -125,10 +125,12 @@ func TestAnAddressGetsANodeOfAnotherLog(t *testing.T) {
 	if err := r.Survey(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if note("x", 2); !errors.Is(r.Refusal("x"), roster.ErrOtherGroup) || r.Refusal("y") != nil {
+	note("x", 2)
+	if !errors.Is(r.Refusal("x"), roster.ErrOtherGroup) || r.Refusal("y") != nil {
 		t.Errorf("one node: %v, %v", r.Refusal("x"), r.Refusal("y"))
 	}
-	if note("y", 2); r.Refusal("x") != nil || r.Refusal("y") != nil {
+	note("y", 2)
+	if r.Refusal("x") != nil || r.Refusal("y") != nil {
 		t.Errorf("the group was restored: %v, %v", r.Refusal("x"), r.Refusal("y"))
 	}
 }

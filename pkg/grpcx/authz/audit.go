@@ -75,7 +75,8 @@ func (c *Caller) callLine(account, event string, err error) line {
 }
 
 func (g *Guard) write(l line) {
-	if l.Version = "none"; g.Document() != nil {
+	l.Version = "none"
+	if g.Document() != nil {
 		v := g.Document().Version
 		l.Version = fmt.Sprintf("%d.%d", v.Epoch, v.Counter)
 	}
@@ -97,7 +98,8 @@ func openAuditFile(name string) (*os.File, error) {
 }
 
 func (a *auditLog) open(name string) (err error) {
-	if a.name = name; name == "" {
+	a.name = name
+	if name == "" {
 		return nil
 	}
 	if a.file, err = openAuditFile(name); err != nil {
@@ -127,7 +129,8 @@ func (a *auditLog) close() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	file := a.file
-	if a.file = nil; file == nil {
+	a.file = nil
+	if file == nil {
 		return nil
 	}
 	return file.Close()

@@ -105,7 +105,8 @@ func (c *Caller) lookUp(s *state) found {
 		f.id, f.err = s.snapshot.ByToken(c.token)
 	}
 	if f.err != nil || f.id == nil {
-		if f.id = nil; f.err == nil {
+		f.id = nil
+		if f.err == nil {
 			f.err = rights.ErrBadCredentials
 		}
 		return f

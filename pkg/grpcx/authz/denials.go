@@ -92,7 +92,8 @@ func (c *Caller) deny(f *found, why cause, d rights.Decision) error {
 		}
 		return why.levelError()
 	}
-	if c.count(why, explain); !c.enforced() {
+	c.count(why, explain)
+	if !c.enforced() {
 		return nil
 	}
 	return explain()
@@ -182,7 +183,8 @@ func (r *row) take(now time.Time) line {
 		Time: r.last, Event: "denial", Account: r.account, Address: addressText(r.from), Method: r.lastMethod,
 		Decision: "denied", Reason: r.reason, Count: r.count - r.logged,
 	}
-	if l.Action, l.Resource = r.missing(); r.served {
+	l.Action, l.Resource = r.missing()
+	if r.served {
 		l.Decision = "would be denied"
 	}
 	r.logged, r.loggedAt = r.count, now

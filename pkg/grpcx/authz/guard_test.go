@@ -84,7 +84,8 @@ func TestCallers(t *testing.T) {
 		is(t, "granted", p.get(direct, rightstest.As("app"), "orders"), nil)
 		is(t, "no credentials", p.get(direct, nil, "orders"), rights.ErrNoCredentials)
 		wrong, unknown := p.get(direct, authz.Account("app", "x"), "orders"), p.get(direct, rightstest.As("who"), "orders")
-		if is(t, "wrong secret", wrong, rights.ErrBadCredentials); fmt.Sprint(wrong) != fmt.Sprint(unknown) {
+		is(t, "wrong secret", wrong, rights.ErrBadCredentials)
+		if fmt.Sprint(wrong) != fmt.Sprint(unknown) {
 			t.Errorf("the errors reveal which account exists: %v, %v", wrong, unknown)
 		}
 		const helps = "tandemctl rights grant app --action Sub --resource Topic:other"
@@ -265,13 +266,15 @@ func TestDenialsAreBounded(t *testing.T) {
 		for range 100 {
 			_ = c.Check(rights.Pub, rights.Topic("orders"))
 		}
-		if passes(9 * time.Second); len(p.lines()) != 1 {
+		passes(9 * time.Second)
+		if len(p.lines()) != 1 {
 			t.Errorf("within 10 s: %v", p.lines())
 		}
 		if err := os.Rename(p.auditFile, p.auditFile+".1"); err != nil {
 			t.Fatal(err)
 		}
-		if passes(2 * time.Second); len(p.lines()) != 1 || p.lines()[0]["count"] != 99.0 {
+		passes(2 * time.Second)
+		if len(p.lines()) != 1 || p.lines()[0]["count"] != 99.0 {
 			t.Errorf("after 10 s, in a new file: %v", p.lines())
 		}
 		for i := range 3000 {
@@ -302,10 +305,12 @@ func TestKeysFollowTheirFile(t *testing.T) {
 			}
 			passes(1500 * time.Millisecond)
 		}
-		if write(next.Key + "\r\n" + p.Key); sends.Token() != next.Keys.NodeToken() || ctx.Err() != nil {
+		write(next.Key + "\r\n" + p.Key)
+		if sends.Token() != next.Keys.NodeToken() || ctx.Err() != nil {
 			t.Errorf("with both keys: %v, %v", p.Status(), ctx.Err())
 		}
-		if write("half a k"); p.caller("app").Authenticate() != nil || !strings.Contains(p.Status().GetProblem(), "line 1") {
+		write("half a k")
+		if p.caller("app").Authenticate() != nil || !strings.Contains(p.Status().GetProblem(), "line 1") {
 			t.Errorf("with a damaged file: %v", p.Status())
 		}
 		write(next.Key)

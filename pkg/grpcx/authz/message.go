@@ -45,7 +45,8 @@ func (c *Caller) CheckPut(m rights.Message, sharing func(group, topic string) ri
 
 // take ends a check with a decision.
 func (c *Caller) take(d rights.Decision) error {
-	if c.Checks(); d.Allowed {
+	c.Checks()
+	if d.Allowed {
 		return nil
 	}
 	return c.deny(c.find(), cause{action: d.Action, on: d.Resource}, d)

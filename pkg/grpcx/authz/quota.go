@@ -140,7 +140,8 @@ func (c *Caller) send(ctx context.Context, q *quota, messages, bytes int, limit 
 
 func (c *Caller) wait(ctx context.Context, d time.Duration) error {
 	if d > 0 {
-		if c.g.delayed.Add(1); !backoff.Sleep(ctx, d) {
+		c.g.delayed.Add(1)
+		if !backoff.Sleep(ctx, d) {
 			return context.Cause(ctx)
 		}
 	}

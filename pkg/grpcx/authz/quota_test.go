@@ -22,7 +22,8 @@ func (p *process) limit(q rights.Quota) *authz.Caller {
 func takes(t *testing.T, what string, want time.Duration, f func()) {
 	t.Helper()
 	began := time.Now()
-	if f(); (time.Since(began) - want).Abs() > time.Millisecond {
+	f()
+	if (time.Since(began) - want).Abs() > time.Millisecond {
 		t.Errorf("%s took %v, want %v", what, time.Since(began), want)
 	}
 }
@@ -47,7 +48,8 @@ func TestSendQuota(t *testing.T) {
 		takes(t, "a large message", 0, func() { is(t, "large", c.Send(ctx, 1, 40_000), nil) })
 		takes(t, "a refusal", 0, func() {
 			err := c.Send(ctx, 1, 10)
-			if is(t, "in debt", err, authz.ErrQuota); errdefs.As(err).RetryAfter != 3*time.Second {
+			is(t, "in debt", err, authz.ErrQuota)
+			if errdefs.As(err).RetryAfter != 3*time.Second {
 				t.Errorf("retry after %v", errdefs.As(err).RetryAfter)
 			}
 		})

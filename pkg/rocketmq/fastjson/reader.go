@@ -63,7 +63,8 @@ func (r *Reader) list(left, right byte, item func() error) error {
 	if r.peek() != left {
 		return r.mismatch(string(left))
 	}
-	if r.depth++; r.depth > MaxDepth {
+	r.depth++
+	if r.depth > MaxDepth {
 		return r.Syntax("more than %d levels", MaxDepth)
 	}
 	r.pos++
@@ -359,7 +360,8 @@ func (r *Reader) copyNested(left byte, out *[]byte, f form) error {
 	put(left)
 	items := 0
 	err := r.list(left, right, func() error {
-		if items++; items > 1 {
+		items++
+		if items > 1 {
 			put(',')
 		}
 		if left == '{' {

@@ -183,7 +183,8 @@ func TestCheckTopicsThatAreNoFolder(t *testing.T) {
 		d.Topic = topic
 		_, _, err := Check(stamped(d, true, 0, 0), 0, all)
 		var c *CorruptError
-		if errors.As(err, &c); ok != (err == nil) || !ok && c.Field != "topic" {
+		errors.As(err, &c)
+		if ok != (err == nil) || !ok && c.Field != "topic" {
 			t.Errorf("%q: %v", topic, err)
 		}
 	}

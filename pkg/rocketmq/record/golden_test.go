@@ -222,7 +222,8 @@ func TestGoldenUnits(t *testing.T) {
 					file = readFile(t, filepath.Join(s.queues, name))
 					files[name] = file
 				}
-				if pos %= fileSize; len(file) != fileSize || !bytes.Equal(file[pos:pos+unitSize], unit) {
+				pos %= fileSize
+				if len(file) != fileSize || !bytes.Equal(file[pos:pos+unitSize], unit) {
 					t.Errorf("record at %d: unit %x is not in its queue", at, unit)
 				}
 				units++

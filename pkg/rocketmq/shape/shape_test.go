@@ -279,7 +279,8 @@ func TestStore(t *testing.T) {
 			}
 			said := strings.Join(f.Notes, "\n")
 			if err := f.Err(); err != nil {
-				if said = err.Error(); errdefs.As(err).Remedy == "" {
+				said = err.Error()
+				if errdefs.As(err).Remedy == "" {
 					t.Errorf("no remedy: %v", err)
 				}
 			}

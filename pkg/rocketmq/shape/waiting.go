@@ -234,7 +234,8 @@ func (s *store) body(u unit) ([]byte, error) {
 		}
 	}
 	n := int(binary.BigEndian.Uint32(b[at:]))
-	if at += 4; n < 0 || n > len(b)-at {
+	at += 4
+	if n < 0 || n > len(b)-at {
 		return nil, nil
 	}
 	return b[at : at+n], nil

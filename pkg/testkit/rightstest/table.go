@@ -276,7 +276,8 @@ func (x *Table) call(t *testing.T, conn grpc.ClientConnInterface, r *row, token 
 	defer cancel()
 	resp := newMessage(t, r.desc.Output()).Interface()
 	err := grpcx.FromStatus(invoke(ctx, conn, r.desc, x.request(t, r), resp))
-	if detail = prototext.Format(resp); err != nil {
+	detail = prototext.Format(resp)
+	if err != nil {
 		detail = err.Error()
 	}
 	account, _, _ := strings.Cut(token, ":")

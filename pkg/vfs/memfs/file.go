@@ -357,7 +357,8 @@ func (f *file) gather(n int) {
 func (f *file) unmap() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.maps--; f.maps > 0 {
+	f.maps--
+	if f.maps > 0 {
 		return
 	}
 	for i := range len(f.arena) / pageSize {

@@ -430,7 +430,8 @@ func (l *lock) Close() error {
 		return fs.ErrClosed
 	}
 	l.fs.mu.Lock()
-	if l.fs.locked[l.file]--; l.fs.locked[l.file] <= 0 {
+	l.fs.locked[l.file]--
+	if l.fs.locked[l.file] <= 0 {
 		delete(l.fs.locked, l.file)
 	}
 	l.fs.mu.Unlock()

@@ -205,7 +205,8 @@ func (b *brokerConf) translateValues() {
 func (b *brokerConf) translateRetention() {
 	const age, when = "fileReservedTime", "deleteWhen"
 	const expired, forced, force = "diskMaxUsedSpaceRatio", "diskSpaceCleanForciblyRatio", "cleanFileForciblyEnable"
-	if b.used[force] = true; !b.has(force) || b.is(force, "true") {
+	b.used[force] = true
+	if !b.has(force) || b.is(force, "true") {
 		b.set("storage."+forced, b.ratio(forced, 30, 85), forced)
 		b.set("storage."+forced, 85, force)
 	}

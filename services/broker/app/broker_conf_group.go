@@ -61,7 +61,8 @@ func (b *brokerConf) translateSingle() {
 	listen := node{host: b.byKey["bindAddress"].Value, port: port}
 	if !b.d.IsSet("storage.listen") {
 		b.used["bindAddress"] = true
-		if b.set("storage.listen", listen.address(0), "listenPort"); !b.has("bindAddress") {
+		b.set("storage.listen", listen.address(0), "listenPort")
+		if !b.has("bindAddress") {
 			b.leftOut = append(b.leftOut, "the node listens on all interfaces")
 		}
 		b.set("storage.listen", listen.address(0), "bindAddress")

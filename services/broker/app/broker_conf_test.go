@@ -57,7 +57,8 @@ func TestBrokerConfAsPeopleWriteIt(t *testing.T) {
 		{"diskSpaceCleanForciblyRatio=90", "storage.diskSpaceCleanForciblyRatio=85", "is 85, as 90 is not within 30 and 85"},
 	} {
 		l := load(t, "broker.conf", "fileReservedTime=48\n"+tc.line)
-		if l.has(t, tc.want); !strings.Contains(l.notes, tc.note) {
+		l.has(t, tc.want)
+		if !strings.Contains(l.notes, tc.note) {
 			t.Errorf("%s: the notes lack %q:\n%s", tc.line, tc.note, l.notes)
 		}
 	}

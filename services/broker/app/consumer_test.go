@@ -80,7 +80,8 @@ func TestConsumerReadsRecords(t *testing.T) {
 			for _, rec := range got.GetRecords() {
 				var v record.View
 				_, _, err := record.CheckView(rec, 0, record.CheckOptions{CRC: true}, &v)
-				if c.must(err); !bytes.Equal(v.Body, orderOf(v.QueueOffset).GetBody()) {
+				c.must(err)
+				if !bytes.Equal(v.Body, orderOf(v.QueueOffset).GetBody()) {
 					t.Errorf("%v: the body at %d is %.20q", tc.req, v.QueueOffset, v.Body)
 				}
 				if c.inProcess && &(*got.Buffer)[at] != &rec[0] {
@@ -143,7 +144,8 @@ func (c consuming) lease(group, topic string, n int) (handles, what []string) {
 		b, err := c.Lease(c.bounded(), coordinator.Request{
 			Group: group, Topic: topic, Start: coordinator.StartEarliest, Wait: testkit.Patience,
 		})
-		if c.must(err); len(b.Messages) == 0 {
+		c.must(err)
+		if len(b.Messages) == 0 {
 			c.Fatalf("%s has only %v", topic, what)
 		}
 		b.Confirm(c.bounded(), len(b.Messages))

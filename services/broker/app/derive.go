@@ -184,7 +184,8 @@ func (c *Config) deriveFailover(d service.Deriver, nodes int) {
 	case 2*s.HA.Required >= nodes:
 		obstacle = "storage.ha.required is not below half of the nodes"
 	}
-	if d.Default("storage.ha.failover", obstacle == "", "nodes"); obstacle != "" {
+	d.Default("storage.ha.failover", obstacle == "", "nodes")
+	if obstacle != "" {
 		d.Note(slog.LevelInfo, "the group does not fail over by itself, as %s", obstacle)
 	}
 }

@@ -108,7 +108,8 @@ func (r *readRig) store(n int) (results []*client.Result) {
 	}
 	for tick := time.Tick(time.Millisecond); ; <-tick {
 		got, err := r.storage.Reader().Get(ctx, &client.GetRequest{Topic: "orders", QueueOffset: r.stored})
-		if r.must(err); got.GetMaxQueueOffset() == r.stored {
+		r.must(err)
+		if got.GetMaxQueueOffset() == r.stored {
 			return results
 		}
 	}
@@ -158,7 +159,8 @@ func (c *pullClient) records() []byte {
 	size := frame.PrefixSize + p.Header + p.Body
 	c.answer = slices.Grow(c.answer[:0], size)[:size]
 	_, err = io.ReadFull(c.in, c.answer)
-	if c.must(err); p.Body == 0 {
+	c.must(err)
+	if p.Body == 0 {
 		c.Fatalf("no records: %s", c.answer[frame.PrefixSize:])
 	}
 	return c.answer[size-p.Body:]
@@ -210,7 +212,8 @@ func TestAllocationsOfAPulledMessage(t *testing.T) {
 		c.send(request)
 		c.records()
 	}) / pullSize
-	if t.Logf("%.2f allocations a message", each); each > most {
+	t.Logf("%.2f allocations a message", each)
+	if each > most {
 		t.Errorf("that is more than %.2f", most)
 	}
 }

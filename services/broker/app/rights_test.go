@@ -160,7 +160,8 @@ func TestRightsHideNames(t *testing.T) {
 			}
 		}
 		_, err := messages.GetByOffset(g.ctx, &storagev1.GetByOffsetRequest{Offset: secret.GetOffset()})
-		if g.is("by offset", err, rights.ErrDenied); strings.Contains(fmt.Sprint(err), "payroll") {
+		g.is("by offset", err, rights.ErrDenied)
+		if strings.Contains(fmt.Sprint(err), "payroll") {
 			t.Errorf("the denial names the topic: %v", err)
 		}
 		_, err = topics.UpdateTopic(g.ctx, &configsyncv1.UpdateTopicRequest{Topic: &config.Topic{Name: "new"}, AllowMissing: true})

@@ -194,7 +194,8 @@ func TestUpdates(t *testing.T) {
 		for _, x := range resp.GetTopics() {
 			names = append(names, x.GetName())
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			break
 		}
 	}
@@ -302,7 +303,8 @@ func TestCommitStream(t *testing.T) {
 		}
 		last = resp.GetSequence()
 		for _, f := range resp.GetFailures() {
-			if failures++; f.GetReason() != "OFFSET_BEYOND_END" || f.GetOffset().GetOffset() != 5000 || f.GetSequence()%10 != 4 {
+			failures++
+			if f.GetReason() != "OFFSET_BEYOND_END" || f.GetOffset().GetOffset() != 5000 || f.GetSequence()%10 != 4 {
 				t.Errorf("%v", f)
 			}
 		}

@@ -70,7 +70,8 @@ func (s *sharing) is(err, want error) {
 // receive gets exactly these offsets in one batch, by default for group G of topic T.
 func (s *sharing) receive(r coordinator.Request, want ...int64) *coordinator.Batch {
 	s.t.Helper()
-	if r.Group, r.Topic, r.Invisible = cmp.Or(r.Group, "G"), cmp.Or(r.Topic, "T"), time.Hour; len(want) > 0 {
+	r.Group, r.Topic, r.Invisible = cmp.Or(r.Group, "G"), cmp.Or(r.Topic, "T"), time.Hour
+	if len(want) > 0 {
 		r.Wait = patience
 	}
 	b, err := s.Receive(s.t.Context(), r)
@@ -202,7 +203,8 @@ func TestConfirmDropsWhatAnotherMemberHolds(t *testing.T) {
 	b := s.receive(coordinator.Request{}, 0, 1)
 	s.is(s.ChangeInvisible(t.Context(), "G", "T", b.Messages[0].Handle, 0), nil)
 	s.receive(coordinator.Request{}, 0)
-	if b.Confirm(t.Context(), 2); len(b.Messages) != 1 || b.Messages[0].GetQueueOffset() != 1 {
+	b.Confirm(t.Context(), 2)
+	if len(b.Messages) != 1 || b.Messages[0].GetQueueOffset() != 1 {
 		t.Errorf("%v", b.Messages)
 	}
 }
@@ -230,7 +232,8 @@ func TestRetryTopicsAreRead(t *testing.T) {
 		&client.Message{Topic: "%RETRY%G+T", ReconsumeTimes: 2})
 	s.nodes[0].create("T")
 	for _, d := range s.receive(coordinator.Request{QueueID: new(int32(5))}, 2, 0).Messages {
-		if s.is(s.Ack(t.Context(), "G", "T", d.Handle)[0], nil); d.Attempt != 3 || d.GetMessage().GetTopic() != "T" {
+		s.is(s.Ack(t.Context(), "G", "T", d.Handle)[0], nil)
+		if d.Attempt != 3 || d.GetMessage().GetTopic() != "T" {
 			t.Errorf("attempt %d of %v", d.Attempt, d)
 		}
 	}

@@ -95,7 +95,8 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	st := &storagev1.StatusResponse{Cluster: "DefaultCluster", BrokerName: "broker-a", NodeId: f.id, Role: storagev1.Role_ROLE_SLAVE, PromisedEpoch: f.epoch}
-	if st.InSyncSlaves = f.inSync; f.epoch > 0 {
+	st.InSyncSlaves = f.inSync
+	if f.epoch > 0 {
 		st.Epochs = []*storagev1.Epoch{{Epoch: f.epoch, StartOffset: 1000, Id: 7}}
 	}
 	st.Watermarks = &storagev1.Watermarks{ReadableOffset: 1000, DispatchedOffset: 1000, WrittenOffset: 1000}
@@ -107,7 +108,8 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 		st.Epochs = f.lineage
 		st.Watermarks = &storagev1.Watermarks{ReadableOffset: f.end - f.hidden, DispatchedOffset: f.end - f.hidden}
 	}
-	if st.Upstream = f.upstream; f.master {
+	st.Upstream = f.upstream
+	if f.master {
 		st.Role, st.Open = storagev1.Role_ROLE_SYNC_MASTER, true
 	}
 	return st, f.changed

@@ -374,7 +374,8 @@ func (n *node) names() []string {
 		for _, t := range resp.GetTopics() {
 			out = append(out, t.GetName())
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return out
 		}
 	}

@@ -26,7 +26,8 @@ func (n *node) lags(req *configsyncv1.ListLagRequest) (all []string) {
 		for _, l := range resp.GetLags() {
 			all = append(all, fmt.Sprintf("%s@%s/%d at %d: %d", l.GetTopic(), l.GetGroup(), l.GetQueueId(), l.GetOffset(), l.GetLag()))
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return all
 		}
 	}
@@ -62,7 +63,8 @@ func (n *node) measured(name string) (all []string) {
 }
 
 func (n *node) expect(what string, got []string, want ...string) {
-	if n.t.Helper(); !slices.Equal(got, want) {
+	n.t.Helper()
+	if !slices.Equal(got, want) {
 		n.t.Errorf("%s: %q, want %q", what, got, want)
 	}
 }

@@ -264,7 +264,8 @@ func (w *world) answered(n *simNode, name string, created bool, err error, epoch
 	case epoch < max(w.top, n.forgot): // a former master, or one whose disk has not kept the higher epoch
 		w.unsure[name] = true
 	default:
-		if w.acked[name] = (acked{created, version}); w.unsure[name] {
+		w.acked[name] = (acked{created, version})
+		if w.unsure[name] {
 			delete(w.unsure, name)
 			w.sure[name] = version
 		}

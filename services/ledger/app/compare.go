@@ -56,7 +56,8 @@ func compare(own *check.Content, others []*check.Content) (report string, most *
 			return "", nil, meta.ErrOwner.With("folder", o.Dir).With("group", o.Name).With("group_id", o.Hard.Group).
 				WithRemedy("name only folders of this group")
 		}
-		if report += describe(o); !o.Damaged && o.HasMore(most) {
+		report += describe(o)
+		if !o.Damaged && o.HasMore(most) {
 			most = o
 		}
 	}

@@ -148,7 +148,8 @@ func TestBootstrapOfAnEnlistedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = g[0].tryBootstrapAll(t.Context())
-	if wantReason(t, "bootstrap", err, "GROUP_EXISTS"); g[0].status().GetGroupId() != 0 {
+	wantReason(t, "bootstrap", err, "GROUP_EXISTS")
+	if g[0].status().GetGroupId() != 0 {
 		t.Error("another node has got an id")
 	}
 }

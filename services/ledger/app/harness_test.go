@@ -256,7 +256,8 @@ func (s *testNode) await(what string, ok func(*ledgerv1.StatusResponse) bool) *l
 		if err != nil {
 			return err
 		}
-		if last = st; !ok(st) {
+		last = st
+		if !ok(st) {
 			return fmt.Errorf("status is %v", st) //nolint:err113 // for the test's log
 		}
 		return nil

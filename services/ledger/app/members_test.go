@@ -29,7 +29,8 @@ func withSteadySpares(t *testing.T, n int, change ...func(*Config)) (all []*test
 	t.Helper()
 	all = newGroup(t, 3+n, append(change, func(c *Config) { c.LeadershipTransferWaitTimeout = time.Second })...)
 	for i, s := range all {
-		if s.cfg.Peers = s.cfg.Peers[:3]; i >= 3 {
+		s.cfg.Peers = s.cfg.Peers[:3]
+		if i >= 3 {
 			s.cfg.Peers = nil
 			s.start()
 		}

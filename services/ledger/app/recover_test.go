@@ -378,7 +378,8 @@ func TestRecoverComparesFolders(t *testing.T) {
 	founder := g[0].recover().start().status()
 	entries, _, release, err := g[0].app.log.View(0, int(first)+1, 1<<20)
 	entries = slices.Clone(entries)
-	if release(); err != nil {
+	release()
+	if err != nil {
 		t.Fatal(err)
 	}
 	g[0].end()
@@ -408,7 +409,8 @@ func TestRecoverComparesFolders(t *testing.T) {
 	_, err = complete.tryRecover("", "-yes", "/folder3")
 	wantReason(t, "a folder of another group of the name", err, "FOLDER_OF_ANOTHER")
 	out, err = complete.tryRecover("", "-yes", "/half")
-	if says(out, "from /folder2 gives up no entry", "has founded"); err != nil {
+	says(out, "from /folder2 gives up no entry", "has founded")
+	if err != nil {
 		t.Error(err)
 	}
 }

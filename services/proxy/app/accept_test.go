@@ -172,7 +172,8 @@ func TestConnectionsOfABalancerWithTheProxyProtocol(t *testing.T) {
 		both.must(err)
 		_, err = v2.NewMessagingServiceClient(conn).SendMessage(both.ctx(),
 			&v2.SendMessageRequest{Messages: []*v2.Message{both.message("x", nil)}})
-		if conn.Close(); (err == nil) != (c.from != "") || err != nil && grpcstatus.Code(err) != codes.Unavailable {
+		conn.Close()
+		if (err == nil) != (c.from != "") || err != nil && grpcstatus.Code(err) != codes.Unavailable {
 			t.Errorf("case %d: %v", i, err)
 		} else if err == nil {
 			if host := both.take(1, &request{})[0].GetSystemProperties().GetBornHost(); !strings.HasPrefix(host, c.from) {

@@ -75,7 +75,8 @@ func TestTLSAndPlainTextOnOnePort(t *testing.T) {
 			conn, err := grpc.NewClient(r.cfg.Listen, grpc.WithTransportCredentials(creds))
 			r.must(err)
 			_, err = v2.NewMessagingServiceClient(conn).Heartbeat(r.ctx(), &v2.HeartbeatRequest{})
-			if conn.Close(); want[i] != (err == nil) {
+			conn.Close()
+			if want[i] != (err == nil) {
 				t.Errorf("client %d of %v: %v", i, want, err)
 			}
 		}

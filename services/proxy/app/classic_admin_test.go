@@ -146,7 +146,8 @@ func TestAMessageIsResentToAMemberAtAnotherProxy(t *testing.T) {
 	if got.Fields["brokerName"] != "broker-a" || got.Fields["consumerGroup"] != r.name.GetName() {
 		t.Errorf("the member is asked with %v", got.Fields)
 	}
-	if got.Code = 0; string(member.records(got)[0].Body) != "again" {
+	got.Code = 0
+	if string(member.records(got)[0].Body) != "again" {
 		t.Errorf("the member got %q", got.body)
 	}
 	const done = `{"consumeResult":"CR_SUCCESS"}`

@@ -93,7 +93,8 @@ func (c *classicClient) pushed(code int32) reply {
 }
 
 func (c *classicClient) is(want int32, a reply) reply {
-	if c.t.Helper(); a.Code != want {
+	c.t.Helper()
+	if a.Code != want {
 		c.t.Fatalf("code %d, want %d: %s %v", a.Code, want, a.Remark, a.Fields)
 	}
 	return a

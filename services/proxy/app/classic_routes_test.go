@@ -165,7 +165,8 @@ func TestACopyIsRefusedWhileItsOriginalCannotBeLookedFor(t *testing.T) {
 	home := r.broker.Nodes[0].Storage()
 	home.Freeze(true)
 	refused := c.begin(310, given, "fails")()
-	if home.Freeze(false); succeeds(refused) {
+	home.Freeze(false)
+	if succeeds(refused) {
 		t.Fatal("the copy is stored in the other broker group")
 	}
 	c.eventually(12, fields{"key": "ID", "maxNum": "1", "_UNIQUE_KEY_QUERY": "true"}, "", succeeds)

@@ -107,7 +107,8 @@ func TestMembersAndLocksHoldAtAllProxies(t *testing.T) {
 	}
 	a.begin(15, fields{"commitOffset": "1"}, "")
 	a.call(0, 42, nil, a.lockBody())
-	if b.pushed(40); !b.locks() || b.call(0, 14, nil, "").Fields["offset"] != "1" {
+	b.pushed(40)
+	if !b.locks() || b.call(0, 14, nil, "").Fields["offset"] != "1" {
 		t.Fatal("the second has not got the queue at the offset of the first")
 	}
 

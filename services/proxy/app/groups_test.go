@@ -62,7 +62,8 @@ func TestAGroupStartsAtOneTimeInAllBrokerGroups(t *testing.T) {
 			}
 			return len(bodies) >= len(want)
 		}))
-		if slices.Sort(bodies); !slices.Equal(bodies, want) {
+		slices.Sort(bodies)
+		if !slices.Equal(bodies, want) {
 			t.Errorf("%s has received %q, want %q", group.GetName(), bodies, want)
 		}
 	}

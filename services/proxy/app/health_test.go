@@ -86,7 +86,8 @@ func TestSendsGoToQueuesThatAreRead(t *testing.T) {
 	}
 	r.take(16, &request{BatchSize: 16})
 	queues, err := r.broker.Client.Reader().Queues(r.ctx(), r.name.GetName())
-	if r.must(err); len(queues) != 2 {
+	r.must(err)
+	if len(queues) != 2 {
 		t.Fatalf("the messages are in %v", queues)
 	}
 }

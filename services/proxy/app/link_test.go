@@ -85,7 +85,8 @@ func TestAnAnswerThatIsLateInTheBuffers(t *testing.T) {
 func TestAcceptedConnectionsLimitWhatIsUnsent(t *testing.T) {
 	t.Parallel()
 	must := func(err error) {
-		if t.Helper(); err != nil {
+		t.Helper()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -152,7 +152,8 @@ func (r *rig) twin(changes ...func(*Config)) *rig {
 }
 
 func (r *rig) must(err error) {
-	if r.t.Helper(); err != nil {
+	r.t.Helper()
+	if err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -168,7 +169,8 @@ type answer interface{ GetStatus() *v2.Status }
 // expect returns a check of the results of a call.
 func (r *rig) expect(code v2.Code) func(answer, error) {
 	return func(a answer, err error) {
-		if r.t.Helper(); err != nil || a.GetStatus().GetCode() != code {
+		r.t.Helper()
+		if err != nil || a.GetStatus().GetCode() != code {
 			r.t.Fatalf("got %v, %v; want %v", a.GetStatus(), err, code)
 		}
 	}

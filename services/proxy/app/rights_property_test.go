@@ -303,11 +303,13 @@ func (w *world) receiveAll(user *rig, own string, rules ruleSet) (returned int) 
 			Group: &v2.Resource{Name: own}, MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: topic}},
 			BatchSize: 32, LongPollingTimeout: durationpb.New(wait),
 		})
-		if w.must(err); wanted && len(got.messages) == 0 {
+		w.must(err)
+		if wanted && len(got.messages) == 0 {
 			w.t.Errorf("ReceiveMessage withholds %s (%v) with %v", topic, got.GetStatus(), rules)
 		}
 		for _, m := range got.messages {
-			if returned++; rules.forbids(marker.FindStringSubmatch(string(m.GetBody()))[1], topic) {
+			returned++
+			if rules.forbids(marker.FindStringSubmatch(string(m.GetBody()))[1], topic) {
 				w.t.Errorf("ReceiveMessage of %s returns %s with %v", topic, m.GetBody(), rules)
 			}
 		}

@@ -131,7 +131,8 @@ func (tb *table) try(name, right string, row *row, takesTokens bool) {
 	for i, need := range row.needs {
 		r, who := tb.lacking(row.needs, i), "without "+need
 		got := expect(who, r, row.denied, "account="+r.account.key, "action=", "resource=", "tandemctl")
-		if without = fmt.Sprint(got.code); row.hidesName && strings.Contains(need, "Topic:") {
+		without = fmt.Sprint(got.code)
+		if row.hidesName && strings.Contains(need, "Topic:") {
 			if strings.Contains(got.text, "Topic:") {
 				tb.t.Errorf("%s, %s: the denial names the topic: %s", name, who, got.text)
 			}

@@ -158,7 +158,8 @@ func TestChecksGoOnlyToWhoMayPublish(t *testing.T) {
 	for _, id := range []string{"A", "B"} {
 		heir.await(func(a reply) bool { return !a.Response() && a.Fields["msgId"] == id })
 	}
-	if outsider.call(0, 106, nil, ""); len(outsider.unread) > 0 {
+	outsider.call(0, 106, nil, "")
+	if len(outsider.unread) > 0 {
 		t.Errorf("an account without Pub got %v", outsider.unread[0].Command)
 	}
 	if who := <-asked; who != "producer 0" {

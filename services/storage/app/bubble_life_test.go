@@ -239,7 +239,8 @@ func (l *life) forced() {
 	old.c.isolated.Store(false) // where the other one lacks something, without a change
 	l.put(5)
 	for range 200 {
-		if l.heal(); l.together() {
+		l.heal()
+		if l.together() {
 			break
 		}
 		pass(100 * time.Millisecond)

@@ -235,7 +235,8 @@ func (p *process) die(keep memfs.Keep, why error) {
 	}
 	r := remains{keep: keep, why: why, least: p.c.floor}
 	if c := p.c; c.proc.Load() == p { // else it is still opening
-		if r.least = p.log.End(); keep != memfs.All {
+		r.least = p.log.End()
+		if keep != memfs.All {
 			r.least = p.log.Flushed().Load()
 		}
 		if to := p.truncating.Load(); to >= 0 {
@@ -259,7 +260,8 @@ func (c *cell) bury(look func(p *process, r remains)) bool {
 		if p != nil {
 			_ = p.close(false) // of a dead one
 		}
-		if c.fs = r.fs; r.keep != memfs.All {
+		c.fs = r.fs
+		if r.keep != memfs.All {
 			c.boot++
 		}
 		return true

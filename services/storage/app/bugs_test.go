@@ -205,7 +205,8 @@ func queueFiles(t *testing.T, n *node) map[string][]string {
 		all[filepath.Dir(name)] = append(all[filepath.Dir(name)], name)
 	}
 	for queue, names := range all {
-		if slices.Sort(names); len(names) < 2 {
+		slices.Sort(names)
+		if len(names) < 2 {
 			t.Fatalf("queue %s has %d files", queue, len(names))
 		}
 	}

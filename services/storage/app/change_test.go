@@ -59,12 +59,14 @@ func (m *mesh) network(i int, there bool) {
 			continue
 		}
 		for _, p := range []*testkit.Proxy{m.calls[i][j], m.calls[j][i]} {
-			if p.Refuse(!there); !there {
+			p.Refuse(!there)
+			if !there {
 				p.CutAll()
 			}
 		}
 	}
-	if m.links[i].Refuse(!there); !there {
+	m.links[i].Refuse(!there)
+	if !there {
 		m.links[i].CutAll()
 	}
 }

@@ -146,7 +146,8 @@ func (p *printer) finding(f check.Finding) error {
 	if p.printed == nil {
 		p.printed = map[alike]int{}
 	}
-	if p.printed[key]++; p.printed[key] > mostAlike {
+	p.printed[key]++
+	if p.printed[key] > mostAlike {
 		return nil
 	}
 	_, err := fmt.Fprintf(p.out, "%-6s  %-6s  %s: %s\n", key.word, f.Kind, f.Place(), f.Detail)

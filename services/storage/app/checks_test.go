@@ -131,7 +131,8 @@ func TestTheSenderIsAskedAndThenTheOthersInTurn(t *testing.T) {
 			others = append(others, name)
 		}
 	}
-	if slices.Sort(others); !slices.Equal(others, []string{"a", "b", "c"}) {
+	slices.Sort(others)
+	if !slices.Equal(others, []string{"a", "b", "c"}) {
 		t.Errorf("asked %v", others)
 	}
 	if err := c.Producer(client.ProducerOptions{}).EndTransaction(t.Context(), "shop", half.GetTransactionId(),

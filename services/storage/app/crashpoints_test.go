@@ -235,7 +235,8 @@ func (l *life) queuesOf(f *memfs.FS, log *commitlog.Log) map[string][]queue.Unit
 	for _, one := range q.List() {
 		units := make([]queue.Unit, one.Max()-one.Min())
 		n, rerr := one.Read(one.Min(), units)
-		if err = errors.Join(err, rerr); n < len(units) || one.Min() != 0 {
+		err = errors.Join(err, rerr)
+		if n < len(units) || one.Min() != 0 {
 			l.errorf("%d of [%d, %d) of queue %s/%d can be read", n, one.Min(), one.Max(), one.Topic(), one.ID())
 		}
 		if n > 0 {

@@ -59,7 +59,8 @@ func (n *node) queued(topic string) (all []*storagev1.StoredMessage) {
 		if err != nil {
 			n.t.Fatal(err)
 		}
-		if all, req.QueueOffset = append(all, r.GetMessages()...), r.GetNextQueueOffset(); req.GetQueueOffset() >= r.GetMaxQueueOffset() {
+		all, req.QueueOffset = append(all, r.GetMessages()...), r.GetNextQueueOffset()
+		if req.GetQueueOffset() >= r.GetMaxQueueOffset() {
 			return all
 		}
 	}
@@ -102,7 +103,8 @@ func TestDelayedMessagesComeOnceAndNotEarly(t *testing.T) {
 		r := n.put([]byte(property), later(property, "own=kept"), func(r *storagev1.PutRequest) {
 			r.Message.ReconsumeTimes, r.Message.BornHost, r.Message.Flag = 3, "[2001:db8::1]:99", 7
 		})
-		if due[property] = r.GetStoreTimestamp() + delay; delay < 0 {
+		due[property] = r.GetStoreTimestamp() + delay
+		if delay < 0 {
 			due[property] = at
 		} else if (r.GetQueueOffset() < 0) != (delay > 0) || r.GetQueueId() != 0 {
 			t.Errorf("%s: %v", property, r)
@@ -452,7 +454,8 @@ func TestMoreWaitingMessagesThanTheLogMayHoldStayInPlace(t *testing.T) {
 	n.await("the hold", func(s *storagev1.StatusResponse) bool {
 		return s.GetRetention().GetReason() == retention.ReasonMessagesWait
 	})
-	if n.awaitWaiting(14, 0, 0); n.end64() > 1<<20 {
+	n.awaitWaiting(14, 0, 0)
+	if n.end64() > 1<<20 {
 		t.Errorf("the log has grown to %d", n.end64())
 	}
 }

@@ -143,7 +143,8 @@ func (n *node) tryStart() error {
 	cfg.Telemetry.LogWriter = n.log
 	a := &app{cfg: &cfg, fs: n.fs}
 	running, err := servicetest.Serve("storage", cfg.Common, func(env *service.Env) ([]service.Actor, error) {
-		if a.env = env; n.inBroker {
+		a.env = env
+		if n.inBroker {
 			a.env = env.Part("storage", 1)
 		}
 		return a.build()
@@ -265,7 +266,8 @@ func (n *node) awaitLong(patience time.Duration, what string, ok func(*storagev1
 	for {
 		var st *storagev1.StatusResponse
 		if st, err = n.admin().Status(ctx, &storagev1.StatusRequest{}, grpc.WaitForReady(true)); err == nil {
-			if last = st; ok(st) {
+			last = st
+			if ok(st) {
 				return st
 			}
 		}

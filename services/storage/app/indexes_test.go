@@ -39,7 +39,8 @@ func (n *node) finds(key string, want ...*storagev1.PutResult) {
 		for _, m := range resp.GetMessages() {
 			got = slices.Insert(got, 0, m.GetOffset())
 		}
-		if req.BeforeOffset = resp.GetNextBeforeOffset(); req.GetBeforeOffset() == 0 {
+		req.BeforeOffset = resp.GetNextBeforeOffset()
+		if req.GetBeforeOffset() == 0 {
 			break
 		}
 	}
@@ -93,7 +94,8 @@ func TestTheKeyIndexBeginsWithTheFirstSearchAndHealsItself(t *testing.T) {
 	n := alone(t, smallIndex).start().awaitWritable()
 	first := n.putKeyed("k")
 	n.fill(150)
-	if n.halt(); len(n.indexFiles()) > 0 {
+	n.halt()
+	if len(n.indexFiles()) > 0 {
 		t.Errorf("index files without a search: %q", n.indexFiles())
 	}
 	n.start().awaitWritable().finds("k", first)

@@ -48,7 +48,8 @@ func TestLightQueuesAreRebuiltAsRocketMQsAndGoOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := alone(t, lightQueues).at(root)
-	if n.start().awaitWritable().halt(); !maps.EqualFunc(files(t, root, "consumequeue"), want, bytes.Equal) {
+	n.start().awaitWritable().halt()
+	if !maps.EqualFunc(files(t, root, "consumequeue"), want, bytes.Equal) {
 		t.Error("the queues differ from RocketMQ's")
 	}
 	n.start().awaitWritable().put([]byte("x"), into("%LMQ%a"))

@@ -124,12 +124,14 @@ func TestTLSIsSwitchedOnNodeByNode(t *testing.T) {
 	g[0].awaitWritable().awaitSlaves(1)
 	for _, round := range [][2]string{{grpcx.TLSAccept, tlsPrefer}, {grpcx.TLSDial, tlsPrefer}, {grpcx.TLSRequire, tlsRequire}} {
 		for _, n := range g {
-			if n.halt(); n != g[0] {
+			n.halt()
+			if n != g[0] {
 				g[0].awaitSlaves(0) // else the old link could be taken for the new one
 			}
 			n.secure(t, pair)
 			n.cfg.TLS.Mode, n.cfg.HA.TLS = round[0], round[1]
-			if n.start(); round[0] == grpcx.TLSRequire {
+			n.start()
+			if round[0] == grpcx.TLSRequire {
 				n.encrypt(t, pair)
 			}
 			g[0].awaitWritable().awaitSlaves(1)

@@ -36,7 +36,8 @@ func TestRightsMessagesThatWaitCountForTheirTopic(t *testing.T) {
 		_, got["GetByKey"] = c.GetByKey(ctx, byKey)
 		_, got["GetByOffset"] = c.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: put.GetOffset()})
 		stream, err := c.GetStream(ctx, &storagev1.GetStreamRequest{Topic: topic, QueueId: queue})
-		if got["GetStream"] = err; err == nil {
+		got["GetStream"] = err
+		if err == nil {
 			_, got["GetStream"] = stream.Recv()
 		}
 		for method, err := range got {

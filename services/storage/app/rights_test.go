@@ -59,7 +59,8 @@ func TestRightsOnlyNodesReplicate(t *testing.T) {
 	}
 	for why, n := range intruders {
 		s := n.await("the refusal", func(s *storagev1.StatusResponse) bool { return s.GetUpstream().GetReason() == why })
-		if t.Logf("the slave says: %v", s.GetUpstream()); n.end64() != 0 || !strings.Contains(s.GetUpstream().GetRemedy(), "rights.keyFile") {
+		t.Logf("the slave says: %v", s.GetUpstream())
+		if n.end64() != 0 || !strings.Contains(s.GetUpstream().GetRemedy(), "rights.keyFile") {
 			t.Errorf("it has %d bytes of the log, or the wrong remedy", n.end64())
 		}
 	}

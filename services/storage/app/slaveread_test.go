@@ -55,7 +55,8 @@ func TestReadingFromASlave(t *testing.T) {
 	tail := func(next, end int64) {
 		o := client.TailOptions{Topic: "TopicTest", From: next}
 		err := c.Reader().Tail(ctx, o, func(m *client.StoredMessage) error {
-			if next++; m.GetQueueOffset() != next-1 || next == end {
+			next++
+			if m.GetQueueOffset() != next-1 || next == end {
 				return io.EOF
 			}
 			return nil

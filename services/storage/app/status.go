@@ -134,7 +134,8 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 	}
 	w.FlushedOffset = a.log.Flushed().Load()
 	w.WrittenOffset = a.log.End()
-	if out.Watermarks = w; !st.Role.Master() {
+	out.Watermarks = w
+	if !st.Role.Master() {
 		out.Upstream = a.upstream(st.Upstream)
 	}
 }

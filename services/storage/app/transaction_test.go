@@ -99,7 +99,8 @@ func TestOfOutcomesAtTheSameTimeOneWins(t *testing.T) {
 		for i := range got {
 			wg.Go(func() { got[i] = n.endTransaction("shop", id, i%2 == 0) })
 		}
-		if wg.Wait(); got[0] == "" {
+		wg.Wait()
+		if got[0] == "" {
 			want = append(want, "x")
 		}
 		if !slices.Equal(got[:2], got[2:]) || got[0]+got[1] != "TRANSACTION_ENDED" {

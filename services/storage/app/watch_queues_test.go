@@ -52,7 +52,8 @@ func TestWatchQueuesShowsRetention(t *testing.T) {
 	stream, err := n.message().WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
 	for first, emptied := true, false; err == nil && !emptied; first = false {
 		var resp *storagev1.WatchQueuesResponse
-		if resp, err = stream.Recv(); first {
+		resp, err = stream.Recv()
+		if first {
 			n.putLarge(20)
 		}
 		emptied = slices.ContainsFunc(resp.GetQueues(), func(q *storagev1.Queue) bool {

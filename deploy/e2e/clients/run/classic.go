@@ -61,7 +61,10 @@ func (s *site) classicSettings(i int) []string {
 	for _, a := range s.classic {
 		if a.targets == nil {
 			listen = append(listen, spawn.Loopback(a.port), spawn.Loopback(a.port-vip))
-		} else if advertise = append(advertise, a.prefix+spawn.Loopback(a.port)); a.prefix != "" {
+			continue
+		}
+		advertise = append(advertise, a.prefix+spawn.Loopback(a.port))
+		if a.prefix != "" {
 			listen = append(listen, a.prefix+a.targets[i])
 		}
 	}

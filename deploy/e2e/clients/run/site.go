@@ -67,7 +67,8 @@ func (s *site) start(ctx context.Context, layout, bin, dir string) {
 	var storages, syncs []string
 	for _, name := range names {
 		l := cluster.NewLauncher(bin, filepath.Join(dir, name))
-		if l.Form = s.form; s.rights {
+		l.Form = s.form
+		if s.rights {
 			s.secure(l)
 		}
 		g, err := l.Start(ctx, nodes,

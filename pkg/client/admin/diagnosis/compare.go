@@ -211,7 +211,8 @@ func (v *comparer) compare(ctx context.Context, from, to, stretch int64) (bad, u
 	}
 	if a.GetToOffset() != b.GetToOffset() && (upTo-from)%stretch != 0 {
 		// The last stretch of one is longer than the other's: only complete ones are comparable.
-		if upTo -= (upTo - from) % stretch; upTo == from {
+		upTo -= (upTo - from) % stretch
+		if upTo == from {
 			return -1, from, errNoProgress
 		}
 		n--

@@ -44,7 +44,8 @@ func write[E entry](table map[string]E, e E, create, update bool, ifEtag uint64,
 		for i := range from.Descriptor().Fields().Len() {
 			f := from.Descriptor().Fields().Get(i)
 			if slices.Contains(mask, string(f.Name())) || len(mask) == 0 && from.Has(f) {
-				if to.Clear(f); from.Has(f) {
+				to.Clear(f)
+				if from.Has(f) {
 					to.Set(f, from.Get(f))
 				}
 			}

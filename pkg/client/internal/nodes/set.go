@@ -235,7 +235,8 @@ func (s *Set[N, S]) poll(ctx context.Context, addrs []string, takes func(S) (int
 	var all sync.WaitGroup
 	for i, addr := range addrs {
 		all.Go(func() {
-			if replies[i] = s.status(ctx, addr); replied.Add(1) == int64(len(addrs)) {
+			replies[i] = s.status(ctx, addr)
+			if replied.Add(1) == int64(len(addrs)) {
 				cancel()
 			}
 			for s.elects(replies[i]) && backoff.Sleep(ctx, pollEvery) {

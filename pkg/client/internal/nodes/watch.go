@@ -69,7 +69,8 @@ func (w *watch) look() {
 		leftBehind, next = w.check()
 	}
 	leftBehind = leftBehind && !w.answered.Load()
-	if w.leftBehind.Store(leftBehind); leftBehind {
+	w.leftBehind.Store(leftBehind)
+	if leftBehind {
 		w.mu.Lock()
 		for _, cancel := range w.calls {
 			cancel(errLeftBehind)

@@ -119,7 +119,8 @@ func (s *Sender[V, R, Req, Resp]) answer(resp *Resp) (progress bool, err error) 
 	final := 0
 	for i, r := range answers.Results {
 		item, stored, elsewhere := s.queue[held+i], true, false
-		if item.Answer, item.answered = r, true; s.o.Judge != nil {
+		item.Answer, item.answered = r, true
+		if s.o.Judge != nil {
 			stored, elsewhere = s.o.Judge(r)
 		}
 		if stored || final == held+i && !elsewhere {

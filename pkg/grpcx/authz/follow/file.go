@@ -19,7 +19,8 @@ func (f *Follower) readFile() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.fileRead, s.fileErr = info, nil; err != nil {
+	s.fileRead, s.fileErr = info, nil
+	if err != nil {
 		s.fileErr = ErrFile.With("file", name).Wrap(withoutRemedy(err))
 		if os.IsPermission(err) { // chmod changes nothing that is compared above
 			s.fileRead = nil

@@ -85,7 +85,8 @@ func (f *Follower) showProblems(logged map[string]bool) map[string]bool {
 	reasons := map[string]bool{}
 	for _, err := range append(all, f.sourceProblems()...) {
 		if reason := errdefs.ReasonOf(err); err != nil && !reasons[reason] {
-			if shown, reasons[reason] = append(shown, err), true; !logged[reason] {
+			shown, reasons[reason] = append(shown, err), true
+			if !logged[reason] {
 				f.o.Log.Warn("the accounts may be out of date", slog.String("reason", reason), slog.Any("error", err))
 			}
 		}
@@ -107,7 +108,8 @@ func (f *Follower) sourceProblems() []error {
 	var answered, answers, newest time.Time
 	for _, addr := range slices.Sorted(maps.Keys(s.byAddress)) {
 		one := s.byAddress[addr]
-		if all = append(all, one.refused); one.said != nil {
+		all = append(all, one.refused)
+		if one.said != nil {
 			answers = time.Now()
 		} else if one.err != nil {
 			failure = withoutRemedy(one.err)

@@ -95,7 +95,8 @@ func (e editor) create(name string, c *configsyncv1.CreateAccount) error {
 	if present, err := e.d.Account(name); err == nil {
 		same := *present
 		secret, _ := e.keys.Unseal(name, same.Secret)
-		if same.Secret, same.OldSecret, same.OldUntil = nil, nil, (time.Time{}); len(a.Rules) == 0 {
+		same.Secret, same.OldSecret, same.OldUntil = nil, nil, (time.Time{})
+		if len(a.Rules) == 0 {
 			same.Rules = nil
 		}
 		if c.GetSkipExisting() || secret == c.GetSecret() && encode(&same) == encode(&a) {

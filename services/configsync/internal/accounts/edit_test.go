@@ -71,7 +71,8 @@ func TestChanges(t *testing.T) {
 			} else if e != nil {
 				return e.Reason
 			}
-			if d = next; changed[0] != differs {
+			d = next
+			if changed[0] != differs {
 				t.Errorf("%s: it says changed=%t", step.change, changed[0])
 			}
 			a, err := d.Account(c.GetAccount())

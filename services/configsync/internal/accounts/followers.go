@@ -157,11 +157,13 @@ func (k *Keeper) awaitOffer(
 
 func (k *Keeper) offer(to *configsyncv1.ProcessRights) *configsyncv1.RightsOffer {
 	offer := &configsyncv1.RightsOffer{KnownEpoch: k.KnownEpoch(), Others: k.others}
-	if _, offer.Leads = k.Home(); k.isHome {
+	_, offer.Leads = k.Home()
+	if k.isHome {
 		offer.Home = k.o.Follow.Group
 	}
 	if d, file := k.copy.Current(); d != nil {
-		if offer.Version = versionTo(d.Version); follow.Wants(follow.VersionIn(to), to.GetDamaged(), d.Version) {
+		offer.Version = versionTo(d.Version)
+		if follow.Wants(follow.VersionIn(to), to.GetDamaged(), d.Version) {
 			offer.Document = file
 		}
 	}

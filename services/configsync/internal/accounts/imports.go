@@ -42,7 +42,8 @@ func (k *Keeper) ImportRights(
 		audit(ctx, actor, fmt.Sprintf("import version %v of %s: add %v, replace %v, delete %v",
 			from.Version, from.Version.ID, resp.GetAdded(), resp.GetReplaced(), resp.GetDeleted()), err)
 	}
-	if t.end(); err == nil && !req.GetDryRun() {
+	t.end()
+	if err == nil && !req.GetDryRun() {
 		err = t.confirm(ctx, next.Version)
 	}
 	if err != nil {

@@ -72,7 +72,8 @@ func Open(o Options) *Keeper {
 	} else {
 		k.isHome = s.File == "" && (len(s.Source) == 0 || slices.ContainsFunc(s.Source, ours))
 	}
-	if f.Known, k.others = s.Home, slices.Concat(o.Peers, s.Home); k.isHome {
+	f.Known, k.others = s.Home, slices.Concat(o.Peers, s.Home)
+	if k.isHome {
 		f.Known, k.others, f.Section.Source, f.Section.File = o.Peers, o.Peers, nil, ""
 	}
 	f.OnlyListed, f.Role = k.isHome, k

@@ -69,7 +69,8 @@ func (k *Keeper) ExplainRight(
 	ctx context.Context, req *configsyncv1.ExplainRightRequest,
 ) (*configsyncv1.ExplainRightResponse, error) {
 	caller, name := authz.From(ctx), req.GetAccount()
-	if caller.Checks(); name == "" {
+	caller.Checks()
+	if name == "" {
 		name = caller.Name()
 	} else if name != caller.Name() {
 		if err := caller.CheckSuper(); err != nil {
@@ -174,7 +175,8 @@ func (k *Keeper) ChangeRights(
 	if !req.GetDryRun() {
 		auditChanges(ctx, actor, req.GetChanges(), changed, err)
 	}
-	if t.end(); err == nil && !req.GetDryRun() {
+	t.end()
+	if err == nil && !req.GetDryRun() {
 		err = t.confirm(ctx, next.Version)
 	}
 	if err != nil {

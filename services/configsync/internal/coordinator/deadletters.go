@@ -20,7 +20,8 @@ func (c *Coordinator) ListDeadLetterQueues(
 	ctx context.Context, req *configsyncv1.ListDeadLetterQueuesRequest,
 ) (*configsyncv1.ListDeadLetterQueuesResponse, error) {
 	who := authz.From(ctx)
-	if who.Checks(); req.GetGroup() != "" {
+	who.Checks()
+	if req.GetGroup() != "" {
 		if err := who.Check(authz.See, rights.Group(req.GetGroup())); err != nil {
 			return nil, err
 		}
@@ -73,7 +74,8 @@ func (s *session) deadLetterQueues(
 		for _, q := range all {
 			q.Waiting = q.GetEnd() - q.GetBegin()
 			for _, r := range s.resent.sent[deadQueue{q.GetGroup(), q.GetQueueId()}].within(q.GetBegin(), q.GetEnd()) {
-				if q.Waiting -= r[1] - r[0]; only != "" {
+				q.Waiting -= r[1] - r[0]
+				if only != "" {
 					q.Resent = append(q.Resent, &configsyncv1.OffsetRange{Begin: r[0], End: r[1]})
 				}
 			}

@@ -46,7 +46,8 @@ func TestAPoisonMessageTakesNoOthersAlong(t *testing.T) {
 							r.check(poison && tries >= 4 && tries <= 5, "%v is a dead letter after %d tries", m, tries)
 							dead++
 						} else if poison {
-							if tries++; c.putsOffTheRest {
+							tries++
+							if c.putsOffTheRest {
 								r.settle(later, time.Second, batch[i:]...)
 							}
 							break

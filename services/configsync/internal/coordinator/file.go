@@ -33,7 +33,8 @@ func openFile(fsys vfs.FS, dir string, log *slog.Logger) *file {
 		s, _, err = parseSnapshot(data)
 	}
 	if err != nil {
-		if s = new(snapshot); !errors.Is(err, fs.ErrNotExist) {
+		s = new(snapshot)
+		if !errors.Is(err, fs.ErrNotExist) {
 			f.unreadable(err)
 		}
 	}

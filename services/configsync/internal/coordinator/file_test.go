@@ -106,7 +106,8 @@ func TestEveryCrashPoint(t *testing.T) {
 			}
 			at := fs.Ops() + step
 			fs.SetHook(func(op memfs.Op) memfs.Action {
-				if crash(1); op.Seq == at {
+				crash(1)
+				if op.Seq == at {
 					return failure
 				}
 				return memfs.Proceed
@@ -116,7 +117,8 @@ func TestEveryCrashPoint(t *testing.T) {
 			if hit = fs.Ops() >= at; (err != nil) != (hit && i > 0) {
 				t.Fatalf("failure %d at step %d: %v", i, step, err)
 			}
-			if crash(1); err == nil && f.retry() == nil {
+			crash(1)
+			if err == nil && f.retry() == nil {
 				crash(2)
 			}
 		}

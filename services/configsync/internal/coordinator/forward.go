@@ -97,7 +97,8 @@ func (l *leftover) copyOf(stored *storagev1.StoredMessage, failures int32) *stor
 	m, props, origin := stored.GetMessage(), map[string]string{}, l.origin
 	maps.Copy(props, m.GetProperties())
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) })
-	if failures = min(failures, most); !l.first {
+	failures = min(failures, most)
+	if !l.first {
 		origin = cmp.Or(props[rocketmq.PropertyRetryTopic], origin)
 		failures += min(max(stored.GetReconsumeTimes(), 0), most)
 	}

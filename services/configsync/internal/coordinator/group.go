@@ -54,7 +54,8 @@ func (s *session) find(name string) *group {
 		if g == nil {
 			return nil
 		}
-		if g.mu.Lock(); !g.dropped {
+		g.mu.Lock()
+		if !g.dropped {
 			return g
 		}
 		g.mu.Unlock()
@@ -90,7 +91,8 @@ func (g *group) touch(id string, now int64) (*member, error) {
 		if err := g.s.members.take("members"); err != nil {
 			return nil, err
 		}
-		if m = (&member{Member: &inflight.Member{ID: id}}); g.members == nil {
+		m = (&member{Member: &inflight.Member{ID: id}})
+		if g.members == nil {
 			g.members = map[string]*member{}
 		}
 		g.members[id] = m
@@ -101,7 +103,8 @@ func (g *group) touch(id string, now int64) (*member, error) {
 
 func (g *group) forget(m *member) {
 	g.s.members.Add(-1)
-	if delete(g.members, m.ID); len(g.members) == 0 {
+	delete(g.members, m.ID)
+	if len(g.members) == 0 {
 		g.members = nil // a map does not shrink
 	}
 }
@@ -151,7 +154,8 @@ func (c *Coordinator) Committed(name string) {
 	}
 	defer g.mu.Unlock()
 	was := g.isMixed(now)
-	if g.plainUntil = now + memberTimeout; !was && g.isMixed(now) {
+	g.plainUntil = now + memberTimeout
+	if !was && g.isMixed(now) {
 		c.o.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
 			slog.String("group", name))
 	}

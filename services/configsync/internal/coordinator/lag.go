@@ -113,7 +113,8 @@ func (s *session) countRemoved(
 
 // countRemoved counts what a queue that begins at an offset now has lost, and returns all that it has lost.
 func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
-	if sub.refresh(); q.committed == entry.NoOffset && q.source != receipt.Original && q.Next() == 0 {
+	sub.refresh()
+	if q.committed == entry.NoOffset && q.source != receipt.Original && q.Next() == 0 {
 		begin = 0 // a retry topic from before the group's time
 	}
 	return sub.g.s.countRemoved(groupQueue{sub.g.name, sub.stored[q.source], q.id}, q.ResetEpoch(), begin, q.Unfinished)

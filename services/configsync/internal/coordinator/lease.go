@@ -95,7 +95,8 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 		return nil, err
 	}
 	defer sub.serve(now)
-	if sub.noteFilter(now, req.GetFilter()); w.lease.Ordered {
+	sub.noteFilter(now, req.GetFilter())
+	if w.lease.Ordered {
 		sub.noteCaller(now, req.GetCaller())
 	}
 	// An earlier copy of the request must not get what this one waits for.
@@ -115,7 +116,8 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 	if err := s.waiting.take("waiting_calls"); err != nil {
 		return nil, err
 	}
-	if w.woken, w.place = make(chan struct{}), sub.waiters.PushBack(w); w.member != nil {
+	w.woken, w.place = make(chan struct{}), sub.waiters.PushBack(w)
+	if w.member != nil {
 		w.member.waits++
 	}
 	if w.lease.Attempt != 0 {
@@ -156,7 +158,8 @@ func (sub *subscription) newLease(now int64, req *configsyncv1.LeaseRequest) (*i
 	if err != nil {
 		return nil, nil, err
 	}
-	if l.Member = m.Member; req.GetRenew() {
+	l.Member = m.Member
+	if req.GetRenew() {
 		l.Timeout = int64(max(sub.config.ConsumeTimeoutMinutes, 1)) * minute
 	}
 	return l, m, nil
@@ -190,7 +193,8 @@ func (w *waiter) take(now int64) bool {
 	}
 	w.lease.Delivery, w.lease.MaxOpen = s.deliveries.Add(1), s.openLimit()
 	for _, alone := range [...]bool{sub.aloneFirst, !sub.aloneFirst} {
-		if w.takeInTurn(now, alone); len(w.runs) > 0 {
+		w.takeInTurn(now, alone)
+		if len(w.runs) > 0 {
 			sub.aloneFirst = !alone
 			return true
 		}
@@ -245,7 +249,8 @@ func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
 	}
 	w.sub.g.mu.Lock()
 	defer w.sub.g.mu.Unlock()
-	if w.wake(); len(w.runs) > 0 {
+	w.wake()
+	if len(w.runs) > 0 {
 		err = nil // the last snapshot has them
 	}
 	return cmp.Or(err, w.sub.refusal)
@@ -256,10 +261,12 @@ func (w *waiter) wake() {
 		return
 	}
 	sub := w.sub
-	if sub.waiters.Remove(w.place); sub.waiters.Len() == 0 && sub.timer != nil {
+	sub.waiters.Remove(w.place)
+	if sub.waiters.Len() == 0 && sub.timer != nil {
 		sub.timer.Stop()
 	}
-	if w.place = nil; w.member != nil {
+	w.place = nil
+	if w.member != nil {
 		w.member.waits--
 		w.member.Seen = max(w.member.Seen, sub.g.s.now()-memberTimeout/2) // it stays until its next call
 	}
@@ -271,7 +278,8 @@ func (w *waiter) wake() {
 func (sub *subscription) wakeAll(which func(*waiter) bool) {
 	for e := sub.waiters.Front(); e != nil; {
 		w, _ := e.Value.(*waiter)
-		if e = e.Next(); which(w) {
+		e = e.Next()
+		if which(w) {
 			w.wake()
 		}
 	}
@@ -297,13 +305,15 @@ func (sub *subscription) serve(now int64) {
 	if sub.waiters.Len() == 0 {
 		return
 	}
-	if sub.refresh(); sub.refusal != nil {
+	sub.refresh()
+	if sub.refusal != nil {
 		sub.wakeAll(func(*waiter) bool { return true })
 	}
 	ready, later := sub.due(now, make([]*queue, 0, defaultBatch))
 	for e := sub.waiters.Front(); e != nil && len(ready) > 0; {
 		w, _ := e.Value.(*waiter)
-		if e = e.Next(); !slices.ContainsFunc(ready, w.reads) {
+		e = e.Next()
+		if !slices.ContainsFunc(ready, w.reads) {
 			continue
 		}
 		if w.take(now) {

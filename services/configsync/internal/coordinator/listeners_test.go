@@ -93,7 +93,8 @@ func (w *listeners) replace(l *listener, down time.Duration) {
 			s.busy = nil
 		}
 	}
-	if w.serial++; l.caller == 0 {
+	w.serial++
+	if l.caller == 0 {
 		l.caller = uint64(w.serial)
 	}
 	l.id, l.batches, l.back = fmt.Sprint("m", w.serial), nil, time.Now().Add(down)
@@ -165,7 +166,8 @@ func (w *listeners) receive(l *listener, troubled bool) {
 		if w.ordered {
 			x.Terms = req
 		}
-		if w.tell(l, x); !lost {
+		w.tell(l, x)
+		if !lost {
 			w.tell(l, &configsyncv1.Settlement{Handle: m.handle, Outcome: sent, Transit: arrived})
 			s.busy, batches[m.QueueID] = l, append(batches[m.QueueID], m)
 		}
@@ -193,7 +195,8 @@ func (w *listeners) work(l *listener) {
 			return
 		}
 		x := &configsyncv1.Settlement{Handle: m.handle, Outcome: acked}
-		if s.busy, l.batches[i] = nil, l.batches[i][1:]; !s.fails {
+		s.busy, l.batches[i] = nil, l.batches[i][1:]
+		if !s.fails {
 			s.consumed = true
 			w.tell(l, x)
 			continue

@@ -78,7 +78,8 @@ func TestTwoProcessesWithOneClientID(t *testing.T) {
 		t.Error("both have the queue, or none")
 	}
 	var described configsyncv1.DescribeGroupResponse
-	if r.describe("G", &described); described.GetMemberCount() != 2 {
+	r.describe("G", &described)
+	if described.GetMemberCount() != 2 {
 		t.Errorf("members: %v", described.GetMembers())
 	}
 	if !holds("first anew", true) || !holds("second", false) {

@@ -64,7 +64,8 @@ func (s *session) join(req *configsyncv1.HeartbeatRequest, subscriptions []*conf
 		return err
 	}
 	m.protocol = cmp.Or(req.GetProtocol(), m.protocol)
-	if m.address = cmp.Or(shown(req.GetAddress()), m.address); len(subscriptions) > 0 {
+	m.address = cmp.Or(shown(req.GetAddress()), m.address)
+	if len(subscriptions) > 0 {
 		m.subscriptions = slices.Clone(subscriptions[:min(len(subscriptions), maxKept)])
 	}
 	return nil
@@ -167,7 +168,8 @@ func (g *group) describe(now int64) *configsyncv1.DescribeGroupResponse {
 	}
 	size := 0
 	for i, id := range slices.Sorted(maps.Keys(g.members)) {
-		if resp.MemberCount++; i < maxListed && size < maxListedBytes {
+		resp.MemberCount++
+		if i < maxListed && size < maxListedBytes {
 			m := g.members[id]
 			resp.Members = append(resp.Members, &configsyncv1.GroupMember{
 				ClientId: id, Address: m.address, Subscriptions: m.subscriptions, InFlight: held[id],

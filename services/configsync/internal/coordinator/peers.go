@@ -146,7 +146,8 @@ func (c *Coordinator) follow(ctx context.Context) error {
 			c.o.Log.Debug("no snapshot from the master", slog.String("master", addr), slog.Any("error", err))
 			continue
 		}
-		if pause.Reset(); s != c.file.latest() || c.file.unsaved.Load() {
+		pause.Reset()
+		if s != c.file.latest() || c.file.unsaved.Load() {
 			if err := c.file.keep(s); err != nil {
 				return err
 			}

@@ -62,7 +62,8 @@ func (q *queue) progress(now, offset int64) *configsyncv1.MessageProgress {
 
 // withProgress completes the description of a queue.
 func (q *queue) withProgress(now int64, d *configsyncv1.GroupQueue) *configsyncv1.GroupQueue {
-	if d.Ordered = q.Ordered(); q.Open() > 0 {
+	d.Ordered = q.Ordered()
+	if q.Open() > 0 {
 		d.Oldest, d.Stalled = q.progress(now, q.Floor()), q.stall.length(q.Floor(), now)
 	}
 	if offset, ok := q.MostFailed(now); ok && offset != q.Floor() {
@@ -91,7 +92,8 @@ func (c *Coordinator) GetProgress(
 		if deletion.IsMark(topic, name) || s.o.Deletions.Deleted(name) || !hasOffset(offsets) {
 			continue
 		}
-		if resp.More = len(resp.GetGroups()) == maxProgresses; resp.GetMore() {
+		resp.More = len(resp.GetGroups()) == maxProgresses
+		if resp.GetMore() {
 			break
 		}
 		at, _ := offsets.Get(req.GetQueueId())

@@ -147,10 +147,12 @@ func (ps *pullers) report(r *relay, report *configsyncv1.PullerReport, now int64
 	if count > maxCount {
 		return errFull.With("members", maxCount)
 	}
-	if ps.count, g.reports[r] = count, report; now < gatherTime {
+	ps.count, g.reports[r] = count, report
+	if now < gatherTime {
 		ps.inherit(g, report, now)
 	}
-	if ps.update(g, now); before == nil || report.GetNeedsView() {
+	ps.update(g, now)
+	if before == nil || report.GetNeedsView() {
 		r.send(g.view)
 	}
 	return nil
@@ -229,7 +231,8 @@ func (ps *pullers) update(g *pullGroup, now int64) {
 		ps.log.Warn("a group has classic consumers and sharing members; the later kind gets nothing until the other has left",
 			slog.String("group", g.name), slog.Bool("classic_are_served", !view.GetExcluded()))
 	}
-	if g.contested = contested; !proto.Equal(view, g.view) {
+	g.contested = contested
+	if !proto.Equal(view, g.view) {
 		g.view = view
 		g.announce()
 	}
@@ -299,7 +302,8 @@ func (ps *pullers) describe(name string, resp *configsyncv1.DescribeGroupRespons
 	}
 	size := proto.Size(resp)
 	for _, p := range g.processes() {
-		if resp.MemberCount++; len(resp.GetMembers()) >= maxListed || size >= maxListedBytes {
+		resp.MemberCount++
+		if len(resp.GetMembers()) >= maxListed || size >= maxListedBytes {
 			continue
 		}
 		m := &configsyncv1.GroupMember{

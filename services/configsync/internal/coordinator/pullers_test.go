@@ -106,7 +106,8 @@ func TestPullersOutlastTheirProxy(t *testing.T) {
 	r.expect(other, "[moves stays]")
 
 	r.disconnect(other, minute)
-	if r.sweep(minute + lingerTime); len(r.groups) > 0 || r.count != 0 || r.serve("G") {
+	r.sweep(minute + lingerTime)
+	if len(r.groups) > 0 || r.count != 0 || r.serve("G") {
 		t.Errorf("left over: %v, %d pullers", r.groups, r.count)
 	}
 }
@@ -131,7 +132,8 @@ func TestAQueueHasOneOwnerAcrossCoordinators(t *testing.T) {
 	r.expectLock("b", true, 50_000, false)
 	r.expect(proxy, "[a b]") // so that a asks again
 	r.expectLock("a", false, 50_000, true)
-	if r.sweep(50_000 + lockTime); r.locks != 0 {
+	r.sweep(50_000 + lockTime)
+	if r.locks != 0 {
 		t.Errorf("%d locks have not expired", r.locks)
 	}
 }
@@ -146,12 +148,14 @@ func TestTheFirstKindOfConsumerKeepsItsGroup(t *testing.T) {
 	r.sweep(gatherTime)
 	r.expect(proxy, "[a]")
 	r.sharing = true
-	if r.sweep(gatherTime); !r.serve("G") {
+	r.sweep(gatherTime)
+	if !r.serve("G") {
 		t.Fatal("sharing members have taken the group back")
 	}
 	broadcast := reportOf("a")
 	broadcast.Pullers[0].Broadcasting = true
-	if r.say(proxy, broadcast, gatherTime); r.serve("G") {
+	r.say(proxy, broadcast, gatherTime)
+	if r.serve("G") {
 		t.Fatal("a puller that commits nothing keeps sharing members out")
 	}
 

@@ -67,7 +67,8 @@ func (s *session) admit(caller uint64) error {
 func (sub *subscription) noteCaller(now int64, id uint64) {
 	c := &sub.callers
 	if _, known := c.seen[id]; !known {
-		if sub.g.s.dirty.Store(true); c.seen == nil {
+		sub.g.s.dirty.Store(true)
+		if c.seen == nil {
 			c.seen = map[uint64]int64{}
 		} else if len(c.seen) >= maxCallers {
 			id = unknownCaller
@@ -100,7 +101,8 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 	c.awaited = ids
 	c.hold = 1 + c.wait()
 	for _, q := range sub.queues {
-		if q.Hold(c.hold); len(ids) == 0 && q.Ordered() {
+		q.Hold(c.hold)
+		if len(ids) == 0 && q.Ordered() {
 			q.Trust(c.hold)
 		}
 	}

@@ -90,7 +90,8 @@ func (s *session) planResends(
 			break
 		}
 		r := &resend{ResendResult: &configsyncv1.ResendResult{Outcome: resent}, offset: offset}
-		if all = append(all, r); s.passOver(req, r) {
+		all = append(all, r)
+		if s.passOver(req, r) {
 			continue
 		}
 		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{
@@ -188,7 +189,8 @@ func (s *session) retryReaders(name string) *retryReaders {
 	r := &retryReaders{s: s, group: name, offsets: map[string]bool{}}
 	for key, offsets := range s.o.Tables.AllOffsets("") {
 		if topic, group, _ := entry.SplitOffsetKey(key); group == name && hasOffset(offsets) {
-			if r.offsets[topic] = true; !strings.HasPrefix(topic, "%") && !rocketmq.IsInternalTopic(topic) {
+			r.offsets[topic] = true
+			if !strings.HasPrefix(topic, "%") && !rocketmq.IsInternalTopic(topic) {
 				r.topics = append(r.topics, topic)
 			}
 		}
@@ -204,7 +206,8 @@ func (s *session) retryReaders(name string) *retryReaders {
 	}
 	switch pullers, pushed := s.pullers.kinds(name); {
 	case pullers && (!members || s.pullers.serve(name)):
-		if r.classic = pushed; !pushed {
+		r.classic = pushed
+		if !pushed {
 			r.refusal = "its classic consumers are pull or broadcasting consumers"
 		}
 	case members || shared > s.committers.last(name):
@@ -245,7 +248,8 @@ func (rs *retryReaders) plan(who *authz.Caller, r *resend, m *storagev1.StoredMe
 		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", rs.group,
 			cmp.Or(rs.refusal, "it has no members, and none that it had is known to read one"))
 	}
-	if r.Topic = receipt.Retry.Topic(rs.group, origin); rs.classic {
+	r.Topic = receipt.Retry.Topic(rs.group, origin)
+	if rs.classic {
 		r.Topic = rocketmq.RetryPrefix + rs.group
 	}
 	switch other := rs.otherReader(origin); {

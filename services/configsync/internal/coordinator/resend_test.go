@@ -100,7 +100,8 @@ func TestAResendThatFailsAtEachStep(t *testing.T) {
 			k.failIn, k.applied = i%puts+1, i/puts%2 == 1
 			_, err := k.resend(0, 1, 3)
 			r.check(err != nil, "case %d: no put has failed", i)
-			if pass(time.Hour); i/puts >= 2 {
+			pass(time.Hour)
+			if i/puts >= 2 {
 				r.handOver(time.Second)
 			}
 			copies := len(k.bodies("%RETRY%G_T"))

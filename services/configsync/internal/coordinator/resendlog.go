@@ -117,7 +117,8 @@ func (s *session) readResends(ctx context.Context, group string) error {
 	})
 	for id, n := range l.begun {
 		if err == nil && (group == "" || n.Group == group) {
-			if err = s.findCopies(ctx, n); len(n.Begin) == 0 {
+			err = s.findCopies(ctx, n)
+			if len(n.Begin) == 0 {
 				delete(l.begun, id)
 			}
 		}
@@ -140,7 +141,8 @@ func (s *session) findCopies(ctx context.Context, n *resendNote) error {
 			over = m.GetStoreTimestamp() > n.stored+copiesWithin.Milliseconds()
 			return !over
 		})
-		if n.Begin[topic] = next; over {
+		n.Begin[topic] = next
+		if over {
 			delete(n.Begin, topic)
 		}
 		if err != nil {
@@ -192,7 +194,8 @@ func (s *session) beginResend(ctx context.Context, n *resendNote, acks int32) er
 		err = s.putNote(ctx, n, acks)
 	}
 	for pause := (backoff.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}); err == nil; {
-		if err = s.readResends(ctx, n.Group); s.resent.begun[n.ID] != nil {
+		err = s.readResends(ctx, n.Group)
+		if s.resent.begun[n.ID] != nil {
 			break
 		}
 		if !pause.Wait(ctx) {

@@ -134,7 +134,8 @@ func (s *session) truncate(ctx context.Context, all []saved, offset int64) error
 		if err != nil {
 			return err
 		}
-		if ends = below; final || !slices.ContainsFunc(all, exceeds) || !time.Now().Before(deadline) {
+		ends = below
+		if final || !slices.ContainsFunc(all, exceeds) || !time.Now().Before(deadline) {
 			break
 		}
 		if !backoff.Sleep(ctx, askAgain) {

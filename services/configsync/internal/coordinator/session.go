@@ -245,14 +245,16 @@ func (s *session) watch(ctx context.Context) {
 	}
 	for pause := retries(); ; {
 		err := s.o.Storage.Watch(ctx, s.epoch, func(ends storage.Ends, more bool) {
-			if s.arrived(ends); !more {
+			s.arrived(ends)
+			if !more {
 				pause.Reset()
 				s.noEnds.Store(nil)
 				s.tried.fire()
 			}
 		})
 		s.noEnds.Store(unreachable(err))
-		if s.tried.fire(); !pause.Wait(ctx) {
+		s.tried.fire()
+		if !pause.Wait(ctx) {
 			return
 		}
 	}

@@ -79,7 +79,8 @@ func (c *cursor) seek(handle string, create bool) (receipt.Receipt, *inflight.Qu
 		return r, &inflight.Queue{}, nil
 	}
 	q := c.sub.queue(r.Source, r.QueueID)
-	if c.sub.refresh(); q.ResetEpoch() != r.ResetEpoch {
+	c.sub.refresh()
+	if q.ResetEpoch() != r.ResetEpoch {
 		return r, &q.Queue, errReset
 	}
 	return r, &q.Queue, nil
@@ -169,7 +170,8 @@ func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, 
 		return false, errSuperseded
 	}
 	if result == inflight.Applied {
-		if c.s.events[counted].Add(1); !c.sub.matched && counted != eventReturned {
+		c.s.events[counted].Add(1)
+		if !c.sub.matched && counted != eventReturned {
 			c.sub.noteMatch()
 		}
 	}

@@ -113,7 +113,8 @@ type saved struct {
 func (s saved) append(b []byte, now int64, format byte) []byte {
 	w := inflight.Writer{Now: now}
 	appendQueue := w.AppendFormat1
-	if b = packed.AppendText(packed.AppendText(b, s.group), s.topic); format > 1 {
+	b = packed.AppendText(packed.AppendText(b, s.group), s.topic)
+	if format > 1 {
 		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.callers))), w.Append
 		for _, id := range s.callers {
 			b = binary.AppendUvarint(b, id)
@@ -128,7 +129,8 @@ func (s saved) append(b []byte, now int64, format byte) []byte {
 
 func (s *saved) read(r *inflight.Reader, format byte) {
 	readQueue := r.ReadFormat1
-	if s.topic, s.callers = r.Text(), []uint64{unknownCaller}; format > 1 {
+	s.topic, s.callers = r.Text(), []uint64{unknownCaller}
+	if format > 1 {
 		readQueue, s.callers = r.Read, make([]uint64, r.Count())
 		for i := range s.callers {
 			s.callers[i] = r.Uvarint(math.MaxUint64)
@@ -139,7 +141,8 @@ func (s *saved) read(r *inflight.Reader, format byte) {
 			source: receipt.Source(r.Uvarint(uint64(receipt.Sources - 1))),
 			id:     int32(r.Uvarint(entry.MaxQueues - 1)),
 		}
-		if q.Queue = readQueue(); i > 0 && s.queues[i-1].compare(q.source, q.id) >= 0 {
+		q.Queue = readQueue()
+		if i > 0 && s.queues[i-1].compare(q.source, q.id) >= 0 {
 			r.Failf("queue %d is out of order", q.id)
 		}
 		s.queues = append(s.queues, q)

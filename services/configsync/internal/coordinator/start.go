@@ -42,7 +42,8 @@ func (s *session) subscription(
 			sub.refresh()
 			return sub, nil
 		}
-		if g.mu.Unlock(); err == nil {
+		g.mu.Unlock()
+		if err == nil {
 			err = g.starting.do(ctx, func() error { return g.fixStart(ctx, topic, beginning{position: start}) })
 		}
 		if err != nil {
@@ -92,7 +93,8 @@ type beginning struct {
 func (g *group) fixStart(ctx context.Context, topic string, from beginning) error {
 	s, epochs := g.s, map[int32]uint32{}
 	for _, q := range s.o.Tables.Offsets(topic, g.name) {
-		if epochs[q.Queue] = q.Epoch; q.Offset != entry.NoOffset {
+		epochs[q.Queue] = q.Epoch
+		if q.Offset != entry.NoOffset {
 			return s.commit(ctx, nil, true) // subscriptions see only saved offsets
 		}
 	}
@@ -164,7 +166,8 @@ func (s *session) starts(ctx context.Context, topic string, start configsyncv1.S
 	for id, b := range ends[topic] {
 		first := starts[id] // of the topic as it was last created
 		young := b.Min <= first && old.Max(topic, id) <= first
-		if starts[id] = max(first, b.Max); start == earliest || start != latest && young {
+		starts[id] = max(first, b.Max)
+		if start == earliest || start != latest && young {
 			starts[id] = max(first, b.Min)
 		}
 	}

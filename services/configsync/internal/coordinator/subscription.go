@@ -90,7 +90,8 @@ func (sub *subscription) drop() {
 	defer s.mu.Unlock()
 	for _, name := range sub.stored {
 		rest := slices.DeleteFunc(slices.Clone(s.readers[name]), func(other *subscription) bool { return other == sub })
-		if s.readers[name] = rest; len(rest) == 0 {
+		s.readers[name] = rest
+		if len(rest) == 0 {
 			delete(s.readers, name)
 		}
 	}
@@ -223,7 +224,8 @@ func (sub *subscription) sweep(now int64, out *swept) {
 	open, floors := 0, len(out.floors)
 	for _, q := range sub.queues {
 		q.watchFloor(now)
-		if open += q.Open(); q.Floor() > q.committed {
+		open += q.Open()
+		if q.Floor() > q.committed {
 			out.floors = append(out.floors, table.Commit{
 				Topic: sub.stored[q.source], Group: sub.g.name, Queue: q.id, Offset: q.Floor(),
 				Guard: true, Epoch: q.ResetEpoch(),
@@ -234,7 +236,8 @@ func (sub *subscription) sweep(now int64, out *swept) {
 		sub.drop()
 		return
 	}
-	if out.open += int64(open); out.snapshot != nil {
+	out.open += int64(open)
+	if out.snapshot != nil {
 		out.snapshot = saved{sub.g.name, sub.topic(), sub.callers.list(), sub.queues}.append(out.snapshot, now, format)
 	}
 }

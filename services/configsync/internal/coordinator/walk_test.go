@@ -209,7 +209,8 @@ func (w *walk) handle(c *walker) {
 	h := c.held[0]
 	h.handled = h.QueueOffset%6 != 5 && w.IntN(6) > 0
 	h.fact.finished = h.fact.finished || h.handled
-	if c.held, w.used = c.held[1:], append(w.used, h); w.calm || w.IntN(8) > 0 {
+	c.held, w.used = c.held[1:], append(w.used, h)
+	if w.calm || w.IntN(8) > 0 {
 		w.report(h, time.Duration(w.IntN(3))*time.Second)
 	}
 }

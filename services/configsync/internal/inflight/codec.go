@@ -61,7 +61,8 @@ func (w *Writer) Append(b []byte, q *Queue) []byte {
 		}
 		changed, history := e.lease != nil && e.lease != last, e.excused > 0 || e.suspicion > 0
 		flags := bits(e.lease != nil, changed, history, e.counted) | int64(e.phase)<<phaseShift
-		if b, from = appendNumbers(b, e.offset-from, int64(e.attempts), left, flags), e.offset+1; history {
+		b, from = appendNumbers(b, e.offset-from, int64(e.attempts), left, flags), e.offset+1
+		if history {
 			b = appendNumbers(b, int64(e.excused), int64(e.suspicion))
 		}
 		if changed {
@@ -73,7 +74,8 @@ func (w *Writer) Append(b []byte, q *Queue) []byte {
 
 func (w *Writer) appendLease(b []byte, l *Lease) []byte {
 	flags := bits(l.held > 0, l.Ordered, l.reported, l.begun, l.couldNotReport, l.uncertainSince > 0, l.arriveBy > 0)
-	if b = appendNumbers(binary.AppendUvarint(b, l.Delivery), flags); l.held == 0 {
+	b = appendNumbers(binary.AppendUvarint(b, l.Delivery), flags)
+	if l.held == 0 {
 		return b
 	}
 	b = appendNumbers(binary.AppendUvarint(b, l.Attempt), l.Invisible, l.Timeout, int64(l.MaxAttempts),
@@ -122,7 +124,8 @@ func (r *Reader) push(q *Queue, e entry) {
 	if e.offset >= q.next {
 		r.Failf("open offset %d is not below next, %d", e.offset, q.next)
 	}
-	if q.open = append(q.open, e); e.phase == due {
+	q.open = append(q.open, e)
+	if e.phase == due {
 		q.enter(&e)
 	}
 }
@@ -162,7 +165,8 @@ func (r *Reader) Read() Queue {
 // resume gives a member time to report about a message that it holds, which it could not while no coordinator led.
 func (r *Reader) resume(e *entry, running bool) {
 	l := e.lease
-	if l.held++; !running {
+	l.held++
+	if !running {
 		return
 	}
 	l.couldNotReport = l.couldNotReport || e.phase == sent && !l.renewed() && e.until == r.Now

@@ -49,12 +49,14 @@ func (l *Lease) renewed() bool { return l.Timeout > 0 }
 
 // hold notes that the lease has got a message.
 func (l *Lease) hold() {
-	if l.held++; !l.renewed() {
+	l.held++
+	if !l.renewed() {
 		return
 	}
 	m := l.Member
 	if l.held == 1 {
-		if l.position, l.place = m.handed, m.leases.PushBack(l); m.cached == nil && !l.begun {
+		l.position, l.place = m.handed, m.leases.PushBack(l)
+		if m.cached == nil && !l.begun {
 			m.cached = l.place
 		}
 	}
@@ -64,11 +66,13 @@ func (l *Lease) hold() {
 
 // release undoes hold.
 func (l *Lease) release() {
-	if l.held--; !l.renewed() {
+	l.held--
+	if !l.renewed() {
 		return
 	}
 	m := l.Member
-	if m.held--; l.held == 0 {
+	m.held--
+	if l.held == 0 {
 		if m.cached == l.place {
 			m.cached = l.place.Next()
 		}
@@ -85,7 +89,8 @@ func (l *Lease) report(now int64) {
 	if m == nil {
 		return
 	}
-	if m.Seen = now; !l.renewed() {
+	m.Seen = now
+	if !l.renewed() {
 		return
 	}
 	m.progress, m.reached, m.holdsOnlyOne = now, max(m.reached, l.position+int64(l.sent)), m.held == 1

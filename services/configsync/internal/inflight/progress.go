@@ -36,7 +36,8 @@ func (q *Queue) Progress(now, offset int64) Progress {
 	e := &q.open[i]
 	p := Progress{State: Due, Attempts: e.attempts, Failures: e.failures(now)}
 	if l := e.lease; l != nil {
-		if p.MaxAttempts = l.MaxAttempts; l.Member != nil {
+		p.MaxAttempts = l.MaxAttempts
+		if l.Member != nil {
 			p.Holder = l.Member.ID
 		}
 	}

@@ -143,7 +143,8 @@ func (q *Queue) Voided(now int64, delivery uint64) {
 	if q.voided == 0 || delivery != q.latest {
 		return
 	}
-	if q.voided, q.hold = q.voided-1, now+afterReset; q.voided == 0 {
+	q.voided, q.hold = q.voided-1, now+afterReset
+	if q.voided == 0 {
 		q.hold = 0
 	}
 }
@@ -215,12 +216,15 @@ type Summary struct {
 func (q *Queue) Summarize(now int64, held map[string]int32) (s Summary) {
 	for i := range q.open {
 		e := &q.open[i]
-		if s.MaxAttempts = max(s.MaxAttempts, e.attempts); e.phase == due || e.deadline() <= now {
+		s.MaxAttempts = max(s.MaxAttempts, e.attempts)
+		if e.phase == due || e.deadline() <= now {
 			s.Due++
 			continue
 		}
-		if s.Invisible++; e.lease != nil && e.lease.Member != nil {
-			if held[e.lease.Member.ID]++; q.ordered {
+		s.Invisible++
+		if e.lease != nil && e.lease.Member != nil {
+			held[e.lease.Member.ID]++
+			if q.ordered {
 				s.LockedBy = e.lease.Member.ID
 			}
 		}

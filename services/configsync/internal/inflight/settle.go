@@ -56,7 +56,8 @@ func (q *Queue) Sent(now, offset int64, delivery uint64, arrived bool) Result {
 	if !arrived && !l.reported {
 		l.arriveBy = now + Arrival
 	}
-	if result = Unchanged; e.count() {
+	result = Unchanged
+	if e.count() {
 		result, e.until, l.active = Applied, now+l.Invisible, now
 		q.setPhase(e, sent)
 	}
@@ -99,7 +100,8 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 	first := e.count() || e.phase == sent
 	q.setPhase(e, postponed)
 	e.until, q.wake = until, min(q.wake, until)
-	if l.report(now); !first {
+	l.report(now)
+	if !first {
 		return Applied
 	}
 	// A member that fails on one message may put off the rest of its batch with it. So in an ordered queue only the
@@ -108,7 +110,8 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 		e.excused++
 	}
 	last := !l.renewed() && e.attempts-e.excused == l.MaxAttempts-1
-	if e.suspicion = 0; q.ordered || last {
+	e.suspicion = 0
+	if q.ordered || last {
 		e.suspicion = alone
 	}
 	return Applied
@@ -130,7 +133,8 @@ func (q *Queue) Acknowledge(now, offset int64, delivery uint64) Result {
 	}
 	i, _ := q.search(offset)
 	e := q.open[i]
-	if q.remove(i, i+1); e.of(delivery) && e.phase != moving {
+	q.remove(i, i+1)
+	if e.of(delivery) && e.phase != moving {
 		e.count()
 		e.lease.acknowledged++
 		e.lease.report(now)

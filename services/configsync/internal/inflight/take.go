@@ -34,7 +34,8 @@ func appendRun(runs []Run, e *entry, action Action) []Run {
 	}
 	if n := len(runs) - 1; n >= 0 {
 		after := runs[n]
-		if after.Offset, after.Count = after.Offset+int64(after.Count), 0; after == r {
+		after.Offset, after.Count = after.Offset+int64(after.Count), 0
+		if after == r {
 			runs[n].Count++
 			return runs
 		}
@@ -50,7 +51,8 @@ func (q *Queue) Repeat(now int64, l *Lease) (runs []Run) {
 		e := &q.open[i]
 		switch held := e.held() && e.lease.Attempt == l.Attempt && e.deadline() > now; {
 		case held && e.phase == sent:
-			if e.until = now + e.lease.Invisible; e.lease.arriveBy > 0 {
+			e.until = now + e.lease.Invisible
+			if e.lease.arriveBy > 0 {
 				e.lease.arriveBy = now + Arrival
 			}
 		case held:
@@ -132,11 +134,13 @@ func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
 		if left == b.count {
 			b.from = e.offset
 		}
-		if left--; l.exhausts(e) {
+		left--
+		if l.exhausts(e) {
 			return q.give(now, l, nil, e, DeadLetter)
 		}
 		if e.suspicion < isolated || l.trying(now) == nil {
-			if l.suspicion, l.active = e.suspicion, now; l.renewed() {
+			l.suspicion, l.active = e.suspicion, now
+			if l.renewed() {
 				l.Member.suspectLease = l
 			}
 			return q.give(now, l, nil, e, Deliver)
@@ -194,7 +198,8 @@ func (q *Queue) retake(now int64, l *Lease, room int, spill bool) (runs []Run, l
 	reserved = min(reserved, q.fresh(l.MaxOpen))
 	for i, _ := q.search(b.from); b.count > 0 && room > reserved && q.open[i].offset < q.end; i++ {
 		e := &q.open[i]
-		if b.from = e.offset; e.phase != due || e.suspicion > 0 {
+		b.from = e.offset
+		if e.phase != due || e.suspicion > 0 {
 			continue
 		}
 		action := Deliver

@@ -62,7 +62,8 @@ func TestDropStale(t *testing.T) {
 	old, now := groups(t, 3*chunk.MaxEntries), groups(t, 1)
 	n := 0
 	for range c.Chunks(old) {
-		if n++; n == 1 && (!c.DropStale(old) || c.DropStale(now)) {
+		n++
+		if n == 1 && (!c.DropStale(old) || c.DropStale(now)) {
 			t.Error("the chunks of an old version are kept, or those of the present one are not")
 		}
 	}

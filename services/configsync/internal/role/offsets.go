@@ -65,7 +65,8 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 	below := shared(r, own, m.Lineages())
 	// A broker that had the folder writes the table without its epoch, and counts in this node's log.
 	if imported || current || own.Version().State == 0 {
-		if below = start; m.begun(r.Epoch) {
+		below = start
+		if m.begun(r.Epoch) {
 			below = unlimited
 		}
 	}

@@ -76,7 +76,8 @@ func (d *Discovery) Announce(_ context.Context, req *clusterv1.AnnounceRequest) 
 	}
 	fits := func() bool { return d.bytes-d.reports[id].bytes+r.bytes <= maxReports }
 	if !fits() {
-		if d.expire(); !fits() {
+		d.expire()
+		if !fits() {
 			return nil, errTooManyProxies
 		}
 	}

@@ -161,7 +161,8 @@ func (q *Queues) List(ctx context.Context, topic string, below int64) (Ends, err
 			return nil, err
 		}
 		ends.add(resp.GetQueues())
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return ends, nil
 		}
 	}

@@ -71,7 +71,8 @@ func collect(replies <-chan reply, asking map[string]bool) []reply {
 		select {
 		case r := <-replies:
 			delete(asking, r.addr)
-			if out = append(out, r); enough == nil {
+			out = append(out, r)
+			if enough == nil {
 				enough = time.After(stragglerWait)
 			}
 		case <-enough:

@@ -141,7 +141,8 @@ func (c *check) state() error {
 	if err != nil {
 		return c.damage("state", raft.NoIndex, -1, "%v", err)
 	}
-	if c.found = found; found {
+	c.found = found
+	if found {
 		c.log = known
 	}
 	if c.hard, c.hardFound, err = meta.ReadHard(c.fsys, c.root); err != nil {

@@ -269,7 +269,8 @@ func TestElectionBugs(t *testing.T) {
 		c.drop = func(m raft.Message) bool { return m.Type == raft.Heartbeat }
 		b := c.nodes["a"]
 		for range 100 {
-			if c.pass(5); c.leader() != nil {
+			c.pass(5)
+			if c.leader() != nil {
 				b = c.leader()
 				break
 			}

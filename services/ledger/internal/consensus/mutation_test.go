@@ -263,7 +263,8 @@ func TestMutations(t *testing.T) {
 			cmd := exec.Command(mutant, "-test.run=^TestMutations$", "-test.v", fmt.Sprint("-sim.mutationseeds=", *mutationSeeds))
 			cmd.Env = append(os.Environ(), mutationVar+"="+m.name)
 			out, err := cmd.CombinedOutput()
-			if t.Logf("%s", out); err != nil {
+			t.Logf("%s", out)
+			if err != nil {
 				t.Error(err)
 			}
 		})

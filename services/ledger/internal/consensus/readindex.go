@@ -88,7 +88,8 @@ func (c *Core) serveReads() {
 		c.waiting = c.waiting[:0]
 		return
 	}
-	if c.confirm(); len(c.waiting) > 0 && c.waiting[0].round == 0 {
+	c.confirm()
+	if len(c.waiting) > 0 && c.waiting[0].round == 0 {
 		c.heartbeat()
 		c.confirm() // alone in the group
 	}

@@ -45,12 +45,14 @@ func (c *cluster) change(kind ChangeKind, id raft.NodeID) {
 func (c *cluster) commits() *bench {
 	c.t.Helper()
 	for range 100 {
-		if c.pass(20); c.leader() == nil {
+		c.pass(20)
+		if c.leader() == nil {
 			continue
 		}
 		l := c.leader()
 		at, why := l.propose(1)
-		if c.pass(20); why == raft.OK && l.committed >= at.Index && l.c.log.Has(at) {
+		c.pass(20)
+		if why == raft.OK && l.committed >= at.Index && l.c.log.Has(at) {
 			return l
 		}
 	}
@@ -90,7 +92,8 @@ func removeLeader(t *testing.T, priority map[raft.NodeID]int, killAt int) (kille
 	}
 	old := c.elect("a")
 	c.drop = func(raft.Message) bool {
-		if killAt--; killAt == 0 {
+		killAt--
+		if killAt == 0 {
 			c.nodes["a"], killed = nil, true
 			c.isolate("a", true)
 		}

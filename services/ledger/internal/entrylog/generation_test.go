@@ -34,7 +34,8 @@ func TestFoundWithACrashAtEveryStep(t *testing.T) {
 	seen := map[raft.HardState]bool{}
 	for _, fsys := range append(left, powerLoss(fsys)) {
 		l, r := open(t, fsys, options())
-		if seen[r.HardState] = true; r.Last != 299 {
+		seen[r.HardState] = true
+		if r.Last != 299 {
 			t.Errorf("%+v", r.Start)
 		}
 		closeLog(t, l)

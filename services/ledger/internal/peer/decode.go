@@ -235,7 +235,8 @@ func (d *decoder) peers(m *raft.Message, list []*ledgerv1.Member) error {
 }
 
 func (d *decoder) floor(m *raft.Message, floor int64) error {
-	if m.Floor = raft.Index(floor); floor < 0 {
+	m.Floor = raft.Index(floor)
+	if floor < 0 {
 		return ErrBadMessage.WithField("floor").With("floor", floor)
 	}
 	return nil

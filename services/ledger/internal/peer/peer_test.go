@@ -204,7 +204,8 @@ func TestEveryMessageArrives(t *testing.T) {
 		}
 		want.From, want.To = "b", "a"
 		reply := a.next()
-		if want.ReadID = reply.ReadID; m.Type == raft.ReadIndex && reply.ReadID != 10 {
+		want.ReadID = reply.ReadID
+		if m.Type == raft.ReadIndex && reply.ReadID != 10 {
 			t.Errorf("the answer's ReadID is %d, the server's was %d", reply.ReadID, id)
 		}
 		if !same(reply, want) {

@@ -212,7 +212,8 @@ func (r *streamReader) notTaken(ctx context.Context, p *underWay, err error) uin
 	for more := true; more; {
 		select {
 		case q, ok := <-r.pending:
-			if more = ok; ok {
+			more = ok
+			if ok {
 				behind = append(behind, q)
 			}
 		default:

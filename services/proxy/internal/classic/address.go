@@ -21,7 +21,8 @@ func (c *conn) address(b *broker) string {
 func (s *Server) Addresses(listen net.Addr) map[string]string {
 	all, local := map[string]string{}, addrOf(listen)
 	for _, b := range s.brokers {
-		if all[b.Name] = b.advertised; b.advertised == "" && local.IsValid() && !local.Addr().IsUnspecified() {
+		all[b.Name] = b.advertised
+		if b.advertised == "" && local.IsValid() && !local.Addr().IsUnspecified() {
 			all[b.Name] = netip.AddrPortFrom(local.Addr(), cmp.Or(b.port, local.Port())).String()
 		}
 	}
@@ -53,7 +54,8 @@ func (b *broker) locate(o Options) {
 	addr, own := o.Advertise[b.Name]
 	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // checked, or empty
 	number, _ := strconv.ParseUint(port, 10, 16)
-	if b.host, b.port = host, uint16(number); !own {
+	b.host, b.port = host, uint16(number)
+	if !own {
 		b.port = cmp.Or(o.Ports[b.Name], b.port)
 	}
 	if host != "" {

@@ -113,7 +113,8 @@ func (cs *commits) check(ctx context.Context, cursors []*cursor) error {
 	checks.SetLimit(parallelChecks)
 	for _, c := range cursors {
 		current := false
-		if c.with(func(p *position) { current = p.current() }); current {
+		c.with(func(p *position) { current = p.current() })
+		if current {
 			continue
 		}
 		checks.Go(func() error {

@@ -241,7 +241,8 @@ func (c *conn) next(in *bufio.Reader) error {
 		return nil
 	}
 	go func() {
-		if grpcx.GrowStack(); c.work(k, r, cost) {
+		grpcx.GrowStack()
+		if c.work(k, r, cost) {
 			c.gather()
 			c.write()
 		}
@@ -304,7 +305,8 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 	}
 	for {
 		n := min(size-len(r.body), max(piece, len(r.body)))
-		if need += n; !c.take(need) {
+		need += n
+		if !c.take(need) {
 			_, err = in.Discard(size - len(r.body))
 			r.body, r.refused = nil, errBusy
 			return cost, err
@@ -321,7 +323,8 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 func (c *conn) work(k *kind, r *request, cost int) (mustWrite bool) {
 	defer c.finish(cost, r)
 	defer func() {
-		if release(r.buffer); r.decoded > 0 {
+		release(r.buffer)
+		if r.decoded > 0 {
 			c.take(-r.decoded)
 		}
 	}()

@@ -104,7 +104,8 @@ func shownMembers(members []*configsyncv1.GroupMember, sees func(topic string) b
 // askMember passes a request on to the client and group that it names, and its answer back.
 func (s *Server) askMember(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
 	id, group := r.text("clientId"), r.group("consumerGroup")
-	if r.fail(checkClientID(id)); r.err != nil {
+	r.fail(checkClientID(id))
+	if r.err != nil {
 		return answer{}, r.err
 	}
 	fields["clientId"], fields["consumerGroup"] = id, group

@@ -50,7 +50,8 @@ type leaving struct {
 // admit reports whether a request is worked on, and refuses it where a stopping proxy does. It needs the lock.
 func (c *conn) admit(k *kind, r *request) bool {
 	l := &c.leaving
-	if l.produces = l.produces || r.sends(); r.Language == frame.Java {
+	l.produces = l.produces || r.sends()
+	if r.Language == frame.Java {
 		l.version = r.Version
 	}
 	switch {

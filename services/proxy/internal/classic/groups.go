@@ -128,7 +128,8 @@ func (gs *groups) heartbeat(c *conn, members map[string]*member) (joined []strin
 		if (before == nil) != (m == nil) || m != nil && !proto.Equal(before.Puller, m.Puller) || !c.introduced {
 			gs.touch(name)
 		}
-		if p.member, p.unnamedUntil = m, (time.Time{}); before != nil || m == nil {
+		p.member, p.unnamedUntil = m, (time.Time{})
+		if before != nil || m == nil {
 			continue
 		}
 		if !m.GetBroadcasting() {
@@ -179,7 +180,8 @@ func (gs *groups) closed(c *conn) {
 
 func (gs *groups) remove(c *conn, p *presence) {
 	delete(c.presences, p.name)
-	if delete(p.presences, c); len(p.presences) == 0 {
+	delete(p.presences, c)
+	if len(p.presences) == 0 {
 		delete(gs.all, p.name)
 	}
 	gs.touch(p.name)
@@ -340,7 +342,8 @@ func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
 	v := g.views[b]
 	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil}
 	for c, p := range g.presences {
-		if report.Incomplete = report.GetIncomplete() || now.Before(p.unnamedUntil); p.member == nil {
+		report.Incomplete = report.GetIncomplete() || now.Before(p.unnamedUntil)
+		if p.member == nil {
 			continue
 		}
 		puller := proto.CloneOf(p.member.Puller)

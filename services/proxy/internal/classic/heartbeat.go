@@ -64,7 +64,8 @@ type member struct {
 // parseHeartbeat returns a heartbeat, and its consumers by group.
 func (r *request) parseHeartbeat() (data heartbeatData, members map[string]*member) {
 	r.decode(&data)
-	if r.fail(checkClientID(data.ClientID)); len(data.Consumers) > core.MaxTopics {
+	r.fail(checkClientID(data.ClientID))
+	if len(data.Consumers) > core.MaxTopics {
 		r.fail(errdefs.Invalid("consumerDataSet", "has more than %d groups", core.MaxTopics))
 	}
 	members = map[string]*member{}
@@ -101,7 +102,8 @@ func (r *request) member(id string, c consumerData) *member {
 		}
 		sub := newSubscription(data.SubString, data.ExpressionType)
 		sub.version, _ = data.SubVersion.Int64() // 0 where there is none
-		if m.topics[data.Topic] = sub; len(m.GetSubscriptions()) < maxShown {
+		m.topics[data.Topic] = sub
+		if len(m.GetSubscriptions()) < maxShown {
 			m.Subscriptions = append(m.Subscriptions, &configsyncv1.PullerSubscription{
 				Topic: data.Topic, Expression: fmt.Sprintf("%.256s", data.SubString), Sql: sub.sql,
 			})
@@ -168,7 +170,8 @@ func (s *Server) prepare(c *conn, groups []string) {
 
 // unregister takes a client out of a group.
 func (s *Server) unregister(ctx context.Context, r *request) (answer, error) {
-	if r.text("clientID"); r.err != nil {
+	r.text("clientID")
+	if r.err != nil {
 		return answer{}, r.err
 	}
 	if group := r.Fields["producerGroup"]; group != "" {
@@ -195,7 +198,8 @@ func (s *Server) forget(c *conn) {
 // checkSubscription refuses a filter that cannot be used, which keeps its consumer from starting.
 func (s *Server) checkSubscription(_ context.Context, r *request) (answer, error) {
 	var body struct{ SubscriptionData subscriptionData }
-	if r.decode(&body); r.err != nil {
+	r.decode(&body)
+	if r.err != nil {
 		return answer{}, r.err
 	}
 	_, err := newSubscription(body.SubscriptionData.SubString, body.SubscriptionData.ExpressionType).selector()

@@ -211,7 +211,8 @@ func (b *broker) queues(ctx context.Context, topic string) (map[int32]bounds, er
 		for _, q := range resp.GetQueues() {
 			all[q.GetQueueId()] = bounds{q.GetMinQueueOffset(), q.GetMaxQueueOffset()}
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return all, err
 		}
 	}

@@ -58,7 +58,8 @@ type assignmentRequest struct{ Topic, ConsumerGroup, ClientID, StrategyName, Mes
 func (s *Server) assignment(ctx context.Context, r *request) (answer, error) {
 	var body assignmentRequest
 	r.decode(&body)
-	if r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID))); r.err != nil {
+	r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID)))
+	if r.err != nil {
 		return answer{}, r.err
 	}
 	t, fallback, err := s.routed(ctx, body.Topic)
@@ -130,7 +131,8 @@ type lockRequest struct {
 func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]messageQueue, error) {
 	var body lockRequest
 	r.decode(&body)
-	if r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID))); r.err != nil || len(body.MQSet) == 0 {
+	r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID)))
+	if r.err != nil || len(body.MQSet) == 0 {
 		return []messageQueue{}, r.err
 	}
 	name := body.MQSet[0].BrokerName

@@ -224,7 +224,8 @@ func (p *position) judged(at *checked, doubts int, by *coordinator.Serving) {
 
 // target returns where a moving client must go on, and notes that it is notified.
 func (p *position) target(now time.Time) int64 {
-	if p.offer.notified = now; p.offer.verdict == move {
+	p.offer.notified = now
+	if p.offer.verdict == move {
 		p.sentOff = now
 	}
 	return p.offer.offset

@@ -59,7 +59,8 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	flags := r.int32("sysFlag")
 	p.asked, p.version = r.number("queueOffset", -1, math.MaxInt64), r.optional("subVersion", 0)
 	p.next, p.most = max(p.asked, 0), min(int32(r.number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
-	if p.bytes = maxPullBytes; r.optional("maxMsgBytes", 0) > 0 {
+	p.bytes = maxPullBytes
+	if r.optional("maxMsgBytes", 0) > 0 {
 		p.bytes = int32(min(r.optional("maxMsgBytes", 0), maxPullBytes))
 	}
 	if flags&pullMayWait != 0 {
@@ -68,7 +69,8 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	if flags&pullHasSubscription != 0 {
 		p.subscription = newSubscription(r.Fields["subscription"], r.Fields["expressionType"])
 	}
-	if commit = -1; flags&pullCommits != 0 {
+	commit = -1
+	if flags&pullCommits != 0 {
 		commit = r.optional("commitOffset", -1)
 	}
 	switch {

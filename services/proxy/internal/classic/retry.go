@@ -70,7 +70,8 @@ func (s *Server) retry(
 		return name != record.PropertyDelay && record.SteersPut(name)
 	})
 	rocketmq.DropFalseOrigins(m.GetProperties())
-	if m.Topic = topic; exhausted(limit) {
+	m.Topic = topic
+	if exhausted(limit) {
 		m.Topic = rocketmq.DeadLetterPrefix + name
 		delete(m.GetProperties(), record.PropertyDelay)
 		if err := b.EnsureTopic(ctx, m.GetTopic(), 1); err != nil {

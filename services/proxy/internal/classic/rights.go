@@ -205,7 +205,8 @@ func (r *request) needBody(into any, check func() error) error {
 	if r.who.Gone() {
 		return r.who.Authenticate()
 	}
-	if r.decode(into); r.err != nil {
+	r.decode(into)
+	if r.err != nil {
 		return r.err
 	}
 	return check()

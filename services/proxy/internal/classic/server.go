@@ -205,7 +205,8 @@ func (s *Server) handle(k *kind, r *request) (a answer) {
 	case k.changes && !s.mayChange():
 		err = errNoAdmin(k.instead)
 	default:
-		if a, err = k.handle(s, ctx, r); k.changes {
+		a, err = k.handle(s, ctx, r)
+		if k.changes {
 			r.audit(err)
 		}
 	}

@@ -33,7 +33,8 @@ func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 		for _, lag := range lags {
 			end := lag.GetMaxOffset() + lag.GetRetries().GetMessages()
 			offset, last := end-lag.GetLag(), int64(0)
-			if timed++; timed <= maxTimed {
+			timed++
+			if timed <= maxTimed {
 				if last, err = b.storeTime(ctx, queue{lag.GetTopic(), lag.GetQueueId()}, offset-1); err != nil {
 					return answer{}, err
 				}
@@ -56,7 +57,8 @@ func (r *request) lagsAt(ctx context.Context, b *broker, group string, topics []
 	}
 	found := slices.Clone(topics)
 	if err := b.Tables().Offsets().LagOfAllQueues(ctx, group, prefix, func(lag *config.Lag) error {
-		if byTopic[lag.GetTopic()] = append(byTopic[lag.GetTopic()], lag); len(topics) == 0 {
+		byTopic[lag.GetTopic()] = append(byTopic[lag.GetTopic()], lag)
+		if len(topics) == 0 {
 			found = append(found, lag.GetTopic())
 		}
 		return nil

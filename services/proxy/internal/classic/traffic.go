@@ -43,7 +43,8 @@ func perSecond(w *storagev1.TrafficWindow, of unit) float64 {
 func (r *request) statistic() (kind storagev1.TrafficKind, topic, group string, of unit) {
 	name, key := r.text("statsName"), r.text("statsKey")
 	what, bySize := strings.CutSuffix(name, "_SIZE")
-	if of = (*storagev1.TrafficCount).GetBytes; !bySize {
+	of = (*storagev1.TrafficCount).GetBytes
+	if !bySize {
 		what, of = strings.TrimSuffix(name, "_NUMS"), (*storagev1.TrafficCount).GetMessages
 	}
 	switch {

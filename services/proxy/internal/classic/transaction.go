@@ -42,7 +42,8 @@ func (s *Server) changeProducers(c *conn, change func(groups []string) []string)
 		return p.id
 	}
 	before := p.known
-	if p.id, p.groups, p.known = cmp.Or(p.id, "classic-"+rand.Text()), groups, nil; len(groups) > 0 {
+	p.id, p.groups, p.known = cmp.Or(p.id, "classic-"+rand.Text()), groups, nil
+	if len(groups) > 0 {
 		p.known = &core.Producer{ID: p.id, Ask: c.check}
 		s.core.Producers.Add(p.known, groups)
 	}

@@ -93,7 +93,8 @@ func (c *conn) push(code int32, fields map[string]string, body []byte, to chan p
 	c.opaque++
 	header := &frame.Command{Encoding: c.encoding, Code: code, Opaque: c.opaque, Fields: fields, Flag: frame.FlagOneWay}
 	if to != nil {
-		if header.Flag = 0; c.awaited == nil {
+		header.Flag = 0
+		if c.awaited == nil {
 			c.awaited = map[int32]chan parcel{}
 		}
 		c.awaited[c.opaque] = to

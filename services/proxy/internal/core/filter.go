@@ -25,7 +25,8 @@ func (f Filter) String() string {
 }
 
 func (f Filter) applyTo(r *coordinator.Request) error {
-	if r.Filter = f.String(); !f.SQL {
+	r.Filter = f.String()
+	if !f.SQL {
 		return setTags(r, f.Expression)
 	}
 	selector, err := filter.Parse(f.Expression)

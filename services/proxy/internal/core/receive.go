@@ -86,7 +86,8 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 		}
 		poll, cancel := context.WithTimeout(ctx, pollTimeout)
 		batch, err := r.at(poll, b, 0)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return batch, nil
 		}
 	}
@@ -132,7 +133,8 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	r.c.warnOfLostOrder(ctx, r.terms.Subscription, r.topic, group)
 	request := r.request
 	request.Ordered = group.GetConsumeMessageOrderly() // a slave that stands in may lack the group
-	if request.Wait = wait; group.GetConsumeMessageOrderly() && r.terms.MaxOrdered > 0 {
+	request.Wait = wait
+	if group.GetConsumeMessageOrderly() && r.terms.MaxOrdered > 0 {
 		request.MaxMessages = r.terms.MaxOrdered
 	}
 	batch, err := b.Node.Lease(ctx, request)

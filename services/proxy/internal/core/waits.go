@@ -62,7 +62,8 @@ func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker,
 		select {
 		case got := <-results:
 			b := got.wait.key.broker
-			if delete(open, b); errors.Is(got.err, ErrNoMessage) && time.Until(end) > 0 { // it was an earlier receive's
+			delete(open, b)
+			if errors.Is(got.err, ErrNoMessage) && time.Until(end) > 0 { // it was an earlier receive's
 				open[b] = ws.listen(ctx, r, b, end, results)
 			} else if got.err == nil || len(open) == 0 {
 				return got.batch, got.err
@@ -82,7 +83,8 @@ func (ws *waits) listen(ctx context.Context, r *receive, b *route.Broker, end ti
 	key := r.keyAt(b)
 	if left := ws.left[key]; len(left) > 0 {
 		w := left[0]
-		if ws.drop(w); w.terms == r.terms {
+		ws.drop(w)
+		if w.terms == r.terms {
 			w.to = to
 			return w
 		}
@@ -95,7 +97,8 @@ func (ws *waits) listen(ctx context.Context, r *receive, b *route.Broker, end ti
 		batch, err := r.at(ctx, b, time.Until(end))
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
-		if ws.drop(w); w.to != nil {
+		ws.drop(w)
+		if w.to != nil {
 			w.to <- waitResult{w, batch, err}
 		} else if err == nil {
 			batch.Done(0)
@@ -110,7 +113,8 @@ func (ws *waits) leave(open map[*route.Broker]*wait, results chan waitResult) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, w := range open {
-		if w.to = nil; w.cancel != nil {
+		w.to = nil
+		if w.cancel != nil {
 			ws.left[w.key] = append(ws.left[w.key], w)
 		}
 	}
@@ -124,7 +128,8 @@ func (ws *waits) leave(open map[*route.Broker]*wait, results chan waitResult) {
 
 func (ws *waits) drop(w *wait) {
 	left := slices.DeleteFunc(ws.left[w.key], func(other *wait) bool { return other == w })
-	if ws.left[w.key] = left; len(left) == 0 {
+	ws.left[w.key] = left
+	if len(left) == 0 {
 		delete(ws.left, w.key)
 	}
 }

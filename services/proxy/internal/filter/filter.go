@@ -29,7 +29,8 @@ func Parse(source string) (*Selector, error) {
 	if p.token.class != end {
 		p.expected("an operator or the end")
 	}
-	if root = p.condition(root); p.err != nil {
+	root = p.condition(root)
+	if p.err != nil {
 		return nil, p.err
 	}
 	return &Selector{root}, nil

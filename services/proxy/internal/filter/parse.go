@@ -100,7 +100,8 @@ func (p *parser) need(s string) {
 }
 
 func (p *parser) deeper() {
-	if p.depth++; p.depth > MaxDepth {
+	p.depth++
+	if p.depth > MaxDepth {
 		p.fail(p.token.at, "more than %d levels of nesting", MaxDepth)
 	}
 }

@@ -51,7 +51,8 @@ func (v value) as(k kind) value {
 	default:
 		v.i, err = strconv.ParseInt(v.s, 10, 64)
 	}
-	if v.kind = k; err != nil {
+	v.kind = k
+	if err != nil {
 		v.kind = failed
 	}
 	return v

@@ -50,11 +50,13 @@ func (a answer) batch(ctx context.Context, b core.Batch) error {
 	}
 	stop := b.Prolong()
 	n, bytes, err := a.paced(ctx, to, b.From, b.Messages)
-	if stop(); err != nil {
+	stop()
+	if err != nil {
 		return err
 	}
 	grpcx.OnLateAnswer(a.stream.Context(), func() {
-		if to.late.Store(true); bytes > smallAnswer {
+		to.late.Store(true)
+		if bytes > smallAnswer {
 			to.tooSlow(bytes, n)
 		}
 	})

@@ -65,7 +65,8 @@ func (c *connection) slowDown(client string, bytes int64) {
 	}
 	p := c.paces[client]
 	if p == nil {
-		if p = (&pace{turn: make(chan struct{}, 1)}); c.paces == nil {
+		p = (&pace{turn: make(chan struct{}, 1)})
+		if c.paces == nil {
 			c.paces = map[string]*pace{}
 		}
 		c.paces[client] = p

@@ -39,7 +39,8 @@ func TestTimesOfAReceive(t *testing.T) {
 			}
 			r, err := s.termsOf(ctx, req)
 			wait := s.pollingTime(ctx, req)
-			if cancel(); err != nil || wait != c.wait || r.Invisible != c.renewed {
+			cancel()
+			if err != nil || wait != c.wait || r.Invisible != c.renewed {
 				t.Errorf("%v: waits %v, renewed for %v, %v", c, wait, r.Invisible, err)
 			}
 		}

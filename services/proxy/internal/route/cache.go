@@ -59,7 +59,8 @@ func (c *cache[E]) peek(name string, now time.Time, maxAge time.Duration) cached
 		c.entries = map[string]cached[E]{}
 	}
 	if !there {
-		if c.added++; c.added%sweepEvery == 0 {
+		c.added++
+		if c.added%sweepEvery == 0 {
 			maps.DeleteFunc(c.entries, func(_ string, e cached[E]) bool { return e.value == nil && e.running == nil })
 		}
 	}

@@ -61,13 +61,15 @@ func (b *Broker) poll(ctx context.Context, find func(context.Context) (string, e
 	for last := "?"; b.roster.Survey(ctx) == nil; {
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
 		addr, err := find(probe)
-		if cancel(); ctx.Err() != nil {
+		cancel()
+		if ctx.Err() != nil {
 			return
 		}
 		if addr != last {
 			found(addr, err)
 		}
-		if last = addr; err != nil {
+		last = addr
+		if err != nil {
 			pause.Wait(ctx)
 			continue
 		}
@@ -87,7 +89,8 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 	}
 	b.poll(ctx, find, func(master string, err error) {
 		b.found.down.Store(err != nil)
-		if b.found.up.Store(err == nil); err != nil {
+		b.found.up.Store(err == nil)
+		if err != nil {
 			log.Warn("the broker group has no writable master", slog.Any("error", err))
 			return
 		}
@@ -109,7 +112,8 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 	}
 	b.poll(ctx, find, func(leader string, err error) {
 		b.found.leaderless.Store(err != nil)
-		if b.found.leads.Store(err == nil); err != nil {
+		b.found.leads.Store(err == nil)
+		if err != nil {
 			log.Warn("no config sync node leads: consumers of this broker group wait, or go on at a slave",
 				slog.Any("error", err))
 			return
@@ -126,7 +130,8 @@ func (b *Broker) pollTopicTable(ctx context.Context, addr string, log *slog.Logg
 	for lacked := false; err == nil && ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
 		st, err := admin.Status(probe)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			continue
 		}
 		table := st.GetTopicTable()
@@ -151,7 +156,8 @@ func (b *Broker) reportRefusals(ctx context.Context, log *slog.Logger) {
 		for _, addr := range slices.Concat(b.nodes.Storages, b.nodes.ConfigSyncs) {
 			err := b.roster.Refusal(addr)
 			if reason := errdefs.ReasonOf(err); reason != logged[addr] {
-				if logged[addr] = reason; err != nil {
+				logged[addr] = reason
+				if err != nil {
 					log.Warn("a listed node is not used", slog.String("address", addr), slog.Any("error", err))
 				}
 			}

@@ -141,7 +141,8 @@ func (c *Cluster) noteAll(ctx context.Context, versions []*config.Version) (fail
 		}
 		tables[b.Name] = map[string]*config.Topic{}
 		err := b.tables.Topics().List(ctx, "", func(e *config.Topic) error {
-			if tables[b.Name][e.GetName()] = e; config.Ordered(e) || len(e.GetElsewhere()) > 0 {
+			tables[b.Name][e.GetName()] = e
+			if config.Ordered(e) || len(e.GetElsewhere()) > 0 {
 				names[e.GetName()] = true
 			}
 			return nil

@@ -83,7 +83,10 @@ func (c *Cluster) spread(ctx context.Context, t Topic, round uint32, batch Batch
 		left = slices.DeleteFunc(slices.Clone(left), func(s Share) bool { return s.Broker == b || !s.Up() })
 		if queues(left) > 0 {
 			c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
-		} else if left, round = t.Shares, rand.Uint32(); err == nil || ofTopic(err) || hopeless || !pause.Wait(ctx) {
+			continue
+		}
+		left, round = t.Shares, rand.Uint32()
+		if err == nil || ofTopic(err) || hopeless || !pause.Wait(ctx) {
 			return b, results, err
 		}
 	}

@@ -32,7 +32,8 @@ func (a *Announcer) reports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
 			}
 			ask, cancel := context.WithTimeout(ctx, lookupPatience)
 			reports, err := node.Proxies(ask)
-			if cancel(); err == nil {
+			cancel()
+			if err == nil {
 				return reports, true
 			}
 		}

@@ -318,7 +318,8 @@ func (w *walk) search(ctx context.Context, from int64) (next int64, ok bool, las
 				return start, ok, last, err
 			}
 		}
-		if at += int64(len(b)); at < end {
+		at += int64(len(b))
+		if at < end {
 			at -= int64(len(magicPrefix)) - 1
 		}
 	}

@@ -159,7 +159,8 @@ func TestOverwriteFaults(t *testing.T) {
 			if !op.Kind.Mutates() {
 				return memfs.Proceed
 			}
-			if n++; n-1 == step {
+			n++
+			if n-1 == step {
 				hit = op
 				return memfs.FailBefore(syscall.EIO)
 			}

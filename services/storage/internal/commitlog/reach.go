@@ -13,7 +13,8 @@ const reachStep = 32 << 20
 // blank record. It does not sync: a start after the end of the process finds the reach in the page cache, and one after
 // a crash of the machine does not rely on it. mu is held.
 func (l *Log) extend(to int64) error {
-	if to += record.BlankSize; to <= l.reach {
+	to += record.BlankSize
+	if to <= l.reach {
 		return nil
 	}
 	l.cp.SetReach(to + reachStep)

@@ -270,7 +270,8 @@ func (c truncationCase) fail(t *testing.T, base truncationBase, k int, action me
 		if !op.Kind.Mutates() {
 			return memfs.Proceed
 		}
-		if steps++; steps == k {
+		steps++
+		if steps == k {
 			failed = op
 			return action
 		}

@@ -132,7 +132,8 @@ func (l *Link) Run(ctx context.Context) error {
 	for {
 		call, cancel := context.WithTimeout(ctx, min(probeTimeout, l.o.Timeout/2))
 		st, err := l.o.Ask(call)
-		if cancel(); ctx.Err() != nil {
+		cancel()
+		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the end was asked for
 		}
 		pause := probeEvery

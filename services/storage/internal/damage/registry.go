@@ -86,7 +86,8 @@ func (b *Registry) enter(p Place) {
 	defer b.mu.Unlock()
 	k := key{p.From, p.Unit}
 	if old, known := b.places[k]; known || len(b.places) < most {
-		if p.at = b.now(); known {
+		p.at = b.now()
+		if known {
 			p.By = old.By
 		}
 		b.places[k] = p

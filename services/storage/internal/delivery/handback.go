@@ -37,9 +37,13 @@ func (h *Handback) Run(ctx context.Context) error {
 	s := h.Service
 	h.history = s.log.Readable()
 	for failures := 0; backoff.Sleep(ctx, time.Second); {
-		if err := h.save(ctx); err == nil {
+		err := h.save(ctx)
+		if err == nil {
 			failures = 0
-		} else if failures++; failures == reportAfter {
+			continue
+		}
+		failures++
+		if failures == reportAfter {
 			h.warn(err)
 		}
 	}
@@ -73,7 +77,8 @@ func (h *Handback) save(ctx context.Context) error {
 	began := time.Now()
 	if began.After(h.resolveAt) { // keeps Status current; with millions of records it takes a while
 		err := table.Resolve()
-		if h.resolveAt = began.Add(50 * time.Since(began)); err != nil {
+		h.resolveAt = began.Add(50 * time.Since(began))
+		if err != nil {
 			return err
 		}
 	}

@@ -125,7 +125,8 @@ func (ps *producers) drop(st *stream, id string) {
 	for _, group := range p.groups {
 		ps.byGroup.remove(group, p)
 	}
-	if ps.left[id] = now; now.Sub(ps.pruned) > ps.grace {
+	ps.left[id] = now
+	if now.Sub(ps.pruned) > ps.grace {
 		maps.DeleteFunc(ps.left, func(_ string, at time.Time) bool { return now.Sub(at) > ps.grace })
 		ps.pruned = now
 	}

@@ -37,7 +37,8 @@ func TestTurnsGoRoundTheProducersOfAllStreams(t *testing.T) {
 	want("plain", "plainplain")
 	ps.close(large)
 	want("plain", "aa")
-	if ps.close(small); ps.next("a", "shop", "orders", it) != nil || len(ps.byID)+len(ps.byGroup) != 2 {
+	ps.close(small)
+	if ps.next("a", "shop", "orders", it) != nil || len(ps.byID)+len(ps.byGroup) != 2 {
 		t.Errorf("left over: %v, %v", ps.byID, ps.byGroup)
 	}
 }

@@ -149,7 +149,8 @@ func (s *Service) deliver(ctx context.Context, t *term, due []waiting.Item) erro
 		case !errors.Is(err, errClosed):
 			return err
 		}
-		if size += int(it.Size); size > roundBytes {
+		size += int(it.Size)
+		if size > roundBytes {
 			break
 		}
 	}

@@ -287,7 +287,8 @@ func (f *Feed) advance() (more bool, err error) {
 		if err := f.index.Commit(f.pos); err != nil {
 			return false, err
 		}
-		if f.uncommitted = false; f.flushAt.IsZero() {
+		f.uncommitted = false
+		if f.flushAt.IsZero() {
 			f.flushAt = time.Now().Add(flushEvery)
 		}
 	}

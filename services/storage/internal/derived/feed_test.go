@@ -195,7 +195,8 @@ func TestATruncationDuringResumeIsNoFaultOfTheIndex(t *testing.T) {
 		x := &overtakenIndex{meanwhile: func() { l.truncate(at[2]); check(t, d.Truncated(at[2])) }}
 		f := d.Add("x", x, derived.AtOnce)
 		runUntilStop(t, d)
-		if synctest.Wait(); f.State().Err != nil {
+		synctest.Wait()
+		if f.State().Err != nil {
 			t.Error(f.State().Err)
 		}
 		x.expect(t, f, at[:2])

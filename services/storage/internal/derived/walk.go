@@ -81,7 +81,8 @@ func (d *Dispatcher) boundary(to int64) (int64, error) {
 		}
 		n, end := d.completeRecords(b, at)
 		release()
-		if at += n; end || at-n+limit >= to {
+		at += n
+		if end || at-n+limit >= to {
 			return at, nil
 		}
 		if n > 0 {
@@ -341,7 +342,8 @@ func (d *Dispatcher) findSound(to int64) (int64, error) {
 		}
 		// A record whose end is not readable yet may be sound when more is.
 		d.bad.searched = max(d.bad.searched, at+n-maxRecord)
-		if at += n; at != end {
+		at += n
+		if at != end {
 			break
 		}
 		d.bad.searched = at

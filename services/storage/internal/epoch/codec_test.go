@@ -123,7 +123,8 @@ func TestOlderVersionsAreRead(t *testing.T) {
 		if err := l.UnmarshalText([]byte(text)); err != nil || !reflect.DeepEqual(l, want) {
 			t.Errorf("read %+v, %v", l, err)
 		}
-		if want.Required, want.Elected = (Required{}), false; text == second {
+		want.Required, want.Elected = (Required{}), false
+		if text == second {
 			want.Cluster, want.BrokerName, want.FileSize = "", "", 0
 		}
 	}
@@ -160,7 +161,8 @@ func TestCompareFindsTheByte(t *testing.T) {
 		c := NewCompare(from, to)
 		calls := 0
 		for a, b, stretch, more := c.Next(); more; a, b, stretch, more = c.Next() {
-			if calls++; calls > 40 {
+			calls++
+			if calls > 40 {
 				t.Fatalf("difference at %d: no end", at)
 			}
 			if b <= a || b > to || stretch < compareLeast || b-a > compareRound {

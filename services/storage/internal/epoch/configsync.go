@@ -124,7 +124,8 @@ func (w *SyncWatch) answered(now time.Time, p SyncProbe) {
 	if p.Serves || p.Follows {
 		w.failures, w.futile = 0, false
 	}
-	if w.state.Tables = p.Tables; now.Sub(w.settlingSince) >= settleTime {
+	w.state.Tables = p.Tables
+	if now.Sub(w.settlingSince) >= settleTime {
 		w.state.Settled, w.settling, w.settlingSince = w.settling, p.Tables, now
 	}
 }

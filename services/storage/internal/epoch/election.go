@@ -187,11 +187,13 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 	if e.standing || s.within(e.Timeout, since) || s.Now.Before(e.notBefore) || e.priority(s) == 0 {
 		return Stand{}, false
 	}
-	if since = latest(since, e.started, e.futile); e.rules.enabled(rulePatience) {
+	since = latest(since, e.started, e.futile)
+	if e.rules.enabled(rulePatience) {
 		since = latest(since, e.promised)
 	}
 	if e.rules.enabled(ruleAwake) {
-		if since = latest(since, e.awake); e.paused(s) {
+		since = latest(since, e.awake)
+		if e.paused(s) {
 			return Stand{}, false
 		}
 	}

@@ -26,12 +26,14 @@ func TestDecideGroup(t *testing.T) {
 		"of none":                    {func(v *view) { v.master = nil }, true, true},
 	} {
 		v := newView()
-		if tc.change(v); !tc.before {
+		tc.change(v)
+		if !tc.before {
 			v.Lineage.Group = Group{}
 		}
 		v.pass(9)
 		g, changed := v.e.DecideGroup(v.Self, v.End == viewEnd)
-		if v.Lineage.Group = g; v.e.Agreed(v.Self) != tc.after || changed != (tc.before != tc.after) {
+		v.Lineage.Group = g
+		if v.e.Agreed(v.Self) != tc.after || changed != (tc.before != tc.after) {
 			t.Errorf("%s: %+v, changed %t", name, g, changed)
 		}
 	}

@@ -349,7 +349,8 @@ func (s *simState) copyLog(m, b int) bool {
 		to = min(to, n.end+int64(s.stop))
 	}
 	copy(n.log[n.end:to], p.log[n.end:to])
-	if n.end = to; s.stop >= 0 {
+	n.end = to
+	if s.stop >= 0 {
 		s.down(m)
 		return false
 	}
@@ -499,7 +500,8 @@ func (s *simState) openTracker(m int) {
 func (s *simState) report(i int, v int64) {
 	n := &s.n[i]
 	u := &s.n[n.link]
-	if n.acked = v; n.member == nil {
+	n.acked = v
+	if n.member == nil {
 		n.member = &acks.Member{Key: acks.Key{Node: int64(i)}, Counts: true, Flushes: n.sync}
 		u.acks.Join(n.member, v, time.Time{}, time.Time{})
 		return
@@ -677,7 +679,8 @@ func (s *simState) suits(a simAct) bool {
 func (c simConfig) draw(r *rand.Rand) simAct {
 	a := simAct{a: r.IntN(c.nodes), b: r.IntN(c.nodes)}
 	if r.IntN(5) == 0 {
-		if a.what = "catchup"; r.IntN(4) == 0 {
+		a.what = "catchup"
+		if r.IntN(4) == 0 {
 			a.what = "boot"
 		}
 		a.c = r.IntN(4)
@@ -699,7 +702,8 @@ func (c simConfig) draw(r *rand.Rand) simAct {
 		return a
 	}
 	for w, k := r.IntN(100), 0; ; k++ {
-		if w -= simWeights[k].n; w < 0 {
+		w -= simWeights[k].n
+		if w < 0 {
 			a.what = simWeights[k].what
 			break
 		}

@@ -66,7 +66,8 @@ func (n *timedNode) runConfigSync() {
 	} else if p.Follows = !s.down && m.syncLeads() && n.reaches(m); p.Follows {
 		s.changes = slices.Clone(m.sync.changes)
 	}
-	if p.Tables = s.tables(); s.down {
+	p.Tables = s.tables()
+	if s.down {
 		p = SyncProbe{}
 	}
 	if n.watch == nil {
@@ -199,7 +200,8 @@ func drawSyncWalk(seed uint64) (c timedConfig, trace []simAct) {
 	c = c.withConfigSync(pick(r, 0, 0, nodeSet(r.IntN(1<<simMost))))
 	events := strings.Fields("syncKill syncKill syncKill syncStick syncCrash syncStart syncThaw topic topic")
 	for _, a := range walk {
-		if trace = append(trace, a); a.what != "await" && r.IntN(2) == 0 {
+		trace = append(trace, a)
+		if a.what != "await" && r.IntN(2) == 0 {
 			node := pick(r, r.IntN(3), theMaster, theMaster, everyNode)
 			trace = append(trace, simAct{what: pick(r, events...), a: node, c: pick(r, 0, 3, 20, 40)})
 		}
@@ -222,11 +224,13 @@ func (w *world) keepConfigSync() {
 	switch {
 	case m.syncLeads():
 		w.count["config sync leads"]++
-		if w.run(3 * syncTimeoutTicks); w.count["change"] != changes {
+		w.run(3 * syncTimeoutTicks)
+		if w.count["change"] != changes {
 			w.fail("P12: the master changes while its config sync node leads")
 		}
 	case m.watch != nil && m.watch.State().Overdue > 0 && slices.ContainsFunc(m.peers, can):
-		if w.run(4); w.count["change"] == changes {
+		w.run(4)
+		if w.count["change"] == changes {
 			w.fail("P12: no config sync node leads, and that of a slave could")
 		}
 	}

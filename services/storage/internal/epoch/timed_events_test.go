@@ -74,7 +74,8 @@ var timedEvents = map[string]func(n *timedNode, arg int){
 		}
 	},
 	"stop": func(n *timedNode, _ int) {
-		if n.stopsAt = n.clock + timedTimeout; !n.handOver() {
+		n.stopsAt = n.clock + timedTimeout
+		if !n.handOver() {
 			n.stop(true)
 			n.stopsAt = 0
 		}
@@ -114,7 +115,8 @@ func (n *timedNode) block(to, from nodeSet) {
 
 func (n *timedNode) recover() {
 	n.paused, n.suspended, n.full, n.stalled = false, false, false, false
-	if n.block(0, 0); n.stopsAt > 0 {
+	n.block(0, 0)
+	if n.stopsAt > 0 {
 		n.stop(true)
 	}
 	n.start()

@@ -23,18 +23,21 @@ func (n *timedNode) follow(s Self) {
 	if peer != None && n.peers[peer].id == n.link || n.link != None && !n.w.rules.enabled(ruleNewest) {
 		return
 	}
-	if n.unlink(); peer == None || !n.reaches(n.peers[peer]) {
+	n.unlink()
+	if peer == None || !n.reaches(n.peers[peer]) {
 		return
 	}
 	d := n.w.rules.decideEmptyFollow(n.lin, n.e.Current(s), len(n.peers)+1, n.required)
-	if n.lin = d.Next; d.Follow && n.connect(n.peers[peer], Own{}) {
+	n.lin = d.Next
+	if d.Follow && n.connect(n.peers[peer], Own{}) {
 		n.note("follows")
 	}
 }
 
 func (n *timedNode) copyFrom(id int64, source *PeerState) {
 	u := n.w.nodes[id]
-	if n.unlink(); !n.reaches(u) || !n.connect(u, Own{Copying: true, Source: source}) {
+	n.unlink()
+	if !n.reaches(u) || !n.connect(u, Own{Copying: true, Source: source}) {
 		n.lose()
 		return
 	}
@@ -121,7 +124,8 @@ func (n *timedNode) replicate() {
 		n.receive(u)
 	}
 	if !w.blocked[n.id][u.id] && u.members.has(n.id) && w.chance(80) {
-		if u.acked[n.id] = len(n.log); n.lin.SyncFlush {
+		u.acked[n.id] = len(n.log)
+		if n.lin.SyncFlush {
 			u.acked[n.id] = n.synced
 		}
 	}
@@ -129,7 +133,8 @@ func (n *timedNode) replicate() {
 
 func (n *timedNode) receive(u *timedNode) {
 	if len(n.log) < len(u.log) && n.w.chance(80) {
-		if n.log = append(n.log, u.log[len(n.log)]); n.phase == copying {
+		n.log = append(n.log, u.log[len(n.log)])
+		if n.phase == copying {
 			n.deadline = n.clock + timedTimeout
 		}
 	}
@@ -190,7 +195,8 @@ func (n *timedNode) show(id int, ok bool) {
 	if ok {
 		r.ok, w.lastPut, w.lastOK = true, r.put, w.step
 	}
-	if w.checkHas(w.newest, w.newestLog, id); ok && r.stale {
+	w.checkHas(w.newest, w.newestLog, id)
+	if ok && r.stale {
 		w.fail("P7: node %d confirms a put that began after epoch %d", n.id, w.newest)
 	}
 }

@@ -119,7 +119,8 @@ func (n *timedNode) stop(clean bool) {
 		return
 	}
 	n.dropLinks()
-	if n.process, n.clean = (process{link: None}), clean; clean {
+	n.process, n.clean = (process{link: None}), clean
+	if clean {
 		n.synced = len(n.log)
 	}
 }
@@ -415,8 +416,10 @@ func (n *timedNode) promote() {
 		return
 	}
 	s := n.leadState(Key{}, n.poll())
-	if s.Promote = true; n.w.rules.decideLead(s).Action != LeadWait {
-		if n.unlink(); n.e.standing {
+	s.Promote = true
+	if n.w.rules.decideLead(s).Action != LeadWait {
+		n.unlink()
+		if n.e.standing {
 			n.e.Lost(n.self())
 		}
 		n.lin.Role, n.lin.Writable, n.promoted, n.clean = RoleSyncMaster, false, true, false

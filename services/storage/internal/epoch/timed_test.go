@@ -114,7 +114,10 @@ func newWorld(rules disabledRules, c timedConfig) *world {
 	for _, n := range w.nodes {
 		if !c.before.members.has(n.id) {
 			n.settings = c.after
-		} else if n.start(); !c.fresh {
+			continue
+		}
+		n.start()
+		if !c.fresh {
 			n.establish()
 		}
 	}

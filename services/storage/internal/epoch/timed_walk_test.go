@@ -100,12 +100,14 @@ func drawWalk(seed uint64) (c timedConfig, trace []simAct) {
 // play does the events of a trace and checks that the group recovers. It returns the violation.
 func (w *world) play(trace []simAct) string {
 	for _, a := range trace {
-		if w.apply(a); w.violation != "" {
+		w.apply(a)
+		if w.violation != "" {
 			return w.violation
 		}
 	}
 	w.keepQuorum()
-	if w.settle(); w.configSync {
+	w.settle()
+	if w.configSync {
 		w.keepConfigSync()
 	}
 	return w.violation

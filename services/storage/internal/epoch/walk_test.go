@@ -60,7 +60,8 @@ func walk(w disabledRules, seed uint64) (*simState, []simAct) {
 		}
 		if s.apply(a) {
 			tr = append(tr, a)
-			if s.check(); s.viol != "" {
+			s.check()
+			if s.viol != "" {
 				return s, tr
 			}
 		}
@@ -87,7 +88,8 @@ func replay(w disabledRules, c simConfig, tr []simAct) (string, int) {
 	s := newSim(w, c)
 	for i, a := range tr {
 		s.apply(a)
-		if s.check(); s.viol != "" {
+		s.check()
+		if s.viol != "" {
 			return s.viol, i + 1
 		}
 	}

@@ -123,7 +123,8 @@ func (m *Manager) handleReport(in input) error {
 		next.Promised = in.key
 		return m.save(next)
 	case historyChanges:
-		if m.dropFollowers(ErrHistoryChanged); in.reset {
+		m.dropFollowers(ErrHistoryChanged)
+		if in.reset {
 			return m.save(epoch.Emptied(next))
 		}
 	case linked:
@@ -183,7 +184,8 @@ func (m *Manager) stopTask(reason error) {
 func (m *Manager) setPath(above []int64) {
 	m.path = append([]int64{m.o.NodeID}, above...)
 	m.update(func(s *State) {
-		if s.upstreamID = epoch.None; len(above) > 0 {
+		s.upstreamID = epoch.None
+		if len(above) > 0 {
 			s.upstreamID = above[0]
 		}
 	})

@@ -212,7 +212,8 @@ func wait(d time.Duration) {
 func (c *cluster) until(what string, ok func() bool) {
 	c.t.Helper()
 	for range 600 {
-		if synctest.Wait(); ok() {
+		synctest.Wait()
+		if ok() {
 			return
 		}
 		wait(100 * time.Millisecond)

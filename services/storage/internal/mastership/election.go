@@ -58,7 +58,8 @@ func (m *Manager) tick() {
 		}
 	})
 	was := m.master
-	if m.master = found; found.addr == "" && was.addr != "" && m.lin.Promised == was.key {
+	m.master = found
+	if found.addr == "" && was.addr != "" && m.lin.Promised == was.key {
 		r, _ := m.Readiness()
 		m.slog.Warn("master lost", "master", was.addr, "silence", r.Silence, "last_epoch", was.key.Number)
 	}
@@ -210,7 +211,8 @@ func (m *Manager) takeLog(ctx context.Context, addr string, source epoch.PeerSta
 		}
 	})
 	err := m.session(ctx, addr, purpose{copying: true, source: &source})
-	if m.linkDown(err); errors.Is(err, errCopied) {
+	m.linkDown(err)
+	if errors.Is(err, errCopied) {
 		return nil
 	}
 	return err

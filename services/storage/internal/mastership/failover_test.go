@@ -58,7 +58,8 @@ func (c *cluster) confirms() (master *node) {
 		n.log.append(text)
 		end := n.log.End()
 		n.m.Leave()
-		if synctest.Wait(); acked.Load() < end {
+		synctest.Wait()
+		if acked.Load() < end {
 			continue
 		}
 		if master != nil {
@@ -247,7 +248,8 @@ func TestAnOperatorNeedsNoVotes(t *testing.T) {
 		if p, err := c.nodes[2].m.Promote(t.Context(), false); err != nil || !p.Planned {
 			t.Fatalf("%+v, %v", p, err)
 		}
-		if c.load(3 * timeout); !slices.Equal(c.masters, []int64{0, 2}) {
+		c.load(3 * timeout)
+		if !slices.Equal(c.masters, []int64{0, 2}) {
 			t.Errorf("the masters were %v", c.masters)
 		}
 	})

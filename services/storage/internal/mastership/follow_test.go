@@ -24,7 +24,8 @@ func (n *node) dieAt(k int) func() bool {
 	strike := func() error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if left--; left <= 0 {
+		left--
+		if left <= 0 {
 			n.dead.Store(true)
 			return errDead
 		}
@@ -535,7 +536,8 @@ func TestTwoCandidates(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		for _, n := range c.nodes {
-			if n.o.Role = epoch.RoleSyncMaster; n.o.NodeID == 2 {
+			n.o.Role = epoch.RoleSyncMaster
+			if n.o.NodeID == 2 {
 				n.o.Role = epoch.RoleSlave
 			}
 			n.start()

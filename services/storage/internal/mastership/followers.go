@@ -154,7 +154,8 @@ func (m *Manager) reportDuplicate(id int64, remedy string) {
 			m.slog.Warn("two nodes follow as one", "reason", epoch.ReasonSameNode, "node", id, "remedy", remedy)
 		}
 		s.Duplicates = maps.Clone(s.Duplicates) // callers of State have the old one
-		if delete(s.Duplicates, id); remedy != "" {
+		delete(s.Duplicates, id)
+		if remedy != "" {
 			if s.Duplicates == nil {
 				s.Duplicates = map[int64]string{}
 			}

@@ -151,7 +151,8 @@ func (m *Manager) review() {
 	var was, is string
 	leads := false
 	m.consult(func(e *epoch.Elector, s epoch.Self) {
-		if was, is, leads = m.st.cannotServe, e.CannotServe(s), s.Writable; was != is {
+		was, is, leads = m.st.cannotServe, e.CannotServe(s), s.Writable
+		if was != is {
 			m.st.cannotServe = is
 			m.publish()
 		}

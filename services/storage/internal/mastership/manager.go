@@ -110,7 +110,8 @@ func (m *Manager) load() (epoch.Lineage, error) {
 	if !found {
 		return epoch.NewLineage(boot), nil
 	}
-	if boot.Restored = backup; backup {
+	boot.Restored = backup
+	if backup {
 		m.slog.Warn("lineage restored from its backup", "promise_epoch", l.Promised.Number)
 	}
 	if m.o.SyncFlush && !l.SyncFlush {
@@ -166,7 +167,8 @@ func (m *Manager) takes(next epoch.Lineage) {
 	}
 	m.lin = next
 	m.update(func(s *State) {
-		if s.Role, s.Lineage = next.Role, next; s.Writable && !s.Role.Master() {
+		s.Role, s.Lineage = next.Role, next
+		if s.Writable && !s.Role.Master() {
 			s.Writable, s.Reason, s.Remedy, s.Master = false, ErrSteppedDown.Reason, "send puts to the writable master", ""
 		}
 	})

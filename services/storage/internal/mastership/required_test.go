@@ -29,7 +29,8 @@ func openedWith(t *testing.T, n, required int) *cluster {
 // isolate cuts nodes off from everybody, or connects them again.
 func (c *cluster) isolate(on bool, ids ...int) {
 	for _, i := range ids {
-		if c.nodes[i].isolated.Store(on); on {
+		c.nodes[i].isolated.Store(on)
+		if on {
 			c.nodes[i].sever()
 		}
 	}

@@ -62,7 +62,8 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 	}
 	err := error(ErrNoUpstream)
 	if addr := m.o.MasterAddress; addr != "" {
-		if err = m.follow(ctx, addr, purpose{}); ctx.Err() != nil || m.set.N() == 1 {
+		err = m.follow(ctx, addr, purpose{})
+		if ctx.Err() != nil || m.set.N() == 1 {
 			return err
 		}
 	}

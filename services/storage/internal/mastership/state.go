@@ -195,7 +195,8 @@ func (m *Manager) setWritable(open bool, reason, remedy string) {
 			s.Master, s.Upstream = m.o.Address, Upstream{}
 			return
 		}
-		if s.Unreached = nil; s.Master == m.o.Address {
+		s.Unreached = nil
+		if s.Master == m.o.Address {
 			s.Master = ""
 		}
 	})

@@ -152,7 +152,8 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 		return err
 	}
 	d, err := c.decide(ctx, &f)
-	if s.Held = d.First + d.Held - f.First; err != nil || c.history.Err() != nil {
+	s.Held = d.First + d.Held - f.First
+	if err != nil || c.history.Err() != nil {
 		return err
 	}
 	first, err := c.log.DropBefore(d.First)

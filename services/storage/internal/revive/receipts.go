@@ -71,7 +71,8 @@ func (u unacknowledged) add(at int64, tag string, text []byte) {
 		}
 	case tagReceipt:
 		for i := range min(b.Count, maxBatch) {
-			if b.Offset = b.Start + int64(i); i < len(b.Distances) {
+			b.Offset = b.Start + int64(i)
+			if i < len(b.Distances) {
 				b.Offset = b.Start + b.Distances[i]
 			}
 			if b.Acked>>i&1 == 0 {

@@ -71,7 +71,10 @@ func (r *Reviver) Run(ctx context.Context) error {
 		}
 		if err == nil {
 			failures = 0
-		} else if failures++; failures%reportEvery == 0 {
+			continue
+		}
+		failures++
+		if failures%reportEvery == 0 {
 			r.Log.WarnContext(ctx, "a message that RocketMQ has handed out by pop is not delivered yet", "error", err)
 		}
 	}
@@ -119,7 +122,8 @@ func (r *Reviver) pass(ctx context.Context, q *queue.Queue) error {
 			return err
 		}
 	}
-	if r.next[q] = next; copied > 0 {
+	r.next[q] = next
+	if copied > 0 {
 		r.Log.InfoContext(ctx, "messages that RocketMQ has handed out by pop come again", "messages", copied)
 	}
 	if removed > 0 {

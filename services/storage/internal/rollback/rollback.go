@@ -118,7 +118,8 @@ func records(ctx context.Context, start int64, b []byte, to Visitor) error {
 			if !ok {
 				skip = len(b) - done
 			}
-			if size = skip; bad == nil && !ok {
+			size = skip
+			if bad == nil && !ok {
 				return nil // nothing but zeros was written behind here
 			}
 			if err := to.Gap(at, at+int64(skip), reason(bad)); err != nil {

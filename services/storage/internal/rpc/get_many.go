@@ -36,7 +36,8 @@ func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*
 			return nil, err
 		}
 		// The caller meets a later failure when it asks for the rest.
-		if used += size; result == nil || used >= min(manyBytes, room) {
+		used += size
+		if result == nil || used >= min(manyBytes, room) {
 			break
 		}
 	}

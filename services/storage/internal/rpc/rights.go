@@ -234,7 +234,8 @@ func (s *Message) listVisible(
 		if err != nil {
 			return nil, err
 		}
-		if visible = append(visible, visibleQueues(who, some)...); len(some) < batch {
+		visible = append(visible, visibleQueues(who, some)...)
+		if len(some) < batch {
 			break
 		}
 		after = some[len(some)-1]

@@ -419,7 +419,8 @@ func (n *newborn) Get(_ context.Context, g *store.Get) (store.GetResult, error) 
 }
 
 func (n *newborn) WaitNew(ctx context.Context, _ string, _ int32, at int64, _ func() *watermark.Mark) error {
-	if n.waited = append(n.waited, at); at > 0 {
+	n.waited = append(n.waited, at)
+	if at > 0 {
 		<-ctx.Done()
 	}
 	return ctx.Err()

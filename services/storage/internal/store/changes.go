@@ -49,7 +49,8 @@ func (s *Store) look(v *view, queues []*queue.Queue) (news []QueueInfo) {
 	for _, q := range queues {
 		built := q.Max()
 		lo, hi, err := s.bounds(q, s.log.Readable().Load())
-		if delete(v.unsettled, q); err != nil || hi < built {
+		delete(v.unsettled, q)
+		if err != nil || hi < built {
 			v.unsettled[q] = true
 		}
 		if was, known := v.shown[q]; err == nil && (!known || was != [2]int64{lo, hi}) {

@@ -36,7 +36,8 @@ func (s *Store) draftLight(d *record.Draft, index int, p *Pending) error {
 		}
 		return true
 	})
-	if d.Properties = props; !s.o.LightQueues {
+	d.Properties = props
+	if !s.o.LightQueues {
 		return nil
 	}
 	const field = "properties[" + record.PropertyInnerMultiDispatch + "]"

@@ -67,7 +67,8 @@ func (w Writer) Confirm(ctx context.Context, end int64) error {
 	if err := s.plan(ctx, &p, Wait{Acks: -1}, nil); err != nil {
 		return err
 	}
-	if p.Offset = end; p.acks > 0 {
+	p.Offset = end
+	if p.acks > 0 {
 		p.acked = s.replicas.Acked(p.acks)
 	}
 	if now, err := s.Writer(); err != nil || now != w { // else the marks belong to w's epoch

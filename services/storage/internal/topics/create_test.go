@@ -122,7 +122,8 @@ func TestCreateFindsTheMaster(t *testing.T) {
 		})
 		opening := 2
 		master.OnCreate(func(_ context.Context, name string) error {
-			if opening--; opening >= 0 {
+			opening--
+			if opening >= 0 {
 				return errdefs.New(errdefs.Unavailable, "OPENING", "soon")
 			}
 			r.fake.Set(topic(name, 5, 5, 6)) // it follows

@@ -84,7 +84,8 @@ func (t *totals) turn(now time.Time) {
 	if now.Before(t.tomorrow) {
 		return
 	}
-	if t.YesterdayMorning = t.Now; now.Before(t.tomorrow.AddDate(0, 0, 1)) {
+	t.YesterdayMorning = t.Now
+	if now.Before(t.tomorrow.AddDate(0, 0, 1)) {
 		t.YesterdayMorning = t.TodayMorning
 	}
 	year, month, today := now.Date()

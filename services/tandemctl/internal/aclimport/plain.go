@@ -42,7 +42,8 @@ func ReadPlain(name string, data []byte, asWritten bool) (*Accounts, error) {
 			f.fail(root.line, "name a file that has `accounts:` with at least one accessKey", "the file has no accounts")
 		}
 	}
-	if f.reportInvisible(data); len(f.errs) > 0 {
+	f.reportInvisible(data)
+	if len(f.errs) > 0 {
 		return nil, errors.Join(f.errs...)
 	}
 	return &f.Accounts, nil

@@ -207,7 +207,8 @@ func FuzzReadPlain(f *testing.F) {
 func valid(t *testing.T, all *Accounts) {
 	_, _, err := new(rights.Document).Change(func(d *rights.Document) (err error) {
 		for _, a := range all.List {
-			if err = errors.Join(err, d.Add(a.Account)); a.PlainSecret == "" {
+			err = errors.Join(err, d.Add(a.Account))
+			if a.PlainSecret == "" {
 				t.Errorf("%s has no secret", a.Name)
 			}
 		}

@@ -127,7 +127,8 @@ func (r *reader) convert(node ast.Node, depth int) *value {
 		r.fail(v.line, "put the value in quotes", "a value that begins with * names no anchor")
 	case *ast.TagNode:
 		// A broker that saves the file may name Java's classes. Any other tag is a value that begins with "!".
-		if v = r.convert(n.Value, depth); n.Start.Value == "!!str" {
+		v = r.convert(n.Value, depth)
+		if n.Start.Value == "!!str" {
 			v.quoted = true
 		} else if v.isScalar {
 			r.fail(v.line, "put the value in quotes", "a value begins with !")
@@ -193,7 +194,8 @@ func (r *reader) list(v *value, key string) []*value {
 		r.fail(v.line, `begin each item with "- "`, "%s is not a list", key)
 		return nil
 	}
-	if r.values += len(v.items); r.values > maxValues {
+	r.values += len(v.items)
+	if r.values > maxValues {
 		r.fail(v.line, "split the file, and import each part", "the lists have more than %d items in all", maxValues)
 		return nil
 	}

@@ -49,7 +49,8 @@ func upTo(bucket int) time.Duration {
 func (h *Histogram) Percentile(p float64) time.Duration {
 	rank, seen := int64(p*float64(h.n.Load())+0.999999), int64(0)
 	for i := range h.counts {
-		if seen += h.counts[i].Load(); seen >= max(rank, 1) {
+		seen += h.counts[i].Load()
+		if seen >= max(rank, 1) {
 			return min(upTo(i), h.Max())
 		}
 	}

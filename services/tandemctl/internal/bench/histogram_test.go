@@ -29,7 +29,8 @@ func TestHistogram(t *testing.T) {
 	}
 	sum, before := int64(0), time.Duration(0)
 	for _, s := range h.Spans() {
-		if sum += s.Count; s.UpTo <= before {
+		sum += s.Count
+		if s.UpTo <= before {
 			t.Errorf("a span ends at %v, the one before it at %v", s.UpTo, before)
 		}
 		before = s.UpTo

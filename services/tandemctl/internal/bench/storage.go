@@ -192,7 +192,8 @@ func (b *load) note(ctx context.Context, took time.Duration, r *client.Result, e
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.result.Unknown++; b.why == nil {
+	b.result.Unknown++
+	if b.why == nil {
 		b.why = err
 	}
 	return nil

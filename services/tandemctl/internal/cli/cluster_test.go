@@ -108,7 +108,8 @@ func (s *stage) send(topic string, n int) {
 			Topic: &v2.Resource{Name: topic}, Body: []byte("m"),
 			SystemProperties: &v2.SystemProperties{MessageId: fmt.Sprintf("%034X", i)},
 		}}})
-		if s.must(err); resp.GetStatus().GetCode() != v2.Code_OK {
+		s.must(err)
+		if resp.GetStatus().GetCode() != v2.Code_OK {
 			s.t.Fatal(resp)
 		}
 	}

@@ -21,7 +21,8 @@ func TestImportGoesByContent(t *testing.T) {
 		var got []string
 		files, err := tablesIn("prod.json", []byte(text))
 		for _, f := range files {
-			if got = append(got, f.Name); f.Data[0] != '{' || kindFiles[f.Kind-1] != f.Name {
+			got = append(got, f.Name)
+			if f.Data[0] != '{' || kindFiles[f.Kind-1] != f.Name {
 				t.Errorf("%s: %+v", text, f)
 			}
 		}

@@ -122,7 +122,8 @@ func (f *consoleFlags) listener(ctx context.Context) (_ net.Listener, url string
 	}
 	f.Hosts = append(f.Hosts, host)
 	_, port, _ := net.SplitHostPort(l.Addr().String()) // it is a TCP address
-	if url = "://" + net.JoinHostPort(host, port) + "/"; f.cert == "" {
+	url = "://" + net.JoinHostPort(host, port) + "/"
+	if f.cert == "" {
 		return l, "http" + url, nil
 	}
 	return tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{pair}}), "https" + url, nil

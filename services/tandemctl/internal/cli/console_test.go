@@ -43,7 +43,8 @@ func TestConsoleStartsWhileAllNodesAreDown(t *testing.T) {
 		}
 		body, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		if page = string(body); resp.StatusCode != http.StatusOK {
+		page = string(body)
+		if resp.StatusCode != http.StatusOK {
 			t.Fatalf("%s: %s", resp.Status, page)
 		}
 	}

@@ -118,7 +118,8 @@ func (a *app) showStates(m admin.Message, states []admin.GroupState, which bool)
 	if len(states) == 0 {
 		return
 	}
-	if say(a.out); which {
+	say(a.out)
+	if which {
 		sayf(a.out, "the message at offset %d of %s:\n", m.GetOffset(), m.Broker)
 	}
 	var rows [][]string

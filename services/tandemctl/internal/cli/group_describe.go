@@ -127,10 +127,12 @@ func (a *app) section(header []string, rows [][]string, without map[string]bool,
 	if shown == 0 {
 		return
 	}
-	if say(a.out); !all {
+	say(a.out)
+	if !all {
 		shown = min(shown, shownRows)
 	}
-	if a.tableWithout(header, rows[:shown], without); shown < len(rows) {
+	a.tableWithout(header, rows[:shown], without)
+	if shown < len(rows) {
 		sayf(a.out, "and %d more; --all lists them\n", len(rows)-shown)
 	}
 }

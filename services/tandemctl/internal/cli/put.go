@@ -104,7 +104,8 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 		if f.acks >= 0 {
 			o.Acks = &f.acks
 		}
-		if t.shareTraces = f.trace || f.stream || f.batch > 0; f.trace {
+		t.shareTraces = f.trace || f.stream || f.batch > 0
+		if f.trace {
 			ctx = withTrace(ctx)
 			defer t.reportUntraced()
 		}
@@ -346,9 +347,11 @@ type tally struct {
 
 // retrying tells once what keeps messages from getting through, and gives up where no storage is there.
 func (t *tally) retrying(err error, _ time.Duration) {
+	t.hangUps++
 	if !t.noStorage(err) {
 		t.hangUps = 0
-	} else if t.hangUps++; t.hangUps == maxHangUps {
+	}
+	if t.hangUps == maxHangUps {
 		t.wrongService = err
 		t.giveUp()
 		return

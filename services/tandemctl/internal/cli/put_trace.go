@@ -23,7 +23,8 @@ func (t *tally) tracedRow(r *client.Result) {
 		t.nameTrace()
 	}
 	t.row(r)
-	if t.rowsTrace = r.GetTraceId(); !t.shareTraces {
+	t.rowsTrace = r.GetTraceId()
+	if !t.shareTraces {
 		t.nameTrace()
 	}
 }

@@ -159,7 +159,8 @@ func (a *app) revokeCommand() *cobra.Command {
 				}
 			}
 			did := "Revoked " + what + " from " + args[0] + "."
-			if rules.LiftDenials = lift; lift {
+			rules.LiftDenials = lift
+			if lift {
 				did = "Took " + what + " out of the rules of " + args[0] + ", denials included."
 			}
 			c := &config.RightsChange{Account: args[0], Change: &configsyncv1.RightsChange_Revoke{Revoke: rules}}
@@ -252,7 +253,8 @@ func (a *app) explainCommand() *cobra.Command {
 		Example: "  tandemctl rights explain shop --action Pub --resource Topic:orders",
 		Args:    atMostOneName,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if req.Account = strings.Join(args, ""); req.GetAction() == "" || req.GetResource() == "" {
+			req.Account = strings.Join(args, "")
+			if req.GetAction() == "" || req.GetResource() == "" {
 				return usagef("%s needs --action and --resource", cmd.CommandPath())
 			}
 			return a.withRights(cmd.Context(), func(r *config.Rights) error {

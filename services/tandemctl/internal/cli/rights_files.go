@@ -234,7 +234,8 @@ func (a *app) importExport(ctx context.Context, data []byte, f rightsImportFlags
 		}
 		asks := f.replace || warning != "" && isTerminal(a.in)
 		return a.previewed(f.dryRun, f.yes || !asks, question, func(w io.Writer, dry bool) (err error) {
-			if req.DryRun = dry; !dry {
+			req.DryRun = dry
+			if !dry {
 				effect, err = r.Import(ctx, req)
 			}
 			if err != nil {

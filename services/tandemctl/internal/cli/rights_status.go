@@ -130,7 +130,8 @@ func sumDenials(processes []*config.ProcessRights, since time.Duration) (all []*
 			rows[key] = d
 			return false
 		}
-		if row.Count += d.GetCount(); d.GetFirstTime().AsTime().Before(row.GetFirstTime().AsTime()) {
+		row.Count += d.GetCount()
+		if d.GetFirstTime().AsTime().Before(row.GetFirstTime().AsTime()) {
 			row.FirstTime = d.GetFirstTime()
 		}
 		return true

@@ -93,7 +93,8 @@ func (a *app) watchUntilFound(ctx context.Context, c *client.Client, every time.
 	})
 	err := a.watch(silent, c, every)
 	found()
-	if looking.Wait(); err != nil || ctx.Err() != nil {
+	looking.Wait()
+	if err != nil || ctx.Err() != nil {
 		return err
 	}
 	return a.status(ctx, every)
@@ -144,7 +145,8 @@ func (w *watcher) set(i int, st *client.NodeStatus, err error) {
 	defer w.mu.Unlock()
 	v := &w.views[i]
 	if v.Status == nil && v.Err == nil {
-		if w.left--; w.left == 0 {
+		w.left--
+		if w.left == 0 {
 			close(w.complete)
 		}
 	}

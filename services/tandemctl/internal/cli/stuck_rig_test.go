@@ -68,7 +68,8 @@ func (s *stage) scene(name string, f func(*stage)) {
 }
 
 func (s *stage) must(err error) {
-	if s.t.Helper(); err != nil {
+	s.t.Helper()
+	if err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -102,7 +103,8 @@ func hasAll(r result, texts []string) bool {
 func (s *stage) run(line string, code int, texts ...string) result {
 	s.t.Helper()
 	r := s.try(line)
-	if s.t.Logf("$ tandemctl %s\n%.3000s%s", line, r.out, r.err); r.code != code || !hasAll(r, texts) {
+	s.t.Logf("$ tandemctl %s\n%.3000s%s", line, r.out, r.err)
+	if r.code != code || !hasAll(r, texts) {
 		s.t.Fatalf("exit code %d; want %d and %q", r.code, code, texts)
 	}
 	return r
@@ -134,7 +136,8 @@ func (s *stage) put(broker int, m *client.Message) string {
 	s.t.Helper()
 	m.QueueId = new(int32(0))
 	r, err := s.groups[broker].Client.Producer(client.ProducerOptions{}).Put(s.t.Context(), m)
-	if s.must(err); r.GetStatus() != client.StatusOK {
+	s.must(err)
+	if r.GetStatus() != client.StatusOK {
 		s.t.Fatal(r)
 	}
 	return r.GetMessageId()

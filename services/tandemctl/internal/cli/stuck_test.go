@@ -204,7 +204,8 @@ func exactExports(s *stage) {
 	var ids []string
 	for i, body := range bodies {
 		m := text("raw", "t\x1b[2J", body)
-		if m.Properties = map[string]string{"a b": "line\nbreak"}; i == 2 {
+		m.Properties = map[string]string{"a b": "line\nbreak"}
+		if i == 2 {
 			m.Body, m.SysFlag = packed.Bytes(), 1
 		}
 		ids = append(ids, s.put(i/2, m))
@@ -253,7 +254,8 @@ func searches(s *stage) {
 	var ids []string
 	for i := range 4 {
 		m := text("events", fmt.Sprint("t", i/2), fmt.Sprint("e", i))
-		if m.Keys = []string{"k"}; i == 3 {
+		m.Keys = []string{"k"}
+		if i == 3 {
 			m.Properties = map[string]string{"traceparent": "00-" + trace + "-00f067aa0ba902b7-01"}
 		}
 		ids = append(ids, s.put(i%2, m))

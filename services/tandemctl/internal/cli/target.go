@@ -52,7 +52,8 @@ func (a *app) aim(cmd *cobra.Command) error {
 		t.also = []string{otherwise}
 	}
 	t.addresses, t.also = trimmed(t.addresses), trimmed(t.also)
-	if a.target = t; saved != nil {
+	a.target = t
+	if saved != nil {
 		applyTLS(saved, cmd, &a.tls)
 	}
 	return nil

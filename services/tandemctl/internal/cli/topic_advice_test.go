@@ -26,7 +26,8 @@ func TestAdviceOnAChangeOfQueues(t *testing.T) {
 	} {
 		g := configtest.Start(t, 1)
 		configCtl(t, g, "", strings.Fields("topic create t --queues=4 "+tc.create)...)
-		if g.SetEnd("t", 3, 5); tc.offset >= 0 {
+		g.SetEnd("t", 3, 5)
+		if tc.offset >= 0 {
 			g.SetOffset(configtest.Key{Group: "g", Topic: "t", Queue: 3}, tc.offset, 0)
 		}
 		r := configCtl(t, g, "", strings.Fields("topic update t "+tc.update)...)

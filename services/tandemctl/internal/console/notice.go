@@ -52,7 +52,8 @@ func (f failure) notice() notice {
 		}
 	}
 	if f.broker != "" {
-		if n.Tone = toneWarn; statusOf(f.err) == http.StatusServiceUnavailable {
+		n.Tone = toneWarn
+		if statusOf(f.err) == http.StatusServiceUnavailable {
 			n.Where += " has not answered:"
 		}
 	}

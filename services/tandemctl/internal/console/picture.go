@@ -281,7 +281,8 @@ func ledgerFigure(members []diagnosis.Member, last *figure, now time.Time) *figu
 			f.Root.Children = append(f.Root.Children, b)
 		}
 		b := f.Root.Children[i]
-		if b.Name, b.Link = other.GetId(), ledgerLink(other); b.Role == roleDown {
+		b.Name, b.Link = other.GetId(), ledgerLink(other)
+		if b.Role == roleDown {
 			b.Link = noLink
 		}
 		if b.Link.Broken {

@@ -92,7 +92,8 @@ func chart(title, unit string, times []time.Time, s series, t tone) plot {
 
 // at returns the value of sample i of n.
 func (s series) at(i, n int) float64 {
-	if i -= n - len(s); i >= 0 {
+	i -= n - len(s)
+	if i >= 0 {
 		return float64(s[i])
 	}
 	return 0

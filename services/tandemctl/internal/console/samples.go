@@ -79,7 +79,8 @@ func (r reading[T]) next(got []admin.In[T], err error, brokers []string, now tim
 	}
 	if partial, ok := errors.AsType[*admin.PartialError](err); ok {
 		for _, f := range partial.Failed {
-			if n.at[f.Broker] = (time.Time{}); !denied(f.Err) {
+			n.at[f.Broker] = (time.Time{})
+			if !denied(f.Err) {
 				n.rows[f.Broker], n.at[f.Broker] = r.rows[f.Broker], r.at[f.Broker]
 			}
 		}
@@ -239,7 +240,8 @@ func (t *tables) sumLags(last *tables, topics, groups subjects) {
 		seconds := t.lagRows.seconds(last.lagRows, broker)
 		for _, l := range rows {
 			s := groups.in(broker, l.GetGroup())
-			if s.Queues++; l.GetLag() < 0 {
+			s.Queues++
+			if l.GetLag() < 0 {
 				continue
 			}
 			s.Lag += l.GetLag()
@@ -269,7 +271,8 @@ func extend(all, last []*subject) {
 		if room == 0 {
 			break
 		}
-		if s.extend(find(last, s.Name)); s.rates != nil || s.lags != nil {
+		s.extend(find(last, s.Name))
+		if s.rates != nil || s.lags != nil {
 			room--
 		}
 	}

@@ -111,7 +111,8 @@ func (vs *visitors) admit(v *view, now time.Time) (token string, _ error) {
 		if s.view != v {
 			continue
 		}
-		if n++; n == 1 || s.used.Before(vs.sessions[idlest].used) {
+		n++
+		if n == 1 || s.used.Before(vs.sessions[idlest].used) {
 			idlest = token
 		}
 	}
@@ -216,7 +217,8 @@ func (s *server) logIn(w http.ResponseWriter, r *http.Request) {
 		token, err = s.visitors.logIn(r.Context(), login)
 	}
 	if err != nil {
-		if form.Notices = notices(err); refusal(err) != nil {
+		form.Notices = notices(err)
+		if refusal(err) != nil {
 			form.Notices = []notice{{Reason: "The account or the secret is wrong, or the account is disabled.", Tone: toneBad}}
 		}
 		s.render(w, statusOf(err), page{Template: "login", Title: "Log in", Body: form})

@@ -155,13 +155,17 @@ func (v *view) watchStatus(ctx context.Context, c *admin.Cluster) {
 	var pause time.Duration
 	for refusals := 0; backoff.Sleep(ctx, pause); {
 		s := c.Status(ctx)
-		if pause = statusIdle; time.Since(time.Unix(0, v.looked.Load())) < 2*listRefresh {
+		pause = statusIdle
+		if time.Since(time.Unix(0, v.looked.Load())) < 2*listRefresh {
 			pause = statusWatched
 		}
 		if v.statusRefusal(s) == nil {
 			refusals = 0
 			v.replication.Store(v.replication.Load().next(s))
-		} else if refusals++; refusals > 2 || v.login.Account == "" { // storages get a new account a moment after config sync
+			continue
+		}
+		refusals++
+		if refusals > 2 || v.login.Account == "" { // storages get a new account a moment after config sync
 			v.stop()
 		}
 	}
@@ -196,7 +200,8 @@ func (v *view) watchTables(ctx context.Context, c *admin.Cluster) {
 		t := v.tables.Load().sample(ctx, c)
 		v.tables.Store(t)
 		took := time.Since(began)
-		if pause = time.Second; len(t.times) > 0 { // else the second sample comes soon: a rate needs two
+		pause = time.Second
+		if len(t.times) > 0 { // else the second sample comes soon: a rate needs two
 			pause = max(pause, samplePause-took)
 		}
 		// The nodes of a large cluster spend at most a fifth of their time on samples. One slow sample, as in a

@@ -191,7 +191,8 @@ func (p *Playground) proxyProgress(ctx context.Context) string {
 		if err != nil {
 			return waiting
 		}
-		if _ = resp.Body.Close(); resp.StatusCode != http.StatusOK {
+		_ = resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
 			return waiting
 		}
 	}

@@ -154,7 +154,8 @@ func (decider) ExecuteLocalTransaction(m *primitive.Message) primitive.LocalTran
 }
 
 func (d decider) CheckLocalTransaction(m message) primitive.LocalTransactionState {
-	if d <- string(m.Body); string(m.Body) == "yes" {
+	d <- string(m.Body)
+	if string(m.Body) == "yes" {
 		return primitive.CommitMessageState
 	}
 	return primitive.RollbackMessageState

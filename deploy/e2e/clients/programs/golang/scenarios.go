@@ -161,7 +161,8 @@ func txCheck(s *scene) string {
 	s.checked(func(*rmq.MessageView) rmq.TransactionResolution { strayed.Add(1); return rmq.ROLLBACK })
 	asked := make(chan bool, 64)
 	p := s.checked(func(m *rmq.MessageView) rmq.TransactionResolution {
-		if asked <- true; string(m.GetBody()) == "yes" {
+		asked <- true
+		if string(m.GetBody()) == "yes" {
 			return rmq.COMMIT
 		}
 		return rmq.ROLLBACK

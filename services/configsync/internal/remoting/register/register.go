@@ -212,7 +212,8 @@ func (r *Registrar) register(ctx context.Context, conn *remoting.Conn) error {
 
 // unregister sends a 104 after the end of ctx. Where it fails, the end of the connection says the same.
 func (r *Registrar) unregister(ctx context.Context, conn *remoting.Conn, ns string) {
-	if r.left(ns); r.o.Proxy {
+	r.left(ns)
+	if r.o.Proxy {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.o.Timeout, time.Second))

@@ -333,10 +333,12 @@ func TestRegistersAProxy(t *testing.T) {
 		}
 		open := func() bool { return s.live[0].SetDeadline(time.Time{}) == nil }
 		n.step()
-		if <-time.After(handoverTime / 2); !open() {
+		<-time.After(handoverTime / 2)
+		if !open() {
 			t.Error("the connection is closed before the next master has registered")
 		}
-		if <-time.After(handoverTime); open() || len(s.take()) > 0 {
+		<-time.After(handoverTime)
+		if open() || len(s.take()) > 0 {
 			t.Error("the connection is open, or the node has taken back the registration of the next master")
 		}
 	})

@@ -32,7 +32,8 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		return nil, err
 	}
 	who := authz.From(ctx)
-	if who.Checks(); req.GetGroup() != "" {
+	who.Checks()
+	if req.GetGroup() != "" {
 		if err := who.Check(authz.See, rights.Group(req.GetGroup())); err != nil {
 			return nil, err
 		}

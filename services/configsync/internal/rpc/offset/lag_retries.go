@@ -69,7 +69,8 @@ func (s *Service) retryBounds(
 	topic string, offsets *entry.Offsets, stored map[int32]storage.Bounds,
 ) map[int32]storage.Bounds {
 	bounds := map[int32]storage.Bounds{0: {}}
-	if maps.Copy(bounds, stored); committed(offsets) {
+	maps.Copy(bounds, stored)
+	if committed(offsets) {
 		return bounds
 	}
 	for _, start := range s.deletions.Starts(topic) {

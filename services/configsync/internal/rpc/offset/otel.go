@@ -112,14 +112,16 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 	sum := topicLag{group: group, topic: topic}
 	for _, l := range lags {
 		sum.messages[left] += l.GetLag()
-		if sum.ends += l.GetMaxOffset(); l.GetLag() > l.GetRetries().GetMessages() {
+		sum.ends += l.GetMaxOffset()
+		if l.GetLag() > l.GetRetries().GetMessages() {
 			sum.floors = append(sum.floors,
 				storage.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
 		}
 		if stored := l.GetRetries().GetOldestStored(); stored != nil {
 			sum.oldest = stored.AsTime().UnixMilli()
 		}
-		if sum.messages[removed] += l.GetRemoved(); l.GetHidden() {
+		sum.messages[removed] += l.GetRemoved()
+		if l.GetHidden() {
 			sum.messages[hidden] += l.GetLag()
 		}
 	}

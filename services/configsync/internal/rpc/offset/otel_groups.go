@@ -84,7 +84,8 @@ func (s *Service) observeGroups(
 	}
 	for _, l := range lags {
 		f := of(l.group)
-		if f.lag += l.messages[left]; l.topic == rocketmq.RetryPrefix+l.group {
+		f.lag += l.messages[left]
+		if l.topic == rocketmq.RetryPrefix+l.group {
 			f.classic, f.classicRetries = true, l.ends
 		}
 	}

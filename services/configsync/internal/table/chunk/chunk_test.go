@@ -257,11 +257,13 @@ func FuzzAdd(f *testing.F) {
 			sum := entry.HashFields(d.Unknown)
 			for _, e := range d.All() {
 				h, _ := entry.Hash(e.Key, e.Value, nil)
-				if sum += h; !d.Full && e != e.Hashed(h) {
+				sum += h
+				if !d.Full && e != e.Hashed(h) {
 					t.Fatalf("the hash of %s %+v is not %#x", e.Key, e.Value, h)
 				}
 			}
-			if d.Sum = sum; d.Full {
+			d.Sum = sum
+			if d.Full {
 				if _, err := d.Table(); err != nil {
 					t.Fatalf("%+v: %v", d, err)
 				}

@@ -51,7 +51,8 @@ func (t *TopicConfig) writable() int32 {
 // After returns t as it takes the place of old, which may be nil, at the time now: with the notes of old, and with a
 // grace of that length if it has fewer writable queues. Times are in milliseconds.
 func (t *TopicConfig) After(old *TopicConfig, now, grace int64) *TopicConfig {
-	if t = t.WithoutNotes(); old == nil {
+	t = t.WithoutNotes()
+	if old == nil {
 		return t
 	}
 	if t.Equal(old.WithoutNotes()) {

@@ -145,7 +145,8 @@ func TestPackedRefused(t *testing.T) {
 	} {
 		var u Unpacker
 		r := packed.NewReader([]byte(c.b), false)
-		if u.Read(r, c.kind, c.absent, false); r.Err() == nil || strings.Contains(r.Err().Error(), "ends") {
+		u.Read(r, c.kind, c.absent, false)
+		if r.Err() == nil || strings.Contains(r.Err().Error(), "ends") {
 			t.Errorf("%s: %v", name, r.Err())
 		} else if shape := errors.Is(r.Err(), fastjson.ErrShape); shape != strings.HasPrefix(name, "flags") {
 			t.Errorf("%s: %v", name, r.Err())

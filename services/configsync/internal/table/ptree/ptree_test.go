@@ -100,12 +100,14 @@ func lookups(t *testing.T, tree Tree[int], model map[string]Item[int], from stri
 		}
 	}
 	for item := range tree.Above(mark) {
-		if above--; item.Mark <= mark {
+		above--
+		if item.Mark <= mark {
 			t.Fatalf("%v is not above %d", item, mark)
 		}
 	}
 	for item := range tree.Ascend(from) {
-		if behind--; item.Key < from {
+		behind--
+		if item.Key < from {
 			t.Fatalf("%v comes before %s", item, from)
 		}
 	}
@@ -142,12 +144,14 @@ func TestIterationsMayEndEarly(t *testing.T) {
 	}
 	n := 0
 	for range e.Tree().Ascend("") {
-		if n++; n == 77 {
+		n++
+		if n == 77 {
 			break
 		}
 	}
 	for range e.Tree().Above(0) {
-		if n++; n == 154 {
+		n++
+		if n == 154 {
 			break
 		}
 	}
@@ -163,7 +167,8 @@ func TestFiller(t *testing.T) {
 		model := map[string]Item[int]{}
 		for i := range n {
 			item := Item[int]{Key: fmt.Sprintf("%06d", 2*i), Mark: int64(i * 7919 % 100), Value: i}
-			if model[item.Key] = item; !f.Put(item) || f.Len() != i+1 {
+			model[item.Key] = item
+			if !f.Put(item) || f.Len() != i+1 {
 				t.Fatalf("item %d of %d is not taken", i, n)
 			}
 			if f.Put(item) || f.Put(Item[int]{Key: fmt.Sprintf("%06d", 2*i-1)}) {

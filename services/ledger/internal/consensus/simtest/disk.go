@@ -86,27 +86,32 @@ func (n *node) write(r *consensus.Ready) bool {
 	d := &n.disk
 	if r.Learned != nil {
 		n.w.stats.Learned++
-		if d.learned = r.Learned; !n.wrote() {
+		d.learned = r.Learned
+		if !n.wrote() {
 			return false
 		}
 	}
 	if h := r.HardState; h != nil {
 		if d.hard.Generation != h.Generation {
-			if d.hard.Generation = h.Generation; !n.wrote() {
+			d.hard.Generation = h.Generation
+			if !n.wrote() {
 				return false
 			}
 		}
 		if d.hard.Group.ID != h.Group.ID {
-			if d.hard.Group = (raft.Identity{ID: h.Group.ID}); !n.wrote() {
+			d.hard.Group = (raft.Identity{ID: h.Group.ID})
+			if !n.wrote() {
 				return false
 			}
 		}
-		if d.hard = *h; !n.wrote() {
+		d.hard = *h
+		if !n.wrote() {
 			return false
 		}
 	}
 	if r.Truncation != nil {
-		if n.truncate(r.Truncation); !n.wrote() {
+		n.truncate(r.Truncation)
+		if !n.wrote() {
 			return false
 		}
 	}

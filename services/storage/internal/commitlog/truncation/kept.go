@@ -44,7 +44,8 @@ func NewKept(fsys vfs.FS, root string, q *mappedfile.Queue, from, to, epoch int6
 	k := Kept{From: from, To: to, Epoch: epoch, Bytes: to - from, Complete: true}
 	base := fmt.Sprintf("%d-%d-%d", from, to, epoch)
 	for try := 1; from < to; try++ {
-		if k.Name = base; try > 1 {
+		k.Name = base
+		if try > 1 {
 			k.Name = fmt.Sprintf("%s-%d", base, try)
 		}
 		info, err := fsys.Stat(k.dir(root))

@@ -87,7 +87,8 @@ func (d folder) with(name string, flag int, use func(vfs.File) error) error {
 func (d folder) read(name string, b []byte, pos int64) error {
 	return d.with(name, os.O_RDONLY, func(f vfs.File) error {
 		n, err := f.ReadAt(b, pos)
-		if clear(b[n:]); errors.Is(err, io.EOF) {
+		clear(b[n:])
+		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		return err

@@ -109,7 +109,8 @@ func (x *Index) Truncate(ctx context.Context, offset int64) error {
 // shorten removes the entries from end on, and goes on with the rest. The table has the slots of loaded.
 func (x *Index) shorten(ctx context.Context, files []file, end place, loaded file) (err error) {
 	if end.entry == 1 {
-		if end.file--; end.file >= 0 {
+		end.file--
+		if end.file >= 0 {
 			end.entry = files[end.file].Next
 		}
 	}
@@ -273,7 +274,8 @@ func (x *Index) Flush() error {
 	if err != nil {
 		return fmt.Errorf("flush key index: %w", err)
 	}
-	if x.unsaved = false; x.o.Flushed != nil {
+	x.unsaved = false
+	if x.o.Flushed != nil {
 		var latest int64
 		for _, f := range x.files {
 			latest = max(latest, f.EndTime)

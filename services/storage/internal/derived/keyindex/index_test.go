@@ -27,7 +27,8 @@ func TestFormatExample(t *testing.T) {
 		dump = fmt.Appendf(dump, "%04x: % x\n", at, b[at:at+20])
 	}
 	page, err := os.ReadFile("FORMAT.md")
-	if check(t, err); !bytes.Contains(page, dump) {
+	check(t, err)
+	if !bytes.Contains(page, dump) {
 		t.Errorf("FORMAT.md lacks\n%s", dump)
 	}
 }
@@ -95,7 +96,8 @@ func TestTruncationAtEveryRecord(t *testing.T) {
 		check(t, feed(x, l.fill("b", 25), to)) // same offsets, times and KEYS
 		sameAsNew(t, n, x, l)
 		x, from := build(t, unaware, "/", small, l)
-		if sameAsNew(t, n, x, l); from != to {
+		sameAsNew(t, n, x, l)
+		if from != to {
 			t.Errorf("resumed at %d, the logs part at %d", from, to)
 		}
 	}

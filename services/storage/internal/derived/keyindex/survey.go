@@ -105,7 +105,8 @@ func (s *survey) verify(ctx context.Context) error {
 			return err
 		}
 		changed := listed && got.Sum != s.saved.Files[i].Sum
-		if s.loaded = got; changed || got.Next == 1 || i > 0 && got.BeginOffset < s.files[i-1].EndOffset {
+		s.loaded = got
+		if changed || got.Next == 1 || i > 0 && got.BeginOffset < s.files[i-1].EndOffset {
 			s.damaged = f.Name
 			return nil
 		}
@@ -181,7 +182,8 @@ func (s *survey) compare(ctx context.Context) error {
 				s.end = c.place
 			}
 		}
-		if s.resume = next; c.err != nil {
+		s.resume = next
+		if c.err != nil {
 			return c.err
 		}
 	}
@@ -213,7 +215,8 @@ func (c *cursor) peek() (entry, bool) {
 
 func (c *cursor) skip() {
 	c.rest = c.rest[entrySize:]
-	if c.entry++; c.entry == c.files[c.file].Next {
+	c.entry++
+	if c.entry == c.files[c.file].Next {
 		c.place = place{c.file + 1, 1}
 	}
 }
@@ -227,7 +230,8 @@ func (c *cursor) find(k key) bool {
 		if c.entry == 1 {
 			timely = f.BeginTime == k.storeTime
 		}
-		if c.skip(); e.offset == k.offset && e.hash == k.hash {
+		c.skip()
+		if e.offset == k.offset && e.hash == k.hash {
 			return timely
 		}
 	}

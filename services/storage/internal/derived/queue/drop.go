@@ -174,7 +174,8 @@ func (s *Set) forgetStarts() error {
 	defer s.flushing.Unlock()
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if s.dropped = false; s.starts == nil {
+	s.dropped = false
+	if s.starts == nil {
 		return nil
 	}
 	if err := summary.RemoveStarts(s.fsys, s.root); err != nil {

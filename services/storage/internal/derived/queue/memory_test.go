@@ -79,7 +79,8 @@ func TestAFlushOnAFullDiskKeepsUnits(t *testing.T) {
 		if op.Kind != memfs.KindWrite {
 			return memfs.Proceed
 		}
-		if writes++; writes == 1 {
+		writes++
+		if writes == 1 {
 			return memfs.Proceed // the first file takes its part
 		}
 		return memfs.FailBefore(vfs.ErrNoSpace)

@@ -212,7 +212,8 @@ func (s *Set) logOthers() {
 		if !q.foreign {
 			continue
 		}
-		if count++; count == 1 {
+		count++
+		if count == 1 {
 			example = fmt.Sprintf("%s/%d", q.topic, q.id)
 		}
 		if IsLight(q.topic) {

@@ -87,7 +87,8 @@ func TestFormatExample(t *testing.T) {
 		code       int64
 	}{{4, 1024, 144, 2598919}, {5, 2048, 300, 1700000010123}} {
 		back, err := s.Gather([]byte("TopicTest"), 0, m.at, m.offset, m.size, m.code)
-		if check(t, err); back != None {
+		check(t, err)
+		if back != None {
 			t.Fatalf("back to %d", back)
 		}
 	}
@@ -98,11 +99,13 @@ func TestFormatExample(t *testing.T) {
 		t.Errorf("file\n%x, want\n%x", got, dump)
 	}
 	got, _, err := durable.ReadChecked(fsys, "/s/tandem/queues")
-	if check(t, err); string(got) != text {
+	check(t, err)
+	if string(got) != text {
 		t.Errorf("summary\n%s, want\n%s", got, text)
 	}
 	u, err := summary.Decode([]byte(text))
-	if check(t, err); string(u.Encode()) != text {
+	check(t, err)
+	if string(u.Encode()) != text {
 		t.Errorf("decodes to %+v", u)
 	}
 }
@@ -315,7 +318,8 @@ func TestReadersWhileQueuesAreWrittenAndTruncated(t *testing.T) {
 							t.Errorf("unit %d is %v", at+int64(i), u)
 						}
 					}
-					if at += int64(n); n == 0 {
+					at += int64(n)
+					if n == 0 {
 						break
 					}
 				}
@@ -408,14 +412,16 @@ func TestMinFollowsTheLog(t *testing.T) {
 	check(t, s.Close())
 	s = open(t, fsys, Options{FileSize: 100})
 	from, err := s.Resume(9999, 20000)
-	if check(t, err); from != 9999 {
+	check(t, err)
+	if from != 9999 {
 		t.Errorf("resume at %d", from)
 	}
 	if q := s.Lookup("T", 0); q.Min() != 12 || q.Max() != 12 {
 		t.Errorf("after a restart: %d to %d", q.Min(), q.Max())
 	}
 	back, err := s.Gather([]byte("T"), 0, 12, 10000, 100, 0)
-	if check(t, err); back != None {
+	check(t, err)
+	if back != None {
 		t.Errorf("back to %d", back)
 	}
 	check(t, s.Commit(10100, 0))

@@ -102,7 +102,8 @@ func (s *Set) correctMin(first int64, found map[*Queue]minSearch) error {
 		q.mu.Lock()
 		raised := q.min != m.min
 		q.min, q.front = m.min, m.front
-		if q.mu.Unlock(); raised {
+		q.mu.Unlock()
+		if raised {
 			s.announce(q)
 		}
 	}

@@ -70,7 +70,8 @@ func (r Record) Recalled(now int64) record.Draft {
 	props := record.AppendProperty(nil, record.PropertyTags, "_RECALL_TAG_")
 	for _, name := range []string{record.PropertyUniqueKey, propRealTopic, propRealQueue, propSlot} {
 		value, _ := r.View.Property(name)
-		if props = record.AppendProperty(props, name, string(value)); name == record.PropertyUniqueKey {
+		props = record.AppendProperty(props, name, string(value))
+		if name == record.PropertyUniqueKey {
 			props = record.AppendProperty(props, propRecall, string(value))
 		}
 	}

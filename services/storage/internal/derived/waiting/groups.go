@@ -63,7 +63,8 @@ func (g *groupRetries) remove(r Ref) {
 		return
 	}
 	delete(g.listOf, r)
-	if l.open--; l.open == 0 {
+	l.open--
+	if l.open == 0 {
 		delete(g.lists[l.group], r.Queue)
 		if len(g.lists[l.group]) == 0 {
 			delete(g.lists, l.group)

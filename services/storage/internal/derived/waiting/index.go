@@ -225,7 +225,8 @@ func (x *Index) saved(needed map[string]bool) error {
 func (x *Index) Truncate(_ context.Context, offset int64) error {
 	t := x.Table()
 	t.mu.Lock()
-	if t.end, x.last = min(t.end, offset), (anchor{}); t.LastEvent > offset || len(x.events) > 0 {
+	t.end, x.last = min(t.end, offset), (anchor{})
+	if t.LastEvent > offset || len(x.events) > 0 {
 		t.err = cmp.Or[error](t.err, derived.ErrIndexBehind)
 	}
 	t.mu.Unlock()

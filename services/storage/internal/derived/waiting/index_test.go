@@ -77,7 +77,8 @@ func (w *world) append(d record.Draft) {
 	q, waits := QueueOf(d.Topic, d.QueueID)
 	w.now++
 	record.Stamp(rec, w.next[q], w.end(), w.now)
-	if w.log = append(w.log, rec...); waits {
+	w.log = append(w.log, rec...)
+	if waits {
 		w.next[q]++
 		w.must(record.Decode(rec, &v))
 		if e, _ := w.rules.EntryOf(&v); q != Timers || !has(&v, propRecall) {
@@ -124,13 +125,15 @@ func (w *world) closeOne() {
 	}
 	switch q, how := r.Entry.Queue, w.rand.IntN(5); {
 	case how == 0 && (q == Timers || !foreign):
-		if d = r.Moved(); foreign {
+		d = r.Moved()
+		if foreign {
 			d.Properties = withNumber(d.Properties, propRolls, 1)
 		}
 	case how == 1 && q == Timers:
 		d = r.Recalled(w.now)
 	case how == 1 && q == Halves:
-		if d = Op(r.Entry.QueueOffset, w.now); foreign {
+		d = Op(r.Entry.QueueOffset, w.now)
+		if foreign {
 			d.Body = fmt.Appendf(nil, "1,%d,", w.next[Halves]-1)
 		}
 	case how == 2 && q == Halves:
@@ -259,7 +262,8 @@ func TestTheTableFollowsFromTheLogAlone(t *testing.T) {
 					w.damage()
 					w.start(w.fs)
 				case 2, 3:
-					if w.state, earlier = earlier[i], earlier[:i]; step == 2 { // while no process runs
+					w.state, earlier = earlier[i], earlier[:i]
+					if step == 2 { // while no process runs
 						w.start(w.fs)
 					} else if w.failed(w.index.Truncate(t.Context(), w.end())) == nil {
 						w.pos = w.end()
@@ -291,7 +295,8 @@ func TestCrashPointsOfTheIndex(t *testing.T) {
 				return failure
 			})
 			for range 3 {
-				if w.write(25); w.feed() == nil {
+				w.write(25)
+				if w.feed() == nil {
 					_ = w.failed(w.index.Flush())
 				}
 			}

@@ -91,7 +91,8 @@ func loadSnapshot(files entryFiles, b []byte) (*Table, anchor) {
 		if err != nil || l == nil || p.First.QueueOffset&^maxQueueOffset != 0 {
 			return nil, anchor{}
 		}
-		if l.pages = append(l.pages, p); !p.closed() {
+		l.pages = append(l.pages, p)
+		if !p.closed() {
 			t.open[q.Kind()] += p.Open.count()
 			heap.Push(&t.heaps[q.task()], p)
 		}

@@ -97,7 +97,8 @@ func (t *Table) apply(e event) {
 		if t.lists[e.Queue] == nil {
 			t.lists[e.Queue] = &pageList{}
 		}
-		if t.lists[e.Queue].last = e.Entry; e.action == opens {
+		t.lists[e.Queue].last = e.Entry
+		if e.action == opens {
 			t.add(e.Entry)
 			t.groups.add(e.group, e.Ref, e.Due)
 		}
@@ -197,11 +198,13 @@ func (t *Table) match(e Entry, byKey map[uint64][]claim) {
 	if i == len(all) {
 		return
 	}
-	if t.close(e.Ref, all[i]); all[i].marks { // RocketMQ recalls every record of the message
+	t.close(e.Ref, all[i])
+	if all[i].marks { // RocketMQ recalls every record of the message
 		return
 	}
 	copy(all[1:], all[:i])
-	if byKey[e.Key] = all[1:]; len(all) == 1 {
+	byKey[e.Key] = all[1:]
+	if len(all) == 1 {
 		delete(byKey, e.Key)
 	}
 }

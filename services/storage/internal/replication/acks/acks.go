@@ -195,7 +195,8 @@ func (m *Member) note(ack int64, now time.Time, written func() int64) {
 		}
 		m.times.CaughtUpAt = m.at
 	}
-	if m.probe, m.at = written(), now; ack >= m.probe {
+	m.probe, m.at = written(), now
+	if ack >= m.probe {
 		m.times.CaughtUpAt = now
 	}
 }

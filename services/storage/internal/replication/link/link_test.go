@@ -219,7 +219,8 @@ func TestSendfileToASlowPeer(t *testing.T) {
 	go func() {
 		pauses := 0
 		got <- frames(t, readerFunc(func(p []byte) (int, error) {
-			if pauses++; pauses%40 == 0 {
+			pauses++
+			if pauses%40 == 0 {
 				<-time.After(150 * time.Millisecond)
 			}
 			return b.Read(p[:min(len(p), 64<<10)])

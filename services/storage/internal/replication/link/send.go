@@ -154,7 +154,8 @@ func (w *Sender) sendView(n int, done int64) error {
 		if err != nil {
 			return err
 		}
-		if done += k; done == total {
+		done += k
+		if done == total {
 			w.moved(n)
 			return w.drain()
 		}

@@ -105,7 +105,8 @@ func (a *Assembly) Add(data []byte) error {
 	}
 	a.head = h
 	a.delta.Full, a.delta.From, a.delta.To, a.delta.Sum = h.full, h.from, h.to, h.sum
-	if p.body(&a.delta); p.Err() != nil {
+	p.body(&a.delta)
+	if p.Err() != nil {
 		return ErrChunk.Wrap(p.Err())
 	}
 	a.next++

@@ -17,7 +17,8 @@ func Chunks(d *chunk.Delta, size int) [][]byte {
 		m := min(len(topics), size-n)
 		last := n == len(deleted) && m == len(topics)
 		out = append(out, encode(d, seq, last, deleted[:n], topics[:m]))
-		if deleted, topics = deleted[n:], topics[m:]; last {
+		deleted, topics = deleted[n:], topics[m:]
+		if last {
 			return out
 		}
 	}

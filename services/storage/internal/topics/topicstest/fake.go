@@ -249,7 +249,8 @@ func (f *Fake) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 func send(d *chunk.Delta, first bool, send func(*configsyncv1.WatchResponse) error) error {
 	h := Header(d)
 	if !d.Full && d.From == d.To {
-		if h.Unchanged = true; !first {
+		h.Unchanged = true
+		if !first {
 			return nil
 		}
 		return send(&configsyncv1.WatchResponse{Header: h})

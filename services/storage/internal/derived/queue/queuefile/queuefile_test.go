@@ -76,7 +76,8 @@ func TestShorten(t *testing.T) {
 			}
 		}
 		infos, err := fsys.ReadDir("/q/T/0")
-		if check(t, err); int64(len(infos)) != r.Files.Hi/100 {
+		check(t, err)
+		if int64(len(infos)) != r.Files.Hi/100 {
 			t.Errorf("at %d: %d files", pos, len(infos))
 		}
 		check(t, p.Close())
@@ -88,7 +89,8 @@ func TestTheFirstFileStaysWhenItIsTruncatedAtItsStart(t *testing.T) {
 	r := NewRow(p, "/q/T/0", 100)
 	check(t, r.WriteAt(bytes.Repeat([]byte{7}, 250), 300))
 	changed, err := r.Shorten(300)
-	if check(t, err); !changed || r.Files != (Run{300, 400}) {
+	check(t, err)
+	if !changed || r.Files != (Run{300, 400}) {
 		t.Errorf("changed %v, files %v", changed, r.Files)
 	}
 	check(t, p.Close())
@@ -133,7 +135,8 @@ func TestHolesStayHoles(t *testing.T) {
 	}
 	f := &written{File: file}
 	changed, err := zeroBehind(f, 101, size)
-	if check(t, err); !changed {
+	check(t, err)
+	if !changed {
 		t.Error("nothing changed")
 	}
 	if want := []int64{40_000 &^ 4095, 5_000_001 &^ 4095}; !slices.Equal(f.at, want) {
@@ -141,7 +144,8 @@ func TestHolesStayHoles(t *testing.T) {
 	}
 	b := make([]byte, size)
 	_, err = f.ReadAt(b, 0)
-	if check(t, err); b[100] != 1 || bytes.Count(b, []byte{0}) != size-1 {
+	check(t, err)
+	if b[100] != 1 || bytes.Count(b, []byte{0}) != size-1 {
 		t.Errorf("%d bytes are not zero", size-bytes.Count(b, []byte{0}))
 	}
 	if changed, err = zeroBehind(f, 101, size); changed || err != nil {

@@ -28,7 +28,8 @@ func dataFrom(f vfs.File, from, size int64) (int64, error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return from, fmt.Errorf("read queue file: %w", err)
 		}
-		if clear(b[m:]); b != zeros {
+		clear(b[m:])
+		if b != zeros {
 			return from, nil
 		}
 		from += n
