@@ -357,12 +357,16 @@ func TestGivenUpCallsLeaveNothingBehind(t *testing.T) {
 		return nil
 	})
 	c := dial(t, g, config.Options{TryTimeout: 10 * time.Millisecond})
+	// The time may also end in the search for the master, when only the slave has answered.
+	late := func(err error) bool {
+		return errdefs.ClassOf(err) == errdefs.DeadlineExceeded || errors.Is(err, config.ErrNoMaster)
+	}
 	for range 10 {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
-		if _, err := c.Offsets().Commit(ctx, offset(1), false); errdefs.ClassOf(err) != errdefs.DeadlineExceeded {
+		if _, err := c.Offsets().Commit(ctx, offset(1), false); !late(err) {
 			t.Errorf("the commit ended well: %v", err)
 		}
-		if _, err := c.Offsets().Query(ctx, "g", "t"); errdefs.ClassOf(err) != errdefs.DeadlineExceeded {
+		if _, err := c.Offsets().Query(ctx, "g", "t"); !late(err) {
 			t.Errorf("the query ended well: %v", err)
 		}
 		cancel()
