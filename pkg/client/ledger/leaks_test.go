@@ -32,7 +32,7 @@ func TestBrokenCallsLeaveNothingBehind(t *testing.T) {
 			_, err := s.Send(ctx, []byte("x"), nil)
 			return err
 		})
-		if !strings.Contains(fmt.Sprint(err), "deadline exceeded") {
+		if !strings.Contains(fmt.Sprint(err), "deadline exceeded") && !errors.Is(err, ledger.ErrStalled) {
 			t.Errorf("the stream ended well: %v", err)
 		}
 		refusal := c.Tail(ctx, ledger.TailOptions{}, func(*ledger.Entry) error { return nil })

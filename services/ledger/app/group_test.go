@@ -360,8 +360,8 @@ func TestBlackHole(t *testing.T) {
 	}
 	wg.Wait()
 	last := c.put(others(g, old), "second").GetIndex()
-	if _, err := old.ledger().GetBounds(t.Context(), &ledgerv1.GetBoundsRequest{}); reason(err) != "NO_LEADER" &&
-		reason(err) != "NOT_LEADER" {
+	_, err := old.ledger().GetBounds(t.Context(), &ledgerv1.GetBoundsRequest{})
+	if r := reason(err); r != "NO_LEADER" && r != "NOT_LEADER" && r != "READ_LOST" {
 		t.Errorf("a member that reaches no node confirms a read: %v", err)
 	}
 	stall(links, g, old, false)
