@@ -27,7 +27,10 @@ const (
 )
 
 // PropertyRetryTopic of a retry, and PropertyDeadTopic of a dead letter, name the topic that it is from.
-const PropertyRetryTopic, PropertyDeadTopic = "RETRY_TOPIC", "DLQ_ORIGIN_TOPIC"
+const (
+	PropertyRetryTopic = "RETRY_TOPIC"
+	PropertyDeadTopic  = "DLQ_ORIGIN_TOPIC"
+)
 
 // PropertyResent of a retry names the dead letter that it is a copy of, as queue:offset. RocketMQ ignores it.
 const PropertyResent = "TANDEM_RESENT"

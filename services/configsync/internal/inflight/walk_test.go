@@ -136,7 +136,7 @@ func (w *walk) check() {
 	held := map[*Lease]int32{}
 	for _, e := range w.open {
 		if e.phase == due {
-			waiting[min(e.doubts, alone)]++
+			waiting[min(e.suspicion, alone)]++
 		} else if e.held() {
 			held[e.lease]++
 		}

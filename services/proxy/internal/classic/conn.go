@@ -111,8 +111,9 @@ func newConn(s *Server, nc net.Conn, only *broker) *conn {
 		s: s, nc: nc, only: only, local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}),
 	}
-	c.otherSends.parent = context.Background()
-	c.awaitedSends.parent, c.abandonSends = context.WithCancel(context.Background())
+	awaited, abandon := context.WithCancel(context.Background())
+	c.awaitedSends, c.otherSends = sendContexts{parent: awaited}, sendContexts{parent: context.Background()}
+	c.abandonSends = abandon
 	if c.from.IsValid() {
 		c.remote = c.from.String()
 	}
