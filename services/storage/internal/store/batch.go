@@ -29,6 +29,9 @@ func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (p Pending
 	if err := s.append(ctx, &p, &sc.batch, ms[0].Topic); err != nil {
 		return Pending{}, err
 	}
+	for i, rec := range sc.batch.Records { // only now: the append adds the offsets of light queues
+		p.Batch[i].Size = int32(len(rec))
+	}
 	w.appended(&p)
 	return p, nil
 }
@@ -92,7 +95,6 @@ func (s *Store) encodeBatch(ctx context.Context, ms []Message, sc *scratch, p *P
 	from := 0
 	for i, end := range ends {
 		sc.batch.Records[i] = sc.rec[from:end:end]
-		results[i].Size = int32(end - from)
 		from = end
 	}
 	return results, nil
