@@ -69,6 +69,18 @@ func Enter[R any](ctx context.Context, e *Entry, handle func(context.Context) (R
 	return none, FromStatus(err)
 }
 
+// Measure counts a call that the caller carries out by itself, from now until End.
+func (e *Entry) Measure(ctx context.Context) Measurement {
+	_, observed := e.server.direct.observer.begin(ctx, e.to)
+	return Measurement{observed}
+}
+
+// Measurement is a call that is under way.
+type Measurement struct{ observed observation }
+
+// End records the call with its result.
+func (m Measurement) End(err error) { m.observed.end(ToStatus(err)) }
+
 // run returns the status of handle.
 func (e *Entry) run(ctx context.Context, handle func(context.Context) error) (err error) {
 	s, start := e.server, time.Now()

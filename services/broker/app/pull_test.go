@@ -45,7 +45,8 @@ func startReadRig(tb testing.TB, asBroker bool) *readRig {
 	r.must(err)
 	l := load(tb, "", "", "storage.listen="+spawn.Loopback(first), "proxy.listen="+servicetest.FreeAddr(tb),
 		"storePathRootDir="+tb.TempDir(), "telemetry.debugListen=127.0.0.1:0",
-		"storage.mappedFileSizeCommitLog=8MiB", "storage.mappedFileSizeConsumeQueue=200000")
+		"storage.mappedFileSizeCommitLog=8MiB", "storage.mappedFileSizeConsumeQueue=200000",
+		"proxy.classic.sendMsgTimeout=1m") // a test writes hundreds of sends at once
 	r.must(l.err)
 	r.cfg = l.Config
 	if c := r.cfg; asBroker {

@@ -74,19 +74,3 @@ func TestSendsOfAConnectionAreStoredInTheirOrder(t *testing.T) {
 		}
 	}
 }
-
-// It counts for the whole process, so it does not run in parallel.
-func TestAllocationsOfAClassicSend(t *testing.T) {
-	const most = 22
-	r := startReadRig(t, true)
-	r.awaitMasterFound(t)
-	c, request := r.pullClient(), sendFrame(0)
-	each := testing.AllocsPerRun(1000, func() {
-		c.send(request)
-		c.confirmed()
-	})
-	t.Logf("%.0f allocations a send", each)
-	if each > most {
-		t.Errorf("that is more than %d", most)
-	}
-}

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -32,6 +33,19 @@ var queuedPuts = sync.Pool{New: func() any { return &queuedPut{appended: make(ch
 
 // Append implements node.Storage.
 func (s *InProcess) Append(ctx context.Context, p node.Put, replaced <-chan struct{}) ([]*storagev1.PutResult, error) {
+	method := s.put
+	if len(p.Messages) > 1 {
+		method = s.putBatch
+	}
+	call := method.Measure(ctx)
+	results, err := s.append(ctx, p, replaced)
+	if !errors.Is(err, node.ErrNotStored) { // else the call over gRPC counts
+		call.End(err)
+	}
+	return results, err
+}
+
+func (s *InProcess) append(ctx context.Context, p node.Put, replaced <-chan struct{}) ([]*storagev1.PutResult, error) {
 	if p.Turn.Await(ctx, s) != nil {
 		return nil, node.ErrNotStored
 	}

@@ -21,7 +21,7 @@ var recordLists = sync.Pool{New: func() any { return new([usualRead]store.Record
 
 // Read is a raw Get into one pooled buffer.
 func (s *InProcess) Read(ctx context.Context, req *storagev1.GetRequest, room node.Room) (node.Records, error) {
-	return grpcx.Enter(ctx, s.reads, func(ctx context.Context) (got node.Records, err error) {
+	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.Records, err error) {
 		list, _ := recordLists.Get().(*[usualRead]store.Record)
 		defer recordLists.Put(list) // a raw answer keeps only the bytes
 		into := store.Layout{Added: room.Added, Records: list[:], Buffer: func(size int) []byte {
