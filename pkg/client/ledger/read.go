@@ -44,20 +44,30 @@ func (c *Client) Bounds(ctx context.Context, how Consistency) (b *Bounds, err er
 	return b, err
 }
 
+// A try with less than lateTry left says nothing about its node by running out of time, so the failure before it counts.
+const lateTry = 50 * time.Millisecond
+
 // read asks the node that answered last, and then the others in turn, until one answers or the deadline passes.
 func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) error) error {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
-	wrongServices := 0 // that answered one after the other
-	purged := 0        // nodes that had purged the entry
+	wrongServices := 0            // that answered one after the other
+	purged := 0                   // nodes that had purged the entry
+	deadline, _ := ctx.Deadline() // bounded gave it one
+	var earlier error
 	for i := 0; ; i++ {
 		n, err := c.readNode()
 		if err != nil {
 			return err
 		}
+		late := time.Until(deadline) < lateTry
 		one, cancel := context.WithTimeout(ctx, c.o.TryTimeout)
 		err = nodes.Explain(f(one, n), n.Addr)
 		cancel()
+		if late && earlier != nil && errdefs.ClassOf(err) == errdefs.DeadlineExceeded {
+			return earlier
+		}
+		earlier = err
 		if errors.Is(err, ErrOutOfRange) && purged < len(c.nodes.Known()) {
 			purged++
 			if err = c.findOlder(ctx, n, err); err == nil {
@@ -76,7 +86,6 @@ func (c *Client) read(ctx context.Context, f func(context.Context, *group.Node) 
 			return err
 		}
 		if round := (i + 1) / len(c.nodes.Known()); (i+1)%len(c.nodes.Known()) == 0 {
-			deadline, _ := ctx.Deadline() // bounded gave it one
 			pause := min(nodes.Backoff(round-1), nodes.LongestPause)
 			if time.Until(deadline) <= pause {
 				return err
