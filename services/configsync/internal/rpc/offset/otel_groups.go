@@ -33,14 +33,14 @@ func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, er
 	counter := func(name, about string) metric.Int64Observable {
 		return keep(m.Int64ObservableCounter(name, metric.WithUnit("{message}"), metric.WithDescription(about+bound)))
 	}
-	byTopic := func(name, about string) metric.Int64Observable {
+	topicGauge := func(name, about string) metric.Int64Observable {
 		return gauge(name, "{message}", about+"; the 1,000 groups and topics with the most.")
 	}
 	g := &groupMeters{
 		messages: [figures]metric.Int64Observable{
-			byTopic("tandem.consumer.lag.messages", "Messages that a consumer group has left in a topic"),
-			byTopic("tandem.consumer.hidden.messages", "Those of the lag that lie in queues which consumers may not read"),
-			byTopic("tandem.consumer.removed.messages", "Messages that retention took from a group since its last reset"),
+			topicGauge("tandem.consumer.lag.messages", "Messages that a consumer group has left in a topic"),
+			topicGauge("tandem.consumer.hidden.messages", "Those of the lag that lie in queues which consumers may not read"),
+			topicGauge("tandem.consumer.removed.messages", "Messages that retention took from a group since its last reset"),
 		},
 		age: gauge("tandem.consumer.lag.age", "s",
 			"Age of the oldest message that a consumer group has left in a topic; the 1,000 oldest."),
