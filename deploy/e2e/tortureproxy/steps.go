@@ -91,6 +91,7 @@ func (p *pairs) slaveDown(ctx context.Context, b *broker) {
 func (p *pairs) poison() {
 	for _, c := range p.load.clients {
 		p.load.order(c, push.topic, "poison")
+		p.load.order(c, fifo.topic, "poison")
 	}
 }
 

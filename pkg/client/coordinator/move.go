@@ -133,7 +133,10 @@ func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) e
 	if err != nil {
 		return err
 	}
-	return c.settle(ctx, &report{Handle: d.Handle, Outcome: acknowledged})[0]
+	return c.settle(ctx, &report{
+		Handle: d.Handle, Outcome: acknowledged,
+		CopyEnd: result.GetOffset() + int64(result.GetSize()), CopyEpoch: to.GetEpoch(),
+	})[0]
 }
 
 // ConfirmCopy returns nil when a group may finish a message of a topic whose retry or dead letter was put with this

@@ -884,7 +884,11 @@ type Settlement struct {
 	Transit   Transit                `protobuf:"varint,4,opt,name=transit,proto3,enum=tandem.configsync.v1.Transit" json:"transit,omitempty"`
 	// With OUTCOME_SENT in an ordered queue: client_id, attempt_id, invisible and renew of the lease. They tell a
 	// coordinator that has started after a crash of a delivery that its snapshot lacks.
-	Terms         *LeaseRequest `protobuf:"bytes,5,opt,name=terms,proto3" json:"terms,omitempty"`
+	Terms *LeaseRequest `protobuf:"bytes,5,opt,name=terms,proto3" json:"terms,omitempty"`
+	// With OUTCOME_ACKNOWLEDGED after a retry or a dead letter was stored: the end of that copy in the log, and the epoch
+	// in which it was put. A coordinator whose log lacks the copy makes the message due again instead.
+	CopyEnd       int64 `protobuf:"varint,6,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
+	CopyEpoch     int64 `protobuf:"varint,7,opt,name=copy_epoch,json=copyEpoch,proto3" json:"copy_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -952,6 +956,20 @@ func (x *Settlement) GetTerms() *LeaseRequest {
 		return x.Terms
 	}
 	return nil
+}
+
+func (x *Settlement) GetCopyEnd() int64 {
+	if x != nil {
+		return x.CopyEnd
+	}
+	return 0
+}
+
+func (x *Settlement) GetCopyEpoch() int64 {
+	if x != nil {
+		return x.CopyEpoch
+	}
+	return 0
 }
 
 type SettleRequest struct {
@@ -2316,14 +2334,17 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12\x18\n" +
 	"\amatches\x18\x03 \x03(\x03R\amatches\"\"\n" +
 	"\fSkipResponse\x12\x12\n" +
-	"\x04held\x18\x01 \x03(\x03R\x04held\"\x89\x02\n" +
+	"\x04held\x18\x01 \x03(\x03R\x04held\"\xc3\x02\n" +
 	"\n" +
 	"Settlement\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x127\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2\x1d.tandem.configsync.v1.OutcomeR\aoutcome\x127\n" +
 	"\tinvisible\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\tinvisible\x127\n" +
 	"\atransit\x18\x04 \x01(\x0e2\x1d.tandem.configsync.v1.TransitR\atransit\x128\n" +
-	"\x05terms\x18\x05 \x01(\v2\".tandem.configsync.v1.LeaseRequestR\x05terms\"\xa1\x01\n" +
+	"\x05terms\x18\x05 \x01(\v2\".tandem.configsync.v1.LeaseRequestR\x05terms\x12\x19\n" +
+	"\bcopy_end\x18\x06 \x01(\x03R\acopyEnd\x12\x1d\n" +
+	"\n" +
+	"copy_epoch\x18\a \x01(\x03R\tcopyEpoch\"\xa1\x01\n" +
 	"\rSettleRequest\x12B\n" +
 	"\vsettlements\x18\x01 \x03(\v2 .tandem.configsync.v1.SettlementR\vsettlements\x12\x16\n" +
 	"\x06caller\x18\x02 \x01(\x06R\x06caller\x124\n" +

@@ -422,7 +422,7 @@ func (r *rig) send(
 	caller uint64, replay configsyncv1.Replay, all ...*configsyncv1.Settlement,
 ) *configsyncv1.SettleResponse {
 	r.t.Helper()
-	resp, err := r.c.Settle(r.t.Context(), &configsyncv1.SettleRequest{Settlements: all, Caller: caller, Replay: replay})
+	resp, err := r.c.Settle(r.ctx(), &configsyncv1.SettleRequest{Settlements: all, Caller: caller, Replay: replay})
 	r.must(err)
 	return resp
 }

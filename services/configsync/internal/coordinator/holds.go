@@ -35,6 +35,13 @@ func (c *Coordinator) ConfirmCopy(
 	return &configsyncv1.ConfirmCopyResponse{Held: held}, err
 }
 
+// lacksCopy reports whether a report finishes a message whose copy is not in this node's log. Marks do not cover that:
+// a caller repeats its reports at a slave that has never got the marks.
+func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
+	end := x.GetCopyEnd()
+	return end > 0 && (end > s.issuers[x.GetCopyEpoch()].shared || s.standsIn() && end > s.o.StorageRole().Readable)
+}
+
 // marksCount reports whether the next master would go back to marks. An elected one has all that was readable, and
 // does not. Nor does one of release 3.
 func (s *session) marksCount() bool {

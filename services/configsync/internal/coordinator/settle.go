@@ -162,6 +162,9 @@ func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, 
 	if err != nil {
 		return false, err
 	}
+	if c.s.lacksCopy(x) {
+		x = &configsyncv1.Settlement{Outcome: configsyncv1.Outcome_OUTCOME_POSTPONED}
+	}
 	if recovering && c.sub != nil {
 		c.sub.recover(q, r, x, replay)
 	}

@@ -2,12 +2,14 @@ package coordinator
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -84,6 +86,45 @@ func TestAStandInChecksPullers(t *testing.T) {
 		r.regainMaster()
 		r.verdict(stay, &claim{Committed: 5, Next: 15})
 	})
+}
+
+// The report of a dead letter is repeated, or is late, at a node that has not got the dead letter.
+func TestAMessageIsNotFinishedWithoutItsCopy(t *testing.T) {
+	const copyEnd = 2
+	for name, c := range map[string]struct {
+		change func(r *rig, snapshot []byte)
+		want   []int64
+	}{
+		"the master returns":    {func(r *rig, s []byte) { r.restart(s) }, nil},
+		"a slave with the copy": {func(r *rig, s []byte) { r.restart(s, copyEnd) }, nil},
+		"a slave without it":    {func(r *rig, s []byte) { r.restart(s, copyEnd-1) }, []int64{0}},
+		"a stand-in with it":    {(*rig).loseMaster, nil},
+		"a stand-in without it": {func(r *rig, s []byte) {
+			r.setLog(func(l *storage.Log) { l.Readable = copyEnd - 1 })
+			r.loseMaster(s)
+		}, []int64{0}},
+	} {
+		for _, ordered := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, ordered %v", name, ordered), func(t *testing.T) {
+				simulate(t, func(r *rig) {
+					r.put("T", 0, 1)
+					req := push("a")
+					req.Ordered, req.Caller = ordered, 7
+					m := r.expect(req, 0)[0]
+					snapshot := r.snapshot()
+					r.put("%DLQ%G", 0, 1)
+					c.change(r, snapshot)
+					r.send(7, configsyncv1.Replay_REPLAY_COMPLETE,
+						&configsyncv1.Settlement{Handle: m.handle, Outcome: acked, CopyEnd: copyEnd, CopyEpoch: m.Epoch})
+					if r.slave {
+						r.regainMaster()
+					}
+					req.Caller, req.Wait = 0, seconds(20)
+					r.expect(req, c.want...)
+				})
+			})
+		}
+	}
 }
 
 func TestAnOrderedQueueGoesOnAfterItsAcknowledgementsWereLost(t *testing.T) {
