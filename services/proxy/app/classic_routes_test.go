@@ -138,8 +138,14 @@ func TestRoutesWhileABrokerGroupIsDown(t *testing.T) {
 		t.Errorf("the first broker group has %q", got)
 	}
 
+	late := newRigAt(t, first, "", both).classic() // its proxy has never read the tables of broker-b
+	late.header.Language = frame.Go
+	late.call(0, 310, toSecond(normal), "past unknown tables")
+	late.call(14, 310, with(toSecond(normal), "i", "SHARDING_KEY\x01k\x02"), "refused")
+	r.bodiesIn(normal, 5)
+
 	r.must(r.broker.AddTopic(r.ctx(), unknown, "FIFO"))
-	for _, at := range []*classicClient{c, newRigAt(t, first, "", both).classic()} {
+	for _, at := range []*classicClient{c, late} {
 		if got := at.routeOf(at.call(0, 105, fields{"topic": ordered}, "")); got != complete {
 			t.Errorf("the route of the ordered topic is %s", got)
 		}

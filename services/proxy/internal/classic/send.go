@@ -112,7 +112,7 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 		return sent(r.conn, b, first.Topic, []*client.Result{result})
 	}
 	t, queueID, refusal := s.destination(ctx, r.who, b, first.Topic, queueID, queues)
-	if refusal != nil && !r.OneWay() {
+	if refusal != nil && !r.OneWay() && (!r.mayBeOneWay() || !outage(refusal)) {
 		return answer{}, refusal
 	}
 	batch := route.Batch{Messages: messages, Turn: &r.turn, Timed: timed(first)}
@@ -127,7 +127,10 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if r.OneWay() {
 		return answer{}, b.putOneWay(ctx, t, queueID, batch, refusal)
 	}
-	results, err := b.put(ctx, queueID, batch, t.Spares(b.Broker))
+	results, err := []*client.Result(nil), refusal
+	if refusal == nil {
+		results, err = b.put(ctx, queueID, batch, t.Spares(b.Broker))
+	}
 	if !route.Final(results, err) && r.mayBeOneWay() && !needsItsQueue(batch) && t.Spares(b.Broker) {
 		results, err = b.divert(ctx, t, queueID, batch)
 	}
