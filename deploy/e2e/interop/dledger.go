@@ -50,13 +50,13 @@ func (d *dledger) run(ctx context.Context, command, folder string, args ...strin
 		peers = append(peers, fmt.Sprintf("n%d-127.0.0.1:%d", i, port+i))
 	}
 	all := []string{
-		"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
+		"-Xmx256m",
 		"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
 		"--add-exports=java.base/sun.nio.ch=ALL-UNNAMED", "--add-exports=java.base/jdk.internal.ref=ALL-UNNAMED",
 		"-Duser.home=" + d.dir, fmt.Sprintf("-Ddata=%d", ledgerData), fmt.Sprintf("-Dindex=%d", ledgerIndex), "-cp", d.classpath,
 		d.source, command, folder, strings.Join(peers, ";"),
 	}
-	cmd := exec.Command("java", append(all, args...)...) //nolint:noctx // the stage ends it
+	cmd := exec.Command("java", slices.Concat(rocketmq.Quick, all, args)...) //nolint:noctx // the stage ends it
 	cmd.Dir = d.dir
 	d.runs++
 	return d.marked(ctx, fmt.Sprintf("dledger-%d-%s", d.runs, command), cmd)

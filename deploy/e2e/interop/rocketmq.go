@@ -32,10 +32,9 @@ func (t *shared) rocketmq(ctx context.Context, version string) *rocketmq.RocketM
 }
 
 // small makes a JVM take little, as several run at a time.
-var small = []string{
-	"-Xms128m", "-Xmx512m", "-XX:MaxDirectMemorySize=512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-	"-XX:ActiveProcessorCount=2", "-XX:-UsePerfData",
-}
+var small = slices.Clip(append([]string{
+	"-Xms128m", "-Xmx512m", "-XX:MaxDirectMemorySize=512m", "-XX:ActiveProcessorCount=2",
+}, rocketmq.Quick...))
 
 // nameServer starts a name server with these settings and returns its address.
 func (s *stage) nameServer(ctx context.Context, q *rocketmq.RocketMQ, settings ...string) (*spawn.Process, string) {

@@ -14,6 +14,19 @@ import (
 // Ready is what name servers and brokers print when they are up.
 const Ready = "boot success"
 
+// Quick are flags for a JVM that lives for seconds. They save about a third of its CPU.
+var Quick = []string{
+	"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
+	"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
+}
+
+// tool returns a command of Maven or the JDK whose JVM is Quick.
+func tool(ctx context.Context, name string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS="+strings.Join(Quick, " ")+" "+os.Getenv("JAVA_TOOL_OPTIONS"))
+	return cmd
+}
+
 // pom is what of RocketMQ is run.
 //
 //go:embed pom.xml
@@ -75,7 +88,7 @@ func resolve(ctx context.Context, dir, version string, pom []byte) (*RocketMQ, e
 // Classpath has Maven resolve the dependencies of a pom, with a property as name=value.
 func Classpath(ctx context.Context, pom, property string) (string, error) {
 	list := filepath.Join(filepath.Dir(pom), "classpath")
-	mvn := exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", pom, "-D"+property,
+	mvn := tool(ctx, "mvn", "-q", "-B", "-f", pom, "-D"+property,
 		"dependency:build-classpath", "-Dmdep.outputFile="+list)
 	if out, err := mvn.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("resolve %s by Maven: %w: %s", property, err, bytes.TrimSpace(out))
@@ -87,7 +100,7 @@ func Classpath(ctx context.Context, pom, property string) (string, error) {
 // Compile compiles sources that are in its home, so that not every JVM that runs them has to.
 func (q *RocketMQ) Compile(ctx context.Context, names ...string) error {
 	args := append([]string{"-proc:none", "-encoding", "UTF-8", "-cp", q.classpath, "-d", q.Home}, names...)
-	javac := exec.CommandContext(ctx, "javac", args...)
+	javac := tool(ctx, "javac", args...)
 	javac.Dir = q.Home
 	if out, err := javac.CombinedOutput(); err != nil {
 		return fmt.Errorf("compile %s for RocketMQ %s: %w: %s", strings.Join(names, ", "), q.Version, err, bytes.TrimSpace(out))
