@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
@@ -210,18 +211,12 @@ func among(flag, list string, all []string) ([]string, error) {
 
 // measure measures the load on a server, which starts at its first load and then runs until the end of the part.
 func (l load) measure(server string) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		j, err := v.java(ctx, l.client)
-		if err == nil && l.client.name == clients.Classic {
-			err = v.needs(classicPackage)
+	return func(ctx context.Context, v *revision, name string) figures {
+		j := v.java(ctx, l.client)
+		if l.client.name == clients.Classic {
+			v.needs(classicPackage)
 		}
-		if err != nil {
-			return nil, err
-		}
-		s, err := v.site(ctx, server, l.client)
-		if err != nil {
-			return nil, err
-		}
+		s := v.site(ctx, server, l.client)
 		endpoint := s.endpointOf(l.client)
 		first := load{client: l.client, topic: sendTopic, count: firstSends, command: send64.command}
 		for _, fill := range []load{first, fills[l.topic]} {
@@ -229,9 +224,7 @@ func (l load) measure(server string) measurement {
 				continue
 			}
 			v.say("sending %d messages to the topic %s at %s", fill.count, fill.topic, server)
-			if _, err := fill.run(ctx, j, endpoint, ""); err != nil {
-				return nil, err
-			}
+			must.Get(fill.run(ctx, j, endpoint, ""))
 			s.filled[fill] = true
 		}
 		if server == toSlave {
@@ -242,23 +235,16 @@ func (l load) measure(server string) measurement {
 }
 
 // watch runs the load, and adds the CPU of the server's processes, and apart from it the client's.
-func (l load) watch(
-	ctx context.Context, v *revision, name string, s *site, endpoint string,
-) (map[string]float64, error) {
-	j, err := v.java(ctx, l.client)
-	if err != nil {
-		return nil, err
-	}
+func (l load) watch(ctx context.Context, v *revision, name string, s *site, endpoint string) figures {
+	j := v.java(ctx, l.client)
 	if l.needsName() {
 		s.runs++
 	}
-	got, err := v.watched(name, l.lasts, s.processes.with(unprofiled(j.process.PID())), func() (worker.Answer, error) {
+	got := v.watched(name, l.lasts, s.processes.with(unprofiled(j.process.PID())), func() (worker.Answer, error) {
 		return l.run(ctx, j, endpoint, runName(s.runs))
 	})
-	if err == nil {
-		got[cpuEach] -= got[clientCPU]
-	}
-	return got, err
+	got[cpuEach] -= got[clientCPU]
+	return got
 }
 
 func (l load) needsName() bool { return strings.Contains(l.command, "#") }
@@ -267,28 +253,23 @@ func (l load) run(ctx context.Context, j javaProgram, endpoint, fresh string) (w
 	command := strings.ReplaceAll(fmt.Sprint(endpoint, " ", l.topic, " ", l.count, " ", l.command), "#", fresh)
 	var done, rate, median, tail float64
 	err := j.numbers(ctx, command, &done, &rate, &median, &tail)
-	got := map[string]float64{"done": done, perSecond: rate, p50: median, p99: tail}
+	got := figures{"done": done, perSecond: rate, p50: median, p99: tail}
 	maps.DeleteFunc(got, func(_ string, n float64) bool { return n == 0 })
 	return worker.Answer{Number: got}, err
 }
 
 // java returns the one JVM that is this client of all servers of the part.
-func (r *rig) java(ctx context.Context, client javaClient) (javaProgram, error) {
-	return shared(&r.inPart, fmt.Sprint(client), func() (j javaProgram, err error) {
+func (r *rig) java(ctx context.Context, client javaClient) javaProgram {
+	return shared(&r.inPart, fmt.Sprint(client), func() javaProgram {
 		if err := rocketmq.Installed(); err != nil {
-			return j, absent{err}
+			must.Do(absent{err})
 		}
 		dir := r.folder(&r.inPart, r.disk)
-		installed, err := clients.Install(ctx, client.name)
-		if err := errors.Join(err, os.CopyFS(dir, javaSources)); err != nil {
-			return j, err
-		}
+		installed := must.Get(clients.Install(ctx, client.name))
+		must.Do(os.CopyFS(dir, javaSources))
 		dir = filepath.Join(dir, "java")
-		_, err = cluster.Output(ctx, dir, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", installed.Classpath(),
-			"Loads.java", client.class+".java")
-		if err != nil {
-			return j, err
-		}
+		must.Get(cluster.Output(ctx, dir, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", installed.Classpath(),
+			"Loads.java", client.class+".java"))
 		cmd := exec.CommandContext(ctx, "java", "-Xms1g", "-Xmx1g", "-Duser.home="+dir, "-Drocketmq.log.level=WARN",
 			"-cp", dir+":"+installed.Classpath(), client.class)
 		if client.rows == rightsID {

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -30,29 +30,22 @@ const (
 // catchUp measures how fast an empty slave gets the log of its master. cached: the pages of the slave's file are in the
 // page cache.
 func catchUp(frame int, cached bool, security cluster.Security) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		g, err := shared(&v.inPart, fmt.Sprint("catch-up", security, v.name), func() (*storages, error) {
-			g, err := v.startStorages(ctx, &v.inPart, v.disk, layout{1, defaultFile, security})
-			if err == nil {
-				err = g.fill(ctx, v.streamMiB<<20)
-				err = errors.Join(err, wipe(g.Nodes[1]))
-			}
-			return g, err
+	return func(ctx context.Context, v *revision, name string) figures {
+		g := shared(&v.inPart, fmt.Sprint("catch-up", security, v.name), func() *storages {
+			g := v.startStorages(ctx, &v.inPart, v.disk, layout{1, defaultFile, security})
+			g.fill(ctx, v.streamMiB<<20)
+			must.Do(wipe(g.Nodes[1]))
+			return g
 		})
-		if err != nil {
-			return nil, err
-		}
 		slave := g.Nodes[1]
 		v.inProbe.atEnd(func() error { return wipe(slave) })
 		if cached {
-			err = touch(filepath.Join(slave.Dir, "commitlog"))
+			touch(filepath.Join(slave.Dir, "commitlog"))
 		}
 		// Also the zeros of touch: a slave that flushed them would be measured with twice the bytes.
 		syscall.Sync()
 		slave.Set(cluster.Storage, fmt.Sprint("ha.frameSize=", frame))
-		if err := errors.Join(err, slave.Storage().Start()); err != nil {
-			return nil, err
-		}
+		must.Do(slave.Storage().Start())
 		return g.follow(ctx, v, name)
 	}
 }
@@ -63,67 +56,49 @@ func wipe(n *cluster.Node) error {
 }
 
 // touch writes zeros into the file that a log begins with.
-func touch(dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	f, err := os.Create(filepath.Join(dir, fmt.Sprintf("%020d", 0)))
-	if err != nil {
-		return err
-	}
+func touch(dir string) {
+	must.Do(os.MkdirAll(dir, 0o755))
+	f := must.Get(os.Create(filepath.Join(dir, fmt.Sprintf("%020d", 0))))
 	zeros := make([]byte, 1<<20)
-	for at := 0; at < defaultFile && err == nil; at += len(zeros) {
-		_, err = f.Write(zeros)
+	for range defaultFile / len(zeros) {
+		must.Get(f.Write(zeros))
 	}
-	return errors.Join(err, f.Close())
+	must.Do(f.Close())
 }
 
 // follow measures between two statuses of a slave that catches up. Both lie within the stream, so that neither the
 // start of the process nor the pause between two statuses counts.
-func (g *storages) follow(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-	conn, err := g.Dial(g.Addrs[1])
-	if err != nil {
-		return nil, err
-	}
-	beyond := func(offset int64) (written int64, err error) {
-		err = g.Await(ctx, fmt.Sprint("a slave beyond offset ", offset), func() bool {
-			s, _ := storagev1.NewStorageAdminServiceClient(conn).Status(ctx, &storagev1.StatusRequest{}) // it starts
+func (g *storages) follow(ctx context.Context, v *revision, name string) figures {
+	admin := storagev1.NewStorageAdminServiceClient(must.Get(g.Dial(g.Addrs[1])))
+	beyond := func(offset int64) (written int64) {
+		must.Do(g.Await(ctx, fmt.Sprint("a slave beyond offset ", offset), func() bool {
+			s, _ := admin.Status(ctx, &storagev1.StatusRequest{}) // it starts
 			written = s.GetWatermarks().GetWrittenOffset()
 			return written > offset
-		})
-		return written, err
+		}))
+		return written
 	}
-	from, err := beyond(0)
-	most := int64(v.streamMiB<<20) / 10 * 9
-	if err == nil && from > most {
-		err = errors.New("the slave has caught up before its first status: raise -stream-mib")
-	}
-	if err != nil {
-		return nil, err
-	}
+	from, most := beyond(0), int64(v.streamMiB<<20)/10*9
+	must.Hold(from <= most, "the slave has caught up before its first status: raise -stream-mib")
 	return v.watched(name, time.Second, g.processes, func() (worker.Answer, error) {
 		began := time.Now()
-		to, err := beyond(most)
-		return transferred(to-from, began), err
+		return transferred(beyond(most)-from, began), nil
 	})
 }
 
 func transferred(bytes int64, since time.Time) worker.Answer {
 	mb := float64(bytes) / 1e6
-	return worker.Answer{Number: map[string]float64{"GB": mb / 1e3, mbPerSecond: mb / time.Since(since).Seconds()}}
+	return worker.Answer{Number: figures{"GB": mb / 1e3, mbPerSecond: mb / time.Since(since).Seconds()}}
 }
 
 // plainStream measures a TCP stream whose ends, both in this process, do nothing else.
 func plainStream(encrypted bool) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
+	return func(ctx context.Context, v *revision, name string) figures {
 		var sender sync.WaitGroup
 		v.inProbe.atEnd(func() error { sender.Wait(); return nil }) // it ends with the connection
-		from, to, err := v.connect(ctx)
-		if err == nil && encrypted {
-			from, to, err = encrypt(from, to, v.folder(&v.inProbe, v.mem))
-		}
-		if err != nil {
-			return nil, err
+		from, to := v.connect(ctx)
+		if encrypted {
+			from, to = encrypt(from, to, v.folder(&v.inProbe, v.mem))
 		}
 		source, piece := make([]byte, 8<<20), make([]byte, grantedFrame)
 		for i := range source {
@@ -146,12 +121,8 @@ func plainStream(encrypted bool) measurement {
 }
 
 // connect returns both ends of a connection with the congestion control of the storages, for one measurement.
-func (r *rig) connect(ctx context.Context) (from, to net.Conn, err error) {
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", spawn.Loopback(0))
-	if err != nil {
-		return nil, nil, err
-	}
-	r.inProbe.atEnd(l.Close)
+func (r *rig) connect(ctx context.Context) (from, to net.Conn) {
+	l := listen(ctx, &r.inProbe)
 	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) (set error) {
 		if r.congestion == "" {
 			return nil
@@ -161,26 +132,18 @@ func (r *rig) connect(ctx context.Context) (from, to net.Conn, err error) {
 		})
 		return errors.Join(err, set)
 	}}
-	if from, err = dialer.DialContext(ctx, "tcp", l.Addr().String()); err != nil {
-		return nil, nil, err
-	}
+	from = must.Get(dialer.DialContext(ctx, "tcp", l.Addr().String()))
 	r.inProbe.atEnd(from.Close)
-	if to, err = l.Accept(); err == nil {
-		r.inProbe.atEnd(to.Close)
-	}
-	return from, to, err
+	to = must.Get(l.Accept())
+	r.inProbe.atEnd(to.Close)
+	return from, to
 }
 
 // encrypt puts TLS on a connection, with a certificate that it writes to a file.
-func encrypt(from, to net.Conn, file string) (_, _ net.Conn, err error) {
-	if err := cluster.MakeCertificate(file); err != nil {
-		return nil, nil, err
-	}
-	certificate, err := tls.LoadX509KeyPair(file, file)
-	if err != nil {
-		return nil, nil, err
-	}
+func encrypt(from, to net.Conn, file string) (_, _ net.Conn) {
+	must.Do(cluster.MakeCertificate(file))
+	certificate := must.Get(tls.LoadX509KeyPair(file, file))
 	c := &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
 	c.RootCAs.AddCert(certificate.Leaf)
-	return tls.Client(from, c), tls.Server(to, c), nil
+	return tls.Client(from, c), tls.Server(to, c)
 }

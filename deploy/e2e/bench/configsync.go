@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"sync"
@@ -10,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
@@ -22,33 +22,32 @@ type configNode struct {
 }
 
 // startConfigNode starts a node without a storage, on the folder of its name, with these settings.
-func startConfigNode(l *cluster.Launcher, name, addr string, more ...string) (*configNode, error) {
+func startConfigNode(l *cluster.Launcher, name, addr string, more ...string) *configNode {
 	more = append(more, "storePathRootDir="+filepath.Join(l.Dir, name), "listen="+addr)
 	p := l.Process(cluster.ConfigSync, name, more...)
-	conn, err := l.Dial(addr)
-	return &configNode{service{p}, l, conn}, errors.Join(err, p.Start())
+	must.Do(p.Start())
+	return &configNode{service{p}, l, must.Get(l.Dial(addr))}
 }
 
-// status waits until a node's Status is as wanted.
-func (n *configNode) status(ctx context.Context, what string, ok func(*configsyncv1.StatusResponse) bool) error {
-	return n.launcher.Await(ctx, what, func() bool {
-		st, err := configsyncv1.NewConfigAdminServiceClient(n.conn).Status(ctx, &configsyncv1.StatusRequest{})
+func (n *configNode) status(ctx context.Context) (*configsyncv1.StatusResponse, error) {
+	return configsyncv1.NewConfigAdminServiceClient(n.conn).Status(ctx, &configsyncv1.StatusRequest{})
+}
+
+// await waits until a node's status is as wanted.
+func (n *configNode) await(ctx context.Context, what string, ok func(*configsyncv1.StatusResponse) bool) {
+	must.Do(n.launcher.Await(ctx, what, func() bool {
+		st, err := n.status(ctx)
 		return err == nil && ok(st)
-	})
+	}))
 }
 
 // leader returns this round's node that leads without slaves.
-func (v *revision) leader(ctx context.Context) (*configNode, error) {
-	return shared(&v.inRound, "config sync of "+v.name, func() (*configNode, error) {
-		l, err := v.launcher(ctx, &v.inRound, v.mem, cluster.ConfigSync)
-		if err != nil {
-			return nil, err
-		}
-		n, err := startConfigNode(l, "configsync", l.Addr())
-		if err != nil {
-			return nil, err
-		}
-		return n, n.status(ctx, "opening", (*configsyncv1.StatusResponse).GetOpen)
+func (v *revision) leader(ctx context.Context) *configNode {
+	return shared(&v.inRound, "config sync of "+v.name, func() *configNode {
+		l := v.launcher(ctx, &v.inRound, v.mem, cluster.ConfigSync)
+		n := startConfigNode(l, "configsync", l.Addr())
+		n.await(ctx, "opening", (*configsyncv1.StatusResponse).GetOpen)
+		return n
 	})
 }
 
@@ -61,11 +60,8 @@ func progress(consumer int, done int64) *configsyncv1.ConsumerOffset {
 
 // commitEach measures commits by callers that make a call for each.
 func commitEach(callers int) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		n, err := v.leader(ctx)
-		if err != nil {
-			return nil, err
-		}
+	return func(ctx context.Context, v *revision, name string) figures {
+		n := v.leader(ctx)
 		client := configsyncv1.NewOffsetServiceClient(n.conn)
 		return v.watched(name, v.time, processes{theClient: self, "server": n.service}, func() (worker.Answer, error) {
 			return worker.Loop(callers, v.time, func(i int) func() error {
@@ -82,25 +78,16 @@ func commitEach(callers int) measurement {
 
 // commitBy measures commits over one stream with so many requests under way, each with so many offsets.
 func commitBy(under, offsets int) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		n, err := v.leader(ctx)
-		if err != nil {
-			return nil, err
-		}
+	return func(ctx context.Context, v *revision, name string) figures {
+		n := v.leader(ctx)
+		var receiver sync.WaitGroup
+		defer receiver.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := configsyncv1.NewOffsetServiceClient(n.conn).CommitStream(ctx)
-		if err != nil {
-			return nil, err
-		}
-		s := &commitStream{stream: stream}
-		ended := make(chan struct{})
-		go func() {
-			defer close(ended)
-			s.receive()
-		}()
+		s := &commitStream{stream: must.Get(configsyncv1.NewOffsetServiceClient(n.conn).CommitStream(ctx))}
+		receiver.Go(s.receive)
 		var sequence uint64
-		got, err := v.watched(name, v.time, processes{theClient: self, "server": n.service}, func() (worker.Answer, error) {
+		got := v.watched(name, v.time, processes{theClient: self, "server": n.service}, func() (worker.Answer, error) {
 			return worker.Window(under, v.time, func(done func(error)) error {
 				sequence++
 				req := &configsyncv1.CommitStreamRequest{Sequence: sequence}
@@ -110,15 +97,11 @@ func commitBy(under, offsets int) measurement {
 				if err := s.expect(done); err != nil {
 					return err
 				}
-				return stream.Send(req)
+				return s.stream.Send(req)
 			})
 		})
-		cancel()
-		<-ended
-		if err == nil {
-			got["per second"] *= float64(offsets)
-		}
-		return got, err
+		got[perSecond] *= float64(offsets)
+		return got
 	}
 }
 

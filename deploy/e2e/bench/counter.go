@@ -14,20 +14,17 @@ type counter struct {
 	copies sync.WaitGroup
 }
 
-// listen begins to forward to an address.
-func (c *counter) listen(ctx context.Context, to string) error {
-	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	c.ln = ln
+// start opens the port. The end of the scope waits for the connections, so their ends must be gone by then.
+func (c *counter) start(ctx context.Context, in *scope) {
+	in.atEnd(func() error { c.copies.Wait(); return nil })
+	c.ln = listen(ctx, in)
+}
+
+// forwardTo begins to forward to an address.
+func (c *counter) forwardTo(ctx context.Context, to string) {
 	c.copies.Go(func() {
-		for {
-			in, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			out, err := (&net.Dialer{}).DialContext(ctx, "tcp", to)
+		for in, err := c.ln.Accept(); err == nil; in, err = c.ln.Accept() {
+			out, err := new(net.Dialer).DialContext(ctx, "tcp", to)
 			if err != nil {
 				_ = in.Close() // who dialled sees it
 				continue
@@ -36,7 +33,6 @@ func (c *counter) listen(ctx context.Context, to string) error {
 			c.copies.Go(func() { c.forward(out, in) })
 		}
 	})
-	return nil
 }
 
 // forward ends both when one ends.
@@ -54,13 +50,4 @@ func (c *counter) forward(from, to net.Conn) {
 			return
 		}
 	}
-}
-
-// end waits for the connections, whose ends are gone.
-func (c *counter) end() error {
-	if c.ln == nil {
-		return nil
-	}
-	defer c.copies.Wait()
-	return c.ln.Close()
 }

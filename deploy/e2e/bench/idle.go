@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"syscall"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -44,73 +44,44 @@ func idleRows() (all []row) {
 // besideIdle measures the load live, puts, and a start after kill -9, on a group with so many queues that have one
 // message each. The group runs only meanwhile, so that what it does when idle does not slow down the one beside it.
 func besideIdle(queues int, server string) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		if _, err := v.java(ctx, live.client); err != nil { // before minutes are spent on queues
-			return nil, err
-		}
-		s, err := shared(&v.inPart, name+" of "+v.name, func() (*site, error) {
-			s, err := v.startTandem(ctx, server, v.disk)
-			if err != nil {
-				return nil, err
-			}
-			return s, errors.Join(s.addIdle(ctx, queues), s.group.Stop())
+	return func(ctx context.Context, v *revision, name string) figures {
+		v.java(ctx, live.client) // it may be absent: before minutes are spent on queues
+		s := shared(&v.inPart, name+" of "+v.name, func() *site {
+			s := v.startTandem(ctx, server, v.disk)
+			s.addIdle(ctx, queues)
+			must.Do(s.group.Stop())
+			return s
 		})
-		if err != nil {
-			return nil, err
-		}
 		syscall.Sync() // what the measurement before has left is not written during this one
 		v.inProbe.atEnd(s.group.Stop)
-		if _, err := s.resume(ctx); err != nil {
-			return nil, err
-		}
-		return s.measureIdle(ctx, v, name)
+		s.resume(ctx)
+		got := live.watch(ctx, v, name, s, s.endpoint)
+		command := "put acks=1 addr=" + s.group.Addrs[0]
+		puts := v.call(ctx, name+", puts", s.processes, command, calls{byCall, 64, bodySize, putsBesideIdle})
+		faults.Kill(s.group.Nodes[0].Processes()...)
+		got[perSecond], got[untilReady] = puts[perSecond], s.resume(ctx).Seconds()
+		return got
 	}
-}
-
-func (s *site) measureIdle(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-	got, err := live.watch(ctx, v, name, s, s.endpoint)
-	if err != nil {
-		return nil, err
-	}
-	command := "put acks=1 addr=" + s.group.Addrs[0]
-	puts, err := v.call(ctx, name+", puts", s.processes, command, calls{byCall, 64, bodySize, putsBesideIdle})
-	if err != nil {
-		return nil, err
-	}
-	faults.Kill(s.group.Nodes[0].Processes()...)
-	took, err := s.resume(ctx)
-	got[perSecond], got[untilReady] = puts[perSecond], took.Seconds()
-	return got, err
 }
 
 // addIdle makes queues, and puts a message into each.
-func (s *site) addIdle(ctx context.Context, queues int) error {
+func (s *site) addIdle(ctx context.Context, queues int) {
 	each := min(queues, idleInATopic)
 	for i := range queues / each {
 		t := &config.Topic{Name: fmt.Sprint("idle", i), ReadQueues: int32(each), WriteQueues: int32(each)}
-		if _, err := s.group.Config.Topics().Create(ctx, t, nil); err != nil {
-			return err
-		}
-		err := putAll(ctx, s.group.Client, each, func(q int) *client.Message {
+		must.Get(s.group.Config.Topics().Create(ctx, t, nil))
+		putAll(ctx, s.group.Client, each, func(q int) *client.Message {
 			return &client.Message{Topic: t.GetName(), QueueId: new(int32(q)), Body: []byte("idle")}
 		})
-		if err != nil {
-			return err
-		}
 	}
-	return nil
 }
 
 // resume starts what does not run and waits for the group. It returns the time until the master accepted writes.
-func (s *site) resume(ctx context.Context) (time.Duration, error) {
+func (s *site) resume(ctx context.Context) time.Duration {
 	began := time.Now()
-	if err := s.group.Heal(); err != nil {
-		return 0, err
-	}
-	if _, err := s.group.Master(ctx, "a master", (*client.NodeStatus).GetOpen); err != nil {
-		return 0, err
-	}
+	must.Do(s.group.Heal())
+	must.Get(s.group.Master(ctx, "a master", (*client.NodeStatus).GetOpen))
 	took := time.Since(began)
-	_, err := s.group.Ready(ctx)
-	return took, err
+	must.Get(s.group.Ready(ctx))
+	return took
 }

@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
@@ -20,31 +20,18 @@ func key(i int) string { return "key" + strconv.Itoa(i) }
 // searchBy measures searches by key. It has a pair of its own: a search starts the key index, which puts are measured
 // without.
 func searchBy(callers int) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		if err := v.needs(keysPackage); err != nil {
-			return nil, err
-		}
-		g, err := v.startStorages(ctx, &v.inProbe, v.mem, pair)
-		if err != nil {
-			return nil, err
-		}
-		err = putAll(ctx, g.Client, keyed, func(i int) *client.Message {
+	return func(ctx context.Context, v *revision, name string) figures {
+		v.needs(keysPackage)
+		g := v.startStorages(ctx, &v.inProbe, v.mem, pair)
+		putAll(ctx, g.Client, keyed, func(i int) *client.Message {
 			return &client.Message{Topic: sendTopic, Body: make([]byte, bodySize), Keys: []string{key(i)}}
 		})
-		if err != nil {
-			return nil, err
-		}
 		// g.Client would turn to the slave at INDEX_BEHIND, and stay there.
-		master, err := client.Dial(ctx, g.ClientOptions(g.Addrs[0]))
-		if err != nil {
-			return nil, err
-		}
+		master := must.Get(client.Dial(ctx, g.ClientOptions(g.Addrs[0])))
 		v.inProbe.atEnd(master.Close)
 		r := master.Reader()
-		err = g.Await(ctx, "the index", func() bool { return errdefs.ReasonOf(find(ctx, r, keyed-1)) != "INDEX_BEHIND" })
-		if err := errors.Join(err, g.settle(ctx)); err != nil {
-			return nil, err
-		}
+		must.Do(g.Await(ctx, "the index", func() bool { return errdefs.ReasonOf(find(ctx, r, keyed-1)) != "INDEX_BEHIND" }))
+		g.settle(ctx)
 		both := processes{theClient: self, "master": g.processes["master"]}
 		return v.watched(name, v.time, both, func() (worker.Answer, error) {
 			return worker.Loop(callers, v.time, func(int) func() error {
@@ -64,17 +51,11 @@ func find(ctx context.Context, r *client.Reader, i int) error {
 
 // rocketSearch measures the same by threads of RocketMQ's own client.
 func rocketSearch(callers int) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		q, err := v.rocket(ctx)
-		if err != nil {
-			return nil, err
-		}
-		_, err = shared(&v.inPart, "RocketMQ's keys", func() (string, error) {
-			return q.client.ask(ctx, fmt.Sprint("keys ", keyed, " ", bodySize))
+	return func(ctx context.Context, v *revision, name string) figures {
+		q := v.rocket(ctx)
+		shared(&v.inPart, "RocketMQ's keys", func() string {
+			return must.Get(q.client.ask(ctx, fmt.Sprint("keys ", keyed, " ", bodySize)))
 		})
-		if err != nil {
-			return nil, err
-		}
 		return q.measure(ctx, v, name, processes{"master": q.processes["master"]}, "search", callers, keyed)
 	}
 }

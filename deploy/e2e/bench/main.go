@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // leastRounds is the number of rounds from which a median is believed.
@@ -48,7 +50,7 @@ func main() {
 	flag.StringVar(&s.congestion, "congestion", "", "congestion control of storages and plain streams; empty: the system's")
 	flag.StringVar(&s.profile, "profile", "", "folder for CPU profiles of the first round")
 	flag.Parse()
-	err := run(ctx, s)
+	err := must.Try(func() { run(ctx, s) })
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "\nbench:", err)
@@ -66,38 +68,33 @@ func memory() string {
 	return os.TempDir()
 }
 
-func run(ctx context.Context, s settings) (err error) {
-	if s.rounds < 1 || s.warmUp < untilSteady || s.streamMiB < 1 || s.streamMiB > 1000 {
-		return errors.New("-rounds must be 1 or more, -warm -1 or more, -stream-mib 1 to 1000")
-	}
+func run(ctx context.Context, s settings) {
+	must.Hold(s.rounds >= 1 && s.warmUp >= untilSteady && s.streamMiB >= 1 && s.streamMiB <= 1000,
+		"-rounds must be 1 or more, -warm -1 or more, -stream-mib 1 to 1000")
 	if s.ref != "" && s.servers == "" {
 		s.servers = strings.Join([]string{toServices, toBroker, toSlave}, ",") // the stub has no revisions
 	}
-	chosen, err := choose(rows(), s.rows, s.ref != "")
-	if err == nil {
-		chosen, err = narrow(chosen, s.loads, s.servers)
-	}
-	if err == nil && s.profile != "" {
-		err = os.MkdirAll(s.profile, 0o755)
-	}
-	if err != nil {
-		return err
+	chosen := must.Get(narrow(must.Get(choose(rows(), s.rows, s.ref != "")), s.loads, s.servers))
+	if s.profile != "" {
+		must.Do(os.MkdirAll(s.profile, 0o755))
 	}
 	r := &rig{settings: s, began: time.Now()}
-	defer func() { err = errors.Join(err, r.inRun.close()) }()
-	if err := r.open(ctx); err != nil {
-		return err
-	}
-	got, err := r.measure(ctx, probesOf(chosen, s.ref != ""))
+	must.Do(errors.Join(must.Try(func() { r.report(ctx, chosen) }), r.inRun.close()))
+}
+
+// report measures the rows, and prints their tables, also after the failure of a probe.
+func (r *rig) report(ctx context.Context, chosen []row) {
+	r.open(ctx)
+	got, err := r.measure(ctx, probesOf(chosen, r.ref != ""))
 	few := ""
-	if s.rounds < leastRounds {
+	if r.rounds < leastRounds {
 		few = fmt.Sprintf(" (a median counts from %d on)", leastRounds)
 	}
-	fmt.Printf("\n%s, %d rounds%s in %.0f s\n", machine(s), s.rounds, few, time.Since(r.began).Seconds())
-	if s.ref != "" {
-		fmt.Print(warmed(got), revisions(chosen, got, s.ref))
+	fmt.Printf("\n%s, %d rounds%s in %.0f s\n", machine(r.settings), r.rounds, few, time.Since(r.began).Seconds())
+	if r.ref != "" {
+		fmt.Print(warmed(got), revisions(chosen, got, r.ref))
 	} else {
 		fmt.Print(table(chosen, got), measured(got), warmed(got), overRocketMQ(got))
 	}
-	return err
+	must.Do(err)
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // results are what was measured.
@@ -62,7 +64,7 @@ func (r *rig) play(ctx context.Context, part []probe, i int, got *results) {
 }
 
 // take measures a probe once, and shows what it found. It returns nil for a probe that is missing.
-func (v *revision) take(ctx context.Context, p probe, when string, got *results) map[string]float64 {
+func (v *revision) take(ctx context.Context, p probe, when string, got *results) figures {
 	if got.missing[p.name] == "" && ctx.Err() != nil {
 		got.missing[p.name] = "the run was interrupted"
 	}
@@ -70,7 +72,8 @@ func (v *revision) take(ctx context.Context, p probe, when string, got *results)
 		return nil
 	}
 	began := time.Now()
-	numbers, err := p.run(ctx, v, p.name)
+	var numbers figures
+	err := must.Try(func() { numbers = p.run(ctx, v, p.name) })
 	if err := errors.Join(err, v.inProbe.close()); err != nil {
 		v.say("%s: %s is left out: %v", when, p.name, err)
 		got.missing[p.name], _, _ = strings.Cut(err.Error(), "\n")

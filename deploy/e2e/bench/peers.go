@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
@@ -20,67 +22,53 @@ type peers []*worker.Process
 
 // buildPeers builds the programs of peers/, a module of its own so that the product's does not need theirs, and returns
 // their folder. It uses copies of go.mod and go.sum, which may follow what the product's need.
-func (r *rig) buildPeers(ctx context.Context) (string, error) {
+func (r *rig) buildPeers(ctx context.Context) string {
 	r.say("building NATS and hashicorp/raft")
 	source, dir := filepath.Join(r.revisions[0].tree, "deploy/e2e/bench/peers"), r.folder(&r.inRun, r.disk)
-	if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
-		return "", err
-	}
-	_, err := cluster.Output(ctx, source, "go", "build", "-mod=mod", "-modfile="+dir+"/go.mod", "-o", dir+"/bin/", "./...")
-	return dir + "/bin", err
+	must.Do(os.CopyFS(dir, os.DirFS(source)))
+	must.Get(cluster.Output(ctx, source, "go", "build", "-mod=mod", "-modfile="+dir+"/go.mod", "-o", dir+"/bin/", "./..."))
+	return dir + "/bin"
 }
 
 // startPeers starts so many processes of a program of peers/, and returns two free addresses for each node.
-func (r *rig) startPeers(ctx context.Context, program string, n int) (all peers, addrs []string, err error) {
-	bin, err := shared(&r.inRun, "peers", func() (string, error) { return r.buildPeers(ctx) })
-	if err != nil {
-		return nil, nil, err
-	}
+func (r *rig) startPeers(ctx context.Context, program string, n int) (all peers, addrs []string) {
+	bin := shared(&r.inRun, "peers", func() string { return r.buildPeers(ctx) })
 	for range n {
-		p, err := r.startWorker(ctx, filepath.Join(bin, program))
-		if err != nil {
-			return nil, nil, err
-		}
-		all = append(all, p)
+		all = append(all, r.startWorker(ctx, filepath.Join(bin, program)))
 	}
-	port, err := r.ports.Take(2 * copies)
+	port := must.Get(r.ports.Take(2 * copies))
 	for i := range 2 * copies {
 		addrs = append(addrs, spawn.Loopback(port+i))
 	}
-	return all, addrs, err
+	return all, addrs
 }
 
 // startNATS returns a client, and three servers with a stream on all of them.
-func startNATS(ctx context.Context, r *rig) (peers, error) {
+func startNATS(ctx context.Context, r *rig) peers {
 	dir := r.folder(&r.inPart, r.mem)
-	all, addrs, err := r.startPeers(ctx, "nats", 1+copies)
-	for i := 0; i < copies && err == nil; i++ {
-		_, err = all[1+i].Do("serve id=%d dir=%s listen=%s routes=%s", i, dir, addrs[i], strings.Join(addrs[copies:], ","))
+	all, addrs := r.startPeers(ctx, "nats", 1+copies)
+	for i := range copies {
+		must.Get(all[1+i].Do("serve id=%d dir=%s listen=%s routes=%s", i, dir, addrs[i], strings.Join(addrs[copies:], ",")))
 	}
-	if err == nil {
-		_, err = all[0].Do("connect addrs=%s", strings.Join(addrs[:copies], ","))
-	}
-	return all, err
+	must.Get(all[0].Do("connect addrs=%s", strings.Join(addrs[:copies], ",")))
+	return all
 }
 
 // startRaft returns three nodes, of which the first one leads.
-func startRaft(ctx context.Context, r *rig) (peers, error) {
+func startRaft(ctx context.Context, r *rig) peers {
 	dir := r.folder(&r.inPart, r.mem)
-	all, addrs, err := r.startPeers(ctx, "raft", copies)
-	for i := copies - 1; i >= 0 && err == nil; i-- {
-		_, err = all[i].Do("open id=%d dir=%s nodes=%s", i, dir, strings.Join(addrs[:copies], ","))
+	all, addrs := r.startPeers(ctx, "raft", copies)
+	for i, node := range slices.Backward(all) {
+		must.Get(node.Do("open id=%d dir=%s nodes=%s", i, dir, strings.Join(addrs[:copies], ",")))
 	}
-	return all, err
+	return all
 }
 
 // replicated measures a command of "nats" or "raft" with so many entries of 200 bytes under way.
 func replicated(program, command string, under int) measurement {
-	start := map[string]func(context.Context, *rig) (peers, error){"nats": startNATS, "raft": startRaft}[program]
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		nodes, err := shared(&v.inPart, program, func() (peers, error) { return start(ctx, v.rig) })
-		if err != nil {
-			return nil, err
-		}
+	start := map[string]func(context.Context, *rig) peers{"nats": startNATS, "raft": startRaft}[program]
+	return func(ctx context.Context, v *revision, name string) figures {
+		nodes := shared(&v.inPart, program, func() peers { return start(ctx, v.rig) })
 		all := processes{}
 		for i, n := range nodes {
 			all[fmt.Sprint(program, i)] = helper{n}

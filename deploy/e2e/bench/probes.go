@@ -8,8 +8,11 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 )
 
-// measurement measures one thing once; what it returns has names as "per second".
-type measurement func(ctx context.Context, v *revision, name string) (map[string]float64, error)
+// figures are numbers by their names, such as "per second".
+type figures = map[string]float64
+
+// measurement measures one thing once. It fails by the package must.
+type measurement func(ctx context.Context, v *revision, name string) figures
 
 // probe is a measurement with a name.
 type probe struct {

@@ -2,13 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -31,73 +31,53 @@ type revision struct {
 
 // export writes the tree of a commit into a new folder, with the load program of this tree: with the client packages
 // that are there, it puts the same load on the services of that revision.
-func export(ctx context.Context, ref, dir, tree string) error {
-	if _, err := cluster.BuildCommit(ctx, dir, ref); err != nil {
-		return err
-	}
+func export(ctx context.Context, ref, dir, tree string) {
+	must.Get(cluster.BuildCommit(ctx, dir, ref))
 	for _, p := range []string{loadProgram, workerPackage} {
 		to := filepath.Join(dir, p)
-		if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(filepath.Join(tree, p)))); err != nil {
-			return err
-		}
+		must.Do(os.RemoveAll(to))
+		must.Do(os.CopyFS(to, os.DirFS(filepath.Join(tree, p))))
 	}
-	if _, err := os.Stat(filepath.Join(dir, rightsPackage)); err == nil {
-		return nil
+	if _, err := os.Stat(filepath.Join(dir, rightsPackage)); err != nil {
+		const noAccounts = "package main\n\nfunc logIn(any, string, string) {}\n"
+		must.Do(os.WriteFile(filepath.Join(dir, loadProgram, "account.go"), []byte(noAccounts), 0o644))
 	}
-	const noAccounts = "package main\n\nfunc logIn(any, string, string) {}\n"
-	return os.WriteFile(filepath.Join(dir, loadProgram, "account.go"), []byte(noAccounts), 0o644)
 }
 
-// needs returns absent if the other revision lacks a package. This revision must have all.
-func (v *revision) needs(pkg string) error {
+// needs fails with absent if the other revision lacks a package. This revision must have all.
+func (v *revision) needs(pkg string) {
 	if _, err := os.Stat(filepath.Join(v.tree, pkg)); err != nil && v != v.revisions[0] {
-		return absent{fmt.Errorf("%s has no %s", v.ref, pkg)}
+		must.Do(absent{fmt.Errorf("%s has no %s", v.ref, pkg)})
 	}
-	return nil
 }
 
 // program returns the path of a program, which is built at its first use. With -trimpath the build cache serves both
 // `make build` and the bench, and knows another revision again in another folder.
-func (v *revision) program(ctx context.Context, pkg string) (string, error) {
+func (v *revision) program(ctx context.Context, pkg string) string {
 	bin := filepath.Join(v.bin, filepath.Base(pkg))
-	return shared(&v.inRun, bin, func() (string, error) {
-		if err := v.needs(pkg); err != nil {
-			return "", err
-		}
+	return shared(&v.inRun, bin, func() string {
+		v.needs(pkg)
 		v.say("building %s of %s", pkg, v.name)
-		_, err := cluster.Output(ctx, v.tree, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", bin, "./"+pkg)
-		return bin, err
+		must.Get(cluster.Output(ctx, v.tree, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", bin, "./"+pkg))
+		return bin
 	})
 }
 
 // launcher returns a launcher of these services, on a new folder below v.disk or v.mem.
-func (v *revision) launcher(
-	ctx context.Context, in *scope, below string, services ...string,
-) (*cluster.Launcher, error) {
+func (v *revision) launcher(ctx context.Context, in *scope, below string, services ...string) *cluster.Launcher {
 	for _, name := range services {
-		if _, err := v.program(ctx, "services/"+name); err != nil {
-			return nil, err
-		}
+		v.program(ctx, "services/"+name)
 	}
 	l := cluster.NewLauncher(v.bin, v.folder(in, below))
 	in.atEnd(l.Close)
-	return l, nil
+	return l
 }
 
 // call has the load program obey a command, and adds the CPU of that program and of the servers.
-func (v *revision) call(
-	ctx context.Context, name string, servers processes, command string, c calls,
-) (map[string]float64, error) {
-	client, err := shared(&v.inPart, "load of "+v.name, func() (*worker.Process, error) {
-		bin, err := v.program(ctx, loadProgram)
-		if err != nil {
-			return nil, err
-		}
-		return v.startWorker(ctx, bin)
+func (v *revision) call(ctx context.Context, name string, servers processes, command string, c calls) figures {
+	client := shared(&v.inPart, "load of "+v.name, func() *worker.Process {
+		return v.startWorker(ctx, v.program(ctx, loadProgram))
 	})
-	if err != nil {
-		return nil, err
-	}
 	return v.watched(name, c.time, servers.with(helper{client}), func() (worker.Answer, error) {
 		return client.Do("%s under=%d body=%d time=%s plain=%s", command, c.under, c.body, c.time, c.plain)
 	})

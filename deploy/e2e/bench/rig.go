@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
@@ -48,36 +50,32 @@ func (s *scope) close() (err error) {
 }
 
 // shared returns what a scope has under a name, and starts it at its first use. A failed start is not tried again.
-func shared[T any](in *scope, name string, start func() (T, error)) (T, error) {
+func shared[T any](in *scope, name string, start func() T) T {
 	if in.shared == nil {
 		in.shared = map[string]any{}
 	}
-	get, ok := in.shared[name].(func() (T, error))
+	get, ok := in.shared[name].(func() T)
 	if !ok {
-		get = sync.OnceValues(start)
+		get = sync.OnceValue(start)
 		in.shared[name] = get
 	}
 	return get()
 }
 
-// open makes the folders and finds the revisions. The scope inRun has to be closed after an error too.
-func (r *rig) open(ctx context.Context) error {
+// open makes the folders and finds the revisions. The scope inRun has to be closed after a failure too.
+func (r *rig) open(ctx context.Context) {
 	for dir, below := range map[*string]string{&r.disk: r.settings.disk, &r.mem: r.settings.mem} {
-		made, err := os.MkdirTemp(below, "tandem-bench-")
-		if err != nil {
-			return err
-		}
-		*dir = made
-		r.inRun.atEnd(func() error { return os.RemoveAll(made) })
+		*dir = must.Get(os.MkdirTemp(below, "tandem-bench-"))
+		r.inRun.atEnd(func() error { return os.RemoveAll(*dir) })
 	}
-	tree, err := cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}")
+	tree := must.Get(cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}"))
 	r.ports, r.revisions = spawn.NewPorts(), []*revision{{r, "this", tree, r.folder(&r.inRun, r.disk)}}
-	if err != nil || r.ref == "" {
-		return err
+	if r.ref == "" {
+		return
 	}
 	that, again := r.folder(&r.inRun, r.disk), r.ref+" again"
 	r.revisions = append(r.revisions, &revision{r, r.ref, that, that + "/bin"}, &revision{r, again, that, that + "/bin"})
-	return export(ctx, r.ref, that, tree)
+	export(ctx, r.ref, that, tree)
 }
 
 // say shows progress.
@@ -94,25 +92,28 @@ func (r *rig) folder(in *scope, below string) string {
 }
 
 // start runs a process of another system, with a log of its own, until the end of the part.
-func (r *rig) start(name string, cmd *exec.Cmd) (*spawn.Process, error) {
+func (r *rig) start(name string, cmd *exec.Cmd) *spawn.Process {
 	r.say("starting the JVM %s", name)
-	p, err := spawn.Start(name, r.folder(&r.inPart, r.disk)+".log", cmd)
-	if err == nil {
-		r.inPart.atEnd(func() error {
-			_ = p.Kill() // it may have ended by itself
-			return nil
-		})
-	}
-	return p, err
+	p := must.Get(spawn.Start(name, r.folder(&r.inPart, r.disk)+".log", cmd))
+	r.inPart.atEnd(func() error {
+		_ = p.Kill() // it may have ended by itself
+		return nil
+	})
+	return p
 }
 
 // startWorker runs a program that takes commands, until the end of the part.
-func (r *rig) startWorker(ctx context.Context, bin string) (*worker.Process, error) {
-	w, err := worker.Start(ctx, bin)
-	if err == nil {
-		r.inPart.atEnd(w.End)
-	}
-	return w, err
+func (r *rig) startWorker(ctx context.Context, bin string) *worker.Process {
+	w := must.Get(worker.Start(ctx, bin))
+	r.inPart.atEnd(w.End)
+	return w
+}
+
+// listen opens a free port until the end of a scope.
+func listen(ctx context.Context, in *scope) net.Listener {
+	l := must.Get(new(net.ListenConfig).Listen(ctx, "tcp", spawn.Loopback(0)))
+	in.atEnd(l.Close)
+	return l
 }
 
 // withPatience bounds a single wait. RocketMQ's brokers report to name servers every 30 s.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
@@ -29,12 +30,11 @@ type javaProgram struct {
 	program *rocketmq.Program
 }
 
-func (r *rig) startProgram(ctx context.Context, name string, cmd *exec.Cmd) (j javaProgram, err error) {
-	j.program, err = rocketmq.Connect(ctx, cmd, func() (err error) {
-		j.process, err = r.start(name, cmd)
-		return err
-	})
-	return j, err
+func (r *rig) startProgram(ctx context.Context, name string, cmd *exec.Cmd) (j javaProgram) {
+	j.program = must.Get(rocketmq.Connect(ctx, cmd, func() error {
+		return must.Try(func() { j.process = r.start(name, cmd) })
+	}))
+	return j
 }
 
 func (j javaProgram) ask(ctx context.Context, command string) (string, error) {
@@ -60,7 +60,7 @@ func (j javaProgram) numbers(ctx context.Context, command string, into ...any) e
 }
 
 // awaitSlave repeats a send until it is confirmed. RocketMQ's slave asks for its master every 10 s.
-func (j javaProgram) awaitSlave(ctx context.Context, send func() error) error {
+func (j javaProgram) awaitSlave(ctx context.Context, send func() error) {
 	ctx, cancel := withPatience(ctx)
 	defer cancel()
 	var last error
@@ -68,16 +68,13 @@ func (j javaProgram) awaitSlave(ctx context.Context, send func() error) error {
 		last = send()
 		return last == nil, nil
 	})
-	return errors.Join(err, last)
+	must.Do(errors.Join(err, last))
 }
 
 // startRocketMQ starts a name server, a sync master and a slave, which finds the master at once only in this order.
 // With proxy, the master has the proxy in its process, and the tables of the loads.
-func (r *rig) startRocketMQ(ctx context.Context, q *rocketmq.RocketMQ, flags []string, proxy bool) (*site, error) {
-	port, err := r.ports.Take(1 + rocketmq.ProxyPorts + rocketmq.BrokerPorts)
-	if err != nil {
-		return nil, err
-	}
+func (r *rig) startRocketMQ(ctx context.Context, q *rocketmq.RocketMQ, flags []string, proxy bool) *site {
+	port := must.Get(r.ports.Take(1 + rocketmq.ProxyPorts + rocketmq.BrokerPorts))
 	s, dir := newSite(), r.folder(&r.inPart, r.mem)
 	s.endpoint, s.nameServer = rocketmq.Endpoint(port+1), spawn.Loopback(port)
 	// RocketMQ's defaults, but for what a busy machine would make it refuse. Consumers of the proxy need the timer.
@@ -88,31 +85,23 @@ func (r *rig) startRocketMQ(ctx context.Context, q *rocketmq.RocketMQ, flags []s
 	}, "\n")
 	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
 	leads := []string{both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2"}
-	names, errNames := q.NameServer(dir+"/names", port, []string{"-Xmx128m"}, "bindAddress=127.0.0.1")
-	master, errMaster := q.Broker(dir+"/master", dir+"/master/store", port+1, flags, leads...)
-	slave, errSlave := q.Broker(dir+"/slave", dir+"/slave/store", port+1+rocketmq.ProxyPorts, flags,
-		both, "brokerId=1", "brokerRole=SLAVE")
-	ready := []string{rocketmq.Ready, rocketmq.Ready, rocketmq.Ready}
-	if proxy {
-		master, errMaster = q.Proxy(dir+"/master", dir+"/master/store", port+1, s.nameServer, flags, leads...)
-		err, ready[1] = r.writeTables(dir+"/master/store/config"), "startup successfully"
-	}
-	if err := errors.Join(err, errNames, errMaster, errSlave); err != nil {
-		return nil, err
-	}
-	for i, cmd := range []*exec.Cmd{names, master, slave} {
-		p, err := r.start(filepath.Base(cmd.Dir), cmd)
-		if err == nil {
-			patient, cancel := withPatience(ctx)
-			err = p.Printed(patient, ready[i])
-			cancel()
-		}
-		if err != nil {
-			return nil, err
-		}
+	start := func(cmd *exec.Cmd, ready string) {
+		p := r.start(filepath.Base(cmd.Dir), cmd)
+		patient, cancel := withPatience(ctx)
+		defer cancel()
+		must.Do(p.Printed(patient, ready))
 		s.processes[p.Name] = unprofiled(p.PID())
 	}
-	return s, nil
+	start(must.Get(q.NameServer(dir+"/names", port, []string{"-Xmx128m"}, "bindAddress=127.0.0.1")), rocketmq.Ready)
+	if master := dir + "/master"; proxy {
+		r.writeTables(master + "/store/config")
+		start(must.Get(q.Proxy(master, master+"/store", port+1, s.nameServer, flags, leads...)), "startup successfully")
+	} else {
+		start(must.Get(q.Broker(master, master+"/store", port+1, flags, leads...)), rocketmq.Ready)
+	}
+	start(must.Get(q.Broker(dir+"/slave", dir+"/slave/store", port+1+rocketmq.ProxyPorts, flags,
+		both, "brokerId=1", "brokerRole=SLAVE")), rocketmq.Ready)
+	return s
 }
 
 // rocket is RocketMQ without a proxy, and its own client.
@@ -122,36 +111,28 @@ type rocket struct {
 }
 
 // rocket returns this part's RocketMQ.
-func (r *rig) rocket(ctx context.Context) (rocket, error) {
-	return shared(&r.inPart, "RocketMQ", func() (q rocket, err error) {
+func (r *rig) rocket(ctx context.Context) rocket {
+	return shared(&r.inPart, "RocketMQ", func() (q rocket) {
 		home := r.folder(&r.inPart, r.mem)
-		if err := errors.Join(rocketmq.Installed(), os.Mkdir(home, 0o755)); err != nil {
-			return q, err
-		}
-		version, err := rocketmq.Resolve(ctx, r.disk, rocketVersion)
-		if err == nil {
-			q.site, err = r.startRocketMQ(ctx, version, rocketFlags, false)
-		}
-		if err == nil {
-			q.client, err = r.startProgram(ctx, "Load", version.Load(home, rocketFlags, q.nameServer))
-		}
-		if err != nil {
-			return q, err
-		}
-		return q, q.client.awaitSlave(ctx, func() error {
+		must.Do(errors.Join(rocketmq.Installed(), os.Mkdir(home, 0o755)))
+		version := must.Get(rocketmq.Resolve(ctx, r.disk, rocketVersion))
+		q.site = r.startRocketMQ(ctx, version, rocketFlags, false)
+		q.client = r.startProgram(ctx, "Load", version.Load(home, rocketFlags, q.nameServer))
+		q.client.awaitSlave(ctx, func() error {
 			status, err := q.client.ask(ctx, "ready")
 			if err == nil && status != "SEND_OK" {
 				err = fmt.Errorf("a send is answered %s", status)
 			}
 			return err
 		})
+		return q
 	})
 }
 
 // measure has the client run a command of Load.java that answers with a count and percentiles.
 func (q rocket) measure(
 	ctx context.Context, v *revision, name string, servers processes, verb string, callers, n int,
-) (map[string]float64, error) {
+) figures {
 	return v.watched(name, v.time, servers.with(unprofiled(q.client.process.PID())), func() (worker.Answer, error) {
 		var done, median, tail float64
 		command := fmt.Sprintf("%s %d %d %d", verb, callers, v.time.Milliseconds(), n)
@@ -164,11 +145,8 @@ func (q rocket) measure(
 
 // rocketPut measures sends of 200 bytes by threads of RocketMQ's own client.
 func rocketPut(callers int) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
-		q, err := v.rocket(ctx)
-		if err != nil {
-			return nil, err
-		}
+	return func(ctx context.Context, v *revision, name string) figures {
+		q := v.rocket(ctx)
 		brokers := processes{"master": q.processes["master"], "slave": q.processes["slave"]}
 		return q.measure(ctx, v, name, brokers, "load", callers, bodySize)
 	}

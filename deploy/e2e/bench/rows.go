@@ -44,7 +44,7 @@ const (
 )
 
 // round is what the probes of one round returned, by their names.
-type round map[string]map[string]float64
+type round map[string]figures
 
 // goal is a bound of a row's value: the least for a rate, else the most. 0: it is only reported.
 type goal float64

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 )
 
@@ -68,14 +69,14 @@ func fakeRig(s settings) *rig {
 // TestAPeerThatFailsIsLeftOut: the rest is measured, and what belongs to it is not tried again.
 func TestAPeerThatFailsIsLeftOut(t *testing.T) {
 	tried, broken := 0, errors.New("it is not installed\nand never was")
-	fail := func(_ context.Context, v *revision, _ string) (map[string]float64, error) {
-		return shared(&v.inPart, "peer", func() (map[string]float64, error) {
+	fail := func(_ context.Context, v *revision, _ string) figures {
+		return shared(&v.inPart, "peer", func() figures {
 			tried++
-			return nil, broken
+			return must.Get(figures(nil), broken)
 		})
 	}
-	work := func(context.Context, *revision, string) (map[string]float64, error) {
-		return map[string]float64{perSecond: 1}, nil
+	work := func(context.Context, *revision, string) figures {
+		return figures{perSecond: 1}
 	}
 	r := fakeRig(settings{rounds: 2})
 	got, err := r.measure(t.Context(), []probe{
@@ -216,14 +217,16 @@ func TestLoadsOnTheStub(t *testing.T) {
 	r := &rig{settings: settings{disk: t.TempDir(), mem: t.TempDir()}, began: time.Now()}
 	defer r.inRun.close()
 	defer r.inPart.close()
-	if err := r.open(t.Context()); err != nil {
+	if err := must.Try(func() { r.open(t.Context()) }); err != nil {
 		t.Fatal(err)
 	}
 	for l, want := range map[load]string{
 		send64: perSecond, fifo: perSecond, live: p99, classicBacklog: perSecond, classicLive: p99,
 	} {
 		l.count = 100
-		if got, err := l.measure(toStub)(t.Context(), r.revisions[0], l.name); err != nil || got[want] <= 0 {
+		var got figures
+		err := must.Try(func() { got = l.measure(toStub)(t.Context(), r.revisions[0], l.name) })
+		if err != nil || got[want] <= 0 {
 			t.Errorf("%s: %v, %v", l.at(toStub), got, err)
 		}
 	}

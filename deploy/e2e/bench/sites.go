@@ -3,20 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
-	"os"
-	"path/filepath"
 
 	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 const (
@@ -45,11 +41,11 @@ func (s *site) endpointOf(client javaClient) string {
 }
 
 // site returns this part's server of a name. The client is needed to find out when RocketMQ is ready.
-func (v *revision) site(ctx context.Context, server string, client javaClient) (*site, error) {
+func (v *revision) site(ctx context.Context, server string, client javaClient) *site {
 	if server == toSlave {
 		server = toBroker
 	}
-	return shared(&v.inPart, server+" of "+v.name, func() (*site, error) {
+	return shared(&v.inPart, server+" of "+v.name, func() *site {
 		switch server {
 		case toStub:
 			return v.startStub(ctx)
@@ -84,18 +80,9 @@ func tables(rounds int) (topics []*config.Topic, groups []*config.Group) {
 	return topics, groups
 }
 
-func (r *rig) startStub(ctx context.Context) (*site, error) {
-	var listeners [2]net.Listener
-	for i := range listeners {
-		l, err := new(net.ListenConfig).Listen(ctx, "tcp", spawn.Loopback(0))
-		if err != nil {
-			return nil, err
-		}
-		listeners[i] = l
-		r.inPart.atEnd(l.Close)
-	}
-	s := newSite()
-	s.endpoint, s.nameServer, s.processes[toStub] = listeners[0].Addr().String(), listeners[1].Addr().String(), self
+func (r *rig) startStub(ctx context.Context) *site {
+	s, modern, classic := newSite(), listen(ctx, &r.inPart), listen(ctx, &r.inPart)
+	s.endpoint, s.nameServer, s.processes[toStub] = modern.Addr().String(), classic.Addr().String(), self
 	for _, fill := range fills {
 		s.filled[fill] = true
 	}
@@ -105,86 +92,65 @@ func (r *rig) startStub(ctx context.Context) (*site, error) {
 	v2.RegisterMessagingServiceServer(server, newStub())
 	go func() {
 		defer server.Stop()
-		_ = server.Serve(listeners[0]) // it ends with the listener
+		_ = server.Serve(modern) // it ends with the listener
 	}()
-	go newClassicStub(s.nameServer).accept(listeners[1])
-	return s, nil
+	go newClassicStub(s.nameServer).accept(classic)
+	return s
 }
 
 // startTandem starts a server of Tandem's, on a new folder below v.disk or v.mem.
-func (v *revision) startTandem(ctx context.Context, server, below string) (*site, error) {
+func (v *revision) startTandem(ctx context.Context, server, below string) *site {
 	form, programs := cluster.Broker, []string{"broker"}
 	if server == toServices {
 		form, programs = cluster.Services, []string{cluster.Proxy, cluster.Storage, cluster.ConfigSync}
 	}
-	l, err := v.launcher(ctx, &v.inPart, below, programs...)
-	if err != nil {
-		return nil, err
-	}
+	l := v.launcher(ctx, &v.inPart, below, programs...)
 	l.Form, l.Common = form, []string{"shutdownTimeout=5m"} // a stop syncs the file of each new queue
-	s := newSite()
 	if server == toGuarded {
-		err = errors.Join(v.needs(rightsPackage), l.Secure(enforced))
+		v.needs(rightsPackage)
+		must.Do(l.Secure(enforced))
 	}
-	if err == nil {
-		s.group, err = l.Start(ctx, 2, fmt.Sprint("mappedFileSizeCommitLog=", putFile))
-	}
-	if err == nil && server == toGuarded {
-		err = s.addAccount(ctx)
-	}
-	if err != nil {
-		return nil, err
+	s := newSite()
+	s.group = must.Get(l.Start(ctx, 2, fmt.Sprint("mappedFileSizeCommitLog=", putFile)))
+	if server == toGuarded {
+		must.Do(s.addAccount(ctx))
 	}
 	topics, groups := tables(v.rounds)
 	for _, t := range topics {
-		if _, err := s.group.Config.Topics().Create(ctx, t, nil); err != nil {
-			return nil, err
-		}
+		must.Get(s.group.Config.Topics().Create(ctx, t, nil))
 	}
 	for _, g := range groups {
-		if _, err := s.group.Config.Groups().Create(ctx, g, nil); err != nil {
-			return nil, err
-		}
+		must.Get(s.group.Config.Groups().Create(ctx, g, nil))
 	}
-	err = s.group.AddProxy(ctx, s.group.Nodes[0])
+	must.Do(s.group.AddProxy(ctx, s.group.Nodes[0]))
 	s.endpoint, s.atSlave = s.group.Nodes[0].ProxyAddr, s.group.Nodes[1].ProxyAddr
 	for _, p := range append(s.group.Nodes[0].Processes(), s.group.Nodes[1].Processes()...) {
 		s.processes[p.Name] = service{p}
 	}
-	return s, err
+	return s
 }
 
 // startProxy starts RocketMQ with its proxy.
-func (r *rig) startProxy(ctx context.Context, client javaClient) (*site, error) {
-	j, err := r.java(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-	q, err := rocketmq.ResolveProxy(ctx, r.disk, proxyVersion)
-	if err != nil {
-		return nil, err
-	}
-	s, err := r.startRocketMQ(ctx, q, proxyFlags, true)
-	if err != nil {
-		return nil, err
-	}
+func (r *rig) startProxy(ctx context.Context, client javaClient) *site {
+	j := r.java(ctx, client)
+	s := r.startRocketMQ(ctx, must.Get(rocketmq.ResolveProxy(ctx, r.disk, proxyVersion)), proxyFlags, true)
 	first := load{client: client, topic: sendTopic, count: 1, command: send1.command}
-	return s, j.awaitSlave(ctx, func() error {
+	j.awaitSlave(ctx, func() error {
 		_, err := first.run(ctx, j, s.endpointOf(client), "")
 		return err
 	})
+	return s
 }
 
 // writeTables gives a broker of RocketMQ the topics and groups before it starts.
-func (r *rig) writeTables(dir string) error {
+func (r *rig) writeTables(dir string) {
 	topics, groups := tables(max(r.warmUp, mostWarmUps) + r.rounds)
-	return errors.Join(os.MkdirAll(dir, 0o755),
-		writeTable(filepath.Join(dir, "topics.json"), "topicConfigTable", len(topics), func(i int) string {
-			return fmt.Sprintf(`%q:{"topicName":%[1]q,"readQueueNums":%d,"writeQueueNums":%[2]d,"perm":6,`+
-				`"attributes":{"message.type":%q}}`, topics[i].GetName(), queuesOfLoad, topics[i].GetAttributes()["message.type"])
-		}),
-		writeTable(filepath.Join(dir, "subscriptionGroup.json"), "subscriptionGroupTable", len(groups), func(i int) string {
-			return fmt.Sprintf(`%q:{"groupName":%[1]q,"consumeMessageOrderly":%t}`,
-				groups[i].GetName(), groups[i].GetConsumeMessageOrderly())
-		}))
+	writeTable(dir, "topics.json", "topicConfigTable", len(topics), func(i int) string {
+		return fmt.Sprintf(`%q:{"topicName":%[1]q,"readQueueNums":%d,"writeQueueNums":%[2]d,"perm":6,`+
+			`"attributes":{"message.type":%q}}`, topics[i].GetName(), queuesOfLoad, topics[i].GetAttributes()["message.type"])
+	})
+	writeTable(dir, "subscriptionGroup.json", "subscriptionGroupTable", len(groups), func(i int) string {
+		return fmt.Sprintf(`%q:{"groupName":%[1]q,"consumeMessageOrderly":%t}`,
+			groups[i].GetName(), groups[i].GetConsumeMessageOrderly())
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -37,29 +38,19 @@ type storages struct {
 }
 
 // startStorages starts a group on a new folder below v.disk or v.mem.
-func (v *revision) startStorages(ctx context.Context, in *scope, below string, y layout) (*storages, error) {
+func (v *revision) startStorages(ctx context.Context, in *scope, below string, y layout) *storages {
 	if y.security != (cluster.Security{}) {
-		if err := v.needs(rightsPackage); err != nil {
-			return nil, err
-		}
+		v.needs(rightsPackage)
 	}
-	l, err := v.launcher(ctx, in, below, cluster.Storage)
-	if err == nil {
-		err = l.Secure(y.security)
-	}
-	if err != nil {
-		return nil, err
-	}
+	l := v.launcher(ctx, in, below, cluster.Storage)
+	must.Do(l.Secure(y.security))
 	g := &storages{processes: processes{}}
 	settings := []string{
 		fmt.Sprint("mappedFileSizeCommitLog=", y.file), "ha.congestionControl=" + v.congestion, "ha.peers=",
 	}
 	if y.security.Rights != "" {
-		accounts, err := l.AccountInFile(account, secret)
-		if err != nil {
-			return nil, err
-		}
-		settings, g.login = append(settings, accounts), "account="+account+" secret="+secret
+		settings = append(settings, must.Get(l.AccountInFile(account, secret)))
+		g.login = "account=" + account + " secret=" + secret
 	}
 	g.Cluster = l.Group(1+y.slaves, settings...)
 	g.processes["master"] = service{g.Nodes[0].Storage()}
@@ -67,16 +58,15 @@ func (v *revision) startStorages(ctx context.Context, in *scope, below string, y
 		n.Set(cluster.Storage, "master.address="+g.Addrs[0])
 		g.processes[fmt.Sprint("slave", n.ID)] = service{n.Storage()}
 	}
-	if err := errors.Join(g.Heal(), g.Connect(ctx, 0)); err != nil {
-		return nil, err
-	}
+	must.Do(g.Heal())
+	must.Do(g.Connect(ctx, 0))
 	inSync := func(s *client.NodeStatus) bool { return int(s.GetInSyncSlaves()) == y.slaves }
-	_, err = g.Master(ctx, "slaves in sync", inSync)
-	return g, err
+	must.Get(g.Master(ctx, "slaves in sync", inSync))
+	return g
 }
 
 // putAll puts so many messages over one stream, and fails unless all are stored.
-func putAll(ctx context.Context, c *client.Client, count int, message func(i int) *client.Message) error {
+func putAll(ctx context.Context, c *client.Client, count int, message func(i int) *client.Message) {
 	var failed error
 	note := func(o client.Outcome) {
 		failed = cmp.Or(failed, o.Err)
@@ -90,56 +80,47 @@ func putAll(ctx context.Context, c *client.Client, count int, message func(i int
 		}
 		return err
 	})
-	return errors.Join(failed, err)
+	must.Do(errors.Join(failed, err))
 }
 
 // fill puts large messages of so many bytes in all, and lets the storages settle.
-func (g *storages) fill(ctx context.Context, bytes int) error {
+func (g *storages) fill(ctx context.Context, bytes int) {
 	m := &client.Message{Topic: sendTopic, Body: make([]byte, 32<<10)}
-	if err := putAll(ctx, g.Client, bytes/len(m.Body), func(int) *client.Message { return m }); err != nil {
-		return err
-	}
-	return g.settle(ctx)
+	putAll(ctx, g.Client, bytes/len(m.Body), func(int) *client.Message { return m })
+	g.settle(ctx)
 }
 
 // settle waits until the storages are idle. They still make the next file after the last put, and the measurement that
 // comes first would pay for that.
-func (g *storages) settle(ctx context.Context) error {
+func (g *storages) settle(ctx context.Context) {
 	const window, idleShare = 200 * time.Millisecond, 0.04
-	var failed error
 	last := math.Inf(-1)
-	err := g.Await(ctx, "idle storages", func() bool {
+	must.Do(g.Await(ctx, "idle storages", func() bool {
 		backoff.Sleep(ctx, window)
 		before := last
-		last, _, failed = g.processes.spent()
-		return failed != nil || last-before < idleShare*window.Seconds()*float64(len(g.Nodes))
-	})
-	return errors.Join(failed, err)
+		last, _ = g.processes.spent()
+		return last-before < idleShare*window.Seconds()*float64(len(g.Nodes))
+	}))
 }
 
 // put measures puts that each wait for so many slaves.
-func (g *storages) put(ctx context.Context, v *revision, name string, acks int, c calls) (map[string]float64, error) {
+func (g *storages) put(ctx context.Context, v *revision, name string, acks int, c calls) figures {
 	return v.call(ctx, name, g.processes, fmt.Sprintf("put addr=%s acks=%d %s", g.Addrs[0], acks, g.login), c)
 }
 
 // putBy measures puts of 200 bytes by a client, so many under way at a time, to this round's group of a layout. The
 // group's first file is full by then: the file that follows was made ahead, as all later ones are.
 func putBy(y layout, plain string, under, acks int) measurement {
-	return func(ctx context.Context, v *revision, name string) (map[string]float64, error) {
+	return func(ctx context.Context, v *revision, name string) figures {
 		in := &v.inRound
 		if y.file == smallFile { // the many nodes of these groups would slow down the next measurement
 			in = &v.inProbe
 		}
-		g, err := shared(in, fmt.Sprint(y, v.name), func() (*storages, error) {
-			g, err := v.startStorages(ctx, in, v.mem, y)
-			if err != nil {
-				return nil, err
-			}
-			return g, g.fill(ctx, y.file)
+		g := shared(in, fmt.Sprint(y, v.name), func() *storages {
+			g := v.startStorages(ctx, in, v.mem, y)
+			g.fill(ctx, y.file)
+			return g
 		})
-		if err != nil {
-			return nil, err
-		}
 		return g.put(ctx, v, name, acks, calls{plain, under, bodySize, v.time})
 	}
 }

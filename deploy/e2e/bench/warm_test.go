@@ -55,10 +55,10 @@ func TestWarmUpsSpareTandem(t *testing.T) {
 // TestWarmedCountsRounds: each load has the rounds that it needs, and none of them counts.
 func TestWarmedCountsRounds(t *testing.T) {
 	spends := func(cpu ...float64) measurement {
-		return func(context.Context, *revision, string) (map[string]float64, error) {
+		return func(context.Context, *revision, string) figures {
 			next := cpu[0]
 			cpu = append(cpu[1:], next)
-			return map[string]float64{cpuEach: next, clientCPU: 200}, nil
+			return figures{cpuEach: next, clientCPU: 200}
 		}
 	}
 	got, err := fakeRig(settings{rounds: 1, warmUp: untilSteady}).measure(t.Context(), []probe{

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -11,9 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -21,7 +22,7 @@ import (
 type process interface {
 	PID() int
 	// profile begins a CPU profile; end waits until it is written.
-	profile(path string, d time.Duration) (end func() error, err error)
+	profile(path string, d time.Duration) (end func() error)
 }
 
 // processes are by their names.
@@ -39,28 +40,16 @@ func (all processes) with(client process) processes {
 
 // watched runs f, which takes about d, and adds to its answer what all processes spent meanwhile, and the client
 // alone: for each GB or each thing that was done. It takes their CPU profiles if these are asked for.
-func (v *revision) watched(
-	name string, d time.Duration, of processes, f func() (worker.Answer, error),
-) (_ map[string]float64, err error) {
+func (v *revision) watched(name string, d time.Duration, of processes, f func() (worker.Answer, error)) figures {
 	if v.profiling {
 		for who, p := range of {
-			end, failed := p.profile(filepath.Join(v.profile, fileName(v.name+"-"+name+"-"+who)+".prof"), d)
-			if failed != nil {
-				return nil, failed
-			}
-			defer func() { err = errors.Join(err, end()) }()
+			end := p.profile(filepath.Join(v.profile, fileName(v.name+"-"+name+"-"+who)+".prof"), d)
+			defer func() { must.Do(end()) }()
 		}
 	}
-	allBefore, clientBefore, err := of.spent()
-	if err != nil {
-		return nil, err
-	}
-	a, err := f()
-	if err != nil {
-		return nil, err
-	}
-	all, client, err := of.spent()
-	got := a.Number
+	allBefore, clientBefore := of.spent()
+	got := must.Get(f()).Number
+	all, client := of.spent()
 	if gb := got["GB"]; gb > 0 {
 		got[cpuGB] = (all - allBefore) / gb
 	} else {
@@ -71,7 +60,7 @@ func (v *revision) watched(
 	}
 	delete(got, "GB")
 	delete(got, "done")
-	return got, err
+	return got
 }
 
 // fileName is a name without what file names should not have.
@@ -79,61 +68,48 @@ var fileName = strings.NewReplacer(",", "_", " ", "_", "=", "_", "/", "_", "+", 
 
 // spent returns the seconds of CPU of all processes, and of the client among them. It reads their CPU clocks, as the
 // ticks of /proc are too coarse for half a second.
-func (all processes) spent() (seconds, client float64, err error) {
+func (all processes) spent() (seconds, client float64) {
 	for name, p := range all {
 		pid := p.PID()
-		if pid == 0 {
-			return 0, 0, fmt.Errorf("%s has ended", name)
-		}
+		must.Hold(pid != 0, "%s has ended", name)
 		var t unix.Timespec
-		if err := unix.ClockGettime(int32(^pid<<3|2), &t); err != nil { // the id that clock_getcpuclockid(3) makes
-			return 0, 0, fmt.Errorf("read the CPU time of %s: %w", name, err)
-		}
+		clock := int32(^pid<<3 | 2) // the id that clock_getcpuclockid(3) makes
+		must.Dof(unix.ClockGettime(clock, &t), "read the CPU time of %s", name)
 		seconds += float64(t.Nano()) / 1e9
 		if name == theClient {
 			client = float64(t.Nano()) / 1e9
 		}
 	}
-	return seconds, client, nil
+	return seconds, client
 }
 
 // helper is a worker of this repository's.
 type helper struct{ *worker.Process }
 
-func (h helper) profile(path string, _ time.Duration) (func() error, error) {
-	_, err := h.Do("profile path=%s", path)
+func (h helper) profile(path string, _ time.Duration) func() error {
+	must.Get(h.Do("profile path=%s", path))
 	return func() error {
 		_, err := h.Do("profile")
 		return err
-	}, err
+	}
 }
 
 // service is a process of this product.
 type service struct{ *faults.Process }
 
 // profile asks the debug port for whole seconds.
-func (s service) profile(path string, d time.Duration) (func() error, error) {
-	done := make(chan error, 1)
+func (s service) profile(path string, d time.Duration) func() error {
+	var fetching errgroup.Group
 	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", s.Debug, (d+time.Second-1)/time.Second)
-	go func() { done <- fetch(url, path) }()
-	return func() error { return <-done }, nil
+	fetching.Go(func() error { return must.Try(func() { fetch(url, path) }) })
+	return fetching.Wait
 }
 
-func fetch(url, path string) (err error) {
-	resp, err := http.Get(url) //nolint:noctx // it ends with the profile
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close() //nolint:errcheck // read to its end
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", url, resp.Status)
-	}
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, resp.Body)
-	return errors.Join(err, f.Close())
+func fetch(url, path string) {
+	resp := must.Get(http.Get(url)) //nolint:noctx,bodyclose // it ends with the profile
+	defer resp.Body.Close()         //nolint:errcheck // read to its end
+	must.Hold(resp.StatusCode == http.StatusOK, "%s: %s", url, resp.Status)
+	must.Do(os.WriteFile(path, must.Get(io.ReadAll(resp.Body)), 0o644))
 }
 
 // unprofiled is the id of a JVM, or of this process.
@@ -144,6 +120,6 @@ var self = unprofiled(os.Getpid())
 
 func (p unprofiled) PID() int { return int(p) }
 
-func (unprofiled) profile(string, time.Duration) (func() error, error) {
-	return func() error { return nil }, nil
+func (unprofiled) profile(string, time.Duration) func() error {
+	return func() error { return nil }
 }
