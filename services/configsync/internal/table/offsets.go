@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -52,13 +53,8 @@ func ValidateOffsetTopic(topic, group string) error {
 }
 
 func validateOffset(topic, group string, queue int32, offset, lowest int64) error {
-	if err := ValidateOffsetTopic(topic, group); err != nil {
-		return err
-	}
-	if err := entry.ValidateGroupName(group); err != nil {
-		return err
-	}
-	return validateQueue(queue, offset, lowest)
+	return cmp.Or(ValidateOffsetTopic(topic, group), entry.ValidateGroupName(group),
+		validateQueue(queue, offset, lowest))
 }
 
 func validateQueue(queue int32, offset, lowest int64) error {

@@ -1,6 +1,7 @@
 package entry
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -119,10 +120,7 @@ func (g *GroupConfig) Clone() *GroupConfig {
 
 // Validate checks what a change may put into the table.
 func (g *GroupConfig) Validate() error {
-	if err := ValidateGroupName(g.Name); err != nil {
-		return err
-	}
-	return g.validateFields()
+	return cmp.Or(ValidateGroupName(g.Name), g.validateFields())
 }
 
 // validateFields checks all but the name.
@@ -142,10 +140,7 @@ func (g *GroupConfig) validateFields() error {
 			return ErrField.WithField(n.field).WithMsg("%d", n.n).WithRemedy("use %d or more", n.low)
 		}
 	}
-	if err := validateAttributes(g.Attributes); err != nil {
-		return err
-	}
-	if err := validateUnknown(g.Unknown, groupProperties); err != nil {
+	if err := cmp.Or(validateAttributes(g.Attributes), validateUnknown(g.Unknown, groupProperties)); err != nil {
 		return err
 	}
 	if !fastjson.Compact(g.RetryPolicy) || len(g.RetryPolicy) > maxAttributes {

@@ -1,6 +1,7 @@
 package entry
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -118,10 +119,7 @@ func (t *TopicConfig) Clone() *TopicConfig {
 
 // Validate checks what a change may put into the table; maxQueues bounds both queue counts.
 func (t *TopicConfig) Validate(maxQueues int32) error {
-	if err := ValidateTopicName(t.Name); err != nil {
-		return err
-	}
-	return t.validateFields(1, maxQueues, PermPriority)
+	return cmp.Or(ValidateTopicName(t.Name), t.validateFields(1, maxQueues, PermPriority))
 }
 
 // validateFields checks all but the name.
@@ -142,10 +140,7 @@ func (t *TopicConfig) validateFields(minQueues, maxQueues int32, noPerm Perm) er
 		return ErrField.WithField("filter_type").WithMsg("filter type %.40q", t.FilterType).
 			WithRemedy("use %s or %s", SingleTag, MultiTag)
 	}
-	if err := validateAttributes(t.Attributes); err != nil {
-		return err
-	}
-	if err := validateUnknown(t.Unknown, topicProperties); err != nil {
+	if err := cmp.Or(validateAttributes(t.Attributes), validateUnknown(t.Unknown, topicProperties)); err != nil {
 		return err
 	}
 	if t.SysFlag < 0 || t.SysFlag > 3 {
