@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"log/slog"
@@ -175,18 +176,10 @@ type queueKey struct {
 
 // New makes a Store. It takes puts after BeginEpoch.
 func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, guard Guard) (*Store, error) {
-	if o.Required == 0 {
-		o.Required = 1
-	}
-	if o.MaxAcks == 0 {
-		o.MaxAcks = 8
-	}
-	if o.SlaveTimeout == 0 {
-		o.SlaveTimeout = 5 * time.Second
-	}
-	if o.FlushTimeout == 0 {
-		o.FlushTimeout = 5 * time.Second
-	}
+	o.Required = cmp.Or(o.Required, 1)
+	o.MaxAcks = cmp.Or(o.MaxAcks, 8)
+	o.SlaveTimeout = cmp.Or(o.SlaveTimeout, 5*time.Second)
+	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
 	since := time.Since // asks one clock of the kernel's, where time.Now asks two
 	if o.Now == nil {
 		o.Now = time.Now

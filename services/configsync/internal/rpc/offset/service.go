@@ -1,6 +1,7 @@
 package offset
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -262,10 +263,7 @@ func (s *Service) Query(_ context.Context, req *configsyncv1.QueryRequest) (*con
 }
 
 func checkNames(group, topic string, queue *int32) error {
-	if err := entry.ValidateGroupName(group); err != nil {
-		return err
-	}
-	if err := table.ValidateOffsetTopic(topic, group); err != nil {
+	if err := cmp.Or(entry.ValidateGroupName(group), table.ValidateOffsetTopic(topic, group)); err != nil {
 		return err
 	}
 	if queue != nil && *queue < 0 {
