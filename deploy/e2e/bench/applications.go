@@ -265,7 +265,7 @@ func (r *rig) java(ctx context.Context, client javaClient) javaProgram {
 			must.Do(absent{err})
 		}
 		dir := r.folder(&r.inPart, r.disk)
-		installed := must.Get(clients.Install(ctx, client.name))
+		installed := clients.Install(ctx, client.name)
 		must.Do(os.CopyFS(dir, javaSources))
 		dir = filepath.Join(dir, "java")
 		must.Get(cluster.Output(ctx, dir, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", installed.Classpath(),

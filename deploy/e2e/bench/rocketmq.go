@@ -92,15 +92,15 @@ func (r *rig) startRocketMQ(ctx context.Context, q *rocketmq.RocketMQ, flags []s
 		must.Do(p.Printed(patient, ready))
 		s.processes[p.Name] = unprofiled(p.PID())
 	}
-	start(must.Get(q.NameServer(dir+"/names", port, []string{"-Xmx128m"}, "bindAddress=127.0.0.1")), rocketmq.Ready)
+	start(q.NameServer(dir+"/names", port, []string{"-Xmx128m"}, "bindAddress=127.0.0.1"), rocketmq.Ready)
 	if master := dir + "/master"; proxy {
 		r.writeTables(master + "/store/config")
-		start(must.Get(q.Proxy(master, master+"/store", port+1, s.nameServer, flags, leads...)), "startup successfully")
+		start(q.Proxy(master, master+"/store", port+1, s.nameServer, flags, leads...), "startup successfully")
 	} else {
-		start(must.Get(q.Broker(master, master+"/store", port+1, flags, leads...)), rocketmq.Ready)
+		start(q.Broker(master, master+"/store", port+1, flags, leads...), rocketmq.Ready)
 	}
-	start(must.Get(q.Broker(dir+"/slave", dir+"/slave/store", port+1+rocketmq.ProxyPorts, flags,
-		both, "brokerId=1", "brokerRole=SLAVE")), rocketmq.Ready)
+	start(q.Broker(dir+"/slave", dir+"/slave/store", port+1+rocketmq.ProxyPorts, flags,
+		both, "brokerId=1", "brokerRole=SLAVE"), rocketmq.Ready)
 	return s
 }
 
@@ -115,7 +115,7 @@ func (r *rig) rocket(ctx context.Context) rocket {
 	return shared(&r.inPart, "RocketMQ", func() (q rocket) {
 		home := r.folder(&r.inPart, r.mem)
 		must.Do(errors.Join(rocketmq.Installed(), os.Mkdir(home, 0o755)))
-		version := must.Get(rocketmq.Resolve(ctx, r.disk, rocketVersion))
+		version := rocketmq.Resolve(ctx, r.disk, rocketVersion)
 		q.site = r.startRocketMQ(ctx, version, rocketFlags, false)
 		q.client = r.startProgram(ctx, "Load", version.Load(home, rocketFlags, q.nameServer))
 		q.client.awaitSlave(ctx, func() error {

@@ -133,7 +133,7 @@ func (v *revision) startTandem(ctx context.Context, server, below string) *site 
 // startProxy starts RocketMQ with its proxy.
 func (r *rig) startProxy(ctx context.Context, client javaClient) *site {
 	j := r.java(ctx, client)
-	s := r.startRocketMQ(ctx, must.Get(rocketmq.ResolveProxy(ctx, r.disk, proxyVersion)), proxyFlags, true)
+	s := r.startRocketMQ(ctx, rocketmq.ResolveProxy(ctx, r.disk, proxyVersion), proxyFlags, true)
 	first := load{client: client, topic: sendTopic, count: 1, command: send1.command}
 	j.awaitSlave(ctx, func() error {
 		_, err := first.run(ctx, j, s.endpointOf(client), "")

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // The pinned clients, named language-version.
@@ -145,87 +147,61 @@ func (c *Client) classicRecipe(
 func IsClassic(name string) bool { return strings.HasPrefix(name, "classic-") || name == Admin }
 
 // Install returns the client of this name, installed now unless it was before. Several processes may call it at a time.
-func Install(ctx context.Context, name string) (*Client, error) {
-	root, err := cacheDir()
-	if err != nil {
-		return nil, err
-	}
-	c := &Client{Name: name, Dir: filepath.Join(root, name)}
+func Install(ctx context.Context, name string) *Client {
+	c := &Client{Name: name, Dir: filepath.Join(cacheDir(), name)}
 	files, steps, run := c.recipe()
+	must.Hold(run != nil, "no client is named %q: write for example %s", name, Java)
 	c.run = run
-	if run == nil {
-		return nil, fmt.Errorf("no client is named %q: write for example %s", name, Java)
-	}
-	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
-		return nil, err
-	}
-	lock, err := os.Open(c.Dir)
-	if err != nil {
-		return nil, err
-	}
+	must.Do(os.MkdirAll(c.Dir, 0o755))
+	lock := must.Get(os.Open(c.Dir))
 	defer lock.Close() //nolint:errcheck // read only
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		return nil, err
-	}
+	must.Do(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
 	if _, is := goPrograms[name]; is {
-		return c, c.buildGo(ctx, ".", c.run[0])
+		c.buildGo(ctx, ".", c.run[0])
+	} else {
+		c.install(ctx, files, steps)
 	}
-	return c, c.install(ctx, files, steps)
+	return c
 }
 
 // buildGo builds a package of the Go client's program in the checkout: a module of its own cannot be embedded.
-func (c *Client) buildGo(ctx context.Context, pkg, binary string) error {
+func (c *Client) buildGo(ctx context.Context, pkg, binary string) {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}").Output()
-	if err != nil {
-		return fmt.Errorf("install %s: find the checkout: %w", c.Name, err)
-	}
+	must.Dof(err, "install %s: find the checkout", c.Name)
 	program := goPrograms[c.Name]
 	source := filepath.Join(strings.TrimSpace(string(root)), "deploy/e2e/clients/programs", program.dir)
-	return c.step(ctx, []string{"go", "build", "-C", source, "-modfile", program.mod, "-o", binary, pkg})
+	c.step(ctx, "go", "build", "-C", source, "-modfile", program.mod, "-o", binary, pkg)
 }
 
-func (c *Client) step(ctx context.Context, words []string) error {
+func (c *Client) step(ctx context.Context, words ...string) {
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Dir = c.Dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("install %s: %s: %w\n%s", c.Name, strings.Join(words, " "), err, bytes.TrimSpace(out))
-	}
-	return nil
+	out, err := cmd.CombinedOutput()
+	must.Hold(err == nil, "install %s: %s: %w\n%s", c.Name, strings.Join(words, " "), err, bytes.TrimSpace(out))
 }
 
-func cacheDir() (string, error) {
+func cacheDir() string {
 	if dir := os.Getenv("TANDEM_CLIENTS"); dir != "" {
-		return filepath.Abs(dir)
+		return must.Get(filepath.Abs(dir))
 	}
-	dir, err := os.UserCacheDir()
-	return filepath.Join(dir, "tandem", "clients"), err
+	return filepath.Join(must.Get(os.UserCacheDir()), "tandem", "clients")
 }
 
-func (c *Client) install(ctx context.Context, files []string, steps [][]string) error {
+func (c *Client) install(ctx context.Context, files []string, steps [][]string) {
 	texts := map[string][]byte{}
 	for _, name := range files {
-		text, err := programs.ReadFile("programs/" + name)
-		if err != nil {
-			return err
-		}
-		texts[path.Base(name)] = text
+		texts[path.Base(name)] = must.Get(programs.ReadFile("programs/" + name))
 	}
 	stamp, sum := filepath.Join(c.Dir, "installed"), sha256.Sum256(fmt.Append(nil, texts, steps))
 	if have, err := os.ReadFile(stamp); err == nil && bytes.Equal(have, sum[:]) {
-		return nil
+		return
 	}
-	if err := os.RemoveAll(stamp); err != nil {
-		return err
-	}
+	must.Do(os.RemoveAll(stamp))
 	for name, text := range texts {
-		if err := os.WriteFile(filepath.Join(c.Dir, name), text, 0o600); err != nil {
-			return err
-		}
+		must.Do(os.WriteFile(filepath.Join(c.Dir, name), text, 0o600))
 	}
 	for _, step := range steps {
-		if err := c.step(ctx, step); err != nil {
-			return err
-		}
+		c.step(ctx, step...)
 	}
-	return os.WriteFile(stamp, sum[:], 0o600)
+	must.Do(os.WriteFile(stamp, sum[:], 0o600))
 }

@@ -38,7 +38,7 @@ type dledger struct {
 
 func (s *stage) dledger(ctx context.Context) *dledger {
 	must.Do(os.CopyFS(s.dir, peerFiles))
-	classpath := must.Get(rocketmq.Classpath(ctx, filepath.Join(s.dir, "peer/ledger.xml"), "dledger="+dledgerVersion))
+	classpath := rocketmq.Classpath(ctx, filepath.Join(s.dir, "peer/ledger.xml"), "dledger="+dledgerVersion)
 	return &dledger{stage: s, classpath: classpath, source: filepath.Join(s.dir, "peer/Ledger.java")}
 }
 

@@ -24,9 +24,9 @@ func (t *shared) rocketmq(ctx context.Context, version string) *rocketmq.RocketM
 	if q, ok := t.peers[version]; ok {
 		return q
 	}
-	q := must.Get(rocketmq.Resolve(ctx, t.dir, version))
+	q := rocketmq.Resolve(ctx, t.dir, version)
 	must.Do(os.CopyFS(q.Home, peerFiles))
-	must.Do(q.Compile(ctx, "peer/Client.java", "peer/Records.java", "peer/Waiting.java", "peer/Classic.java"))
+	q.Compile(ctx, "peer/Client.java", "peer/Records.java", "peer/Waiting.java", "peer/Classic.java")
 	t.peers[version] = q
 	return q
 }
@@ -39,7 +39,7 @@ var small = slices.Clip(append([]string{
 // nameServer starts a name server with these settings and returns its address.
 func (s *stage) nameServer(ctx context.Context, q *rocketmq.RocketMQ, settings ...string) (*spawn.Process, string) {
 	port := must.Get(s.ports.Take(1))
-	cmd := must.Get(q.NameServer(filepath.Join(s.dir, "namesrv"), port, small, settings...))
+	cmd := q.NameServer(filepath.Join(s.dir, "namesrv"), port, small, settings...)
 	p := s.start("namesrv", cmd)
 	must.Do(p.Printed(ctx, rocketmq.Ready))
 	return p, spawn.Loopback(port)
@@ -88,7 +88,7 @@ func (s *stage) broker(ctx context.Context, q *rocketmq.RocketMQ, name, store st
 			lines = append(lines, setting)
 		}
 	}
-	cmd := must.Get(q.Broker(filepath.Join(s.dir, name), store, port, flags, lines...))
+	cmd := q.Broker(filepath.Join(s.dir, name), store, port, flags, lines...)
 	b.Process = s.start(name, cmd)
 	must.Do(b.Printed(ctx, rocketmq.Ready))
 	return b

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -28,25 +29,15 @@ type kube struct {
 	home    string // that of the machine's, where the script itself stays
 }
 
-// startKube returns a cluster that must be stopped, also with an error.
-func startKube(ctx context.Context, dir string) (*kube, error) {
-	k := &kube{dir: filepath.Join(dir, "cluster")}
+// start starts the cluster. It must be stopped, also after a failure.
+func (k *kube) start(ctx context.Context, log string) {
 	cmd := exec.Command("deploy/e2e/kubernetes/cluster.sh", k.dir) //nolint:noctx // a signal would skip its clean-up
 	cmd.SysProcAttr = &unix.SysProcAttr{Setpgid: true}
-	var err error
-	if k.input, err = cmd.StdinPipe(); err != nil {
-		return k, err
-	}
-	if k.script, err = spawn.Start("cluster.sh", filepath.Join(dir, "cluster.log"), cmd); err != nil {
-		return k, err
-	}
-	if err := k.script.Printed(ctx, "the cluster is ready"); err != nil {
-		return k, err
-	}
+	k.input = must.Get(cmd.StdinPipe())
+	k.script = must.Get(spawn.Start("cluster.sh", log, cmd))
+	must.Do(k.script.Printed(ctx, "the cluster is ready"))
 	k.home = fmt.Sprintf("/proc/%d/ns/net", k.script.PID())
-	pid, err := os.ReadFile(filepath.Join(k.dir, "pid"))
-	k.network = fmt.Sprintf("/proc/%s/ns/net", bytes.TrimSpace(pid))
-	return k, err
+	k.network = fmt.Sprintf("/proc/%s/ns/net", bytes.TrimSpace(must.Get(os.ReadFile(filepath.Join(k.dir, "pid")))))
 }
 
 func (k *kube) stop(ctx context.Context) error {

@@ -38,11 +38,12 @@ func main() {
 		must.Hold(s.form == "broker" || s.form == "services", "-form %s: write broker or services", s.form)
 		var programs map[string][]string
 		if slices.Contains(chosen(), "brokers") {
-			programs = must.Get(clients.Steady(ctx, s.Root))
+			programs = clients.Steady(ctx, s.Root)
 		}
 		s.Say("starting the cluster")
-		var err error
-		if s.kube, err = startKube(ctx, s.Root); err == nil {
+		s.kube = &kube{dir: filepath.Join(s.Root, "cluster")}
+		err := must.Try(func() { s.kube.start(ctx, filepath.Join(s.Root, "cluster.log")) })
+		if err == nil {
 			err = s.playScenes(ctx, chosen(), programs)
 		}
 		must.Do(errors.Join(err, s.stop(ctx)))

@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // Ready is what name servers and brokers print when they are up.
@@ -18,13 +20,6 @@ const Ready = "boot success"
 var Quick = []string{
 	"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
 	"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
-}
-
-// tool returns a command of Maven or the JDK whose JVM is Quick.
-func tool(ctx context.Context, name string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS="+strings.Join(Quick, " ")+" "+os.Getenv("JAVA_TOOL_OPTIONS"))
-	return cmd
 }
 
 // pom is what of RocketMQ is run.
@@ -53,59 +48,37 @@ func Installed() error {
 }
 
 // Resolve fetches what is not yet in Maven's own folder, and makes a home below dir.
-func Resolve(ctx context.Context, dir, version string) (*RocketMQ, error) {
+func Resolve(ctx context.Context, dir, version string) *RocketMQ {
 	return resolve(ctx, dir, version, pom)
 }
 
 // ResolveProxy is Resolve with the proxy, which version 5 has and which brings the broker.
-func ResolveProxy(ctx context.Context, dir, version string) (*RocketMQ, error) {
+func ResolveProxy(ctx context.Context, dir, version string) *RocketMQ {
 	return resolve(ctx, dir, version, bytes.Replace(pom, []byte("rocketmq-broker"), []byte("rocketmq-proxy"), 1))
 }
 
-func resolve(ctx context.Context, dir, version string, pom []byte) (*RocketMQ, error) {
+func resolve(ctx context.Context, dir, version string, pom []byte) *RocketMQ {
 	q := &RocketMQ{Version: version, Home: filepath.Join(dir, "rocketmq-"+version)}
-	if err := os.MkdirAll(filepath.Join(q.Home, "conf"), 0o755); err != nil {
-		return nil, err
+	write(q.Home, "pom.xml", string(pom))
+	write(q.Home, "Load.java", string(load))
+	for _, name := range []string{"namesrv", "broker", "tools"} { // 4.9 does not start without settings for its logs
+		write(filepath.Join(q.Home, "conf"), "logback_"+name+".xml", `<configuration><root level="OFF"/></configuration>`)
 	}
-	// 4.9 does not start without settings for its logs.
-	const silent = `<configuration><root level="OFF"/></configuration>`
-	for name, text := range map[string][]byte{
-		"pom.xml": pom, "Load.java": load, "conf/logback_namesrv.xml": []byte(silent), "conf/logback_broker.xml": []byte(silent),
-		"conf/logback_tools.xml": []byte(silent),
-	} {
-		if err := os.WriteFile(filepath.Join(q.Home, name), text, 0o600); err != nil {
-			return nil, err
-		}
-	}
-	classpath, err := Classpath(ctx, filepath.Join(q.Home, "pom.xml"), "rocketmq="+version)
-	if err != nil {
-		return nil, err
-	}
-	q.classpath = classpath + ":" + q.Home
-	return q, nil
+	q.classpath = Classpath(ctx, filepath.Join(q.Home, "pom.xml"), "rocketmq="+version) + ":" + q.Home
+	return q
 }
 
 // Classpath has Maven resolve the dependencies of a pom, with a property as name=value.
-func Classpath(ctx context.Context, pom, property string) (string, error) {
+func Classpath(ctx context.Context, pom, property string) string {
 	list := filepath.Join(filepath.Dir(pom), "classpath")
-	mvn := tool(ctx, "mvn", "-q", "-B", "-f", pom, "-D"+property,
-		"dependency:build-classpath", "-Dmdep.outputFile="+list)
-	if out, err := mvn.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("resolve %s by Maven: %w: %s", property, err, bytes.TrimSpace(out))
-	}
-	b, err := os.ReadFile(list)
-	return strings.TrimSpace(string(b)), err
+	runTool(ctx, "", "mvn", "-q", "-B", "-f", pom, "-D"+property, "dependency:build-classpath", "-Dmdep.outputFile="+list)
+	return strings.TrimSpace(string(must.Get(os.ReadFile(list))))
 }
 
 // Compile compiles sources that are in its home, so that not every JVM that runs them has to.
-func (q *RocketMQ) Compile(ctx context.Context, names ...string) error {
-	args := append([]string{"-proc:none", "-encoding", "UTF-8", "-cp", q.classpath, "-d", q.Home}, names...)
-	javac := tool(ctx, "javac", args...)
-	javac.Dir = q.Home
-	if out, err := javac.CombinedOutput(); err != nil {
-		return fmt.Errorf("compile %s for RocketMQ %s: %w: %s", strings.Join(names, ", "), q.Version, err, bytes.TrimSpace(out))
-	}
-	return nil
+func (q *RocketMQ) Compile(ctx context.Context, names ...string) {
+	args := []string{"-proc:none", "-encoding", "UTF-8", "-cp", q.classpath, "-d", q.Home}
+	runTool(ctx, q.Home, "javac", append(args, names...)...)
 }
 
 // Java returns a JVM with these flags for a class, which may be one of Compile, or a source file, with dir as its user's home.
@@ -136,9 +109,9 @@ func (q *RocketMQ) Load(dir string, flags []string, nameServer string) *exec.Cmd
 }
 
 // NameServer returns a name server of a port on 127.0.0.1, with a new folder and these settings besides its port.
-func (q *RocketMQ) NameServer(dir string, port int, flags []string, more ...string) (*exec.Cmd, error) {
-	conf, err := settings(dir, "namesrv.conf", append([]string{fmt.Sprintf("listenPort=%d", port)}, more...)...)
-	return q.Java(dir, flags, "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", conf), err
+func (q *RocketMQ) NameServer(dir string, port int, flags []string, more ...string) *exec.Cmd {
+	conf := write(dir, "namesrv.conf", append([]string{fmt.Sprintf("listenPort=%d", port)}, more...)...)
+	return q.Java(dir, flags, "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", conf)
 }
 
 // BrokerPorts is how many free ports in a row a broker needs: it also listens two below the one that clients use, and 4.9 puts
@@ -152,13 +125,13 @@ func Addresses(firstPort int) (client, ha string) {
 
 // Broker returns a broker on a store, with a folder for itself, with BrokerPorts ports and these settings besides those that
 // all have.
-func (q *RocketMQ) Broker(dir, store string, firstPort int, flags []string, more ...string) (*exec.Cmd, error) {
-	conf, err := settings(dir, "broker.conf", append([]string{
+func (q *RocketMQ) Broker(dir, store string, firstPort int, flags []string, more ...string) *exec.Cmd {
+	conf := write(dir, "broker.conf", append([]string{
 		"brokerClusterName=tandem", "brokerName=broker-a", "brokerIP1=127.0.0.1", "brokerIP2=127.0.0.1",
 		fmt.Sprintf("listenPort=%d", firstPort+2), fmt.Sprintf("haListenPort=%d", firstPort+3),
 		"storePathRootDir=" + store, "storePathCommitLog=" + filepath.Join(store, "commitlog"),
 	}, more...)...)
-	return q.Java(dir, flags, "org.apache.rocketmq.broker.BrokerStartup", "-c", conf), err
+	return q.Java(dir, flags, "org.apache.rocketmq.broker.BrokerStartup", "-c", conf)
 }
 
 // ProxyPorts is how many free ports in a row a broker with a proxy needs.
@@ -168,24 +141,28 @@ const ProxyPorts = BrokerPorts + 2
 func Endpoint(firstPort int) string { return fmt.Sprintf("127.0.0.1:%d", firstPort+BrokerPorts) }
 
 // Proxy is Broker with a proxy in the same process, and ProxyPorts ports.
-func (q *RocketMQ) Proxy(
-	dir, store string, firstPort int, nameServer string, flags []string, more ...string,
-) (*exec.Cmd, error) {
-	if _, err := q.Broker(dir, store, firstPort, flags, more...); err != nil {
-		return nil, err
-	}
-	conf, err := settings(dir, "proxy.json",
+func (q *RocketMQ) Proxy(dir, store string, firstPort int, nameServer string, flags []string, more ...string) *exec.Cmd {
+	q.Broker(dir, store, firstPort, flags, more...) // writes broker.conf
+	conf := write(dir, "proxy.json",
 		`{"rocketMQClusterName": "tandem", "localServeAddr": "127.0.0.1", "remotingAccessAddr": "127.0.0.1",`,
 		fmt.Sprintf(`"grpcServerPort": %d, "remotingListenPort": %d}`, firstPort+BrokerPorts, firstPort+BrokerPorts+1))
 	return q.Java(dir, flags, "org.apache.rocketmq.proxy.ProxyStartup", "-pc", conf,
-		"-pm", "local", "-n", nameServer, "-bc", filepath.Join(dir, "broker.conf")), err
+		"-pm", "local", "-n", nameServer, "-bc", filepath.Join(dir, "broker.conf"))
 }
 
-// settings writes a file of KEY=VALUE lines into dir.
-func settings(dir, name string, lines ...string) (string, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", err
-	}
+// write writes a file of these lines into dir, and returns its path.
+func write(dir, name string, lines ...string) string {
 	file := filepath.Join(dir, name)
-	return file, os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600)
+	must.Do(os.MkdirAll(dir, 0o755))
+	must.Do(os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600))
+	return file
+}
+
+// runTool runs a command of Maven or the JDK in dir, with a JVM that is Quick.
+func runTool(ctx context.Context, dir, name string, args ...string) {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS="+strings.Join(Quick, " ")+" "+os.Getenv("JAVA_TOOL_OPTIONS"))
+	out, err := cmd.CombinedOutput()
+	must.Hold(err == nil, "%s: %w\n%s", cmd, err, bytes.TrimSpace(out))
 }

@@ -149,9 +149,9 @@ func (r *run) startParker(ctx context.Context) {
 
 // install prepares the programs of the clients.
 func (r *run) install(ctx context.Context) {
-	r.programs = must.Get(clients.Steady(ctx, r.dir))
+	r.programs = clients.Steady(ctx, r.dir)
 	if slices.Contains(r.groups, classic) {
-		maps.Copy(r.programs, must.Get(clients.SteadyClassic(ctx, r.dir)))
+		maps.Copy(r.programs, clients.SteadyClassic(ctx, r.dir))
 	}
 }
 

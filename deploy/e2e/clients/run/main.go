@@ -74,7 +74,7 @@ func main() {
 			func(n string) bool { return !r.rights && slices.Contains(rightsOnly, n) })
 		for _, name := range names {
 			r.Say("preparing %s", name)
-			c := must.Get(clients.Install(ctx, name))
+			c := clients.Install(ctx, name)
 			if name == clients.Python {
 				compareProtos(ctx, c, &r.Report)
 			}

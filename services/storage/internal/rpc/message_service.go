@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
@@ -374,10 +375,7 @@ func pageSize(n int32) (int, error) {
 	if n < 0 {
 		return 0, errdefs.Invalid("page_size", "%d is negative", n)
 	}
-	if n == 0 {
-		return defaultPage, nil
-	}
-	return min(int(n), maxPage), nil
+	return min(cmp.Or(int(n), defaultPage), maxPage), nil
 }
 
 func validUTF8(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }

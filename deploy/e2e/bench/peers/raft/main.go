@@ -7,17 +7,17 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 
+	"github.com/tandemlog/tandem/deploy/e2e/bench/peers/peer"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
@@ -32,11 +32,7 @@ const (
 
 func main() {
 	w := &process{}
-	commands := map[string]worker.Command{"open": w.open, "load": w.apply}
-	if err := worker.Run(context.Background(), os.Stdin, os.Stdout, commands); err != nil {
-		fmt.Fprintln(os.Stderr, "raft:", err)
-		os.Exit(1)
-	}
+	peer.Main("raft", map[string]peer.Command{"open": w.open, "load": w.apply})
 }
 
 type process struct{ node *raft.Raft }
@@ -51,12 +47,10 @@ func (nothing) Persist(s raft.SnapshotSink) error   { return s.Close() }
 func (nothing) Release()                            {}
 
 // open starts a node with the library's defaults but for elections; node 0 returns when it leads.
-func (w *process) open(ctx context.Context, args *worker.Args, _ *worker.Answer) error {
+func (w *process) open(ctx context.Context, args *worker.Args, _ *worker.Answer) {
 	id, addrs := args.Int("id"), strings.Split(args.Text("nodes"), ",")
 	dir := filepath.Join(args.Text("dir"), args.Text("id"))
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
+	must.Do(os.MkdirAll(dir, 0o755))
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(addrs[id])
 	config.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: os.Stderr})
@@ -64,42 +58,31 @@ func (w *process) open(ctx context.Context, args *worker.Args, _ *worker.Answer)
 	if id != 0 {
 		config.HeartbeatTimeout, config.ElectionTimeout = 5*silence, 5*silence
 	}
-	log, err := wal.Open(dir)
-	if err != nil {
-		return err
-	}
-	entries, err := raft.NewLogCache(cached, log)
-	if err != nil {
-		return err
-	}
-	transport, err := raft.NewTCPTransportWithLogger(addrs[id], nil, 3, 10*time.Second, config.Logger)
-	if err != nil {
-		return err
-	}
-	if w.node, err = raft.NewRaft(config, nothing{}, entries, log, raft.NewDiscardSnapshotStore(), transport); err != nil || id != 0 {
-		return err
+	log := must.Get(wal.Open(dir))
+	entries := must.Get(raft.NewLogCache(cached, log))
+	transport := must.Get(raft.NewTCPTransportWithLogger(addrs[id], nil, 3, 10*time.Second, config.Logger))
+	w.node = must.Get(raft.NewRaft(config, nothing{}, entries, log, raft.NewDiscardSnapshotStore(), transport))
+	if id != 0 {
+		return
 	}
 	var all raft.Configuration
 	for _, addr := range addrs {
 		all.Servers = append(all.Servers, raft.Server{ID: raft.ServerID(addr), Address: raft.ServerAddress(addr)})
 	}
-	if err := w.node.BootstrapCluster(all).Error(); err != nil {
-		return err
-	}
+	must.Do(w.node.BootstrapCluster(all).Error())
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	select {
 	case <-w.node.LeaderCh():
-		return w.node.Barrier(patience).Error()
+		must.Do(w.node.Barrier(patience).Error())
 	case <-ctx.Done():
-		return fmt.Errorf("it does not lead: %w", ctx.Err())
+		must.Fail("it does not lead: %w", ctx.Err())
 	}
 }
 
-func (w *process) apply(_ context.Context, args *worker.Args, a *worker.Answer) (err error) {
+func (w *process) apply(_ context.Context, args *worker.Args, a *worker.Answer) {
 	body := make([]byte, bodySize)
-	*a, err = worker.Loop(args.Int("under"), args.Duration("time"), func(int) func() error {
+	*a = must.Get(worker.Loop(args.Int("under"), args.Duration("time"), func(int) func() error {
 		return func() error { return w.node.Apply(body, patience).Error() }
-	})
-	return err
+	}))
 }

@@ -1,6 +1,7 @@
 package paging
 
 import (
+	"cmp"
 	"encoding/base64"
 	"strings"
 
@@ -20,10 +21,7 @@ func Size(n int32) (int, error) {
 	if n < 0 {
 		return 0, errdefs.Invalid("page_size", "%d is negative", n)
 	}
-	if n == 0 {
-		return Default, nil
-	}
-	return min(int(n), Max), nil
+	return min(cmp.Or(int(n), Default), Max), nil
 }
 
 // Token is the token of a page that ended with key.
