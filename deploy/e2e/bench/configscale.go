@@ -15,8 +15,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/tcplink"
 )
 
 const (
@@ -28,17 +30,15 @@ const (
 // scale is a group of nine nodes with large tables.
 type scale struct {
 	*cluster.Launcher
-	topics  int
-	nodes   []*configNode // the master first
-	counter counter       // what the first slave and the master say to each other
+	topics int
+	nodes  []*configNode // the master first
+	link   *faults.Link  // from the first slave to the master
 }
 
 // atScale measures a master with so many topics and eight slaves, and so many changes, one a second.
 func atScale(topics, changes int) measurement {
 	return func(ctx context.Context, v *revision, _ string) figures {
-		s, out := &scale{topics: topics}, figures{}
-		s.counter.start(ctx, &v.inProbe) // first, as it ends after the nodes
-		s.Launcher = v.launcher(ctx, &v.inProbe, v.mem, cluster.ConfigSync)
+		s, out := &scale{Launcher: v.launcher(ctx, &v.inProbe, v.mem, cluster.ConfigSync), topics: topics}, figures{}
 		s.open(ctx, out)
 		s.messages(ctx, out)
 		s.change(ctx, changes, out)
@@ -51,11 +51,11 @@ func atScale(topics, changes int) measurement {
 // open starts the master on RocketMQ's files, and all slaves at once on nothing.
 func (s *scale) open(ctx context.Context, out figures) {
 	master := s.Addr()
-	s.counter.forwardTo(ctx, master)
+	s.link = must.Get(s.Link(master))
 	s.write(filepath.Join(s.Dir, "master", "config"))
 	s.nodes = []*configNode{startConfigNode(s.Launcher, "master", master, "brokerRole=ASYNC_MASTER")}
 	s.nodes[0].await(ctx, "opening", (*configsyncv1.StatusResponse).GetOpen)
-	for id, peer := 1, s.counter.ln.Addr().String(); id <= configSlaves; id, peer = id+1, master {
+	for id, peer := 1, s.link.Addr(); id <= configSlaves; id, peer = id+1, master {
 		addr := s.Addr()
 		s.nodes = append(s.nodes, startConfigNode(s.Launcher, fmt.Sprint("slave", id), addr,
 			"brokerRole=SLAVE", fmt.Sprint("brokerId=", id), "peers="+addr+","+peer))
@@ -233,11 +233,12 @@ func (s *scale) idle(ctx context.Context, out figures) {
 	const rounds = 10
 	admin := configsyncv1.NewConfigAdminServiceClient(s.nodes[1].conn)
 	must.Get(admin.Sync(ctx, &configsyncv1.SyncRequest{}))
-	before := s.counter.bytes.Load()
+	carried := func() int64 { return s.link.Delivered(tcplink.Up).Load() + s.link.Delivered(tcplink.Down).Load() }
+	before := carried()
 	for range rounds {
 		must.Get(admin.Sync(ctx, &configsyncv1.SyncRequest{}))
 	}
-	out["idle round B"] = float64(s.counter.bytes.Load()-before) / rounds
+	out["idle round B"] = float64(carried()-before) / rounds
 }
 
 // memory is what the system counts as the processes' own; of slaves the largest.
