@@ -144,7 +144,7 @@ func (s *session) scan(offsets *table.Table) (held bool) {
 		queues, _ := e.Value.(*entry.Offsets)
 		_, group, _ := entry.SplitOffsetKey(e.Key)
 		if table.Held.Is(group) {
-			held = held || hasOffset(queues)
+			held = held || queues.Any()
 		} else if epoch := queues.Epoch(); epoch > 0 {
 			s.pullers.moved(group, epoch, s.now())
 		}

@@ -89,7 +89,7 @@ func (c *Coordinator) GetProgress(
 		if topic != req.GetTopic() || only != "" && name != only {
 			break
 		}
-		if deletion.IsMark(topic, name) || s.o.Deletions.Deleted(name) || !hasOffset(offsets) {
+		if deletion.IsMark(topic, name) || s.o.Deletions.Deleted(name) || !offsets.Any() {
 			continue
 		}
 		resp.More = len(resp.GetGroups()) == maxProgresses
@@ -100,19 +100,6 @@ func (c *Coordinator) GetProgress(
 		resp.Groups = append(resp.Groups, s.progress(name, req, at.Offset))
 	}
 	return resp, nil
-}
-
-// hasOffset reports whether a group has an offset in any queue of a topic.
-func hasOffset(offsets *entry.Offsets) bool {
-	if offsets == nil {
-		return false
-	}
-	for q := range offsets.All() {
-		if q.Offset != entry.NoOffset {
-			return true
-		}
-	}
-	return false
 }
 
 func (s *session) progress(

@@ -188,7 +188,7 @@ type retryReaders struct {
 func (s *session) retryReaders(name string) *retryReaders {
 	r := &retryReaders{s: s, group: name, offsets: map[string]bool{}}
 	for key, offsets := range s.o.Tables.AllOffsets("") {
-		if topic, group, _ := entry.SplitOffsetKey(key); group == name && hasOffset(offsets) {
+		if topic, group, _ := entry.SplitOffsetKey(key); group == name && offsets.Any() {
 			r.offsets[topic] = true
 			if !strings.HasPrefix(topic, "%") && !rocketmq.IsInternalTopic(topic) {
 				r.topics = append(r.topics, topic)
@@ -290,7 +290,7 @@ func (rs *retryReaders) otherReader(origin string) string {
 		}
 		topic = origin
 	}
-	if !hasOffset(rs.s.o.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, other)) {
+	if !rs.s.o.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, other).Any() {
 		return ""
 	}
 	return other

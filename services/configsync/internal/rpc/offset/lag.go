@@ -97,7 +97,7 @@ func (s *Service) lags(
 ) (all []*configsyncv1.Lag) {
 	deleted, config := s.deletions.Deleted(group), s.delays.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
-	if toRead && (deleted || !committed(offsets) && !hasRetries) {
+	if toRead && (deleted || !offsets.Any() && !hasRetries) {
 		return nil
 	}
 	if hasRetries {
@@ -117,7 +117,7 @@ func (s *Service) lags(
 		if at.Queue == 0 && waiting != nil && !deleted {
 			l.Lag, l.Retries = l.GetLag()+waiting.GetMessages(), waiting
 		}
-		if l.GetLag() == 0 && l.GetRetries() == nil && !committed(offsets) {
+		if l.GetLag() == 0 && l.GetRetries() == nil && !offsets.Any() {
 			return
 		}
 		if !toRead || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {

@@ -70,7 +70,7 @@ func (s *Service) retryBounds(
 ) map[int32]storage.Bounds {
 	bounds := map[int32]storage.Bounds{0: {}}
 	maps.Copy(bounds, stored)
-	if committed(offsets) {
+	if offsets.Any() {
 		return bounds
 	}
 	for _, start := range s.deletions.Starts(topic) {

@@ -92,7 +92,7 @@ func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds) ([]top
 	retries := &retryCounts{queues: s.queues}
 	for at, offsets := range s.withRetryTopics("", "") {
 		topic, group, _ := entry.SplitOffsetKey(at)
-		if !committed(offsets) && !isRetryTopic(topic, group) || deletion.IsMark(topic, group) ||
+		if !offsets.Any() && !isRetryTopic(topic, group) || deletion.IsMark(topic, group) ||
 			s.deletions.Deleted(group) {
 			continue
 		}
@@ -101,7 +101,7 @@ func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds) ([]top
 		if err != nil {
 			return nil, err
 		}
-		if lags := s.lags(group, topic, offsets, bounds, waiting, true); len(lags) > 0 || committed(offsets) {
+		if lags := s.lags(group, topic, offsets, bounds, waiting, true); len(lags) > 0 || offsets.Any() {
 			all = append(all, sumLags(group, topic, lags))
 		}
 	}
@@ -142,14 +142,4 @@ func (s *Service) Run(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// committed reports whether a group has an offset in any queue.
-func committed(offsets *entry.Offsets) bool {
-	for q := range offsets.All() {
-		if q.Offset != entry.NoOffset {
-			return true
-		}
-	}
-	return false
 }

@@ -254,7 +254,7 @@ func (s *Service) Query(_ context.Context, req *configsyncv1.QueryRequest) (*con
 			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.Epoch})
 		}
 	}
-	if !committed(entry.NewOffsets(offsets...)) {
+	if !entry.NewOffsets(offsets...).Any() {
 		for _, q := range s.deletions.Starts(req.GetTopic()) {
 			resp.Starts = append(resp.Starts, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset})
 		}

@@ -154,6 +154,11 @@ func (o *Offsets) Write(w *fastjson.Writer) {
 	w.End()
 }
 
+// Any reports whether a group has an offset in any queue. The receiver may be nil.
+func (o *Offsets) Any() bool {
+	return o != nil && slices.ContainsFunc(o.queues, func(q QueueOffset) bool { return q.Offset != NoOffset })
+}
+
 // Visible reports whether any queue is present, or none was ever there.
 func (o *Offsets) Visible() bool {
 	return len(o.queues) == 0 || slices.ContainsFunc(o.queues, QueueOffset.Present)
