@@ -1,6 +1,7 @@
 package mappedfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -74,10 +75,7 @@ func (q *Queue) create(start int64, reserve bool, prepare func(*File) error) (*F
 			WithRemedy("raise the limit of open files (ulimit -n) and restart: each file of a log stays open")
 	}
 	final := q.path(start)
-	name := final
-	if q.o.Temp != "" {
-		name = q.o.Temp
-	}
+	name := cmp.Or(q.o.Temp, final)
 	h, err := q.fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,11 +117,7 @@ func (w *worker) fateOf(err error) fate {
 	if err == nil {
 		return done
 	}
-	reason := errdefs.ReasonOf(err)
-	if reason == "" {
-		reason = err.Error()
-	}
-	w.l.count(reason)
+	w.l.count(cmp.Or(errdefs.ReasonOf(err), err.Error()))
 	if errors.Is(err, ledger.ErrAppendUnknown) {
 		return unknown
 	}

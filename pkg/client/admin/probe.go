@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 )
@@ -79,11 +80,7 @@ func (p *probes) start(key string, patience time.Duration, ask func(context.Cont
 func (p *probes) sweep() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for key, q := range p.all {
-		if q.ended() && time.Since(q.began) > forgetAfter {
-			delete(p.all, key)
-		}
-	}
+	maps.DeleteFunc(p.all, func(_ string, q *probe) bool { return q.ended() && time.Since(q.began) > forgetAfter })
 }
 
 // await returns the answer to a question, or context.DeadlineExceeded once it is older than patience.

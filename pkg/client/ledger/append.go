@@ -193,10 +193,7 @@ func (t *try) do(ctx context.Context, bodies [][]byte) error {
 
 func (t *try) run(ctx context.Context) error {
 	deadline, _ := ctx.Deadline() // the caller gave it one
-	limit := time.Until(deadline)
-	if t.a.o.RetryFor != 0 {
-		limit = t.a.o.RetryFor
-	}
+	limit := cmp.Or(t.a.o.RetryFor, time.Until(deadline))
 	r := nodes.NewRetry(t.a.c.nodes, limit, t.a.o.OnRetry)
 	n, err := t.a.c.nodes.Guess()
 	if err == nil && t.last != nil {

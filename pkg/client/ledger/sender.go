@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -146,10 +147,7 @@ func (s *Sender) first(ctx context.Context) (*group.Node, error) {
 }
 
 func (s *Sender) newRetry() *nodes.Retry[*group.Node] {
-	limit := s.a.c.o.Timeout
-	if s.a.o.RetryFor != 0 {
-		limit = s.a.o.RetryFor
-	}
+	limit := cmp.Or(s.a.o.RetryFor, s.a.c.o.Timeout)
 	return nodes.NewRetry(s.a.c.nodes, limit, s.a.o.OnRetry)
 }
 

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -23,9 +24,7 @@ func (c *Config) storeHost(log *slog.Logger, lookup func(name string) []netip.Ad
 	if err != nil {
 		return netip.AddrPort{}
 	}
-	if c.BrokerIP1 != "" {
-		host = c.BrokerIP1
-	}
+	host = cmp.Or(c.BrokerIP1, host)
 	ip, err := netip.ParseAddr(host)
 	if err != nil && host != "localhost" {
 		ip = reachable(lookup(host))

@@ -2,6 +2,7 @@ package grpcv2
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -58,11 +59,7 @@ func (c *connection) paceOf(client string) (bytes int64, turn chan struct{}) {
 func (c *connection) slowDown(client string, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for id, p := range c.paces {
-		if time.Since(p.since) > paceLasts {
-			delete(c.paces, id)
-		}
-	}
+	maps.DeleteFunc(c.paces, func(_ string, p *pace) bool { return time.Since(p.since) > paceLasts })
 	p := c.paces[client]
 	if p == nil {
 		p = (&pace{turn: make(chan struct{}, 1)})

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -105,9 +106,7 @@ func (s *Admin) Range(req *storagev1.RangeRequest, stream grpc.ServerStreamingSe
 // span checks a range; to 0 is the end of the log now.
 func (s *Admin) span(from, to int64) (int64, int64, error) {
 	end := s.Log.End()
-	if to == 0 {
-		to = end
-	}
+	to = cmp.Or(to, end)
 	switch {
 	case from < s.Log.FirstOffset() || from > end:
 		return 0, 0, errOutside("from_offset", from, s.Log.FirstOffset(), end)
@@ -132,10 +131,7 @@ func (s *Admin) Checksum(ctx context.Context, req *storagev1.ChecksumRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	stretch := req.GetStretchSize()
-	if stretch == 0 {
-		stretch = defaultStretch
-	}
+	stretch := cmp.Or(req.GetStretchSize(), defaultStretch)
 	all, to, err := rangehash.New(s.Log).Range(ctx, from, to, stretch)
 	if err != nil {
 		return nil, err
