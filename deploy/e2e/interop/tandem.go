@@ -121,10 +121,7 @@ func frozen(ctx context.Context, p *spawn.Process, f func()) {
 
 // standsStill says whether every thread of a process is stopped.
 func standsStill(pid int) (bool, error) {
-	names, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
-	if err != nil {
-		return false, err
-	}
+	names := must.Get(filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)))
 	for _, name := range names {
 		stat, err := os.ReadFile(name)
 		if err != nil {

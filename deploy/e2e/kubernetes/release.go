@@ -129,15 +129,9 @@ func (s *story) stored(ctx context.Context, groups ...string) (sum int64, _ erro
 // routes returns the queues that a client finds behind the Service. The order within a topic is kept, as it decides
 // the queue of a message group.
 func (s *story) routes(ctx context.Context) (queues []string, _ error) {
-	at, err := netip.ParseAddrPort(s.endpoint)
-	if err != nil {
-		return nil, err
-	}
-	conn, err := grpc.NewClient("passthrough:///"+s.endpoint, grpc.WithContextDialer(s.dial),
-		grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		return nil, err
-	}
+	at := must.Get(netip.ParseAddrPort(s.endpoint))
+	conn := must.Get(grpc.NewClient("passthrough:///"+s.endpoint, grpc.WithContextDialer(s.dial),
+		grpc.WithTransportCredentials(insecure.NewCredentials())))
 	defer conn.Close() //nolint:errcheck // only read
 	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", "operator"), patience)
 	defer cancel()
