@@ -42,7 +42,7 @@ func main() {
 		}
 		s.Say("starting the cluster")
 		s.kube = &kube{dir: filepath.Join(s.Root, "cluster")}
-		err := must.Try(func() { s.kube.start(ctx, filepath.Join(s.Root, "cluster.log")) })
+		err := must.Try(func() { s.start(ctx, filepath.Join(s.Root, "cluster.log")) })
 		if err == nil {
 			err = s.playScenes(ctx, chosen(), programs)
 		}
