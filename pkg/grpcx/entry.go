@@ -97,10 +97,11 @@ func (e *Entry) run(ctx context.Context, handle func(context.Context) error) (er
 		observed.end(err)
 	}()
 	if e.large {
-		if err := acquire(ctx, s.memory.replies, s.memory.largest); err != nil {
+		h, err := s.memory.take(ctx, s.memory.replies)
+		if err != nil {
 			return err
 		}
-		defer s.memory.replies.Release(s.memory.largest)
+		defer h.end()
 	}
 	return handle(ctx)
 }

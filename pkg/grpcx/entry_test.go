@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"time"
 )
 
 func TestEnterReturnsWhileItsHandlerHangs(t *testing.T) {
@@ -60,5 +61,29 @@ func TestEnterEndsWithItsServer(t *testing.T) {
 	}
 	if err := <-served; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestAHandlerThatHangsGivesItsMemoryBack(t *testing.T) {
+	t.Parallel()
+	s, err := NewServer(ServerOptions{LargeReplies: []string{"/s/Read"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.memory = newMemory(1, 1<<20, time.Millisecond) // room for one reply
+	ctx, cancel := context.WithCancel(t.Context())
+	disk := make(chan struct{})
+	defer close(disk)
+	_, err = Enter(ctx, s.Entry("/s/Read"), func(context.Context) (string, error) {
+		cancel()
+		<-disk
+		return "late", nil
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	reply, err := Enter(t.Context(), s.Entry("/s/Read"), func(context.Context) (string, error) { return "next", nil })
+	if reply != "next" || err != nil {
+		t.Errorf("beside a read that hangs: %q, %v", reply, err)
 	}
 }
