@@ -1,4 +1,3 @@
-// Package peer is the main function of the programs beside it.
 package peer
 
 import (

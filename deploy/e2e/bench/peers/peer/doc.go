@@ -1,0 +1,2 @@
+// Package peer is the main function of the programs beside it.
+package peer
