@@ -6,7 +6,7 @@
 //
 //	the put before it                      the put may leave
 //	has ended, or is in the master's log   on any way
-//	is queued on a stream                  on that stream
+//	is queued on a stream, or has landed   on that stream
 //	has not left, or is repeated           not yet
 //
 // A put that is repeated waits until all before it have ended.

@@ -20,6 +20,7 @@ type Turn struct {
 	queue      Queue
 	prev, next *Turn // that have not ended
 	way        any   // nil: it has not left; inLog; or the stream on which it is queued
+	landed     bool  // its stream has appended it
 	repeated   bool
 	ended      bool
 	wake       chan struct{} // capacity 1; made at the first wait
@@ -74,7 +75,7 @@ func (t *Turn) IsNext() bool {
 	}
 	t.lines.mu.Lock()
 	defer t.lines.mu.Unlock()
-	return t.prev == nil || t.prev.way == inLog{}
+	return t.prev == nil || t.prev.landed || t.prev.way == inLog{}
 }
 
 // AwaitFront waits until the put before t has left, on whichever way. It fails when ctx ends.
@@ -109,7 +110,7 @@ func (t *Turn) await(ctx context.Context, mayFollow func(way any) bool) error {
 	}
 }
 
-// Queued notes that the put is queued on a stream that keeps its order.
+// Queued notes that the put is queued on a stream that keeps its order, or for nil that it has left the queue.
 func (t *Turn) Queued(stream any) {
 	if !t.taken() {
 		return
@@ -125,6 +126,16 @@ func (t *Turn) Queued(stream any) {
 // Appended notes that the put is in the master's log.
 func (t *Turn) Appended() { t.Queued(inLog{}) }
 
+// Landed notes that the put's stream has appended it. Other ways stay closed, as they may lead to another master.
+func (t *Turn) Landed() {
+	if !t.taken() {
+		return
+	}
+	t.lines.mu.Lock()
+	defer t.lines.mu.Unlock()
+	t.landed = !t.repeated
+}
+
 // Repeat notes that a try of the put has failed. Those behind it that have not left wait for its end.
 func (t *Turn) Repeat() {
 	if !t.taken() {
@@ -132,7 +143,7 @@ func (t *Turn) Repeat() {
 	}
 	t.lines.mu.Lock()
 	defer t.lines.mu.Unlock()
-	t.way, t.repeated = nil, true
+	t.way, t.landed, t.repeated = nil, false, true
 }
 
 // End takes the turn out of its line. It may be called again.

@@ -172,6 +172,11 @@ func (m *Mark) Wait(ctx context.Context, n int64) error {
 // WaitUntil is Wait with a deadline besides ctx's; passing it gives context.DeadlineExceeded, the zero time is none. It
 // spares the caller a context of its own.
 func (m *Mark) WaitUntil(ctx context.Context, n int64, deadline time.Time) error {
+	return m.WaitUntilOr(ctx, n, deadline, nil)
+}
+
+// WaitUntilOr is WaitUntil whose deadline also counts as passed when sooner is closed.
+func (m *Mark) WaitUntilOr(ctx context.Context, n int64, deadline time.Time, sooner <-chan struct{}) error {
 	if n = min(n, Max); m.Load() >= n {
 		return nil
 	}
@@ -183,6 +188,8 @@ func (m *Mark) WaitUntil(ctx context.Context, n int64, deadline time.Time) error
 	case err = <-w.wake:
 	case <-ctx.Done():
 		err = m.abandon(w, ctx.Err())
+	case <-sooner:
+		err = m.abandon(w, context.DeadlineExceeded)
 	}
 	m.giveBack(w)
 	return err

@@ -9,7 +9,7 @@
 // Delivery is at least once. Calls follow a change of the master within their deadline. While there is no master they
 // go to the slave that stands in for it, and old messages are read from a slave where the master asks for that.
 //
-// A proxy that shares its process with nodes leases and settles (Options.InProcess) and pulls (PullWith) there by Go
+// A proxy that shares its process with nodes leases and settles (Options.InProcess) and pulls (Pull) there by Go
 // calls. The search for nodes and the retries are the same as over gRPC.
 //
 // What this package does not do: it runs no handlers and sends no heartbeats by itself.

@@ -102,13 +102,9 @@ func (c *Client) AtStorageOf(ctx context.Context, by *Serving, read func(storage
 }
 
 // Pull reads at a position that a coordinator has checked, from a slave where the master asks for that. It fails with
-// ErrOtherLog where the offset may mean other messages.
-func (c *Client) Pull(ctx context.Context, by *Serving, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	return c.PullWith(ctx, by, req, func(string) InProcessRead { return nil })
-}
-
-// PullWith is Pull for a caller whose process may hold the storage. inProcess returns nil for any other address.
-func (c *Client) PullWith(
+// ErrOtherLog where the offset may mean other messages. inProcess returns nil unless the caller's process holds the
+// storage at the address.
+func (c *Client) Pull(
 	ctx context.Context, by *Serving, req *storagev1.GetRequest, inProcess func(addr string) InProcessRead,
 ) (resp *storagev1.GetResponse, err error) {
 	err = c.persist(ctx, sourceOf(by.GetEpoch(), by.StandIn), func(m *master) (err error) {

@@ -141,7 +141,7 @@ func TestConsumerGetsNoDamagedRecord(t *testing.T) {
 // lease waits for n messages of a topic, and returns their handles and what they are.
 func (c consuming) lease(group, topic string, n int) (handles, what []string) {
 	for len(handles) < n {
-		b, err := c.Lease(c.bounded(), coordinator.Request{
+		b, err := c.Receive(c.bounded(), coordinator.Request{
 			Group: group, Topic: topic, Start: coordinator.StartEarliest, Wait: testkit.Patience,
 		})
 		c.must(err)
@@ -164,15 +164,12 @@ func TestConsumerLeasesAndSettles(t *testing.T) {
 		if !slices.Equal(what, []string{"0/1", "1/1", "2/1"}) {
 			t.Fatalf("leased %v", what)
 		}
-		s := groupnode.Settlement{Group: "g", Topic: "orders", Outcome: groupnode.Acknowledge}
-		errs := c.Settle(c.bounded(), s, handles[0], "forged")
+		errs := c.Ack(c.bounded(), "g", "orders", handles[0], "forged")
 		if errs[0] != nil || !errors.Is(errs[1], coordinator.ErrInvalidHandle) {
 			t.Errorf("acknowledged: %v", errs)
 		}
-		s.Outcome = groupnode.DeadLetter
-		c.must(c.Settle(c.bounded(), s, handles[1])[0])
-		s.Outcome, s.Invisible = groupnode.Postpone, time.Millisecond
-		c.must(c.Settle(c.bounded(), s, handles[2])[0])
+		c.must(c.DeadLetter(c.bounded(), "g", "orders", handles[1]))
+		c.must(c.ChangeInvisible(c.bounded(), "g", "orders", handles[2], time.Millisecond))
 		if _, what = c.lease("g", "orders", 1); !slices.Equal(what, []string{"2/2"}) {
 			t.Errorf("leased again: %v", what)
 		}
@@ -192,17 +189,17 @@ func TestConsumerLeasesAndSettles(t *testing.T) {
 func TestConsumerWaitsForALease(t *testing.T) {
 	withBothConsumers(t, func(t *testing.T, c consuming) {
 		req := coordinator.Request{Group: "g", Topic: "orders", Start: coordinator.StartEarliest, Wait: time.Millisecond}
-		if b, err := c.Lease(c.bounded(), req); err != nil || len(b.Messages) > 0 {
+		if b, err := c.Receive(c.bounded(), req); err != nil || len(b.Messages) > 0 {
 			t.Fatalf("an empty topic: %v, %v", b, err)
 		}
 		req.Wait = testkit.Patience
 		ctx, cancel := context.WithCancel(c.bounded())
 		defer time.AfterFunc(20*time.Millisecond, cancel).Stop()
-		if _, err := c.Lease(ctx, req); !errors.Is(err, context.Canceled) {
+		if _, err := c.Receive(ctx, req); !errors.Is(err, context.Canceled) {
 			t.Errorf("a lease that is given up: %v", err)
 		}
 		req.Topic = "unknown"
-		if _, err := c.Lease(c.bounded(), req); !errors.Is(err, coordinator.ErrTopicNotFound) {
+		if _, err := c.Receive(c.bounded(), req); !errors.Is(err, coordinator.ErrTopicNotFound) {
 			t.Errorf("an unknown topic: %v", err)
 		}
 	})

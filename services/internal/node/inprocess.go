@@ -12,7 +12,7 @@ import (
 // Storage is what a storage offers to the proxy of its process.
 type Storage interface {
 	// Append is one try of Appender.Append. It fails with ErrNotStored, or else the outcome is unknown. It stops waiting
-	// for the append when replaced is closed.
+	// for the append, the flush and the slaves when replaced is closed.
 	Append(ctx context.Context, p Put, replaced <-chan struct{}) ([]*client.Result, error)
 	// Read is one try of Consumer.Read.
 	Read(ctx context.Context, req *storagev1.GetRequest, room Room) (Records, error)

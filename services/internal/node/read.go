@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
@@ -13,17 +14,21 @@ type Consumer interface {
 	// Read returns records from a position that a coordinator has checked. It fails with coordinator.ErrOtherLog where
 	// the position may mean other messages.
 	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
-	// Lease returns the next messages for a member of a group, or an empty batch when the wait is over.
-	Lease(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
-	// Settle says what becomes of leased messages, and returns an error or nil for each handle.
-	Settle(ctx context.Context, s Settlement, handles ...string) []error
+	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
+	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
+	// Ack finishes leased messages, and returns an error or nil for each handle.
+	Ack(ctx context.Context, group, topic string, handles ...string) []error
+	// ChangeInvisible makes a leased message visible again after a time.
+	ChangeInvisible(ctx context.Context, group, topic, handle string, d time.Duration) error
+	// DeadLetter moves a leased message to the dead letters of its group.
+	DeadLetter(ctx context.Context, group, topic, handle string) error
 }
 
 // NewConsumer returns the Consumer of a client, whose Options.InProcess should be CoordinatorAt.
 func NewConsumer(c *coordinator.Client) Consumer { return consumer{c} }
 
 // consumer leaves the search for nodes, the detours and the retries to its client.
-type consumer struct{ client *coordinator.Client }
+type consumer struct{ *coordinator.Client }
 
 // Room is what a reader wants left free in the buffer of its records, bytes.
 type Room struct {
@@ -47,7 +52,7 @@ func (c consumer) Read(
 ) (Records, error) {
 	req.Raw = true
 	var buffer *[]byte
-	resp, err := c.client.PullWith(ctx, by, req, func(addr string) coordinator.InProcessRead {
+	resp, err := c.Pull(ctx, by, req, func(addr string) coordinator.InProcessRead {
 		storage := storageAt(addr)
 		if storage == nil {
 			return nil

@@ -417,7 +417,7 @@ func (a *app) openServer() error {
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
 	messages.EpochID = a.role.EpochID
 	storagev1.RegisterMessageServiceServer(a.server, messages)
-	a.inProcess = rpc.NewInProcess(messages, a.server)
+	a.inProcess = rpc.NewInProcess(messages, a.server, a.role.CheckWritable)
 	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})
 	repairer, err := a.newRepairer()
 	if err != nil {

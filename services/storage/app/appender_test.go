@@ -174,6 +174,9 @@ func TestAnAppenderKeepsTheTurns(t *testing.T) {
 		all.Wait()
 		g[0].awaitQueued(appendedTopic, len(want))
 		g[0].wantBodies(appendedTopic, want...)
+		if n := r.overGRPC.puts.Load(); r.inProcess != nil && n != 30/7 {
+			t.Errorf("%d puts went over gRPC, and only the refused ones should", n)
+		}
 	})
 }
 
@@ -243,20 +246,27 @@ func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
 	})
 }
 
-// A put that waits behind a hung one is not stored later, and neither waits when another master is found.
+// appenderBetween returns an appender that uses the first node in its process, and reaches the second over gRPC.
+func appenderBetween(t *testing.T, own, other *node) *groupnode.InProcessAppender {
+	t.Helper()
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{other.cfg.Listen}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	a := &groupnode.InProcessAppender{Else: groupnode.AppendOverGRPC(c), Refusal: func(string) error { return nil }}
+	a.SetMaster(own.cfg.Listen)
+	return a
+}
+
+// Puts that wait behind a hung one are not stored later, however many they are. None waits when another master is found.
 func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 	t.Parallel()
 	hung, other := alone(t, func(c *Config) { c.FlushDiskType = syncFlush }), alone(t).start().awaitWritable()
 	disk := hung.inMemory()
 	hung.inBroker = true
 	hung.start().awaitWritable()
-	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{other.cfg.Listen}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	a := &groupnode.InProcessAppender{Else: groupnode.AppendOverGRPC(c), Refusal: func(string) error { return nil }}
-	a.SetMaster(hung.cfg.Listen)
+	a := appenderBetween(t, hung, other)
 	r := &appenderRig{Appender: a, t: t}
 	r.mustAppend(putOf("before"))
 
@@ -267,12 +277,18 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 	}()
 	hang.Await()
 	hang.Meanwhile("the puts", func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		defer cancel()
-		if _, err := a.Append(ctx, putOf("late")); errdefs.ClassOf(err) != errdefs.DeadlineExceeded ||
-			errors.Is(err, client.ErrOutcomeUnknown) {
-			t.Errorf("the put behind it ends with %v", err)
+		var late sync.WaitGroup
+		for range 4200 { // more than the queue holds
+			late.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+				defer cancel()
+				if _, err := a.Append(ctx, putOf("late")); errdefs.ClassOf(err) != errdefs.DeadlineExceeded ||
+					errors.Is(err, client.ErrOutcomeUnknown) {
+					t.Errorf("a put behind it ends with %v", err)
+				}
+			})
 		}
+		late.Wait()
 		a.SetMaster(other.cfg.Listen)
 		if err := <-first; !errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, groupnode.ErrReplaced) {
 			t.Errorf("the hung put ends with %v", err)
@@ -287,4 +303,61 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 	hung.wantBodies(appendedTopic, "before", "hung", "after")
 	other.awaitQueued(appendedTopic, 1)
 	other.wantBodies(appendedTopic, "elsewhere")
+}
+
+// A put that waits for a slave or a flush is sent again as soon as another master is found, and keeps its turn.
+func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
+	t.Parallel()
+	for hung, name := range []string{"flush", "slave"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g, other := group(t, syncMaster, 1), alone(t).start().awaitWritable()
+			g[0].inBroker, g[0].cfg.SlaveTimeout, g[0].cfg.SyncFlushTimeout = true, time.Minute, time.Minute
+			g[hung].cfg.FlushDiskType = syncFlush
+			disk := g[hung].inMemory()
+			g[0].start()
+			g[1].start()
+			g[0].awaitWritable().awaitSlaves(1)
+			a := appenderBetween(t, g[0], other)
+			(&appenderRig{Appender: a, t: t}).mustAppend(putOf("before"))
+
+			hang := testkit.HangOn(t, disk, func(op memfs.Op) bool {
+				return op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog")
+			})
+			var lines turn.Lines
+			ended := make(chan error, 2)
+			send := func(body string) {
+				p := putOf(body)
+				p.Turn, p.Retries, p.Messages[0].Properties = new(turn.Turn), groupnode.EvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
+				lines.Take(turn.Queue{}, p.Turn)
+				go func() {
+					defer p.Turn.End()
+					_, err := a.Append(t.Context(), p)
+					ended <- err
+				}()
+			}
+			send("first")
+			hang.Await()
+			a.SetMaster(other.cfg.Listen)
+			send("second")
+			hang.Meanwhile("the puts", func() error { return errors.Join(<-ended, <-ended) })
+			hang.End()
+			other.awaitQueued(appendedTopic, 2)
+			other.wantBodies(appendedTopic, "first", "second")
+		})
+	}
+}
+
+// A node that takes no puts leaves them to gRPC at once, where the refusal is counted.
+func TestASlaveOfTheProcessCountsNoRefusal(t *testing.T) {
+	t.Parallel()
+	g := group(t, syncMaster, 1)
+	g[1].inBroker = true
+	g[0].start()
+	g[1].start()
+	g[0].awaitWritable().awaitSlaves(1)
+	(&appenderRig{Appender: appenderBetween(t, g[1], g[0]), t: t}).mustAppend(putOf("x"))
+	if n, _ := g[1].metric("storage_puts_refused_total"); n != 0 {
+		t.Errorf("%v refusals", n)
+	}
 }

@@ -53,8 +53,9 @@ type node struct {
 	inBroker bool // it runs as a part of a process, and takes direct calls
 
 	// In this process, while it runs.
-	app  *app
-	stop func() error // ends it and returns what Serve did
+	app     *app
+	process *service.Env // has the debug port, which a part lacks
+	stop    func() error // ends it and returns what Serve did
 
 	cmd  *exec.Cmd // as a child, while it runs
 	conn *grpc.ClientConn
@@ -143,7 +144,7 @@ func (n *node) tryStart() error {
 	cfg.Telemetry.LogWriter = n.log
 	a := &app{cfg: &cfg, fs: n.fs}
 	running, err := servicetest.Serve("storage", cfg.Common, func(env *service.Env) ([]service.Actor, error) {
-		a.env = env
+		a.env, n.process = env, env
 		if n.inBroker {
 			a.env = env.Part("storage", 1)
 		}

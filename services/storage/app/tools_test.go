@@ -30,7 +30,7 @@ func noise(n int) []byte {
 // metric returns the sum of a metric's series that have all the labels, as /metrics shows it; ok: there was one.
 func (n *node) metric(name string, labels ...string) (sum float64, ok bool) {
 	n.t.Helper()
-	req, err := http.NewRequestWithContext(n.t.Context(), http.MethodGet, "http://"+n.app.env.DebugAddr().String()+"/metrics", http.NoBody)
+	req, err := http.NewRequestWithContext(n.t.Context(), http.MethodGet, "http://"+n.process.DebugAddr().String()+"/metrics", http.NoBody)
 	if err != nil {
 		n.t.Fatal(err)
 	}

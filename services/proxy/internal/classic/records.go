@@ -85,7 +85,7 @@ func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View))
 	return nil
 }
 
-// patches reports whether a patch gives what add would.
+// patches reports whether record.AppendPatched gives a client the same message as add, which encodes it anew.
 func (e *encoder) patches(v *record.View) bool {
 	return record.Patchable(v, e.host, len(e.added)) && !isGzip(v.Body, v.SysFlag) &&
 		(!e.onlyIPv4 || v.BornHost.Addr().Is4())

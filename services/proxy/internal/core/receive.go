@@ -137,7 +137,7 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	if group.GetConsumeMessageOrderly() && r.terms.MaxOrdered > 0 {
 		request.MaxMessages = r.terms.MaxOrdered
 	}
-	batch, err := b.Node.Lease(ctx, request)
+	batch, err := b.Node.Receive(ctx, request)
 	switch {
 	case err == nil && len(batch.Messages) == 0:
 		return Batch{}, ErrNoMessage

@@ -9,7 +9,6 @@ import (
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -64,9 +63,8 @@ func (s *Server) acknowledge(
 			annotate(spans[i], req.GetTopic(), "")
 		}
 	}
-	ack := node.Settlement{Group: sub.Group, Topic: sub.Topic, Outcome: node.Acknowledge}
 	for b := range handles {
-		for n, err := range b.Node.Settle(ctx, ack, handles[b]...) {
+		for n, err := range b.Node.Ack(ctx, sub.Group, sub.Topic, handles[b]...) {
 			i := places[b][n]
 			results[i].Status = statusOf(err)
 			endSpan(spans[i], results[i].GetStatus())
@@ -114,8 +112,7 @@ func (s *Server) ChangeInvisibleDuration(
 		if err := checkInvisible(d, 0); err != nil {
 			return err
 		}
-		later := node.Settlement{Group: sub.Group, Topic: sub.Topic, Outcome: node.Postpone, Invisible: d.AsDuration()}
-		return r.broker.Node.Settle(ctx, later, r.handle)[0]
+		return r.broker.Node.ChangeInvisible(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
 	}
 	status := s.settle(ctx, "ChangeInvisibleDuration", "postpone", req, change)
 	return &v2.ChangeInvisibleDurationResponse{Status: status, ReceiptHandle: req.GetReceiptHandle()}, nil
@@ -127,8 +124,7 @@ func (s *Server) ForwardMessageToDeadLetterQueue(
 ) (*v2.ForwardMessageToDeadLetterQueueResponse, error) {
 	const method = "ForwardMessageToDeadLetterQueue"
 	status := s.settle(ctx, method, "dead-letter", req, func(ctx context.Context, sub core.Subscription, r receipt) error {
-		dead := node.Settlement{Group: sub.Group, Topic: sub.Topic, Outcome: node.DeadLetter}
-		return r.broker.Node.Settle(ctx, dead, r.handle)[0]
+		return r.broker.Node.DeadLetter(ctx, sub.Group, sub.Topic, r.handle)
 	})
 	return &v2.ForwardMessageToDeadLetterQueueResponse{Status: status}, nil
 }

@@ -16,8 +16,11 @@ import (
 // goroutine of RunAppends, and can leave at any time. The queue also keeps the order of arrival, and the puts that
 // gather in it reach the log together, so that they share a wake-up of replication.
 
-// maxQueuedPuts bounds that queue. A further put is not taken.
+// maxQueuedPuts bounds that queue. A further put waits for a place.
 const maxQueuedPuts = 4096
+
+// errNotNext says that the put before it in its line was refused, and may still be stored over gRPC.
+var errNotNext = errors.New("it is not the put's turn")
 
 // queuedPut is a put on its way to the log.
 type queuedPut struct {
@@ -39,6 +42,9 @@ func (s *InProcess) Append(ctx context.Context, p node.Put, replaced <-chan stru
 	}
 	call := method.Measure(ctx)
 	results, err := s.append(ctx, p, replaced)
+	for errors.Is(err, errNotNext) {
+		results, err = s.append(ctx, p, replaced)
+	}
 	if !errors.Is(err, node.ErrNotStored) { // else the call over gRPC counts
 		call.End(err)
 	}
@@ -46,20 +52,27 @@ func (s *InProcess) Append(ctx context.Context, p node.Put, replaced <-chan stru
 }
 
 func (s *InProcess) append(ctx context.Context, p node.Put, replaced <-chan struct{}) ([]*storagev1.PutResult, error) {
-	if p.Turn.Await(ctx, s) != nil {
+	if p.Turn.Await(ctx, s) != nil || s.writable() != nil {
 		return nil, node.ErrNotStored
 	}
 	q := queuedPuts.Get().(*queuedPut) //nolint:errcheck // the pool holds nothing else
 	q.Put, q.ctx = p, ctx
 	select {
 	case s.puts <- q:
-	default:
+	case <-ctx.Done():
+		return nil, node.ErrNotStored
+	case <-replaced:
 		return nil, node.ErrNotStored
 	}
 	p.Turn.Queued(s)
-	if err := q.await(replaced); err != nil {
+	err := q.await(replaced)
+	if err != nil || q.pending.Status != store.PutOK {
+		p.Turn.Queued(nil) // those behind it would be turned back at once
+	}
+	if err != nil {
 		return nil, err
 	}
+	q.pending.Expired = replaced
 	results, err := s.finish(ctx, &q.pending)
 	*q = queuedPut{appended: q.appended}
 	queuedPuts.Put(q)
@@ -127,8 +140,10 @@ func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
 			err = errdefs.Newf(errdefs.Internal, "PANIC", "the put failed inside the storage: %v", p)
 		}
 	}()
-	// The put before it may have been refused. An unknown topic would hold up the queue while it is looked for.
-	if !q.Turn.IsNext() || s.service.store.Prepare(q.Messages[0].Topic) != nil {
+	if !q.Turn.IsNext() {
+		return errNotNext
+	}
+	if s.service.store.Prepare(q.Messages[0].Topic) != nil { // the search for a new topic would hold up the queue
 		return node.ErrNotStored
 	}
 	if w := (store.Wait{Acks: -1}); len(q.Messages) == 1 {
@@ -145,7 +160,7 @@ func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
 		return node.ErrNotStored
 	}
 	if q.pending.Status == store.PutOK {
-		q.Turn.Appended()
+		q.Turn.Landed()
 	}
 	return err
 }

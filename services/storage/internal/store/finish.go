@@ -46,7 +46,7 @@ func (s *Store) wait(ctx context.Context, p *Pending) error {
 }
 
 func (s *Store) waitFlushed(ctx context.Context, p *Pending) error {
-	err := p.flushed.WaitUntil(ctx, p.next, p.flushBy)
+	err := p.flushed.WaitUntilOr(ctx, p.next, p.flushBy, p.Expired)
 	switch {
 	case err == nil:
 		event(ctx, "flushed")
@@ -73,14 +73,14 @@ func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
 	if trace.SpanFromContext(ctx).IsRecording() {
 		return s.waitTraced(ctx, p)
 	}
-	return s.judge(ctx, p, p.acked.WaitUntil(ctx, p.next, p.deadline))
+	return s.judge(ctx, p, p.acked.WaitUntilOr(ctx, p.next, p.deadline, p.Expired))
 }
 
 // waitTraced is the wait for slaves with a span of its own.
 func (s *Store) waitTraced(ctx context.Context, p *Pending) error {
 	ctx, span := s.metrics.tracer.Start(ctx, "wait for slaves", trace.WithAttributes(attribute.Int("acks", p.acks)))
 	defer span.End()
-	err := p.acked.WaitUntil(ctx, p.next, p.deadline)
+	err := p.acked.WaitUntilOr(ctx, p.next, p.deadline, p.Expired)
 	if err == nil {
 		span.AddEvent("acked")
 	}
