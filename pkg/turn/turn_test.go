@@ -88,3 +88,27 @@ func TestOnlyAPutOfTheSameQueueWaits(t *testing.T) {
 		t.Errorf("the second put of a queue gets %v", err)
 	}
 }
+
+// Another way may lead to a new master, where the put that has landed is still to be repeated.
+func TestOnlyItsStreamFollowsAPutThatHasLanded(t *testing.T) {
+	var lines Lines
+	var first, second Turn
+	lines.Take(Queue{}, &first)
+	lines.Take(Queue{}, &second)
+	over, cancel := context.WithCancel(t.Context())
+	cancel()
+	first.Queued("stream")
+	if second.IsNext() {
+		t.Error("it is next behind a put that is only queued")
+	}
+	first.Landed()
+	if err := second.Await(over, "stream"); err != nil || !second.IsNext() {
+		t.Errorf("on the same stream: %v; next: %v", err, second.IsNext())
+	}
+	if err := second.Await(over, nil); !errors.Is(err, context.Canceled) {
+		t.Errorf("by a call of its own: %v", err)
+	}
+	if first.Repeat(); second.IsNext() {
+		t.Error("it is next behind a put that is repeated")
+	}
+}
