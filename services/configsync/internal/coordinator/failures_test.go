@@ -336,6 +336,18 @@ func TestAfterACrashWithTheCallerMembersKeepTheirBatch(t *testing.T) {
 	})
 }
 
+// The second coordinator has forgotten the caller that took the acknowledgements of the first batch with it.
+func TestASecondCrashKeepsTheDoubtsOfTheFirst(t *testing.T) {
+	simulate(t, func(r *rig) {
+		req, _, _ := r.crashed()
+		r.alive("a", 35*time.Second)
+		r.restart(r.snapshot(), r.log.Readable)
+		r.alive("a", 40*time.Second)
+		req.Caller = 0
+		r.expectAfter(5*time.Second, req, 0, 1, 2)
+	})
+}
+
 func TestAReplayDoesNotRunBesideTheBatchBeforeTheReset(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 3)

@@ -186,7 +186,7 @@ func (r *Reader) lease() *Lease {
 			l.arriveBy = max(r.remaining(left), r.Now+Unconfirmed)
 		}
 		if set(5) || r.Crashed {
-			l.uncertainSince = r.Now
+			l.uncertainSince, l.staysUncertain = r.Now, set(5)
 		}
 		if l.Member = r.member(); l.Member == nil {
 			l.Timeout = 0

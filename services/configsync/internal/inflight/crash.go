@@ -10,11 +10,11 @@ const maxGap = 10_000
 // Hold keeps an ordered queue from giving anything before a time.
 func (q *Queue) Hold(until int64) { q.hold = max(q.hold, until) }
 
-// Trust is called when all reports that the crash has lost were made again.
+// Trust is called when all reports that the last crash has lost were made again.
 func (q *Queue) Trust(hold int64) {
 	q.hold = min(q.hold, hold)
 	for i := range q.open {
-		if l := q.open[i].lease; l != nil {
+		if l := q.open[i].lease; l != nil && !l.staysUncertain {
 			l.uncertainSince = 0
 		}
 	}

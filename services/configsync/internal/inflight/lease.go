@@ -35,6 +35,7 @@ type Lease struct {
 	reported       bool  // the member has acknowledged or postponed one of its messages
 	begun          bool  // the member has reported about this lease or a later one
 	couldNotReport bool  // the member could not report when the lease's time ended
+	staysUncertain bool  // its uncertainty is from an earlier crash, whose callers this coordinator may not know
 
 	held, sent, acknowledged int32 // messages
 	active                   int64 // when it was sent, or last known to be worked on
