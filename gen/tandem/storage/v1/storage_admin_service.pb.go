@@ -1222,7 +1222,7 @@ type FailoverStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A master serves, and another node would take over if it were lost now.
 	GroupReady bool `protobuf:"varint,1,opt,name=group_ready,json=groupReady,proto3" json:"group_ready,omitempty"`
-	// Why not, and what to do: NO_MASTER, or the obstacle of the slaves.
+	// Why not, and what to do: NO_MASTER, NO_TABLES, or the obstacle of the slaves.
 	GroupReason string `protobuf:"bytes,2,opt,name=group_reason,json=groupReason,proto3" json:"group_reason,omitempty"`
 	GroupRemedy string `protobuf:"bytes,3,opt,name=group_remedy,json=groupRemedy,proto3" json:"group_remedy,omitempty"`
 	// Why this slave could not take over: NO_QUORUM, CONFIG_DIFFERS, NOT_AGREED, NOT_COMPLETE, DISK_FULL, DISK_STALLED,

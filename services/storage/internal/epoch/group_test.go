@@ -84,6 +84,16 @@ func TestReadiness(t *testing.T) {
 		"disk full":       {func(v *view) { v.disk.Full = true }, ReasonDiskFull, "space", true},
 		"disk stalled":    {func(v *view) { v.disk.Busy = true }, ReasonDiskStalled, "does not end", true},
 		"as master":       {(*view).leads, "", "", false},
+		"no slave has tables": {func(v *view) {
+			v.ConfigSync.State, v.master.Ballot.ConfigSync, v.master.Ballot.Tables.Changes = SyncUp, SyncUp, 1
+		}, ReasonNoTables, "config status", false},
+		"the other slave has tables": {func(v *view) {
+			v.ConfigSync.State, v.slave.Ballot.ConfigSync, v.slave.Ballot.Tables.Changes = SyncUp, SyncUp, 1
+		}, "", "", false},
+		"as master, no slave has tables": {func(v *view) {
+			v.leads()
+			v.ConfigSync.Tables.Changes, v.slave.Ballot.ConfigSync = 1, SyncSteady
+		}, ReasonNoTables, "config status", false},
 		"as master, a ballot from before its election": {func(v *view) {
 			v.leads()
 			v.master.Ballot.Agreed = false

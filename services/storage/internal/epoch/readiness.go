@@ -16,6 +16,7 @@ const (
 	ReasonPriorityZero  = "PRIORITY_0"
 	ReasonStopping      = "STOPPING"
 	ReasonNoMaster      = "NO_MASTER"
+	ReasonNoTables      = "NO_TABLES"
 )
 
 var obstacleRemedies = map[string]string{
@@ -29,6 +30,7 @@ var obstacleRemedies = map[string]string{
 	ReasonDiskFull:      "free some space on the slave's disk, or enlarge it",
 	ReasonDiskStalled:   "look at the slave's disk: a write does not end",
 	ReasonNoMaster:      "wait: the group elects a master after ha.failoverTimeout",
+	ReasonNoTables:      "wait until a slave has copied the topics; `tandemctl config status` says what keeps it",
 }
 
 // Readiness is a node's view of failover, for an operator.
@@ -137,9 +139,23 @@ func (e *Elector) Readiness(s Self) Readiness {
 	case r.GroupReason != "":
 	case !s.within(e.Round(), e.lastServed(s, None)), !s.Writable && (master == None || e.absent(s, master)):
 		r.GroupReason = ReasonNoMaster
+	case e.slavesLackTables(s):
+		r.GroupReason = ReasonNoTables
 	}
 	r.GroupRemedy, r.ObstacleRemedy = e.remedy(s, r.GroupReason), e.remedy(s, r.Obstacle)
 	return r
+}
+
+// slavesLackTables reports whether slaves have config sync nodes, and none of them has tables. Such a node does not lead
+// while the lost master may have the only tables.
+func (e *Elector) slavesLackTables(s Self) bool {
+	up, copied := !s.Writable && s.ConfigSync.State >= SyncUp, !s.Writable && s.ConfigSync.Tables.Changes > 0
+	for i := range e.peers {
+		if c := &e.peers[i]; !e.absent(s, i) && !c.WritableMaster {
+			up, copied = up || c.Ballot.ConfigSync >= SyncUp, copied || c.Ballot.Tables.Changes > 0
+		}
+	}
+	return up && !copied
 }
 
 // rootCause returns the obstacle that explains the others, "" when one slave has none.
