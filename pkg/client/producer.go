@@ -115,6 +115,7 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 	l := p.c.lane(n, p.waitsFor(n, limit))
 	defer l.Leave()
 	t := turn.From(ctx)
+	t.To(n.Addr)
 	if l.Enter() || t.Behind() {
 		switch out := p.putShared(ctx, l, m, limit); out.Result {
 		case share.Answered:
@@ -195,11 +196,7 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 	if maybe {
 		t.Repeat()
 	}
-	var n *nodes.Node
-	err := awaitTurn(ctx, t)
-	if err == nil {
-		n, err = p.c.nodes.Guess()
-	}
+	n, err := p.masterInTurn(ctx, t)
 	if maybe && err == nil {
 		n, err = r.Next(ctx, n, lost)
 	}
@@ -235,6 +232,21 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		return ErrOutcomeUnknown.Wrap(err)
 	}
 	return err
+}
+
+// masterInTurn returns the node that is taken for the master, when the put may leave for it by a call of its own.
+func (p *Producer) masterInTurn(ctx context.Context, t *turn.Turn) (*nodes.Node, error) {
+	for awaited := ""; ; {
+		n, err := p.c.nodes.Guess()
+		if err != nil || t == nil || n.Addr == awaited {
+			return n, err
+		}
+		awaited = n.Addr // another master may be found during the wait
+		t.To(awaited)
+		if err := awaitTurn(ctx, t); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // awaitTurn waits until a put may leave by a call of its own. It fails with the error of ctx in the form of gRPC.

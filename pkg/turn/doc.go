@@ -4,10 +4,11 @@
 // A caller takes a Turn in the line of its queue, and passes it to the put in its context. The put leaves when the one
 // before it cannot be overtaken any more:
 //
-//	the put before it                      the put may leave
-//	has ended, or is in the master's log   on any way
-//	is queued on a stream, or has landed   on that stream
-//	has not left, or is repeated           not yet
+//	the put before it              the put may leave
+//	has ended                      on any way
+//	is in the log of a node        on any way to that node
+//	is queued on a stream          on that stream
+//	has not left, or is repeated   not yet
 //
 // A put that is repeated waits until all before it have ended.
 //

@@ -18,9 +18,9 @@ type Lines struct {
 type Turn struct {
 	lines      *Lines // nil: it was never taken
 	queue      Queue
-	prev, next *Turn // that have not ended
-	way        any   // nil: it has not left; inLog; or the stream on which it is queued
-	landed     bool  // its stream has appended it
+	prev, next *Turn  // that have not ended
+	way        any    // nil: it has not left; inLog; or the stream on which it is queued
+	node       string // the address to which it goes
 	repeated   bool
 	ended      bool
 	wake       chan struct{} // capacity 1; made at the first wait
@@ -68,14 +68,28 @@ func (t *Turn) Behind() bool {
 	return t.prev != nil
 }
 
-// IsNext reports whether the put before t is in the log, or has ended.
+// To notes the address of the node to which the put goes.
+func (t *Turn) To(node string) {
+	if !t.taken() {
+		return
+	}
+	t.lines.mu.Lock()
+	defer t.lines.mu.Unlock()
+	t.node = node
+}
+
+// followsInLog reports whether the put before t is in the log of t's node. A put in the log of another node may still
+// be repeated at this one. It needs the lock.
+func (t *Turn) followsInLog() bool { return t.prev.way == inLog{} && t.prev.node == t.node }
+
+// IsNext reports whether the put before t is in the log of t's node, or has ended.
 func (t *Turn) IsNext() bool {
 	if !t.taken() {
 		return true
 	}
 	t.lines.mu.Lock()
 	defer t.lines.mu.Unlock()
-	return t.prev == nil || t.prev.landed || t.prev.way == inLog{}
+	return t.prev == nil || t.followsInLog()
 }
 
 // AwaitFront waits until the put before t has left, on whichever way. It fails when ctx ends.
@@ -85,7 +99,7 @@ func (t *Turn) AwaitFront(ctx context.Context) error {
 
 // Await waits until the put may leave on a stream, or for nil by a call of its own. It fails when ctx ends.
 func (t *Turn) Await(ctx context.Context, stream any) error {
-	return t.await(ctx, func(before any) bool { return before == inLog{} || before != nil && before == stream })
+	return t.await(ctx, func(before any) bool { return t.followsInLog() || before != nil && before == stream })
 }
 
 func (t *Turn) await(ctx context.Context, mayFollow func(way any) bool) error {
@@ -123,18 +137,8 @@ func (t *Turn) Queued(stream any) {
 	}
 }
 
-// Appended notes that the put is in the master's log.
+// Appended notes that the put is in the log of its node.
 func (t *Turn) Appended() { t.Queued(inLog{}) }
-
-// Landed notes that the put's stream has appended it. Other ways stay closed, as they may lead to another master.
-func (t *Turn) Landed() {
-	if !t.taken() {
-		return
-	}
-	t.lines.mu.Lock()
-	defer t.lines.mu.Unlock()
-	t.landed = !t.repeated
-}
 
 // Repeat notes that a try of the put has failed. Those behind it that have not left wait for its end.
 func (t *Turn) Repeat() {
@@ -143,7 +147,7 @@ func (t *Turn) Repeat() {
 	}
 	t.lines.mu.Lock()
 	defer t.lines.mu.Unlock()
-	t.way, t.landed, t.repeated = nil, false, true
+	t.way, t.repeated = nil, true
 }
 
 // End takes the turn out of its line. It may be called again.

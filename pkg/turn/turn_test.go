@@ -89,24 +89,29 @@ func TestOnlyAPutOfTheSameQueueWaits(t *testing.T) {
 	}
 }
 
-// Another way may lead to a new master, where the put that has landed is still to be repeated.
-func TestOnlyItsStreamFollowsAPutThatHasLanded(t *testing.T) {
+// Another node may be a new master, where the put before is still to be repeated.
+func TestOnlyAPutToItsNodeFollowsOneInTheLog(t *testing.T) {
 	var lines Lines
 	var first, second Turn
 	lines.Take(Queue{}, &first)
 	lines.Take(Queue{}, &second)
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
-	first.Queued("stream")
-	if second.IsNext() {
+	first.To("old")
+	second.To("old")
+	if first.Queued("stream"); second.IsNext() {
 		t.Error("it is next behind a put that is only queued")
 	}
-	first.Landed()
-	if err := second.Await(over, "stream"); err != nil || !second.IsNext() {
-		t.Errorf("on the same stream: %v; next: %v", err, second.IsNext())
-	}
-	if err := second.Await(over, nil); !errors.Is(err, context.Canceled) {
-		t.Errorf("by a call of its own: %v", err)
+	first.Appended()
+	for _, way := range []any{nil, "stream", "other stream"} {
+		second.To("new")
+		if err := second.Await(over, way); !errors.Is(err, context.Canceled) || second.IsNext() {
+			t.Errorf("to another node by %v: %v; next: %v", way, err, second.IsNext())
+		}
+		second.To("old")
+		if err := second.Await(over, way); err != nil || !second.IsNext() {
+			t.Errorf("to the same node by %v: %v; next: %v", way, err, second.IsNext())
+		}
 	}
 	if first.Repeat(); second.IsNext() {
 		t.Error("it is next behind a put that is repeated")

@@ -57,6 +57,7 @@ func (a *InProcessAppender) Append(ctx context.Context, p Put) ([]*client.Result
 	if local == nil || p.Retries == EvenIfUnknown && slices.ContainsFunc(p.Messages, lacksID) {
 		return a.Else.Append(ctx, p)
 	}
+	p.Turn.To(master.addr)
 	results, err := local.Append(ctx, p, master.replaced)
 	if err == nil && (p.Retries != EvenIfUnknown || results[0].GetStatus() == client.StatusOK || a.master.Load() == master) {
 		return results, nil

@@ -348,6 +348,51 @@ func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 	}
 }
 
+// A put that is in the log of a lost master may still be repeated, so the next put must not reach the new master first.
+func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		g, other := group(t, syncMaster, 1), alone(t).start().awaitWritable()
+		g[0].cfg.SlaveTimeout, g[1].cfg.FlushDiskType = time.Minute, syncFlush
+		disk := g[1].inMemory()
+		old, next := start(g...), appenderBetween(t, other, other).Else
+		old.mustAppend(putOf("before"))
+		hang := testkit.HangOn(t, disk, func(op memfs.Op) bool {
+			return op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog")
+		})
+		var lines turn.Lines
+		puts := []groupnode.Put{putOf("first"), putOf("second"), putOf("third")}
+		for i := range puts {
+			puts[i].Turn = new(turn.Turn)
+			lines.Take(turn.Queue{}, puts[i].Turn)
+		}
+		ended := make(chan error, 2)
+		for _, p := range puts[:2] {
+			go func() {
+				defer p.Turn.End()
+				_, err := old.Append(t.Context(), p)
+				ended <- err
+			}()
+		}
+		hang.Await()
+		puts[2].Turn.To(g[0].cfg.Listen)
+		g[0].await("the second put in the log, while the first waits for its slave", func(*client.NodeStatus) bool {
+			return puts[2].Turn.IsNext()
+		})
+
+		soon, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		if r, err := next.Append(soon, puts[2]); errdefs.ClassOf(err) != errdefs.DeadlineExceeded {
+			t.Errorf("the third put has not waited: %v, %v", r, err)
+		}
+		hang.End()
+		if err := errors.Join(<-ended, <-ended); err != nil {
+			t.Fatal(err)
+		}
+		(&appenderRig{Appender: next, t: t}).mustAppend(puts[2])
+		other.wantBodies(appendedTopic, "third")
+	})
+}
+
 // A node that takes no puts leaves them to gRPC at once, where the refusal is counted.
 func TestASlaveOfTheProcessCountsNoRefusal(t *testing.T) {
 	t.Parallel()

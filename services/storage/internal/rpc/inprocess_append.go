@@ -160,7 +160,7 @@ func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
 		return node.ErrNotStored
 	}
 	if q.pending.Status == store.PutOK {
-		q.Turn.Landed()
+		q.Turn.Appended()
 	}
 	return err
 }
