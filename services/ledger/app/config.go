@@ -138,10 +138,7 @@ func (c *Config) checkPeers() error {
 		if !ok {
 			return errdefs.Invalid(key, "%q is not id-host:port", p).WithRemedy("write for example n0-127.0.0.1:20911")
 		}
-		if err := checkID(key, id); err != nil {
-			return err
-		}
-		if err := identity.CheckAddress(key, addr); err != nil {
+		if err := cmp.Or(checkID(key, id), identity.CheckAddress(key, addr)); err != nil {
 			return err
 		}
 		same := func(o identity.Own) bool { return o.Address == addr }

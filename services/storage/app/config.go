@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
-	"strconv"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -176,18 +175,11 @@ func (c *Config) Validate() error {
 }
 
 func (c *Config) checkIdentity() error {
-	if err := identity.CheckName("brokerClusterName", c.BrokerClusterName); err != nil {
-		return err
-	}
-	if err := identity.CheckName("brokerName", c.BrokerName); err != nil {
-		return err
-	}
-	c.Telemetry.Group = map[string]string{
-		"cluster": c.BrokerClusterName, "broker": c.BrokerName, "node": strconv.FormatInt(c.BrokerID, 10),
-	}
+	labels, err := identity.NodeLabels(c.BrokerClusterName, c.BrokerName, c.BrokerID)
+	c.Telemetry.Group = labels
 	switch {
-	case c.BrokerID < 0:
-		return errdefs.Invalid("brokerId", "%d is negative", c.BrokerID)
+	case err != nil:
+		return err
 	case !nearest.Fold(&c.BrokerRole, asyncMaster, syncMaster, slave):
 		return errdefs.Invalid("brokerRole", "%q is none of %s, %s, %s", c.BrokerRole, asyncMaster, syncMaster, slave)
 	case !nearest.Fold(&c.FlushDiskType, asyncFlush, syncFlush):

@@ -58,8 +58,10 @@ func TestHalfRecordsAreWaitedFor(t *testing.T) {
 			if got := d.Dispatched().Load(); got > at {
 				t.Fatalf("dispatched %d, readable is %d", got, at)
 			}
-			if end := q.MaxPhysical(); end > at {
-				t.Fatalf("a unit ends at %d, readable is %d", end, at)
+			for _, one := range q.List() {
+				if _, below := one.MaxBelow(at); !below && one.Max() > one.Min() {
+					t.Fatalf("a unit of %s ends after %d, which is readable", one.Topic(), at)
+				}
 			}
 		}
 		log.quiet(t)

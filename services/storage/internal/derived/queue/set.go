@@ -141,18 +141,6 @@ func (q *Queue) visible() bool {
 	return q.known
 }
 
-// MaxPhysical returns the log offset after the last message of all queues, 0 when there is none. It does not say that
-// everything below is there: Dispatched does.
-func (s *Set) MaxPhysical() int64 {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	var end int64
-	for _, q := range s.all() {
-		end = max(end, q.doneEnd)
-	}
-	return end
-}
-
 // Dispatched returns the log offset below which all messages are in the queues, as of the last Commit or the summary;
 // None without either.
 func (s *Set) Dispatched() int64 {

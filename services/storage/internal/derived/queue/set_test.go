@@ -136,13 +136,13 @@ func TestFirstUnitInTheMiddleOfAFile(t *testing.T) {
 		t.Errorf("%d bytes: %x, want %x", len(b), b[:100], want)
 	}
 	q := s.Lookup("T", 0)
-	if q.Min() != 300_003 || q.Max() != 300_004 || s.MaxPhysical() != 1168 {
-		t.Errorf("min %d, max %d, physical %d: blank units are no place in the log", q.Min(), q.Max(), s.MaxPhysical())
+	if q.Min() != 300_003 || q.Max() != 300_004 || s.maxPhysical() != 1168 {
+		t.Errorf("min %d, max %d, physical %d: blank units are no place in the log", q.Min(), q.Max(), s.maxPhysical())
 	}
 	check(t, s.Close())
 	s = open(t, fsys, Options{})
-	if s.MaxPhysical() != 0 { // Append alone says nothing about the log
-		t.Errorf("max physical %d without a summary", s.MaxPhysical())
+	if s.maxPhysical() != 0 { // Append alone says nothing about the log
+		t.Errorf("max physical %d without a summary", s.maxPhysical())
 	}
 	check(t, s.Close())
 }
@@ -618,4 +618,12 @@ func TestNothingIsAllocatedPerUnit(t *testing.T) {
 		t.Errorf("%v allocations for 40 units", n)
 	}
 	check(t, s.Close())
+}
+
+// maxPhysical returns the log offset after the last message of all queues, 0 when none is known.
+func (s *Set) maxPhysical() (end int64) {
+	for _, q := range s.List() {
+		end = max(end, q.doneEnd)
+	}
+	return end
 }
