@@ -90,6 +90,9 @@ func TestReadiness(t *testing.T) {
 		"the other slave has tables": {func(v *view) {
 			v.ConfigSync.State, v.slave.Ballot.ConfigSync, v.slave.Ballot.Tables.Changes = SyncUp, SyncUp, 1
 		}, "", "", false},
+		"the other slave had tables, and is down": {func(v *view) {
+			v.ConfigSync.State, v.slave.Ballot.ConfigSync, v.slave.Ballot.Tables.Changes = SyncUp, SyncDown, 1
+		}, ReasonNoTables, "config status", false},
 		"as master, no slave has tables": {func(v *view) {
 			v.leads()
 			v.ConfigSync.Tables.Changes, v.slave.Ballot.ConfigSync = 1, SyncSteady

@@ -146,13 +146,14 @@ func (e *Elector) Readiness(s Self) Readiness {
 	return r
 }
 
-// slavesLackTables reports whether slaves have config sync nodes, and none of them has tables. Such a node does not lead
-// while the lost master may have the only tables.
+// slavesLackTables reports whether slaves have running config sync nodes, and none of them has tables. Such a node does
+// not lead while the lost master may have the only tables.
 func (e *Elector) slavesLackTables(s Self) bool {
-	up, copied := !s.Writable && s.ConfigSync.State >= SyncUp, !s.Writable && s.ConfigSync.Tables.Changes > 0
+	up := !s.Writable && s.ConfigSync.State >= SyncUp
+	copied := up && s.ConfigSync.Tables.Changes > 0
 	for i := range e.peers {
-		if c := &e.peers[i]; !e.absent(s, i) && !c.WritableMaster {
-			up, copied = up || c.Ballot.ConfigSync >= SyncUp, copied || c.Ballot.Tables.Changes > 0
+		if c := &e.peers[i]; !e.absent(s, i) && !c.WritableMaster && c.Ballot.ConfigSync >= SyncUp {
+			up, copied = true, copied || c.Ballot.Tables.Changes > 0
 		}
 	}
 	return up && !copied
