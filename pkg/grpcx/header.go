@@ -7,8 +7,11 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// OnHeader is an option of a unary call. Arrived is called if the server sends its header ahead of the answer, and may
-// be called when the header comes with it. It must not block, and may be called after the caller has given up.
+// EarlyHeader is the metadata key that marks a header as sent ahead: every answer has a header, also a refusal.
+const EarlyHeader = "tandem-early"
+
+// OnHeader is an option of a unary call. Arrived is called if the server sends a header with EarlyHeader ahead of the
+// answer. It must not block, and may be called after the caller has given up.
 type OnHeader struct {
 	grpc.EmptyCallOption
 	Arrived func()
@@ -34,14 +37,14 @@ func invokeWatched(
 	if err != nil {
 		return err
 	}
-	if header, _ := stream.Header(); header != nil { // RecvMsg returns the error
+	if header, _ := stream.Header(); header[EarlyHeader] != nil { // RecvMsg returns the error
 		arrived()
 	}
 	return stream.RecvMsg(reply)
 }
 
-// SendHeader implements grpc.ServerTransportStream, as do Method, SetHeader and SetTrailer. Tandem's services send no
-// metadata, and a header only for OnHeader.
+// SendHeader implements grpc.ServerTransportStream, as do Method, SetHeader and SetTrailer. Tandem's services send a
+// header only for OnHeader.
 func (c *directCall) SendHeader(metadata.MD) error {
 	if c.onHeader != nil {
 		c.onHeader()

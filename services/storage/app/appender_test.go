@@ -393,6 +393,28 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 	})
 }
 
+// A refusal has a header too. It must not let the next put go while this one may be tried again.
+func TestARefusedPutDoesNotCountAsInTheLog(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		g := group(t, syncMaster, 1)
+		g[0].cfg.HA.RefuseWithoutReplicas = true
+		r := start(g...)
+		r.mustAppend(putOf("before"))
+		g[1].stop()
+		g[0].awaitSlaves(0)
+		var lines turn.Lines
+		first, second := putOf("first"), new(turn.Turn)
+		first.Turn = new(turn.Turn)
+		lines.Take(turn.Queue{}, first.Turn)
+		lines.Take(turn.Queue{}, second)
+		second.To(g[0].cfg.Listen)
+		results, err := r.Append(t.Context(), first)
+		if err != nil || client.Stored(results[0].GetStatus()) || second.IsNext() {
+			t.Errorf("%v, %v; the next put may follow: %v", results, err, second.IsNext())
+		}
+	})
+}
+
 // A node that takes no puts leaves them to gRPC at once, where the refusal is counted.
 func TestASlaveOfTheProcessCountsNoRefusal(t *testing.T) {
 	t.Parallel()

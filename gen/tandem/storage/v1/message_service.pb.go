@@ -325,7 +325,7 @@ type PutRequest struct {
 	Acks *int32 `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
 	// Longest wait for slaves; unset: the store's slaveTimeout.
 	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// Send the answer's gRPC header as soon as the message is in the log, if the put then waits for a flush or a slave.
+	// Send a gRPC header with `tandem-early` when the message is in the log, if the put then waits for a flush or a slave.
 	EarlyHeader   bool `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -172,6 +172,7 @@ func (b *broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 			if results, err = b.put(ctx, queueID, batch, false); route.Final(results, err) {
 				break
 			}
+			batch.Turn.Repeat()
 		}
 		if spared {
 			results, err = b.divert(ctx, t, queueID, batch)

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -109,7 +111,9 @@ type earlyHeader struct {
 	call context.Context //nolint:containedctx // it names the call
 }
 
-func (h earlyHeader) Appended() { _ = grpc.SendHeader(h.call, nil) } // it fails only with the call
+func (h earlyHeader) Appended() {
+	_ = grpc.SendHeader(h.call, metadata.Pairs(grpcx.EarlyHeader, "1")) // it fails only with the call
+}
 
 // PutBatch implements MessageService.
 func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) (*storagev1.PutBatchResponse, error) {
