@@ -58,24 +58,24 @@ func From(ctx context.Context) *Turn {
 
 func (t *Turn) taken() bool { return t != nil && t.lines != nil }
 
-// Behind reports whether an earlier put of the line has not ended.
-func (t *Turn) Behind() bool {
-	if !t.taken() {
-		return false
+// locked runs f under the lock of the line, if t was taken.
+func (t *Turn) locked(f func()) {
+	if t.taken() {
+		t.lines.mu.Lock()
+		defer t.lines.mu.Unlock()
+		f()
 	}
-	t.lines.mu.Lock()
-	defer t.lines.mu.Unlock()
-	return t.prev != nil
+}
+
+// Behind reports whether an earlier put of the line has not ended.
+func (t *Turn) Behind() (behind bool) {
+	t.locked(func() { behind = t.prev != nil })
+	return behind
 }
 
 // To notes the address of the node to which the put goes.
 func (t *Turn) To(node string) {
-	if !t.taken() {
-		return
-	}
-	t.lines.mu.Lock()
-	defer t.lines.mu.Unlock()
-	t.node = node
+	t.locked(func() { t.node = node })
 }
 
 // followsInLog reports whether the put before t is in the log of t's node. A put in the log of another node may still
@@ -84,12 +84,9 @@ func (t *Turn) followsInLog() bool { return t.prev.way == inLog{} && t.prev.node
 
 // IsNext reports whether the put before t is in the log of t's node, or has ended.
 func (t *Turn) IsNext() bool {
-	if !t.taken() {
-		return true
-	}
-	t.lines.mu.Lock()
-	defer t.lines.mu.Unlock()
-	return t.prev == nil || t.followsInLog()
+	next := true
+	t.locked(func() { next = t.prev == nil || t.followsInLog() })
+	return next
 }
 
 // AwaitFront waits until the put before t has left, on whichever way. It fails when ctx ends.
@@ -126,15 +123,12 @@ func (t *Turn) await(ctx context.Context, mayFollow func(way any) bool) error {
 
 // Queued notes that the put is queued on a stream that keeps its order, or for nil that it has left the queue.
 func (t *Turn) Queued(stream any) {
-	if !t.taken() {
-		return
-	}
-	t.lines.mu.Lock()
-	defer t.lines.mu.Unlock()
-	if !t.repeated && t.way != (inLog{}) { // else the news is late, or of an earlier try
-		t.way = stream
-		t.next.nudge()
-	}
+	t.locked(func() {
+		if !t.repeated && t.way != (inLog{}) { // else the news is late, or of an earlier try
+			t.way = stream
+			t.next.nudge()
+		}
+	})
 }
 
 // Appended notes that the put is in the log of its node.
@@ -142,12 +136,7 @@ func (t *Turn) Appended() { t.Queued(inLog{}) }
 
 // Repeat notes that a try of the put has failed. Those behind it that have not left wait for its end.
 func (t *Turn) Repeat() {
-	if !t.taken() {
-		return
-	}
-	t.lines.mu.Lock()
-	defer t.lines.mu.Unlock()
-	t.way, t.repeated = nil, true
+	t.locked(func() { t.way, t.repeated = nil, true })
 }
 
 // End takes the turn out of its line. It may be called again.

@@ -1,9 +1,6 @@
 package commitlog
 
-import (
-	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
-)
+import "github.com/tandemlog/tandem/pkg/errdefs"
 
 // Errors of this package. A full disk is vfs.ErrNoSpace, files that do not fit together are mappedfile's errors.
 var (
@@ -20,8 +17,6 @@ var (
 			WithRemedy("look at the disk, then restart: what is on it is recovered")
 	// ErrClosed: the log was closed.
 	ErrClosed = errdefs.New(errdefs.Unavailable, "LOG_CLOSED", "the log is closed")
-	// ErrRollbackFull: what a truncation would take away does not fit into the space for it. Nothing was truncated.
-	ErrRollbackFull = truncation.ErrFull
 	// ErrNotKept: bytes were appended since the range was kept. Nothing was truncated.
 	ErrNotKept = errdefs.New(errdefs.Aborted, "ROLLBACK_STALE", "the log has changed since the range was kept")
 )

@@ -19,7 +19,7 @@ func ListRollbacks(fsys vfs.FS, root string) ([]Kept, error) {
 
 // Rollback keeps [to, End) for the Truncate(to) or Reset that must follow before anything is appended. The part of the
 // file that holds to is copied, durably; the truncation then moves entire files instead of removing them. All kept
-// ranges together may take keep bytes: else ErrRollbackFull, and nothing is changed. What was kept before stays as it
+// ranges together may take keep bytes: else truncation.ErrFull, and nothing is changed. What was kept before stays as it
 // is, even if it has the same range and epoch.
 func (l *Log) Rollback(to, epoch, keep int64) (Kept, error) {
 	l.flushMu.Lock()

@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
 )
 
 func TestTruncateBounds(t *testing.T) {
@@ -47,7 +48,7 @@ func TestRollbackBounds(t *testing.T) {
 	to := ends[len(ends)-3]
 	size := int64(len(full)) - to
 	_, err := l.Rollback(to, 1, size-1)
-	mustIs(t, err, commitlog.ErrRollbackFull)
+	mustIs(t, err, truncation.ErrFull)
 	k, err := l.Rollback(to, 1, size)
 	if err != nil || k.Bytes != size || !k.Complete {
 		t.Fatalf("%+v %v", k, err)
@@ -62,7 +63,7 @@ func TestRollbackBounds(t *testing.T) {
 	}
 	put(t, l, sized(2, 300))
 	_, err = l.Rollback(to, 2, 2*size+300)
-	mustIs(t, err, commitlog.ErrRollbackFull) // the two ranges kept before count
+	mustIs(t, err, truncation.ErrFull) // the two ranges kept before count
 	all, err := commitlog.ListRollbacks(fsys, root)
 	if err != nil || len(all) != 2 || all[1].Bytes != size+300 || all[1].Name != k.Name {
 		t.Errorf("%+v %v", all, err)

@@ -32,17 +32,16 @@ func (a Action) String() string {
 
 // Reasons of REFUSE.
 const (
-	ReasonWrongCluster  = "WRONG_CLUSTER"
-	ReasonSameNode      = "DUPLICATE_NODE_ID"
-	ReasonCycle         = "CYCLE"
-	ReasonStaleEpoch    = "STALE_EPOCH"
-	ReasonNotWritable   = "NOT_OPEN"
-	ReasonFileSize      = "FILE_SIZE_DIFFERS"
-	ReasonAhead         = "AHEAD_OF_UPSTREAM"
-	ReasonBadRequest    = "BAD_FOLLOW_REQUEST"
-	ReasonBadAnswer     = "BAD_FOLLOW_ANSWER"
-	ReasonRollbackFull  = "ROLLBACK_FULL"
-	ReasonTooManySlaves = "TOO_MANY_SLAVES"
+	ReasonWrongCluster = "WRONG_CLUSTER"
+	ReasonSameNode     = "DUPLICATE_NODE_ID"
+	ReasonCycle        = "CYCLE"
+	ReasonStaleEpoch   = "STALE_EPOCH"
+	ReasonNotWritable  = "NOT_OPEN"
+	ReasonFileSize     = "FILE_SIZE_DIFFERS"
+	ReasonAhead        = "AHEAD_OF_UPSTREAM"
+	ReasonBadRequest   = "BAD_FOLLOW_REQUEST"
+	ReasonBadAnswer    = "BAD_FOLLOW_ANSWER"
+	ReasonRollbackFull = "ROLLBACK_FULL"
 )
 
 // NothingEqual in ComparedTo: the slave has found not one equal byte, or has the log of another group, and gives it up.

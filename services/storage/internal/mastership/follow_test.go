@@ -377,7 +377,7 @@ func TestTooManySlaves(t *testing.T) {
 		c.nodes[0].links.full = true
 		c.nodes[0].links.mu.Unlock()
 		a := c.ask(c.nodes[0], epoch.FollowRequest{NodeID: 9, Epochs: c.nodes[0].m.State().Lineage.Epochs})
-		if a.Action != epoch.ActionRefuse || a.Reason != epoch.ReasonTooManySlaves || a.Remedy == "" {
+		if a.Action != epoch.ActionRefuse || a.Reason != "TOO_MANY_SLAVES" || a.Remedy == "" {
 			t.Errorf("got %+v", a)
 		}
 	})
