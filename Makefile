@@ -36,7 +36,7 @@ demo: build ## The main job, start to end: a RocketMQ store replicated through k
 	@go run ./deploy/e2e/demo -bin $(BIN)
 
 .PHONY: interop
-interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 18 minutes).
+interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 20 minutes).
 	@go run ./deploy/e2e/interop -bin $(BIN) -all
 
 # How nodes run: as separate services, as brokers, or mixed.

@@ -32,12 +32,13 @@ func scenarios() []scenario {
 		{"stopped", "5.3.3 5.5.0 4.9.7", giveBack, "the same after a stop of Tandem, without a repeat"},
 		{"behind", "5.1.4 5.3.3 5.5.0", behind, "a Tandem slave is stopped under load, and a broker shows all messages of its log"},
 		{"tables", "5.3.3 4.9.7", startedOn, "a broker starts on tables that Tandem wrote, and Tandem on what it left"},
+		{"imported", "5.3.3 4.9.7", imported, "Tandem imports the folders of three brokers in DLedger mode, and their consumer goes on"},
 		{"dledger", dledgerVersion, turns, "DLedger and Tandem write the folders of a ledger in turn, and each reads what the other wrote"},
 	}
 }
 
 // optional are the scenarios that are played only by name or with -all.
-var optional = []string{"joined", "inplace"}
+var optional = []string{"joined", "inplace", "imported"}
 
 // turn is a scenario with one version.
 type turn struct {

@@ -86,6 +86,7 @@ func table() map[string]string {
 		"services/storage/internal/commitlog/recovery":      "rocketmq/record mappedfile vfs",
 		"services/storage/internal/check":                   "rocketmq/record derived/queue watermark",
 		"services/storage/internal/check/folder":            "rocketmq/record check commitlog commitlog/checkpoint commitlog/truncation commitlog/overwrite derived/queue derived/queue/queuefile derived/queue/summary derived derived/keyindex epoch mappedfile durable vfs",
+		"services/storage/internal/dledger":                 "rocketmq/record rocketmq/shape derived/queue/queuefile derived/queue/unit mappedfile durable human vfs",
 		"services/storage/internal/guard":                   "vfs",
 		"services/storage/internal/damage":                  "check",
 		"services/storage/internal/repair":                  "rocketmq/record commitlog/overwrite epoch check",

@@ -45,3 +45,15 @@ func AppendPatched(dst, rec []byte, v *View, storeHost netip.AddrPort, added []b
 	putHost(out, hostAt, storeHost.Addr(), int32(storeHost.Port()), isV6(storeHost))
 	return dst
 }
+
+// Restamp writes the system flag and both log offsets of v into rec, from which v was decoded. The flag must keep its
+// bits for the hosts. A `__CRC32#` property at the end of the record is renewed.
+func Restamp(rec []byte, v *View) {
+	body := len(rec) - len(v.Properties) - 2 - len(v.Topic) - 1 - v.topicExtra() - len(v.Body)
+	binary.BigEndian.PutUint64(rec[posPhysicalOffset:], uint64(v.PhysicalOffset))
+	binary.BigEndian.PutUint32(rec[posSysFlag:], uint32(v.SysFlag))
+	binary.BigEndian.PutUint64(rec[body-12:], uint64(v.PreparedTransactionOffset)) // the body's length is between
+	if endsInCRC(v.Properties) {
+		putCRCDigits(rec, recordCRC(rec))
+	}
+}

@@ -23,8 +23,11 @@ var (
 	ErrNewerFormat = refusal("NEWER_FORMAT", "the log has records of a format that this version of Tandem does not know").
 			WithRemedy("use a newer version of Tandem, or leave the folder to the broker that wrote it")
 	// ErrDLedgerMode: the broker keeps its log in its DLedger node.
-	ErrDLedgerMode = refusal("DLEDGER_MODE", "the broker keeps its log in DLedger (enableDLegerCommitLog), which only RocketMQ can go on with").
-			WithRemedy("leave the folder to the broker, and give Tandem an empty one; where the broker is no longer in that mode, move the DLedger folder away")
+	ErrDLedgerMode = refusal("DLEDGER_MODE", "the broker keeps its log in DLedger (enableDLegerCommitLog), which a storage cannot go on with").
+			WithRemedy("make a new folder from it with `import-dledger OLD NEW`; where the broker is no longer in that mode, move the DLedger folder away")
+	// ErrImportUnfinished: the folder has an ImportingFile.
+	ErrImportUnfinished = refusal("IMPORT_UNFINISHED", "an import into the folder runs, or was interrupted").
+				WithRemedy("wait for `import-dledger`, or run it again")
 	// ErrQueuesInRocksDB: storeType=defaultRocksDB.
 	ErrQueuesInRocksDB = refusal("QUEUES_IN_ROCKSDB", "the broker keeps its queues in RocksDB (storeType=defaultRocksDB)").
 				WithRemedy("have the broker write files: export its tables with `mqadmin rocksDBConfigToJson`, stop it, move consumequeue/ away, set storeType=default and start it once; " +

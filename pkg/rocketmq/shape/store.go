@@ -19,6 +19,9 @@ const (
 // AdoptedFile says that an operator has let a folder pass that a storage refuses.
 const AdoptedFile = "tandem/adopted"
 
+// ImportingFile is in a folder until `import-dledger` has finished it.
+const ImportingFile = "import-dledger.unfinished"
+
 // Store looks at the folder root, which need not exist, as a storage does before its start.
 func Store(fsys vfs.FS, root string) (*Folder, error) {
 	s := &store{Folder: &Folder{}, dir: dir{fsys, root}}

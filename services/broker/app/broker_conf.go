@@ -147,10 +147,31 @@ func (b *brokerConf) refuse() {
 			continue
 		}
 		b.used[p.Key] = true
+		if p.Key == "enableDLegerCommitLog" {
+			r.remedy = strings.Replace(r.remedy, anyHosts, cmp.Or(b.dLedgerHosts(), anyHosts), 1)
+		}
 		if !slices.Contains(r.harmless, strings.ToLower(p.Value)) {
 			b.fail(p.Key, errNotHonoured.WithMsg("cannot be honoured: %s", r.why).WithRemedy("%s", r.remedy))
 		}
 	}
+}
+
+// dLedgerPeer matches a member in dLegerPeers, as n0-host:40911, with its host.
+var dLedgerPeer = regexp.MustCompile(`[^;\s-]+-([\w.:\[\]-]+):\d+`)
+
+// dLedgerHosts returns the value of nodes for the members of dLegerPeers. Members that share a host get ports.
+func (b *brokerConf) dLedgerHosts() string {
+	const firstPort, portsApart = 10911, 20
+	var hosts []string
+	seen := map[string]int{}
+	for _, peer := range dLedgerPeer.FindAllStringSubmatch(b.byKey["dLegerPeers"].Value, -1) {
+		host := peer[1]
+		if seen[host]++; seen[host] > 1 {
+			host += ":" + strconv.Itoa(firstPort+portsApart*(seen[host]-1))
+		}
+		hosts = append(hosts, host)
+	}
+	return strings.Join(hosts, ",")
 }
 
 // refuseFolders lets the log and the queues be named only where the storage has them.

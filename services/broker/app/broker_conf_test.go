@@ -104,7 +104,11 @@ func TestBrokerConfThatCannotBeHonoured(t *testing.T) {
 		{"aclEnable=false\naclEnable : TRUE ", "aclEnable", "cannot be honoured"},
 		{"authenticationEnabled=true", "authenticationEnabled", "cannot be honoured"},
 		{"enableControllerMode=true", "enableControllerMode", "cannot be honoured"},
-		{"enableDLegerCommitLog=true", "enableDLegerCommitLog", "cannot be honoured"},
+		{"enableDLegerCommitLog=true", "enableDLegerCommitLog", "broker import-dledger"},
+		{
+			"enableDLegerCommitLog=true\ndLegerPeers=n0-mq-a.example:40911; n1-10.0.0.2:40911;n2-10.0.0.2:40912",
+			"enableDLegerCommitLog", "nodes=mq-a.example,10.0.0.2,10.0.0.2:10931",
+		},
 		{"storePathCommitLog=/disk2/log", "storePathCommitLog", "/home/mq/store/commitlog"},
 		{"brokerRole=SLAVE\nbrokerId=1\nnamesrvAddr=ns:9876", "brokerRole", "this slave has no master"},
 		{"nodes=mq-1,mq-2\nbrokerRole=SLAVE", "brokerRole", "the first of nodes"},

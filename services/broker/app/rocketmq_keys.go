@@ -29,6 +29,9 @@ type refusal struct {
 	why, remedy string
 }
 
+// anyHosts stands for the nodes of a group in a remedy.
+const anyHosts = "HOST,HOST,HOST"
+
 // Reasons and remedies that several keys have.
 const (
 	useRights = "replace it by rights.mode=enforce and rights.keyFile, and take the accounts over with `tandemctl rights import`"
@@ -68,8 +71,9 @@ func refusals() map[string]refusal {
 			"remove this key, brokerId and brokerRole, and list the group with its last master first: nodes=HOST,HOST,HOST",
 		},
 		"enableDLegerCommitLog": {
-			off, "only RocketMQ can go on with a log in DLedger",
-			"remove the key, name an empty storePathRootDir, and list the group: nodes=HOST,HOST,HOST",
+			off, "Tandem has no log in DLedger",
+			"make a new storePathRootDir with `broker import-dledger OLD... NEW`, remove the key, and list the group, " +
+				"the node with that folder first: nodes=" + anyHosts,
 		},
 		"duplicationEnable":  {off, "Tandem replicates the log itself", "remove the key, and list the group in nodes"},
 		"messageStorePlugIn": {nil, "Tandem reads no tiered store or other plug-in", "remove the key if the local log is enough"},

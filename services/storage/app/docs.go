@@ -117,4 +117,4 @@ var rocketMQ = map[string]string{
 	"autoCreateSubscriptionGroup": "leave it out: groups are kept by the config sync service",
 }
 
-const noDLedger = "leave it out: only the broker can go on with a log in DLedger; give the storage an empty folder"
+const noDLedger = "leave it out, and make a new folder from a log in DLedger with `storage import-dledger`"

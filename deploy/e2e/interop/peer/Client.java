@@ -46,6 +46,7 @@ import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
  *   route TOPIC                  waits until the name server knows the topic and answers its master's address
  *   broker NAME                  waits until the name server knows the broker and answers its master's address
  *   offsets ADDRESS TOPIC QUEUE  answers the first offset of a broker's queue and the one behind its last
+ *   count TOPIC                  answers how many messages the topic has had
  *   find TOPIC KEY               answers how many messages a search by key finds
  *   tables ADDRESS FOLDER        writes a broker's answers to the codes 21, 43, 45 and 201 as files of their names
  *   group NAME                   names the consumer group of what follows
@@ -158,6 +159,9 @@ public class Client {
                 return awaitBroker(word[1]);
             case "offsets":
                 return offset(word[1], MIN_OFFSET, word[2], word[3]) + " " + offset(word[1], MAX_OFFSET, word[2], word[3]);
+            case "count":
+                var ends = admin.examineTopicStats(word[1]).getOffsetTable().values().stream();
+                return String.valueOf(ends.mapToLong(o -> o.getMaxOffset()).sum());
             case "find":
                 return String.valueOf(admin.queryMessage(word[1], word[2], 32, 0, Long.MAX_VALUE).getMessageList().size());
             case "tables":
@@ -343,6 +347,7 @@ public class Client {
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setConsumeThreadMin(2);
         consumer.setConsumeThreadMax(2);
+        consumer.setAwaitTerminationMillisWhenShutdown(TIMEOUT_MILLIS); // so that its last commit has all messages
         for (String topic : topics) {
             awaitRoute(topic); // a consumer looks again after 30 seconds only
             consumer.subscribe(topic, "*");

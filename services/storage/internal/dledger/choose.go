@@ -1,0 +1,84 @@
+package dledger
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// criteria choose a member, the first one first. The first two are those of DLedger's election.
+var criteria = []struct {
+	why   string
+	value func(*Member) int64
+}{
+	{"its last entry has the highest term", func(m *Member) int64 { return m.Last.Term }},
+	{"it has the most entries of the last term", func(m *Member) int64 { return m.Last.Index }},
+	{"it has all entries, and keeps the oldest messages", func(m *Member) int64 { return -m.First }},
+	{"it has all entries, and the newest consumer offsets", (*Member).progress},
+}
+
+// Choice says whose log is imported and why, and whose tables.
+type Choice struct {
+	Log, Tables *Member
+	Why         string
+}
+
+// Choose chooses among the members. It fails where the best log lacks entries which a member has committed.
+func Choose(members []*Member) (Choice, error) {
+	best, why := slices.Clone(members), "no other member was named, so it cannot be seen whether this one lagged"
+	for _, c := range criteria {
+		if len(best) > 1 {
+			most := c.value(slices.MaxFunc(best, func(a, b *Member) int { return cmp.Compare(c.value(a), c.value(b)) }))
+			best, why = slices.DeleteFunc(best, func(m *Member) bool { return c.value(m) < most }), c.why
+		}
+	}
+	c := Choice{best[0], best[0], why}
+	if len(best) > 1 {
+		c.Why = "it has all entries, and no member has more messages or newer consumer offsets"
+	}
+	for _, m := range members {
+		if err := c.Log.checkRelated(m); err != nil {
+			return c, err
+		}
+		if m.Committed > c.Log.Last.Index {
+			return c, m.endsEarly(fmt.Sprintf("it has committed entry %d, which no named folder has", m.Committed))
+		}
+		if m.Last == c.Log.Last && m.progress() > c.Tables.progress() {
+			c.Tables = m
+		}
+	}
+	return c, nil
+}
+
+// endsEarly returns the error for a log that has something committed behind its end.
+func (m *Member) endsEarly(proof string) *errdefs.Error {
+	return ErrDamaged.WithMsg("the log of %s ends after entry %d (%s), but %s", m.Root, m.Last.Index,
+		cmp.Or(m.flaw, "zeros follow"), proof).With("offset", m.End)
+}
+
+// checkRelated compares the beginning of the newest file that both members have, and of which other has committed an
+// entry. The bytes include the times at which the message was made and stored.
+func (m *Member) checkRelated(other *Member) error {
+	const compared = headerSize + 64
+	if ours, theirs := m.files[0], other.files[0]; ours.size != theirs.size {
+		return ErrDamaged.WithMsg("%s has %d bytes, and %s has %d", ours.path, ours.size, theirs.path, theirs.size).
+			WithRemedy("copy the shorter one again, or leave its member out")
+	}
+	for _, theirs := range slices.Backward(other.files) {
+		ours, has := m.fileAt(theirs.start)
+		if !has || theirs.firstIndex > other.Committed {
+			continue
+		}
+		a, err := ours.read(m.fsys, theirs.start, compared)
+		b, otherErr := theirs.read(m.fsys, theirs.start, compared)
+		if err = errors.Join(err, otherErr); err != nil || bytes.Equal(a, b) {
+			return err
+		}
+		return ErrUnrelated.With("one", m.Root).With("other", other.Root).With("offset", theirs.start)
+	}
+	return nil
+}

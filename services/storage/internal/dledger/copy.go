@@ -1,0 +1,100 @@
+package dledger
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+)
+
+// copier writes the new log.
+type copier struct {
+	*Plan
+	in       *scanner
+	out      *bufio.Writer
+	progress func(offset int64)
+	shift    int64 // from the start of an old file to that of its new one
+
+	end     int64 // of the new log
+	records int64
+}
+
+func (c *copier) copyLog(ctx context.Context) error {
+	var syncing errgroup.Group // the disk takes one file while the next is read
+	syncing.SetLimit(1)
+	for i, f := range c.from.files {
+		out, err := create(c.from.fsys, filepath.Join(c.to, logDir, mappedfile.Name(f.start+c.shift)))
+		if err != nil {
+			return errors.Join(err, syncing.Wait())
+		}
+		c.out.Reset(io.NewOffsetWriter(out, 0))
+		if err := c.copyFile(ctx, f, i == len(c.from.files)-1); err != nil {
+			return errors.Join(err, out.Close(), syncing.Wait())
+		}
+		syncing.Go(func() error { return out.finish(f.size) })
+	}
+	return syncing.Wait()
+}
+
+func (c *copier) copyFile(ctx context.Context, f logFile, last bool) error {
+	c.end = f.start + c.shift
+	shown := f.start
+	closed, err := c.in.scan(f, func(rec []byte, v *record.View, at int64) error {
+		if err := c.copyRecord(rec, v, at); err != nil || at-shown < chunkSize {
+			return err
+		}
+		shown = at
+		c.progress(at)
+		return ctx.Err()
+	})
+	switch {
+	case err != nil:
+		return err
+	case last && c.in.at != c.from.End, !last && !closed:
+		return ErrDamaged.WithMsg("%s is damaged after entry %d: %s", f.path, c.in.last.Index,
+			cmp.Or(c.in.flaw, "zeros follow")).With("offset", c.in.at)
+	case !last:
+		_, _ = c.out.Write(record.AppendBlank(nil, int32(f.end()+c.shift-c.end))) // Flush has the error
+	}
+	return cmp.Or(c.out.Flush(), ctx.Err())
+}
+
+func (c *copier) copyRecord(rec []byte, v *record.View, at int64) (err error) {
+	if record.Transaction(v.SysFlag) >= record.TransactionCommit {
+		if v.PreparedTransactionOffset, err = c.moved(v.PreparedTransactionOffset); err != nil {
+			return err
+		}
+	}
+	if c.queues.note(v, at) { // else each node would queue it in place of the later message
+		v.SysFlag |= record.TransactionRollback
+	}
+	v.PhysicalOffset = c.end
+	record.Restamp(rec, v)
+	c.end, c.records = c.end+int64(len(rec)), c.records+1
+	_, err = c.out.Write(rec)
+	return err
+}
+
+// moved returns the new offset of the record at an old one. An offset at which no record is stays, and is before the
+// new log.
+func (c *copier) moved(offset int64) (int64, error) {
+	f, has := c.from.fileAt(offset)
+	switch {
+	case has && f.firstIndex < 0:
+		return offset + c.shift, nil
+	case !has || offset < f.start+headerSize:
+		return offset, nil
+	}
+	head, err := f.read(c.from.fsys, offset-headerSize, headerSize)
+	if h, isEntry := parseHeader(head, offset-headerSize); isEntry {
+		return offset + c.shift - headerSize*(h.Index-f.firstIndex+1), nil
+	}
+	return offset, err
+}

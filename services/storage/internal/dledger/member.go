@@ -1,0 +1,194 @@
+package dledger
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+// Folders of a store.
+const logDir, queuesDir, configDir = "commitlog", "consumequeue", "config"
+
+// Member is the folder of one broker of the group. RocketMQ cannot start on it until Close.
+type Member struct {
+	Root string
+	// Last is its last sound entry. Committed is the index that it has noted as committed, which may lag; -1: none.
+	Last      Position
+	Committed int64
+	// First and End are the log offsets of what it has.
+	First, End int64
+
+	fsys     vfs.FS
+	files    []logFile
+	flaw     string                     // of what stands at End
+	consumed map[string]map[int64]int64 // by topic@group and queue
+	lock     io.Closer                  // nil: it has no lock file
+}
+
+// Open looks at the folder of a stopped broker. It reads only the last file of the log.
+func Open(fsys vfs.FS, root string) (m *Member, err error) {
+	m = &Member{Root: root, Committed: -1, fsys: fsys}
+	switch lock, err := fsys.LockShared(filepath.Join(root, "lock")); {
+	case errors.Is(err, vfs.ErrLocked):
+		return nil, vfs.ErrLocked.With("folder", root).WithRemedy("stop its clients, and then the broker")
+	case err == nil:
+		m.lock = lock
+	case !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	}
+	if _, err := fsys.Stat(root); err != nil {
+		return nil, ErrNoLog.WithMsg("there is no folder %s", root).WithRemedy("correct its name")
+	}
+	for _, step := range []func() error{m.findFiles, m.findEnd, m.readTables} {
+		if err := step(); err != nil {
+			return nil, errors.Join(fmt.Errorf("%s: %w", root, err), m.Close())
+		}
+	}
+	return m, nil
+}
+
+// Close releases the folder.
+func (m *Member) Close() error {
+	if m.lock == nil {
+		return nil
+	}
+	return m.lock.Close()
+}
+
+// list returns the names in a folder; none where there is no such folder.
+func list(fsys vfs.FS, dir string) ([]vfs.Info, error) {
+	if _, err := fsys.Stat(dir); errors.Is(err, vfs.ErrLinkToNowhere) {
+		return nil, shape.ErrNoFolder.WithMsg("%s is a link to a folder that is not there", dir).
+			WithRemedy("mount its disk, or correct the link")
+	}
+	infos, err := fsys.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return infos, err
+}
+
+var committedLine = regexp.MustCompile(`(?m)^committedIndex=(\d+)\s*$`)
+
+// findFiles lists the files of the log. It may begin in commitlog/, with plain records.
+func (m *Member) findFiles() error {
+	nodes, err := list(m.fsys, m.Root)
+	nodes = slices.DeleteFunc(nodes, func(i vfs.Info) bool { return !i.Dir || !strings.HasPrefix(i.Name, "dledger-") })
+	switch {
+	case err != nil:
+		return err
+	case len(nodes) == 0:
+		return ErrNoLog
+	case len(nodes) > 1:
+		return ErrNoLog.WithMsg("the folder has both %s and %s", nodes[0].Name, nodes[1].Name).
+			WithRemedy("move the one away that is not of the broker's dLegerSelfId")
+	}
+	node := filepath.Join(m.Root, nodes[0].Name)
+	text, _ := durable.ReadFile(m.fsys, filepath.Join(node, "checkpoint")) // a crash may leave none; the queues tell too
+	if line := committedLine.FindSubmatch(text); line != nil {
+		m.Committed, _ = strconv.ParseInt(string(line[1]), 10, 64) // too large a number is the largest, and is refused
+	}
+	for _, dir := range []string{filepath.Join(m.Root, logDir), filepath.Join(node, "data")} {
+		if err := m.addFiles(dir); err != nil {
+			return err
+		}
+	}
+	if len(m.files) == 0 {
+		return ErrNoLog.WithMsg("%s/data has no entries", nodes[0].Name)
+	}
+	m.First = m.files[0].start
+	return nil
+}
+
+func (m *Member) addFiles(dir string) error {
+	infos, err := list(m.fsys, dir)
+	empty := "" // a file that was made ahead, if none with content follows
+	for _, info := range infos {
+		start, isLog := mappedfile.ParseName(info.Name)
+		if !isLog {
+			continue
+		}
+		f := logFile{filepath.Join(dir, info.Name), start, info.Size, -1}
+		head, err := f.read(m.fsys, start, headerSize)
+		if err != nil {
+			return err
+		}
+		if h, isEntry := parseHeader(head, start); isEntry {
+			f.firstIndex = h.Index
+		}
+		if len(bytes.Trim(head, "\x00")) == 0 {
+			empty = f.path
+			continue
+		}
+		if empty != "" {
+			return ErrDamaged.WithMsg("%s is empty or begins with zeros, and later files have messages", empty)
+		}
+		if n := len(m.files); n > 0 && (start != m.files[n-1].end() || f.size != m.files[n-1].size) {
+			return ErrDamaged.WithMsg("%s does not continue %s: a file is missing or of another length",
+				f.path, m.files[n-1].path).WithRemedy("copy the folder again, with all paths of its log; or %s", useOther)
+		}
+		m.files = append(m.files, f)
+	}
+	return err
+}
+
+// findEnd reads the last file that has something sound, and leaves out those behind it.
+func (m *Member) findEnd() error {
+	s, ignore := newScanner(m.fsys), func([]byte, *record.View, int64) error { return nil }
+	for ; len(m.files) > 0; m.files = m.files[:len(m.files)-1] {
+		f := m.files[len(m.files)-1]
+		if _, err := s.scan(f, ignore); err != nil {
+			return err
+		}
+		if m.Last, m.End, m.flaw = s.last, s.at, cmp.Or(s.flaw, m.flaw); s.at > f.start {
+			return nil
+		}
+	}
+	return ErrDamaged.WithMsg("the log has no sound message: %s", m.flaw)
+}
+
+func (m *Member) readTables() error {
+	topics, err := shape.Topics(m.fsys, m.Root)
+	if err == nil {
+		m.consumed, err = shape.ConsumerOffsets(m.fsys, m.Root)
+	}
+	if err != nil {
+		return ErrTables.WithMsg("a table in config/ cannot be read (%v)", err)
+	}
+	if topics == nil {
+		return ErrTables.WithMsg("config/ has no topics.json")
+	}
+	return nil
+}
+
+// progress is the sum of its consumer offsets. Followers copy them from the leader some seconds later.
+func (m *Member) progress() (sum int64) {
+	for _, queues := range m.consumed {
+		for _, offset := range queues {
+			sum += offset
+		}
+	}
+	return sum
+}
+
+// fileAt returns the file that has a log offset.
+func (m *Member) fileAt(offset int64) (logFile, bool) {
+	if offset < m.First || offset >= m.End {
+		return logFile{}, false
+	}
+	return m.files[(offset-m.First)/m.files[0].size], true
+}

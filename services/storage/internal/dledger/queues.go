@@ -1,0 +1,201 @@
+package dledger
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+)
+
+// tally sums up messages of a queue, with the place of each in queue and log.
+type tally struct {
+	count int64
+	sum   uint64
+}
+
+func (t *tally) add(seed maphash.Seed, queueOffset, offset int64, size int32) {
+	t.count++
+	t.sum += maphash.Comparable(seed, [3]int64{queueOffset, offset, int64(size)})
+}
+
+// queue is a queue of the member, and what the log has of it.
+type queue struct {
+	queuefile.Folder
+	last       queuefile.Found // the file of its last unit
+	max        int64           // the queue offset behind that unit
+	min, begin int64           // the queue offset and the log offset of its first message in the log
+
+	units, records tally
+	next           int64 // the queue offset behind its last record; 0: the log has none
+}
+
+func (q *queue) dir() string { return filepath.Join(queuesDir, q.Topic, strconv.Itoa(int(q.ID))) }
+
+// queues compares the queues of a member with its log. Memory grows with their number only.
+type queues struct {
+	all     []*queue
+	byTopic map[string]map[int32]*queue
+	seed    maphash.Seed
+	end     int64 // the log offset behind the newest message of all
+
+	// Records before end, by topic: those whose place in a queue a later one has, and those whose queue is gone.
+	replaced, unqueued map[string]int64
+}
+
+// readQueues reads all units. It fails where one is behind the end of the log: DLedger queues only what is committed.
+func (m *Member) readQueues(ctx context.Context) (*queues, error) {
+	dir := filepath.Join(m.Root, queuesDir)
+	if _, err := m.fsys.Stat(filepath.Join(dir, "CURRENT")); err == nil {
+		return nil, shape.ErrQueuesInRocksDB.With("folder", m.Root).
+			WithRemedy("export its tables with `mqadmin rocksDBConfigToJson`, move consumequeue/ away, " +
+				"and start and stop the group once with storeType=default")
+	}
+	found, _, err := queuefile.Scan(m.fsys, dir, func(string) bool { return true })
+	if err != nil {
+		return nil, err
+	}
+	qs := &queues{
+		byTopic: map[string]map[int32]*queue{}, seed: maphash.MakeSeed(),
+		replaced: map[string]int64{}, unqueued: map[string]int64{},
+	}
+	in := bufio.NewReaderSize(nil, unit.Size<<10)
+	for _, folder := range found {
+		q := &queue{Folder: folder}
+		for _, f := range folder.Files {
+			if err := cmp.Or(ctx.Err(), m.readUnits(in, qs, q, f)); err != nil {
+				return nil, err
+			}
+		}
+		if qs.byTopic[q.Topic] == nil {
+			qs.byTopic[q.Topic] = map[int32]*queue{}
+		}
+		qs.all, qs.byTopic[q.Topic][q.ID] = append(qs.all, q), q
+	}
+	return qs, nil
+}
+
+func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.Found) error {
+	file, err := m.fsys.OpenFile(filepath.Join(m.Root, q.dir(), mappedfile.Name(f.Start)), os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close() //nolint:errcheck // nothing was written
+	in.Reset(io.NewSectionReader(file, 0, f.Size))
+	b := make([]byte, unit.Size)
+	for n := f.Start / unit.Size; n < (f.Start+f.Size)/unit.Size; n++ {
+		if _, err := io.ReadFull(in, b); err != nil {
+			return fmt.Errorf("read %s: %w", q.dir(), err)
+		}
+		switch u := unit.Decode(b); {
+		case !u.Valid():
+			return nil
+		case u.Blank(), u.Offset < m.First:
+		case u.End() > m.End:
+			return m.endsEarly(fmt.Sprintf("%s has a message at log offset %d", q.dir(), u.Offset))
+		default:
+			if q.units.count == 0 {
+				q.min, q.begin = n, u.Offset
+			}
+			q.units.add(qs.seed, n, u.Offset, u.Size)
+			qs.end = max(qs.end, u.End())
+		}
+		q.last, q.max = f, n+1
+	}
+	return nil
+}
+
+// note counts a record of the old log for its queues. It reports whether a later record has its place in the queue, as
+// after a topic was deleted and made again.
+func (qs *queues) note(v *record.View, at int64) (replaced bool) {
+	own := qs.byTopic[string(v.Topic)][v.QueueID]
+	switch {
+	case !record.Queued(v.SysFlag):
+		return false
+	case own == nil && at < qs.end:
+		qs.unqueued[string(v.Topic)]++
+	case own != nil && at < own.begin && v.QueueOffset >= own.min:
+		qs.replaced[own.Topic]++
+		return true
+	}
+	count := func(q *queue, queueOffset int64) {
+		if q == nil {
+			return
+		}
+		q.next = queueOffset + 1
+		if q.units.count > 0 && at >= q.begin && queueOffset < q.max { // later ones were not known to be committed
+			q.records.add(qs.seed, queueOffset, at, v.Size)
+		}
+	}
+	count(own, v.QueueOffset)
+	if light, _ := v.LightUnits(); len(light) > 0 && record.FeedsLight(string(v.Topic)) {
+		for _, u := range light {
+			count(qs.byTopic[string(u.Queue)][0], u.Offset)
+		}
+	}
+	return false
+}
+
+// warnings says where queues and log differ, and which consumer offsets are behind the end of a queue.
+func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
+	if len(qs.all) == 0 {
+		all = append(all, "there are no queues in consumequeue/: those whose messages have all expired begin at 0 again")
+	}
+	for topic, n := range qs.replaced {
+		all = append(all, fmt.Sprintf("topic %s was deleted and made again: %d earlier messages enter no queue", topic, n))
+	}
+	for topic, n := range qs.unqueued {
+		all = append(all, fmt.Sprintf("topic %s has %d messages in the log whose queue is gone, as after its deletion: "+
+			"they can be read again", topic, n))
+	}
+	for _, q := range qs.all {
+		if q.units != q.records {
+			all = append(all, fmt.Sprintf("%s does not match the log: it has %d messages where the log has %d, or other ones; "+
+				"the new queue follows the log", q.dir(), q.units.count, q.records.count))
+		}
+	}
+	for name, offsets := range consumed {
+		topic, group, _ := strings.Cut(name, "@")
+		for id, offset := range offsets {
+			if q := qs.byTopic[topic][int32(id)]; q != nil && offset > max(q.max, q.next) {
+				all = append(all, fmt.Sprintf("group %s has read %s up to %d, and it ends at %d: this member may have lagged; "+
+					"name the folders of the others too", group, q.dir(), offset, max(q.max, q.next)))
+			}
+		}
+	}
+	return all
+}
+
+// keepExpired copies the last file of each queue that has no message in the log. Its units are before the new log.
+func (qs *queues) keepExpired(fsys vfs.FS, from, to string) error {
+	return queuefile.Each(len(qs.all), func(i int) error {
+		q := qs.all[i]
+		if q.next > 0 || q.max == 0 {
+			return nil
+		}
+		name := filepath.Join(q.dir(), mappedfile.Name(q.last.Start))
+		units, err := logFile{path: filepath.Join(from, name)}.read(fsys, 0, q.max*unit.Size-q.last.Start)
+		if err != nil {
+			return err
+		}
+		out, err := create(fsys, filepath.Join(to, name))
+		if err != nil {
+			return err
+		}
+		_, err = out.WriteAt(units, 0)
+		return errors.Join(err, out.finish(q.last.Size))
+	})
+}

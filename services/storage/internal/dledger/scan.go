@@ -1,0 +1,157 @@
+package dledger
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+const (
+	headerSize = 48
+	// The magic numbers of an entry, of one that DLedger writes for itself, and of the unused end of a file.
+	magicEntry, magicNoOp, magicBlank = 1, 2, 1<<32 - 1
+	// chunkSize is how much is read or written at a time. It fits into a core's cache.
+	chunkSize = 256 << 10
+)
+
+// Position names an entry. Both numbers are -1 before the first one.
+type Position struct{ Term, Index int64 }
+
+// header is what stands before the body of an entry.
+type header struct {
+	Position
+	size int64 // with the body
+}
+
+// parseHeader reads the header that b begins with, at a log offset. It reports false for anything else.
+func parseHeader(b []byte, at int64) (header, bool) {
+	if len(b) < headerSize {
+		return header{}, false
+	}
+	small := func(at int) int64 { return int64(binary.BigEndian.Uint32(b[at:])) }
+	large := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
+	h := header{Position{Term: large(16), Index: large(8)}, small(4)}
+	return h, (small(0) == magicEntry || small(0) == magicNoOp) && h.size == headerSize+small(44) && large(24) == at &&
+		h.Index >= 0
+}
+
+// logFile is a file of the old log.
+type logFile struct {
+	path        string
+	start, size int64
+	firstIndex  int64 // of its entries; -1: it has plain records
+}
+
+func (f logFile) end() int64 { return f.start + f.size }
+
+// read returns up to n bytes from a log offset on.
+func (f logFile) read(fsys vfs.FS, at, n int64) ([]byte, error) {
+	file, err := fsys.OpenFile(f.path, os.O_RDONLY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close() //nolint:errcheck // nothing was written
+	return io.ReadAll(io.NewSectionReader(file, at-f.start, n))
+}
+
+// scanner reads the files of a log in their order, by the rules of DLedger's own recovery. It also checks each record.
+type scanner struct {
+	fsys vfs.FS
+	last Position
+	at   int64  // the log offset behind what was read
+	flaw string // why the last file ended before its blank; empty: only zeros follow
+
+	in   *bufio.Reader
+	view record.View
+}
+
+func newScanner(fsys vfs.FS) *scanner {
+	return &scanner{fsys: fsys, last: Position{-1, -1}, in: bufio.NewReaderSize(nil, chunkSize)}
+}
+
+// visitor gets a record and its log offset. It may change the bytes, which are valid until it returns.
+type visitor func(rec []byte, v *record.View, at int64) error
+
+// scan visits the records of a file, and reports whether a blank closes it.
+func (s *scanner) scan(f logFile, visit visitor) (closed bool, err error) {
+	file, err := s.fsys.OpenFile(f.path, os.O_RDONLY, 0)
+	if err != nil {
+		return false, err
+	}
+	defer file.Close() //nolint:errcheck // nothing was written
+	s.in.Reset(io.NewSectionReader(file, 0, f.size))
+	for s.at, s.flaw = f.start, ""; f.end()-s.at >= record.BlankSize; {
+		head, err := s.in.Peek(int(min(headerSize, f.end()-s.at)))
+		if err != nil {
+			return false, fmt.Errorf("read %s: %w", f.path, err)
+		}
+		h, skip, closed := s.next(f, head)
+		if h.size == 0 {
+			return closed, nil
+		}
+		if int(h.size) > s.in.Size() {
+			s.in = bufio.NewReaderSize(io.NewSectionReader(file, s.at-f.start, f.end()-s.at), int(h.size+h.size/8))
+		}
+		whole, err := s.in.Peek(int(h.size))
+		if err != nil {
+			return false, fmt.Errorf("read %s: %w", f.path, err)
+		}
+		if rec := whole[skip:]; len(rec) > 0 {
+			if s.flaw = s.check(rec, s.at+skip); s.flaw != "" {
+				return false, nil
+			}
+			if err := visit(rec, &s.view, s.at+skip); err != nil {
+				return false, err
+			}
+		}
+		_, _ = s.in.Discard(len(whole)) // cannot fail after Peek
+		s.at, s.last = s.at+h.size, h.Position
+	}
+	return true, nil
+}
+
+// next judges what head begins with. h.size is 0 where the file has no more; else skip bytes stand before the record.
+func (s *scanner) next(f logFile, head []byte) (h header, skip int64, closed bool) {
+	first, second := binary.BigEndian.Uint32(head), binary.BigEndian.Uint32(head[4:])
+	h, isEntry := parseHeader(head, s.at)
+	switch plain := f.firstIndex < 0; {
+	case plain && second == record.MagicBlank, !plain && first == magicBlank:
+		return header{}, 0, true
+	case first == 0 && second == 0:
+		return header{}, 0, false
+	case plain && first > 0:
+		h = header{s.last, int64(first)}
+	case plain || !isEntry:
+		s.flaw = "neither an entry nor a record begins there"
+	case s.last.Index >= 0 && (h.Index != s.last.Index+1 || h.Term < s.last.Term):
+		s.flaw = fmt.Sprintf("entry %d of term %d follows entry %d of term %d", h.Index, h.Term, s.last.Index, s.last.Term)
+	default:
+		skip = headerSize
+	}
+	if s.flaw == "" && h.size > min(f.end()-s.at-record.BlankSize, largestEntry) {
+		s.flaw = fmt.Sprintf("a length of %d bytes does not fit", h.size)
+	}
+	if s.flaw != "" {
+		return header{}, 0, false
+	}
+	return h, skip, false
+}
+
+// largestEntry bounds the memory that a damaged length can take. DLedger's own buffer has 4 MiB.
+const largestEntry = 128 << 20
+
+// check returns what is wrong with a record, or "".
+func (s *scanner) check(rec []byte, at int64) string {
+	switch size, kind, err := record.CheckView(rec, at, record.CheckOptions{CRC: true, Offset: true}, &s.view); {
+	case err != nil:
+		return err.Error()
+	case kind != record.Record || size != len(rec):
+		return "the entry holds no record of its length"
+	}
+	return ""
+}
