@@ -39,7 +39,7 @@ func (c timedConfig) withConfigSync(oldNodes nodeSet) timedConfig {
 }
 
 func (s *timedSync) tables() Tables {
-	t := Tables{Changes: int64(len(s.changes))}
+	t := Tables{Changes: 1 + int64(len(s.changes))} // all nodes begin with the tables of a first leader
 	for _, step := range s.changes {
 		t.Sum += uint64(step) * 0x9E3779B97F4A7C15
 	}
