@@ -4,7 +4,7 @@ import "github.com/tandemlog/tandem/pkg/errdefs"
 
 const (
 	useOther = "leave this folder out, and name those of the other members; " +
-		"where a crash has cut the log short, a start and a stop of the RocketMQ group mend it"
+		"where a crash has torn the end of the log, a start and a stop of the RocketMQ group mend it"
 	linkData = "name the storePathRootDir of a broker in DLedger mode; where storePathDLedgerCommitLog is set, " +
 		"link all its files into dledger-ID/data/; leave out a member that is empty"
 )
