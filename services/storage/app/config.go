@@ -96,6 +96,7 @@ type HA struct {
 	Required              int           `yaml:"required"`
 	RefuseWithoutReplicas bool          `yaml:"refuseWithoutReplicas"`
 	Failover              bool          `yaml:"failover"`
+	Witness               string        `yaml:"witness"`
 	FailoverTimeout       time.Duration `yaml:"failoverTimeout"`
 	ConfigSyncTimeout     time.Duration `yaml:"configSyncTimeout"`
 	Priority              int           `yaml:"priority"`

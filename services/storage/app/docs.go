@@ -67,6 +67,7 @@ var docs = authz.WithDocs(map[string]string{
 	"ha.required":              "slaves that must confirm a put for PUT_OK on a SYNC_MASTER; the same on all nodes",
 	"ha.refuseWithoutReplicas": "refuse puts while fewer than ha.required slaves are in sync",
 	"ha.failover":              "the nodes elect a new master by themselves; needs 3 ha.peers or more and SYNC_MASTER; the same on all nodes",
+	"ha.witness":               "gRPC address of a storage or broker outside of this pair, which lets two nodes fail over; it turns ha.failover on",
 	"ha.failoverTimeout":       "how long a master may be silent before it is replaced, 500ms to 5m; the same on all nodes",
 	"ha.configSyncTimeout":     "how long the master's config sync node may be away before the master hands over, 1s to 24h",
 	"ha.priority":              "0 to 100: of slaves with nearly equal logs the highest is elected; 0 never is",

@@ -321,7 +321,8 @@ func (x *Message) GetRouted() bool {
 type PutRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
-	// Slaves that must have the message before PUT_OK; unset: the store's ha.required. 0: none.
+	// Slaves that must have the message before PUT_OK; 0: none. Unset: the store's ha.required, or none
+	// while the master of a pair with a witness is alone.
 	Acks *int32 `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
 	// Longest wait for slaves; unset: the store's slaveTimeout.
 	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`

@@ -245,8 +245,10 @@ type PromiseRequest struct {
 	Members []int64 `protobuf:"varint,10,rep,packed,name=members,proto3" json:"members,omitempty"`
 	// The caller is a master that accepts writes.
 	WritableMaster bool `protobuf:"varint,11,opt,name=writable_master,json=writableMaster,proto3" json:"writable_master,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The caller is about to stop: the master of a pair with a witness goes on alone.
+	Stopping      bool `protobuf:"varint,13,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PromiseRequest) Reset() {
@@ -363,13 +365,22 @@ func (x *PromiseRequest) GetWritableMaster() bool {
 	return false
 }
 
+func (x *PromiseRequest) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
+}
+
 // RequiredInForce is what a node knows of the values of ha.required that its group goes by while that is being changed.
 type RequiredInForce struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Every message that was answered PUT_OK, and that not all nodes have, was confirmed by so many slaves or more.
 	Least int32 `protobuf:"varint,1,opt,name=least,proto3" json:"least,omitempty"`
 	// No node of the group has a higher `least`.
-	Most          int32 `protobuf:"varint,2,opt,name=most,proto3" json:"most,omitempty"`
+	Most int32 `protobuf:"varint,2,opt,name=most,proto3" json:"most,omitempty"`
+	// Id of the record at a witness by which a master may have confirmed messages alone; 0: none.
+	Witness       uint64 `protobuf:"fixed64,3,opt,name=witness,proto3" json:"witness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -414,6 +425,13 @@ func (x *RequiredInForce) GetLeast() int32 {
 func (x *RequiredInForce) GetMost() int32 {
 	if x != nil {
 		return x.Most
+	}
+	return 0
+}
+
+func (x *RequiredInForce) GetWitness() uint64 {
+	if x != nil {
+		return x.Witness
 	}
 	return 0
 }
@@ -612,6 +630,8 @@ type Ballot struct {
 	// Topics and groups of that node: a sum of their content, and the number of their changes.
 	TablesSum     uint64 `protobuf:"fixed64,10,opt,name=tables_sum,json=tablesSum,proto3" json:"tables_sum,omitempty"`
 	TablesChanges int64  `protobuf:"varint,11,opt,name=tables_changes,json=tablesChanges,proto3" json:"tables_changes,omitempty"`
+	// It is the master of a pair, and confirms puts without its slave.
+	Alone         bool `protobuf:"varint,12,opt,name=alone,proto3" json:"alone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -721,6 +741,13 @@ func (x *Ballot) GetTablesChanges() int64 {
 		return x.TablesChanges
 	}
 	return 0
+}
+
+func (x *Ballot) GetAlone() bool {
+	if x != nil {
+		return x.Alone
+	}
+	return false
 }
 
 type TakeOverRequest struct {
@@ -1631,7 +1658,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05Epoch\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x06R\x02id\"\x82\x03\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\x9e\x03\n" +
 	"\x0ePromiseRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1649,10 +1676,12 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"was_master\x18\b \x01(\bR\twasMaster\x12\x18\n" +
 	"\amembers\x18\n" +
 	" \x03(\x03R\amembers\x12'\n" +
-	"\x0fwritable_master\x18\v \x01(\bR\x0ewritableMaster\";\n" +
+	"\x0fwritable_master\x18\v \x01(\bR\x0ewritableMaster\x12\x1a\n" +
+	"\bstopping\x18\r \x01(\bR\bstopping\"U\n" +
 	"\x0fRequiredInForce\x12\x14\n" +
 	"\x05least\x18\x01 \x01(\x05R\x05least\x12\x12\n" +
-	"\x04most\x18\x02 \x01(\x05R\x04most\"\xaa\x04\n" +
+	"\x04most\x18\x02 \x01(\x05R\x04most\x12\x18\n" +
+	"\awitness\x18\x03 \x01(\x06R\awitness\"\xaa\x04\n" +
 	"\x0fPromiseResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x120\n" +
 	"\x06epochs\x18\x02 \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12%\n" +
@@ -1673,7 +1702,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05empty\x18\f \x01(\bR\x05empty\x12\x1a\n" +
 	"\brequired\x18\r \x01(\x05R\brequired\x12N\n" +
 	"\x11required_in_force\x18\x0e \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x121\n" +
-	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\"\x86\x03\n" +
+	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\"\x9c\x03\n" +
 	"\x06Ballot\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\x03R\amembers\x12\x16\n" +
 	"\x06agreed\x18\x02 \x01(\bR\x06agreed\x12\x14\n" +
@@ -1688,7 +1717,8 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\n" +
 	"tables_sum\x18\n" +
 	" \x01(\x06R\ttablesSum\x12%\n" +
-	"\x0etables_changes\x18\v \x01(\x03R\rtablesChanges\"\x8b\x01\n" +
+	"\x0etables_changes\x18\v \x01(\x03R\rtablesChanges\x12\x14\n" +
+	"\x05alone\x18\f \x01(\bR\x05alone\"\x8b\x01\n" +
 	"\x0fTakeOverRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +

@@ -32,6 +32,9 @@ const (
 	Role_ROLE_ASYNC_MASTER Role = 1
 	Role_ROLE_SYNC_MASTER  Role = 2
 	Role_ROLE_SLAVE        Role = 3
+	// A process without a log, of no broker group. Its status has cluster, witnessed_pairs, rights, started_at, version
+	// and the figures of the disk.
+	Role_ROLE_WITNESS Role = 4
 )
 
 // Enum value maps for Role.
@@ -41,12 +44,14 @@ var (
 		1: "ROLE_ASYNC_MASTER",
 		2: "ROLE_SYNC_MASTER",
 		3: "ROLE_SLAVE",
+		4: "ROLE_WITNESS",
 	}
 	Role_value = map[string]int32{
 		"ROLE_UNSPECIFIED":  0,
 		"ROLE_ASYNC_MASTER": 1,
 		"ROLE_SYNC_MASTER":  2,
 		"ROLE_SLAVE":        3,
+		"ROLE_WITNESS":      4,
 	}
 )
 
@@ -841,6 +846,8 @@ type StatusResponse struct {
 	// Identifies the log of the broker group: the id of its first epoch. Groups with the same names differ in it.
 	// 0: the log has never had a message, or the version does not say.
 	LogId uint64 `protobuf:"fixed64,40,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
+	// The pairs for which this process is the witness, by broker name.
+	WitnessedPairs []*WitnessedPair `protobuf:"bytes,41,rep,name=witnessed_pairs,json=witnessedPairs,proto3" json:"witnessed_pairs,omitempty"`
 	// How this process checks its callers.
 	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1129,6 +1136,13 @@ func (x *StatusResponse) GetLogId() uint64 {
 	return 0
 }
 
+func (x *StatusResponse) GetWitnessedPairs() []*WitnessedPair {
+	if x != nil {
+		return x.WitnessedPairs
+	}
+	return nil
+}
+
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
 	if x != nil {
 		return x.Rights
@@ -1222,11 +1236,12 @@ type FailoverStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A master serves, and another node would take over if it were lost now.
 	GroupReady bool `protobuf:"varint,1,opt,name=group_ready,json=groupReady,proto3" json:"group_ready,omitempty"`
-	// Why not, and what to do: NO_MASTER, NO_TABLES, or the obstacle of the slaves.
+	// Why not, and what to do: NO_MASTER, NO_TABLES, ONE_COPY, a reason of WitnessStatus, or the obstacle of the slaves.
 	GroupReason string `protobuf:"bytes,2,opt,name=group_reason,json=groupReason,proto3" json:"group_reason,omitempty"`
 	GroupRemedy string `protobuf:"bytes,3,opt,name=group_remedy,json=groupRemedy,proto3" json:"group_remedy,omitempty"`
 	// Why this slave could not take over: NO_QUORUM, CONFIG_DIFFERS, NOT_AGREED, NOT_COMPLETE, DISK_FULL, DISK_STALLED,
-	// NOT_FOLLOWING, PRIORITY_0 or STOPPING. Empty: it could, or it is the master.
+	// NOT_FOLLOWING, PRIORITY_0 or STOPPING; in a pair also ONE_COPY or a reason of WitnessStatus. Empty: it could, or it
+	// is the master.
 	Obstacle       string `protobuf:"bytes,4,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
 	ObstacleRemedy string `protobuf:"bytes,5,opt,name=obstacle_remedy,json=obstacleRemedy,proto3" json:"obstacle_remedy,omitempty"`
 	// Time since a master was last known to serve, or since the start; up to a quarter of `timeout` while all is well.
@@ -1238,8 +1253,10 @@ type FailoverStatus struct {
 	CandidateEpoch int64 `protobuf:"varint,9,opt,name=candidate_epoch,json=candidateEpoch,proto3" json:"candidate_epoch,omitempty"`
 	// Addresses of the peers that respond, and whose config sync node is down or could not lead.
 	PeersWithoutConfigSync []string `protobuf:"bytes,10,rep,name=peers_without_config_sync,json=peersWithoutConfigSync,proto3" json:"peers_without_config_sync,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// Unset without ha.witness.
+	Witness       *WitnessStatus `protobuf:"bytes,11,opt,name=witness,proto3" json:"witness,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FailoverStatus) Reset() {
@@ -1342,6 +1359,175 @@ func (x *FailoverStatus) GetPeersWithoutConfigSync() []string {
 	return nil
 }
 
+func (x *FailoverStatus) GetWitness() *WitnessStatus {
+	if x != nil {
+		return x.Witness
+	}
+	return nil
+}
+
+// WitnessStatus is what a node of a pair knows of its witness.
+type WitnessStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ha.witness.
+	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// Why the witness is of no use now, and what to do: NO_WITNESS, WRONG_CLUSTER, WITNESS_TAKEN, WITNESS_DISK_FULL or
+	// WITNESS_NEW. Empty: it responds, and has the record of this pair.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Remedy string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// Ids of the nodes that have every confirmed message, by the last answer of the witness.
+	Nodes []int64 `protobuf:"varint,4,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
+	// This node is the master and confirms puts without its slave: they have one copy.
+	Alone bool `protobuf:"varint,5,opt,name=alone,proto3" json:"alone,omitempty"`
+	// The witness runs on the machine of this node, so both can fail together.
+	SameMachine   bool `protobuf:"varint,6,opt,name=same_machine,json=sameMachine,proto3" json:"same_machine,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WitnessStatus) Reset() {
+	*x = WitnessStatus{}
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WitnessStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WitnessStatus) ProtoMessage() {}
+
+func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WitnessStatus.ProtoReflect.Descriptor instead.
+func (*WitnessStatus) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *WitnessStatus) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *WitnessStatus) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *WitnessStatus) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *WitnessStatus) GetNodes() []int64 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *WitnessStatus) GetAlone() bool {
+	if x != nil {
+		return x.Alone
+	}
+	return false
+}
+
+func (x *WitnessStatus) GetSameMachine() bool {
+	if x != nil {
+		return x.SameMachine
+	}
+	return false
+}
+
+// WitnessedPair is a pair for which this process is the witness.
+type WitnessedPair struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	BrokerName string                 `protobuf:"bytes,1,opt,name=broker_name,json=brokerName,proto3" json:"broker_name,omitempty"`
+	// The epoch of the record, and the ids of the nodes that have every confirmed message.
+	Epoch int64   `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Nodes []int64 `protobuf:"varint,3,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
+	// The last call of one of its nodes; unset: none since the start.
+	LastCall      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_call,json=lastCall,proto3" json:"last_call,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WitnessedPair) Reset() {
+	*x = WitnessedPair{}
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WitnessedPair) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WitnessedPair) ProtoMessage() {}
+
+func (x *WitnessedPair) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WitnessedPair.ProtoReflect.Descriptor instead.
+func (*WitnessedPair) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *WitnessedPair) GetBrokerName() string {
+	if x != nil {
+		return x.BrokerName
+	}
+	return ""
+}
+
+func (x *WitnessedPair) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *WitnessedPair) GetNodes() []int64 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *WitnessedPair) GetLastCall() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastCall
+	}
+	return nil
+}
+
 // TopicTableStatus is the view of the topic table that the config sync service keeps.
 type TopicTableStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1362,7 +1548,7 @@ type TopicTableStatus struct {
 
 func (x *TopicTableStatus) Reset() {
 	*x = TopicTableStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1560,7 @@ func (x *TopicTableStatus) String() string {
 func (*TopicTableStatus) ProtoMessage() {}
 
 func (x *TopicTableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1573,7 @@ func (x *TopicTableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTableStatus.ProtoReflect.Descriptor instead.
 func (*TopicTableStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TopicTableStatus) GetAddress() string {
@@ -1451,7 +1637,7 @@ type WatchStatusRequest struct {
 
 func (x *WatchStatusRequest) Reset() {
 	*x = WatchStatusRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1463,7 +1649,7 @@ func (x *WatchStatusRequest) String() string {
 func (*WatchStatusRequest) ProtoMessage() {}
 
 func (x *WatchStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1476,7 +1662,7 @@ func (x *WatchStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStatusRequest.ProtoReflect.Descriptor instead.
 func (*WatchStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WatchStatusRequest) GetInterval() *durationpb.Duration {
@@ -1502,7 +1688,7 @@ type WatchStatusResponse struct {
 
 func (x *WatchStatusResponse) Reset() {
 	*x = WatchStatusResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1700,7 @@ func (x *WatchStatusResponse) String() string {
 func (*WatchStatusResponse) ProtoMessage() {}
 
 func (x *WatchStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1713,7 @@ func (x *WatchStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStatusResponse.ProtoReflect.Descriptor instead.
 func (*WatchStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchStatusResponse) GetStatus() *StatusResponse {
@@ -1548,7 +1734,7 @@ type RangeRequest struct {
 
 func (x *RangeRequest) Reset() {
 	*x = RangeRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1746,7 @@ func (x *RangeRequest) String() string {
 func (*RangeRequest) ProtoMessage() {}
 
 func (x *RangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1759,7 @@ func (x *RangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRequest.ProtoReflect.Descriptor instead.
 func (*RangeRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RangeRequest) GetFromOffset() int64 {
@@ -1601,7 +1787,7 @@ type RangeResponse struct {
 
 func (x *RangeResponse) Reset() {
 	*x = RangeResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1799,7 @@ func (x *RangeResponse) String() string {
 func (*RangeResponse) ProtoMessage() {}
 
 func (x *RangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1812,7 @@ func (x *RangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeResponse.ProtoReflect.Descriptor instead.
 func (*RangeResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RangeResponse) GetOffset() int64 {
@@ -1656,7 +1842,7 @@ type ChecksumRequest struct {
 
 func (x *ChecksumRequest) Reset() {
 	*x = ChecksumRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1854,7 @@ func (x *ChecksumRequest) String() string {
 func (*ChecksumRequest) ProtoMessage() {}
 
 func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1867,7 @@ func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumRequest.ProtoReflect.Descriptor instead.
 func (*ChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ChecksumRequest) GetFromOffset() int64 {
@@ -1719,7 +1905,7 @@ type ChecksumResponse struct {
 
 func (x *ChecksumResponse) Reset() {
 	*x = ChecksumResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1731,7 +1917,7 @@ func (x *ChecksumResponse) String() string {
 func (*ChecksumResponse) ProtoMessage() {}
 
 func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1744,7 +1930,7 @@ func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumResponse.ProtoReflect.Descriptor instead.
 func (*ChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChecksumResponse) GetChecksums() []uint32 {
@@ -1783,7 +1969,7 @@ type FlushNowRequest struct {
 
 func (x *FlushNowRequest) Reset() {
 	*x = FlushNowRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1981,7 @@ func (x *FlushNowRequest) String() string {
 func (*FlushNowRequest) ProtoMessage() {}
 
 func (x *FlushNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1994,7 @@ func (x *FlushNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushNowRequest.ProtoReflect.Descriptor instead.
 func (*FlushNowRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{19}
 }
 
 type FlushNowResponse struct {
@@ -1820,7 +2006,7 @@ type FlushNowResponse struct {
 
 func (x *FlushNowResponse) Reset() {
 	*x = FlushNowResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +2018,7 @@ func (x *FlushNowResponse) String() string {
 func (*FlushNowResponse) ProtoMessage() {}
 
 func (x *FlushNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +2031,7 @@ func (x *FlushNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushNowResponse.ProtoReflect.Descriptor instead.
 func (*FlushNowResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FlushNowResponse) GetFlushedOffset() int64 {
@@ -1868,7 +2054,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1880,7 +2066,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1893,7 +2079,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PromoteRequest) GetForce() bool {
@@ -1920,7 +2106,7 @@ type PromoteResponse struct {
 
 func (x *PromoteResponse) Reset() {
 	*x = PromoteResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1932,7 +2118,7 @@ func (x *PromoteResponse) String() string {
 func (*PromoteResponse) ProtoMessage() {}
 
 func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1945,7 +2131,7 @@ func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteResponse.ProtoReflect.Descriptor instead.
 func (*PromoteResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PromoteResponse) GetEpoch() int64 {
@@ -1991,7 +2177,7 @@ type DemoteRequest struct {
 
 func (x *DemoteRequest) Reset() {
 	*x = DemoteRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2003,7 +2189,7 @@ func (x *DemoteRequest) String() string {
 func (*DemoteRequest) ProtoMessage() {}
 
 func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2016,7 +2202,7 @@ func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteRequest.ProtoReflect.Descriptor instead.
 func (*DemoteRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{23}
 }
 
 type DemoteResponse struct {
@@ -2033,7 +2219,7 @@ type DemoteResponse struct {
 
 func (x *DemoteResponse) Reset() {
 	*x = DemoteResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2231,7 @@ func (x *DemoteResponse) String() string {
 func (*DemoteResponse) ProtoMessage() {}
 
 func (x *DemoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2244,7 @@ func (x *DemoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteResponse.ProtoReflect.Descriptor instead.
 func (*DemoteResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DemoteResponse) GetEndOffset() int64 {
@@ -2090,7 +2276,7 @@ type ListRollbacksRequest struct {
 
 func (x *ListRollbacksRequest) Reset() {
 	*x = ListRollbacksRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2288,7 @@ func (x *ListRollbacksRequest) String() string {
 func (*ListRollbacksRequest) ProtoMessage() {}
 
 func (x *ListRollbacksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2301,7 @@ func (x *ListRollbacksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRollbacksRequest.ProtoReflect.Descriptor instead.
 func (*ListRollbacksRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{25}
 }
 
 type ListRollbacksResponse struct {
@@ -2127,7 +2313,7 @@ type ListRollbacksResponse struct {
 
 func (x *ListRollbacksResponse) Reset() {
 	*x = ListRollbacksResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2325,7 @@ func (x *ListRollbacksResponse) String() string {
 func (*ListRollbacksResponse) ProtoMessage() {}
 
 func (x *ListRollbacksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2338,7 @@ func (x *ListRollbacksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRollbacksResponse.ProtoReflect.Descriptor instead.
 func (*ListRollbacksResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListRollbacksResponse) GetRollbacks() []*Rollback {
@@ -2174,7 +2360,7 @@ type ReadRollbackRequest struct {
 
 func (x *ReadRollbackRequest) Reset() {
 	*x = ReadRollbackRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2372,7 @@ func (x *ReadRollbackRequest) String() string {
 func (*ReadRollbackRequest) ProtoMessage() {}
 
 func (x *ReadRollbackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2385,7 @@ func (x *ReadRollbackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRollbackRequest.ProtoReflect.Descriptor instead.
 func (*ReadRollbackRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReadRollbackRequest) GetName() string {
@@ -2232,7 +2418,7 @@ type ReadRollbackResponse struct {
 
 func (x *ReadRollbackResponse) Reset() {
 	*x = ReadRollbackResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2430,7 @@ func (x *ReadRollbackResponse) String() string {
 func (*ReadRollbackResponse) ProtoMessage() {}
 
 func (x *ReadRollbackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2443,7 @@ func (x *ReadRollbackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRollbackResponse.ProtoReflect.Descriptor instead.
 func (*ReadRollbackResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadRollbackResponse) GetOffset() int64 {
@@ -2301,7 +2487,7 @@ type RollbackGap struct {
 
 func (x *RollbackGap) Reset() {
 	*x = RollbackGap{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2313,7 +2499,7 @@ func (x *RollbackGap) String() string {
 func (*RollbackGap) ProtoMessage() {}
 
 func (x *RollbackGap) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2326,7 +2512,7 @@ func (x *RollbackGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackGap.ProtoReflect.Descriptor instead.
 func (*RollbackGap) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{27}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RollbackGap) GetFromOffset() int64 {
@@ -2365,7 +2551,7 @@ type IndexStatus struct {
 
 func (x *IndexStatus) Reset() {
 	*x = IndexStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2563,7 @@ func (x *IndexStatus) String() string {
 func (*IndexStatus) ProtoMessage() {}
 
 func (x *IndexStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2576,7 @@ func (x *IndexStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexStatus.ProtoReflect.Descriptor instead.
 func (*IndexStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{28}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *IndexStatus) GetName() string {
@@ -2429,7 +2615,7 @@ type Succession struct {
 
 func (x *Succession) Reset() {
 	*x = Succession{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2627,7 @@ func (x *Succession) String() string {
 func (*Succession) ProtoMessage() {}
 
 func (x *Succession) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2640,7 @@ func (x *Succession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Succession.ProtoReflect.Descriptor instead.
 func (*Succession) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{29}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Succession) GetPreviousEpoch() int64 {
@@ -2541,7 +2727,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\x9b\x0e\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xe6\x0e\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2588,7 +2774,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"succession\x18' \x01(\v2\x1d.tandem.storage.v1.SuccessionR\n" +
 	"succession\x12\x15\n" +
-	"\x06log_id\x18( \x01(\x06R\x05logId\x124\n" +
+	"\x06log_id\x18( \x01(\x06R\x05logId\x12I\n" +
+	"\x0fwitnessed_pairs\x18) \x03(\v2 .tandem.storage.v1.WitnessedPairR\x0ewitnessedPairs\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
@@ -2598,7 +2785,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x1b\n" +
 	"\tstands_in\x18\x04 \x01(\bR\bstandsIn\x12B\n" +
-	"\x0fstands_in_since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rstandsInSince\"\xa6\x03\n" +
+	"\x0fstands_in_since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rstandsInSince\"\xe2\x03\n" +
 	"\x0eFailoverStatus\x12\x1f\n" +
 	"\vgroup_ready\x18\x01 \x01(\bR\n" +
 	"groupReady\x12!\n" +
@@ -2611,7 +2798,21 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\bpriority\x18\b \x01(\x05R\bpriority\x12'\n" +
 	"\x0fcandidate_epoch\x18\t \x01(\x03R\x0ecandidateEpoch\x129\n" +
 	"\x19peers_without_config_sync\x18\n" +
-	" \x03(\tR\x16peersWithoutConfigSync\"\xdf\x01\n" +
+	" \x03(\tR\x16peersWithoutConfigSync\x12:\n" +
+	"\awitness\x18\v \x01(\v2 .tandem.storage.v1.WitnessStatusR\awitness\"\xa8\x01\n" +
+	"\rWitnessStatus\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x14\n" +
+	"\x05nodes\x18\x04 \x03(\x03R\x05nodes\x12\x14\n" +
+	"\x05alone\x18\x05 \x01(\bR\x05alone\x12!\n" +
+	"\fsame_machine\x18\x06 \x01(\bR\vsameMachine\"\x95\x01\n" +
+	"\rWitnessedPair\x12\x1f\n" +
+	"\vbroker_name\x18\x01 \x01(\tR\n" +
+	"brokerName\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12\x14\n" +
+	"\x05nodes\x18\x03 \x03(\x03R\x05nodes\x127\n" +
+	"\tlast_call\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blastCall\"\xdf\x01\n" +
 	"\x10TopicTableStatus\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x18\n" +
 	"\acurrent\x18\x02 \x01(\bR\acurrent\x12\x14\n" +
@@ -2685,13 +2886,14 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"Succession\x12%\n" +
 	"\x0eprevious_epoch\x18\x01 \x01(\x03R\rpreviousEpoch\x12\x1a\n" +
 	"\bcomplete\x18\x02 \x01(\bR\bcomplete\x12\x1b\n" +
-	"\tsame_node\x18\x03 \x01(\bR\bsameNode*Y\n" +
+	"\tsame_node\x18\x03 \x01(\bR\bsameNode*k\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11ROLE_ASYNC_MASTER\x10\x01\x12\x14\n" +
 	"\x10ROLE_SYNC_MASTER\x10\x02\x12\x0e\n" +
 	"\n" +
-	"ROLE_SLAVE\x10\x03*\xc3\x01\n" +
+	"ROLE_SLAVE\x10\x03\x12\x10\n" +
+	"\fROLE_WITNESS\x10\x04*\xc3\x01\n" +
 	"\tLinkState\x12\x1a\n" +
 	"\x16LINK_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15LINK_STATE_CONNECTING\x10\x01\x12\x1a\n" +
@@ -2726,7 +2928,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_storage_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(Role)(0),                     // 0: tandem.storage.v1.Role
 	(LinkState)(0),                // 1: tandem.storage.v1.LinkState
@@ -2740,106 +2942,111 @@ var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(*StatusResponse)(nil),        // 9: tandem.storage.v1.StatusResponse
 	(*ConfigSyncStatus)(nil),      // 10: tandem.storage.v1.ConfigSyncStatus
 	(*FailoverStatus)(nil),        // 11: tandem.storage.v1.FailoverStatus
-	(*TopicTableStatus)(nil),      // 12: tandem.storage.v1.TopicTableStatus
-	(*WatchStatusRequest)(nil),    // 13: tandem.storage.v1.WatchStatusRequest
-	(*WatchStatusResponse)(nil),   // 14: tandem.storage.v1.WatchStatusResponse
-	(*RangeRequest)(nil),          // 15: tandem.storage.v1.RangeRequest
-	(*RangeResponse)(nil),         // 16: tandem.storage.v1.RangeResponse
-	(*ChecksumRequest)(nil),       // 17: tandem.storage.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),      // 18: tandem.storage.v1.ChecksumResponse
-	(*FlushNowRequest)(nil),       // 19: tandem.storage.v1.FlushNowRequest
-	(*FlushNowResponse)(nil),      // 20: tandem.storage.v1.FlushNowResponse
-	(*PromoteRequest)(nil),        // 21: tandem.storage.v1.PromoteRequest
-	(*PromoteResponse)(nil),       // 22: tandem.storage.v1.PromoteResponse
-	(*DemoteRequest)(nil),         // 23: tandem.storage.v1.DemoteRequest
-	(*DemoteResponse)(nil),        // 24: tandem.storage.v1.DemoteResponse
-	(*ListRollbacksRequest)(nil),  // 25: tandem.storage.v1.ListRollbacksRequest
-	(*ListRollbacksResponse)(nil), // 26: tandem.storage.v1.ListRollbacksResponse
-	(*ReadRollbackRequest)(nil),   // 27: tandem.storage.v1.ReadRollbackRequest
-	(*ReadRollbackResponse)(nil),  // 28: tandem.storage.v1.ReadRollbackResponse
-	(*RollbackGap)(nil),           // 29: tandem.storage.v1.RollbackGap
-	(*IndexStatus)(nil),           // 30: tandem.storage.v1.IndexStatus
-	(*Succession)(nil),            // 31: tandem.storage.v1.Succession
-	nil,                           // 32: tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	(*durationpb.Duration)(nil),   // 33: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
-	(*Epoch)(nil),                 // 35: tandem.storage.v1.Epoch
-	(*RequiredInForce)(nil),       // 36: tandem.storage.v1.RequiredInForce
-	(*RetentionStatus)(nil),       // 37: tandem.storage.v1.RetentionStatus
-	(*StartedAnew)(nil),           // 38: tandem.storage.v1.StartedAnew
-	(*DeliveryStatus)(nil),        // 39: tandem.storage.v1.DeliveryStatus
-	(*v1.GuardStatus)(nil),        // 40: tandem.authz.v1.GuardStatus
-	(*StoredMessage)(nil),         // 41: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 42: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 43: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 44: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 45: tandem.storage.v1.RepairResponse
+	(*WitnessStatus)(nil),         // 12: tandem.storage.v1.WitnessStatus
+	(*WitnessedPair)(nil),         // 13: tandem.storage.v1.WitnessedPair
+	(*TopicTableStatus)(nil),      // 14: tandem.storage.v1.TopicTableStatus
+	(*WatchStatusRequest)(nil),    // 15: tandem.storage.v1.WatchStatusRequest
+	(*WatchStatusResponse)(nil),   // 16: tandem.storage.v1.WatchStatusResponse
+	(*RangeRequest)(nil),          // 17: tandem.storage.v1.RangeRequest
+	(*RangeResponse)(nil),         // 18: tandem.storage.v1.RangeResponse
+	(*ChecksumRequest)(nil),       // 19: tandem.storage.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),      // 20: tandem.storage.v1.ChecksumResponse
+	(*FlushNowRequest)(nil),       // 21: tandem.storage.v1.FlushNowRequest
+	(*FlushNowResponse)(nil),      // 22: tandem.storage.v1.FlushNowResponse
+	(*PromoteRequest)(nil),        // 23: tandem.storage.v1.PromoteRequest
+	(*PromoteResponse)(nil),       // 24: tandem.storage.v1.PromoteResponse
+	(*DemoteRequest)(nil),         // 25: tandem.storage.v1.DemoteRequest
+	(*DemoteResponse)(nil),        // 26: tandem.storage.v1.DemoteResponse
+	(*ListRollbacksRequest)(nil),  // 27: tandem.storage.v1.ListRollbacksRequest
+	(*ListRollbacksResponse)(nil), // 28: tandem.storage.v1.ListRollbacksResponse
+	(*ReadRollbackRequest)(nil),   // 29: tandem.storage.v1.ReadRollbackRequest
+	(*ReadRollbackResponse)(nil),  // 30: tandem.storage.v1.ReadRollbackResponse
+	(*RollbackGap)(nil),           // 31: tandem.storage.v1.RollbackGap
+	(*IndexStatus)(nil),           // 32: tandem.storage.v1.IndexStatus
+	(*Succession)(nil),            // 33: tandem.storage.v1.Succession
+	nil,                           // 34: tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	(*durationpb.Duration)(nil),   // 35: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 36: google.protobuf.Timestamp
+	(*Epoch)(nil),                 // 37: tandem.storage.v1.Epoch
+	(*RequiredInForce)(nil),       // 38: tandem.storage.v1.RequiredInForce
+	(*RetentionStatus)(nil),       // 39: tandem.storage.v1.RetentionStatus
+	(*StartedAnew)(nil),           // 40: tandem.storage.v1.StartedAnew
+	(*DeliveryStatus)(nil),        // 41: tandem.storage.v1.DeliveryStatus
+	(*v1.GuardStatus)(nil),        // 42: tandem.authz.v1.GuardStatus
+	(*StoredMessage)(nil),         // 43: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),          // 44: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),         // 45: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),         // 46: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),        // 47: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
-	33, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
-	34, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
-	34, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
+	35, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
+	36, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
+	36, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: tandem.storage.v1.UpstreamStatus.state:type_name -> tandem.storage.v1.LinkState
-	34, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
-	34, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
+	36, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
+	36, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
 	8,  // 7: tandem.storage.v1.KnownDamage.places:type_name -> tandem.storage.v1.DamagedPlace
 	0,  // 8: tandem.storage.v1.StatusResponse.role:type_name -> tandem.storage.v1.Role
 	3,  // 9: tandem.storage.v1.StatusResponse.watermarks:type_name -> tandem.storage.v1.Watermarks
-	35, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	37, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
 	4,  // 11: tandem.storage.v1.StatusResponse.slaves:type_name -> tandem.storage.v1.SlaveStatus
 	5,  // 12: tandem.storage.v1.StatusResponse.upstream:type_name -> tandem.storage.v1.UpstreamStatus
 	6,  // 13: tandem.storage.v1.StatusResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	34, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	36, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	7,  // 15: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
-	12, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
-	32, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	36, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	14, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
+	34, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	38, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
 	11, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
-	37, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
-	38, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
-	30, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
-	39, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
+	39, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
+	40, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
+	32, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
+	41, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
 	10, // 24: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
-	31, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
-	40, // 26: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	34, // 27: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
-	33, // 28: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	33, // 29: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	34, // 30: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	33, // 31: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 32: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 33: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 34: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	41, // 35: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	29, // 36: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	2,  // 37: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	13, // 38: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	15, // 39: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	17, // 40: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	19, // 41: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	21, // 42: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	23, // 43: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	25, // 44: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	27, // 45: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	42, // 46: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	43, // 47: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 48: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	14, // 49: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	16, // 50: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	18, // 51: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	20, // 52: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	22, // 53: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	24, // 54: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	26, // 55: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	28, // 56: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	44, // 57: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	45, // 58: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	48, // [48:59] is the sub-list for method output_type
-	37, // [37:48] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	33, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
+	13, // 26: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
+	42, // 27: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
+	36, // 28: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
+	35, // 29: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	35, // 30: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	12, // 31: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
+	36, // 32: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	36, // 33: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	35, // 34: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 35: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 36: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 37: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	43, // 38: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	31, // 39: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	2,  // 40: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	15, // 41: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	17, // 42: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	19, // 43: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	21, // 44: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	23, // 45: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	25, // 46: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	27, // 47: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	29, // 48: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	44, // 49: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	45, // 50: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 51: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	16, // 52: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	18, // 53: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	20, // 54: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	22, // 55: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	24, // 56: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	26, // 57: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	28, // 58: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	30, // 59: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	46, // 60: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	47, // 61: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	51, // [51:62] is the sub-list for method output_type
+	40, // [40:51] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -2858,7 +3065,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_storage_admin_service_proto_rawDesc), len(file_tandem_storage_v1_storage_admin_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
