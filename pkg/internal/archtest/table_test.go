@@ -95,6 +95,7 @@ func table() map[string]string {
 		"services/storage/internal/configlink":              "epoch topics gen backoff",
 		"services/storage/internal/controlstream":           "epoch watermark",
 		"services/storage/internal/lineagefile":             "epoch durable vfs",
+		"services/storage/internal/witness":                 "epoch durable vfs identity",
 		"services/storage/internal/rangehash":               "epoch",
 		"services/storage/internal/derived/queue":           "mappedfile durable watermark vfs derived/queue/queuefile derived/queue/summary derived/queue/unit",
 		"services/storage/internal/derived/queue/queuefile": "mappedfile vfs",

@@ -42,6 +42,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
+	"github.com/tandemlog/tandem/services/storage/internal/witness"
 )
 
 // app is one storage: the parts in the order in which they are built and started.
@@ -71,6 +72,7 @@ type app struct {
 	syncConn  *grpc.ClientConn   // to the config sync node; nil: there is none
 	cleaner   *retention.Cleaner // nil: retention is off
 	rights    *authz.Guard
+	witness   *witness.Keeper
 	server    *grpcx.Server
 	inProcess *rpc.InProcess
 	built     bool
@@ -91,6 +93,9 @@ func build(_ context.Context, cfg *Config, env *service.Env) ([]service.Actor, e
 func (a *app) build() ([]service.Actor, error) {
 	a.folder = guard.New(a.fs, a.cfg.StorePathRootDir)
 	a.fs = a.folder
+	if a.cfg.WitnessOnly() {
+		return a.buildWitness()
+	}
 	grpcLn, err := a.env.Listen("listen", a.cfg.Listen)
 	if err != nil {
 		return nil, err
@@ -101,7 +106,7 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	for _, open := range []func() error{
 		a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openConfigLink, a.openRole, a.openDelivery,
-		a.openRetention, a.openServer,
+		a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -162,10 +167,10 @@ func (a *app) lastPuts(ctx context.Context) error {
 	defer cancel()
 	a.role.Retire(handOver)
 	a.store.Stop()
-	if k := min(a.master.InSync(), a.cfg.HA.Required); k > 0 {
+	if k := min(a.confirming().InSync(), a.cfg.HA.Required); k > 0 {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWait)
 		defer cancel()
-		_ = a.master.Acked(k).Wait(ctx, a.log.End()) // or the time is over, or this is no master
+		_ = a.confirming().Acked(k).Wait(ctx, a.log.End()) // or the time is over, or this is no master
 	}
 	a.master.Shut(store.ErrStopping)
 	return nil
@@ -362,7 +367,7 @@ func (a *app) openRole() error {
 		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, RollbackKeep: int64(c.HA.RollbackKeep),
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset,
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
-		ConfigSync: a.configLink.ConfigSync, TLS: c.HA.TLS != tlsOff,
+		ConfigSync: a.configLink.ConfigSync, TLS: c.HA.TLS != tlsOff, Pair: a.pair(),
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage}, links{a.master, a}, a.slave, a.peers)
@@ -373,8 +378,8 @@ func (a *app) openRole() error {
 		StoreHost: c.storeHost(a.env.Logger, lookupHost, ownAddresses), SyncMaster: c.HA.MasterRole == syncMaster, SyncFlush: c.FlushDiskType == syncFlush,
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
-		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)},
-		Keys:   a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(),
+		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)}, Confirming: a.confirming(),
+		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
 	}, a.log, a.master, a.queues, a.topics, a.role)
 	return err
@@ -429,6 +434,7 @@ func (a *app) openServer() error {
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server, &rpc.Replication{Lineage: a.role, Starts: a.queueStarts})
+	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness})
 	return nil
 }
 

@@ -128,6 +128,7 @@ const (
 	asyncMaster = "ASYNC_MASTER"
 	syncMaster  = "SYNC_MASTER"
 	slave       = "SLAVE"
+	witnessOnly = "WITNESS"
 	syncFlush   = "SYNC_FLUSH"
 	asyncFlush  = "ASYNC_FLUSH"
 	fromFirst   = "first"
@@ -162,8 +163,8 @@ func defaultConfig() *Config {
 // Validate checks every key and fills in what follows from others. The error names the key.
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
-		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkFailover, c.checkTLS,
-		c.checkRights,
+		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkWitness, c.checkFailover,
+		c.checkTLS, c.checkRights,
 		c.checkSlaveRead,
 		c.checkRetention,
 		c.checkIndex, c.checkDelivery,
@@ -181,8 +182,9 @@ func (c *Config) checkIdentity() error {
 	switch {
 	case err != nil:
 		return err
-	case !nearest.Fold(&c.BrokerRole, asyncMaster, syncMaster, slave):
-		return errdefs.Invalid("brokerRole", "%q is none of %s, %s, %s", c.BrokerRole, asyncMaster, syncMaster, slave)
+	case !nearest.Fold(&c.BrokerRole, asyncMaster, syncMaster, slave, witnessOnly):
+		return errdefs.Invalid("brokerRole", "%q is none of %s, %s, %s, %s", c.BrokerRole,
+			asyncMaster, syncMaster, slave, witnessOnly)
 	case !nearest.Fold(&c.FlushDiskType, asyncFlush, syncFlush):
 		return errdefs.Invalid("flushDiskType", "%q is neither %s nor %s", c.FlushDiskType, asyncFlush, syncFlush)
 	case !nearest.Fold(&c.HA.StartFrom, fromFirst, fromLast):
@@ -359,6 +361,7 @@ func (c *Config) checkPeers() error {
 
 func (c *Config) checkMasterRole() error {
 	switch {
+	case c.WitnessOnly():
 	case c.HA.MasterRole == "" && c.BrokerRole != slave:
 		c.HA.MasterRole = c.BrokerRole
 	case c.HA.MasterRole == "" && len(c.HA.Peers) > 0:
@@ -384,13 +387,13 @@ func (c *Config) checkFailover() error {
 	case ha.Priority < 0 || ha.Priority > 100:
 		return errdefs.Invalid("ha.priority", "%d is not within 0 and 100", ha.Priority)
 	case !ha.Failover:
-	case n < 3:
+	case n < 3 && ha.Witness == "":
 		return errdefs.Invalid("ha.failover", "needs 3 nodes or more, and ha.peers has %d", n).
-			WithRemedy("add nodes: after the loss of one, two have to store each put")
+			WithRemedy("add nodes, or give a pair ha.witness")
 	case ha.MasterRole != syncMaster:
 		return errdefs.Invalid("ha.failover", "would lose the last puts of an %s", asyncMaster).
 			WithRemedy("use %s in brokerRole and ha.masterRole; a put with acks 0 waits for no slave", syncMaster)
-	case 2*ha.Required >= n:
+	case 2*ha.Required >= n && ha.Witness == "":
 		return errdefs.Invalid("ha.required", "%d is too high for ha.failover with %d nodes", ha.Required, n).
 			WithRemedy("set it to %d at most, or use %d nodes", (n-1)/2, 2*ha.Required+1)
 	case ha.MaxSlaves < n-1:

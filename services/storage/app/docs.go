@@ -10,7 +10,7 @@ var docs = authz.WithDocs(map[string]string{
 	"brokerClusterName": "cluster of this broker; the same on all its nodes; letters, digits and -_.%|",
 	"brokerName":        "name of this broker; the same on the master and its slaves; letters, digits and -_.%|",
 	"brokerId":          "of this node, unlike that of any other of the broker; a SLAVE's is not 0",
-	"brokerRole":        "ASYNC_MASTER, SYNC_MASTER or SLAVE at the first start; after it the saved role holds, which promote and demote change",
+	"brokerRole":        "ASYNC_MASTER, SYNC_MASTER or SLAVE at the first start; after it the saved role holds, which promote and demote change. WITNESS: no log, only a witness of pairs",
 	"brokerIP1":         "IP address of this store in records and message ids; empty: that of advertise, a name looked up once, else one of this machine",
 	"storePathRootDir":  "folder of the log, the queues and this node's state",
 
@@ -66,7 +66,7 @@ var docs = authz.WithDocs(map[string]string{
 	"ha.masterRole":            "what a node of this group becomes when it is promoted, SYNC_MASTER or ASYNC_MASTER; the same on all",
 	"ha.required":              "slaves that must confirm a put for PUT_OK on a SYNC_MASTER; the same on all nodes",
 	"ha.refuseWithoutReplicas": "refuse puts while fewer than ha.required slaves are in sync",
-	"ha.failover":              "the nodes elect a new master by themselves; needs 3 ha.peers or more and SYNC_MASTER; the same on all nodes",
+	"ha.failover":              "the nodes elect a new master by themselves; needs SYNC_MASTER, and 3 ha.peers or more or ha.witness; the same on all nodes",
 	"ha.witness":               "gRPC address of a storage or broker outside of this pair, which lets two nodes fail over; it turns ha.failover on",
 	"ha.failoverTimeout":       "how long a master may be silent before it is replaced, 500ms to 5m; the same on all nodes",
 	"ha.configSyncTimeout":     "how long the master's config sync node may be away before the master hands over, 1s to 24h",

@@ -119,8 +119,8 @@ func (r retained) confirmedFloor(ctx context.Context, st mastership.State, floor
 		u.floor, u.basis = floor, r.delivery.Basis()
 	}
 	required := max(r.cfg.HA.Required, 1)
-	acked := r.master.Acked(required)
-	if r.master.InSync() >= required {
+	acked := r.confirming().Acked(required)
+	if r.confirming().InSync() >= required {
 		_ = acked.WaitUntil(ctx, u.basis, time.Now().Add(lastWait))
 	}
 	shared, file := max(acked.Load(), st.Lineage.Epochs[len(st.Lineage.Epochs)-1].Start), r.log.FileSize()

@@ -14,7 +14,7 @@ func Spec(version string) service.Spec[Config] {
 		Name: "storage", Version: version,
 		Summary:   "keeps the commitLog of a broker, streams it to slaves or follows a master",
 		NewConfig: defaultConfig, Docs: docs, Foreign: rocketMQ,
-		Validate: (*Config).Validate,
+		Derive: deriveFailover, Validate: (*Config).Validate,
 		Health: func(ctx context.Context, c *Config) error {
 			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
 		},

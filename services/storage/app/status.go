@@ -106,11 +106,17 @@ func (a *app) status() *storagev1.StatusResponse {
 	if s := st.Succession; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{PreviousEpoch: s.Previous, Complete: s.Complete, SameNode: s.SameNode}
 	}
+	out.WitnessedPairs = a.witnessedPairs()
+	a.diskStatus(out)
+	return out
+}
+
+// diskStatus adds the space of the folder's disk.
+func (a *app) diskStatus(out *storagev1.StatusResponse) {
 	if free, err := a.fs.FreeSpace(a.cfg.StorePathRootDir); err == nil {
 		out.DiskFree = free
 		out.DiskUsed, _ = a.fs.UsedSpace(a.cfg.StorePathRootDir) // 0 says that it is unknown
 	}
-	return out
 }
 
 // progress adds the marks and the links. It reads each offset before those that it follows, so that none is shown beyond
@@ -150,7 +156,7 @@ func (a *app) failover() *storagev1.FailoverStatus {
 		GroupReady: r.GroupReason == "", GroupReason: r.GroupReason, GroupRemedy: r.GroupRemedy,
 		Obstacle: r.Obstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.Candidate,
 		Silence: durationpb.New(r.Silence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
-		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.WithoutConfigSync,
+		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.WithoutConfigSync, Witness: a.witnessStatus(),
 	}
 }
 

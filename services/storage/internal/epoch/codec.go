@@ -12,14 +12,18 @@ import (
 // ErrBadLineage is a lineage file that this version did not write.
 var ErrBadLineage = errdefs.New(errdefs.DataLoss, "BAD_LINEAGE", "the lineage file cannot be read")
 
-const lineageVersion = "lineage 4"
+// Only a pair with a witness writes version 5, so every other folder still opens in release 3.
+const lineageVersion, witnessVersion = "lineage 4", "lineage 5"
 
 // keysOf says how many of keys a version has.
-var keysOf = map[string]int{"lineage 1": 9, "lineage 2": 12, "lineage 3": 14, lineageVersion: len(keys)}
+var keysOf = map[string]int{"lineage 1": 9, "lineage 2": 12, "lineage 3": 14, lineageVersion: 15, witnessVersion: 16}
 
 // MarshalText returns l in the format of FORMAT.md.
 func (l Lineage) MarshalText() ([]byte, error) {
 	b := []byte(lineageVersion + "\n")
+	if l.Required.Witness != 0 {
+		b = []byte(witnessVersion + "\n")
+	}
 	b = fmt.Appendf(b, "role %s\n", l.Role)
 	b = fmt.Appendf(b, "promise %d %016x\n", l.Promised.Number, uint64(l.Promised.ID))
 	b = fmt.Appendf(b, "candidate %d %016x\n", l.Candidate.Number, uint64(l.Candidate.ID))
@@ -32,6 +36,9 @@ func (l Lineage) MarshalText() ([]byte, error) {
 		b = fmt.Appendf(b, " %d", id)
 	}
 	b = append(b, '\n')
+	if l.Required.Witness != 0 {
+		b = fmt.Appendf(b, "witness %016x\n", uint64(l.Required.Witness))
+	}
 	for _, e := range l.Epochs {
 		b = fmt.Appendf(b, "epoch %d %d %016x\n", e.Epoch, e.Start, uint64(e.ID))
 	}
@@ -60,7 +67,7 @@ func (l *Lineage) UnmarshalText(text []byte) error {
 // keys of the lines before the list, in their order.
 var keys = [...]string{
 	"role", "promise", "candidate", "empty", "unclean", "open", "sync-flush", "boot", "held", "cluster", "broker", "file-size",
-	"required", "elected", "group",
+	"required", "elected", "group", "witness",
 }
 
 type parser struct {
@@ -130,6 +137,8 @@ func (p *parser) field(key, rest string) (err error) {
 		return scan(rest, &l.Required.Least, &l.Required.Most)
 	case "elected":
 		return scan(rest, &l.Elected)
+	case "witness":
+		return scan(rest, &l.Required.Witness)
 	case "group":
 		words := []any{(*ID)(&l.Group.Peers)}
 		l.Group.Members = append(l.Group.Members, make([]int64, strings.Count(rest, " "))...)

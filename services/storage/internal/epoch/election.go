@@ -203,15 +203,20 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 		return Stand{}, false
 	}
 	voters := slices.DeleteFunc(e.Current(s), func(h PeerState) bool { return !h.Ballot.Votes })
-	stand := Stand{Epoch: Top(s.Lineage, e.Current(s)) + 1, Votes: len(voters) + 1, Place: place}
-	return stand, e.quorum(s, voters) || !e.rules.enabled(rulePrevote)
+	stand := Stand{Epoch: e.top(s) + 1, Votes: len(voters) + 1, Place: place}
+	return stand, e.quorum(s, voters) || e.witnessElects(s, Key{}) || !e.rules.enabled(rulePrevote)
+}
+
+// top returns the highest epoch number that this node, a peer or the witness knows of.
+func (e *Elector) top(s Self) int64 {
+	return max(Top(s.Lineage, e.Current(s)), e.record(s).Epoch.Number)
 }
 
 // DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.
 func (e *Elector) DecideTakeOver(s Self, epoch Key) (Stand, bool) {
 	peers := e.Current(s)
 	follows := s.Lineage.Epochs.Last() == epoch && s.Lineage.Promised == epoch
-	return Stand{Epoch: Top(s.Lineage, peers) + 1}, follows && !e.standing && e.priority(s) > 0 && e.quorum(s, peers)
+	return Stand{Epoch: e.top(s) + 1}, follows && !e.standing && e.priority(s) > 0 && e.quorum(s, peers)
 }
 
 // DecideElected decides what a candidate does with the answers to its request for promises: LeadNow; LeadCopy, with
@@ -260,6 +265,9 @@ func (e *Elector) Promised(s Self, id int64) {
 // Opened records that the node is about to accept writes.
 func (e *Elector) Opened(s Self) {
 	e.opened, e.served, e.wasMaster, e.standing, e.losses = s.Now, s.Now, false, false, 0
+	if e.Witness != "" {
+		e.openPair(s)
+	}
 }
 
 // Outranked records that a writable master is about to step down, as a peer knows of a newer epoch. Its candidate may

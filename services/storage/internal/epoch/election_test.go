@@ -80,7 +80,7 @@ func TestTheQuorumOfAnElection(t *testing.T) {
 	} {
 		v := newView()
 		s := v.e.LeadState(v.Self)
-		s.N, s.Required, s.Lineage.Required, s.Asked = tc.n, tc.required, Required{tc.required, tc.required}, Key{2, 2}
+		s.N, s.Required, s.Lineage.Required, s.Asked = tc.n, tc.required, Required{tc.required, tc.required, 0}, Key{2, 2}
 		for _, kind := range tc.peers {
 			v.slave.Accepted, v.slave.Complete = kind != 'r', kind != 'i'
 			s.Peers = append(s.Peers, *v.slave)
@@ -189,7 +189,7 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 		tc.change(&s.Peers[0], &s.Peers[1])
 		want := LeadDecision{Action: LeadCopy, From: tc.from}
 		if tc.from == None {
-			want = LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: Required{1, 1}, Elected: true}
+			want = LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: Required{1, 1, 0}, Elected: true}
 		}
 		if d := DecideElected(s); d != want {
 			t.Errorf("%s: %+v", name, d)

@@ -21,6 +21,9 @@ type Failover struct {
 	// Peers are the addresses of the other nodes. The methods of Elector name a peer by its index here.
 	Peers              []string
 	Required, Priority int
+	// Witness is the address of a pair's witness; "": none. NeverAlone is ha.refuseWithoutReplicas.
+	Witness    string
+	NeverAlone bool
 	// Timeout is ha.failoverTimeout. StallTimeout is how long a put may wait for the disk.
 	Timeout, StallTimeout time.Duration
 	// Jitter returns a random duration below its argument.
@@ -44,6 +47,8 @@ type Self struct {
 	Upstream int64
 	// FewInSync: fewer than ha.required slaves report on their raw connections.
 	FewInSync bool
+	// Acked is the offset that a slave has confirmed in this master's epoch, bytes.
+	Acked int64
 	// Stopping: the process is about to end.
 	Stopping bool
 	// ConfigSync is the config sync node beside it.
@@ -78,6 +83,8 @@ type Ballot struct {
 	// ConfigSync and Tables describe its config sync node.
 	ConfigSync SyncState
 	Tables     Tables
+	// Alone: it is the master of a pair, and confirms puts without its slave.
+	Alone bool
 }
 
 // contact is the last answer of a peer. Its times are those at which a heartbeat was sent; zero is never.
@@ -119,6 +126,11 @@ type Elector struct {
 	notBefore  time.Time
 	jitter     time.Duration
 	nextRelief time.Time
+
+	// Of a pair.
+	witness witnessContact
+	copies  copies
+	leaving time.Time // the peer has announced its stop
 }
 
 // NewElector makes the Elector of a process that starts.
@@ -150,6 +162,7 @@ func (e *Elector) Tick(s Self, d Disk) {
 		e.moving = s.Now
 	}
 	e.ticked, e.disk = s.Now, d
+	e.probeSlave(s)
 	if e.serves(s) {
 		e.served = s.Now
 	}
@@ -182,13 +195,18 @@ func (e *Elector) paused(s Self) bool { return !s.within(e.Round(), e.ticked) }
 // is less than Timeout, as links that were down together do not come back at the same moment.
 func (e *Elector) isolated(s Self) bool { return !s.within(e.Timeout*3/4, e.responded) }
 
-// Observe takes the answer of a peer to a heartbeat that was sent at sent.
-func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
-	c := &e.peers[peer]
+// hears records an answer of a peer or of the witness.
+func (e *Elector) hears(s Self) {
 	if e.isolated(s) {
 		e.awake = s.Now
 	}
 	e.responded = s.Now
+}
+
+// Observe takes the answer of a peer to a heartbeat that was sent at sent.
+func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
+	c := &e.peers[peer]
+	e.hears(s)
 	if h.WritableMaster && h.Ballot.CannotServe == "" {
 		c.served, c.epoch = sent, h.HighestEpoch().Number
 		if c.epoch >= s.Lineage.HighestEpoch().Number {
@@ -256,7 +274,7 @@ func (e *Elector) CannotServe(s Self) string {
 			slaves++
 		}
 	}
-	if slaves < e.Required {
+	if slaves < e.Required && !e.copies.alone {
 		return ReasonTooFewSlaves
 	}
 	return e.diskFault()
@@ -280,7 +298,7 @@ func (e *Elector) lastServed(s Self, except int64) (at time.Time) {
 // Request adds to r what peers need for their votes.
 func (e *Elector) Request(s Self, r PromiseRequest) PromiseRequest {
 	r.Known, r.Members = s.Lineage.HighestEpoch().Number, e.members(s)
-	r.WasMaster, r.WritableMaster = e.wasMaster, s.Writable
+	r.WasMaster, r.WritableMaster, r.Stopping = e.wasMaster, s.Writable, s.Stopping
 	return r
 }
 
@@ -297,6 +315,7 @@ func (e *Elector) ballot(s Self, r PromiseRequest) Ballot {
 		On: true, Members: e.members(s), Agreed: e.Agreed(s), Votes: e.withholds(s, r) == "",
 		Follows: s.Upstream == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
 		Candidate: e.candidacy(s), Obstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
+		Alone: e.Alone(s),
 	}
 }
 

@@ -32,6 +32,10 @@ type LeadState struct {
 	Waited bool
 	// Failover is ha.failover. Agreed: so are the members of the group, see Elector.Agreed.
 	Failover, Agreed bool
+	// WitnessElects: the witness of a pair has elected the node for Asked, or would before that. WitnessEpoch is the
+	// number of the epoch in its record.
+	WitnessElects bool
+	WitnessEpoch  int64
 }
 
 // LeadAction is what the node does next.
@@ -132,6 +136,12 @@ func (w disabledRules) resumes(s LeadState) bool {
 
 // countQuorum lets the node wait until enough peers have responded, or have promised once they were asked to.
 func (w disabledRules) countQuorum(s LeadState) (LeadDecision, bool) {
+	if s.WitnessElects {
+		return LeadDecision{}, false
+	}
+	if d, done := w.countPair(s); done {
+		return d, true
+	}
 	if d, done := w.countNodes(s); done {
 		return d, true
 	}
@@ -139,6 +149,19 @@ func (w disabledRules) countQuorum(s LeadState) (LeadDecision, bool) {
 		return d, true
 	}
 	return w.countMembers(s)
+}
+
+// countPair lets a node wait for all others where a master confirms alone, or may have done so.
+func (w disabledRules) countPair(s LeadState) (LeadDecision, bool) {
+	witnessed := s.Failover && s.N == 2 || s.required().Witness != 0 && w.enabled(ruleBothNodes)
+	if !witnessed || s.Force || s.nodes() >= s.N {
+		return LeadDecision{}, false
+	}
+	return LeadDecision{
+		Action: LeadWait, Reason: ReasonNotEnoughNodes,
+		Remedy: "start the other node, or the witness if this node has every confirmed message. Only where the other node " +
+			"is lost for good: `tandemctl promote NODE --force`, which gives up the messages that it has confirmed alone",
+	}, true
 }
 
 // compareEpochs looks for a newer epoch, or for another one with the same number, among the peers.
@@ -276,7 +299,7 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 // node recognises the promises made to it; 0 means that it needs one.
 func (w disabledRules) nextEpoch(s LeadState) Key {
 	c := s.Lineage.Candidate
-	top := max(s.Lineage.HighestEpoch().Number, c.Number)
+	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch)
 	for _, h := range s.Peers {
 		if w.enabled(ruleMaxE) {
 			top = max(top, h.HighestEpoch().Number)

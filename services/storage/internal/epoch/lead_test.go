@@ -4,7 +4,7 @@ import "testing"
 
 // startingMaster is node 0 of three, which was master of epoch 1.
 func startingMaster(peers ...PeerState) LeadState {
-	l := Lineage{Role: RoleSyncMaster, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Required: Required{1, 1}}
+	l := Lineage{Role: RoleSyncMaster, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Required: Required{1, 1, 0}}
 	return LeadState{Lineage: l, End: 100, Sync: true, N: 3, Required: 1, Peers: peers}
 }
 
@@ -75,7 +75,7 @@ func TestResumes(t *testing.T) {
 		"a newer promise":        {peer(PeerState{Promised: Key{2, 2}}), LeadStepDown},
 		"a master of its number": {peer(PeerState{Epochs: List{{1, 0, 9}}, WritableMaster: true}), LeadWait},
 		"a crash":                {func(s *LeadState) { s.Clean = false }, LeadAsk},
-		"a lower ha.required":    {func(s *LeadState) { s.Lineage.Required = Required{2, 2} }, LeadWait},
+		"a lower ha.required":    {func(s *LeadState) { s.Lineage.Required = Required{2, 2, 0} }, LeadWait},
 		"failover is new":        {func(s *LeadState) { s.Failover = true }, LeadWait},
 		"and all respond":        {func(s *LeadState) { s.Failover, s.Peers = true, []PeerState{same, same} }, LeadAsk},
 		"and it is promoted":     {func(s *LeadState) { s.Failover, s.Promote = true, true }, LeadAsk},

@@ -116,7 +116,7 @@ func NewLineage(b Boot) Lineage {
 // release 1, or RocketMQ's.
 func (l Lineage) knowsRequired(required int) Lineage {
 	if !l.Required.known() && !l.Empty {
-		l.Required = Required{required, required}
+		l.Required = Required{Least: required, Most: required}
 	}
 	return l
 }
@@ -157,10 +157,10 @@ func AsCareful(saved, next Lineage) bool {
 		return false
 	}
 	saved.Held, saved.Boot, saved.SyncFlush = next.Held, next.Boot, next.SyncFlush
-	if !saved.Required.known() && next.Required.Least == next.Required.Most {
+	if !saved.Required.known() && next.Required.Least == next.Required.Most && next.Required.Witness == 0 {
 		saved.Required = next.Required // the next start takes it from the config again
 	}
-	if !next.Group.agreed() {
+	if !next.Group.agreed() && saved.Required.Witness == 0 {
 		saved.Group = next.Group // the next start ends the agreement again
 	}
 	saved.Cluster, saved.BrokerName, saved.FileSize = next.Cluster, next.BrokerName, next.FileSize // name the store, decide nothing here

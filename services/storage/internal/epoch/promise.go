@@ -23,6 +23,8 @@ type PromiseRequest struct {
 	WasMaster, WritableMaster bool
 	// Members are the node ids of the caller's ha.peers; nil: it does not know all.
 	Members []int64
+	// Stopping: the caller's process is about to end.
+	Stopping bool
 }
 
 // PeerState is what a peer reports about itself.

@@ -1,6 +1,7 @@
 package epoch
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,6 +32,13 @@ var obstacleRemedies = map[string]string{
 	ReasonDiskStalled:   "look at the slave's disk: a write does not end",
 	ReasonNoMaster:      "wait: the group elects a master after ha.failoverTimeout",
 	ReasonNoTables:      "wait until a slave has copied the topics; `tandemctl config status` says what keeps it",
+	ReasonOneCopy: "only one node has every confirmed message: have both nodes run until the slave has caught up. If that " +
+		"node is lost for good, `tandemctl promote NODE --force` gives up the messages that it has confirmed alone",
+	ReasonNoWitness:       "start the witness that ha.witness names, and let both nodes reach it",
+	ReasonWitnessNew:      "the witness is new or has lost its file: give both nodes the same ha.witness, and have them in sync",
+	ReasonWitnessTaken:    "the witness serves another pair of this name: see the status of the other node",
+	ReasonWitnessDiskFull: "free some space on the witness's disk",
+	ReasonWrongCluster:    "give both nodes a witness of their cluster",
 }
 
 // Readiness is a node's view of failover, for an operator.
@@ -93,8 +101,12 @@ func (e *Elector) obstacle(s Self) string {
 		return ReasonNotAgreed
 	case !s.Lineage.Complete():
 		return ReasonNotComplete
+	case e.Witness == "":
+		return ReasonNoQuorum
+	case e.witnessFault(s) != "" || slices.Contains(e.record(s).Nodes, e.NodeID):
+		return e.witnessFault(s)
 	}
-	return ReasonNoQuorum
+	return ReasonOneCopy
 }
 
 // Missed records a heartbeat without an answer that counts. Elections go by time; Readiness shows it at once.
@@ -133,7 +145,12 @@ func (e *Elector) Readiness(s Self) Readiness {
 		}
 	}
 	r.GroupReason = rootCause(obstacles)
+	if s.Writable && e.Witness != "" {
+		r.GroupReason = e.pairReason(s, r.GroupReason)
+	}
 	switch {
+	case e.Alone(s):
+		r.GroupReason = ReasonOneCopy
 	case len(obstacles) < len(e.peers)+1-e.Required: // the others may not have noticed yet
 		r.GroupReason = ReasonNoQuorum
 	case r.GroupReason != "":
@@ -144,6 +161,14 @@ func (e *Elector) Readiness(s Self) Readiness {
 	}
 	r.GroupRemedy, r.ObstacleRemedy = e.remedy(s, r.GroupReason), e.remedy(s, r.Obstacle)
 	return r
+}
+
+// pairReason adds what the master of a pair knows to the obstacle of its slave, whose last answer may be older.
+func (e *Elector) pairReason(s Self, obstacle string) string {
+	if reason := cmp.Or(obstacle, e.witnessFault(s)); reason != "" || len(e.copies.asked.Nodes) == 2 && e.saved(s) {
+		return reason
+	}
+	return ReasonOneCopy
 }
 
 // slavesLackTables reports whether slaves have running config sync nodes, and none of them has tables. Such a node does
@@ -163,7 +188,8 @@ func (e *Elector) slavesLackTables(s Self) bool {
 func rootCause(obstacles []string) string {
 	for _, reason := range []string{
 		"", ReasonConfigDiffers, ReasonDiskFull, ReasonDiskStalled, ReasonNotFollowing, ReasonNotAgreed,
-		ReasonNotComplete, ReasonNoQuorum, ReasonStopping, ReasonPriorityZero,
+		ReasonNotComplete, ReasonNoQuorum, ReasonStopping, ReasonPriorityZero, ReasonOneCopy, ReasonNoWitness,
+		ReasonWrongCluster, ReasonWitnessTaken, ReasonWitnessDiskFull, ReasonWitnessNew,
 	} {
 		if slices.Contains(obstacles, reason) {
 			return reason
@@ -177,7 +203,7 @@ func (e *Elector) remedy(s Self, reason string) string {
 	if reason == "" {
 		return ""
 	}
-	parts := []string{obstacleRemedies[reason]}
+	parts := []string{e.witnessRemedy(reason)}
 	for i, addr := range e.Peers {
 		switch c := &e.peers[i]; {
 		case c.foreign:

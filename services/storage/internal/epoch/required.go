@@ -1,6 +1,9 @@
 package epoch
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // ReasonRequiredChanged is the reason when ha.required was changed and too few nodes know what that asks for.
 const ReasonRequiredChanged = "REQUIRED_CHANGED"
@@ -16,6 +19,9 @@ type Required struct {
 	Least int
 	// Most: no node of the group has a higher Least.
 	Most int
+	// Witness is the id of the pair's record at its witness; 0: none. With one, a master may have confirmed messages
+	// alone, whatever Least says.
+	Witness ID
 }
 
 func (r Required) known() bool { return r.Least > 0 }
@@ -28,7 +34,7 @@ func (r Required) with(o Required) Required {
 	case !r.known():
 		return o
 	}
-	return Required{Least: min(r.Least, o.Least), Most: max(r.Most, o.Most)}
+	return Required{Least: min(r.Least, o.Least), Most: max(r.Most, o.Most), Witness: cmp.Or(r.Witness, o.Witness)}
 }
 
 // lowered returns what a node knows that has promised the epoch of a master whose ha.required is n; 0: not known.
@@ -54,7 +60,7 @@ func (s LeadState) required() Required {
 	for _, h := range s.Peers {
 		r = r.with(h.InForce)
 	}
-	return r.with(Required{s.Required, s.Required})
+	return r.with(Required{Least: s.Required, Most: s.Required})
 }
 
 // mayContinue reports whether a master may confirm puts in its old epoch by its ha.required. Where another node goes by a higher one, that
@@ -68,6 +74,9 @@ func (s LeadState) opened() Required {
 	r := s.required()
 	if s.Force || s.N == 1 {
 		r.Most = max(r.Least, s.Required)
+		if !s.Failover {
+			r.Witness = 0
+		}
 	}
 	return r
 }

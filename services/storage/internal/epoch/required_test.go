@@ -24,14 +24,14 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 		{"a peer knows of a lower one", 2, 2, func(s *LeadState) { s.Peers[1].InForce.Least = 1 }, LeadWait, ReasonRequiredChanged, "ha.required was 1"},
 		{"lowered", 1, 3, nil, LeadAsk, "", ""},
 		{"lowered, one too few", 1, 2, nil, LeadWait, ReasonNotEnoughNodes, ""},
-		{"lowered from 4, four know", 1, 3, func(s *LeadState) { s.Lineage.Required = Required{4, 4} }, LeadWait, ReasonRequiredChanged, "5 have to know"},
-		{"lowered from 4, all know", 1, 4, func(s *LeadState) { s.Lineage.Required = Required{4, 4} }, LeadAsk, "", ""},
+		{"lowered from 4, four know", 1, 3, func(s *LeadState) { s.Lineage.Required = Required{4, 4, 0} }, LeadWait, ReasonRequiredChanged, "5 have to know"},
+		{"lowered from 4, all know", 1, 4, func(s *LeadState) { s.Lineage.Required = Required{4, 4, 0} }, LeadAsk, "", ""},
 		{"lowered from more than there are", 1, 4, func(s *LeadState) { s.Peers[0].InForce.Most = 1 << 30 }, LeadAsk, "", ""},
 		{"lowered, and one of all is of release 1", 1, 4, func(s *LeadState) {
-			s.Lineage.Required, s.Peers[0].InForce = Required{4, 4}, Required{}
+			s.Lineage.Required, s.Peers[0].InForce = Required{4, 4, 0}, Required{}
 		}, LeadWait, ReasonRequiredChanged, "node 1 runs an older version"},
 		{"lowered, and a new disk has nothing yet", 1, 4, func(s *LeadState) {
-			s.Lineage.Required, s.Peers[0].InForce, s.Peers[0].Complete = Required{4, 4}, Required{}, false
+			s.Lineage.Required, s.Peers[0].InForce, s.Peers[0].Complete = Required{4, 4, 0}, Required{}, false
 		}, LeadAsk, "", ""},
 		{"lowered by force", 1, 0, func(s *LeadState) { s.Force = true }, LeadAsk, "", ""},
 		{"an async master", 1, 0, func(s *LeadState) { s.Sync, s.Waited = false, true }, LeadAsk, "", ""},
@@ -43,12 +43,12 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 		{"clean stop, lowered, alone", 1, 0, func(s *LeadState) { s.Clean, s.N = true, 1 }, LeadContinue, "", ""},
 	} {
 		s := LeadState{
-			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last(), Writable: true, Required: Required{2, 2}},
+			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last(), Writable: true, Required: Required{2, 2, 0}},
 			End:     100, Sync: true, N: 5, Required: tc.required,
 		}
 		for i := range tc.peers {
 			s.Peers = append(s.Peers, PeerState{
-				NodeID: int64(i + 1), Epochs: list, Promised: list.Last(), End: 100, Complete: true, Required: 2, InForce: Required{2, 2},
+				NodeID: int64(i + 1), Epochs: list, Promised: list.Last(), End: 100, Complete: true, Required: 2, InForce: Required{2, 2, 0},
 			})
 		}
 		if tc.change != nil {
@@ -62,18 +62,18 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 
 // TestWhatANewMasterGoesBy: the lowest of all that its peers report; by force, no other node counts.
 func TestWhatANewMasterGoesBy(t *testing.T) {
-	peer := PeerState{NodeID: 1, Complete: true, Accepted: true, InForce: Required{2, 4}}
+	peer := PeerState{NodeID: 1, Complete: true, Accepted: true, InForce: Required{2, 4, 0}}
 	for _, tc := range []struct {
 		s    LeadState
 		want Required
 	}{
-		{LeadState{N: 3, Required: 3, Lineage: Lineage{Required: Required{3, 3}}}, Required{2, 4}},
-		{LeadState{N: 3, Required: 1, Lineage: Lineage{Required: Required{3, 3}}, Force: true}, Required{1, 1}},
-		{LeadState{N: 3, Required: 3, Force: true}, Required{2, 3}},
+		{LeadState{N: 3, Required: 3, Lineage: Lineage{Required: Required{3, 3, 0}}}, Required{2, 4, 0}},
+		{LeadState{N: 3, Required: 1, Lineage: Lineage{Required: Required{3, 3, 0}}, Force: true}, Required{1, 1, 0}},
+		{LeadState{N: 3, Required: 3, Force: true}, Required{2, 3, 0}},
 	} {
 		tc.s.Asked, tc.s.Sync = Key{2, 2}, true
 		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, Accepted: true}}
-		tc.s.Peers[1].InForce = Required{4, 4}
+		tc.s.Peers[1].InForce = Required{4, 4, 0}
 		d := DecideLead(tc.s)
 		if l := Opened(tc.s.Lineage, 0, d, RoleSyncMaster); d.Action != LeadNow || l.Required != tc.want {
 			t.Errorf("%+v: %+v saves %v", tc.s, d, l.Required)
@@ -92,14 +92,14 @@ func TestWatched(t *testing.T) {
 		everywhere bool
 		want       Required
 	}{
-		{"the same", 1, Required{1, 1}, Required{1, 1}, Required{1, 1}, true, Required{1, 1}},
-		{"raised: all learn it first", 2, Required{1, 1}, Required{1, 1}, Required{1, 1}, true, Required{1, 2}},
-		{"raised: one has not learned it", 2, Required{1, 2}, Required{1, 2}, Required{1, 1}, true, Required{1, 2}},
-		{"raised: one lacks something", 2, Required{1, 2}, Required{1, 2}, Required{1, 2}, false, Required{1, 2}},
-		{"raised: it holds", 2, Required{1, 2}, Required{1, 2}, Required{1, 2}, true, Required{2, 2}},
-		{"lowered: one goes by the old one", 1, Required{1, 2}, Required{1, 2}, Required{2, 2}, true, Required{1, 2}},
-		{"lowered: it holds", 1, Required{1, 2}, Required{1, 2}, Required{1, 2}, false, Required{1, 1}},
-		{"one is of release 1", 2, Required{1, 2}, Required{1, 2}, Required{}, true, Required{1, 2}},
+		{"the same", 1, Required{1, 1, 0}, Required{1, 1, 0}, Required{1, 1, 0}, true, Required{1, 1, 0}},
+		{"raised: all learn it first", 2, Required{1, 1, 0}, Required{1, 1, 0}, Required{1, 1, 0}, true, Required{1, 2, 0}},
+		{"raised: one has not learned it", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 1, 0}, true, Required{1, 2, 0}},
+		{"raised: one lacks something", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 2, 0}, false, Required{1, 2, 0}},
+		{"raised: it holds", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 2, 0}, true, Required{2, 2, 0}},
+		{"lowered: one goes by the old one", 1, Required{1, 2, 0}, Required{1, 2, 0}, Required{2, 2, 0}, true, Required{1, 2, 0}},
+		{"lowered: it holds", 1, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 2, 0}, false, Required{1, 1, 0}},
+		{"one is of release 1", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{}, true, Required{1, 2, 0}},
 	} {
 		l := Lineage{Role: RoleSyncMaster, Epochs: List{{3, 0, 3}}, Promised: last, Required: tc.own}
 		peers := []PeerState{
@@ -126,18 +126,18 @@ func TestWhatASlaveLearns(t *testing.T) {
 		master        bool
 		want          Required
 	}{
-		{Required{1, 2}, Required{2, 2}, true, Required{2, 2}},
-		{Required{1, 2}, Required{2, 2}, false, Required{1, 2}},
-		{Required{2, 2}, Required{1, 3}, false, Required{1, 3}},
-		{Required{}, Required{1, 3}, false, Required{1, 3}},
-		{Required{1, 2}, Required{}, true, Required{1, 2}},
+		{Required{1, 2, 0}, Required{2, 2, 0}, true, Required{2, 2, 0}},
+		{Required{1, 2, 0}, Required{2, 2, 0}, false, Required{1, 2, 0}},
+		{Required{2, 2, 0}, Required{1, 3, 0}, false, Required{1, 3, 0}},
+		{Required{}, Required{1, 3, 0}, false, Required{1, 3, 0}},
+		{Required{1, 2, 0}, Required{}, true, Required{1, 2, 0}},
 	} {
 		if got := tc.own.Follows(tc.reported, tc.master); got != tc.want {
 			t.Errorf("%+v: %v", tc, got)
 		}
 	}
-	l := Lineage{Role: RoleSlave, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Required: Required{3, 3}}
-	for required, want := range map[int]Required{0: {3, 3}, 2: {2, 3}, 4: {3, 3}} {
+	l := Lineage{Role: RoleSlave, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Required: Required{3, 3, 0}}
+	for required, want := range map[int]Required{0: {3, 3, 0}, 2: {2, 3, 0}, 4: {3, 3, 0}} {
 		if d := DecidePromise(l, PromiseRequest{Epoch: Key{2, 2}, Required: required}, nil); d.Next.Required != want {
 			t.Errorf("promised a master that requires %d: %v", required, d.Next.Required)
 		}
@@ -148,7 +148,7 @@ func TestWhatASlaveLearns(t *testing.T) {
 func TestRequiredOfAnOlderLineage(t *testing.T) {
 	old := Lineage{Role: RoleSlave, Epochs: List{{1, 0, 1}}}
 	l := Booted(old, Boot{Clean: true, Required: 1})
-	if l = Booted(l, Boot{Clean: true, Required: 2}); l.Required != (Required{1, 1}) {
+	if l = Booted(l, Boot{Clean: true, Required: 2}); l.Required != (Required{1, 1, 0}) {
 		t.Errorf("after a change: %v", l.Required)
 	}
 	if !AsCareful(old, Booted(old, Boot{Clean: true, Required: 1})) {
@@ -157,7 +157,7 @@ func TestRequiredOfAnOlderLineage(t *testing.T) {
 	if l = Booted(l, Boot{Clean: true, Restored: true, Required: 2}); l.Required != (Required{}) {
 		t.Errorf("an older copy of the lineage: %v", l.Required)
 	}
-	if l = CaughtUp(l, 0, 2); l.Required != (Required{2, 2}) {
+	if l = CaughtUp(l, 0, 2); l.Required != (Required{2, 2, 0}) {
 		t.Errorf("after following a master of release 1: %v", l.Required)
 	}
 }

@@ -52,6 +52,25 @@ const (
 	ruleSyncSteady  // a master hands over for lack of one only to a slave that has had one for a while
 	ruleSyncFutile  // and not to one whose config sync node has failed to lead
 	ruleSyncTables  // or lacks topics or groups
+
+	// Rules of a pair with a witness.
+
+	ruleSaved        // a master confirms alone only after the witness has saved that
+	ruleWaitFirst    // it stops that before it asks for both nodes
+	ruleCaughtUp     // and waits until the slave has all that it may have confirmed
+	ruleNewerEpoch   // the witness saves no request of an older epoch
+	ruleNumber       // and in one epoch only a higher number
+	ruleMember       // it elects only a node of the record
+	ruleShrink       // which is the only node from then on
+	ruleRecordID     // it saves only requests that name the id of its record
+	ruleBothFirst    // the first of which is for both nodes
+	ruleWitnessWaits // it votes only after it has not heard a serving master
+	ruleOwnRecord    // a node goes by the record whose id it has saved, and by no other one
+	ruleFreshRecord  // a master takes up only a record that was made for it
+	ruleBothKnow     // and fills it only after the slave has saved its id
+	ruleAgreedPair   // a node whose members are not agreed does without the witness
+	ruleBothNodes    // while a master may have been alone it takes all nodes, also without ha.witness
+	ruleLeaves       // a master goes on alone at once when its slave stops in order
 )
 
 // disabledRules is a set of rules. Production code uses the zero value: every rule is enabled.

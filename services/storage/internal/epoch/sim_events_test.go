@@ -444,7 +444,7 @@ func (s *simState) settled(m int) {
 		all = all && same // else its rollback folder is too small
 	}
 	for i := range s.n {
-		if got := s.n[i].lin.Required; all && got != (Required{p.required, p.required}) {
+		if got := s.n[i].lin.Required; all && got != (Required{p.required, p.required, 0}) {
 			s.viol = fmt.Sprintf("P5: settled, but node %d goes by %v, the master's ha.required is %d", i, got, p.required)
 		}
 	}

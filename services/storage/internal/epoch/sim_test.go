@@ -32,7 +32,7 @@ const (
 
 // Rules of the neighbours, which only the simulation can switch off: they sit in commitlog.
 const (
-	ruleClipCheckpoint rule = 1 << (iota + 48) // the checkpoint is lowered at a truncation and a start
+	ruleClipCheckpoint rule = 1 << (iota + 60) // the checkpoint is lowered at a truncation and a start
 	ruleNewReadable                            // a restart begins a new Readable
 )
 
@@ -132,7 +132,7 @@ func newSim(w disabledRules, c simConfig) *simState {
 		n.up, n.link, n.acked, n.want = true, -1, -1, -1
 		n.acks = n.newTracker()
 		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last(), SyncFlush: n.sync, Boot: "0", Elected: true}
-		n.lin.Required = Required{c.required, c.required}
+		n.lin.Required = Required{c.required, c.required, 0}
 		if i > 0 {
 			n.link = 0
 			s.report(i, 0)

@@ -34,6 +34,9 @@ func (w *world) apply(a simAct) {
 			if do == nil {
 				do = syncEvents[a.what]
 			}
+			if do == nil {
+				do = witnessEvents[a.what]
+			}
 			do(n, a.b)
 		}
 	}
@@ -76,6 +79,7 @@ var timedEvents = map[string]func(n *timedNode, arg int){
 	"stop": func(n *timedNode, _ int) {
 		n.stopsAt = n.clock + timedTimeout
 		if !n.handOver() {
+			n.leave()
 			n.stop(true)
 			n.stopsAt = 0
 		}
@@ -116,6 +120,7 @@ func (n *timedNode) block(to, from nodeSet) {
 func (n *timedNode) recover() {
 	n.paused, n.suspended, n.full, n.stalled = false, false, false, false
 	n.block(0, 0)
+	n.cutOff = false
 	if n.stopsAt > 0 {
 		n.stop(true)
 	}
@@ -130,7 +135,9 @@ func (n *timedNode) wipe() {
 		return p != n && len(p.lin.Epochs) > 0 && p.lin.HighestEpoch().Number >= n.w.newest
 	}
 	if !slices.ContainsFunc(n.w.nodes, leaves) && slices.ContainsFunc(n.w.nodes, knows) {
+		n.wiping = true
 		n.loseFrom(0)
+		n.wiping = false
 		n.lin = Lineage{}
 		n.start()
 	}
@@ -202,6 +209,7 @@ func (w *world) settle() {
 		return
 	}
 	w.loss = 0
+	w.apply(simAct{what: "witness-back"})
 	w.apply(simAct{what: "recover", a: everyNode})
 	w.apply(simAct{what: "configure", a: everyNode})
 	for from := w.step; w.violation == "" && (w.lastPut <= from || !w.settled()); w.run(1) {
@@ -214,14 +222,18 @@ func (w *world) settle() {
 // settled reports whether all members have what the master has confirmed, and could replace it.
 func (w *world) settled() bool {
 	m := w.nodes[w.master]
+	want := Required{Least: m.required, Most: m.required}
+	if m.witness != 0 {
+		want.Witness = w.witnesses[m.witness].Record.ID
+	}
 	for _, n := range m.peers {
-		if n.link != m.id || len(n.log) < m.readable || n.lin.Required != (Required{m.required, m.required}) {
+		if n.link != m.id || len(n.log) < m.readable || n.lin.Required != want {
 			return false
 		}
-		if obstacle := n.e.obstacle(n.self()); obstacle != "" && obstacle != ReasonPriorityZero {
+		if obstacle := n.e.obstacle(n.self()); m.failover && obstacle != "" && obstacle != ReasonPriorityZero {
 			return false
 		}
 	}
 	reason := m.e.Readiness(m.self()).GroupReason
-	return m.writable && (reason == "" || reason == ReasonPriorityZero)
+	return m.writable && (!m.failover || reason == "" || reason == ReasonPriorityZero)
 }

@@ -97,7 +97,9 @@ func (n *timedNode) truncate(p Plan) {
 func (n *timedNode) loseFrom(at int) {
 	n.stop(false)
 	for _, id := range n.log[at:] {
-		n.w.records[id].lost++
+		if r := &n.w.records[id]; r.epoch == 0 || r.required > 0 || at == 0 && n.wiping {
+			r.lost++
+		}
 	}
 	n.log, n.synced = n.log[:at], at
 	n.boots++
@@ -174,6 +176,10 @@ func (n *timedNode) serve() {
 		OwnStart: n.lin.Epochs[len(n.lin.Epochs)-1].Start,
 		Sync:     true, SyncFlush: n.lin.SyncFlush, Refuse: w.rules.enabled(ruleRefuse),
 	}
+	if n.witness != 0 {
+		acked = n.confirmedInPair()
+		p.Acked, p.Flushed = int64(acked)*recordBytes, int64(n.synced)*recordBytes
+	}
 	if acked != None {
 		p.InSync = n.required
 	}
@@ -191,6 +197,9 @@ func (n *timedNode) show(id int, ok bool) {
 	w, r := n.w, &n.w.records[id]
 	if r.epoch == 0 {
 		r.epoch, r.required = n.lin.Promised.Number, n.required
+		if n.witness != 0 && r.at >= n.ackedUpTo { // it has one copy, which no loss of power may take
+			r.required = 0
+		}
 	}
 	if ok {
 		r.ok, w.lastPut, w.lastOK = true, r.put, w.step

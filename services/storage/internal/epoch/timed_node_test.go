@@ -13,6 +13,7 @@ const (
 	draining
 	asking
 	copying
+	consulting // the witness
 )
 
 type timedNode struct {
@@ -28,6 +29,8 @@ type timedNode struct {
 	clean         bool
 	full, stalled bool // a full disk takes no append, a stalled one no lineage either
 	sync          timedSync
+	wiping        bool
+	cutOff        bool // from the witnesses
 }
 
 // process is what a node forgets when it stops.
@@ -55,6 +58,11 @@ type process struct {
 	deadline            time.Duration
 	promises            []PeerState
 	pending             int // requests for a promise
+
+	consult    *consult // the heartbeat to the witness that is under way
+	aloneUpTo  int      // records that this master has confirmed alone
+	ackedUpTo  int      // and that its slave has confirmed in its epoch
+	aloneSince int      // step, for P9
 }
 
 func (n *timedNode) runs() bool     { return n.up && !n.paused }
@@ -69,6 +77,9 @@ func (n *timedNode) reaches(p *timedNode) bool {
 func (n *timedNode) self() Self {
 	s := Self{
 		Now: n.now(), Lineage: n.lin, End: n.end(), Writable: n.writable, Upstream: int64(n.link), Stopping: n.stopsAt > 0,
+	}
+	if n.witness != 0 && n.writable {
+		s.Acked, s.FewInSync = int64(n.ackedUpTo)*recordBytes, n.confirmed(1) == None
 	}
 	if n.watch != nil {
 		s.ConfigSync = n.watch.State()
@@ -85,6 +96,9 @@ func (n *timedNode) start() {
 	f := Failover{
 		NodeID: int64(n.id), Required: n.required, Priority: w.priority[n.id], Timeout: timedTimeout,
 		StallTimeout: timedTimeout, Jitter: func(d time.Duration) time.Duration { return d * time.Duration(w.intN(64)) / 64 },
+	}
+	if n.witness != 0 {
+		f.Witness = strconv.Itoa(n.witness)
 	}
 	for _, p := range w.nodes {
 		if p != n && n.members.has(p.id) {
@@ -132,7 +146,11 @@ func (n *timedNode) act() {
 		n.nextTick += (1 + (n.clock-n.nextTick)/n.e.Interval()) * n.e.Interval()
 		n.e.Tick(n.self(), Disk{Full: n.full, Busy: n.stalled, Done: n.end()})
 	}
-	if observed := n.heartbeats(tick); (observed || tick) && !n.stalled {
+	observed := n.heartbeats(tick)
+	if n.witness != 0 {
+		n.beatWitness(tick)
+	}
+	if (observed || tick) && !n.stalled {
 		n.decide(tick)
 	}
 	if tick && n.w.configSync {
@@ -143,6 +161,7 @@ func (n *timedNode) act() {
 	}
 	n.replicate()
 	if n.stopsAt > 0 && (n.clock >= n.stopsAt || !n.writable && n.clock >= n.drainEnd) {
+		n.leave()
 		n.stop(true)
 	}
 }
@@ -187,6 +206,7 @@ func (n *timedNode) answer(r PromiseRequest) PeerState {
 		InForce: n.lin.Required,
 	}
 	if n.failover {
+		n.e.Heard(n.self(), r)
 		h.Ballot = n.e.ballot(n.self(), r)
 	}
 	return h
@@ -235,12 +255,17 @@ func (n *timedNode) decide(tick bool) {
 		n.lin.Group, s.Lineage.Group = g, g
 		n.note("members")
 	}
-	switch {
+	if id, changed := n.e.DecideRecord(s); changed && !n.full {
+		n.lin.Required.Witness, s.Lineage.Required.Witness = id, id
+		n.note("new record")
+	}
+	switch peers := n.e.Current(s); {
+	case n.writable && (Outranked(n.lin, peers) || n.e.WitnessOutranks(s)):
+		n.outranked()
 	case n.writable:
-		if peers := n.e.Current(s); Outranked(n.lin, peers) {
-			n.outranked()
-		} else {
-			n.lin = n.w.rules.watched(n.lin, n.required, len(n.peers)+1, peers, everywhere)
+		n.lin = n.w.rules.watched(n.lin, n.required, len(n.peers)+1, peers, everywhere)
+		if n.witness == 0 {
+			n.lin = Unwitnessed(n.lin, len(n.peers)+1, peers, everywhere)
 		}
 	case n.phase != idle:
 	case n.lin.Role.Master():
@@ -269,7 +294,7 @@ func (n *timedNode) leadState(asked Key, peers []PeerState) LeadState {
 	s := n.e.LeadState(n.self())
 	s.Asked, s.Peers, s.FileSize = asked, peers, timedFile
 	s.Failover, s.Clean, s.Promote = n.failover, n.clean, n.promoted
-	return s
+	return n.e.Witnessed(n.self(), s)
 }
 
 // lead is one attempt of a master that starts, or that an operator promotes.
@@ -312,6 +337,9 @@ func (n *timedNode) ask(epoch Key) {
 			n.pending++
 		}
 	}
+	if n.witness != 0 && !n.e.Responds(n.self(), 0) {
+		n.deadline = n.clock + n.e.Interval()/2
+	}
 	n.note("candidate")
 }
 
@@ -325,6 +353,8 @@ func (n *timedNode) campaign() {
 		if late || n.link == None {
 			n.lose()
 		}
+	case n.phase == consulting && !late:
+	case n.phase == asking && (late || n.pending == 0) && n.askWitness():
 	case !n.lin.Role.Master():
 		n.elect(late || n.phase == copying || n.pending == 0)
 	case n.phase == copying:
@@ -376,6 +406,7 @@ func (n *timedNode) acceptWrites() {
 	n.e.Opened(n.self())
 	n.writable, n.promoted, n.clean, n.phase, n.begun = true, false, false, idle, len(n.log)
 	n.acked = [simMost]int{None, None, None, None, None}
+	n.aloneUpTo, n.ackedUpTo = 0, 0
 }
 
 // handOver has the first successor that agrees drain this master.

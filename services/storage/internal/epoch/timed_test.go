@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The timed simulation runs an Elector and the deciding functions on three to five nodes, each with a clock of its
+// The timed simulation runs an Elector and the deciding functions on two to five nodes, each with a clock of its
 // own, over a network that delays and loses messages. timed_node_test.go does what package mastership does around them.
 //
 //	P1  a log that streams from another one is a prefix of it
@@ -32,11 +32,12 @@ const (
 	timedFile   = 1 << 30
 )
 
-// Rules that the caller of this package applies.
+// Rules that the caller of this package applies. They share their bits with the rules of the other simulation.
 const (
-	ruleRelease rule = 1 << (iota + 52) // a candidacy that fails ends
-	ruleNewest                          // a slave leaves its upstream for the master of a newer epoch
-	ruleRefuse                          // ha.failover implies ha.refuseWithoutReplicas
+	ruleRelease    rule = 1 << (iota + 60) // a candidacy that fails ends
+	ruleNewest                             // a slave leaves its upstream for the master of a newer epoch
+	ruleRefuse                             // ha.failover implies ha.refuseWithoutReplicas
+	ruleFlushAlone                         // a master flushes what it confirms alone
 )
 
 // nodeSet has one bit for each node.
@@ -49,6 +50,7 @@ type settings struct {
 	members  nodeSet
 	required int
 	failover bool
+	witness  int // 1 or 2, see timed_witness_test.go; 0: none
 }
 
 type timedConfig struct {
@@ -61,6 +63,7 @@ type timedConfig struct {
 	drift         [simMost]int // of the clocks, percent
 	delay         int          // of a message at most, steps
 	loss          int          // of messages, percent
+	repeats       int          // of requests to a witness, percent
 	configSync    bool         // see timed_configsync_test.go
 	oldNodes      nodeSet      // of a version that knows nothing of config sync
 }
@@ -79,15 +82,17 @@ func (r *timedRecord) protected() bool { return r.epoch > 0 && r.lost <= r.requi
 
 type world struct {
 	timedConfig
-	rules   disabledRules
-	rnd     *rand.PCG
-	origin  time.Time
-	step    int
-	nodes   []*timedNode
-	blocked [simMost][simMost]bool
-	asks    []*call
-	records []timedRecord
-	ids     ID
+	rules     disabledRules
+	rnd       *rand.PCG
+	origin    time.Time
+	step      int
+	nodes     []*timedNode
+	blocked   [simMost][simMost]bool
+	asks      []*call
+	witnesses []*timedWitness
+	consults  []*consult
+	records   []timedRecord
+	ids       ID
 
 	begun     []int64 // numbers of all epochs
 	newest    int64
@@ -108,6 +113,7 @@ func newWorld(rules disabledRules, c timedConfig) *world {
 		timedConfig: c, rules: rules, rnd: rand.NewPCG(c.seed, 1), ids: 1, count: map[string]int{},
 		origin: time.Now(), exempt: -100 * timeoutSteps, // only differences of times count
 	}
+	w.witnesses = []*timedWitness{nil, newTimedWitness(w), newTimedWitness(w)}
 	for i := 0; (c.before.members|c.after.members)>>i > 0; i++ {
 		w.nodes = append(w.nodes, &timedNode{w: w, id: i, settings: c.before, process: process{link: None}})
 	}
@@ -128,7 +134,7 @@ func newWorld(rules disabledRules, c timedConfig) *world {
 func (n *timedNode) establish() {
 	list := List{{1, 0, 1}}
 	n.lin.Epochs, n.lin.Promised, n.lin.Elected, n.lin.Empty = list, list.Last(), true, false
-	n.lin.Required = Required{n.required, n.required}
+	n.lin.Required = Required{n.required, n.required, 0}
 	if n.failover {
 		n.lin.Group.Peers = PeersHash(n.e.Peers)
 		for i := range simMost {
@@ -136,6 +142,9 @@ func (n *timedNode) establish() {
 				n.lin.Group.Members = append(n.lin.Group.Members, int64(i))
 			}
 		}
+	}
+	if n.witness != 0 {
+		n.establishPair()
 	}
 	n.e.awake, n.e.responded = n.now().Add(-2*timedTimeout), n.now()
 	if n.id == 0 {
@@ -185,6 +194,7 @@ func (w *world) runSteps(steps int) {
 			}
 		}
 		w.asks = slices.DeleteFunc(w.asks, w.carryAsk)
+		w.consults = slices.DeleteFunc(w.consults, w.carryConsult)
 		w.watch()
 	}
 }
@@ -206,6 +216,7 @@ func (w *world) watch() {
 		if n.writable && slaves[n.id] >= max(w.before.required, w.after.required) {
 			n.served = w.step
 		}
+		n.watchPair()
 	}
 	w.gap = max(w.gap, w.step-w.lastOK)
 }

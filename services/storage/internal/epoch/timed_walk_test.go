@@ -105,7 +105,11 @@ func (w *world) play(trace []simAct) string {
 			return w.violation
 		}
 	}
-	w.keepQuorum()
+	if w.before.witness+w.after.witness == 0 {
+		w.keepQuorum()
+	} else {
+		w.keepPair()
+	}
 	w.settle()
 	if w.configSync {
 		w.keepConfigSync()

@@ -42,6 +42,10 @@ type master struct {
 // tick acts on what the heartbeats have found. What cannot be saved is tried again at a later tick.
 func (m *Manager) tick() {
 	m.agree()
+	if m.o.Pair != nil {
+		m.takeUpRecord()
+		m.reportCopies()
+	}
 	var (
 		peers  []epoch.PeerState
 		stand  epoch.Stand
@@ -164,11 +168,12 @@ func (m *Manager) decideElected(el *election, r round) epoch.LeadDecision {
 	var state epoch.LeadState
 	m.consult(func(e *epoch.Elector, s epoch.Self) { state = e.LeadState(s) })
 	state.Asked, state.Peers = el.key, r.Peers
-	return epoch.DecideElected(state)
+	return epoch.DecideElected(m.witnessed(state))
 }
 
 // collectPromises asks all peers. With ha.failover, as those that have promised do not wait long, it does not wait for
-// peers that answer no heartbeats, and only briefly for the others once decide has enough.
+// peers that answer no heartbeats, and only briefly for the others once decide has enough. Where the peer of a
+// pair has not promised, it asks the witness.
 func (m *Manager) collectPromises(
 	ctx context.Context, req epoch.PromiseRequest, deadline time.Duration, decide func(round) epoch.LeadDecision,
 ) round {
@@ -180,9 +185,12 @@ func (m *Manager) collectPromises(
 			}
 		}
 	})
-	ctx, cancel := context.WithTimeout(ctx, deadline)
+	if m.o.Pair != nil && len(alive) == 0 {
+		deadline = m.elector.Interval() / 2
+	}
+	asking, cancel := context.WithTimeout(ctx, deadline)
 	defer cancel()
-	return m.set.ask(ctx, req, func(r round) {
+	r := m.set.ask(asking, req, func(r round) {
 		if !m.o.Failover {
 			return
 		}
@@ -194,6 +202,10 @@ func (m *Manager) collectPromises(
 			time.AfterFunc(m.elector.Interval(), cancel)
 		}
 	})
+	if m.o.Pair != nil && decide(r).Action == epoch.LeadWait {
+		m.askToBeElected(ctx, req.Epoch)
+	}
+	return r
 }
 
 // takeLog makes this log equal to the log of a peer that has promised. It gives up when the log stands still for as

@@ -21,6 +21,9 @@ var ErrNotTakenOver = errdefs.New(errdefs.FailedPrecondition, "NOT_TAKEN_OVER", 
 func (m *Manager) Retire(ctx context.Context) {
 	m.update(func(s *State) { s.stopping = true })
 	m.handOver(ctx)
+	if m.o.Pair != nil {
+		m.leave(ctx)
+	}
 }
 
 // runRelief hands over whenever this node is a master whose config sync node stays away, until ctx ends.

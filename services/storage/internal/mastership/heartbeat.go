@@ -30,12 +30,16 @@ func (s signal) raise() {
 // self returns the node as it is now. m.mu is held.
 func (m *Manager) self() epoch.Self {
 	s := &m.st
-	return epoch.Self{
+	self := epoch.Self{
 		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID, Stopping: s.stopping,
 		Writable:   s.leads && s.Lineage.Writable, // a step-down is saved before puts end
 		FewInSync:  s.leads && m.links.InSync() < m.o.Required,
 		ConfigSync: m.o.ConfigSync(),
 	}
+	if s.leads && m.o.Pair != nil {
+		self.Acked = m.links.Acked(1).Load()
+	}
+	return self
 }
 
 // consult calls f, which must not wait, with the Elector. Without ha.failover it does nothing.
@@ -71,6 +75,9 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 	for peer := range m.beats {
 		wg.Go(func() { m.beat(ctx, peer) })
 	}
+	if m.o.Pair != nil {
+		wg.Go(func() { m.beatWitness(ctx) })
+	}
 	t := time.NewTicker(m.elector.Interval())
 	defer t.Stop()
 	for ctx.Err() == nil {
@@ -98,8 +105,9 @@ func (m *Manager) disk() (d epoch.Disk) {
 	return d
 }
 
-// beatNow has a heartbeat sent to each peer, after the one that is under way.
+// beatNow has a heartbeat sent to each peer and to the witness, after the one that is under way.
 func (m *Manager) beatNow() {
+	m.witnessBeat.raise()
 	for _, b := range m.beats {
 		b.raise()
 	}
@@ -142,7 +150,11 @@ func (m *Manager) onHeartbeat(r epoch.PromiseRequest) epoch.PeerState {
 		if _, h := e.Master(s); r.WritableMaster && !s.Writable && r.Known > h.HighestEpoch().Number {
 			m.beatNow()
 		}
+		e.Heard(s, r)
 	})
+	if r.Stopping {
+		m.review()
+	}
 	return m.ownState(r)
 }
 
@@ -151,6 +163,9 @@ func (m *Manager) review() {
 	var was, is string
 	leads := false
 	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		if m.o.Pair != nil {
+			m.steer(e, s)
+		}
 		was, is, leads = m.st.cannotServe, e.CannotServe(s), s.Writable
 		if was != is {
 			m.st.cannotServe = is

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/storage/internal/rangehash"
@@ -18,6 +19,7 @@ type Manager struct {
 	o          Options
 	log        Log
 	links      Links
+	acks       controlstream.Acks // what confirms a put: links, or in a pair also a master that is alone
 	set        peerSet
 	replicator Replicator
 	saved      *lineagefile.File
@@ -33,6 +35,9 @@ type Manager struct {
 	ticks signal        // the Elector knows something new
 	beats []signal      // by peer: a heartbeat is due
 	ended chan struct{} // closed when Run has returned
+
+	witnessBeat signal // a heartbeat to the witness is due
+	goesAlone   signal // the master is alone
 
 	gate    sync.RWMutex // held for reading during an append
 	refusal atomic.Pointer[errdefs.Error]
@@ -57,6 +62,7 @@ type Manager struct {
 	election    *election
 	master      master
 	refusedVote logOnce
+	copies      epoch.PairStatus // at the last tick
 }
 
 // Open reads the lineage, takes stock of how the last run ended, and saves that: afterwards a second crash cannot hide
@@ -71,6 +77,10 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		slog:  o.Log.With("component", "role"),
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
 		replicator: replicator, process: uint64(randomID()), ticks: newSignal(), st: State{upstreamID: epoch.None},
+		acks: links, witnessBeat: newSignal(), goesAlone: newSignal(),
+	}
+	if o.Pair != nil {
+		m.acks = o.Pair.Acks
 	}
 	m.set.Related = m.checkRelated
 	next, err := m.load()

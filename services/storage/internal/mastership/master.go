@@ -16,11 +16,14 @@ func (m *Manager) runMaster(ctx context.Context) {
 	defer cancel()
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		controlstream.Raise(ctx, m.log, m.links, epoch.Progress{
+		controlstream.Raise(ctx, m.log, m.acks, epoch.Progress{
 			Required: m.o.Required, OwnStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.o.SyncFlush,
 			Sync: l.Role == epoch.RoleSyncMaster && m.o.Required > 0, Refuse: m.o.RefuseWithoutReplicas,
 		})
 	})
+	if m.o.Pair != nil {
+		m.confirmAlone(ctx, m.acks.Acked(1))
+	}
 	if len(m.o.Peers) > 0 && !m.o.Failover {
 		m.watchPeers(ctx)
 		cancel()
@@ -47,13 +50,18 @@ func (m *Manager) watchPeers(ctx context.Context) {
 
 // watch takes what the peers of a writable master say of newer epochs, of its own one, and of ha.required.
 func (m *Manager) watch(states []epoch.PeerState) error {
+	replaced := false
+	m.consult(func(e *epoch.Elector, s epoch.Self) { replaced = e.WitnessOutranks(s) })
 	switch {
-	case epoch.Outranked(m.lin, states):
+	case replaced, epoch.Outranked(m.lin, states):
 		return m.yield()
 	case epoch.Contested(m.lin, states):
 		return m.stopWrites()
 	}
 	next := epoch.Watched(m.lin, m.o.Required, m.set.N(), states, m.everywhere())
+	if m.o.Pair == nil {
+		next = epoch.Unwitnessed(next, m.set.N(), states, m.everywhere())
+	}
 	other := map[int64]int{}
 	for _, h := range states {
 		if h.Required > 0 && h.Required != m.o.Required {
@@ -68,7 +76,7 @@ func (m *Manager) watch(states []epoch.PeerState) error {
 	if err := m.save(next); err != nil {
 		return err
 	}
-	if next.Required != was {
+	if next.Required.Least != was.Least || next.Required.Most != was.Most {
 		m.slog.Info("ha.required in force", "least", next.Required.Least, "most", next.Required.Most, "configured", m.o.Required)
 	}
 	return nil

@@ -72,6 +72,8 @@ type Options struct {
 	Failover                      bool
 	Priority                      int
 	FailoverTimeout, FlushTimeout time.Duration
+	// Pair is nil unless the group is a pair with a witness. It needs Failover.
+	Pair *Pair
 	// ConfigSync returns the state of the config sync node beside this one, without waiting; nil: there is none.
 	ConfigSync func() epoch.ConfigSync
 
@@ -84,6 +86,8 @@ type Options struct {
 	NewID func() epoch.ID
 	Log   *slog.Logger
 	Meter metric.Meter
+
+	neverAlone bool // RefuseWithoutReplicas as it was configured
 }
 
 func (o Options) withDefaults() Options {
@@ -92,7 +96,7 @@ func (o Options) withDefaults() Options {
 	o.MaxFrame = cmp.Or(o.MaxFrame, 256<<10)
 	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
-	o.RefuseWithoutReplicas = o.RefuseWithoutReplicas || o.Failover
+	o.neverAlone, o.RefuseWithoutReplicas = o.RefuseWithoutReplicas, o.RefuseWithoutReplicas || o.Failover
 	if o.MasterRole == epoch.RoleUnset {
 		o.MasterRole = o.defaultMasterRole()
 	}
@@ -160,10 +164,14 @@ func (o Options) backoff() backoff.Backoff {
 }
 
 func (o Options) failover() epoch.Failover {
-	return epoch.Failover{
+	f := epoch.Failover{
 		NodeID: o.NodeID, Peers: o.Peers, Required: o.Required, Priority: o.Priority,
 		Timeout: o.FailoverTimeout, StallTimeout: o.FlushTimeout, Jitter: rand.N[time.Duration],
 	}
+	if o.Pair != nil {
+		f.Witness, f.NeverAlone = o.Pair.Address, o.neverAlone
+	}
+	return f
 }
 
 // randomID returns a random id, never 0.

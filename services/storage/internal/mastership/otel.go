@@ -64,6 +64,12 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 	}
 	set.Gauge("storage.failover.ready", "{group}", "1 while the group would survive the loss of its master, else 0.",
 		func() int64 { r, _ := m.Readiness(); return instrument.OneIf(r.GroupReason == "") })
+	if m.o.Pair != nil {
+		set.Gauge("storage.witness.usable", "{witness}", "1 while the witness responds and has the pair's record, else 0.",
+			func() int64 { p, _ := m.PairStatus(); return instrument.OneIf(p.Reason == "") })
+		set.Gauge("storage.one_copy", "{master}", "1 while this master confirms puts without its slave, else 0.",
+			func() int64 { p, _ := m.PairStatus(); return instrument.OneIf(p.Alone) })
+	}
 	_, err := meter.Float64ObservableGauge("storage.master.silence", metric.WithUnit("s"),
 		metric.WithDescription("Time since a master was last known to serve."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {

@@ -61,7 +61,7 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 		s.Lineage.Candidate = s.Asked
 		decide := func(r round) epoch.LeadDecision {
 			s.Peers = r.Peers
-			return epoch.DecideLead(s)
+			return epoch.DecideLead(m.witnessed(s))
 		}
 		r = m.collectPromises(ctx, m.request(s.Asked), callTimeout, decide)
 		d = decide(r)
@@ -136,7 +136,7 @@ func (m *Manager) leadState() epoch.LeadState {
 	if m.order != nil {
 		s.Promote, s.Force = true, m.order.force
 	}
-	return s
+	return m.witnessed(s)
 }
 
 // showBlocked says why a master does not accept writes.
@@ -180,6 +180,9 @@ func (m *Manager) lead(w won) error {
 	m.consult((*epoch.Elector).Opened)
 	m.setWritable(true, "", "")
 	m.beatNow()
+	if m.o.Pair != nil {
+		m.review() // a master that the witness has elected takes puts at once
+	}
 	switch {
 	case m.order != nil:
 		m.metrics.masters.add("operator")

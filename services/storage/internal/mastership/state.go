@@ -162,7 +162,7 @@ func (m *Manager) CheckWritable() error {
 // appended after it. Leave is called only after a nil.
 func (m *Manager) Enter() error {
 	e := m.refusal.Load() // before the gate, which an append on a stalled disk may block
-	if e == nil && m.o.Failover && m.links.InSync() < m.o.Required {
+	if e == nil && m.o.Failover && m.acks.InSync() < m.o.Required {
 		e = errTooFewSlaves
 	}
 	if e == nil {

@@ -255,6 +255,9 @@ func (m *Master) InSyncChanged() *watermark.Mark { return m.acks.Changes() }
 // CountAt counts the slaves that have confirmed the log up to offset, and those that did so after a flush.
 func (m *Master) CountAt(offset int64) (acked, flushed int) { return m.acks.CountAt(offset) }
 
+// Pair returns what is confirmed in a pair with a witness.
+func (m *Master) Pair() acks.Pair { return acks.Pair{Tracker: m.acks} }
+
 // invalid is the error of a bad grant.
 func invalid(field string, value any, rule string) error {
 	return errdefs.Invalid(field, "%s", rule).With(field, value)

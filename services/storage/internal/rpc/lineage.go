@@ -42,11 +42,11 @@ func RequiredInForce(r epoch.Required) *storagev1.RequiredInForce {
 	if r == (epoch.Required{}) {
 		return nil
 	}
-	return &storagev1.RequiredInForce{Least: int32(r.Least), Most: int32(r.Most)}
+	return &storagev1.RequiredInForce{Least: int32(r.Least), Most: int32(r.Most), Witness: uint64(r.Witness)}
 }
 
 func requiredFromWire(r *storagev1.RequiredInForce) epoch.Required {
-	return epoch.Required{Least: int(r.GetLeast()), Most: int(r.GetMost())}
+	return epoch.Required{Least: int(r.GetLeast()), Most: int(r.GetMost()), Witness: epoch.ID(r.GetWitness())}
 }
 
 func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
@@ -68,6 +68,7 @@ func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
 		Members: b.Members, Agreed: b.Agreed, Votes: b.Votes, CannotServe: b.CannotServe, FollowsCaller: b.Follows,
 		Priority: int32(b.Priority), CandidateEpoch: b.Candidate, Obstacle: b.Obstacle,
 		ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum, TablesChanges: b.Tables.Changes,
+		Alone: b.Alone,
 	}
 }
 
@@ -76,7 +77,7 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 		On: b != nil, Members: b.GetMembers(), Agreed: b.GetAgreed(), Votes: b.GetVotes(),
 		CannotServe: b.GetCannotServe(), Follows: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
 		Candidate: b.GetCandidateEpoch(), Obstacle: b.GetObstacle(), ConfigSync: epoch.SyncState(b.GetConfigSync()),
-		Tables: epoch.Tables{Sum: b.GetTablesSum(), Changes: b.GetTablesChanges()},
+		Tables: epoch.Tables{Sum: b.GetTablesSum(), Changes: b.GetTablesChanges()}, Alone: b.GetAlone(),
 	}
 }
 
@@ -85,7 +86,7 @@ func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: uint64(p.Epoch.ID),
 		Required:  int32(p.Required),
 		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
-		Members: p.Members, FirstEpoch: Epochs(epoch.List{p.First})[0],
+		Members: p.Members, FirstEpoch: Epochs(epoch.List{p.First})[0], Stopping: p.Stopping,
 	}
 }
 
@@ -95,6 +96,7 @@ func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetId())}, Required: int(r.GetRequired()),
 		Automatic: r.GetAutomatic(), Known: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
 		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: entryFromWire(r.GetFirstEpoch()),
+		Stopping: r.GetStopping(),
 	}
 }
 

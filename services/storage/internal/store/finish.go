@@ -65,7 +65,7 @@ func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
 		event(ctx, "acked")
 		return nil
 	}
-	if n := s.replicas.InSync(); n < p.acks {
+	if n := p.from.InSync(); n < p.acks {
 		p.Status = SlaveNotAvailable
 		p.Err = errTooFew.With("in_sync", n).With("required", p.acks)
 		return nil

@@ -91,6 +91,7 @@ type Pending struct {
 
 	next int64 // end of what must be flushed and acked, bytes
 	acks int
+	from Replicas // which give the acks
 	// The marks of the epoch that took the message: another epoch's marks may pass next with other bytes.
 	flushed, acked *watermark.Mark // nil: not waited for
 	began          time.Time       // when all that may wait before the append was behind
@@ -290,9 +291,9 @@ func (s *Store) plan(ctx context.Context, p *Pending, w Wait, props []byte) erro
 	if s.o.SyncFlush {
 		p.flushed = s.log.Flushed()
 	}
-	p.acks = w.Acks
+	p.acks, p.from = w.Acks, s.replicas
 	if w.Acks < 0 {
-		p.acks = 0
+		p.acks, p.from = 0, s.o.Confirming
 		if s.o.SyncMaster {
 			p.acks = s.o.Required
 		}
@@ -377,7 +378,7 @@ func (s *Store) appendInEpoch(p *Pending, b *commitlog.Batch, topic string) (com
 		p.flushed = s.log.Flushed()
 	}
 	if p.acks > 0 {
-		p.acked = s.replicas.Acked(p.acks)
+		p.acked = p.from.Acked(p.acks)
 	}
 	b.Cursor, b.Now = s.cursor(r, topic, p.QueueID), p.began
 	if drafts := p.light; drafts != nil || record.IsLight(topic) {

@@ -96,12 +96,14 @@ type Options struct {
 	SlaveTimeout, FlushTimeout time.Duration
 	// RefuseWithoutReplicas refuses puts while fewer than Required slaves are in sync.
 	RefuseWithoutReplicas bool
-	AppendPropCRC         bool // records carry __CRC32# (RocketMQ 5.2+)
-	Limits                record.Limits
-	Now                   func() time.Time
-	Log                   *slog.Logger
-	Meter                 metric.Meter
-	Tracer                trace.Tracer
+	// Confirming confirms the puts that name no acks; nil: the store's Replicas.
+	Confirming    Replicas
+	AppendPropCRC bool // records carry __CRC32# (RocketMQ 5.2+)
+	Limits        record.Limits
+	Now           func() time.Time
+	Log           *slog.Logger
+	Meter         metric.Meter
+	Tracer        trace.Tracer
 }
 
 // Errors of this package.
@@ -176,7 +178,7 @@ type queueKey struct {
 
 // New makes a Store. It takes puts after BeginEpoch.
 func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, guard Guard) (*Store, error) {
-	o.Required = cmp.Or(o.Required, 1)
+	o.Required, o.Confirming = cmp.Or(o.Required, 1), cmp.Or(o.Confirming, replicas)
 	o.MaxAcks = cmp.Or(o.MaxAcks, 8)
 	o.SlaveTimeout = cmp.Or(o.SlaveTimeout, 5*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)

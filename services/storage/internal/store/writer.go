@@ -69,7 +69,7 @@ func (w Writer) Confirm(ctx context.Context, end int64) error {
 	}
 	p.Offset = end
 	if p.acks > 0 {
-		p.acked = s.replicas.Acked(p.acks)
+		p.acked = p.from.Acked(p.acks)
 	}
 	if now, err := s.Writer(); err != nil || now != w { // else the marks belong to w's epoch
 		return errEpochEnded

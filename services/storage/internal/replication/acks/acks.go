@@ -53,6 +53,7 @@ type Tracker struct {
 	changes    *watermark.Mark
 	epoch      atomic.Pointer[epoch]
 	counting   atomic.Pointer[counting] // those that count; copied on write under mu
+	alone      atomic.Bool              // see Pair
 
 	mu      sync.Mutex
 	all     map[*Member]struct{}
@@ -62,8 +63,9 @@ type Tracker struct {
 
 // epoch is the state between Open and Shut: it begins with marks at 0 and ends with the marks closed.
 type epoch struct {
-	ownStart int64
-	marks    []*watermark.Mark // [k-1] is Acked(k); the last one, for more slaves than can be, never moves
+	ownStart  int64
+	marks     []*watermark.Mark // [k-1] is Acked(k); the last one, for more slaves than can be, never moves
+	confirmed *watermark.Mark   // see Pair
 }
 
 // counting are the members that count, and which of them are one slave.
@@ -74,7 +76,7 @@ type counting struct {
 }
 
 func newEpoch(ownStart int64, slaves int) *epoch {
-	r := &epoch{ownStart: ownStart, marks: make([]*watermark.Mark, slaves+1)}
+	r := &epoch{ownStart: ownStart, marks: make([]*watermark.Mark, slaves+1), confirmed: watermark.New(0)}
 	for i := range r.marks {
 		r.marks[i] = watermark.New(0)
 	}
@@ -85,6 +87,7 @@ func (r *epoch) end(err error) {
 	for _, m := range r.marks {
 		m.Close(err)
 	}
+	r.confirmed.Close(err)
 }
 
 // New makes a tracker for at most slaves members that is in no epoch. A slave is in sync while it is less than fallBehind bytes
@@ -233,6 +236,7 @@ func (t *Tracker) publish() {
 		}
 		if ack > r.marks[k].Load() {
 			r.marks[k].Advance(ack)
+			r.confirmed.Advance(ack)
 		}
 	}
 	t.mu.Lock()

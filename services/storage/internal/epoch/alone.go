@@ -1,0 +1,153 @@
+package epoch
+
+import (
+	"slices"
+	"time"
+)
+
+// copies is what the master of a pair keeps for one epoch, to go from two copies to one and back.
+//
+//	     the slave is away:             the witness           the slave keeps up
+//	both ── ask for {master} ──▶ asked ── has saved ──▶ alone ──────────────────▶ waits for the slave
+//	  ▲                                                                                  │
+//	  └──────────── the slave has all that was confirmed alone: ask for {both} ──────────┘
+type copies struct {
+	// asked is the last request. Each heartbeat repeats it until the witness has saved it.
+	asked Record
+	alone bool
+	// shown bounds what the master may have confirmed without this slave, bytes.
+	shown int64
+	// The log ended at probe at the time probed. caughtUp is the last such time whose end the slave has confirmed.
+	probe            int64
+	probed, caughtUp time.Time
+}
+
+// openPair begins the epoch of a master. One that the witness has elected is alone from the start.
+func (e *Elector) openPair(s Self) {
+	e.copies = copies{shown: s.End, probe: s.End, probed: s.Now}
+	if r := e.record(s); r.Epoch == s.Lineage.Epochs.Last() {
+		e.copies.asked = Record{ID: r.ID, Epoch: r.Epoch, Nodes: []int64{e.NodeID}}
+	} else if e.Responds(s, 0) {
+		e.copies.caughtUp = s.Now
+	}
+}
+
+// probeSlave notes whether the slave keeps up. Progress is not enough: one that copies for minutes confirms no put.
+func (e *Elector) probeSlave(s Self) {
+	c := &e.copies
+	if !s.Writable || s.FewInSync || s.Acked < c.probe {
+		return
+	}
+	if c.caughtUp = c.probed; s.Acked >= s.End {
+		c.caughtUp = s.Now
+	}
+	c.probe, c.probed = s.End, s.Now
+}
+
+// Heard takes a peer's heartbeat. An earlier heartbeat may arrive just after the one that announces a stop.
+func (e *Elector) Heard(s Self, r PromiseRequest) {
+	switch {
+	case r.Stopping:
+		e.leaving = s.Now
+	case !s.within(e.Interval(), e.leaving):
+		e.leaving = time.Time{}
+	}
+}
+
+// slaveAway is true one Interval before the master would count as silent, which leaves the witness time to answer.
+func (e *Elector) slaveAway(s Self) bool {
+	patience := e.Timeout - e.Interval()
+	return !e.leaving.IsZero() && e.rules.enabled(ruleLeaves) ||
+		!s.within(patience, e.copies.caughtUp) || !s.within(patience, e.peers[0].at)
+}
+
+func (e *Elector) slaveKeepsUp(s Self) bool {
+	return !s.FewInSync && !e.slaveAway(s) && s.within(2*e.Interval(), e.copies.caughtUp)
+}
+
+// Steer moves the master of a pair between two copies and one. The caller calls it whenever the Elector has learned
+// something. It reports whether there is a new request for the witness.
+func (e *Elector) Steer(s Self) (asks bool) {
+	c := &e.copies
+	switch {
+	case e.Witness == "" || !s.Writable:
+	case e.slaveAway(s):
+		// A master that cannot append leaves its slave in the record, which may then replace it.
+		if e.NeverAlone || !e.usesWitness(s) || e.diskFault() != "" || s.Stopping {
+			break
+		}
+		asks = e.ask(s, []int64{e.NodeID})
+		c.alone = c.alone || e.saved(s) || !e.rules.enabled(ruleSaved)
+	case e.slaveKeepsUp(s):
+		c.alone = c.alone && !e.rules.enabled(ruleWaitFirst)
+		// Once the record has nodes, both have to go by it, and by no other one.
+		knows := e.peers[0].InForce.Witness == e.record(s).ID || !e.rules.enabled(ruleBothKnow)
+		if e.usesWitness(s) && knows && (s.Acked >= c.shown || !e.rules.enabled(ruleCaughtUp)) {
+			asks = e.ask(s, e.members(s))
+		}
+	}
+	return asks
+}
+
+// ask makes a new request, unless the last one was for the same nodes.
+func (e *Elector) ask(s Self, nodes []int64) bool {
+	last, id := e.copies.asked, e.record(s).ID
+	if last.ID == id && slices.Equal(last.Nodes, nodes) {
+		return false
+	}
+	e.copies.asked = Record{ID: id, Epoch: s.Lineage.Epochs.Last(), Number: last.Number + 1, Nodes: nodes}
+	return true
+}
+
+// saved reports whether the witness has saved the last request.
+func (e *Elector) saved(s Self) bool {
+	r, asked := e.record(s), e.copies.asked
+	return r.ID == asked.ID && r.Epoch == asked.Epoch && r.Number == asked.Number
+}
+
+// Alone reports whether this node is a master that confirms puts without its slave.
+func (e *Elector) Alone(s Self) bool { return s.Writable && e.copies.alone }
+
+// ConfirmAlone reports whether the master may confirm its log up to flushed without its slave. If so, the slave has
+// to have that much before it is in the record again.
+func (e *Elector) ConfirmAlone(s Self, flushed int64) bool {
+	if !e.Alone(s) {
+		return false
+	}
+	e.copies.shown = max(e.copies.shown, flushed)
+	return true
+}
+
+// WitnessRequest returns the next heartbeat to the witness.
+func (e *Elector) WitnessRequest(s Self) WitnessRequest {
+	r, asked := e.look(s), e.copies.asked
+	switch _, renewed := e.DecideRecord(s); {
+	case !s.Writable || renewed:
+	case r.Record.ID == 0:
+		// The witness is new to the pair. The slave has to learn of its record, and the old witness serves until then.
+		if e.Agreed(s) && e.slaveKeepsUp(s) && s.within(e.Round(), e.witness.at) {
+			r.Action, r.Record.ID = WitnessRenew, e.witness.Record.ID
+		}
+	case asked.ID == r.Record.ID && !e.saved(s):
+		r.Action, r.Record.Number, r.Record.Nodes = WitnessSave, asked.Number, asked.Nodes
+	}
+	return r
+}
+
+// DecideRecord returns the id of the record that a master has to save as Required.Witness. It is one that the witness
+// has made for this epoch: an older record says nothing about what was confirmed since.
+func (e *Elector) DecideRecord(s Self) (id ID, changed bool) {
+	r := e.witness.Record
+	fresh := r.Epoch == s.Lineage.Epochs.Last() && len(r.Nodes) == 0 || !e.rules.enabled(ruleFreshRecord)
+	return r.ID, s.Writable && fresh && r.ID != 0 && r.ID != s.Lineage.Required.Witness
+}
+
+// Unwitnessed returns the lineage of a master without ha.witness that has polled its peers in a group of n nodes. The
+// group goes by ha.required again once all nodes have what was confirmed alone, and no witness can elect one of them.
+func Unwitnessed(l Lineage, n int, peers []PeerState, everywhere bool) Lineage {
+	paired := func(h PeerState) bool { return h.Ballot.Agreed && len(h.Ballot.Members) == 2 }
+	if everywhere && len(peers) == n-1 && !slices.ContainsFunc(peers, paired) {
+		l.Required.Witness = 0
+	}
+	return l
+}

@@ -1,0 +1,137 @@
+package epoch
+
+import (
+	"slices"
+	"time"
+)
+
+// Reasons why a pair with a witness would not survive the loss of a node.
+const (
+	ReasonOneCopy         = "ONE_COPY"
+	ReasonNoWitness       = "NO_WITNESS"
+	ReasonWitnessNew      = "WITNESS_NEW"
+	ReasonWitnessTaken    = "WITNESS_TAKEN"
+	ReasonWitnessDiskFull = "WITNESS_DISK_FULL"
+)
+
+// witnessContact is the last answer of the witness to a node of a pair.
+type witnessContact struct {
+	WitnessAnswer
+	at             time.Time // its request was sent
+	reason, remedy string    // why a later request has failed
+}
+
+// ObserveWitness takes the answer of the witness to a request that was sent at sent.
+func (e *Elector) ObserveWitness(s Self, sent time.Time, a WitnessAnswer) {
+	if !a.Record.Valid() || epochOutOfRange(a.Record.Epoch.Number, Top(s.Lineage, nil)) {
+		e.MissedWitness(ReasonNoWitness, "its record contradicts itself: start the witness on an empty folder")
+		return
+	}
+	e.hears(s)
+	if known := e.witness.Record; known.ID == a.Record.ID && known.follows(a.Record) {
+		a.Record = known // the answer to a candidate has passed this one
+	}
+	e.witness = witnessContact{WitnessAnswer: a, at: latest(sent, e.witness.at)}
+}
+
+// MissedWitness records why a request to the witness has failed.
+func (e *Elector) MissedWitness(reason, remedy string) {
+	e.witness.reason, e.witness.remedy = reason, remedy
+}
+
+// record returns the last known record if it is the one that this node goes by, else the zero value.
+func (e *Elector) record(s Self) Record {
+	if r := e.witness.Record; r.ID == s.Lineage.Required.Witness || !e.rules.enabled(ruleOwnRecord) {
+		return r
+	}
+	return Record{}
+}
+
+// witnessFault returns why the witness could neither elect this node nor let it go on alone; "": it could.
+func (e *Elector) witnessFault(s Self) string {
+	switch {
+	case e.Witness == "":
+		return ""
+	case e.witness.reason != "":
+		return e.witness.reason
+	case !s.within(e.Round(), e.witness.at):
+		return ReasonNoWitness
+	case len(e.record(s).Nodes) == 0:
+		return ReasonWitnessNew
+	}
+	return ""
+}
+
+// usesWitness reports whether the node may act on the word of its witness. A node that has promised a master with
+// other members may not: that master's puts can be confirmed by other nodes.
+func (e *Elector) usesWitness(s Self) bool {
+	return e.record(s).ID != 0 && (e.Agreed(s) || !e.rules.enabled(ruleAgreedPair))
+}
+
+// witnessElects reports whether the witness has elected this node for the epoch asked, or would now for the zero key.
+func (e *Elector) witnessElects(s Self, asked Key) bool {
+	r := e.record(s)
+	switch {
+	case !e.usesWitness(s), !e.rules.complete(s.Lineage):
+		return false
+	case asked.Number > 0:
+		return r.Epoch == asked
+	}
+	member := slices.Contains(r.Nodes, e.NodeID) || !e.rules.enabled(ruleMember)
+	return member && e.witness.Votes && e.witnessFault(s) == ""
+}
+
+// Witnessed returns state with what the witness says.
+func (e *Elector) Witnessed(s Self, state LeadState) LeadState {
+	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.Asked), e.record(s).Epoch.Number
+	return state
+}
+
+// ElectRequest returns what a candidate for an epoch asks the witness when its peer has not promised; false: the
+// witness would not elect it.
+func (e *Elector) ElectRequest(s Self, candidate Key) (WitnessRequest, bool) {
+	r := e.look(s)
+	r.Action, r.Record.Epoch = WitnessElect, candidate
+	return r, e.witnessElects(s, Key{})
+}
+
+// look returns a request that changes nothing.
+func (e *Elector) look(s Self) WitnessRequest {
+	l := s.Lineage
+	return WitnessRequest{
+		NodeID: e.NodeID, Serves: e.serves(s), Timeout: e.Timeout,
+		Record: Record{ID: e.record(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last()},
+	}
+}
+
+// WitnessOutranks reports whether the witness has saved another epoch in place of this master's epoch. The master
+// could never go on alone, and steps down.
+func (e *Elector) WitnessOutranks(s Self) bool {
+	saved, own := e.record(s).Epoch, s.Lineage.Epochs.Last()
+	return s.Writable && saved.Number >= own.Number && saved != own
+}
+
+// PairStatus is what a node of a pair knows of its witness, for an operator.
+type PairStatus struct {
+	// Reason is "" while the witness responds and has the pair's record.
+	Reason, Remedy string
+	// Nodes have every confirmed message. Alone: this master confirms puts without its slave.
+	Nodes []int64
+	Alone bool
+	// Machine identifies the machine of the witness.
+	Machine string
+}
+
+// PairStatus returns the zero value without a witness.
+func (e *Elector) PairStatus(s Self) PairStatus {
+	reason := e.witnessFault(s)
+	return PairStatus{reason, e.witnessRemedy(reason), e.record(s).Nodes, e.Alone(s), e.witness.Machine}
+}
+
+// witnessRemedy returns what to do about a reason of witnessFault, which may be a peer's.
+func (e *Elector) witnessRemedy(reason string) string {
+	if reason != "" && reason == e.witness.reason {
+		return "the witness " + e.Witness + ": " + e.witness.remedy
+	}
+	return obstacleRemedies[reason]
+}

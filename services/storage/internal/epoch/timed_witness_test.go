@@ -1,0 +1,217 @@
+package epoch
+
+import (
+	"slices"
+	"time"
+)
+
+// The witnesses of the timed simulation. Requests to them are lost, late and repeated. A record that a master has
+// confirmed alone is protected until that master's disk is wiped: a loss of power may not take it.
+
+type timedWitness struct {
+	*Witness
+	w                  *world
+	down, paused, full bool
+}
+
+func newTimedWitness(w *world) *timedWitness {
+	t := &timedWitness{w: w}
+	t.restart(Record{})
+	return t
+}
+
+func (t *timedWitness) now() time.Time { return t.w.origin.Add(time.Duration(t.w.step) * stepTime) }
+
+func (t *timedWitness) restart(saved Record) {
+	t.Witness, t.down, t.paused = NewWitness(saved, t.now()), false, false
+	t.rules = t.w.rules
+}
+
+// consult is a request to a witness, on its way there or back.
+type consult struct {
+	from     *timedNode
+	e        *Elector // of the process that has sent it
+	to       *timedWitness
+	due      int // step
+	sent     time.Duration
+	request  WitnessRequest
+	answer   WitnessAnswer
+	answered bool
+}
+
+// witnessEvents act on the witness of the node.
+var witnessEvents = map[string]func(n *timedNode, arg int){
+	"witness-kill":  func(n *timedNode, _ int) { n.ownWitness().down = true },
+	"witness-pause": func(n *timedNode, _ int) { n.ownWitness().paused = true },
+	"witness-full":  func(n *timedNode, _ int) { n.ownWitness().full = true },
+	"witness-wipe":  func(n *timedNode, _ int) { n.ownWitness().restart(Record{}) },
+	"witness-back": func(n *timedNode, _ int) {
+		for _, t := range n.w.witnesses[1:] {
+			if t.full, t.paused = false, false; t.down {
+				t.restart(t.Record)
+			}
+		}
+	},
+	"cut":   func(n *timedNode, _ int) { n.cutOff = true },
+	"uncut": func(n *timedNode, _ int) { n.cutOff = false },
+	"alone": func(n *timedNode, _ int) { n.block(-1, -1); n.cutOff = true },
+}
+
+func (n *timedNode) ownWitness() *timedWitness { return n.w.witnesses[max(n.witness, 1)] }
+
+func (n *timedNode) establishPair() {
+	t := n.ownWitness()
+	t.Record = Record{ID: 1, First: n.lin.Epochs.First(), Epoch: n.lin.Epochs.Last(), Nodes: []int64{0, 1}}
+	n.lin.Required.Witness = 1
+	if n.id == 0 {
+		n.e.peers[0].NodeID, n.e.peers[0].at = 1, n.now()
+	}
+}
+
+// beatWitness sends a heartbeat at a tick, or for a new request, unless one is under way.
+func (n *timedNode) beatWitness(tick bool) {
+	was := n.e.Alone(n.self())
+	asks := n.e.Steer(n.self())
+	if is := n.e.Alone(n.self()); is != was {
+		n.note(map[bool]string{true: "alone", false: "waits again"}[is])
+	}
+	if c := n.consult; (tick || asks) && (c == nil || n.clock-c.sent >= n.e.Round()) {
+		n.consult = n.send(n.e.WitnessRequest(n.self()))
+	}
+}
+
+func (n *timedNode) send(r WitnessRequest) *consult {
+	w := n.w
+	c := &consult{from: n, e: n.e, to: n.ownWitness(), sent: n.clock, request: r, due: n.witnessArrival()}
+	w.consults = append(w.consults, c)
+	if r.Action != WitnessLook && w.chance(w.repeats) {
+		again := *c
+		again.e, again.due = nil, w.step+w.intN(8*timeoutSteps)
+		w.consults = append(w.consults, &again)
+	}
+	return c
+}
+
+func (n *timedNode) witnessArrival() int {
+	if n.cutOff || n.w.chance(n.w.loss) {
+		return never
+	}
+	return n.w.step + n.w.intN(n.w.delay+1)
+}
+
+// carryConsult moves a request on, and reports whether it has ended.
+func (w *world) carryConsult(c *consult) bool {
+	n, t := c.from, c.to
+	if !c.answered && c.due <= w.step && !t.paused {
+		if t.down || t.Taken(c.request) {
+			return true
+		}
+		w.ids++
+		next, changed := t.Decide(t.now(), c.request, w.ids)
+		if t.full {
+			return true
+		}
+		if t.Record = next; changed {
+			n.note([]string{"", "renewed", "saved", "witnessed"}[c.request.Action])
+		}
+		c.answer, c.answered, c.due = t.Answer(t.now(), c.request), true, n.witnessArrival()
+	}
+	if !c.answered || c.due > w.step || n.paused {
+		return c.due == never
+	}
+	if n.e == c.e && c.e != nil && n.clock-c.sent <= n.e.Round() {
+		n.e.ObserveWitness(n.self(), w.origin.Add(c.sent), c.answer)
+		if n.consult == c {
+			n.consult = nil
+		}
+		if n.phase == consulting && c.request.Action == WitnessElect {
+			n.deadline = n.clock
+		}
+	}
+	return true
+}
+
+// askWitness has a candidate ask the witness where the peer has not promised.
+func (n *timedNode) askWitness() bool {
+	r, would := n.e.ElectRequest(n.self(), n.lin.Candidate)
+	if !would || slices.ContainsFunc(n.promises, func(h PeerState) bool { return h.Accepted }) {
+		return false
+	}
+	n.send(r)
+	n.phase, n.deadline = consulting, n.clock+n.e.Round()
+	n.note("consults")
+	return true
+}
+
+// leave announces the stop of a slave.
+func (n *timedNode) leave() {
+	if n.witness != 0 && n.runs() && !n.writable && n.reaches(n.peers[0]) {
+		n.peers[0].answer(n.request())
+	}
+}
+
+// confirmedInPair returns how many records the master of a pair has confirmed; None: it takes no puts.
+func (n *timedNode) confirmedInPair() int {
+	acked := n.confirmed(1)
+	if acked >= n.begun {
+		n.ackedUpTo = max(n.ackedUpTo, acked)
+	}
+	if !n.e.Alone(n.self()) {
+		if acked == None {
+			return None
+		}
+		return max(n.ackedUpTo, n.aloneUpTo)
+	}
+	upTo := len(n.log)
+	if n.w.rules.enabled(ruleFlushAlone) {
+		if !n.stalled {
+			n.synced = len(n.log)
+		}
+		upTo = n.synced
+	}
+	if n.e.ConfirmAlone(n.self(), int64(upTo)*recordBytes) {
+		n.aloneUpTo = upTo
+	}
+	return max(n.ackedUpTo, n.aloneUpTo)
+}
+
+// watchPair counts a master as serving for P9 that has reached its witness for long, and could go on alone.
+func (n *timedNode) watchPair() {
+	w, t := n.w, n.ownWitness()
+	if n.witness == 0 {
+		return
+	}
+	if !n.runs() || !n.writable || !n.appends() || n.cutOff || t.down || t.paused || t.full ||
+		n.e.witnessFault(n.self()) != "" || !n.e.Agreed(n.self()) || w.before != w.after || n.stopsAt > 0 {
+		n.aloneSince = w.step
+	}
+	if w.step-n.aloneSince > 2*timeoutSteps && !n.reaches(n.peers[0]) {
+		n.served = w.step
+	}
+}
+
+// keepPair checks P8: the witness and one node recover, and the other node gets a fault that lasts.
+func (w *world) keepPair() {
+	n := w.nodes[w.intN(2)]
+	if n.witness == 0 || w.before != w.after {
+		return
+	}
+	n.recover()
+	w.apply(simAct{what: "witness-back"})
+	w.apply(simAct{what: []string{"kill", "pause", "alone"}[w.intN(3)], a: 1 - n.id})
+	w.loss = 0
+	serves := func() bool {
+		r := n.ownWitness().Record
+		return r.ID == n.lin.Required.Witness && slices.Contains(r.Nodes, int64(n.id)) && n.lin.Complete() &&
+			n.lin.Group.agreed() && w.priority[n.id] > 0
+	}
+	for from := w.step; w.violation == "" && serves(); w.run(1) {
+		if w.lastPut > from {
+			w.count["one node serves"]++
+			return
+		}
+		if w.step-from > quorumTicks*tickSteps {
+			w.fail("P8: node %d and the witness confirm no put", n.id)
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package epoch
+
+import (
+	"slices"
+	"time"
+)
+
+// Record is what a witness keeps for a pair. The zero value is none.
+type Record struct {
+	// ID is chosen by the witness, so that no request from before a loss of the file fits a new record.
+	ID ID
+	// First is the first epoch of the pair's log.
+	First Entry
+	// Epoch and Number order the requests. Number counts those of one master.
+	Epoch  Key
+	Number int64
+	// Nodes have every confirmed message, unless they are not complete. Ascending; empty in a new record.
+	Nodes []int64
+}
+
+// Valid reports whether a pair can have led to the record.
+func (r Record) Valid() bool {
+	distinct := len(r.Nodes) < 2 || len(r.Nodes) == 2 && r.Nodes[0] < r.Nodes[1]
+	return distinct && r.Number >= 0 && r.Epoch.Number >= 0 && r.Epoch.Number <= maxEpoch
+}
+
+// follows reports whether r is the result of a later request than old.
+func (r Record) follows(old Record) bool {
+	return r.Epoch.Number > old.Epoch.Number || r.Epoch == old.Epoch && r.Number > old.Number
+}
+
+// WitnessAction is the change that a node asks its witness for. The numbers match the numbers on the wire.
+type WitnessAction int32
+
+// Actions.
+const (
+	WitnessLook  WitnessAction = iota // no change
+	WitnessRenew                      // a master asks for a record with a new id and without nodes
+	WitnessSave                       // a master asks to save the record
+	WitnessElect                      // a candidate asks to be the only node of a new epoch
+)
+
+// WitnessRequest is a node's heartbeat to its witness. It may arrive late, or twice.
+type WitnessRequest struct {
+	Cluster, BrokerName string
+	NodeID              int64
+	// Serves: the caller is a master that can confirm puts. Timeout is its ha.failoverTimeout.
+	Serves  bool
+	Timeout time.Duration
+	Action  WitnessAction
+	Record  Record
+}
+
+// WitnessAnswer is the state of a witness after a request.
+type WitnessAnswer struct {
+	Record Record
+	// Votes: no other master has served for the caller's timeout.
+	Votes bool
+	// Machine identifies the machine of the witness; "": not known.
+	Machine string
+}
+
+// Witness decides for one pair. It has no clock and no disk, and is not safe for concurrent use.
+type Witness struct {
+	// Record is what the disk holds. The caller sets it after each save.
+	Record Record
+
+	rules  disabledRules
+	master int64
+	served time.Time
+}
+
+// NewWitness makes the Witness of a process that has run since started. It counts a master's silence from then on.
+func NewWitness(saved Record, started time.Time) *Witness {
+	return &Witness{Record: saved, master: None, served: started}
+}
+
+// Taken reports whether the record belongs to another pair than the caller's, which has the same name.
+func (w *Witness) Taken(r WitnessRequest) bool {
+	return w.Record.ID != 0 && r.Record.First.ID != 0 && r.Record.First != w.Record.First
+}
+
+// Decide takes a request that is not Taken, and returns the record to save before the answer. newID is random.
+func (w *Witness) Decide(now time.Time, r WitnessRequest, newID ID) (next Record, changed bool) {
+	old, next := w.Record, r.Record
+	if r.Serves && next.Epoch.Number >= old.Epoch.Number {
+		w.master, w.served = r.NodeID, now
+	}
+	if next.ID != old.ID && w.rules.enabled(ruleRecordID) {
+		return old, false
+	}
+	switch next.ID = old.ID; r.Action {
+	case WitnessRenew: // a record without nodes elects no node, so this is always safe
+		next.ID, next.Nodes, changed = newID, nil, true
+	case WitnessSave:
+		filled := len(old.Nodes) > 0 && len(next.Nodes) > 0 || len(next.Nodes) == 2 || !w.rules.enabled(ruleBothFirst)
+		changed = old.ID != 0 && filled && w.rules.supersedes(next, old)
+	case WitnessElect:
+		member := slices.Contains(old.Nodes, r.NodeID) || !w.rules.enabled(ruleMember)
+		changed = member && next.Epoch.Number > old.Epoch.Number && w.votes(now, r)
+		next.Number, next.Nodes = 0, []int64{r.NodeID}
+		if !w.rules.enabled(ruleShrink) {
+			next.Nodes = old.Nodes
+		}
+	case WitnessLook:
+	}
+	if !changed {
+		return old, false
+	}
+	return next, true
+}
+
+// supersedes is Record.follows by the rules that are enabled.
+func (w disabledRules) supersedes(next, old Record) bool {
+	if next.Epoch == old.Epoch {
+		return next.Number > old.Number || !w.enabled(ruleNumber)
+	}
+	return next.Epoch.Number > old.Epoch.Number || !w.enabled(ruleNewerEpoch)
+}
+
+func (w *Witness) votes(now time.Time, r WitnessRequest) bool {
+	return w.master == r.NodeID || now.Sub(w.served) > r.Timeout || !w.rules.enabled(ruleWitnessWaits)
+}
+
+// Answer returns the answer to r.
+func (w *Witness) Answer(now time.Time, r WitnessRequest) WitnessAnswer {
+	return WitnessAnswer{Record: w.Record, Votes: w.votes(now, r)}
+}

@@ -1,0 +1,181 @@
+package mastership
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+const (
+	// leaveWait is how long a slave that stops waits for its master to go on alone, and leavePause how often it asks.
+	leaveWait  = time.Second
+	leavePause = 10 * time.Millisecond
+)
+
+// Pair is what a node needs whose pair has a witness.
+type Pair struct {
+	// Address is the witness's gRPC address, and Consult calls it.
+	Address string
+	Consult func(ctx context.Context, addr string, r epoch.WitnessRequest) (epoch.WitnessAnswer, error)
+	Acks    PairAcks
+}
+
+// PairAcks is what is confirmed by the slave, or by a master that is alone. That master counts as a slave in sync,
+// and raises the mark itself.
+type PairAcks interface {
+	controlstream.Acks
+	SetAlone(alone bool)
+}
+
+// PairStatus says what the node knows of its witness; false without one.
+func (m *Manager) PairStatus() (p epoch.PairStatus, on bool) {
+	m.consult(func(e *epoch.Elector, s epoch.Self) { p = e.PairStatus(s) })
+	return p, m.o.Pair != nil
+}
+
+// beatWitness sends the heartbeats to the witness, which carry a master's requests.
+func (m *Manager) beatWitness(ctx context.Context) {
+	for last := ""; ; {
+		select {
+		case <-m.witnessBeat:
+		case <-ctx.Done():
+			return
+		}
+		var r epoch.WitnessRequest
+		m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.WitnessRequest(s) })
+		reason, remedy := m.askWitness(ctx, r)
+		switch {
+		case reason == last || ctx.Err() != nil:
+		case reason == "":
+			m.slog.Info("witness responds", "witness", m.o.Pair.Address)
+		default:
+			m.slog.Warn("witness does not respond", "witness", m.o.Pair.Address, "reason", reason, "remedy", remedy)
+		}
+		last = reason
+		m.review()
+	}
+}
+
+// askWitness passes the answer to r on to the Elector, and returns why there was none.
+func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest) (reason, remedy string) {
+	ctx, cancel := context.WithTimeout(ctx, m.elector.Round())
+	defer cancel()
+	sent := time.Now()
+	r.Cluster, r.BrokerName = m.o.Cluster, m.o.BrokerName
+	a, err := m.o.Pair.Consult(ctx, m.o.Pair.Address, r)
+	if err == nil {
+		m.consult(func(e *epoch.Elector, s epoch.Self) { e.ObserveWitness(s, sent, a) })
+		return "", ""
+	}
+	reason, remedy = witnessFailure(err)
+	m.consult(func(e *epoch.Elector, _ epoch.Self) { e.MissedWitness(reason, remedy) })
+	return reason, remedy
+}
+
+// witnessFailure words the error of a call to the witness.
+func witnessFailure(err error) (reason, remedy string) {
+	refusals := []string{
+		epoch.ReasonWrongCluster, epoch.ReasonWitnessTaken, epoch.ReasonWitnessDiskFull, epoch.ReasonNoWitness,
+	}
+	switch e := errdefs.As(err); {
+	case e != nil && slices.Contains(refusals, e.Reason):
+		return e.Reason, e.Remedy
+	case errdefs.ClassOf(err) == errdefs.Unimplemented:
+		return epoch.ReasonNoWitness, "it is no storage, or of an older release: correct ha.witness, or upgrade it"
+	}
+	return epoch.ReasonNoWitness, "start it, and let this node reach it (" + brief(err) + ")"
+}
+
+// steer lets the Elector move a master between two copies and one. m.mu is held.
+func (m *Manager) steer(e *epoch.Elector, s epoch.Self) {
+	if e.Steer(s) {
+		m.witnessBeat.raise()
+	}
+	alone := e.Alone(s)
+	m.o.Pair.Acks.SetAlone(alone)
+	if alone {
+		m.goesAlone.raise()
+	}
+}
+
+// reportCopies logs how the copies of a master's puts have changed since the last tick.
+func (m *Manager) reportCopies() {
+	was := m.copies
+	m.copies, _ = m.PairStatus()
+	switch is := m.copies; {
+	case !m.writable:
+	case is.Alone && !was.Alone:
+		m.slog.Warn("confirms alone", "remedy", "bring the slave back: until then messages have one copy")
+	case was.Alone && !is.Alone:
+		m.slog.Info("waits for its slave again")
+	}
+	if m.writable && len(m.copies.Nodes) == 2 && len(was.Nodes) == 1 {
+		m.slog.Info("has two copies again")
+	}
+}
+
+// takeUpRecord saves the id of a record that the witness has made for this master. The slave learns it on its link.
+func (m *Manager) takeUpRecord() {
+	next, changed := m.lin, false
+	m.consult(func(e *epoch.Elector, s epoch.Self) { next.Required.Witness, changed = e.DecideRecord(s) })
+	if changed && m.save(next) == nil {
+		m.slog.Info("the witness has a new record of this pair", "witness", m.o.Pair.Address)
+	}
+}
+
+// confirmAlone confirms what is on this master's disk whenever it is alone, until ctx or the epoch ends. One flush
+// serves all puts that wait.
+func (m *Manager) confirmAlone(ctx context.Context, confirmed *watermark.Mark) {
+	for {
+		select {
+		case <-m.goesAlone:
+		case <-ctx.Done():
+			return
+		}
+		for alone := true; alone; {
+			flushed, err := m.log.FlushNow(ctx)
+			if err != nil {
+				break // the log reports its own failure, and the next heartbeat tries again
+			}
+			m.consult(func(e *epoch.Elector, s epoch.Self) { alone = e.ConfirmAlone(s, flushed) })
+			if alone {
+				confirmed.Advance(flushed)
+				alone = m.log.Written().Wait(ctx, flushed+1) == nil
+			}
+		}
+	}
+}
+
+// askToBeElected asks the witness for the epoch that the peer has not promised. The Elector gets the answer.
+func (m *Manager) askToBeElected(ctx context.Context, key epoch.Key) {
+	var r epoch.WitnessRequest
+	would := false
+	m.consult(func(e *epoch.Elector, s epoch.Self) { r, would = e.ElectRequest(s, key) })
+	if would {
+		m.askWitness(ctx, r)
+	}
+}
+
+// witnessed adds the word of the witness to what a node decides on.
+func (m *Manager) witnessed(state epoch.LeadState) epoch.LeadState {
+	m.consult(func(e *epoch.Elector, s epoch.Self) { state = e.Witnessed(s, state) })
+	return state
+}
+
+// leave announces the stop of this slave, and keeps confirming puts until its master has gone on alone.
+func (m *Manager) leave(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, leaveWait)
+	defer cancel()
+	for !m.State().leads {
+		h, err := m.set.Promise(ctx, m.o.Peers[0], m.request(epoch.Key{}))
+		if err != nil || !h.WritableMaster || h.Ballot.Alone || m.o.neverAlone || !backoff.Sleep(ctx, leavePause) {
+			return
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package rpc
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/witness"
+)
+
+// Witness implements WitnessService.
+type Witness struct {
+	storagev1.UnimplementedWitnessServiceServer
+
+	Keeper *witness.Keeper
+}
+
+// Consult implements WitnessService.
+func (s *Witness) Consult(ctx context.Context, r *storagev1.ConsultRequest) (*storagev1.ConsultResponse, error) {
+	a, err := s.Keeper.Consult(ctx, epoch.WitnessRequest{
+		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), Serves: r.GetServes(),
+		Timeout: r.GetTimeout().AsDuration(), Action: epoch.WitnessAction(r.GetAction()),
+		Record: recordFromWire(r.GetRecord()),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &storagev1.ConsultResponse{Record: recordToWire(a.Record), Votes: a.Votes, Machine: a.Machine}, nil
+}
+
+// Consult asks the witness at addr.
+func (p *Peers) Consult(ctx context.Context, addr string, r epoch.WitnessRequest) (epoch.WitnessAnswer, error) {
+	conn, err := p.Get(addr)
+	if err != nil {
+		return epoch.WitnessAnswer{}, err
+	}
+	a, err := storagev1.NewWitnessServiceClient(conn).Consult(ctx, &storagev1.ConsultRequest{
+		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Serves: r.Serves,
+		Timeout: durationpb.New(r.Timeout), Action: storagev1.WitnessAction(r.Action), Record: recordToWire(r.Record),
+	})
+	return epoch.WitnessAnswer{Record: recordFromWire(a.GetRecord()), Votes: a.GetVotes(), Machine: a.GetMachine()}, err
+}
+
+func recordToWire(r epoch.Record) *storagev1.WitnessRecord {
+	return &storagev1.WitnessRecord{
+		Id: uint64(r.ID), FirstEpoch: Epochs(epoch.List{r.First})[0], Epoch: r.Epoch.Number, EpochId: uint64(r.Epoch.ID),
+		Number: r.Number, Nodes: r.Nodes,
+	}
+}
+
+func recordFromWire(r *storagev1.WitnessRecord) epoch.Record {
+	return epoch.Record{
+		ID: epoch.ID(r.GetId()), First: entryFromWire(r.GetFirstEpoch()),
+		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetEpochId())}, Number: r.GetNumber(), Nodes: r.GetNodes(),
+	}
+}

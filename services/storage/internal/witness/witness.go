@@ -1,0 +1,208 @@
+package witness
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/identity"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+const (
+	// maxPairs bounds the names that a witness remembers.
+	maxPairs = 1024
+	// room is the free space that a save is sure to find enough, bytes.
+	room = 64 << 10
+)
+
+// Refusals. A node shows the reason and the remedy in its status.
+var (
+	errWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster,
+		"the witness belongs to another cluster")
+	errOwnGroup = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWitnessTaken,
+		"the witness is a node of the caller's broker group").
+		WithRemedy("it has the pair's own brokerName: name a node of another group, or a witness on a third machine")
+	errTaken = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWitnessTaken,
+		"the witness serves another pair of this name")
+	errTooMany = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWitnessTaken, "the witness serves too many pairs").
+			WithRemedy("it serves %d pairs already: name another witness", maxPairs)
+	errDiskFull = errdefs.New(errdefs.ResourceExhausted, epoch.ReasonWitnessDiskFull, "the disk of the witness is full").
+			WithRemedy("its disk is full: free some space there")
+)
+
+// Options of a Keeper.
+type Options struct {
+	FS   vfs.FS
+	Root string // folder of the storage
+	// Cluster is the only one that is served. BrokerName is the group of this node; "": it has no log.
+	Cluster, BrokerName string
+	// Machine identifies this machine; "": not known.
+	Machine string
+	Log     *slog.Logger
+}
+
+// Keeper keeps the records of all pairs. All methods may be called concurrently.
+type Keeper struct {
+	o       Options
+	dir     string
+	started time.Time
+
+	mu    sync.Mutex // guards pairs and each Pair in it; never held while waiting for the disk
+	pairs map[string]*pair
+}
+
+// Pair is what a witness knows of one pair.
+type Pair struct {
+	BrokerName string
+	Record     epoch.Record
+	LastCall   time.Time // zero: none since the start
+}
+
+type pair struct {
+	Pair
+	turn  chan struct{}  // holds a value while a call uses rules and the file
+	rules *epoch.Witness // nil until the file is read
+}
+
+// Open reads the records in the folder. It writes nothing.
+func Open(o Options) (*Keeper, error) {
+	k := &Keeper{
+		o: o, dir: filepath.Join(o.Root, "tandem", "witness"), started: time.Now(),
+		pairs: map[string]*pair{},
+	}
+	files, err := o.FS.ReadDir(k.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("list the witness's records: %w", err)
+	}
+	for _, file := range files {
+		name, isRecord := strings.CutSuffix(file.Name, suffix)
+		if p := k.pair(name, isRecord); p != nil {
+			_ = k.load(p) // tried again at the pair's next call, which gets the error
+		}
+	}
+	return k, nil
+}
+
+// pair returns the pair of a name, with add also a new one; nil where there are too many.
+func (k *Keeper) pair(name string, add bool) *pair {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if add && k.pairs[name] == nil && len(k.pairs) < maxPairs {
+		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, turn: make(chan struct{}, 1)}
+	}
+	return k.pairs[name]
+}
+
+func (k *Keeper) load(p *pair) error {
+	r, err := k.read(p.BrokerName)
+	if err != nil {
+		return err
+	}
+	if p.rules == nil {
+		p.rules = epoch.NewWitness(r, k.started)
+	}
+	k.publish(p, r)
+	return nil
+}
+
+// publish makes a record current that the disk holds.
+func (k *Keeper) publish(p *pair, r epoch.Record) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	p.rules.Record, p.Record = r, r
+}
+
+// Pairs returns the pairs that have a record, by name.
+func (k *Keeper) Pairs() (all []Pair) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(k.pairs)) {
+		if p := k.pairs[name]; p.Record.ID != 0 {
+			all = append(all, p.Pair)
+		}
+	}
+	return all
+}
+
+// Consult answers a node. A change that it asks for and that the rules allow is on the disk before the answer.
+func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.WitnessAnswer, err error) {
+	if err := k.check(r); err != nil {
+		return a, err
+	}
+	p := k.pair(r.BrokerName, true)
+	if p == nil {
+		return a, errTooMany
+	}
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return a, context.Cause(ctx)
+	}
+	if p.rules == nil || p.rules.Taken(r) { // an operator may have removed the other pair's file
+		if err := k.load(p); err != nil {
+			return a, err
+		}
+	}
+	if p.rules.Taken(r) {
+		return a, errTaken.WithRemedy("it serves another pair named %s: give each pair a brokerName of its own. "+
+			"If the other pair is gone, remove %s there", r.BrokerName, k.path(r.BrokerName))
+	}
+	if err := k.apply(p, r); err != nil {
+		return a, err
+	}
+	a = p.rules.Answer(time.Now(), r)
+	a.Machine = k.o.Machine
+	return a, nil
+}
+
+// check refuses a request whatever the record is.
+func (k *Keeper) check(r epoch.WitnessRequest) error {
+	switch {
+	case r.Cluster != k.o.Cluster:
+		return errWrongCluster.WithRemedy("it has brokerClusterName %s: give it the pair's, or name a witness of "+
+			"the pair's cluster", k.o.Cluster)
+	case r.BrokerName == k.o.BrokerName:
+		return errOwnGroup
+	case !r.Record.Valid():
+		return errdefs.Invalid("record", "no pair can have led to it")
+	}
+	return identity.CheckName("broker_name", r.BrokerName)
+}
+
+// apply saves what r changes. A full disk is reported before a save needs space, so that the pair warns in time.
+func (k *Keeper) apply(p *pair, r epoch.WitnessRequest) error {
+	now := time.Now()
+	k.mu.Lock()
+	p.LastCall = now
+	k.mu.Unlock()
+	next, changed := p.rules.Decide(now, r, epoch.ID(cmp.Or(rand.Uint64(), 1)))
+	if !changed {
+		if free, err := k.o.FS.FreeSpace(k.o.Root); err == nil && free < room {
+			return errDiskFull
+		}
+		return nil
+	}
+	switch err := k.write(p.BrokerName, next); {
+	case errors.Is(err, vfs.ErrNoSpace):
+		return errDiskFull
+	case err != nil:
+		return fmt.Errorf("save the record of %s: %w", p.BrokerName, err)
+	}
+	k.publish(p, next)
+	k.o.Log.Info("record saved", "pair", p.BrokerName, "epoch", next.Epoch.Number, "nodes", next.Nodes)
+	return nil
+}
