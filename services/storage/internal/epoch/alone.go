@@ -22,12 +22,13 @@ type copies struct {
 	probed, caughtUp time.Time
 }
 
-// openPair begins the epoch of a master. One that the witness has elected is alone from the start.
+// openPair begins the epoch of a master. One that the witness has elected is alone from the start, and one whose
+// slave is far behind asks for that at once.
 func (e *Elector) openPair(s Self) {
 	e.copies = copies{shown: s.End, probe: s.End, probed: s.Now}
 	if r := e.record(s); r.Epoch == s.Lineage.Epochs.Last() {
 		e.copies.asked = Record{ID: r.ID, Epoch: r.Epoch, Nodes: []int64{e.NodeID}}
-	} else if e.Responds(s, 0) {
+	} else if slave := &e.peers[0]; e.Responds(s, 0) && slave.End >= slave.ownEnd-nearBest {
 		e.copies.caughtUp = s.Now
 	}
 }

@@ -213,6 +213,11 @@ func (w *world) settle() {
 	w.apply(simAct{what: "recover", a: everyNode})
 	w.apply(simAct{what: "configure", a: everyNode})
 	for from := w.step; w.violation == "" && (w.lastPut <= from || !w.settled()); w.run(1) {
+		for _, n := range w.nodes { // a pair without failover needs its operator
+			if !n.failover && !n.lin.Role.Master() && !n.peers[0].lin.Role.Master() {
+				n.promote()
+			}
+		}
 		if w.step-from > settleTicks*tickSteps {
 			w.fail("P5: all is well and the group does not settle")
 		}

@@ -67,6 +67,12 @@ func drawPairWalk(seed uint64) (c timedConfig, trace []simAct) {
 			a.what, a.a = pick(r, faults...), pick(r, a.a, theCandidate)
 			ticks -= 8
 		}
+		if a.what == "promote" && !(c.before.failover && c.after.failover) {
+			a.what = "wait" // a plain pair lets both nodes begin an epoch, and leaves the conflict to the operator
+		}
+		if a.what == "wipe" && c.before.members != c.after.members {
+			a.what = "wait" // a node that leaves is a lost copy already
+		}
 		trace, ticks = append(trace, a), ticks-a.c-1
 	}
 	return c, trace
