@@ -17,7 +17,7 @@ import (
 
 const queueFileSize = 5 * queue.UnitSize
 
-// program appends, dispatches, flushes, truncates and restarts at random.
+// program appends, dispatches, flushes, truncates, recreates queues and restarts at random.
 type program struct {
 	t    *testing.T
 	rnd  *rand.Rand
@@ -29,11 +29,13 @@ type program struct {
 	next    map[string]int64 // next queue offset by topic/queue
 	offsets []int64          // of all records
 	born    map[string]int64 // first queue offset in this log; queues that a truncation empties go on with it
+
+	recreates bool // now and then a queue begins again at 0
 }
 
 func newProgram(t *testing.T, seed uint64, fsys *memfs.FS) *program {
 	p := &program{t: t, rnd: rand.New(rand.NewPCG(seed, 1)), fsys: fsys, next: map[string]int64{}, born: map[string]int64{}}
-	p.log = newLog(4096, 4096*p.rnd.Int64N(2))
+	p.log, p.recreates = newLog(4096, 4096*p.rnd.Int64N(2)), seed%3 == 1
 	p.open()
 	return p
 }
@@ -52,6 +54,9 @@ func (p *program) put() {
 	} else {
 		if _, ok := p.next[k]; !ok && p.log.first > 0 {
 			p.next[k] = p.rnd.Int64N(12)
+		}
+		if p.recreates && p.rnd.IntN(8) == 0 {
+			p.next[k] = 0
 		}
 		m.at = p.next[k]
 		p.next[k]++
@@ -132,6 +137,7 @@ func (p *program) step() {
 	case n < 85:
 		p.log.Readable().Advance(p.log.first + p.rnd.Int64N(int64(len(p.log.data))+1))
 		catchUp(p.t, p.d, p.log)
+		agree(p.t, "running", p.q, p.log, p.d.Dispatched().Load())
 	case n < 94:
 		check(p.t, p.q.Flush())
 	case n < 96:
@@ -202,9 +208,14 @@ func meaningful(files map[string][]byte, first int64) map[string][]byte {
 }
 
 // prefix checks that every visible queue is the beginning of what it must be.
+// Before it has caught up, a queue may still hold the messages of a deleted topic.
 func (c *crash) prefix(t *testing.T, q *queue.Set, want map[string][]byte) {
 	t.Helper()
+	_, recreated := served(c.log, c.log.end())
 	for _, one := range q.List() {
+		if recreated[fmt.Sprint(one.Topic(), "/", one.ID())] >= max(q.Dispatched(), 1) {
+			continue
+		}
 		units := make([]queue.Unit, one.Max()-one.Min())
 		n, err := one.Read(one.Min(), units)
 		check(t, err)
@@ -236,6 +247,7 @@ func (c *crash) verify(t *testing.T) (resumed bool) {
 		c.prefix(t, q, want)
 		catchUp(t, newDispatcher(t, c.log, q), c.log)
 		c.prefix(t, q, want)
+		agree(t, c.what, q, c.log, c.log.end())
 		check(t, q.Close())
 		sameFiles(t, fmt.Sprintf("%s, round %d", c.what, round), meaningful(queueFiles(t, c.fsys, "/s"), c.log.first), want)
 		if t.Failed() {
@@ -282,6 +294,10 @@ func TestEveryCrashIsFollowedByTheFullQueues(t *testing.T) {
 				check(t, crashes[i].fsys.RemoveAll("/s/tandem"))
 				crashes[i].what += ", summary lost"
 			}
+			if p.recreates && i%5 == 2 { // the log is read again, also for the queues that are complete
+				check(t, crashes[i].fsys.RemoveAll("/s/consumequeue/T0/1"))
+				crashes[i].what += ", a queue lost"
+			}
 			if crashes[i].verify(t) {
 				resumed[crashes[i].kind]++
 			}
@@ -305,6 +321,7 @@ func TestEveryFailureIsFollowedByTheFullQueues(t *testing.T) {
 			fsys := newFS(t)
 			l := newLog(4096, 0)
 			p := &program{t: t, rnd: rand.New(rand.NewPCG(seed, 7)), log: l, next: map[string]int64{}, born: map[string]int64{}}
+			p.recreates = seed%3 == 1
 			for range 60 {
 				p.put()
 			}

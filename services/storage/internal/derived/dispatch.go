@@ -65,6 +65,9 @@ type Queues interface {
 	Settle(complete bool) error
 	// Truncate removes durably what belongs to messages that end after the log offset, and what is gathered.
 	Truncate(offset int64) error
+	// Dispatched returns the log offset below which all messages are in the queues, -1 when that is not known. Truncate
+	// may lower it further than to its own offset.
+	Dispatched() int64
 	// Reset removes durably what belongs to any message of a log that goes on at the log offset start.
 	Reset(start int64) error
 }
@@ -362,7 +365,7 @@ func (d *Dispatcher) Truncated(to int64) error {
 			return fmt.Errorf("truncate queues at %d: %w", to, err)
 		}
 		if d.begun {
-			d.moveTo(min(d.done, to))
+			d.moveTo(min(d.done, to, max(d.queues.Dispatched(), d.log.FirstOffset())))
 			d.held = min(d.held, to)
 		}
 		d.truncateIndexes(to)

@@ -19,6 +19,9 @@
 // going back in the log to where it ends. Without a summary, as in a folder that RocketMQ wrote, the log is read from its
 // first offset once; the bytes stay as they are, as they would be written the same.
 //
+// A record with queue offset 0 behind other messages of its queue is the first one of a topic that RocketMQ has deleted
+// and made again. The queue begins again with it, and a truncation that removes it brings the earlier messages back.
+//
 // Package queuefile handles files and descriptors, and package summary the summary's text.
 //
 // A failed fsync is fatal; a full disk is not: what is gathered is taken back when it cannot be written, and can be tried

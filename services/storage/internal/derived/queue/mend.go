@@ -21,6 +21,8 @@ func (s *Set) Mend(topic []byte, queueID int32, queueOffset int64, u Unit, keep 
 	}
 	lo := q.row.Files.Lo / UnitSize
 	switch {
+	case u.Offset < q.recreated:
+		return false, nil // a message of the deleted topic
 	case q.known && queueOffset > q.next && q.lastEnd > s.first:
 		return false, ErrQueueGap.With("topic", q.topic).With("queue", q.id).With("want", q.next).With("got", queueOffset)
 	case !q.known || queueOffset >= q.next:

@@ -27,8 +27,17 @@ func Open(fsys vfs.FS, root string, o Options) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
+	u, recreated, err := s.loadRecreated(u)
+	if err != nil {
+		return nil, err
+	}
 	if err := s.load(u); err != nil {
 		return nil, errors.Join(err, s.pool.Close())
+	}
+	for _, e := range recreated {
+		if q := s.topics[e.Topic][e.ID]; q != nil {
+			q.setRecreated(e.Min)
+		}
 	}
 	s.o.Log.Info("consume queues opened", slog.Int("queues", len(s.all())), slog.Bool("summary", u != nil),
 		slog.Int64("dispatched", s.dispatched), slog.Int64("resume", s.resume), slog.Int64("file_size", s.fileSize))
@@ -121,7 +130,11 @@ func (s *Set) check(listed []summary.Extent) error {
 	err := queuefile.Each(len(listed), func(i int) (err error) {
 		e := listed[i]
 		q := s.topics[e.Topic][e.ID]
-		if complete[i], err = q.restore(e); complete[i] && err == nil {
+		complete[i], err = q.restore(e)
+		if q.distrust(s.dispatched) {
+			complete[i] = false
+		}
+		if complete[i] && err == nil {
 			err = q.noteEnds()
 		}
 		if err != nil {

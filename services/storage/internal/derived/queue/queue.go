@@ -36,6 +36,7 @@ type Queue struct {
 	max         int64
 	doneEnd     int64  // log offset after the last visible message, 0: none known
 	tail        []byte // the last units below max, where these are not on disk yet: a part of chunk
+	recreated   int64  // see Recreated
 	truncations int
 	grown       *watermark.Mark // is at max
 }
@@ -67,7 +68,8 @@ func (q *Queue) MaxBelow(offset int64) (next int64, known bool) {
 	return q.max, 0 < q.doneEnd && q.doneEnd <= offset
 }
 
-// Grown returns the mark that follows Max. It is closed with watermark.ErrTruncated, and replaced, when the queue is truncated.
+// Grown returns the mark that follows Max. It is closed with watermark.ErrTruncated, and replaced, when the queue is
+// truncated or begins again.
 func (q *Queue) Grown() *watermark.Mark {
 	q.mu.RLock()
 	defer q.mu.RUnlock()

@@ -170,6 +170,7 @@ func (s *Set) Append(topic []byte, queueID int32, queueOffset int64, u Unit) err
 // units in front of this one are missing, the log offset from which the log must be read again: then nothing was taken.
 // ErrNotQueued: no queue can hold it. After any other error everything gathered since the last Commit is forgotten, and
 // the log must be read again from there. Gather keeps no reference to topic and allocates nothing for a queue that exists.
+// A unit with queue offset 0 behind other messages of its queue empties the queue at once, not at the next Commit.
 func (s *Set) Gather(topic []byte, queueID int32, queueOffset, offset int64, size int32, tagsCode int64) (int64, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -192,6 +193,14 @@ func (s *Set) take(q *Queue, at int64, u Unit) (int64, error) {
 	// A light queue that the summary does not list keeps its units: the log before the summary is not read again.
 	if !q.known && IsLight(q.topic) && q.row.Any() && at > 0 && s.resume > s.first {
 		if err := q.judge(); err != nil {
+			return None, err
+		}
+	}
+	if u.Offset < q.recreated { // the log is read again, and this is a message of the deleted topic
+		return None, nil
+	}
+	if at == 0 && q.beginsAgain(u) {
+		if err := s.recreate(q, u.Offset); err != nil {
 			return None, err
 		}
 	}

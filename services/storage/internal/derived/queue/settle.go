@@ -16,7 +16,7 @@ func (s *Set) Resume(first, end int64) (int64, error) {
 	from := s.resume
 	beyond := from > end
 	for _, q := range s.all() {
-		beyond = beyond || q.doneEnd > end
+		beyond = beyond || q.doneEnd > end || q.recreated > 0 && q.recreated >= end
 	}
 	s.writing.Unlock()
 	if err := s.truncateUnclaimed(first, end); err != nil {
@@ -27,6 +27,7 @@ func (s *Set) Resume(first, end int64) (int64, error) {
 		if err := s.Truncate(end); err != nil {
 			return None, err
 		}
+		from = min(from, s.Dispatched())
 	}
 	if err := s.CorrectMin(first); err != nil {
 		return None, err
@@ -148,6 +149,8 @@ func (m *minSearch) run(q *Queue, first int64) error {
 
 // Truncate removes every unit of a message that ends after the log offset; the log must have been truncated there first. What
 // is gathered is forgotten. On return the truncation is durable and the summary knows it. 0 removes all queues.
+// The log must be read on from Dispatched: that is its first offset when a queue gets back the messages that it had
+// before it was recreated.
 func (s *Set) Truncate(offset int64) error { return s.truncate(offset, offset) }
 
 // Reset removes all queues, for a log that was emptied and goes on at the log offset start. Those that another program has made keep the
@@ -180,17 +183,34 @@ func (s *Set) truncate(offset, others int64) error {
 	if len(truncations) == 0 && !lowered {
 		return s.syncNames()
 	}
-	s.dispatched = min(s.dispatched, offset)
-	s.resume = min(s.resume, offset)
 	s.stamp = 0
 	if s.owed > others {
 		s.owed = 0
 	}
+	return s.applyTruncation(offset, truncations)
+}
+
+// applyTruncation saves the planned lengths and then truncates the queues. s.flushing and s.writing are held.
+func (s *Set) applyTruncation(offset int64, truncations map[*Queue]int64) error {
+	from, again := offset, undone(truncations)
+	if len(again) > 0 { // only the log knows where their earlier messages are
+		from = min(from, s.first)
+	}
+	s.dispatched = min(s.dispatched, from)
+	s.resume = min(s.resume, from)
 	if err := s.syncAll(s.takeDirty()); err != nil { // the summary claims what stays
 		return s.fail(err)
 	}
 	if err := s.saveTruncation(truncations); err != nil {
 		return err
+	}
+	if len(again) > 0 {
+		if err := s.saveRecreated(again); err != nil {
+			return err
+		}
+	}
+	for q := range again {
+		q.setRecreated(0)
 	}
 	for q, at := range truncations {
 		if err := q.truncate(at); err != nil {
@@ -201,6 +221,9 @@ func (s *Set) truncate(offset, others int64) error {
 		return s.fail(err)
 	}
 	s.o.Log.Info("consume queues truncated", slog.Int64("offset", offset), slog.Int("queues", len(truncations)))
+	if len(again) > 0 && offset > 0 && s.settled { // retention may have removed all their earlier messages
+		return s.applyStarts()
+	}
 	return nil
 }
 
@@ -209,6 +232,8 @@ func (s *Set) planTruncation(offset int64) (map[*Queue]int64, error) {
 	truncations := map[*Queue]int64{}
 	for _, q := range s.all() {
 		switch {
+		case q.recreated > 0 && q.recreated >= offset:
+			truncations[q] = 0
 		case q.other():
 		case offset == 0:
 			truncations[q] = 0
@@ -264,11 +289,16 @@ func (s *Set) saveTruncation(truncations map[*Queue]int64) error {
 	return nil
 }
 
+// forget makes the queue one of which nothing is known, and leaves its files alone.
+func (q *Queue) forget() {
+	q.next, q.written, q.searched = 0, 0, None
+	q.endAt(0)
+	q.show(0, 0, false)
+}
+
 func (q *Queue) truncate(at int64) error {
 	if at == 0 {
-		q.next, q.written, q.searched = 0, 0, None
-		q.endAt(0)
-		q.show(0, 0, false)
+		q.forget()
 		return q.row.Clear()
 	}
 	q.next, q.searched = at, None
