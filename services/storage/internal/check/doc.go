@@ -12,6 +12,8 @@
 // its place: the rules of message.Check. A stretch without a sound record at its start is damage when there is a sound one behind
 // it, or when the log is known to be longer; else it is what a crash left of a write, and the next start truncates it.
 //
+// The records of a topic that was deleted and made again need no units: the queue holds the later ones.
+//
 // Memory is bounded by the longest record and by some KB a queue. What the page cache holds is not read from the disk again.
 //
 // What this package does not do: it repairs nothing (package repair), opens no files (package folder does), looks into neither key index nor ConsumeQueueExt, and

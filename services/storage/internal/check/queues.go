@@ -14,6 +14,8 @@ type Queue interface {
 	Topic() string
 	ID() int32
 	Min() int64
+	// Recreated returns the log offset at which the queue is known to have begun again at queue offset 0, else 0.
+	Recreated() int64
 	// Read returns how many units from a queue offset on it has read; queue.ErrOutOfRange outside of the queue.
 	Read(from int64, dst []queue.Unit) (int, error)
 }
@@ -41,10 +43,12 @@ type track struct {
 	q        Queue // nil: there is none
 	next     int64 // units below were looked at
 	at       int64 // of units[0]
+	begin    int64 // log offset of the record that unit 0 points to, where that is a later one than the walk's first
 	n        int
 	made     bool // a record of it was met
 	reported bool // that the queue belongs to others
 	skip     bool // its topic is of type BatchCQ
+	obsolete bool // the next start empties the queue, as it begins again
 	buf      [unitsRead]queue.Unit
 }
 
@@ -65,7 +69,9 @@ func (m *matcher) record(ctx context.Context, offset int64, v *record.View) erro
 	if t.skip {
 		return nil
 	}
-	t.made = true
+	if replaced, err := m.replaced(ctx, t, offset); replaced || err != nil {
+		return err
+	}
 	f := Finding{
 		Kind: UnitMissing, Offset: offset, End: end, Topic: string(v.Topic), QueueID: v.QueueID, QueueOffset: v.QueueOffset,
 		Detail: "the record has no unit",
@@ -74,6 +80,9 @@ func (m *matcher) record(ctx context.Context, offset int64, v *record.View) erro
 		return m.missing(f, due)
 	}
 	k := v.QueueOffset
+	if t.obsolete = t.obsolete || !due && k == 0 && t.next > 0 && !queue.IsLight(f.Topic); t.obsolete {
+		return m.missing(f, false)
+	}
 	if k < t.next {
 		if k < t.q.Min() {
 			return nil // outlived meanwhile
@@ -91,9 +100,39 @@ func (m *matcher) record(ctx context.Context, offset int64, v *record.View) erro
 	t.next = k + 1
 	m.w.res.Units++
 	want := queue.Unit{Offset: offset, Size: v.Size, TagsCode: v.TagsCode(m.w.o.Levels)}
-	switch {
-	case u == want || k < t.q.Min():
+	if u == want || k < t.q.Min() || offset < t.q.Recreated() { // outlived or replaced meanwhile
 		return nil
+	}
+	return m.differs(f, u, want, due)
+}
+
+// replaced reports whether the record at a log offset is one of a topic that was deleted and made again, and so has no
+// unit. The first record of a track has unit 0 looked at: in a broker's folder nothing else says so.
+func (m *matcher) replaced(ctx context.Context, t *track, offset int64) (bool, error) {
+	first := !t.made
+	t.made = true
+	if t.q == nil {
+		return false, nil
+	}
+	if first && t.q.Min() == 0 && !queue.IsLight(t.q.Topic()) {
+		u, err := t.unit(0)
+		if err == nil && u.Offset > offset {
+			t.begin, err = m.w.firstOf(ctx, t.q, u.Offset)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	if offset >= max(t.begin, t.q.Recreated()) {
+		return false, nil
+	}
+	t.next = t.q.Min()
+	return true, nil
+}
+
+// differs reports the unit u, which is in the place of want; f describes want's record.
+func (m *matcher) differs(f Finding, u, want queue.Unit, due bool) error {
+	switch {
 	case u.Is(want):
 		return m.reportExtended(f)
 	case u.Size <= 0 || u.Offset < 0:
@@ -101,10 +140,10 @@ func (m *matcher) record(ctx context.Context, offset int64, v *record.View) erro
 	case u.Blank():
 		f.Detail = "a blank unit is in the record's place"
 		return m.missing(f, due)
-	case u.Offset != offset:
-		f.Kind, f.Field, f.Detail = UnitWrong, "offset", fmt.Sprintf("offset is %d, want %d", u.Offset, offset)
-	case u.Size != v.Size:
-		f.Kind, f.Field, f.Detail = UnitWrong, "size", fmt.Sprintf("size is %d, want %d", u.Size, v.Size)
+	case u.Offset != want.Offset:
+		f.Kind, f.Field, f.Detail = UnitWrong, "offset", fmt.Sprintf("offset is %d, want %d", u.Offset, want.Offset)
+	case u.Size != want.Size:
+		f.Kind, f.Field, f.Detail = UnitWrong, "size", fmt.Sprintf("size is %d, want %d", u.Size, want.Size)
 	default:
 		f.Kind, f.Field, f.Detail = UnitWrong, "tagsCode", fmt.Sprintf("tags code is %d, want %d", u.TagsCode, want.TagsCode)
 	}
@@ -243,8 +282,8 @@ func (m *matcher) finish(ctx context.Context) error {
 			}
 			t = m.add(q.Topic(), q.ID(), q)
 		}
-		if t.q == nil {
-			continue // made since
+		if t.q == nil || t.obsolete {
+			continue // made since, or about to be emptied
 		}
 		for ; ; t.next++ {
 			u, err := t.unit(t.next)

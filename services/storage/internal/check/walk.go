@@ -328,6 +328,25 @@ func (w *walk) search(ctx context.Context, from int64) (next int64, ok bool, las
 
 // soundAt checks the record that may begin at offset.
 func (w *walk) soundAt(ctx context.Context, offset int64) (bool, error) {
+	var v record.View
+	return w.viewAt(ctx, offset, &v)
+}
+
+// firstOf returns offset when a sound record of q with queue offset 0 begins there, else 0.
+func (w *walk) firstOf(ctx context.Context, q Queue, offset int64) (int64, error) {
+	if offset >= w.o.To {
+		return 0, nil
+	}
+	var v record.View
+	ok, err := w.viewAt(ctx, offset, &v)
+	if !ok || !record.Queued(v.SysFlag) || v.QueueOffset != 0 || v.QueueID != q.ID() || string(v.Topic) != q.Topic() {
+		return 0, err
+	}
+	return offset, nil
+}
+
+// viewAt is soundAt, and decodes a sound record into v, which is valid until the next probe.
+func (w *walk) viewAt(ctx context.Context, offset int64, v *record.View) (bool, error) {
 	b, err := w.probe.peek(ctx, offset, header)
 	if err != nil || len(b) < header || !isRecord(b, offset) {
 		return false, err
@@ -339,6 +358,6 @@ func (w *walk) soundAt(ctx context.Context, offset int64) (bool, error) {
 	if b, err = w.probe.peek(ctx, offset, size); err != nil {
 		return false, err
 	}
-	_, kind, cerr := record.Check(b, offset, record.CheckOptions{CRC: true, Offset: true})
+	_, kind, cerr := record.CheckView(b, offset, record.CheckOptions{CRC: true, Offset: true}, v)
 	return cerr == nil && kind == record.Record, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
 // maxOpen bounds the queue files that are open at a time.
@@ -37,6 +38,8 @@ type queueFile struct {
 	topic  string
 	id     int32
 	starts []int64 // of the files, bytes
+
+	recreated int64 // log offset
 
 	file  vfs.File // the one read last
 	start int64
@@ -99,7 +102,16 @@ func (f *folder) openQueues() (*queueFiles, error) {
 		}
 		s.by[d.Topic][d.ID] = q
 	}
+	s.noteRecreated(f.state.recreated)
 	return s, nil
+}
+
+func (s *queueFiles) noteRecreated(list []summary.Extent) {
+	for _, e := range list {
+		if q := s.by[e.Topic][e.ID]; q != nil {
+			q.recreated = e.Min
+		}
+	}
 }
 
 // Lookup implements Queues.
@@ -135,6 +147,9 @@ func (q *queueFile) Min() int64 {
 	}
 	return q.starts[0] / queue.UnitSize
 }
+
+// Recreated implements Queue.
+func (q *queueFile) Recreated() int64 { return q.recreated }
 
 // Read implements Queue.
 func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {

@@ -32,11 +32,14 @@ type state struct {
 	ours       bool // flushed counts
 	lineage    *epoch.Lineage
 	summary    *summary.Summary
+	recreated  []summary.Extent
 	pending    bool // a truncation or a repair was interrupted
 }
 
 func (f *folder) readState() error {
-	for _, read := range []func() error{f.readCheckpoint, f.readLineage, f.readSummary, f.readStarts, f.readPending} {
+	for _, read := range []func() error{
+		f.readCheckpoint, f.readLineage, f.readSummary, f.readRecreated, f.readStarts, f.readPending,
+	} {
 		if err := read(); err != nil {
 			return err
 		}
@@ -130,6 +133,22 @@ func (f *folder) readSummary() error {
 	}
 	f.state.summary, f.r.Summary = s, true
 	return nil
+}
+
+// readRecreated follows readSummary: like a start, it drops a summary that does not go with the list.
+func (f *folder) readRecreated() error {
+	list, err := summary.LoadRecreated(f.fsys, f.root)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err == nil && f.state.summary.Covers(list):
+		f.state.recreated = list.Queues
+		return nil
+	case err != nil && !errors.Is(err, durable.ErrCorrupt) && !errors.Is(err, summary.ErrFormat):
+		return err
+	}
+	f.state.summary = nil
+	return f.note(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
 }
 
 func (f *folder) readStarts() error {
@@ -276,12 +295,18 @@ func (f *folder) judgeSummary(queues *queueFiles) error {
 		}
 		q := queues.by[e.Topic][e.ID]
 		if q != nil {
-			var last [1]queue.Unit
+			var first, last [1]queue.Unit
 			if _, err := q.Read(e.Max-1, last[:]); err != nil {
 				return err
 			}
 			if last[0].Size > 0 && last[0].Offset >= 0 {
 				continue
+			}
+			if _, err := q.Read(0, first[:]); err != nil {
+				return err
+			}
+			if first[0].Valid() && first[0].Offset >= s.Dispatched && !first[0].Blank() {
+				continue // RocketMQ has made the topic again since
 			}
 		}
 		x := check.Finding{
