@@ -15,19 +15,19 @@ const maxView = 64 << 20
 // first byte. Nothing may be appended while it runs. end is the log's end.
 func (s *Store) BeginEpoch(dispatched, end int64) error {
 	s.epoch.Store(nil)
-	tail := map[queueKey]int64{}
+	tail, recreated := map[queueKey]int64{}, map[queueKey]bool{}
 	var v record.View
 	for at := dispatched; at < end; {
 		b, release, err := s.log.View(at, maxView)
 		if err != nil {
 			return fmt.Errorf("read queue offsets at %d: %w", at, err)
 		}
-		at += tailOffsets(b, at, &v, tail)
+		at += tailOffsets(b, at, &v, tail, recreated)
 		release()
 	}
 	cursors := make(map[queueKey]*commitlog.Cursor, len(tail))
 	for k, next := range tail {
-		if q := s.queues.Lookup(k.topic, k.id); q != nil {
+		if q := s.queues.Lookup(k.topic, k.id); q != nil && !recreated[k] {
 			next = max(next, q.Max())
 		}
 		cursors[k] = commitlog.NewCursor(next)
@@ -37,8 +37,9 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 }
 
 // tailOffsets walks the records of b, which lies at offset at, and returns how far it got. What is damaged is stepped
-// over as dispatch does: to the next sound record, or else to the end of b.
-func tailOffsets(b []byte, at int64, v *record.View, tail map[queueKey]int64) int64 {
+// over as dispatch does: to the next sound record, or else to the end of b. recreated gets the queues that begin
+// at 0 in b: what they held before does not count.
+func tailOffsets(b []byte, at int64, v *record.View, tail map[queueKey]int64, recreated map[queueKey]bool) int64 {
 	done := 0
 	for done < len(b) {
 		size, kind, err := record.CheckView(b[done:], at+int64(done), record.CheckOptions{}, v)
@@ -55,6 +56,9 @@ func tailOffsets(b []byte, at int64, v *record.View, tail map[queueKey]int64) in
 		}
 		if kind == record.Record && record.Queued(v.SysFlag) {
 			k := queueKey{string(v.Topic), v.QueueID}
+			if v.QueueOffset == 0 && !record.IsLight(k.topic) {
+				tail[k], recreated[k] = 0, true
+			}
 			tail[k] = max(tail[k], v.QueueOffset+1)
 			units, _ := v.LightUnits()
 			for _, u := range units {
