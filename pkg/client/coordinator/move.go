@@ -113,7 +113,10 @@ func (c *Client) moveAll(ctx context.Context, all []Delivery, retry bool) (err e
 
 // move puts the copy of a message, and then finishes the message.
 func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) error {
-	req := &storagev1.PutRequest{Message: copyOf(d, to.GetTopic()), Acks: new(to.GetAcks())}
+	req := &storagev1.PutRequest{Message: copyOf(d, to.GetTopic())}
+	if to.GetAcks() >= 0 {
+		req.Acks = new(to.GetAcks())
+	}
 	addOrigin(req.GetMessage().GetProperties(), d, retry)
 	var result *client.Result
 	err := c.persist(ctx, source{epoch: to.GetEpoch()}, func(n *master) error {

@@ -16,8 +16,10 @@ type fakeLog struct {
 	topics    map[string][]*storagev1.StoredMessage
 	gets      int
 	inSync    int32
-	elects    bool  // ha.failover
-	acks      int32 // of the last put
+	required  int32
+	elects    bool // ha.failover
+	witness   *storagev1.WitnessStatus
+	acks      int32 // of the last put; -1: unset
 	putStatus storagev1.PutStatus
 }
 
@@ -53,6 +55,9 @@ func (f *fakeStorage) Put(_ context.Context, req *storagev1.PutRequest) (*storag
 	result := &storagev1.PutResult{Offset: 999, Size: 1}
 	f.locked(func() {
 		f.acks, result.Status = req.GetAcks(), cmp.Or(f.putStatus, storagev1.PutStatus_PUT_STATUS_PUT_OK)
+		if req.Acks == nil {
+			f.acks = -1
+		}
 	})
 	f.add(req.GetMessage())
 	return &storagev1.PutResponse{Result: result}, nil

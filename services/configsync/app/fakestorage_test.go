@@ -95,14 +95,14 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	st := &storagev1.StatusResponse{Cluster: "DefaultCluster", BrokerName: "broker-a", NodeId: f.id, Role: storagev1.Role_ROLE_SLAVE, PromisedEpoch: f.epoch}
-	st.InSyncSlaves = f.inSync
+	st.InSyncSlaves, st.RequiredAcks = f.inSync, f.required
 	if f.epoch > 0 {
 		st.Epochs = []*storagev1.Epoch{{Epoch: f.epoch, StartOffset: 1000, Id: 7}}
 	}
 	st.Watermarks = &storagev1.Watermarks{ReadableOffset: 1000, DispatchedOffset: 1000, WrittenOffset: 1000}
 	st.LogId = f.logID
 	if f.elects {
-		st.Failover = &storagev1.FailoverStatus{}
+		st.Failover = &storagev1.FailoverStatus{Witness: f.witness}
 	}
 	if f.lineage != nil {
 		st.Epochs = f.lineage

@@ -1173,7 +1173,8 @@ func (x *PrepareCopyRequest) GetMayConfirm() bool {
 type PrepareCopyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Slaves that must confirm the copy before the message is acknowledged.
+	// Slaves that must confirm the copy before the message is acknowledged. -1, only with may_confirm: the put leaves
+	// its acks unset.
 	Acks int32 `protobuf:"varint,2,opt,name=acks,proto3" json:"acks,omitempty"`
 	// The message is finished, or this delivery may no longer finish it: no copy is put. The other fields are unset.
 	Finished bool `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"`

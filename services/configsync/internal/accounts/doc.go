@@ -14,5 +14,8 @@
 //   - A leader that finds a document of another home, or a process with a newer version, takes no changes. An import
 //     ends that, so an operator decides which accounts hold.
 //
+// The master of a pair with a witness has k = 0 while it confirms puts alone. Its peer then takes the changes as soon
+// as it is back.
+//
 // What this package does not do: it decides no request of a client. Package rights does, through the guard.
 package accounts

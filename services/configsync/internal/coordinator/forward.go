@@ -119,7 +119,7 @@ func (s *session) putCopies(ctx context.Context, group string, copies []retryCop
 	if len(copies) == 0 {
 		return 0, nil
 	}
-	acks, err := s.copyAcks(ctx)
+	acks, err := s.copyAcks(ctx, true)
 	for i, c := range copies {
 		if err == nil && (i == 0 || c.GetTopic() != copies[i-1].GetTopic()) {
 			err = s.prepareTarget(ctx, group, c.GetTopic())

@@ -17,7 +17,7 @@ import (
 // that becomes master would have the offset and lack the copy. So the offsets are first noted as table.Held: such a
 // master goes back to them. The marks go when a slave has caught up.
 
-// confirmWait is how long a copy waits for a slave that is in sync.
+// confirmWait is how long a copy waits for a slave that is in sync, or for the disk of a master that is alone.
 const confirmWait = 300 * time.Millisecond
 
 // ConfirmCopy implements CoordinatorService.
@@ -64,7 +64,7 @@ func (s *session) holdUnlessConfirmed(
 			return false, unreachable(err)
 		case log.Confirmed >= end:
 			return false, nil
-		case log.InSync == 0 || !time.Now().Before(deadline):
+		case log.InSync == 0 && !log.Alone || !time.Now().Before(deadline):
 			return true, s.marks.turn.do(ctx, func() error {
 				s.marks.heldUntil = max(s.marks.heldUntil, end)
 				return s.write(ctx, s.missingHolds(group, topic))

@@ -134,7 +134,7 @@ func (s *session) putResends(ctx context.Context, req *configsyncv1.ResendDeadLe
 	if len(note.Begin) == 0 {
 		return nil
 	}
-	acks, err := s.copyAcks(ctx)
+	acks, err := s.copyAcks(ctx, true)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -276,7 +277,7 @@ func (c *Coordinator) PrepareCopy(
 		return nil, errdefs.Invalid("handle", "topic %s would have more than %d characters", topic, rocketmq.MaxTopic).
 			WithRemedy("use a group with a shorter name")
 	}
-	acks, err := s.copyAcks(ctx)
+	acks, err := s.copyAcks(ctx, req.GetMayConfirm())
 	confirm := errors.Is(err, errNoSlaves) && req.GetMayConfirm() && !s.standsIn() && s.marksCount()
 	if err == nil || confirm {
 		err = s.ensureTopic(ctx, topic)
@@ -289,7 +290,11 @@ func (c *Coordinator) PrepareCopy(
 
 // copyAcks returns how many slaves must confirm a copy. That is at least one wherever another node may become master:
 // its log could lack the copy while its snapshot has the message as finished.
-func (s *session) copyAcks(ctx context.Context) (int32, error) {
+//
+// A pair with a witness can change between one and two copies until the put, so only its storage knows what to wait
+// for. A caller that can leave this to the storage (mayDefault) gets storage.DefaultAcks. Clients up to release 3
+// always name a number, and need the slave.
+func (s *session) copyAcks(ctx context.Context, mayDefault bool) (int32, error) {
 	if s.standsIn() {
 		return 0, errNoSlaves.WithMsg("the broker group has no master to store a copy").
 			WithRemedy("start the master, or promote a slave; until then failed messages stay in their queue")
@@ -297,6 +302,9 @@ func (s *session) copyAcks(ctx context.Context) (int32, error) {
 	log, err := s.o.Storage.Log(ctx)
 	if err != nil {
 		return 0, unreachable(err)
+	}
+	if mayDefault && log.Witnessed && (log.Alone || log.InSync > 0) {
+		return storage.DefaultAcks, nil
 	}
 	acks := log.Required
 	if len(s.o.Peers) > 0 || log.InSync > 0 {

@@ -19,9 +19,16 @@ func (q *Queues) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1
 	return resp, grpcx.FromStatus(err)
 }
 
+// DefaultAcks in place of a number of slaves has a put wait as the storage is set up.
+const DefaultAcks = -1
+
 // Put returns nil when the storage and so many of its slaves have a message.
 func (q *Queues) Put(ctx context.Context, m *storagev1.Message, acks int32) error {
-	resp, err := q.client.Put(ctx, &storagev1.PutRequest{Message: m, Acks: &acks}, grpc.MaxCallSendMsgSize(math.MaxInt32))
+	req := &storagev1.PutRequest{Message: m}
+	if acks != DefaultAcks {
+		req.Acks = &acks
+	}
+	resp, err := q.client.Put(ctx, req, grpc.MaxCallSendMsgSize(math.MaxInt32))
 	if r := resp.GetResult(); err == nil && r.GetStatus() != storagev1.PutStatus_PUT_STATUS_PUT_OK {
 		return errNotStored.With("status", r.GetStatus().String()).With("reason", r.GetReason())
 	}

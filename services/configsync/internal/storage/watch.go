@@ -37,18 +37,25 @@ type Log struct {
 	First, Readable  int64 // bytes
 	Required, InSync int32 // slaves
 	Async            bool  // its puts do not wait for Required slaves
-	// Written is its end, and Confirmed how far the best slave that may become master has it, bytes.
+	// Witnessed says that it is the master of a pair with a witness, and Alone that it confirms puts without its slave.
+	Witnessed, Alone bool
+	// Written is its end, and Confirmed how far the best slave that may become master has it, bytes. A witness lets no
+	// node become master that lacks a readable message, so there Confirmed is at least Readable.
 	Written, Confirmed int64
 }
 
 // Log asks for the state of the log.
 func (q *Queues) Log(ctx context.Context) (Log, error) {
 	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
-	marks := st.GetWatermarks()
+	marks, witness := st.GetWatermarks(), st.GetFailover().GetWitness()
 	log := Log{
 		First: marks.GetFirstOffset(), Readable: marks.GetReadableOffset(), Written: marks.GetWrittenOffset(),
 		Required: st.GetRequiredAcks(), InSync: st.GetInSyncSlaves(),
-		Async: st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
+		Async:     st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
+		Witnessed: witness != nil, Alone: witness.GetAlone(),
+	}
+	if log.Witnessed {
+		log.Confirmed = log.Readable
 	}
 	for _, slave := range st.GetSlaves() {
 		if slave.GetInSync() && !slave.GetLegacy() {
@@ -63,7 +70,7 @@ func (q *Queues) PutAcks(ctx context.Context) (int, error) {
 	switch st, err := q.admin.Status(ctx, &storagev1.StatusRequest{}); {
 	case err != nil:
 		return 0, err
-	case st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER:
+	case st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER, st.GetFailover().GetWitness().GetAlone():
 		return 0, nil
 	case st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER:
 		return int(st.GetRequiredAcks()), nil
