@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -25,6 +27,10 @@ var ErrNoNode = errdefs.New(errdefs.Unimplemented, "NOT_A_BROKER_NODE",
 	"neither a storage, a config sync node nor a proxy that names its broker groups answers there").
 	WithRemedy("name a proxy's port (8081) or a storage's (10911); behind a proxy of release 2, name the storages")
 
+// ErrWitness says that the process at an address is a witness only.
+var ErrWitness = errdefs.New(errdefs.Unimplemented, "WITNESS_ONLY", "a witness without a log answers there").
+	WithRemedy("name the nodes of a broker group, or a proxy")
+
 // maxAsked bounds the addresses that one discovery asks.
 const maxAsked = 4096
 
@@ -38,6 +44,7 @@ const maxAsked = 4096
 //     addresses of its group are used.
 //   - A node of another group or log is left out where only its peers name it, or a proxy that does not use it. Where
 //     the addresses themselves lead to different clusters, changes fail with ErrMixedClusters.
+//   - A process that is a witness only leads nowhere, and is left out.
 //
 // It fails only if none of the addresses answers.
 func Discover(ctx context.Context, addresses []string, o Options) (Layout, error) {
@@ -152,6 +159,8 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout
 		return Layout{}, s.failure()
 	}
 	stragglers.Stop()
+	s.given = slices.DeleteFunc(s.given, func(addr string) bool { return errors.Is(s.failures[addr], ErrWitness) })
+	maps.DeleteFunc(s.failures, func(_ string, err error) bool { return errors.Is(err, ErrWitness) })
 	return s.place().layout(), ctx.Err()
 }
 
@@ -172,6 +181,9 @@ func describe(ctx context.Context, conns *grpcx.Conns, addr string) (*clusterv1.
 	said, err := describeOn(ctx, conn)
 	if nodes.IsWrongService(err) {
 		said, err = describeReleased(ctx, conn)
+	}
+	if errors.Is(err, ErrWitness) {
+		return nil, ErrWitness.With("address", addr)
 	}
 	if err != nil {
 		return nil, explainSilence(err, addr)
@@ -202,6 +214,9 @@ var errSilent = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable, "no an
 // describeReleased describes a node of release 1 or 2, whose status names only the node beside it.
 func describeReleased(ctx context.Context, conn *grpc.ClientConn) (*clusterv1.DescribeResponse, error) {
 	s, err := storagev1.NewStorageAdminServiceClient(conn).Status(ctx, &storagev1.StatusRequest{})
+	if diagnosis.WitnessOnly(s) {
+		return nil, ErrWitness
+	}
 	if !nodes.IsWrongService(err) {
 		return &clusterv1.DescribeResponse{Kind: storageKind, Node: &clusterv1.Node{
 			Cluster: s.GetCluster(), BrokerName: s.GetBrokerName(), NodeId: s.GetNodeId(),

@@ -40,6 +40,8 @@ type BrokerStatus struct {
 	Epoch int64
 	// Failover says in a sentence whether the group would survive the loss of its master; empty: no storage answers.
 	Failover string
+	// Witness is what the master, or without one another node, knows of the pair's witness; nil: there is none.
+	Witness *storagev1.WitnessStatus
 	// Storages and ConfigSyncs are sorted by address. Each has its Status, or the Err that says why not.
 	Storages    []StorageStatus
 	ConfigSyncs []diagnosis.ConfigSync
@@ -181,6 +183,9 @@ func (b *BrokerStatus) outline(storages []diagnosis.Storage) {
 		b.Storages, b.Epoch = append(b.Storages, s), max(b.Epoch, s.Epoch)
 		if diagnosis.Writable(v.Status) && s.Epoch > masterEpoch {
 			b.Master, masterEpoch = v.Addr, s.Epoch
+		}
+		if b.Witness == nil || b.Master == v.Addr {
+			b.Witness = v.Status.GetFailover().GetWitness()
 		}
 	}
 	if leader := b.leader(); leader != nil {

@@ -16,7 +16,7 @@ const ReasonNoMaster = "NO_MASTER"
 
 // Writable reports whether the node is a master that accepts writes.
 func Writable(s *client.NodeStatus) bool {
-	return s.GetOpen() && s.GetRole() != storagev1.Role_ROLE_SLAVE
+	return s.GetOpen() && s.GetRole() != storagev1.Role_ROLE_SLAVE && !WitnessOnly(s)
 }
 
 // missesMaster reports whether a slave has no link to a master, or a longer silence than that between heartbeats.
@@ -55,6 +55,9 @@ func Groups(all []Storage) (groups []Group) {
 		case reason == ReasonNoMaster:
 			g.Failover = "no master serves; the group elects one by itself after " +
 				human.Duration(f.GetTimeout().AsDuration()) + " of silence"
+		case Writable(s) && f.GetWitness().GetAlone():
+			g.Failover = "not ready; the master confirms messages alone, so they have one copy"
+			g.Findings = []Finding{{reason, f.GetGroupRemedy()}}
 		case Writable(s) || s.GetRole() == storagev1.Role_ROLE_SLAVE && !missesMaster(s):
 			g.Failover = "not ready; the group would not survive the loss of its master"
 			g.Findings = []Finding{{reason, f.GetGroupRemedy()}}
@@ -96,7 +99,7 @@ func Failover(s *client.NodeStatus) string {
 // bestInformed returns, for each group among the nodes that answered, the status that speaks for it.
 func bestInformed(all []Storage) (groups []*client.NodeStatus) {
 	for _, v := range all {
-		if v.Err != nil || v.Status == nil {
+		if v.Err != nil || v.Status == nil || WitnessOnly(v.Status) {
 			continue
 		}
 		i := slices.IndexFunc(groups, func(s *client.NodeStatus) bool {

@@ -38,6 +38,7 @@ func Examine(v Storage, now time.Time) (r Report) {
 	r.Retention.retention(s, now)
 	r.Other.delivery(s.GetDelivery())
 	r.Other.peers(s)
+	r.Other.witness(s)
 	if c := s.GetConfigSync(); c.GetStandsIn() {
 		r.Other = append(r.Other, StandIn("this slave", c.GetStandsInSince(), now))
 	}
@@ -122,15 +123,18 @@ const reasonRole = "ROLE_NOT_AS_CONFIGURED"
 
 // hindered reports whether something keeps a node from serving, or a link of it from replicating.
 func hindered(s *client.NodeStatus) bool {
-	r := s.GetReason()
-	return s.GetRole() != storagev1.Role_ROLE_SLAVE && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole || s.GetUpstream().GetReason() != "" ||
+	r, master := s.GetReason(), s.GetRole() != storagev1.Role_ROLE_SLAVE && !WitnessOnly(s)
+	return master && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole ||
+		s.GetUpstream().GetReason() != "" || s.GetFailover().GetWitness().GetReason() != "" ||
 		slices.ContainsFunc(s.GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() != "" })
 }
 
-// Hindrances are the reasons that keep a storage, a link of it or its config sync node from working. A Finding about
-// one of them ends with it.
+// Hindrances are the reasons that keep a storage, a link of it, its config sync node or its witness from working. A
+// Finding about one of them ends with it.
 func Hindrances(s *client.NodeStatus) []string {
-	all := []string{s.GetReason(), s.GetUpstream().GetReason(), ConfigSyncOf(s).GetReason()}
+	all := []string{
+		s.GetReason(), s.GetUpstream().GetReason(), ConfigSyncOf(s).GetReason(), s.GetFailover().GetWitness().GetReason(),
+	}
 	for _, l := range s.GetSlaves() {
 		all = append(all, l.GetReason())
 	}

@@ -229,6 +229,9 @@ func (s Storages) search(ctx context.Context) (*Node, []Reply[*Node, *storagev1.
 func noMaster(replies []Reply[*Node, *storagev1.StatusResponse]) error {
 	remedy := ""
 	why, err := Reasons(replies, func(n *Node, st *storagev1.StatusResponse) string {
+		if st.GetRole() == storagev1.Role_ROLE_WITNESS {
+			return n.Addr + " is a witness without a log"
+		}
 		if st.GetRole() != storagev1.Role_ROLE_SLAVE {
 			remedy = cmp.Or(remedy, st.GetRemedy())
 			if r := st.GetReason(); r != "" {

@@ -109,7 +109,7 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 		if diagnosis.Writable(st) {
 			yes = true // it will say that there is nothing to do
 		} else if yes {
-			sayf(a.errOut, "%s", promoteWarning(st))
+			sayf(a.errOut, "%s", oneCopyWarning(st, force)+promoteWarning(st))
 		}
 		if err := a.confirm(yes, "%s", question); err != nil {
 			return err
@@ -143,7 +143,7 @@ func promoteQuestion(addr string, s *client.NodeStatus, force bool) string {
 	if !s.GetWhole() {
 		what += "It may lack messages that it once had, as its machine went down or its folder is new.\n"
 	}
-	what += promoteWarning(s)
+	what += oneCopyWarning(s, force) + promoteWarning(s)
 	if diagnosis.GroupReason(s) == diagnosis.ReasonNoMaster {
 		what += "The group is about to elect a master by itself (ha.failover): no promotion is needed.\n"
 	}
@@ -219,6 +219,22 @@ func successorText(s *client.NodeStatus, successor string) string {
 		return "no node has taken over yet: `tandemctl status -w` shows the election"
 	}
 	return "`tandemctl promote NODE` makes a node master"
+}
+
+// oneCopyWarning says what a forced promotion gives up in a pair whose master has confirmed alone, or may have.
+func oneCopyWarning(s *client.NodeStatus, force bool) string {
+	const givenUp = "Every message that the other node has confirmed beyond offset %d is given up. If that node comes\n" +
+		"back, they are truncated from its log and kept (tandemctl rollback list). To lose none, start it instead.\n"
+	end := s.GetWatermarks().GetWrittenOffset()
+	switch {
+	case !force:
+		return ""
+	case diagnosis.LeftOut(s):
+		return fmt.Sprintf("The pair has one copy: the other node has gone on alone.\n"+givenUp, end)
+	case s.GetFailover().GetWitness().GetReason() != "":
+		return fmt.Sprintf("The witness cannot say whether the other node has gone on alone.\n"+givenUp, end)
+	}
+	return ""
 }
 
 // promoteWarning is about a slave whose config sync node could not lead; "" where it could, or there is none.

@@ -27,20 +27,18 @@ func (a *app) playgroundCommand() *cobra.Command {
 			"instead. Ctrl-C stops all; the data stays where the last line says. The same --dir again goes on with its data, on the\n" +
 			"same ports. A proxy serves RocketMQ 5's clients, and creates the topics that they ask for.\n" +
 			"With --broker each node is one process, with a proxy of its own; a --dir can change between the two forms.\n\n" +
-			"ha.failover is on where the group qualifies: a sync master, and at least twice as many slaves as --acks.",
+			"ha.failover is on where the group qualifies: a sync master, and at least twice as many slaves as --acks.\n" +
+			"With --witness it is on for a pair: a master, one slave, and a witness without a log.",
 		Example: "  tandemctl playground\n" +
 			"  tandemctl playground --broker\n" +
+			"  tandemctl playground --witness\n" +
 			"  tandemctl playground --ledger\n" +
 			"  tandemctl playground --rights\n" +
 			"  tandemctl playground --slaves 3 --acks 2 --dir ./play\n" +
 			"  tandemctl playground --from /opt/rocketmq/store",
 		Args: noArgs, Annotations: callsNoCluster,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !cmd.Flags().Changed("slaves") {
-				f.Slaves = playground.SlavesIn(f.Dir, f.Slaves)
-			}
-			f.Async = f.Async || f.Slaves == 0 && !f.Ledger // a sync master would wait for a slave
-			return a.playground(cmd.Context(), f, runsFor)
+			return a.playground(cmd.Context(), completePlayground(cmd, f), runsFor)
 		},
 	}
 	fs := cmd.Flags()
@@ -48,6 +46,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.IntVar(&f.Acks, "acks", 1, "slaves that PUT_OK needs (ha.required)")
 	fs.BoolVar(&f.Async, "async", false, "an async master: PUT_OK waits for no slave; always so with --slaves 0")
 	fs.BoolVar(&f.NoFailover, "no-failover", false, "leave ha.failover off: a slave becomes master only by promote")
+	fs.BoolVar(&f.Witness, "witness", false, "a pair with a witness; without this flag as --dir has it")
 	fs.StringVar(&f.Dir, "dir", "", "`folder` for data, configs and logs; empty: a new one among the temporary files")
 	fs.StringVar(&f.From, "from", "", "begin with a copy of this `store` folder that RocketMQ (or Tandem) wrote")
 	fs.BoolVar(&f.Broker, "broker", false, "one process for each node: its storage, config sync node and proxy")
@@ -64,6 +63,21 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.DurationVar(&runsFor, "for", 0, "stop after this `time`; 0: at Ctrl-C")
 	fs.Int64Var(&f.FileSize, "file-size", 64<<20, "`bytes` of a log file where none exists yet; a message must fit in one")
 	return cmd
+}
+
+// completePlayground fills in the options whose flags were left out, from the others and from the folder.
+func completePlayground(cmd *cobra.Command, f playground.Options) playground.Options {
+	if !cmd.Flags().Changed("slaves") {
+		if f.Witness {
+			f.Slaves = 1
+		}
+		f.Slaves = playground.SlavesIn(f.Dir, f.Slaves)
+	}
+	if !cmd.Flags().Changed("witness") {
+		f.Witness = f.Slaves == 1 && playground.WitnessIn(f.Dir)
+	}
+	f.Async = f.Async || f.Slaves == 0 && !f.Ledger // a sync master would wait for a slave
+	return f
 }
 
 // play is a playground whose addresses and events are printed.
@@ -116,13 +130,16 @@ func joined(of []*playground.Process) string { return strings.Join(playground.Ad
 func (p *play) leave() {
 	dir := shellWord(p.Dir)
 	names := playground.MarkFile
-	for _, n := range p.Nodes {
+	for _, n := range slices.Concat(p.Nodes, p.Witnesses) {
 		names += " " + n.Name
 	}
 	sayf(p.a.out, "\nStopped. Data, configs and logs are in %s\n", p.Dir)
 	how := fmt.Sprintf("--slaves %d", p.Slaves)
 	if p.Slaves > 0 && p.Acks != 1 {
 		how += fmt.Sprintf(" --acks %d", p.Acks)
+	}
+	if p.Witness {
+		how = "--witness"
 	}
 	if p.Broker {
 		how += " --broker"
@@ -153,6 +170,9 @@ func (p *play) introduce() {
 	rows := make([][]string, 0, len(p.Nodes))
 	for _, n := range p.Nodes {
 		rows = append(rows, []string{n.Name, n.Listen, n.HAListen, n.DebugListen, itoa(n.PID()), n.Dir})
+	}
+	for _, n := range p.Witnesses {
+		rows = append(rows, []string{n.Name, n.Listen, "-", n.DebugListen, itoa(n.PID()), n.Dir})
 	}
 	w := p.a.out
 	say(w, "\nReady.")

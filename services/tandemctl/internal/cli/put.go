@@ -436,39 +436,6 @@ func (t *tally) tooFewSlaves() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(t.counts)), fewSlaves)
 }
 
-// group says that more slaves were asked for than there are.
-type group struct{ what, next string }
-
-// groupOf returns nil when the master knows as many slaves as were asked for, or cannot be asked; acks -1 is what the storage
-// is set up for.
-func (a *app) groupOf(ctx context.Context, c *client.Client, acks int32) *group {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	master, err := c.FindMaster(ctx)
-	if err != nil {
-		return nil
-	}
-	admin, err := c.Admin(master)
-	if err != nil {
-		return nil
-	}
-	st, err := admin.Status(ctx)
-	if err != nil {
-		return nil
-	}
-	known, by := int32(len(st.GetSlaves())), "--acks"
-	if acks < 0 {
-		acks, by = st.GetRequiredAcks(), "ha.required"
-	}
-	if known >= acks {
-		return nil
-	}
-	return &group{
-		what: fmt.Sprintf("%s connected to the master so far, %s asks for %d", are(int(known), "slave"), by, acks),
-		next: "`tandemctl status` shows which are there: slaves come by themselves within seconds after a start or a change of the master; else start as many, or ask for fewer with --acks",
-	}
-}
-
 // statusMeaning says where the bytes are and what to do.
 func statusMeaning(s client.Status) (what, next string) {
 	switch s {

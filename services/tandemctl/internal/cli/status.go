@@ -35,7 +35,8 @@ func (a *app) statusCommand() *cobra.Command {
 			"Damage, a full disk and what was truncated and kept are shown and do not count. With -w it is 0 after Ctrl-C.\n\n" +
 			"FAILOVER is off, ready, waiting 1.2s/3s (the master's silence, and ha.failoverTimeout), candidate for\n" +
 			"epoch 7, or what keeps the node from taking over. The last lines say whether the group would survive\n" +
-			"the loss of its master now. With ha.failover the exit code is also 1 when it would not.",
+			"the loss of its master now. With ha.failover the exit code is also 1 when it would not: in a pair, also\n" +
+			"while it has one copy or its witness is of no use. The address of a witness shows the pairs that it serves.",
 		Example: "  tandemctl status --addr 10.0.0.1:8081\n" +
 			"  tandemctl status --addr 10.0.0.1:10911 -w\n" +
 			"  tandemctl status --wait --timeout 2m",
@@ -182,6 +183,10 @@ func (p page) storage(v diagnosis.Storage) {
 		return
 	}
 	s := v.Status
+	if diagnosis.WitnessOnly(s) {
+		p.witnessOnly(v)
+		return
+	}
 	state := ", writable"
 	switch {
 	case s.GetRole() == storagev1.Role_ROLE_SLAVE:
@@ -202,6 +207,8 @@ func (p page) storage(v diagnosis.Storage) {
 		p.slaves(s)
 	}
 	p.findings(found.Slaves)
+	p.witness(s.GetFailover().GetWitness())
+	p.witnessedPairs(s)
 	p.retention(s.GetRetention())
 	p.findings(found.Retention)
 	p.delivery(s.GetDelivery())

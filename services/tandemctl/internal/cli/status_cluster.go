@@ -93,6 +93,7 @@ func (p page) brokerGroup(b admin.BrokerStatus) {
 	if len(storages) > 0 {
 		p.rows([]string{"STORAGE", "ID", "ROLE", "STATE", "EPOCH", "WRITTEN", "LAG", "DISK FREE", "VERSION"}, storages...)
 	}
+	p.witness(b.Witness)
 	if len(configSyncs) > 0 {
 		p.rows([]string{"CONFIG SYNC", "ID", "ROLE", "STATE", "EPOCH", "TOPICS", "GROUPS"}, configSyncs...)
 	}

@@ -102,6 +102,7 @@ func brokerFigure(g admin.BrokerStatus, last *figure, now time.Time) *figure {
 		if c, ok := configSyncChip(g, s); ok {
 			b.Chips = append([]chip{c}, b.Chips...)
 		}
+		b.Chips = append(b.Chips, witnessChips(s.Status)...)
 	}
 	f.Root = f.source(g, last)
 	for _, s := range g.Storages {
@@ -122,6 +123,9 @@ func brokerFigure(g admin.BrokerStatus, last *figure, now time.Time) *figure {
 		if s.Addr == g.Master && s.Status.GetRole() == storagev1.Role_ROLE_SYNC_MASTER {
 			f.Facts = fmt.Sprintf(" · %d in sync, %d required", s.Status.GetInSyncSlaves(), s.Status.GetRequiredAcks())
 		}
+	}
+	if g.Witness != nil {
+		f.Facts += " · witness " + g.Witness.GetAddress()
 	}
 	if f.Summary != "" {
 		f.Facts = fmt.Sprint("epoch ", g.Epoch, f.Facts)
@@ -234,6 +238,21 @@ func configSyncChip(g admin.BrokerStatus, s admin.StorageStatus) (chip, bool) {
 	return chip{"config sync follows", toneOK}, true
 }
 
+// witnessChips say what a storage knows of its witness, and for which pairs it is one.
+func witnessChips(s *storagev1.StatusResponse) (all []chip) {
+	switch w := s.GetFailover().GetWitness(); {
+	case w == nil:
+	case w.GetReason() != "":
+		all = append(all, chip{"witness: " + w.GetReason(), toneBad})
+	default:
+		all = append(all, chip{"witness responds", toneOK})
+	}
+	for _, pair := range s.GetWitnessedPairs() {
+		all = append(all, chip{"witness of " + pair.GetBrokerName(), toneIdle})
+	}
+	return all
+}
+
 // failoverChip shortens the sentence about failover to its first words.
 func failoverChip(g admin.BrokerStatus) chip {
 	state, _, _ := strings.Cut(g.Failover, ";")
@@ -242,6 +261,8 @@ func failoverChip(g admin.BrokerStatus) chip {
 		return chip{"down", toneBad}
 	case g.Master == "":
 		return chip{"no master", toneBad}
+	case g.Witness.GetAlone():
+		return chip{"one copy", toneBad}
 	case state == "ready":
 		return chip{"failover ready", toneOK}
 	case state == "off":

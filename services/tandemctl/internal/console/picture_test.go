@@ -84,3 +84,16 @@ func TestAFailoverIsListed(t *testing.T) {
 		t.Errorf("%d changes are kept", len(r.Changes))
 	}
 }
+
+func TestPictureOfAPairWithOneCopy(t *testing.T) {
+	s := group(2, "master", "down")
+	g := &s.Brokers[0]
+	g.Witness = &storagev1.WitnessStatus{Address: "w:1", Alone: true, Reason: "NO_WITNESS"}
+	g.Storages[0].Status.Failover = &storagev1.FailoverStatus{Witness: g.Witness}
+	g.Storages[0].Status.WitnessedPairs = []*storagev1.WitnessedPair{{BrokerName: "other"}}
+	f := new(replication).next(s).Figures[0]
+	want := []chip{{"witness: NO_WITNESS", toneBad}, {"witness of other", toneIdle}}
+	if f.Verdict.Text != "one copy" || !strings.HasSuffix(f.Facts, "witness w:1") || !slices.Equal(f.Root.Chips, want) {
+		t.Errorf("%v, %q, %v", f.Verdict, f.Facts, f.Root.Chips)
+	}
+}

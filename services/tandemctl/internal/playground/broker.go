@@ -28,6 +28,7 @@ type brokerFile struct {
 	BrokerName        string   `yaml:"brokerName"`
 	Nodes             []string `yaml:"nodes"`
 	Node              string   `yaml:"node"`
+	Witness           string   `yaml:"witness,omitempty"`
 	StorePathRootDir  string   `yaml:"storePathRootDir"`
 	Storage           struct {
 		BrokerRole              string `yaml:"brokerRole"` // of the first node
@@ -55,7 +56,7 @@ func (p *Playground) brokerConfig(n *Process) any {
 	s := p.storageSettings(n)
 	c := brokerFile{
 		BrokerClusterName: s.BrokerClusterName, BrokerName: s.BrokerName, Nodes: s.HA.Peers, Node: n.Listen,
-		StorePathRootDir: n.Dir, Telemetry: s.Telemetry, Rights: s.Rights,
+		Witness: s.HA.Witness, StorePathRootDir: n.Dir, Telemetry: s.Telemetry, Rights: s.Rights,
 	}
 	c.Storage.BrokerRole, c.Storage.HAListen = p.masterRole(), n.HAListen
 	c.Storage.MappedFileSizeCommitLog, c.Storage.MaxMessageSize = s.MappedFileSizeCommitLog, s.MaxMessageSize
@@ -67,6 +68,9 @@ func (p *Playground) brokerConfig(n *Process) any {
 
 // takeBrokerAddresses gives a process the addresses that it had in a broker, if that was its node's last form.
 func (n *Process) takeBrokerAddresses() error {
+	if n.node == witnessName {
+		return n.takeWitnessAddresses()
+	}
 	var last brokerFile
 	if err := readLast(filepath.Join(filepath.Dir(n.Config), brokerFileName), &last); err != nil || last.Node == "" {
 		return err

@@ -37,6 +37,7 @@ type haSection struct {
 	Peers    []string `yaml:"peers"`
 	Required int      `yaml:"required"`
 	Failover bool     `yaml:"failover,omitempty"`
+	Witness  string   `yaml:"witness,omitempty"`
 }
 
 func (p *Playground) masterRole() string {
@@ -56,6 +57,7 @@ func (p *Playground) storageSettings(n *Process) storageFile {
 		Telemetry: telemetrySection{DebugListen: n.DebugListen},
 		Rights:    p.rightsSection(),
 	}
+	c.HA.Witness = p.witnessAddress()
 	if len(p.ConfigSyncs) > 0 {
 		c.ConfigSync = &addressSection{Address: p.ConfigSyncs[n.ID].Listen}
 	}

@@ -19,6 +19,7 @@ type Options struct {
 	Ledger                            bool // a ledger's group instead of storages
 	Broker                            bool // each node is one process
 	Rights                            bool // rights.mode is enforce
+	Witness                           bool // the nodes are a pair, and a further process is its witness
 	Slaves, Acks                      int
 	Async                             bool
 	NoFailover, NoConfigSync, NoProxy bool
@@ -41,7 +42,7 @@ func SlavesIn(dir string, otherwise int) int {
 
 // Failover reports whether the storages run with ha.failover.
 func (o *Options) Failover() bool {
-	return !o.NoFailover && !o.Ledger && !o.Async && o.Slaves >= 2*max(o.Acks, 1)
+	return !o.NoFailover && !o.Ledger && !o.Async && (o.Witness || o.Slaves >= 2*max(o.Acks, 1))
 }
 
 func (o *Options) check() error {
@@ -50,6 +51,9 @@ func (o *Options) check() error {
 		return invalidf("--slaves %d is not within 0 and 8", o.Slaves)
 	case o.Slaves > 0 && (o.Acks < 1 || o.Acks > o.Slaves):
 		return invalidf("--acks %d is not within 1 and the %d slaves", o.Acks, o.Slaves)
+	case o.Witness && (o.Slaves != 1 || o.Async || o.NoFailover || o.Ledger):
+		return invalidf("--witness is for a sync master with one slave, and turns failover on: it does not go with " +
+			"other numbers of --slaves, --async, --no-failover or --ledger")
 	case o.FileSize < 4096:
 		return invalidf("--file-size %d is below 4096", o.FileSize)
 	case o.Ledger && o.FileSize%ledgerFileUnit != 0:

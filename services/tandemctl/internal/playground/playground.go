@@ -29,6 +29,7 @@ type Playground struct {
 	Nodes       []*Process // storages, brokers, or the ledger's members
 	ConfigSyncs []*Process // one for each storage, or none
 	Proxies     []*Process // one or none; with brokers one for each
+	Witnesses   []*Process // one or none
 	Master      *Process   // the storage that accepted writes when Start returned
 	Secret      string     // of Admin, with Rights
 
@@ -38,12 +39,14 @@ type Playground struct {
 }
 
 // services are all that have addresses, the parts of brokers too.
-func (p *Playground) services() []*Process { return slices.Concat(p.Nodes, p.ConfigSyncs, p.Proxies) }
+func (p *Playground) services() []*Process {
+	return slices.Concat(p.Nodes, p.Witnesses, p.ConfigSyncs, p.Proxies)
+}
 
 // all are the processes in the order in which they are started.
 func (p *Playground) all() []*Process {
 	if p.Broker {
-		return slices.Clone(p.Nodes)
+		return slices.Concat(p.Nodes, p.Witnesses)
 	}
 	return p.services()
 }
@@ -56,6 +59,9 @@ func Open(o Options) (p *Playground, err error) {
 	p = &Playground{Options: o}
 	if err := p.layOut(); err != nil {
 		return nil, err
+	}
+	if p.Witness {
+		p.layOutWitness()
 	}
 	if p.Dir == "" {
 		if p.Dir, err = os.MkdirTemp("", "tandem-playground-"); err != nil {
@@ -128,7 +134,7 @@ func (p *Playground) prepare() error {
 	for _, n := range p.all() {
 		err = errors.Join(err, n.writeConfig())
 	}
-	for _, n := range p.Nodes {
+	for _, n := range slices.Concat(p.Nodes, p.Witnesses) {
 		if err == nil && !p.Broker {
 			err = n.forgetBroker()
 		}
@@ -168,6 +174,9 @@ func (p *Playground) Start(ctx context.Context) error {
 	if p.Ledger {
 		what, await = human.Plural(len(p.Nodes), "node"), p.awaitLedger
 	}
+	if p.Witness {
+		what = "a master, a slave and their witness"
+	}
 	p.Report("starting " + what + " in " + p.Dir)
 	p.exits = make(chan *Process, len(p.all()))
 	if err := p.await(ctx, "the last run did not stop in time", p.lastRun); err != nil {
@@ -205,8 +214,8 @@ func (p *Playground) dial(ctx context.Context) (*client.Client, error) {
 // masterSearch is how long a stop waits for the nodes to say which of them is the master.
 const masterSearch = 500 * time.Millisecond
 
-// stopOrder is proxy, config sync, slaves, then the present master: it then has no node to hand over to, and is
-// master again at the next start.
+// stopOrder is proxy, config sync, witness, slaves, then the present master: it then has no node to hand over to,
+// cannot go on alone, and is master again at the next start.
 func (p *Playground) stopOrder(ctx context.Context) []*Process {
 	order := p.all()
 	if p.Failover() {

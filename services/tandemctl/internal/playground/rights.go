@@ -24,9 +24,10 @@ const (
 )
 
 type rightsSection struct {
-	Mode    string `yaml:"mode"`
-	KeyFile string `yaml:"keyFile"`
-	File    string `yaml:"file,omitempty"`
+	Mode    string   `yaml:"mode"`
+	KeyFile string   `yaml:"keyFile"`
+	File    string   `yaml:"file,omitempty"`
+	Source  []string `yaml:"source,omitempty"`
 }
 
 // KeyFile returns where the cluster key is.
