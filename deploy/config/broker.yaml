@@ -2,6 +2,7 @@
 # broker -print-config shows all keys.
 brokerName: broker-a
 nodes: [mq-0, mq-1, mq-2] # host or host:port, in the same order everywhere
+# witness: mq-2           # with only two nodes: a third process, with which the pair fails over
 storePathRootDir: /var/lib/tandem
 fileReservedTime: 72h # without it, messages are kept for ever
 telemetry:

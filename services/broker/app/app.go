@@ -28,6 +28,9 @@ func Spec(version string) service.Spec[Config] {
 		Derive:   func(c *Config, d service.Deriver) error { return c.derive(d, thisMachine()) },
 		Validate: (*Config).Validate,
 		Health: func(ctx context.Context, c *Config) error {
+			if c.Storage.WitnessOnly() {
+				return storage.Spec("").Health(ctx, &c.Storage)
+			}
 			return errors.Join(storage.Spec("").Health(ctx, &c.Storage), configsync.Spec("").Health(ctx, &c.ConfigSync),
 				proxy.Spec("").Health(ctx, &c.Proxy))
 		},
@@ -71,6 +74,10 @@ func buildPart[P any](ctx context.Context, env *service.Env, q *quietStart, spec
 
 // build opens the storage first, which refuses a wrong folder before anything in it is changed.
 func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, error) {
+	if c.Storage.WitnessOnly() {
+		actors, err := storage.Spec("").Build(ctx, &c.Storage, env)
+		return actors, inSection("storage", err)
+	}
 	id := nodeID{vfs.OS(), c.Storage.StorePathRootDir, c.Storage.BrokerID}
 	if err := id.check(); err != nil {
 		return nil, err

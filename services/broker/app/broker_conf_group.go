@@ -34,7 +34,7 @@ func (b *brokerConf) waitsForNoSlave() bool {
 	copies, _ := strconv.Atoi(b.byKey["inSyncReplicas"].Value) // translatePlace reports a wrong number
 	ha := b.c.Storage.HA
 	return copies == 1 && !b.d.IsSet("storage.ha.required") && !ha.Failover && !ha.RefuseWithoutReplicas &&
-		!strings.EqualFold(b.c.Storage.BrokerRole, syncMaster)
+		!b.c.hasWitness() && !strings.EqualFold(b.c.Storage.BrokerRole, syncMaster)
 }
 
 // translateCopies takes inSyncReplicas.
@@ -141,7 +141,7 @@ func (b *brokerConf) translateMember(self node, place int) {
 		b.set("storage.ha.masterRole", syncMaster, "inSyncReplicas")
 	}
 	// A guess could turn failover on below an async master.
-	if !b.d.IsSet("storage.ha.masterRole") && !b.waitsForNoSlave() {
+	if !b.d.IsSet("storage.ha.masterRole") && !b.waitsForNoSlave() && !b.c.hasWitness() {
 		b.fail("brokerRole", errdefs.Invalid("", "%s does not say what this node is when it becomes master", slave).
 			WithRemedy("add the master's role: storage.ha.masterRole=%s or %s", syncMaster, asyncMaster))
 	}

@@ -21,6 +21,7 @@ type Config struct {
 	BrokerName        string        `yaml:"brokerName"`
 	Nodes             []string      `yaml:"nodes"`
 	Node              string        `yaml:"node"`
+	Witness           string        `yaml:"witness"`
 	StorePathRootDir  string        `yaml:"storePathRootDir"`
 	FileReservedTime  storage.Hours `yaml:"fileReservedTime"`
 	Rights            authz.Section `yaml:"rights"`
@@ -54,7 +55,9 @@ func docs() map[string]string {
 		"brokerName":        "the broker group: the same on all of its nodes",
 		"nodes": "all nodes of the group as host or host:port (10911), in the same order everywhere; the first is the first " +
 			"master, and from three on they fail over by themselves; empty: one node",
-		"node":             "which of nodes this is: its `entry`, or its place from 0; empty: the one with this machine's name or address",
+		"node": "which of nodes this is: its `entry`, or its place from 0; empty: the one with this machine's name or address",
+		"witness": "for two nodes: a third process as host or host:port (10911), with which the pair fails over by " +
+			"itself; any broker of another group of the cluster, or one with storage.brokerRole WITNESS",
 		"storePathRootDir": "the folder of the log and the tables",
 		"fileReservedTime": "how long messages are kept, such as 72h or 3d; 0: for ever",
 		"shutdownTimeout":  "bounds a stop; each of the three services gets a third of it",
@@ -74,8 +77,11 @@ func (c *Config) Validate() error {
 	c.ShutdownTimeout = cmp.Or(c.ShutdownTimeout, defaultShutdown)
 	common := service.Common{Telemetry: c.Telemetry, ShutdownTimeout: c.ShutdownTimeout / parts}
 	c.Storage.Common, c.ConfigSync.Common, c.Proxy.Common = common, common, common
-	err := cmp.Or(inSection("storage", c.Storage.Validate()), inSection("configsync", c.ConfigSync.Validate()),
-		inSection("proxy", c.Proxy.Validate()), c.checkRights())
+	err := inSection("storage", c.Storage.Validate())
+	if !c.Storage.WitnessOnly() {
+		err = cmp.Or(err, inSection("configsync", c.ConfigSync.Validate()), inSection("proxy", c.Proxy.Validate()),
+			c.checkRights())
+	}
 	c.Telemetry.Group = maps.Clone(c.Storage.Telemetry.Group)
 	return err
 }

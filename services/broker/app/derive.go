@@ -25,6 +25,9 @@ const asyncMaster, syncMaster, slave = "ASYNC_MASTER", "SYNC_MASTER", "SLAVE"
 
 // derive sets the keys of the three services that the user has left out.
 func (c *Config) derive(d service.Deriver, m machine) error {
+	if strings.EqualFold(c.Storage.BrokerRole, witnessRole) {
+		return c.deriveWitnessOnly(d)
+	}
 	lines, isConf := d.Properties()
 	conf := newBrokerConf(c, d, lines)
 	if isConf {
@@ -41,6 +44,9 @@ func (c *Config) derive(d service.Deriver, m machine) error {
 			return err
 		}
 		conf.report()
+	}
+	if err := c.deriveWitness(d, nodes); err != nil {
+		return err
 	}
 	c.deriveShared(d)
 	deriveRights(d)
@@ -123,11 +129,7 @@ func (c *Config) deriveAddresses(d service.Deriver, self node) {
 	d.Default("storage.haListen", self.listen(toReplication), "nodes")
 	d.Default("configsync.listen", self.listen(toConfigSync), "nodes")
 	d.Default("proxy.listen", self.listen(toProxy), "nodes")
-	debug := node{host: "127.0.0.1", port: self.port}
-	if isLoopback(self.listenOn) { // nodes at 127.0.0.1, 127.0.0.2, ... have the same ports
-		debug.host = self.listenOn
-	}
-	d.Default("telemetry.debugListen", debug.address(toDebug), "nodes")
+	d.Default("telemetry.debugListen", self.debugAddress(), "nodes")
 	d.Default("storage.advertise", self.address(0), "nodes")
 	d.Default("storage.haAdvertise", self.reaching(c.Storage.HAListen), "nodes")
 	d.Default("configsync.advertise", self.reaching(c.ConfigSync.Listen), "nodes")
@@ -160,7 +162,9 @@ func (c *Config) deriveRoles(d service.Deriver, nodes []node, self int) {
 			d.Set("storage.brokerRole", slave, "from nodes")
 		}
 	}
-	if len(nodes) >= failoverMinimum {
+	if c.hasWitness() { // which turns failover on
+		d.Default("storage.ha.masterRole", syncMaster, "witness")
+	} else if len(nodes) >= failoverMinimum {
 		d.Default("storage.ha.masterRole", syncMaster, "nodes")
 		c.deriveFailover(d, len(nodes))
 	}

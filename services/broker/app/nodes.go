@@ -84,6 +84,15 @@ func (n node) address(shift int) string { return net.JoinHostPort(n.host, strcon
 
 func (n node) listen(shift int) string { return node{host: n.listenOn, port: n.port}.address(shift) }
 
+// debugAddress is on loopback.
+func (n node) debugAddress() string {
+	debug := node{host: "127.0.0.1", port: n.port}
+	if isLoopback(n.listenOn) { // nodes at 127.0.0.1, 127.0.0.2, ... have the same ports
+		debug.host = n.listenOn
+	}
+	return debug.address(toDebug)
+}
+
 // reaching returns the address by which others reach a listener of the node.
 func (n node) reaching(listen string) string {
 	host, port, _ := net.SplitHostPort(listen)
