@@ -65,14 +65,14 @@ torture: build ## Whole nodes killed, frozen, cut off and promoted under load; h
 DURATION ?= 10m
 
 .PHONY: torture-failover
-torture-failover: build ## Storages killed, frozen and cut off under load, and no operator promotes; histories and pauses checked (DURATION=10m SEED=n FORM=broker).
-	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -failover $(DURATION) -seed $(or $(SEED),0)
+torture-failover: build ## Storages killed, frozen and cut off under load, and no operator promotes; histories and pauses checked (DURATION=10m SEED=n FORM=broker LAYOUT=3,5,witness,mutual).
+	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -failover $(DURATION) -seed $(or $(SEED),0)
 
 SCENES ?= all
 
 .PHONY: failover-scenes
-failover-scenes: build ## Automatic failover of three and five storages, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker; all: 6 minutes).
-	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -scenes $(SCENES)
+failover-scenes: build ## Automatic failover of three and five storages and of pairs with a witness, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker LAYOUT=3,5,witness,mutual; all: 9 minutes).
+	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -scenes $(SCENES)
 
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
@@ -83,8 +83,8 @@ ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded 
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-proxy
-torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, restarts, an upgrade, the way to rights and TLS, and pairs without failover (DURATION=10m SCENES=faults,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n).
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form $(FORM) -duration $(DURATION) -scenes $(SCENES) -seed $(or $(SEED),0)
+torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, restarts, an upgrade, the way to rights and TLS, and pairs without failover (DURATION=10m SCENES=faults,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n; LAYOUT=witness: faults and rolling on a pair with a witness).
+	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),3) -duration $(DURATION) -scenes $(SCENES) -seed $(or $(SEED),0)
 
 .PHONY: retention
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
@@ -202,12 +202,14 @@ ci-system: build ## The second half: the demo, the console, 20 rounds of torture
 	@.ci/stage console $(MAKE) -o build console
 	@.ci/stage torture go run ./deploy/e2e/torture -bin $(BIN) -rounds 10
 	@.ci/stage torture-secure go run ./deploy/e2e/torture -bin $(BIN) -rounds 10 -first 11 -secure
-	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -failover 60s -scenes all -short -noisy -parallel 4
+	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -failover 60s -scenes all -short -noisy -parallel 5
 	@.ci/stage delivery go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 \
 	  -transactions 6000 -slack 20s
 	@.ci/stage torture-ledger go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
+	@.ci/stage torture-proxy-witness go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
+	  -layout witness -scenes faults
 	@.ci/stage torture-proxy go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
-	  -scenes faults,rolling,pairs -steps sync-master-down,async-forced,reset-back
+	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
 	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
 

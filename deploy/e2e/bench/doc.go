@@ -17,6 +17,7 @@
 //	11, 13    a ledger of three beside hashicorp/raft with its write-ahead log, and NATS JetStream R3
 //	15        plain calls of Put and Append beside the stream API
 //	disk      puts and appends of 16 KiB by 16 callers for 4 s, on new folders on a disk: p99.9 and the longest call
+//	witness   puts to a pair with a witness, and to a second pair without one, beside a pair without; a master alone
 //	rmq       clients beside RocketMQ with a slave
 //	key       searches by key among 20,000 messages beside RocketMQ
 //	commit    commits of offsets, by call and by stream
@@ -28,7 +29,7 @@
 //
 // The number behind a name is how many are under way at a time: callers that each wait for their own before the next one, or
 // on a stream one sender that goes on while there are less. Bodies have 200 bytes. All runs on this machine over loopback;
-// files are in memory (-mem), those of catch-ups and of the rows "disk" and "idle" on a disk (-disk).
+// files are in memory (-mem), those of catch-ups, of a master alone and of the rows "disk" and "idle" on a disk (-disk).
 //
 // # Another revision
 //

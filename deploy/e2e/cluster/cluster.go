@@ -77,10 +77,11 @@ func (c *Cluster) Connect(ctx context.Context, timeout time.Duration) (err error
 // It returns the group after an error too, to be closed.
 func (l *Launcher) Start(ctx context.Context, nodes int, settings ...string) (*Cluster, error) {
 	if nodes > 1 {
-		settings = append([]string{
-			"ha.masterRole=SYNC_MASTER", "ha.required=1", "ha.refuseWithoutReplicas=true",
-			fmt.Sprint("ha.failover=", nodes > 2),
-		}, settings...)
+		usual := []string{"ha.masterRole=SYNC_MASTER", "ha.required=1", "ha.refuseWithoutReplicas=true"}
+		if nodes > 2 {
+			usual = append(usual, "ha.failover=true")
+		}
+		settings = append(usual, settings...)
 	}
 	c := l.Group(nodes, settings...)
 	c.AddSyncs()
@@ -154,7 +155,8 @@ func (c *Cluster) Master(ctx context.Context, what string, ok func(*client.NodeS
 // Ready waits until all slaves are in sync and a config sync node leads. It returns the number of the master.
 func (c *Cluster) Ready(ctx context.Context) (int, error) {
 	return c.Master(ctx, "a group that is ready", func(s *client.NodeStatus) bool {
-		if int(s.GetInSyncSlaves()) != len(c.Addrs)-1 || len(c.Addrs) > 2 && !s.GetFailover().GetGroupReady() {
+		failover := len(c.Addrs) > 2 || s.GetFailover().GetWitness() != nil
+		if int(s.GetInSyncSlaves()) != len(c.Addrs)-1 || failover && !s.GetFailover().GetGroupReady() {
 			return false
 		}
 		_, err := c.Config.FindMaster(ctx)

@@ -3,6 +3,7 @@
 //	Launcher   owns the ports, processes, links, disks and connections of one scene, until Close
 //	Node       a node of a broker group: separate services, or one broker on the same folder and ports
 //	Cluster    the nodes of a broker group, and its clients; Start gives the usual one
+//	Witness    the third voter of pairs, as a process of its own
 //	Security   rights and TLS of all nodes; the harness itself calls as root
 //	Ledger     the three members of a ledger
 //

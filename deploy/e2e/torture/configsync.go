@@ -100,7 +100,6 @@ func syncLost(t *trial) {
 
 // syncAway restarts the master's config sync node, and then takes all of them for long. Neither changes the master.
 func syncAway(t *trial) {
-	undisturbed := bounds{pause: unnoticed, sameEpoch: true}
 	t.awaitLeader()
 	t.wait(t.syncTimeout) // the slaves could take over now
 	t.step(undisturbed, func() {

@@ -30,16 +30,17 @@
 // # Without an operator
 //
 // With -failover or -scenes the nodes have ha.failover and the default times, in groups of three (required 1) and five
-// (required 2). The load is paced, so that groups run side by side, and each pair of nodes has its own proxy for the
-// raw stream. Beside the history, each step of a scene is held to bounds:
+// (required 2), and in pairs with a witness; -layout chooses among those of layout.go. The load is paced, so that
+// groups run side by side. Each node has its own proxies to each raw port and to its witness.
+// Beside the history, each step of a scene is held to bounds:
 //
 //   - how often the master changes: a probe puts to every node up to ten times a second, and notes who answers PUT_OK
 //   - the longest time without such an answer while N - required nodes are under no fault
 //   - the longest pause of a producer of pkg/client (2 s more; no more at a planned change) and of a reader (5 s more)
 //
-// -scenes plays one kind of fault to each group; scenes.go lists them with their bounds. They have no retention
+// -scenes plays one kind of fault to each group; scenes.go and pairs.go list them. They have no retention
 // and no messages that wait; those of configsync.go harm config sync nodes alone. -failover plays random faults
-// that overlap and last up to three timeouts to one group of each size. There each storage has its config sync node,
+// that overlap and last up to three timeouts to each layout. There each storage has its config sync node,
 // which is killed and frozen with it, and consumers of pkg/client/consumer may skip nothing. The links between config
 // sync nodes are not disturbed. faults.log, beside the logs of a group's nodes, says what was done when; -v prints it.
 package main

@@ -29,10 +29,10 @@ const release1 = "495fd2d"
 // failover is a run without an operator.
 type failover struct {
 	*rounds.Run
-	duration     time.Duration // of random faults
-	scenes       string
-	parallel     int
-	short, noisy bool
+	duration        time.Duration // of random faults
+	scenes, layouts string
+	parallel        int
+	short, noisy    bool
 
 	began  time.Time
 	oldBin string
@@ -43,52 +43,59 @@ type failover struct {
 	outcomes map[string]*outcome
 }
 
-func (s scene) title() string { return fmt.Sprintf("%s/%d", s.name, s.copies) }
+func (s scene) title() string { return s.name + "/" + string(s.layout) }
 
-// choose returns the scenes of a list of names, each with or without a number of nodes.
-func choose(list string, short bool) (chosen []scene, err error) {
+// choose returns the scenes on these layouts of a list of names, each with or without a layout.
+func choose(list string, layouts []layout, short bool) (chosen []scene, err error) {
 	words := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 	known, names := []string{"all"}, []string{"all"}
 	for _, s := range allScenes() {
-		names = append(names, s.name)
-		for _, s.copies = range []int{3, 5} {
-			if s.only != 0 && s.only != s.copies {
+		if s.on == nil {
+			s.on = groups
+		}
+		for _, s.layout = range s.on {
+			if !slices.Contains(layouts, s.layout) {
 				continue
 			}
-			known = append(known, s.name, s.title())
+			known, names = append(known, s.name, s.title()), append(names, s.name)
 			if slices.Contains(words, s.name) || slices.Contains(words, s.title()) ||
-				slices.Contains(words, "all") && (!short || s.ci == s.copies) {
+				slices.Contains(words, "all") && (!short || s.ci == s.layout) {
 				chosen = append(chosen, s)
 			}
 		}
 	}
 	for _, w := range words {
 		if !slices.Contains(known, w) {
-			return nil, fmt.Errorf("there is no scene %q; there are: %s", w, strings.Join(names, ", "))
+			return nil, fmt.Errorf("there is no scene %q on the layouts %v; there are: %s",
+				w, layouts, strings.Join(slices.Compact(names), ", "))
 		}
 	}
 	return chosen, nil
 }
 
 func (f *failover) run(ctx context.Context) {
-	scenes := must.Get(choose(f.scenes, f.short))
+	layouts := must.Get(chooseLayouts(f.layouts))
+	scenes := must.Get(choose(f.scenes, layouts, f.short))
 	if slices.ContainsFunc(scenes, func(s scene) bool { return s.old }) {
 		fmt.Println("building release 1,", release1)
 		f.oldBin = must.Get(cluster.BuildCommit(ctx, filepath.Join(f.Root, release1), release1, "storage", "configsync"))
 	}
 	f.began, f.running, f.outcomes = time.Now(), map[string]*trial{}, map[string]*outcome{}
-	three, five := randomScenes(f.Seed, 3, f.duration), randomScenes(f.Seed, 5, f.duration)
 	fmt.Printf("%d scenes, and random faults for %v (replay their plan: -seed %d)\n", len(scenes), f.duration, f.Seed)
 	var all sync.WaitGroup
 	var shown harness.Load
-	f.start(ctx, &all, three, 1)
-	f.start(ctx, &all, five, 1)
+	var random []scene
+	for _, y := range layouts {
+		lives := randomScenes(f.Seed, y, f.duration)
+		f.start(ctx, &all, lives, 1)
+		random = append(random, lives...)
+	}
 	f.start(ctx, &all, scenes, max(f.parallel, 1))
 	shown.Go(ctx, f.showProgress)
 	all.Wait()
 	shown.Cancel()
 	must.Do(ctx.Err())
-	f.table(scenes, slices.Concat(three, five))
+	f.table(scenes, random)
 }
 
 // start plays scenes in their order, so many at a time.
@@ -118,9 +125,10 @@ func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scen
 
 // stage plays a scene on a fresh cluster.
 func (f *failover) stage(ctx context.Context, s scene, o *outcome) {
-	s.failover, s.refuse, s.required, s.flush = true, true, s.copies/2, cmp.Or(s.flush, "ASYNC_FLUSH")
+	s.copies, s.failover, s.flush = s.layout.nodes(), true, cmp.Or(s.flush, "ASYNC_FLUSH")
+	s.required, s.refuse = s.copies/2, s.copies > 2 // a master with refuseWithoutReplicas would not go on alone
 	s.syncTimeout = syncTimeout
-	if f.short && s.ci > 0 {
+	if f.short && s.ci != "" {
 		s.syncTimeout = shortSyncTimeout
 	}
 	if s.old {
@@ -136,21 +144,28 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) {
 		}
 		l.Form, s.configSync = cluster.Services, true
 	}
+	must.Do(os.MkdirAll(l.Dir, 0o755))
 	c := newGroup(ctx, l, s.settings)
 	file := must.Get(os.Create(filepath.Join(l.Dir, "faults.log")))
-	t := &trial{
-		group: c, outcome: o, short: f.short, noisy: f.noisy, log: log.New(file, s.title()+" ", log.Lmicroseconds),
-		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0},
-	}
+	t := newTrial(c, o, log.New(file, s.title()+" ", log.Lmicroseconds))
+	t.short, t.noisy = f.short, f.noisy
 	if f.Verbose {
 		t.log.SetOutput(io.MultiWriter(file, os.Stdout))
 	}
 	t.ctx, t.abort = context.WithCancelCause(ctx)
 	defer t.abort(nil)
+	if s.layout == mutual {
+		second := f.Launcher(s.title(), "neighbour")
+		defer second.Close() //nolint:errcheck // it has no disk
+		t.addNeighbour(second)
+	} else if s.layout == witnessed && !s.plain {
+		t.startWitness("witness")
+	}
+	t.start()
 	f.mu.Lock()
 	f.running[s.title()] = t
 	f.mu.Unlock()
-	t.bad.Try(func() { t.play(s.play) })
+	t.perform(s)
 	must.Do(file.Close())
 }
 
@@ -172,7 +187,7 @@ func (f *failover) finish(s scene, o *outcome) {
 	delete(f.running, s.title())
 	f.outcomes[s.title()] = o
 	f.waited.Add(o.waited)
-	fmt.Printf("%4.0f s  %-16s %s\n", time.Since(f.began).Seconds(), s.title(), o.verdict())
+	fmt.Printf("%4.0f s  %-22s %s\n", time.Since(f.began).Seconds(), s.title(), o.verdict())
 	o.bad.Print()
 }
 
@@ -185,29 +200,46 @@ func (o *outcome) verdict() string {
 
 // table prints the outcomes and fails unless everything held.
 func (f *failover) table(scenes, random []scene) {
-	fmt.Println("\n                                 no master, s   longest pause, s")
-	fmt.Println("scene/nodes      steps changes     p50     max  producer  reader   PUT_OK    reads")
-	bad, elections, longest := 0, 0, time.Duration(0)
-	for i, s := range slices.Concat(scenes, random) {
+	fmt.Println("\n                                       no master, s   longest pause, s")
+	fmt.Println("scene/layout           steps changes     p50     max  producer  reader   PUT_OK    reads")
+	bad := 0
+	for _, s := range slices.Concat(scenes, random) {
 		o := f.outcomes[s.title()]
-		fmt.Printf("%-16s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
+		fmt.Printf("%-22s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
 			harness.Percentile(o.pauses, 50).Seconds(), harness.Percentile(o.pauses, 100).Seconds(),
 			o.producers.Seconds(), o.readers.Seconds(), o.confirmed, o.reads, o.verdict())
 		bad += len(o.bad)
-		if i >= len(scenes) {
-			elections, longest = elections+o.changes, max(longest, harness.Percentile(o.pauses, 100))
-		}
 	}
-	if len(random) > 0 {
-		fmt.Printf("random faults, seed %d: %d elections of another master, at most %.2f s without one\n",
-			f.Seed, elections, longest.Seconds())
-		fmt.Println("messages that waited:", &f.waited)
-		// Chance decides too much in a run of one life.
-		if least := int(f.duration / electionEvery); elections < least && f.duration > lifeOfCluster {
-			fmt.Println("   VIOLATION: fewer elections than", least)
+	for _, kind := range [][]layout{groups, pairs} {
+		if !f.enoughElections(random, kind) {
 			bad++
 		}
 	}
+	if len(random) > 0 {
+		fmt.Println("messages that waited:", &f.waited)
+	}
 	must.Hold(bad == 0, "%d violations", bad)
 	fmt.Printf("FAILOVER OK (%.0f s)\n", time.Since(f.began).Seconds())
+}
+
+// enoughElections prints what random faults have done to these layouts together, and reports whether the run counts.
+func (f *failover) enoughElections(random []scene, kind []layout) bool {
+	elections, longest, played := 0, time.Duration(0), []layout(nil)
+	for _, s := range random {
+		if o := f.outcomes[s.title()]; slices.Contains(kind, s.layout) {
+			elections, longest = elections+o.changes, max(longest, harness.Percentile(o.pauses, 100))
+			played = slices.Compact(append(played, s.layout))
+		}
+	}
+	if len(played) == 0 {
+		return true
+	}
+	fmt.Printf("random faults on %v, seed %d: %d elections of another master, at most %.2f s without one\n",
+		played, f.Seed, elections, longest.Seconds())
+	// Chance decides too much in a run of one life.
+	if least := len(played) * int(f.duration/electionEvery); elections < least && f.duration > lifeOfCluster {
+		fmt.Println("   VIOLATION: fewer elections than", least)
+		return false
+	}
+	return true
 }

@@ -45,16 +45,16 @@ func TestStepsAreHeldToTheirBounds(t *testing.T) {
 	}
 }
 
-func TestScenesAreChosenByNameAndSize(t *testing.T) {
-	scenes, err := choose("pause/5,kill,required", false)
+func TestScenesAreChosenByNameAndLayout(t *testing.T) {
+	scenes, err := choose("pause/5,kill,required", []layout{three, five, mutual}, false)
 	var titles []string
 	for _, s := range scenes {
 		titles = append(titles, s.title())
 	}
-	if got := strings.Join(titles, " "); err != nil || got != "kill/3 kill/5 required/5 pause/5" {
+	if got := strings.Join(titles, " "); err != nil || got != "kill/3 kill/5 kill/mutual required/5 pause/5" {
 		t.Errorf("%s, %v", got, err)
 	}
-	if _, err := choose("kill,required/3", false); err == nil {
+	if _, err := choose("kill,required/3", allLayouts, false); err == nil {
 		t.Error("a scene that does not exist was accepted")
 	}
 }

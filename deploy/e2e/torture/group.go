@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +36,10 @@ type settings struct {
 	syncTimeout time.Duration // ha.configSyncTimeout, with failover
 	smallDisk   bool          // n0 has a disk that can be filled
 	release1    string        // the folder of release 1's binaries, to be run in place of this tree's
+
+	secure bool // rights are enforced, and all ports have TLS
+	plain  bool // the pair has neither a witness nor ha.failover yet
+	spare  int  // further nodes, which are not of the group yet
 }
 
 // slaveGone is the silence after which a master gives a slave up.
@@ -49,14 +54,18 @@ type group struct {
 	streams cluster.Mesh   // with failover: to the raw ports, so that one slave can be cut off
 	disk    *faults.Disk   // of n0; nil: it has none of its own
 	conns   []*grpc.ClientConn
+	witness *witness // nil without one
 
 	waiters waiters
 	checked harness.Image // at the last check; retention removes only such messages
 }
 
-// newGroup starts a group, which ends with its launcher.
+// newGroup returns a group, which ends with its launcher. It is not started.
 func newGroup(ctx context.Context, l *cluster.Launcher, s settings) *group {
-	c := &group{settings: s, Cluster: l.Group(s.copies, "brokerClusterName=torture", "flushDiskType="+s.flush,
+	if s.secure {
+		must.Do(l.Secure(cluster.Security{Rights: "enforce", TLS: "require"}))
+	}
+	c := &group{settings: s, Cluster: l.Group(s.copies+s.spare, "brokerClusterName=torture", "flushDiskType="+s.flush,
 		"mappedFileSizeCommitLog=1MiB", "mappedFileSizeConsumeQueue=6000", "maxMessageSize=64KiB",
 		fmt.Sprint("defaultTopicQueueNums=", queues), "ha.masterRole=SYNC_MASTER",
 		fmt.Sprint("ha.refuseWithoutReplicas=", s.refuse))}
@@ -75,8 +84,15 @@ func newGroup(ctx context.Context, l *cluster.Launcher, s settings) *group {
 		c.useAccount()
 	}
 	must.Do(c.Connect(ctx, callTimeout))
-	must.Do(c.Heal())
 	return c
+}
+
+// start starts the nodes of the group.
+func (c *group) start() {
+	for _, n := range c.Nodes[:c.copies] {
+		c.configure(n)
+		must.Do(faults.Resume(n.Processes()...))
+	}
 }
 
 // useAccount gives the load an account that is neither root nor Super.
@@ -100,11 +116,13 @@ func (c *group) wire() {
 		if c.release1 != "" {
 			n.SetForm(cluster.Services, c.release1)
 		}
-		n.SetPeers(c.links.From(n.ID, c.Addrs))
 		n.Set(cluster.Storage, "haAdvertise="+raw.Addr())
-		c.configure(n)
 	}
 	if !c.failover {
+		return
+	}
+	if len(c.Nodes) == 2 { // a raw port has one caller, so no address is rewritten, and TLS can be on
+		c.streams = cluster.Mesh{{0, 1}: c.raw[1], {1, 0}: c.raw[0]}
 		return
 	}
 	c.streams = must.Get(c.Mesh(rawPorts))
@@ -117,11 +135,16 @@ func (c *group) wire() {
 // sees links being given up.
 func (c *group) configure(n *cluster.Node) {
 	set := func(settings ...string) { n.Set(cluster.Storage, settings...) }
+	n.SetPeers(c.links.From(n.ID, c.Addrs)[:c.copies])
+	n.Set(cluster.ConfigSync, "peers="+strings.Join(c.SyncAddrs[:c.copies], ","))
 	set(fmt.Sprint("ha.required=", c.required))
-	if !c.failover {
+	switch syncTimeout := fmt.Sprint("ha.configSyncTimeout=", c.syncTimeout); {
+	case !c.failover:
 		set("haSendHeartbeatInterval=100ms", fmt.Sprint("haHousekeepingInterval=", slaveGone), "slaveTimeout=500ms")
-	} else if c.release1 == "" {
-		set("ha.failover=true", fmt.Sprint("ha.configSyncTimeout=", c.syncTimeout))
+	case c.witness != nil:
+		set("ha.witness="+c.witness.links[[2]int{n.ID, witnessID}].Addr(), syncTimeout)
+	case c.release1 == "" && !c.plain:
+		set("ha.witness=", "ha.failover=true", syncTimeout)
 	}
 	if c.logSize > 0 {
 		set(fmt.Sprint("maxLogSize=", c.logSize), "cleanResourceInterval=100ms",
@@ -150,8 +173,8 @@ func (c *group) status(ctx context.Context, id int) (*storagev1.StatusResponse, 
 // master returns the writable master; without one, false.
 func (c *group) master(ctx context.Context) (int, bool) {
 	var all sync.WaitGroup
-	epochs := make([]int64, len(c.Nodes))
-	for id := range c.Nodes {
+	epochs := make([]int64, c.copies)
+	for id := range c.copies {
 		all.Go(func() {
 			st, err := c.status(ctx, id)
 			if e := st.GetEpochs(); err == nil && st.GetOpen() && len(e) > 0 {
@@ -196,7 +219,7 @@ func (c *group) inSync(ctx context.Context) (end int64, master int) {
 // unsettled says what keeps the nodes from being in sync, or the end that they share.
 func (c *group) unsettled(ctx context.Context) (end int64, master int, why string) {
 	writable := 0
-	for id, n := range c.Nodes {
+	for id, n := range c.Nodes[:c.copies] {
 		st, err := c.status(ctx, id)
 		if err != nil {
 			return 0, 0, fmt.Sprintf("%s: %v", n.Name, err)

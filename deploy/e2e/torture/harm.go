@@ -1,8 +1,10 @@
 package main
 
 import (
+	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 )
 
@@ -30,29 +32,31 @@ func (t *trial) inflict(h harm, ids ...int) (heal func()) {
 		return func() {}
 	}
 	t.log.Printf("%s: %v", h, ids)
-	var links []*faults.Link
+	t.setHit(true, ids...)
+	reconnect := []func(){t.disturb(h, ids...)}
+	hosts := t.neighbour != nil && slices.Contains(ids, hostID) // the other pair loses its witness
+	if hosts {
+		t.neighbour.setHit(true, witnessID)
+		reconnect = append(reconnect, t.neighbour.disturb(h, witnessID))
+	}
 	for _, id := range ids {
-		if id == t.role(0) && t.probes.movedSince(time.Now().Add(-unnoticed)) {
-			t.felled = append(t.felled, time.Now())
-		}
-		t.setHit(id, true)
 		t.hurt(h, id)
-		links = append(links, t.disturb(h, id)...)
 	}
 	return func() {
 		t.log.Printf("end of %s: %v", h, ids)
-		for _, l := range links {
-			t.disturbed[l]--
-			if t.disturbed[l] == 0 {
-				l.Heal()
-			}
+		t.excuse()
+		for _, do := range reconnect {
+			do()
 		}
 		if h == diskFull {
 			t.must(t.disk.Free())
 		}
 		for _, id := range ids {
-			t.must(faults.Resume(t.Nodes[id].Processes()...))
-			t.setHit(id, false)
+			t.must(faults.Resume(t.processes(id)...))
+		}
+		t.setHit(false, ids...)
+		if hosts {
+			t.neighbour.setHit(false, witnessID)
 		}
 	}
 }
@@ -63,66 +67,106 @@ func (t *trial) suffer(h harm, d time.Duration, ids ...int) {
 	t.wait(d)
 }
 
-// setHit notes whether a node is under a fault, and when the others cease or begin to be a quorum.
-func (t *trial) setHit(id int, hit bool) {
+// setHit notes whether nodes are under a fault, and when the others cease or begin to be a quorum.
+func (t *trial) setHit(hit bool, ids ...int) {
 	had := len(t.hit) <= t.required
-	delete(t.hit, id)
 	if hit {
+		t.excuse()
+		t.faults++
+	}
+	t.changed = time.Now()
+	for _, id := range ids {
+		delete(t.hit, id)
+		if !hit {
+			continue
+		}
 		t.hit[id] = true
+		// In a pair, a fault of the slave stops puts too.
+		if (id == t.role(0) || t.copies == 2 && id != witnessID) && t.probes.movedSince(t.changed.Add(-unnoticed)) {
+			t.felled = append(t.felled, t.changed)
+		}
 	}
 	if has := len(t.hit) <= t.required; has && !had {
-		t.quorate = append(t.quorate, span{from: time.Now()})
+		t.quorate = append(t.quorate, span{from: t.changed})
 	} else if had && !has {
-		t.quorate[len(t.quorate)-1].to = time.Now()
+		t.quorate[len(t.quorate)-1].to = t.changed
 	}
+}
+
+// processes returns those of a node or of the witness, the storage first.
+func (t *trial) processes(id int) []*faults.Process {
+	if id == witnessID {
+		return []*faults.Process{t.witness.Process}
+	}
+	return t.Nodes[id].Processes()
 }
 
 // hurt does what a fault does to a machine.
 func (t *trial) hurt(h harm, id int) {
-	switch h {
+	switch all := t.processes(id); h {
 	case crashed:
-		t.Nodes[id].Storage().Kill()
+		all[0].Kill()
 	case dead:
-		faults.Kill(t.Nodes[id].Processes()...)
+		faults.Kill(all...)
 	case frozen:
-		for _, p := range t.Nodes[id].Processes() {
+		for _, p := range all {
 			p.Freeze(true)
 		}
 	case stopped:
-		t.must(t.Nodes[id].Storage().Terminate(healTime))
+		t.must(all[0].Terminate(healTime))
 	case diskFull:
 		t.must(t.disk.Fill())
 	default:
 	}
 }
 
-// disturb does what a fault does to the network, and returns the links.
-func (t *trial) disturb(h harm, id int) (links []*faults.Link) {
-	master := t.role(0)
-	for pair := range t.links {
-		calls, send, receive := pair[0] == id, faults.Up, faults.Down
-		if !calls {
-			send, receive = receive, send
-		}
-		for _, l := range []*faults.Link{t.links[pair], t.streams[pair]} {
-			switch {
-			case !calls && pair[1] != id:
-				continue
-			case h == rejected:
-				l.Cut()
-			case h == mute:
-				l.Hold(send)
-			case h == deaf:
-				l.Hold(receive)
-			case h == isolated, h == noCallsOut && calls, h == noCallsIn && !calls,
-				h == masterless && (pair[0] == master || pair[1] == master):
-				l.Hold(send, receive)
-			default:
-				continue
+// disturb does what a fault does to the network, and returns what ends it.
+func (t *trial) disturb(h harm, ids ...int) (heal func()) {
+	meshes := []cluster.Mesh{t.links, t.streams}
+	if t.witness != nil {
+		meshes = append(meshes, t.witness.links)
+	}
+	var links []*faults.Link
+	for _, mesh := range meshes {
+		for pair, l := range mesh {
+			for _, id := range ids {
+				if h.disturbs(l, pair, id, t.role(0)) {
+					t.disturbed[l]++
+					links = append(links, l)
+				}
 			}
-			t.disturbed[l]++
-			links = append(links, l)
 		}
 	}
-	return links
+	return func() {
+		for _, l := range links {
+			t.disturbed[l]--
+			if t.disturbed[l] == 0 {
+				l.Heal()
+			}
+		}
+	}
+}
+
+// disturbs applies the harm of a node to the link from one of a pair of nodes to the other, if it reaches that link.
+func (h harm) disturbs(l *faults.Link, pair [2]int, id, master int) bool {
+	calls, send, receive := pair[0] == id, faults.Up, faults.Down
+	if !calls {
+		send, receive = receive, send
+	}
+	switch {
+	case !calls && pair[1] != id:
+		return false
+	case h == rejected:
+		l.Cut()
+	case h == mute:
+		l.Hold(send)
+	case h == deaf:
+		l.Hold(receive)
+	case h == isolated, h == noCallsOut && calls, h == noCallsIn && !calls,
+		h == masterless && (pair[0] == master || pair[1] == master):
+		l.Hold(send, receive)
+	default:
+		return false
+	}
+	return true
 }

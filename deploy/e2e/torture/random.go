@@ -14,8 +14,9 @@ const (
 	lifeOfCluster = 150 * time.Second
 	// longestPause bounds the time without a master under random faults.
 	longestPause = 10 * time.Second
-	// electionEvery is how often the master has to change for a run to count: 50 times in 10 minutes.
-	electionEvery = 12 * time.Second
+	// electionEvery is how often the master of a layout has to change for a run to count: two layouts have 50 elections
+	// in 10 minutes.
+	electionEvery = 24 * time.Second
 )
 
 // blow is a random fault. Its target is a role at the time when it begins.
@@ -42,6 +43,17 @@ func newBlows(r *rand.Rand, copies int) []blow {
 	return blows
 }
 
+// target returns the group and the node that have a role. The roles beyond a pair are its witness, or the other pair.
+func (t *trial) target(role int) (*trial, int) {
+	switch {
+	case role < t.copies:
+		return t, t.role(role)
+	case t.neighbour != nil:
+		return t.neighbour, t.neighbour.role(role)
+	}
+	return t, witnessID
+}
+
 // strike carries faults out. One whose target is under another fault is left out.
 func (t *trial) strike(blows []blow) {
 	type event struct {
@@ -52,8 +64,8 @@ func (t *trial) strike(blows []blow) {
 	for _, b := range blows {
 		heal := func() {}
 		events = append(events, event{b.at, func() {
-			if id := t.role(b.role); !t.hit[id] {
-				heal = t.inflict(b.harm, id)
+			if g, id := t.target(b.role); !g.hit[id] {
+				heal = g.inflict(b.harm, id)
 			}
 		}}, event{b.at + b.lasts, func() { heal() }})
 	}
@@ -65,20 +77,31 @@ func (t *trial) strike(blows []blow) {
 	}
 }
 
-// randomScenes returns the lives of clusters of one size that together last d.
-func randomScenes(seed uint64, copies int, d time.Duration) (scenes []scene) {
+// streams give each layout its own random numbers from one seed.
+var streams = map[layout]uint64{three: 3, five: 5, witnessed: 2, mutual: 4}
+
+// randomScenes returns the lives of clusters of one layout that together last d.
+func randomScenes(seed uint64, y layout, d time.Duration) (scenes []scene) {
 	lives := (d + lifeOfCluster - 1) / lifeOfCluster
 	for life := range int(lives) {
-		s := scene{name: fmt.Sprintf("random-%d", life+1), settings: settings{copies: copies, configSync: true}}
+		s := scene{name: fmt.Sprintf("random-%d", life+1), layout: y, settings: settings{configSync: true}}
 		s.logSize = 24 << 20 // more than a life puts
 		if life%2 == 1 {
 			s.flush = "SYNC_FLUSH"
 		}
 		s.play = func(t *trial) {
-			r := rand.New(rand.NewPCG(seed, uint64(life*10+copies)))
+			r := rand.New(rand.NewPCG(seed, streams[y]+uint64(life*10)))
 			t.awaitGroup()
 			for began := time.Now(); time.Since(began) < d/lives && t.ctx.Err() == nil; {
-				t.measure(bounds{changes: math.MaxInt16, pause: longestPause}, func() { t.strike(newBlows(r, copies)) })
+				first := t
+				if t.neighbour != nil && r.IntN(2) == 0 {
+					first = t.neighbour
+				}
+				if t.witness != nil { // else the master would often be alone, and could not be replaced
+					t.awaitGroup()
+				}
+				b := bounds{changes: math.MaxInt16, pause: longestPause, both: true}
+				t.measure(b, func() { first.strike(newBlows(r, y.targets())) })
 			}
 			t.awaitGroup()
 		}

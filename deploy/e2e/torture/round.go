@@ -32,11 +32,10 @@ func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, life int) {
 	if life%4 >= 2 {
 		s.flush = "SYNC_FLUSH"
 	}
-	if t.secure {
-		must.Do(l.Secure(cluster.Security{Rights: "enforce", TLS: "require"}))
-	}
+	s.secure = t.secure
 	t.puts, t.ends = newPuts(), make([]int64, queues)
 	t.group = newGroup(ctx, l, s)
+	t.group.start()
 	t.group.prepare(ctx, 2*time.Second)
 }
 
@@ -92,7 +91,7 @@ func (h *history) check(ctx context.Context, c *group, puts *harness.Puts, rd *r
 	h.checkWaiters(ctx, c)
 	h.bad.Try(func() { rd.end(ctx, img) })
 	for _, r := range rd.all {
-		h.checkReader(r, img, puts.All, c.refuse)
+		h.checkReader(r, img, puts.All, c.refuse || c.failover)
 		for _, s := range r.seen {
 			h.reads += len(s)
 		}

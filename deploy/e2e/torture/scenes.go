@@ -2,6 +2,7 @@ package main
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
@@ -10,11 +11,13 @@ import (
 
 // scene is what happens to one cluster with ha.failover.
 type scene struct {
-	name string
-	play func(*trial)
-	only int  // nodes; 0: three and five
-	ci   int  // nodes with -short; 0: left out
-	old  bool // all nodes begin as release 1
+	name   string
+	play   func(*trial)
+	then   func(*trial) // after the check of the history, without load; may be nil
+	on     []layout     // nil: three and five nodes
+	ci     layout       // with -short; empty: left out
+	layout layout       // of this run of the scene
+	old    bool         // all nodes begin as release 1
 	// separate says that the scene harms config sync nodes alone, which brokers do not allow.
 	separate bool
 	settings
@@ -29,53 +32,65 @@ const (
 	medianOfKills = 4 * time.Second
 )
 
-// allScenes has the longest first.
+// undisturbed are the bounds of a fault that clients do not notice.
+var undisturbed = bounds{pause: unnoticed, sameEpoch: true}
+
+// allScenes has the longest first. The scenes of pairs are of middle length.
 func allScenes() []scene {
-	undisturbed := bounds{pause: unnoticed, sameEpoch: true}
+	all := groupScenes()
+	return slices.Insert(all, slices.IndexFunc(all, func(s scene) bool { return s.separate }), pairScenes()...)
+}
+
+func groupScenes() []scene {
 	return []scene{
-		{name: "kill", ci: 3, play: kills},
+		{name: "kill", on: allLayouts, ci: three, play: kills},
 		{name: "flap-slave", play: func(t *trial) { t.flap(undisturbed, masterless, 33, t.role(1)) }},
-		{name: "flap-master", ci: 3, play: func(t *trial) {
+		{name: "flap-master", on: oneGroup, ci: three, play: func(t *trial) {
 			t.flap(bounds{changes: 1, pause: resigned}, isolated, 33, t.role(0))
 		}},
-		{name: "cut-slave", ci: 3, play: func(t *trial) {
+		{name: "cut-slave", ci: three, play: func(t *trial) {
 			t.step(undisturbed, func() { t.suffer(isolated, pick(t, time.Minute, 3*timeout), t.role(1)) })
 		}},
 		{name: "flap-all", play: func(t *trial) { t.flap(bounds{pause: timeout}, isolated, 6, t.everyone()...) }},
-		{name: "cut-master", ci: 5, play: func(t *trial) { t.replace(resigned, 4*timeout, isolated, rejected) }},
-		{name: "one-way", ci: 3, play: oneWay},
-		{name: "freeze", ci: 3, play: func(t *trial) { t.replace(replaced, 30*time.Second, frozen) }},
-		{name: "required", only: 5, ci: 5, play: changeRequired},
-		{name: "sync-away", ci: 3, separate: true, play: syncAway},
-		{name: "sync-lost", ci: 3, separate: true, play: syncLost},
-		{name: "sync-preferred", ci: 3, separate: true, play: syncPreferred},
+		{name: "cut-master", on: oneGroup, ci: five, play: func(t *trial) {
+			t.replace(resigned, 4*timeout, isolated, rejected)
+		}},
+		{name: "one-way", on: oneGroup, ci: three, play: oneWay},
+		{name: "freeze", on: oneGroup, ci: three, play: func(t *trial) { t.replace(replaced, 30*time.Second, frozen) }},
+		{name: "required", on: []layout{five}, ci: five, play: changeRequired},
+		{name: "sync-away", ci: three, separate: true, play: syncAway},
+		{name: "sync-lost", on: oneGroup, ci: three, separate: true, play: syncLost},
+		{name: "sync-preferred", ci: three, separate: true, play: syncPreferred},
 		{name: "mixed", old: true, play: mixedVersions},
 		{name: "upgrade", old: true, play: upgrade},
-		{name: "full-disk", ci: 3, settings: settings{smallDisk: true}, play: func(t *trial) {
+		{name: "full-disk", on: oneGroup, ci: three, settings: settings{smallDisk: true}, play: func(t *trial) {
 			t.replace(resigned, 0, diskFull)
 		}},
-		{name: "kill-two", only: 5, ci: 5, play: killTwo},
-		{name: "kill-all", ci: 3, play: func(t *trial) {
+		{name: "kill-two", on: []layout{five}, ci: five, play: killTwo},
+		{name: "kill-all", on: oneGroup, ci: three, play: func(t *trial) {
 			t.repeat(bounds{pause: replaced}, func() { t.suffer(dead, time.Second, t.everyone()...) })
 		}},
-		{name: "restart", ci: 3, play: func(t *trial) {
+		{name: "restart", on: oneGroup, ci: three, play: func(t *trial) {
 			t.repeat(bounds{pause: timeout}, func() { t.suffer(dead, rand.N(time.Second), t.role(0)) })
 		}},
-		{name: "pause", ci: 3, play: func(t *trial) {
+		{name: "pause", on: oneGroup, ci: three, play: func(t *trial) {
 			t.repeat(bounds{pause: time.Second + unnoticed, sameEpoch: true}, func() {
 				t.suffer(frozen, time.Second, t.role(0))
 				t.wait(timeout)
 			})
 		}},
-		{name: "rolling", ci: 3, play: rollingRestart},
-		{name: "demote", ci: 5, play: func(t *trial) {
-			t.repeat(bounds{changes: 1, pause: unnoticed, planned: true}, func() {
-				old := t.role(0)
-				t.must(t.demote(t.ctx, old))
-				t.awaitSuccessor(old)
-			})
+		{name: "rolling", on: allLayouts, ci: three, play: rollingRestart},
+		{name: "demote", on: oneGroup, ci: five, play: func(t *trial) {
+			t.repeat(handedOver, t.handOver)
 		}},
 	}
+}
+
+// handOver demotes the master, and waits for the next one.
+func (t *trial) handOver() {
+	old := t.role(0)
+	t.must(t.demote(t.ctx, old))
+	t.awaitSuccessor(old)
 }
 
 func pick[V any](t *trial, full, short V) V {
@@ -123,7 +138,11 @@ func (t *trial) flap(b bounds, h harm, times int, ids ...int) {
 }
 
 func kills(t *trial) {
-	for range pick(t, 50, 5) {
+	times := 50
+	if t.witness != nil {
+		times = 20
+	}
+	for range pick(t, times, 5) {
 		t.awaitGroup()
 		t.wait(rand.N(timeout / 8)) // anywhere between two heartbeats
 		t.replace(replaced, 0, dead)
@@ -140,7 +159,12 @@ func killTwo(t *trial) {
 }
 
 func oneWay(t *trial) {
-	t.replace(resigned, 3*timeout, mute, deaf, noCallsIn)
+	t.replace(resigned, 3*timeout, mute, deaf)
+	if t.witness == nil {
+		t.replace(resigned, 3*timeout, noCallsIn)
+	} else { // this master still reaches its witness, so it may go on alone
+		t.step(bounds{changes: 1, pause: resigned}, func() { t.suffer(noCallsIn, 4*timeout, t.role(0)) })
+	}
 	// Its slaves still stream from this master, so it may stay.
 	t.step(bounds{changes: 1, pause: resigned}, func() { t.suffer(noCallsOut, 4*timeout, t.role(0)) })
 }
@@ -169,6 +193,9 @@ func (t *trial) restart(id int) {
 		}
 		if master {
 			t.awaitSuccessor(id)
+		}
+		if t.witness != nil { // else a quick start would hide a master that does not go on alone
+			t.awaitClients()
 		}
 	})
 }

@@ -40,6 +40,9 @@ type trial struct {
 	short, noisy bool
 	log          *log.Logger // what was done when, beside the logs of the nodes
 
+	neighbour *trial // the other pair of the layout mutual
+
+	puts    *harness.Puts
 	probes  timeline
 	writers []*timeline
 	reader  *timeline
@@ -47,6 +50,8 @@ type trial struct {
 	hit       map[int]bool         // nodes under a fault
 	disturbed map[*faults.Link]int // by so many faults
 	quorate   []span               // of this step: when a quorum was under no fault; the last may have no end yet
+	faults    int                  // that this step has begun
+	changed   time.Time            // the last begin or end of a fault
 	// When a master that served was harmed. A client may miss a master that lasts a moment: its pause counts anew.
 	felled []time.Time
 
@@ -64,19 +69,41 @@ type outcome struct {
 	skipped            string // why
 }
 
+func newTrial(c *group, o *outcome, l *log.Logger) *trial {
+	return &trial{
+		group: c, outcome: o, log: l, puts: newPuts(),
+		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0},
+	}
+}
+
+// perform plays a scene with all its checks. In the layout mutual, the outcome is that of both pairs.
+func (t *trial) perform(s scene) {
+	play := s.play
+	if other := t.neighbour; other != nil {
+		defer t.addOutcome(other)
+		play = func(*trial) { other.bad.Try(func() { other.play(func(*trial) { s.play(t) }) }) }
+	}
+	t.bad.Try(func() {
+		t.play(play)
+		if s.then != nil {
+			s.then(t)
+			must.Do(context.Cause(t.ctx))
+		}
+	})
+}
+
 // play runs a scene under load and checks the history.
 func (t *trial) play(scene func(*trial)) {
 	must.In("a fresh cluster", func() { t.prepare(t.ctx, 20*time.Second) })
-	puts := newPuts()
 	rd := startReaders(t.ctx, t.group, make([]int64, queues))
 	defer rd.Cancel()
-	ld := startLoad(t.ctx, t.group, puts, time.Time{})
+	ld := startLoad(t.ctx, t.group, t.puts, time.Time{})
 	t.writers, t.reader = ld.writers, &rd.all[len(rd.all)-1].progress
 	for id := range t.Nodes {
 		ld.Go(t.ctx, func(ctx context.Context) {
 			for i := 0; !ld.ended(ctx); i++ {
 				if i%5 == 0 || id == t.role(0) || !t.serves() { // refusals cost CPU too
-					t.probe(puts, id)
+					t.probe(id)
 				}
 				backoff.Sleep(ctx, probeEvery)
 			}
@@ -85,27 +112,36 @@ func (t *trial) play(scene func(*trial)) {
 	t.awaitClients()
 	scene(t)
 	ld.Stop()
-	t.confirmed = puts.Count(harness.Stored)
+	t.confirmed = t.puts.Count(harness.Stored)
 	must.Do(context.Cause(t.ctx))
-	t.check(t.ctx, t.group, puts, rd)
+	t.check(t.ctx, t.group, t.puts, rd)
+}
+
+// put puts a message of the history to one node. It returns nil unless the answer is PUT_OK.
+func (t *trial) put(id int, acks *int32) *client.Result {
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
+	defer cancel()
+	n, m := t.puts.Next()
+	r, err := t.message(id).Put(ctx, &storagev1.PutRequest{Message: m, Acks: acks})
+	if err != nil && errdefs.ReasonOf(grpcx.FromStatus(err)) != "NOT_MASTER" {
+		err = client.ErrOutcomeUnknown.Wrap(err)
+	}
+	if !t.puts.Note(n, r.GetResult(), err) {
+		return nil
+	}
+	return r.GetResult()
 }
 
 // probe puts a message to one node, master or not. So the time without a master does not depend on how clients search,
 // and a master that was replaced keeps getting puts.
-func (t *trial) probe(puts *harness.Puts, id int) {
-	ctx, cancel := context.WithTimeout(t.ctx, timeout)
-	defer cancel()
-	n, m := puts.Next()
-	r, err := t.message(id).Put(ctx, &storagev1.PutRequest{Message: m})
-	if err != nil && errdefs.ReasonOf(grpcx.FromStatus(err)) != "NOT_MASTER" {
-		err = client.ErrOutcomeUnknown.Wrap(err)
-	}
-	if !puts.Note(n, r.GetResult(), err) {
+func (t *trial) probe(id int) {
+	r := t.put(id, nil)
+	if r == nil {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if at := r.GetResult().GetOffset(); at >= t.newest {
+	if at := r.GetOffset(); at >= t.newest {
 		t.newest = at
 		if t.masters[len(t.masters)-1] != id {
 			t.masters = append(t.masters, id)
@@ -145,7 +181,7 @@ func (t *trial) await(what string, done func() bool) {
 		return done()
 	})
 	if err != nil && t.ctx.Err() == nil {
-		for id := range t.Nodes {
+		for id := range t.copies {
 			st, err := t.status(t.ctx, id)
 			t.log.Printf("n%d: %v, error %v", id, st, err)
 		}
@@ -173,15 +209,27 @@ func (t *trial) isOld(n *cluster.Node) bool {
 
 // awaitGroup waits until all nodes follow the master and, unless one is of release 1, the group says that it is ready.
 func (t *trial) awaitGroup() {
-	mixed := slices.ContainsFunc(t.Nodes, t.isOld)
-	t.await("all slaves and group_ready", func() bool {
-		for id := range t.Nodes {
+	for _, g := range []*trial{t, t.neighbour} {
+		if g == nil {
+			continue
+		}
+		if g.witness != nil { // the master may not know yet what has become of its witness
+			g.await("both nodes in the witness's record", func() bool { return len(g.witnessed()) == 2 })
+		}
+		g.awaitSlaves(!slices.ContainsFunc(g.Nodes, g.isOld))
+	}
+}
+
+// awaitSlaves waits until all nodes follow the master, and with ready until the group says that it is ready.
+func (t *trial) awaitSlaves(ready bool) {
+	t.await(fmt.Sprintf("all slaves (with group_ready: %t)", ready), func() bool {
+		for id := range t.copies {
 			st, _ := t.status(t.ctx, id) // without an answer it is not ready
 			if id != t.role(0) {
 				if st.GetUpstream().GetState() != storagev1.LinkState_LINK_STATE_IN_SYNC {
 					return false
 				}
-			} else if int(st.GetInSyncSlaves()) != t.copies-1 || !mixed && !st.GetFailover().GetGroupReady() {
+			} else if int(st.GetInSyncSlaves()) != t.copies-1 || ready && !st.GetFailover().GetGroupReady() {
 				return false
 			}
 		}
@@ -191,7 +239,7 @@ func (t *trial) awaitGroup() {
 
 // promised returns the highest epoch that a node has promised, of those that respond.
 func (t *trial) promised() (epoch int64) {
-	for id := range t.Nodes {
+	for id := range t.copies {
 		if !t.hit[id] {
 			st, _ := t.status(t.ctx, id)
 			epoch = max(epoch, st.GetPromisedEpoch())
@@ -206,6 +254,7 @@ type bounds struct {
 	pause     time.Duration // without a master while a quorum is under no fault
 	sameEpoch bool
 	planned   bool // producers keep to pause too
+	both      bool // they hold for the other pair too; else that pair must be undisturbed
 }
 
 // step does something to a group that is ready, waits until it is so again, and holds what happened against the bounds.
@@ -223,11 +272,23 @@ func (t *trial) step(b bounds, do func()) {
 
 // measure is step for a group in any state.
 func (t *trial) measure(b bounds, do func()) {
+	switch {
+	case t.neighbour == nil:
+		t.measureOwn(b, do)
+	case b.both:
+		t.measureOwn(b, func() { t.neighbour.measureOwn(b, do) })
+	default:
+		t.measureOwn(b, func() { t.neighbour.measureOwn(undisturbed, do) })
+	}
+}
+
+// measureOwn is measure without the other pair.
+func (t *trial) measureOwn(b bounds, do func()) {
 	if t.ctx.Err() != nil {
 		return
 	}
 	masters := t.masterCount()
-	t.quorate = []span{{from: time.Now()}}
+	t.quorate, t.faults = []span{{from: time.Now()}}, 0
 	do()
 	t.awaitClients()
 	t.quorate[len(t.quorate)-1].to = time.Now()

@@ -24,6 +24,8 @@
 //	upgrade  a group of release 2 is upgraded node by node, with changes of the master in both directions
 //	secure   such a group is upgraded, gets rights and TLS, a new secret and a new cluster key; no send may fail
 //
+// With -layout witness, faults and rolling have a pair with a witness in place of three nodes.
+//
 // Three scenes have pairs without ha.failover:
 //
 //	pairs      a sync and an async pair under the steps in steps.go; classic clients send sync, async, one-way and by key

@@ -72,13 +72,7 @@ func (r *run) playFaults(ctx context.Context) {
 // faultPlan has the kinds of faults mixed, so that a short run has one of each.
 func (r *run) faultPlan(ctx context.Context, master int) []step {
 	end := func(how func(*faults.Process), all ...*faults.Process) func() {
-		return func() {
-			for _, p := range all {
-				how(p)
-			}
-			backoff.Sleep(ctx, outage)
-			must.Do(faults.Resume(all...))
-		}
+		return func() { interrupt(ctx, how, all...) }
 	}
 	links := func(how func(*faults.Link), d time.Duration, cut bool) func() {
 		return func() {
@@ -97,13 +91,13 @@ func (r *run) faultPlan(ctx context.Context, master int) []step {
 			if slices.Contains(all, r.Nodes[master].Storage()) {
 				r.kills = append(r.kills, time.Now())
 			}
-			end((*faults.Process).Kill, all...)()
+			interrupt(ctx, (*faults.Process).Kill, all...)
 		}
 	}
 	stop := func(all ...*faults.Process) func() { return func() { restart(all...) } }
 	freeze := func(p *faults.Process) { p.Freeze(true) }
 	storage, sync, slave := r.Nodes[master].Storage(), r.Nodes[master].Sync(), r.Nodes[(master+1)%len(r.Nodes)]
-	return []step{
+	plan := []step{
 		{"answers are lost, and the links are cut", links(func(l *faults.Link) { l.Hold(faults.Down) }, time.Second, true)},
 		{"kill -9 of the master and its config sync node", kill(storage, sync)},
 		{"restart of proxy 0", stop(r.proxy(0))},
@@ -122,6 +116,20 @@ func (r *run) faultPlan(ctx context.Context, master int) []step {
 		{"restart of proxy 1", stop(r.proxy(1))},
 		{"SIGSTOP of the leading config sync node", end(freeze, sync)},
 	}
+	if r.witness != nil { // a short run has a master that goes on alone too
+		plan = slices.Insert(plan, 2, step{"kill -9 of the slave's node", kill(slave.Storage(), slave.Sync())})
+		plan = append(plan, step{"kill -9 of the witness", kill(r.witness.Process)})
+	}
+	return plan
+}
+
+// interrupt kills or freezes processes, and lets them run again after an outage.
+func interrupt(ctx context.Context, how func(*faults.Process), all ...*faults.Process) {
+	for _, p := range all {
+		how(p)
+	}
+	backoff.Sleep(ctx, outage)
+	must.Do(faults.Resume(all...))
 }
 
 // restart ends processes at the same time, as an operator does, and starts them again.

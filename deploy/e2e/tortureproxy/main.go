@@ -16,8 +16,11 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
+// witnessed is the layout of a pair with a witness.
+const witnessed = "witness"
+
 type options struct {
-	steps          string
+	steps, layout  string
 	seed           uint64
 	duration, back time.Duration
 }
@@ -36,9 +39,10 @@ type run struct {
 	nameServer string
 	programs   map[string][]string // the commands of the clients
 	load       *load
-	rate       int      // sends a second of each gRPC client to each topic
-	env        []string // of the clients
-	parker     *parker  // may be nil
+	witness    *cluster.Witness // nil without one
+	rate       int              // sends a second of each gRPC client to each topic
+	env        []string         // of the clients
+	parker     *parker          // may be nil
 	crashes    atomic.Int64
 	background harness.Load
 
@@ -56,16 +60,27 @@ func main() {
 	var o options
 	h := harness.New("torture-proxy").WithForm()
 	scenes := harness.ScenesFlag("all", "faults", "rolling", "upgrade", "secure", "pairs", "standin", "slaveread")
+	flag.StringVar(&o.layout, "layout", "3", "3 nodes, or witness: a pair with one, for the scenes faults and rolling")
 	flag.Uint64Var(&o.seed, "seed", 0, "of the steps of the scene pairs; 0: a random one")
 	flag.StringVar(&o.steps, "steps", "", "play only these steps of the scene pairs, by their names, joined by commas")
 	flag.DurationVar(&o.duration, "duration", 10*time.Minute, "time of the faults; one of each takes about 4 minutes")
 	flag.DurationVar(&o.back, "back", 6*time.Second,
 		"how soon classic producers must be back after a kill -9 of the master")
 	h.Main(func(ctx context.Context) {
-		h.Scenes(scenes(), func(scene string, l *cluster.Launcher) {
+		h.Scenes(o.fitting(scenes()), func(scene string, l *cluster.Launcher) {
 			(&run{options: o, Run: h, scene: scene, dir: l.Dir, rate: 15}).play(ctx, l)
 		})
 	})
+}
+
+// fitting returns those of the scenes that can be played on the layout.
+func (o options) fitting(scenes []string) []string {
+	must.Hold(o.layout == "3" || o.layout == witnessed, "there is no layout %q; there are 3 and witness", o.layout)
+	if o.layout == witnessed {
+		scenes = slices.DeleteFunc(scenes, func(name string) bool { return name != "faults" && name != "rolling" })
+		must.Hold(len(scenes) > 0, "the layout witness has only the scenes faults and rolling")
+	}
+	return scenes
 }
 
 // script is what differs between scenes.
@@ -77,7 +92,7 @@ type script struct {
 
 // choose returns the script of the scene, and sets its groups, its load and its binaries.
 func (r *run) choose(ctx context.Context, l *cluster.Launcher) (s script) {
-	r.groups, s = []group{push, simple, fifo, tx}, script{start: r.startThree}
+	r.groups, s = []group{push, simple, fifo, tx}, script{start: r.startGroup}
 	s.topics = []string{push.topic, fifo.topic, tx.topic}
 	switch r.scene {
 	case "faults":

@@ -43,7 +43,7 @@ func (r *run) playRolling(ctx context.Context) {
 }
 
 // restartOrder returns the processes that are restarted at the same time: storage and config sync of each node,
-// together or not, and then each proxy. A broker comes once.
+// together or not, and then the witness and each proxy. A broker comes once.
 func (r *run) restartOrder(together bool) (all [][]*faults.Process) {
 	var proxies [][]*faults.Process
 	for _, n := range r.Nodes {
@@ -56,6 +56,9 @@ func (r *run) restartOrder(together bool) (all [][]*faults.Process) {
 		} else {
 			all = append(all, node[1:], node[:1])
 		}
+	}
+	if r.witness != nil {
+		all = append(all, []*faults.Process{r.witness.Process})
 	}
 	return append(all, proxies...)
 }

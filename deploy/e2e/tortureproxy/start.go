@@ -68,10 +68,15 @@ func (r *run) startOnly(ctx context.Context, l *cluster.Launcher, nodes int, set
 	r.createTables(ctx, r.Cluster)
 }
 
-// startThree starts a group of three nodes, and then proxies and clients. They end with ctx.
-func (r *run) startThree(ctx context.Context, l *cluster.Launcher) {
-	r.startOnly(ctx, l, 3,
-		fmt.Sprintf("maxLogSize=%dMiB", logSize), "transactionTimeOut=2s", "transactionCheckInterval=4s")
+// startGroup starts three nodes or a pair with a witness, and then proxies and clients. They end with ctx.
+func (r *run) startGroup(ctx context.Context, l *cluster.Launcher) {
+	nodes := 3
+	settings := []string{fmt.Sprintf("maxLogSize=%dMiB", logSize), "transactionTimeOut=2s", "transactionCheckInterval=4s"}
+	if r.layout == witnessed {
+		r.witness = l.Witness("witness")
+		nodes, settings = 2, append(settings, r.witness.PairSettings()...)
+	}
+	r.startOnly(ctx, l, nodes, settings...)
 	r.startProxies(ctx)
 	if slices.Contains(r.groups, parking) {
 		r.startParker(ctx)

@@ -29,8 +29,11 @@ func put(ctx context.Context, args *worker.Args, a *worker.Answer) error {
 		return err
 	}
 	defer c.Close() //nolint:errcheck // nothing is under way
-	acks := int32(args.Int("acks"))
-	producer := c.Producer(client.ProducerOptions{Acks: &acks})
+	var options client.ProducerOptions
+	if acks := int32(args.Int("acks")); acks >= 0 { // else the storage decides
+		options.Acks = &acks
+	}
+	producer := c.Producer(options)
 	size := args.Int("body")
 	message := func() *client.Message { return &client.Message{Topic: "benchmark", Body: make([]byte, size)} }
 	if args.Text("plain") != "" {

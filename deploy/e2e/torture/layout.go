@@ -1,0 +1,47 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// layout is what a scene runs on.
+type layout string
+
+const (
+	three     layout = "3"
+	five      layout = "5"
+	witnessed layout = "witness" // a pair, and a process that is only its witness
+	mutual    layout = "mutual"  // two pairs; n0 of each is the witness of the other one
+)
+
+var (
+	groups     = []layout{three, five}
+	pairs      = []layout{witnessed, mutual}
+	onePair    = []layout{witnessed}
+	oneGroup   = []layout{three, five, witnessed}
+	allLayouts = []layout{three, five, witnessed, mutual}
+)
+
+// nodes is the number of nodes of a broker group.
+func (y layout) nodes() int { return map[layout]int{three: 3, five: 5, witnessed: 2, mutual: 2}[y] }
+
+// targets is the number of machines that can suffer a fault.
+func (y layout) targets() int { return map[layout]int{three: 3, five: 5, witnessed: 3, mutual: 4}[y] }
+
+// chooseLayouts returns the layouts of a list of names.
+func chooseLayouts(list string) (chosen []layout, err error) {
+	if list == "all" {
+		return allLayouts, nil
+	}
+	for name := range strings.SplitSeq(list, ",") {
+		if !slices.Contains(allLayouts, layout(name)) {
+			return nil, fmt.Errorf("there is no layout %q; there are all, or some of %v", name, allLayouts)
+		}
+		if !slices.Contains(chosen, layout(name)) {
+			chosen = append(chosen, layout(name))
+		}
+	}
+	return chosen, nil
+}
