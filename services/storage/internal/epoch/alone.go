@@ -73,12 +73,12 @@ func (e *Elector) Steer(s Self) (asks bool) {
 	switch {
 	case e.Witness == "" || !s.Writable:
 	case e.slaveAway(s):
-		// A master that cannot append leaves its slave in the record, which may then replace it.
-		if e.NeverAlone || !e.usesWitness(s) || e.diskFault() != "" || s.Stopping {
-			break
+		// A master that cannot append, or would not hear the answer, leaves its slave in the record to replace it.
+		if !e.NeverAlone && e.usesWitness(s) && e.witnessResponds(s) && e.diskFault() == "" && !s.Stopping {
+			asks = e.ask(s, []int64{e.NodeID})
 		}
-		asks = e.ask(s, []int64{e.NodeID})
-		c.alone = c.alone || e.saved(s) || !e.rules.enabled(ruleSaved)
+		sole := len(c.asked.Nodes) == 1 && !e.NeverAlone
+		c.alone = c.alone || sole && (e.saved(s) || !e.rules.enabled(ruleSaved))
 	case e.slaveKeepsUp(s):
 		c.alone = c.alone && !e.rules.enabled(ruleWaitFirst)
 		// Once the record has nodes, both have to go by it, and by no other one.
@@ -126,7 +126,7 @@ func (e *Elector) WitnessRequest(s Self) WitnessRequest {
 	case !s.Writable || renewed:
 	case r.Record.ID == 0:
 		// The witness is new to the pair. The slave has to learn of its record, and the old witness serves until then.
-		if e.Agreed(s) && e.slaveKeepsUp(s) && s.within(e.Round(), e.witness.at) {
+		if e.Agreed(s) && e.slaveKeepsUp(s) && e.witnessResponds(s) {
 			r.Action, r.Record.ID = WitnessRenew, e.witness.Record.ID
 		}
 	case asked.ID == r.Record.ID && !e.saved(s):

@@ -60,6 +60,21 @@ func TestFormatExample(t *testing.T) {
 	}
 }
 
+// TestAWitnessNeedsVersion5: release 3 must refuse the folder of a node that may have confirmed messages alone.
+func TestAWitnessNeedsVersion5(t *testing.T) {
+	want := golden()
+	want.Required.Witness = 0xf7
+	text, err := want.MarshalText()
+	if err != nil || !strings.HasPrefix(string(text), "lineage 5\n") ||
+		!strings.Contains(string(text), " 0 1 2\nwitness 00000000000000f7\nepoch 1 ") {
+		t.Fatalf("%s, %v", text, err)
+	}
+	var l Lineage
+	if err := l.UnmarshalText(text); err != nil || !reflect.DeepEqual(l, want) {
+		t.Errorf("read back %+v, %v", l, err)
+	}
+}
+
 func TestBadLineages(t *testing.T) {
 	text, err := golden().MarshalText()
 	if err != nil {
@@ -67,7 +82,8 @@ func TestBadLineages(t *testing.T) {
 	}
 	good := string(text)
 	for _, tc := range []struct{ old, repl, line string }{
-		{"lineage 4", "lineage 5", "1"},
+		{"lineage 4", "lineage 6", "1"},
+		{"lineage 4", "lineage 5", "17"},
 		{"lineage 4", "lineage 3", "16"},
 		{"e6 0 1 2", "e6 0 x 2", "16"},
 		{"lineage 4", "lineage 2", "14"},

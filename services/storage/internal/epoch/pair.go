@@ -39,6 +39,8 @@ func (e *Elector) MissedWitness(reason, remedy string) {
 	e.witness.reason, e.witness.remedy = reason, remedy
 }
 
+func (e *Elector) witnessResponds(s Self) bool { return s.within(e.Round(), e.witness.at) }
+
 // record returns the last known record if it is the one that this node goes by, else the zero value.
 func (e *Elector) record(s Self) Record {
 	if r := e.witness.Record; r.ID == s.Lineage.Required.Witness || !e.rules.enabled(ruleOwnRecord) {
@@ -54,7 +56,7 @@ func (e *Elector) witnessFault(s Self) string {
 		return ""
 	case e.witness.reason != "":
 		return e.witness.reason
-	case !s.within(e.Round(), e.witness.at):
+	case !e.witnessResponds(s):
 		return ReasonNoWitness
 	case len(e.record(s).Nodes) == 0:
 		return ReasonWitnessNew
@@ -95,11 +97,12 @@ func (e *Elector) ElectRequest(s Self, candidate Key) (WitnessRequest, bool) {
 	return r, e.witnessElects(s, Key{})
 }
 
-// look returns a request that changes nothing.
+// look returns a request that changes nothing. A master that gets no answers could not go on alone, and does not
+// hold up its successor.
 func (e *Elector) look(s Self) WitnessRequest {
 	l := s.Lineage
 	return WitnessRequest{
-		NodeID: e.NodeID, Serves: e.serves(s), Timeout: e.Timeout,
+		NodeID: e.NodeID, Serves: e.serves(s) && e.witnessResponds(s), Timeout: e.Timeout,
 		Record: Record{ID: e.record(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last()},
 	}
 }

@@ -71,11 +71,7 @@ var timedEvents = map[string]func(n *timedNode, arg int){
 			}
 		}
 	},
-	"burst": func(n *timedNode, puts int) {
-		for ; puts > 0 && n.runs() && n.writable && n.appends(); puts-- {
-			n.put()
-		}
-	},
+	"burst": (*timedNode).burst,
 	"stop": func(n *timedNode, _ int) {
 		n.stopsAt = n.clock + timedTimeout
 		if !n.handOver() {
@@ -101,6 +97,12 @@ var timedEvents = map[string]func(n *timedNode, arg int){
 	"await":     func(n *timedNode, steps int) { n.w.awaitCandidate(steps) },
 }
 
+func (n *timedNode) burst(puts int) {
+	for ; puts > 0 && n.runs() && n.writable && n.appends(); puts-- {
+		n.put()
+	}
+}
+
 // awaitCandidate lets time pass until some steps into a candidacy, so that the next event meets it.
 func (w *world) awaitCandidate(steps int) {
 	asks := func(n *timedNode) bool { return n.runs() && n.phase == asking }
@@ -120,7 +122,7 @@ func (n *timedNode) block(to, from nodeSet) {
 func (n *timedNode) recover() {
 	n.paused, n.suspended, n.full, n.stalled = false, false, false, false
 	n.block(0, 0)
-	n.cutOff = false
+	n.cutOff, n.deaf = false, false
 	if n.stopsAt > 0 {
 		n.stop(true)
 	}

@@ -31,6 +31,7 @@ type timedNode struct {
 	sync          timedSync
 	wiping        bool
 	cutOff        bool // from the witnesses
+	deaf          bool // to their answers
 }
 
 // process is what a node forgets when it stops.

@@ -18,19 +18,24 @@ func (c timedConfig) withOtherWitness() timedConfig {
 	return c
 }
 
+func (c timedConfig) grown() timedConfig {
+	c.after = settings{members: 0b111, required: 1, failover: true}
+	return c
+}
+
 var pairFaults = slices.Concat(timedFaults,
-	strings.Fields("witness-kill witness-pause witness-full witness-wipe witness-wipe cut cut alone alone stop"))
+	strings.Fields("witness-kill witness-pause witness-full witness-wipe witness-wipe cut cut alone alone deaf stop"))
 
 func drawPair(r *rand.Rand) timedConfig {
 	c := timedPair()
-	plain, grown := settings{members: 0b11, required: 1}, settings{members: 0b111, required: 1, failover: true}
+	plain := settings{members: 0b11, required: 1}
 	switch r.IntN(10) {
 	case 0:
 		c.before = plain
 	case 1:
 		c.after = plain
 	case 2:
-		c.after = grown
+		c = c.grown()
 	case 3, 4:
 		c = c.withOtherWitness()
 	}
@@ -67,7 +72,7 @@ func drawPairWalk(seed uint64) (c timedConfig, trace []simAct) {
 			a.what, a.a = pick(r, faults...), pick(r, a.a, theCandidate)
 			ticks -= 8
 		}
-		if a.what == "promote" && !(c.before.failover && c.after.failover) {
+		if a.what == "promote" && (!c.before.failover || !c.after.failover) {
 			a.what = "wait" // a plain pair lets both nodes begin an epoch, and leaves the conflict to the operator
 		}
 		if a.what == "wipe" && c.before.members != c.after.members {
@@ -111,14 +116,21 @@ var pairScenes = map[string]scene{
 	"master stopped":              {timedPair(), "stop 0", 1, 8},
 	"master paused":               {timedPair(), "pause 0 0 60; resume 0", 1, 16},
 	"master cut off":              {timedPair(), "alone 0 0 60; recover 0", 1, 16},
-	"master's disk full":          {timedPair(), "full 0", 1, 34},
-	"master's disk stalls":        {timedPair(), "stall 0", 1, 30},
-	"slave killed":                {timedPair(), "kill 1 0 60; start 1", 0, 12},
-	"slave stopped":               {timedPair(), "stop 1 0 60; start 1", 0, 4},
-	"slave paused":                {timedPair(), "pause 1 0 60; resume 1", 0, 12},
-	"slave wiped":                 {timedPair(), "burst 0 200 100; measure; wipe 1 0 100", 0, 14},
-	"slave's disk full":           {timedPair(), "full 1 0 60; free 1", 0, 12},
-	"link down":                   {timedPair(), "isolate 0 0 60; heal 0", 0, 12},
+	"master cannot receive":       {timedPair(), "deaf 0", 1, 20},
+	"master lost as the slave returns": {
+		timedPair(), "kill 1 0 12; start 1; burst-at-return 0 60 4; kill 0 0 30; measure; start 0", eitherMaster, 8,
+	},
+	"old node cut off as the pair grows": {
+		timedPair().grown().instant(), "configure 2; configure 1 0 20; measure; demote 0; await; isolate 0", 1, 8,
+	},
+	"master's disk full":   {timedPair(), "full 0", 1, 34},
+	"master's disk stalls": {timedPair(), "stall 0", 1, 30},
+	"slave killed":         {timedPair(), "kill 1 0 60; start 1", 0, 12},
+	"slave stopped":        {timedPair(), "stop 1 0 60; start 1", 0, 4},
+	"slave paused":         {timedPair(), "pause 1 0 60; resume 1", 0, 12},
+	"slave wiped":          {timedPair(), "burst 0 200 100; measure; wipe 1 0 100", 0, 14},
+	"slave's disk full":    {timedPair(), "full 1 0 60; free 1", 0, 12},
+	"link down":            {timedPair(), "isolate 0 0 60; heal 0", 0, 12},
 	"link down, slave's clock fast": {
 		timedPair().withFastSlave(), "isolate 0 0 60; heal 0", 0, 12,
 	},
@@ -148,6 +160,25 @@ func TestPairScenes(t *testing.T) {
 	}
 }
 
+// TestPairScenesFindMissingRules plays a scene of TestPairScenes without one rule.
+func TestPairScenesFindMissingRules(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name          string
+		rule          rule
+		scene, breaks string
+	}{
+		{"CAUGHTUP", ruleCaughtUp, "master lost as the slave returns", "P2"},
+		{"AGREEDPAIR", ruleAgreedPair, "old node cut off as the pair grows", "P2"},
+		{"WITNESSWAITS", ruleWitnessWaits, "link down, slave's clock fast", "changes"},
+		{"LEAVES", ruleLeaves, "slave stopped", "gap"},
+	} {
+		if v := pairScenes[tc.scene].check(disabledRules(tc.rule), sceneSeeds); !strings.HasPrefix(v, tc.breaks) {
+			t.Errorf("%q without %s does not break %s: %s", tc.scene, tc.name, tc.breaks, v)
+		}
+	}
+}
+
 // TestPairWalksFindMissingRules is TestTimedWalksFindMissingRules for the rules of a pair.
 func TestPairWalksFindMissingRules(t *testing.T) {
 	t.Parallel()
@@ -156,29 +187,27 @@ func TestPairWalksFindMissingRules(t *testing.T) {
 		rule rule
 		seed uint64
 	}{
-		{"SAVED", ruleSaved, 0},
-		{"WAITFIRST", ruleWaitFirst, 0},
-		{"CAUGHTUP", ruleCaughtUp, 0},
-		{"EPOCH", ruleNewerEpoch, 0},
-		{"NUMBER", ruleNumber, 0},
-		{"MEMBER", ruleMember, 0},
-		{"COMPLETE", ruleComplete, 0},
-		{"SHRINK", ruleShrink, 0},
-		{"FILEID", ruleRecordID, 0},
-		{"EMPTY", ruleBothFirst, 0},
-		{"FLUSH", ruleFlushAlone, 0},
-		{"OWNRECORD", ruleOwnRecord, 0},
-		{"FRESHRECORD", ruleFreshRecord, 0},
-		{"BOTHKNOW", ruleBothKnow, 0},
-		{"AGREEDPAIR", ruleAgreedPair, 0},
-		{"BOTHNODES", ruleBothNodes, 0},
+		{"SAVED", ruleSaved, 5},
+		{"WAITFIRST", ruleWaitFirst, 53},
+		{"EPOCH", ruleNewerEpoch, 175},
+		{"NUMBER", ruleNumber, 1358},
+		{"MEMBER", ruleMember, 2},
+		{"COMPLETE", ruleComplete, 1481},
+		{"SHRINK", ruleShrink, 27},
+		{"FILEID", ruleRecordID, 288},
+		{"EMPTY", ruleBothFirst, 1154},
+		{"FLUSH", ruleFlushAlone, 72},
+		{"OWNRECORD", ruleOwnRecord, 124},
+		{"FRESHRECORD", ruleFreshRecord, 13486},
+		{"BOTHKNOW", ruleBothKnow, 14034},
+		{"BOTHNODES", ruleBothNodes, 96},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			for seed := tc.seed; seed < tc.seed+10_000; seed++ {
+			for seed := tc.seed; seed < tc.seed+20_000; seed++ {
 				c, trace := drawPairWalk(seed)
 				if v := newWorld(disabledRules(tc.rule), c).play(trace); losesData(v) {
-					t.Logf("seed %d: %s", seed, v)
+					t.Logf("%s: seed %d: %s", tc.name, seed, v)
 					return
 				}
 			}
@@ -189,5 +218,5 @@ func TestPairWalksFindMissingRules(t *testing.T) {
 
 func losesData(violation string) bool {
 	property, _, _ := strings.Cut(violation, ":")
-	return slices.Contains([]string{"P2", "P3", "P6"}, property)
+	return slices.Contains([]string{"P2", "P3", "P6", "P7"}, property)
 }

@@ -9,6 +9,9 @@ import (
 // sceneSeeds is the most runs of a scene.
 const sceneSeeds = 500
 
+// eitherMaster stands for the changes of a scene whose timing decides whether the slave may take over.
+const eitherMaster = -1
+
 // scene is one disturbance of a healthy group whose master is node 0.
 type scene struct {
 	c     timedConfig
@@ -101,7 +104,7 @@ func (s scene) play(w *world, checks ...func(*world)) string {
 		w.apply(a)
 	}
 	w.run(s.gap + 24)
-	if changes := w.count["change"]; changes != s.changes {
+	if changes := w.count["change"]; changes != s.changes && (s.changes != eitherMaster || changes > 1) {
 		w.fail("changes: %d, want %d", changes, s.changes)
 	}
 	if w.gap > s.gap*tickSteps {

@@ -55,6 +55,16 @@ var witnessEvents = map[string]func(n *timedNode, arg int){
 	"cut":   func(n *timedNode, _ int) { n.cutOff = true },
 	"uncut": func(n *timedNode, _ int) { n.cutOff = false },
 	"alone": func(n *timedNode, _ int) { n.block(-1, -1); n.cutOff = true },
+	"deaf":  func(n *timedNode, _ int) { n.block(0, -1); n.deaf = true },
+	"burst-at-return": func(n *timedNode, puts int) { // just before the master finds that its slave keeps up
+		due := func() bool {
+			return n.e.Alone(n.self()) && n.self().Acked >= n.end()-recordBytes && !n.self().FewInSync
+		}
+		for k := 0; k < 4*timeoutSteps && !due(); k++ {
+			n.w.runSteps(1)
+		}
+		n.burst(puts)
+	},
 }
 
 func (n *timedNode) ownWitness() *timedWitness { return n.w.witnesses[max(n.witness, 1)] }
@@ -119,7 +129,7 @@ func (w *world) carryConsult(c *consult) bool {
 	if !c.answered || c.due > w.step || n.paused {
 		return c.due == never
 	}
-	if n.e == c.e && c.e != nil && n.clock-c.sent <= n.e.Round() {
+	if n.e == c.e && c.e != nil && !n.deaf && n.clock-c.sent <= n.e.Round() {
 		n.e.ObserveWitness(n.self(), w.origin.Add(c.sent), c.answer)
 		if n.consult == c {
 			n.consult = nil
@@ -181,7 +191,7 @@ func (n *timedNode) watchPair() {
 	if n.witness == 0 {
 		return
 	}
-	if !n.runs() || !n.writable || !n.appends() || n.cutOff || t.down || t.paused || t.full ||
+	if !n.runs() || !n.writable || !n.appends() || n.cutOff || n.deaf || t.down || t.paused || t.full ||
 		n.e.witnessFault(n.self()) != "" || !n.e.Agreed(n.self()) || w.before != w.after || n.stopsAt > 0 {
 		n.aloneSince = w.step
 	}

@@ -89,12 +89,12 @@ func (w *Witness) Decide(now time.Time, r WitnessRequest, newID ID) (next Record
 	if next.ID != old.ID && w.rules.enabled(ruleRecordID) {
 		return old, false
 	}
-	switch next.ID = old.ID; r.Action {
+	switch r.Action {
 	case WitnessRenew: // a record without nodes elects no node, so this is always safe
 		next.ID, next.Nodes, changed = newID, nil, true
 	case WitnessSave:
 		filled := len(old.Nodes) > 0 && len(next.Nodes) > 0 || len(next.Nodes) == 2 || !w.rules.enabled(ruleBothFirst)
-		changed = old.ID != 0 && filled && w.rules.supersedes(next, old)
+		changed = next.ID != 0 && filled && w.rules.supersedes(next, old)
 	case WitnessElect:
 		member := slices.Contains(old.Nodes, r.NodeID) || !w.rules.enabled(ruleMember)
 		changed = member && next.Epoch.Number > old.Epoch.Number && w.votes(now, r)

@@ -45,7 +45,7 @@ func (k *Keeper) read(broker string) (epoch.Record, error) {
 		return epoch.Record{}, err
 	case err != nil, source == durable.Backup, json.Unmarshal(data, &s) != nil:
 		k.o.Log.Warn("the file of a pair is broken or gone: the pair gets a new one", "file", k.path(broker))
-		return epoch.Record{}, nil
+		return epoch.Record{}, nil //nolint:nilerr // a new record is always safe
 	case s.Version != version:
 		return epoch.Record{}, errOtherVersion.With("file", k.path(broker))
 	}
