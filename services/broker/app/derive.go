@@ -162,8 +162,9 @@ func (c *Config) deriveRoles(d service.Deriver, nodes []node, self int) {
 			d.Set("storage.brokerRole", slave, "from nodes")
 		}
 	}
-	if c.hasWitness() { // which turns failover on
+	if c.hasWitness() {
 		d.Default("storage.ha.masterRole", syncMaster, "witness")
+		d.Default("storage.ha.failover", true, "witness")
 	} else if len(nodes) >= failoverMinimum {
 		d.Default("storage.ha.masterRole", syncMaster, "nodes")
 		c.deriveFailover(d, len(nodes))

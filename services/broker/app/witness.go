@@ -68,5 +68,8 @@ func (c *Config) deriveWitnessOnly(d service.Deriver) error {
 	deriveRights(d)
 	d.Inherit("rights.file", "storage.rights.file")
 	d.Inherit("rights.source", "storage.rights.source")
+	if nodes, err := parseNodes(c.Nodes, nil); err == nil && len(nodes) > 0 && c.Storage.Rights.File == "" {
+		d.Default("storage.rights.source", addresses(nodes, "", toConfigSync), "nodes") // the pair has the accounts
+	}
 	return nil
 }

@@ -2,12 +2,13 @@ package app
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -23,7 +24,8 @@ func TestAWitnessGivesAPairFailover(t *testing.T) {
 	load(t, "b.yaml", file, "node=0").has(t, append(pair, "storage.brokerRole=SYNC_MASTER")...)
 	load(t, "broker.conf", "brokerRole=SLAVE\nbrokerId=1\ninSyncReplicas=1\nnodes=mq-0,mq-1\nwitness=mq-2\n").has(t, pair...)
 	load(t, "b.yaml", file, "storage.brokerRole=WITNESS", "witness=mq-2:7000").has(t, "storage.listen=:7000",
-		"telemetry.debugListen=127.0.0.1:7002", "storage.brokerClusterName=c", "storage.storePathRootDir=/data")
+		"telemetry.debugListen=127.0.0.1:7002", "storage.brokerClusterName=c", "storage.storePathRootDir=/data",
+		"storage.rights.source=[mq-0:10921 mq-1:10921]")
 	load(t, "", "", "storage.brokerRole=WITNESS").has(t, "storage.listen=127.0.0.1:10911")
 }
 
@@ -110,5 +112,29 @@ func failUntilDead(t *testing.T, addr string) {
 	c, err := coordinator.Dial(o)
 	must(err)
 	defer c.Close()
-	TODO
+	_, err = tables.Topics().Create(ctx, &config.Topic{Name: "fresh"}, nil)
+	must(err)
+	_, err = tables.Groups().Create(ctx, &config.Group{Name: "g"}, nil)
+	must(err)
+	_, err = messages.Producer(client.ProducerOptions{}).Put(ctx, &client.Message{Topic: "fresh", Body: []byte("m")})
+	must(err)
+	receive := func() coordinator.Delivery {
+		t.Helper()
+		b, err := c.Receive(ctx, coordinator.Request{
+			Group: "g", Topic: "fresh", Wait: testkit.Patience, MaxAttempts: -1, Start: coordinator.StartEarliest,
+		})
+		must(err)
+		defer b.Done(len(b.Messages))
+		if len(b.Messages) != 1 {
+			t.Fatalf("%d messages", len(b.Messages))
+		}
+		return b.Messages[0]
+	}
+	must(c.ChangeInvisible(ctx, "g", "fresh", receive().Handle, time.Millisecond))
+	must(c.DeadLetter(ctx, "g", "fresh", receive().Handle))
+	results, err := c.Resend(ctx, &configsyncv1.ResendDeadLettersRequest{Group: "g", QueueOffsets: []int64{0}})
+	if err != nil || results[0].GetOutcome() != configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT {
+		t.Fatalf("resend: %v, %v", results, err)
+	}
+	must(errors.Join(c.Ack(ctx, "g", "fresh", receive().Handle)...))
 }
