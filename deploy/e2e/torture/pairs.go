@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -160,7 +161,17 @@ func (t *trial) reconfigure(b bounds, id int) {
 	t.measure(b, func() {
 		t.configure(t.Nodes[id])
 		t.suffer(stopped, 0, id)
-		t.awaitSlaves(false)
+		t.awaitLinks()
+	})
+}
+
+// awaitLinks waits until all slaves follow, also those that the master does not count yet.
+func (t *trial) awaitLinks() {
+	t.await("the links of all slaves", func() bool {
+		return !slices.ContainsFunc(t.everyone(), func(id int) bool {
+			st, _ := t.status(t.ctx, id)
+			return !st.GetOpen() && st.GetUpstream().GetState() != storagev1.LinkState_LINK_STATE_IN_SYNC
+		})
 	})
 }
 
@@ -183,7 +194,7 @@ func replaceWitness(t *trial) {
 	t.startWitness("new-witness")
 	t.reconfigure(bounds{pause: unnoticed, planned: true}, t.role(1))
 	t.measure(handedOver, t.handOver)
-	t.awaitGroup()
+	t.await("both nodes in the new witness's record", func() bool { return len(t.witnessed()) == 2 })
 	t.reconfigure(bounds{pause: unnoticed, planned: true}, last)
 	t.must(old.Terminate(healTime))
 	t.replace(replaced, 0, dead)
@@ -199,7 +210,7 @@ func grow(t *trial) {
 	t.measure(undisturbed, func() {
 		t.configure(third)
 		t.must(faults.Resume(third.Processes()...))
-		t.awaitSlaves(false)
+		t.awaitLinks()
 	})
 	t.reconfigure(bounds{pause: unnoticed, planned: true}, slave)
 	t.reconfigure(bounds{changes: 1, pause: replaced}, master)
