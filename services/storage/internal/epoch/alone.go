@@ -48,6 +48,7 @@ func (e *Elector) probeSlave(s Self) {
 // Heard takes a peer's heartbeat. An earlier heartbeat may arrive just after the one that announces a stop.
 func (e *Elector) Heard(s Self, r PromiseRequest) {
 	switch {
+	case r.NodeID != e.peers[0].NodeID:
 	case r.Stopping:
 		e.leaving = s.Now
 	case !s.within(e.Interval(), e.leaving):
@@ -83,11 +84,20 @@ func (e *Elector) Steer(s Self) (asks bool) {
 		c.alone = c.alone && !e.rules.enabled(ruleWaitFirst)
 		// Once the record has nodes, both have to go by it, and by no other one.
 		knows := e.peers[0].InForce.Witness == e.record(s).ID || !e.rules.enabled(ruleBothKnow)
-		if e.usesWitness(s) && knows && (s.Acked >= c.shown || !e.rules.enabled(ruleCaughtUp)) {
+		caughtUp := s.Acked >= c.shown && !e.awaitsTables(s) || !e.rules.enabled(ruleCaughtUp)
+		if e.usesWitness(s) && knows && caughtUp {
 			asks = e.ask(s, e.members(s))
 		}
 	}
 	return asks
+}
+
+// awaitsTables reports whether the slave stays out of the record for its config sync node. That node may lack topics,
+// groups and accounts from the time alone, and what the next leader lacks is lost.
+func (e *Elector) awaitsTables(s Self) bool {
+	b := e.peers[0].Ballot
+	return len(e.record(s).Nodes) < 2 && b.ConfigSync > SyncNotConfigured &&
+		(b.ConfigSync < SyncUp || !b.Tables.covers(s.ConfigSync.Settled))
 }
 
 // ask makes a new request, unless the last one was for the same nodes.

@@ -64,6 +64,12 @@
 // ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers
 // counts as a lost copy until then, so remove one node at a time. An operator's promotion trusts its node's ha.peers.
 //
+// # A pair with a witness
+//
+// A Witness keeps a Record of the nodes that have every confirmed message. It lets a master confirm alone once it has
+// saved that (Steer, in alone.go), and stands in for the peer's promise to a candidate that is in the record (pair.go).
+// Both nodes save the id of the record (Required.Witness), so that a lost or replaced witness elects no node.
+//
 // # Simulations
 //
 // Two seeded simulations run these functions: sim_test.go without time, timed_test.go with clocks, heartbeats and

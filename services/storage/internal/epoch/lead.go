@@ -159,8 +159,7 @@ func (w disabledRules) countPair(s LeadState) (LeadDecision, bool) {
 	}
 	return LeadDecision{
 		Action: LeadWait, Reason: ReasonNotEnoughNodes,
-		Remedy: "start the other node, or the witness if this node has every confirmed message. Only where the other node " +
-			"is lost for good: `tandemctl promote NODE --force`, which gives up the messages that it has confirmed alone",
+		Remedy: "one node of a pair needs a witness that knows it to have every confirmed message; else " + remedyOtherNode,
 	}, true
 }
 

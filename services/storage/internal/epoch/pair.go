@@ -17,7 +17,7 @@ const (
 // witnessContact is the last answer of the witness to a node of a pair.
 type witnessContact struct {
 	WitnessAnswer
-	at             time.Time // its request was sent
+	at, arrived    time.Time // its request was sent; it has come
 	reason, remedy string    // why a later request has failed
 }
 
@@ -28,10 +28,12 @@ func (e *Elector) ObserveWitness(s Self, sent time.Time, a WitnessAnswer) {
 		return
 	}
 	e.hears(s)
-	if known := e.witness.Record; known.ID == a.Record.ID && known.follows(a.Record) {
-		a.Record = known // the answer to a candidate has passed this one
+	// An older record is a late answer, or the witness's disk was rolled back. A master then has it save the request again.
+	rolledBack := s.Writable && sent.After(e.witness.arrived)
+	if known := e.witness.Record; known.ID == a.Record.ID && known.follows(a.Record) && !rolledBack {
+		a.Record = known
 	}
-	e.witness = witnessContact{WitnessAnswer: a, at: latest(sent, e.witness.at)}
+	e.witness = witnessContact{WitnessAnswer: a, at: latest(sent, e.witness.at), arrived: s.Now}
 }
 
 // MissedWitness records why a request to the witness has failed.

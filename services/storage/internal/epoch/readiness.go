@@ -20,6 +20,9 @@ const (
 	ReasonNoTables      = "NO_TABLES"
 )
 
+const remedyOtherNode = "start the other node. If that is lost for good, `tandemctl promote NODE --force` gives up " +
+	"what only that node has; puts then need the witness with the pair's record, or a second node, which may be empty"
+
 var obstacleRemedies = map[string]string{
 	ReasonNoQuorum:      "start the other nodes of ha.peers, and let them reach each other",
 	ReasonConfigDiffers: "give all nodes the same ha.peers and ha.failover: true, and restart them, the master last",
@@ -165,6 +168,9 @@ func (e *Elector) Readiness(s Self) Readiness {
 
 // pairReason adds what the master of a pair knows to the obstacle of its slave, whose last answer may be older.
 func (e *Elector) pairReason(s Self, obstacle string) string {
+	if e.slaveKeepsUp(s) && e.usesWitness(s) && e.awaitsTables(s) {
+		return ReasonNoTables
+	}
 	if reason := cmp.Or(obstacle, e.witnessFault(s)); reason != "" || len(e.copies.asked.Nodes) == 2 && e.saved(s) {
 		return reason
 	}
@@ -204,6 +210,9 @@ func (e *Elector) remedy(s Self, reason string) string {
 		return ""
 	}
 	parts := []string{e.witnessRemedy(reason)}
+	if e.Witness != "" && reason == ReasonNotComplete && e.absent(s, 0) {
+		parts[0] = "this node may lack messages, as after a loss of power, so the witness does not elect it: " + remedyOtherNode
+	}
 	for i, addr := range e.Peers {
 		switch c := &e.peers[i]; {
 		case c.foreign:

@@ -141,6 +141,16 @@ var pairScenes = map[string]scene{
 	"slave killed, then witness":  {timedPair(), "kill 1 0 20; measure; witness-kill 0 0 40", 0, 3},
 	"master killed while alone":   {timedPair(), "kill 1 0 20; kill 0; start 1 0 60; measure; start 0", 0, 8},
 	"master restarts while alone": {timedPair(), "kill 1 0 20; measure; restart 0", 0, 8},
+	"witness rolled back while alone": {
+		timedPair(), "kill 1 0 20; witness-roll-back 0 0 4; kill 0; start 1 0 60; measure; start 0", 0, 8,
+	},
+	"slave returns without the topics": {
+		timedPair().withConfigSync(0),
+		"syncKill 1; kill 1 0 20; topic 0 0 20; start 1 0 30; kill 0 0 40; measure; start 0; syncStart 1", 0, 8,
+	},
+	"slave returns with the topics": {
+		timedPair().withConfigSync(0), "kill 1 0 20; topic 0 0 20; start 1 0 30; measure; kill 0", 1, 16,
+	},
 	"witness replaced": {
 		timedPair().withOtherWitness(), "stop 1; configure 1 0 20; demote 0 0 20; stop 0; configure 0 0 20; kill 1", 2, 16,
 	},

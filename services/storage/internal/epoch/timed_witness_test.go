@@ -45,6 +45,11 @@ var witnessEvents = map[string]func(n *timedNode, arg int){
 	"witness-pause": func(n *timedNode, _ int) { n.ownWitness().paused = true },
 	"witness-full":  func(n *timedNode, _ int) { n.ownWitness().full = true },
 	"witness-wipe":  func(n *timedNode, _ int) { n.ownWitness().restart(Record{}) },
+	"witness-roll-back": func(n *timedNode, _ int) { // to the first record
+		r := n.ownWitness().Record
+		r.Number, r.Nodes = 0, []int64{0, 1}
+		n.ownWitness().restart(r)
+	},
 	"witness-back": func(n *timedNode, _ int) {
 		for _, t := range n.w.witnesses[1:] {
 			if t.full, t.paused = false, false; t.down {

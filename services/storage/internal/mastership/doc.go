@@ -14,7 +14,8 @@
 //   - runStart is a master that does not accept writes yet, after a start or a promotion: it polls the peers, copies
 //     the best-ranked log, has an epoch promised and begins it. It goes on until it has, or is demoted.
 //   - runElection does the same for a slave with ha.failover, once: if it fails, the node follows again.
-//   - runMaster moves Readable and, without heartbeats, polls the peers for a newer master.
+//   - runMaster moves Readable and, without heartbeats, polls the peers for a newer master. In a pair with a witness
+//     it confirms what is flushed while the master is alone (pair.go).
 //
 // A planned change (Promote, OnTakeOver) first asks the master to hold its puts back. Drain is a call that stays open,
 // so that a candidate that dies lets them in again. It only keeps the pause short: what a master takes in spite of it is

@@ -58,9 +58,9 @@ func (m *Manager) endHold(h *hold) {
 // quiet waits, for a while, until what was put has been confirmed, and returns the end of a log that is held.
 func (m *Manager) quiet(ctx context.Context) int64 {
 	end := m.log.End()
-	if k := m.o.Required; m.o.MasterRole == epoch.RoleSyncMaster && k > 0 && m.links.InSync() >= k {
+	if k := m.o.Required; m.o.MasterRole == epoch.RoleSyncMaster && k > 0 && m.acks.InSync() >= k {
 		// Puts that still wait then end with the epoch.
-		_ = m.links.Acked(k).WaitUntil(ctx, end, time.Now().Add(drainWait))
+		_ = m.acks.Acked(k).WaitUntil(ctx, end, time.Now().Add(drainWait))
 	}
 	return end
 }

@@ -102,6 +102,10 @@ func (m *Manager) disk() (d epoch.Disk) {
 		free, err := m.o.FS.FreeSpace(m.o.Root)
 		d.Full = err == nil && free < lineageRoom
 	}
+	if p, _ := m.PairStatus(); p.Alone { // its puts wait for the flush
+		d.Done = m.log.Flushed().Load()
+		d.Busy = d.Busy || d.Done < m.log.End()
+	}
 	return d
 }
 

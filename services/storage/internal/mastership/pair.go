@@ -86,10 +86,12 @@ func witnessFailure(err error) (reason, remedy string) {
 	switch e := errdefs.As(err); {
 	case e != nil && slices.Contains(refusals, e.Reason):
 		return e.Reason, e.Remedy
+	case errdefs.ClassOf(err) == errdefs.Unauthenticated, errdefs.ClassOf(err) == errdefs.PermissionDenied:
+		return epoch.ReasonNoWitness, "it does not accept this node: give both the same rights.keyFile (" + brief(err) + ")"
 	case errdefs.ClassOf(err) == errdefs.Unimplemented:
 		return epoch.ReasonNoWitness, "it is no storage, or of an older release: correct ha.witness, or upgrade it"
 	}
-	return epoch.ReasonNoWitness, "start it, and let this node reach it (" + brief(err) + ")"
+	return epoch.ReasonNoWitness, "start it, and let this node reach it, with TLS on both or on neither (" + brief(err) + ")"
 }
 
 // steer lets the Elector move a master between two copies and one. m.mu is held.

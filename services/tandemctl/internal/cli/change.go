@@ -232,7 +232,8 @@ func oneCopyWarning(s *client.NodeStatus, force bool) string {
 	case diagnosis.LeftOut(s):
 		return fmt.Sprintf("The pair has one copy: the other node has gone on alone.\n"+givenUp, end)
 	case s.GetFailover().GetWitness().GetReason() != "":
-		return fmt.Sprintf("The witness cannot say whether the other node has gone on alone.\n"+givenUp, end)
+		return fmt.Sprintf("The witness cannot say whether the other node has gone on alone.\n"+givenUp, end) +
+			"Without the witness's record, the new master takes puts only once a second node follows it, which may be empty.\n"
 	}
 	return ""
 }
