@@ -178,6 +178,9 @@ func (c *Config) Validate() error {
 
 func (c *Config) checkIdentity() error {
 	labels, err := identity.NodeLabels(c.BrokerClusterName, c.BrokerName, c.BrokerID)
+	if c.WitnessOnly() { // with a brokerName it would look like a group without a master
+		labels = map[string]string{"cluster": c.BrokerClusterName, "node": "witness"}
+	}
 	c.Telemetry.Group = labels
 	switch {
 	case err != nil:
