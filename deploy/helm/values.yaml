@@ -8,7 +8,7 @@ form: broker
 groups:
   - name: broker-a
 
-# Nodes of a group: 3 or more replicate synchronously and fail over; 1 has no copy.
+# Nodes of a group: 2 or more replicate synchronously and fail over, 2 with the help of a witness; 1 has no copy.
 nodes: 3
 # Proxies in pods of their own. null: 2 for the form services, and none for brokers, which have one each.
 proxies: null
@@ -27,6 +27,10 @@ image:
 volume:
   size: 50Gi
   storageClass: "" # empty: the cluster's default
+
+# The small pod that each group of 2 nodes gets. It has no log.
+witness:
+  volume: {size: 1Gi} # over the group's `volume`
 
 # The endpoint of clients.
 service:
@@ -82,7 +86,7 @@ shutdownSeconds: 9
 minReadySeconds: 30
 # Refuse an upgrade that removes a routed group, changes a group by several nodes, or leaves clients without a proxy.
 checkUpgrade: true
-# preferred: the nodes of a group share a machine only if they must. required: never.
+# preferred: the nodes of a group, and its witness, share a machine only if they must. required: never.
 antiAffinity: preferred
 
 resources:
@@ -101,6 +105,9 @@ resources:
   ledger:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {cpu: 4, memory: 1Gi}
+  witness:
+    requests: {cpu: 10m, memory: 64Mi}
+    limits: {cpu: 1, memory: 256Mi}
 
 # For all pods and their containers, as Kubernetes writes it.
 pod:

@@ -57,9 +57,14 @@ type object struct {
 func TestChartConfiguresThePrograms(t *testing.T) {
 	const three = `--set-json groups=[{"name":"a"},{"name":"b","nodes":1,"routed":false},` +
 		`{"name":"c","nodes":5,"volume":{"size":"1Ti"},"storage":{"ha":{"required":2}}}]`
+	const pairs = "--set nodes=2,groups[0].name=a,groups[1].name=b,groups[1].storage.ha.refuseWithoutReplicas=true"
 	const secure = " --set tls.nodeSecret=n,rights.keySecret=k,ledger.nodes=3"
 	for flags, want := range map[string]int{ // containers
 		three + secure: 4,
+		pairs + secure: 5,
+		pairs + secure + ",form=services,rights.home=b": 8,
+		"--set nodes=2": 2,
+		"--set nodes=2,form=services,tls.nodeSecret=n,tls.mode=accept":      4,
 		three + secure + ",form=services,rights.home=c":                     8,
 		secure + ",tls.mode=dial,tls.proxySecret=p,rights.mode=audit":       2,
 		"--set tls.nodeSecret=n,tls.mode=accept":                            1,
@@ -164,6 +169,35 @@ func TestChartSecuresAllPrograms(t *testing.T) {
 	}
 }
 
+// Only a pair has a witness. It is secured as the nodes are, gets no clients, and shares their disruption budget.
+func TestChartGivesAPairItsWitness(t *testing.T) {
+	const values = "--set groups[0].name=a,groups[1].name=b,groups[1].nodes=2,groups[1].volume.storageClass=fast," +
+		"tls.nodeSecret=n,rights.keySecret=k,antiAffinity=required,form="
+	const voters, affinities = `["b","b-witness"]`, 3
+	for flags, counts := range map[string]map[string]int{
+		"-s templates/nodes.yaml": {
+			"witness: mq-b-witness-0.mq-nodes.default.svc.cluster.local": 1, "witness: ": 1, voters: affinities + 1,
+		},
+		"-s templates/witnesses.yaml --kube-version 1.30.0": {
+			"kind: ": 2, "name: mq-b-witness\n": 1, "brokerRole: WITNESS": 1, "mode: require": 1, "mode: enforce": 1,
+			"source:\n            - mq-a-0.": 1, "storage: 1Gi": 1, `storageClassName: "fast"`: 1, voters: affinities,
+			"tandem/proxy": 0, "clients": 0, "preStop": 1,
+		},
+		"-s templates/witnesses.yaml --kube-version 1.29.0": {"preStop": 0},
+		"-s templates/witnesses.yaml --set witness=null":    {"storage: 1Gi": 1}, // as after --reuse-values
+		"-s templates/check.yaml":                           {"name: witness-b": 1, "brokerRole: WITNESS": 1},
+	} {
+		for _, form := range []string{"broker", "services"} {
+			out, err := helm(t, "template mq", values+form+" "+flags)
+			for text, want := range counts {
+				if got := strings.Count(out, text); err != nil || got != want {
+					t.Errorf("%s %s: %q is there %d times, want %d: %v", form, flags, text, got, want, err)
+				}
+			}
+		}
+	}
+}
+
 // The pod of a restore fills the claim that the group's first node gets, and is in no release by default.
 func TestChartRestoresIntoTheFirstClaim(t *testing.T) {
 	const groups = "--set groups[0].name=a,groups[1].name=b,groups[1].volume.size=7Gi"
@@ -200,28 +234,32 @@ func TestChartExposesTheClassicProtocol(t *testing.T) {
 
 func TestChartRefusesWrongValues(t *testing.T) {
 	for values, want := range map[string]string{
-		"replicas=3":                                "'replicas' not allowed",
-		"classic.host=mq:9876":                      "/classic/host",
-		"form=pods":                                 "/form",
-		"volume.size=50":                            "/volume/size",
-		"groups[0].name=Broker_A":                   "/groups/0/name",
-		"groups[0].name=a,groups[1].name=a":         "a is listed twice",
-		"groups[0].name=a,groups[0].routed=false":   "a proxy needs at least one",
-		"groups[0].name=" + strings.Repeat("a", 50): "longer than 52",
-		"nodes=2":                          "2 nodes cannot fail over",
-		"nodes=1,storage.ha.failover=true": "needs 3 nodes or more",
-		"storage.ha.required=2":            "needs 5 nodes",
-		"form=services,proxies=0":          "needs at least 1",
-		"tls.mode=off":                     "/tls/mode",
-		"rights.mode=on":                   "/rights/mode",
-		"rights.keySecret=k":               "set tls.nodeSecret, or rights.allowPlainText",
+		"replicas=3":                                        "'replicas' not allowed",
+		"classic.host=mq:9876":                              "/classic/host",
+		"form=pods":                                         "/form",
+		"volume.size=50":                                    "/volume/size",
+		"groups[0].name=Broker_A":                           "/groups/0/name",
+		"groups[0].name=a,groups[1].name=a":                 "a is listed twice",
+		"groups[0].name=a,groups[0].routed=false":           "a proxy needs at least one",
+		"groups[0].name=" + strings.Repeat("a", 50):         "longer than 52",
+		"nodes=2,storage.ha.failover=false":                 "a pair has a witness",
+		"nodes=2,storage.brokerRole=ASYNC_MASTER":           "a pair has a witness",
+		"nodes=2,storage.ha.witness=w:10911":                "remove storage.ha.witness",
+		"nodes=2,groups[0].name=a-witness,groups[1].name=a": "a-witness is the name of a witness",
+		"nodes=2,groups[0].name=" + strings.Repeat("a", 42): "-witness is longer than 52",
+		"nodes=1,storage.ha.failover=true":                  "needs 2 nodes or more",
+		"storage.ha.required=2":                             "needs 5 nodes",
+		"form=services,proxies=0":                           "needs at least 1",
+		"tls.mode=off":                                      "/tls/mode",
+		"rights.mode=on":                                    "/rights/mode",
+		"rights.keySecret=k":                                "set tls.nodeSecret, or rights.allowPlainText",
 		"rights.keySecret=k,tls.nodeSecret=n,rights.home=b": "rights.home: b is none of groups",
-		"restore=b":                             "restore: b is none of groups",
-		"ledger.nodes=2":                        "set 3 to 7",
-		"ledger.nodes=8":                        "/ledger/nodes",
-		"ledger.nodes=3,groups[0].name=ledger":  "give the broker group another one",
-		"ledger.nodes=3,ledger.config.selfId=a": "ledger.config.selfId: the chart sets",
-		"storage.storePathRootDir=/tmp":         "storage.storePathRootDir: the chart sets",
+		"restore=b":                                         "restore: b is none of groups",
+		"ledger.nodes=2":                                    "set 3 to 7",
+		"ledger.nodes=8":                                    "/ledger/nodes",
+		"ledger.nodes=3,groups[0].name=ledger":              "give the broker group another one",
+		"ledger.nodes=3,ledger.config.selfId=a":             "ledger.config.selfId: the chart sets",
+		"storage.storePathRootDir=/tmp":                     "storage.storePathRootDir: the chart sets",
 	} {
 		if out, err := helm(t, "template mq", "--set "+values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: want %q, got %.300s", values, want, out)

@@ -5,7 +5,10 @@
 {{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* The list of groups, each with the defaults filled in, the name of its StatefulSet, and its hosts. */}}
+{{/*
+The list of groups, each with the defaults filled in, the name of its StatefulSet, and its hosts.
+A pair has a `witness`, which looks like a group of one host. Its `voters` name the two, whose pods must not fail together.
+*/}}
 {{- define "tandem.groups" -}}
 {{- $all := list }}
 {{- range .Values.groups }}
@@ -14,6 +17,13 @@
   {{- $hosts := list }}
   {{- range until (int $group.nodes) }}
     {{- $hosts = printf "%s-%d.%s" $group.set . (include "tandem.domain" $) | append $hosts }}
+  {{- end }}
+  {{- if eq (int $group.nodes) 2 }}
+    {{- $witness := dict "name" (print .name "-witness") "set" (print $group.set "-witness") "isWitness" true }}
+    {{- $_ := printf "%s-0.%s" $witness.set (include "tandem.domain" $) | list | set $witness "hosts" }}
+    {{- $_ = pick $group.storage "tls" | set $witness "storage" }}
+    {{- $_ = list .name $witness.name | set $witness "voters" }}
+    {{- $_ = set (set $group "witness" $witness) "voters" $witness.voters }}
   {{- end }}
   {{- $all = set $group "hosts" $hosts | append $all }}
 {{- end }}
@@ -105,6 +115,9 @@ storePathRootDir: /data
 {{- define "tandem.config.broker" -}}
 {{ include "tandem.keys.node" . }}
 nodes: {{ toJson .group.hosts }}
+{{- with .group.witness }}
+witness: {{ first .hosts }}
+{{- end }}
 storage: {{ include "tandem.keys.storage" . | nindent 2 }}
 proxy: {{ include "tandem.keys.proxy" . | nindent 2 }}
 {{- end }}
@@ -124,6 +137,9 @@ ha:
   {{- end }}
   peers: {{ include "tandem.addresses" (dict "group" .group "port" 10911) | splitList "," | toJson }}
   failover: {{ eq (upper $role) "SYNC_MASTER" }}
+  {{- with .group.witness }}
+  witness: {{ first .hosts }}:10911
+  {{- end }}
 {{- end }}
 {{- end }}
 
@@ -143,6 +159,13 @@ listen: ":8081"
 {{ include "tandem.keys.proxy" . }}
 {{- end }}
 
+{{/* A witness runs the program of its pair's nodes. Of the storage's keys it takes only tls. */}}
+{{- define "tandem.config.witness" -}}
+{{ omit (include "tandem.keys.node" . | fromYaml) "brokerName" | toYaml }}
+{{- $keys := pick (include "tandem.keys.storage" . | fromYaml) "tls" | merge (dict "brokerRole" "WITNESS" "listen" ":10911") }}
+{{ eq .program "broker" | ternary (dict "storage" $keys) $keys | toYaml }}
+{{- end }}
+
 {{- define "tandem.debugPort" -}}
 {{ get (dict "broker" 10913 "storage" 10913 "configsync" 10923 "proxy" 8083 "ledger" 20913) .program }}
 {{- end }}
@@ -158,14 +181,20 @@ listen: ":8081"
 {{- with include "tandem.rights" . | fromYaml }}
   {{- $_ := set $common "rights" . }}
 {{- end }}
-{{- $config := include (print "tandem.config." .program) . | fromYaml }}
+{{- $kind := .program }}
+{{- if (.group).isWitness }}
+  {{- $kind = "witness" }}
+  {{- $sections = pick $sections "storage" }}
+{{- end }}
+{{- $config := include (print "tandem.config." $kind) . | fromYaml }}
 {{- mergeOverwrite $config $common ($isBroker | ternary $sections (get $sections .program)) | toYaml }}
 {{- end }}
 
 {{/* Takes the same. Returns the arguments that differ from node to node; the variable NODE has the pod's index. */}}
 {{- define "tandem.args" -}}
 {{- $host := printf "%s-$(NODE).%s" (.group).set (include "tandem.domain" .root) }}
-{{- if eq .program "broker" }}
+{{- if (.group).isWitness }}
+{{- else if eq .program "broker" }}
 - -node=$(NODE)
 {{- else if eq .program "storage" }}
 - -set=brokerId=$(NODE)

@@ -81,7 +81,8 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{/* Takes the root, a program and its group. With `check`, the container of that name checks its file and ends. */}}
 {{- define "tandem.container" -}}
 {{- $values := .root.Values }}
-{{- $name := .check | default .program -}}
+{{- $name := .check | default .program }}
+{{- $kind := empty (.group).isWitness | ternary .program "witness" -}}
 name: {{ $name }}
 {{ include "tandem.image" . }}
 args:
@@ -105,8 +106,10 @@ env:
   {{- else }}
   - name: TANDEMCTL_ADDR
     value: {{ include "tandem.addresses" (dict "group" .group "port" 10911) }}
+  {{- if not .group.isWitness }}
   - name: TANDEMCTL_CONFIG_ADDR
     value: {{ include "tandem.addresses" (dict "group" .group "port" 10921) }}
+  {{- end }}
   {{- end }}
   {{- if include "tandem.callsByTLS" .root }}
   - {name: TANDEMCTL_TLS_CA, value: /tls/node/ca.crt}
@@ -129,7 +132,7 @@ volumeMounts:
   {{- if $values.tls.nodeSecret }}
   - {name: tls-node, mountPath: /tls/node, readOnly: true}
   {{- end }}
-  {{- if and $values.tls.proxySecret (has .program (list "broker" "proxy")) }}
+  {{- if and $values.tls.proxySecret (has $kind (list "broker" "proxy")) }}
   - {name: tls-proxy, mountPath: /tls/proxy, readOnly: true}
   {{- end }}
   {{- if $values.rights.keySecret }}
@@ -143,7 +146,7 @@ resources:
   requests: {cpu: 10m, memory: 32Mi}
   limits: {cpu: 500m, memory: 128Mi}
 {{- else }}
-resources: {{ get $values.resources .program | toJson }}
+resources: {{ get $values.resources $kind | default dict | toJson }}
 {{- include "tandem.probes" . }}
 {{- end }}
 {{- end }}
@@ -153,7 +156,7 @@ resources: {{ get $values.resources .program | toJson }}
 {{- $debug := include "tandem.debugPort" . }}
 ports:
   - {name: {{ eq .program "configsync" | ternary "metrics-tables" "metrics" }}, containerPort: {{ $debug }}}
-  {{- if has .program (list "broker" "proxy") }}
+  {{- if and (has .program (list "broker" "proxy")) (not (.group).isWitness) }}
   - {name: clients, containerPort: 8081}
   {{- range include "tandem.classicPorts" .root | fromYaml }}
   - {name: classic-{{ . }}, containerPort: {{ . }}}
@@ -170,9 +173,20 @@ readinessProbe:
   timeoutSeconds: 2
 {{- end }}
 
+{{/* Takes what tandem.selector takes. Selects the pods of which only one may be lost: a pair counts its witness. */}}
+{{- define "tandem.voters" -}}
+{{- if (.group).voters -}}
+matchLabels: {{- include "tandem.selector" (omit . "group") | nindent 2 }}
+matchExpressions:
+  - {key: tandem/group, operator: In, values: {{ toJson .group.voters }}}
+{{- else -}}
+matchLabels: {{- include "tandem.selector" . | nindent 2 }}
+{{- end }}
+{{- end }}
+
 {{/* Takes what tandem.selector takes, and whether sharing a machine is forbidden. Keeps these pods apart. */}}
 {{- define "tandem.antiAffinity" -}}
-{{- $pods := dict "matchLabels" (include "tandem.selector" . | fromYaml) | toJson -}}
+{{- $pods := include "tandem.voters" . | fromYaml | toJson -}}
 podAntiAffinity:
   {{- if .required }}
   requiredDuringSchedulingIgnoredDuringExecution:
@@ -194,8 +208,7 @@ metadata:
   labels: {{- include "tandem.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
-  selector:
-    matchLabels: {{- include "tandem.selector" . | nindent 6 }}
+  selector: {{- include "tandem.voters" . | nindent 4 }}
 {{- end }}
 
 {{/* Takes a volume of the values. Returns the claims of a node. */}}

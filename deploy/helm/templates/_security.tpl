@@ -31,6 +31,9 @@ mode: {{ $rights.mode }}
 keyFile: /rights/cluster.key
 allowPlainText: {{ $rights.allowPlainText | default false }}
 {{- $key := get (dict "broker" "home" "configsync" "home" "ledger" "source") .program }}
+{{- if (.group).isWitness }}
+{{- $key = "source" }}
+{{- end }}
 {{- range include "tandem.groups" .root | fromYamlArray }}
 {{- if and $key (eq .name (include "tandem.rightsHome" $.root)) (ne .name (($.group).name | default "")) }}
 {{ $key }}: {{ include "tandem.addresses" (dict "group" . "port" 10921) | splitList "," | toJson }}

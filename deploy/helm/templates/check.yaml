@@ -3,6 +3,10 @@
   {{- range eq $.Values.form "broker" | ternary (list "broker") (list "storage" "configsync") }}
     {{- $containers = dict "root" $ "program" . "group" $group "check" (print . "-" $group.name) | append $containers }}
   {{- end }}
+  {{- with $group.witness }}
+    {{- $program := eq $.Values.form "broker" | ternary "broker" "storage" }}
+    {{- $containers = dict "root" $ "program" $program "group" . "check" (print "witness-" $group.name) | append $containers }}
+  {{- end }}
 {{- end }}
 {{- if include "tandem.proxies" . | int }}
   {{- $containers = dict "root" . "program" "proxy" "check" "proxy" | append $containers }}

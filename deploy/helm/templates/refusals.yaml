@@ -4,14 +4,18 @@
 {{- range include "tandem.groups" . | fromYamlArray }}
   {{- $required := dig "ha" "required" 1 .storage | int }}
   {{- $failover := dig "ha" "failover" nil .storage }}
+  {{- $role := dig "ha" "masterRole" (.storage.brokerRole | default "SYNC_MASTER") .storage }}
+  {{- $set := (.witness).set | default .set }}
   {{- if hasKey $groups .name }}
     {{- fail (printf "groups: %s is listed twice" .name) }}
-  {{- else if gt (len .set) 52 }}
-    {{- fail (printf "groups: %s is longer than 52 characters; shorten the group's or the release's name" .set) }}
-  {{- else if eq (int .nodes) 2 }}
-    {{- fail (printf "group %s: 2 nodes cannot fail over; set nodes to 3 or more, or to 1" .name) }}
+  {{- else if gt (len $set) 52 }}
+    {{- fail (printf "groups: %s is longer than 52 characters; shorten the group's or the release's name" $set) }}
+  {{- else if and .witness (or (ne (upper $role) "SYNC_MASTER") (eq (toString $failover) "false")) }}
+    {{- fail (printf "group %s: a pair has a witness, which needs a SYNC_MASTER and storage.ha.failover" .name) }}
+  {{- else if and .witness (dig "ha" "witness" "" .storage) }}
+    {{- fail (printf "group %s: the chart gives a pair its witness; remove storage.ha.witness" .name) }}
   {{- else if and $failover (eq (int .nodes) 1) }}
-    {{- fail (printf "group %s: storage.ha.failover needs 3 nodes or more" .name) }}
+    {{- fail (printf "group %s: storage.ha.failover needs 2 nodes or more" .name) }}
   {{- else if and (gt $required 1) (ge (mul 2 $required) (int .nodes)) (ne (toString $failover) "false") }}
     {{- fail (printf "group %s: storage.ha.required %d needs %d nodes" .name $required (mul 2 $required | add1)) }}
   {{- end }}
@@ -23,6 +27,11 @@
   {{- end }}
   {{- $_ := set $groups .name . }}
   {{- $routed = or $routed .routed }}
+{{- end }}
+{{- range $groups }}
+  {{- if and .witness (hasKey $groups .witness.name) }}
+    {{- fail (printf "groups: %s is the name of a witness; give the broker group another one" .witness.name) }}
+  {{- end }}
 {{- end }}
 {{- if not (or $groups .Values.ledger.nodes) }}
   {{- fail "groups: name at least one, or set ledger.nodes" }}
@@ -57,6 +66,8 @@
       {{- end }}
     {{- else if and (ne $nodes (int $next.nodes)) (eq (min $nodes $next.nodes) 1) }}
       {{- fail (printf "group %s: a group cannot change from or to 1 node; add a new group instead" $name) }}
+    {{- else if and (ne $nodes (int $next.nodes)) (eq (min $nodes $next.nodes) 2) }}
+      {{- fail (printf "group %s: a group cannot change from or to 2 nodes; add a new group instead" $name) }}
     {{- else if and $nodes (gt (sub (max $nodes $next.nodes) (min $nodes $next.nodes)) 1) }}
       {{- fail (printf "group %s: it has %d nodes; add or remove one in each upgrade" $name $nodes) }}
     {{- else if and (not $proxies) (eq (get .spec.template.metadata.labels "tandem/proxy") "false") }}
