@@ -28,7 +28,7 @@ func scenes() map[string]scene {
 	return map[string]scene{
 		"slave": (*site).slave, "masters": (*site).masters, "configsync": (*site).configSync, "tables": (*site).tables,
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
-		"ledger": (*site).ledger,
+		"ledger": (*site).ledger, "witness": (*site).witness,
 	}
 }
 
@@ -64,6 +64,32 @@ func (s *site) slave(ctx context.Context) []fault {
 		c.Nodes[1].SetPeers([]string{c.Addr(), c.Addrs[1]})
 		restart(c.Nodes[1].Storage())
 	}, []string{"TandemTooFewSlaves", "TandemPutsFailing", `TandemSlaveBehind tandem_node="1"`}}}
+}
+
+func (s *site) witness(ctx context.Context) []fault {
+	l := s.launcher(cluster.Services)
+	w := l.Witness("witness", "brokerName=unused") // no rule may take it for a broker group
+	must.Get(l.Mount(w.Dir, diskSize))
+	must.Do(w.Start())
+	s.witnesses = append(s.witnesses, w.Process)
+	c := s.group(cluster.Mixed, 2, append(w.PairSettings(), "ha.failover=true")...)
+	s.start(ctx)
+	s.putMessages(ctx, c, 100)
+	return []fault{{
+		"the witness killed", w.Kill,
+		[]string{"TandemWitnessUnusable", `TandemNodeDown tandem_node="witness"`, "no TandemOneCopy", "no TandemNoMaster"},
+	}, {
+		"the witness back, and the master killed", func() {
+			must.Do(w.Start())
+			faults.Kill(c.Nodes[must.Get(c.Ready(ctx))].Processes()...)
+		}, []string{
+			"TandemOneCopy", "no TandemWitnessUnusable", "no TandemTooFewSlaves", "no TandemPutsFailing", "no TandemNoMaster",
+			"no TandemNoConfigSyncLeader",
+		},
+	}, {
+		"all targets gone but the witness", func() { must.Do(s.prometheus.setTargets(s.namespace, s.witnesses)) },
+		[]string{"TandemTargetsGone"},
+	}}
 }
 
 // restart ends a process, calls the functions, and starts it with its current settings.

@@ -25,6 +25,7 @@ type site struct {
 
 	launchers []*cluster.Launcher
 	groups    []*cluster.Cluster
+	witnesses []*faults.Process
 	members   cluster.Ledger
 	disks     []*faults.Disk // of the nodes, in their order
 	loads     harness.Load
@@ -89,7 +90,7 @@ func (s *site) processes() (all []*faults.Process) {
 	for _, m := range s.members {
 		all = append(all, m.Process)
 	}
-	return all
+	return append(all, s.witnesses...)
 }
 
 // watch makes the processes targets, and waits until the rules have seen all of them healthy a few times.

@@ -52,8 +52,8 @@ groups:
 
       - alert: TandemTargetsGone
         expr: |
-          group by (namespace, tandem_cluster, tandem_group) (last_over_time(tandem:node:info{tandem_node!=""}[24h]))
-          unless group by (namespace, tandem_cluster, tandem_group) (tandem:node:info)
+          group by (namespace, tandem_cluster, tandem_group) (last_over_time(tandem:node:info{tandem_node!~"|witness"}[24h]))
+          unless group by (namespace, tandem_cluster, tandem_group) (tandem:node:info{tandem_node!="witness"})
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -96,7 +96,8 @@ groups:
           summary: "No node of {{ $labels.tandem_broker }} accepts writes."
           runbook: >-
             `tandemctl status` says which nodes answer and why none is master. Start those that are down: an election
-            needs a majority. Without ha.failover, start the master or run `tandemctl promote NODE`.
+            needs a majority, and a pair that had one copy needs the node that has it. Without ha.failover, start the
+            master or run `tandemctl promote NODE`.
 
       - alert: TandemTwoMasters
         expr: tandem:group:masters > 1
@@ -148,9 +149,39 @@ groups:
             The last line of `tandemctl status` says why, and what to do. Mostly a slave is down or still catches up.
             Restart no other node of the group until then.
 
+      - alert: TandemOneCopy
+        expr: |
+          max by (namespace, tandem_cluster, tandem_broker) (
+            storage_one_copy * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
+          ) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The master of {{ $labels.tandem_broker }} confirms puts without its slave; they have one copy."
+          runbook: >-
+            Start the slave, or mend its disk or link: `tandemctl status` says which. It catches up by itself. Do not stop
+            the master until then, as the slave cannot take over.
+
+      - alert: TandemWitnessUnusable
+        expr: |
+          min by (namespace, tandem_cluster, tandem_broker) (
+            storage_witness_usable * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
+          ) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of {{ $labels.tandem_broker }} cannot use its witness."
+          runbook: >-
+            The loss of a node would stop puts, so restart neither. `tandemctl status` gives the reason. Start the witness,
+            free its disk, or correct ha.witness. If its folder is lost, start it on an empty one, never on a copy.
+
+      # A master that has gone on alone needs no slave.
       - alert: TandemTooFewSlaves
         expr: |
-          (storage_replication_master_in_sync < storage_replication_required and on (job, instance) storage_role_open == 1)
+          (
+            storage_replication_master_in_sync < storage_replication_required and on (job, instance) storage_role_open == 1
+            unless on (job, instance) storage_one_copy == 1
+          )
           * on (job, instance) group_left (tandem_cluster, tandem_broker, tandem_node) tandem:node:info
         for: 2m
         labels: {severity: critical}
