@@ -226,7 +226,7 @@ compose-demo: ## The demo's story across ten containers (needs make images and a
 	@go run ./deploy/e2e/demo -compose deploy/compose.yaml -bin $(BIN)
 
 .PHONY: kubernetes
-kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster of its own, under RocketMQ's clients (FORM=services SCENES=brokers,ledger; root, micromamba, Docker, Java 17, Maven, pip).
+kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster of its own, under RocketMQ's clients (FORM=services SCENES=brokers,pair,ledger; root, micromamba, Docker, Java 17, Maven, pip).
 	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes -scenes $(SCENES) $(if $(filter file,$(origin FORM)),,-form $(FORM))
 
 .PHONY: tools

@@ -7,16 +7,19 @@
 //  1. helm install --wait with two broker groups of three nodes
 //  2. the pod of one group's master is deleted; that of the other's is killed
 //  3. an upgrade with a misspelled key, and one without a broker group that is in use: both must be refused
-//  4. an upgrade adds a third broker group; the existing topics must keep their queues
+//  4. an upgrade adds a third broker group, a pair with a witness; the existing topics must keep their queues
 //  5. a topic is extended to the third group, where messages must arrive and be consumed
-//  6. an upgrade turns brokers into separate services, or the other way round, on the same volumes
-//  7. helm uninstall and helm install: the volumes must still have topics and messages
+//  6. the pod of the pair's master is deleted, and that of the next one is killed; the other node must confirm puts alone
+//  7. an upgrade turns brokers into separate services, or the other way round, on the same volumes
+//  8. helm uninstall and helm install: the volumes must still have topics and messages
 //
-// After each of the steps 1 to 6 every consumer group must have consumed every confirmed message, FIFO messages in
+// After each of the steps 1 to 7 every consumer group must have consumed every confirmed message, FIFO messages in
 // order. No container may restart by itself, and no rollout may stop two nodes of a group at a time.
 //
 // Before that, a release with only a ledger is scaled from three nodes to five and back, while tandemctl appends. No
-// append may fail, and after a rolling restart each entry must be there once. -scenes chooses brokers or ledger.
+// append may fail, and after a rolling restart each entry must be there once.
+//
+// -scenes chooses brokers or ledger, or pair: the steps 6 to 8 on a release that has only the pair.
 //
 // The tests of this package need no cluster: they lint and render the chart for `make lint-deploy`.
 package main

@@ -19,6 +19,9 @@ import (
 // patience bounds each wait. It is above the minute for which a message in flight at a lost node can stay invisible.
 const patience = 3 * time.Minute
 
+// pair is the broker group that has two nodes and a witness.
+const pair = "c"
+
 // story is one run. One goroutine directs it.
 type story struct {
 	*harness.Run
@@ -33,11 +36,11 @@ type story struct {
 func main() {
 	s := &story{Run: &harness.Run{Name: "kubernetes"}, brokerGroups: []string{"a", "b"}}
 	flag.StringVar(&s.form, "form", "broker", "what is installed first: broker or services")
-	chosen := harness.ScenesFlag("all", "brokers", "ledger")
+	chosen := harness.ScenesFlag("all", "brokers", "pair", "ledger")
 	s.Main(func(ctx context.Context) {
 		must.Hold(s.form == "broker" || s.form == "services", "-form %s: write broker or services", s.form)
 		var programs map[string][]string
-		if slices.Contains(chosen(), "brokers") {
+		if slices.Contains(chosen(), "brokers") || slices.Contains(chosen(), "pair") {
 			programs = clients.Steady(ctx, s.Root)
 		}
 		s.Say("starting the cluster")
@@ -56,8 +59,11 @@ func (s *story) playScenes(ctx context.Context, chosen []string, programs map[st
 		if slices.Contains(chosen, "ledger") {
 			s.playLedger(ctx)
 		}
-		if slices.Contains(chosen, "brokers") {
-			s.play(ctx, s.Root, programs)
+		if slices.Contains(chosen, "brokers") { // which has the steps of the pair too
+			s.play(ctx, programs, s.brokerSteps())
+		} else if slices.Contains(chosen, "pair") {
+			s.brokerGroups = []string{pair}
+			s.play(ctx, programs, s.pairSteps())
 		}
 	})
 	if err != nil {
@@ -67,24 +73,34 @@ func (s *story) playScenes(ctx context.Context, chosen []string, programs map[st
 	return err
 }
 
-func (s *story) play(ctx context.Context, dir string, programs map[string][]string) {
-	s.Say("helm install --wait, form %s", s.form)
-	s.install(ctx)
-	s.createTables(ctx)
-	s.load = &load{history: filepath.Join(dir, "history")}
-	defer s.load.stop()
-	for _, step := range []struct {
-		name string
-		do   func(context.Context)
-	}{
-		{"the clients start", func(ctx context.Context) { s.load.start(ctx, s.kube, dir, s.endpoint, programs) }},
+// step is something that the operator does while the clients work.
+type step struct {
+	name string
+	do   func(context.Context)
+}
+
+func (s *story) brokerSteps() []step {
+	return append([]step{
 		{"a master's pod is deleted", func(ctx context.Context) { s.deleteMaster(ctx, "a", "") }},
 		{"a master's pod is killed", func(ctx context.Context) { s.deleteMaster(ctx, "b", "--now") }},
 		{"wrong upgrades", s.tryWrongUpgrades},
-		{"an upgrade adds a broker group", s.addBrokerGroup},
+		{"an upgrade adds a pair", s.addBrokerGroup},
 		{"a topic is extended to it", s.extendTopic},
-		{"an upgrade changes the form", s.changeForm},
-	} {
+	}, s.pairSteps()...)
+}
+
+func (s *story) pairSteps() []step {
+	return []step{{"the pair loses its master twice", s.deletePairsMasters}, {"an upgrade changes the form", s.changeForm}}
+}
+
+func (s *story) play(ctx context.Context, programs map[string][]string, steps []step) {
+	s.Say("helm install --wait, form %s", s.form)
+	s.install(ctx)
+	s.createTables(ctx)
+	s.load = &load{history: filepath.Join(s.Root, "history")}
+	defer s.load.stop()
+	start := step{"the clients start", func(ctx context.Context) { s.load.start(ctx, s.kube, s.Root, s.endpoint, programs) }}
+	for _, step := range slices.Insert(steps, 0, start) {
 		s.Say("%s", step.name)
 		began := time.Now()
 		must.In(step.name, func() { step.do(ctx) })

@@ -23,9 +23,20 @@ import (
 
 // helm installs or upgrades the release. This cluster's DNS has no cache, so a rollout needs only short pauses.
 func (s *story) helm(ctx context.Context, verb, flags string) error {
-	_, err := s.run(ctx, `helm %s mq deploy/helm --wait --timeout 6m --set form=%s,minReadySeconds=10 `+
-		`--set-json groups=[{"name":"%s"}] %s`, verb, s.form, strings.Join(s.brokerGroups, `"},{"name":"`), flags)
+	var groups []string
+	for _, group := range s.brokerGroups {
+		groups = append(groups, fmt.Sprintf(`{"name":%q,"nodes":%d}`, group, nodesOf(group)))
+	}
+	_, err := s.run(ctx, "helm %s mq deploy/helm --wait --timeout 6m --set form=%s,minReadySeconds=10 "+
+		"--set-json groups=[%s] %s", verb, s.form, strings.Join(groups, ","), flags)
 	return err
+}
+
+func nodesOf(group string) int {
+	if group == pair {
+		return 2
+	}
+	return 3
 }
 
 // upgrade rolls the release out with these broker groups, and watches how many nodes of the old ones are down.
@@ -44,14 +55,14 @@ func (s *story) upgrade(ctx context.Context, groups []string, flags string) {
 
 // mostNodesDown looks once a second until ctx ends.
 func (s *story) mostNodesDown(ctx context.Context, groups []string) (unready int) {
-	const nodes = 3
 	for backoff.Sleep(ctx, time.Second) {
 		out, err := s.run(ctx, "kubectl get pods --no-headers")
 		if err != nil {
 			continue // helm reports a cluster that does not answer
 		}
 		for _, group := range groups {
-			ready := countReady(out, "mq-"+group+"-")
+			nodes := nodesOf(group)
+			ready := countReady(out, "mq-"+group+"-") - countReady(out, "mq-"+group+"-witness-")
 			if nodes-ready > max(unready, 1) {
 				s.Say("several nodes of group %s are not ready:\n%s", group, out)
 			}

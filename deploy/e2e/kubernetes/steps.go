@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
@@ -43,6 +44,25 @@ func (s *story) deleteMaster(ctx context.Context, group, flags string) {
 	s.Say("the master was %s, and is %s", pod, next)
 }
 
+// deletePairsMasters deletes the pair's master, and kills the next. A new pod would be back before the witness is
+// needed, so the machine takes none until the other node has confirmed puts alone.
+func (s *story) deletePairsMasters(ctx context.Context) {
+	must.Get(s.tandemctl(ctx, pair, "topic create probe"))
+	for _, flags := range []string{"", "--now"} {
+		pod, other := s.master(ctx, pair), "mq-"+pair+"-0"
+		if pod == other {
+			other = "mq-" + pair + "-1"
+		}
+		must.Get(s.run(ctx, "kubectl cordon node"))
+		must.Get(s.run(ctx, "kubectl delete pod %s %s", pod, flags))
+		s.until(ctx, "kubectl exec %s -- tandemctl put --topic probe alone", other)
+		s.Say("the master was %s; %s confirms alone", pod, other)
+		must.Sleep(ctx, 3*time.Second) // for the clients' messages
+		must.Get(s.run(ctx, "kubectl uncordon node"))
+		s.awaitBrokerGroups(ctx)
+	}
+}
+
 func (s *story) tryWrongUpgrades(ctx context.Context) {
 	const identities = "kubectl get pods -l app.kubernetes.io/component=node -o jsonpath={.items[*].metadata.uid}"
 	before := must.Get(s.run(ctx, identities))
@@ -60,7 +80,7 @@ func (s *story) tryWrongUpgrades(ctx context.Context) {
 
 func (s *story) addBrokerGroup(ctx context.Context) {
 	before := must.Get(s.routes(ctx))
-	s.upgrade(ctx, append(s.brokerGroups, "c"), "")
+	s.upgrade(ctx, append(s.brokerGroups, pair), "")
 	after := must.Get(s.routes(ctx))
 	s.Check("queues of the existing topics", len(after), fmt.Sprintf("the same %d", len(before)),
 		len(before) > 0 && slices.Equal(before, after))
@@ -68,9 +88,9 @@ func (s *story) addBrokerGroup(ctx context.Context) {
 
 // extendTopic returns when the new group has stored messages of the clients, which learn of it within 30 s.
 func (s *story) extendTopic(ctx context.Context) {
-	must.Get(s.tandemctl(ctx, "c", "topic create normal --queues 4"))
+	must.Get(s.tandemctl(ctx, pair, "topic create normal --queues 4"))
 	must.Do(await(ctx, "messages in the new group", func() error {
-		n, err := s.stored(ctx, "c")
+		n, err := s.stored(ctx, pair)
 		if err == nil && n < 20 {
 			err = fmt.Errorf("the new group has only %d messages", n)
 		}
