@@ -32,7 +32,7 @@ brokerClusterName: DefaultCluster
 brokerName: broker-a
 # of this node, unlike that of any other of the broker; a SLAVE's is not 0
 brokerId: 0
-# ASYNC_MASTER, SYNC_MASTER or SLAVE at the first start; after it the saved role holds, which promote and demote change
+# ASYNC_MASTER, SYNC_MASTER or SLAVE at the first start; after it the saved role holds, which promote and demote change. WITNESS: no log, only a witness of pairs
 brokerRole: ASYNC_MASTER
 # IP address of this store in records and message ids; empty: that of advertise, a name looked up once, else one of this machine
 brokerIP1: ""
@@ -125,8 +125,10 @@ ha:
   required: 1
   # refuse puts while fewer than ha.required slaves are in sync
   refuseWithoutReplicas: false
-  # the nodes elect a new master by themselves; needs 3 ha.peers or more and SYNC_MASTER; the same on all nodes
+  # the nodes elect a new master by themselves; needs SYNC_MASTER, and 3 ha.peers or more or ha.witness; the same on all nodes
   failover: false
+  # gRPC address of a storage or broker outside of this pair, which lets two nodes fail over; it turns ha.failover on
+  witness: ""
   # how long a master may be silent before it is replaced, 500ms to 5m; the same on all nodes
   failoverTimeout: 3s
   # how long the master's config sync node may be away before the master hands over, 1s to 24h

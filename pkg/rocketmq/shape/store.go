@@ -171,7 +171,7 @@ func (s *store) noteServed() error {
 		s.note("there are no queues: they are built from the log in consumequeue/; a broker that gets the folder back must read them there, without storePathConsumeQueue")
 	}
 	if s.has("epochFileCheckpoint") {
-		s.note("the broker was in controller mode: this node serves its log as it is, alone; when the broker gets the folder back, start it first and empty the folders of its replicas")
+		s.note("the broker was in controller mode: this node serves its log as it is; when the broker gets the folder back, start it first and empty the folders of its replicas")
 	}
 	for _, name := range []string{"rocksdbstore", "RocksDBMessageStore"} {
 		_, data, err := s.sub(name).database()

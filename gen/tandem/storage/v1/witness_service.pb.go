@@ -270,7 +270,7 @@ type ConsultResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The record on the disk after this call.
 	Record *WitnessRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
-	// The witness has not heard the other node serve for the caller's ha.failoverTimeout.
+	// The other node has not called as a serving master for the caller's ha.failoverTimeout.
 	Votes bool `protobuf:"varint,2,opt,name=votes,proto3" json:"votes,omitempty"`
 	// Identifies the running kernel of the witness's machine; empty: not known.
 	Machine       string `protobuf:"bytes,3,opt,name=machine,proto3" json:"machine,omitempty"`

@@ -45,8 +45,8 @@ func (e *Elector) probeSlave(s Self) {
 	c.probe, c.probed = s.End, s.Now
 }
 
-// Heard takes a peer's heartbeat. An earlier heartbeat may arrive just after the one that announces a stop.
-func (e *Elector) Heard(s Self, r PromiseRequest) {
+// ObserveCall takes a peer's heartbeat. An earlier heartbeat may arrive just after the one that announces a stop.
+func (e *Elector) ObserveCall(s Self, r PromiseRequest) {
 	switch {
 	case r.NodeID != e.peers[0].NodeID:
 	case r.Stopping:

@@ -64,7 +64,7 @@ const (
 	ruleShrink       // which is the only node from then on
 	ruleRecordID     // it saves only requests that name the id of its record
 	ruleBothFirst    // the first of which is for both nodes
-	ruleWitnessWaits // it votes only after it has not heard a serving master
+	ruleWitnessWaits // it votes only after no serving master has called for the timeout
 	ruleOwnRecord    // a node goes by the record whose id it has saved, and by no other one
 	ruleFreshRecord  // a master takes up only a record that was made for it
 	ruleBothKnow     // and fills it only after the slave has saved its id

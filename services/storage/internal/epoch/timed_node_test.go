@@ -207,7 +207,7 @@ func (n *timedNode) answer(r PromiseRequest) PeerState {
 		InForce: n.lin.Required,
 	}
 	if n.failover {
-		n.e.Heard(n.self(), r)
+		n.e.ObserveCall(n.self(), r)
 		h.Ballot = n.e.ballot(n.self(), r)
 	}
 	return h

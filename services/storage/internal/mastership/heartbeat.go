@@ -154,7 +154,7 @@ func (m *Manager) onHeartbeat(r epoch.PromiseRequest) epoch.PeerState {
 		if _, h := e.Master(s); r.WritableMaster && !s.Writable && r.Known > h.HighestEpoch().Number {
 			m.beatNow()
 		}
-		e.Heard(s, r)
+		e.ObserveCall(s, r)
 	})
 	if r.Stopping {
 		m.review()

@@ -23,21 +23,23 @@ func TestPeersLoseNothing(t *testing.T) {
 		state: epoch.PeerState{
 			NodeID: 2, Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
 			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true,
-			Required: 2, InForce: epoch.Required{Least: 1, Most: 2},
+			Required: 2, InForce: epoch.Required{Least: 1, Most: 2, Witness: 8},
 			Ballot: epoch.Ballot{
 				On: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
 				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady, Tables: epoch.Tables{Sum: 6, Changes: 7},
+				Alone: true,
 			},
 		},
 		answer: epoch.FollowAnswer{
 			Action: epoch.ActionTruncate, Offset: 7, Reason: "R", Remedy: "do", Epochs: list, FileSize: 4096, FrameSize: 32768,
 			Token: [16]byte{1, 2}, HAAddress: "h:1", Readable: 5, End: 9, First: 1, WritableMaster: true, Path: []int64{0, 3},
-			Required: epoch.Required{Least: 1, Most: 2}, Elected: true, TLS: true,
+			Required: epoch.Required{Least: 1, Most: 2, Witness: 8}, Elected: true, TLS: true,
 		},
 	}
 	promise := epoch.PromiseRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epoch.Key{Number: 4, ID: 9}, Required: 2,
 		Automatic: true, Known: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2}, First: list[0],
+		Stopping: true,
 	}
 	follow := epoch.FollowRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 10,
