@@ -21,7 +21,8 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 	}
 	if b.Master == "" && len(storages) > 0 {
 		s.fault(b.Name, "", "no master accepts writes: the group takes no messages",
-			"with ha.failover the group elects one within seconds; else start the master, or `tandemctl promote NODE`")
+			"with ha.failover the group elects one within seconds, if a node has all confirmed messages; "+
+				"else start the master, or `tandemctl promote NODE`")
 	}
 	if b.Master != "" && b.Leader == "" && len(b.ConfigSyncs) > 0 {
 		s.fault(b.Name, "", "no config sync node leads: consumers of this group wait or go on at a slave",

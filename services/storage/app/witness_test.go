@@ -75,6 +75,32 @@ func TestWhatAMasterConfirmsAloneIsOnItsDisk(t *testing.T) {
 	same(t, m, s)
 }
 
+// The master's folder may only be unmounted.
+func TestAnEmptyMasterDoesNotGiveUpWhatItConfirmedAlone(t *testing.T) {
+	t.Parallel()
+	m, s := pairOf(newNode(t, 0, witnessOnly).start())
+	s.start()
+	m.start().awaitGroupReason("")
+	m.fill(1)
+	s.halt()
+	m.awaitGroupReason("ONE_COPY")
+	m.fill(1)
+	m.halt()
+	m.cfg.StorePathRootDir = t.TempDir()
+	m.start()
+	s.start().await("the lost copy", func(s *storagev1.StatusResponse) bool {
+		return strings.Contains(s.GetFailover().GetGroupRemedy(), "is now empty")
+	})
+	if _, err := s.admin().Promote(t.Context(), &storagev1.PromoteRequest{}); !strings.Contains(fmt.Sprint(err), "is now empty") {
+		t.Fatalf("promote without force: %v", err)
+	}
+	if _, err := s.admin().Promote(t.Context(), &storagev1.PromoteRequest{Force: true}); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitGroupReason("")
+	same(t, s, m)
+}
+
 func TestRefuseWithoutReplicasKeepsAMasterFromGoingOnAlone(t *testing.T) {
 	t.Parallel()
 	m, s := pairOf(newNode(t, 0, witnessOnly).start(), func(c *Config) { c.HA.RefuseWithoutReplicas = true })
@@ -112,7 +138,7 @@ func TestAUselessWitnessIsNamed(t *testing.T) {
 	witness.start()
 	m.awaitGroupReason("")
 	disk.SetQuota(disk.Used())
-	says(m, "WITNESS_DISK_FULL", "free some space")
+	says(m, "WITNESS_DISK_FULL", "free 64 KiB")
 	disk.SetQuota(0)
 
 	second, itsSlave := pairOf(witness)

@@ -16,6 +16,7 @@ const (
 	voteMasterServes   = "a master serves"
 	voteDiskStalled    = "the disk of this node is stalled"
 	voteOtherCandidate = "another candidate comes first"
+	voteCopyLost       = "the candidate has lost what it has confirmed alone"
 )
 
 // How far a log may end below the best one, bytes: for ha.priority to decide between them, and for config sync.
@@ -45,6 +46,8 @@ func (e *Elector) withholds(s Self, r PromiseRequest) string {
 		return voteMasterServes
 	case e.diskFault() == ReasonDiskStalled: // a candidate would wait for its promise in vain
 		return voteDiskStalled
+	case e.onlyCopyLost(s):
+		return voteCopyLost
 	case !sameMembers(r.Members, e.members(s)) && e.rules.enabled(ruleAgree):
 		return voteOtherMembers
 	case unsure && e.rules.enabled(ruleAwake):
@@ -66,7 +69,7 @@ func (e *Elector) withholds(s Self, r PromiseRequest) string {
 
 // priority is ha.priority, or 0 where the node would not be a candidate now.
 func (e *Elector) priority(s Self) int {
-	if s.Stopping || s.Lineage.Role.Master() || e.diskFault() != "" {
+	if s.Stopping || s.Lineage.Role.Master() || e.diskFault() != "" || e.onlyCopyLost(s) {
 		return 0
 	}
 	if e.rules.complete(s.Lineage) {

@@ -36,6 +36,8 @@ type LeadState struct {
 	// number of the epoch in its record.
 	WitnessElects bool
 	WitnessEpoch  int64
+	// OnlyCopyLost: the record names only the peer, and that is empty.
+	OnlyCopyLost bool
 }
 
 // LeadAction is what the node does next.
@@ -153,6 +155,9 @@ func (w disabledRules) countQuorum(s LeadState) (LeadDecision, bool) {
 
 // countPair lets a node wait for all others where a master confirms alone, or may have done so.
 func (w disabledRules) countPair(s LeadState) (LeadDecision, bool) {
+	if s.OnlyCopyLost && !s.Force {
+		return LeadDecision{Action: LeadWait, Reason: ReasonNotEnoughNodes, Remedy: remedyCopyLost}, true
+	}
 	witnessed := s.Failover && s.N == 2 || s.required().Witness != 0 && w.enabled(ruleBothNodes)
 	if !witnessed || s.Force || s.nodes() >= s.N {
 		return LeadDecision{}, false

@@ -20,9 +20,6 @@ const (
 	ReasonNoTables      = "NO_TABLES"
 )
 
-const remedyOtherNode = "start the other node. If that is lost for good, `tandemctl promote NODE --force` gives up " +
-	"what only that node has; puts then need the witness with the pair's record, or a second node, which may be empty"
-
 var obstacleRemedies = map[string]string{
 	ReasonNoQuorum:      "start the other nodes of ha.peers, and let them reach each other",
 	ReasonConfigDiffers: "give all nodes the same ha.peers and ha.failover: true, and restart them, the master last",
@@ -37,8 +34,9 @@ var obstacleRemedies = map[string]string{
 	ReasonNoTables:      "wait until a slave has copied the topics; `tandemctl config status` says what keeps it",
 	ReasonOneCopy: "only one node has every confirmed message: have both nodes run until the slave has caught up. If that " +
 		"node is lost for good, `tandemctl promote NODE --force` gives up the messages that it has confirmed alone",
-	ReasonNoWitness:       "start the witness that ha.witness names, and let both nodes reach it",
-	ReasonWitnessNew:      "the witness is new or has lost its file: give both nodes the same ha.witness, and have them in sync",
+	ReasonNoWitness: "start the witness that ha.witness names, and let both nodes reach it",
+	ReasonWitnessNew: "the witness is new or has lost its file, or the nodes name different ones: give both the same " +
+		"ha.witness, and have them in sync",
 	ReasonWitnessTaken:    "the witness serves another pair of this name: see the status of the other node",
 	ReasonWitnessDiskFull: "free some space on the witness's disk",
 	ReasonWrongCluster:    "give both nodes a witness of their cluster",
@@ -84,6 +82,8 @@ func (e *Elector) obstacle(s Self) string {
 		return e.diskFault()
 	case s.Stopping:
 		return ReasonStopping
+	case e.onlyCopyLost(s):
+		return ReasonOneCopy
 	case e.unlinked(s):
 		return ReasonNotFollowing
 	case e.Priority == 0:
@@ -152,7 +152,7 @@ func (e *Elector) Readiness(s Self) Readiness {
 		r.GroupReason = e.pairReason(s, r.GroupReason)
 	}
 	switch {
-	case e.Alone(s):
+	case e.Alone(s), e.onlyCopyLost(s):
 		r.GroupReason = ReasonOneCopy
 	case len(obstacles) < len(e.peers)+1-e.Required: // the others may not have noticed yet
 		r.GroupReason = ReasonNoQuorum
@@ -210,8 +210,8 @@ func (e *Elector) remedy(s Self, reason string) string {
 		return ""
 	}
 	parts := []string{e.witnessRemedy(reason)}
-	if e.Witness != "" && reason == ReasonNotComplete && e.absent(s, 0) {
-		parts[0] = "this node may lack messages, as after a loss of power, so the witness does not elect it: " + remedyOtherNode
+	if e.Witness != "" {
+		parts[0] = e.pairRemedy(s, reason)
 	}
 	for i, addr := range e.Peers {
 		switch c := &e.peers[i]; {

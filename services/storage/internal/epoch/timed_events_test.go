@@ -219,6 +219,9 @@ func (w *world) settle() {
 			if !n.failover && !n.lin.Role.Master() && !n.peers[0].lin.Role.Master() {
 				n.promote()
 			}
+			if n.runs() && n.failover && n.e.onlyCopyLost(n.self()) { // the operator accepts the loss
+				n.ownWitness().restart(Record{})
+			}
 		}
 		if w.step-from > settleTicks*tickSteps {
 			w.fail("P5: all is well and the group does not settle")

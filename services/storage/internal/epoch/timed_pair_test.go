@@ -141,6 +141,10 @@ var pairScenes = map[string]scene{
 	"slave killed, then witness":  {timedPair(), "kill 1 0 20; measure; witness-kill 0 0 40", 0, 3},
 	"master killed while alone":   {timedPair(), "kill 1 0 20; kill 0; start 1 0 60; measure; start 0", 0, 8},
 	"master restarts while alone": {timedPair(), "kill 1 0 20; measure; restart 0", 0, 8},
+	"master wiped while alone": {
+		timedPair().withPriorities(0, 1),
+		"kill 1 0 20; wipe 0; start 1 0 60; promote 1 0 20; measure; witness-wipe 0", 1, 16,
+	},
 	"witness rolled back while alone": {
 		timedPair(), "kill 1 0 20; witness-roll-back 0 0 4; kill 0; start 1 0 60; measure; start 0", 0, 8,
 	},

@@ -39,8 +39,8 @@ var general = map[string]string{
 	"RANGE_OUTSIDE_LOG":  byItself + "compare the Status of both nodes",
 
 	// A master that cannot serve.
-	"TOO_FEW_SLAVES": "fewer than ha.required slaves follow this master: start them, or look at their Status. " +
-		"If they have a newer master, this node cannot reach it or has a full disk",
+	"TOO_FEW_SLAVES": "fewer than ha.required slaves follow this master: start them or a pair's witness, or look at " +
+		"their Status. If they have a newer master, this node cannot reach it or has a full disk",
 	"DISK_STALLED": "look at this node's disk: a write has not ended within syncFlushTimeout",
 
 	// A link.

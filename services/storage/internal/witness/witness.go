@@ -40,7 +40,7 @@ var (
 	errTooMany = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWitnessTaken, "the witness serves too many pairs").
 			WithRemedy("it serves %d pairs already: name another witness", maxPairs)
 	errDiskFull = errdefs.New(errdefs.ResourceExhausted, epoch.ReasonWitnessDiskFull, "the disk of the witness is full").
-			WithRemedy("its disk is full: free some space there")
+			WithRemedy("free 64 KiB or more on its disk")
 )
 
 // Options of a Keeper.
