@@ -244,11 +244,26 @@ func (s *Store) draft(ctx context.Context, m *Message, index int, sc *scratch, p
 
 // queueFor returns the queue that takes m, by the topic table.
 func (s *Store) queueFor(ctx context.Context, m *Message) (int32, error) {
-	if m.Routed {
-		if queueID, ok := s.topics.GraceQueue(m.Topic, m.QueueID); ok {
+	if queueID, ok := s.graceQueue(m); ok {
+		return queueID, nil
+	}
+	queueID, err := s.writeQueue(ctx, m)
+	if err != nil { // the change that refuses m, and begins a grace time, may have come since the first look
+		if queueID, ok := s.graceQueue(m); ok {
 			return queueID, nil
 		}
 	}
+	return queueID, err
+}
+
+func (s *Store) graceQueue(m *Message) (int32, bool) {
+	if !m.Routed {
+		return 0, false
+	}
+	return s.topics.GraceQueue(m.Topic, m.QueueID)
+}
+
+func (s *Store) writeQueue(ctx context.Context, m *Message) (int32, error) {
 	switch n, err := s.topics.WriteQueues(ctx, m.Topic); {
 	case err != nil:
 		return 0, err
