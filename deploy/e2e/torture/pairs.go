@@ -69,6 +69,7 @@ func loseTwo(t *trial) {
 	for role := 1; role >= 0; role-- {
 		t.step(bounds{changes: 1, pause: replaced}, func() {
 			lost, left := t.role(role), t.role(role+1)
+			t.awaitRead(left)
 			defer t.inflict(dead, witnessID)()
 			heal := t.inflict(dead, lost)
 			t.onlyReads(left)
@@ -96,7 +97,11 @@ func (t *trial) onlyReads(id int) {
 		}
 		t.wait(probeEvery)
 	}
-	t.await("a read from the node that is left", func() bool {
+	t.awaitRead(id)
+}
+
+func (t *trial) awaitRead(id int) {
+	t.await("a read from the node", func() bool {
 		r, _ := t.message(id).Get(t.ctx, &client.GetRequest{Topic: topic, MaxMessages: 1})
 		return len(r.GetMessages()) > 0
 	})
@@ -106,7 +111,8 @@ func (t *trial) onlyReads(id int) {
 func loseAlone(t *trial) {
 	t.step(bounds{changes: 1, pause: replaced}, func() {
 		master, slave := t.role(0), t.role(1)
-		heal := t.inflict(dead, slave)
+		t.awaitRead(slave)
+		heal := t.inflict(stopped, slave) // a crash would leave its last second unreadable, and the log may be no older
 		t.awaitAlone(master)
 		t.awaitClients()
 		defer t.inflict(dead, master)()
