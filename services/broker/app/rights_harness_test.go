@@ -12,6 +12,7 @@ import (
 
 	authzv1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
@@ -75,6 +76,10 @@ func startGuarded(t *testing.T, asBroker bool) *guarded {
 		topic := &config.Topic{Name: name, ReadQueues: 1, WriteQueues: 1}
 		need(g.config(g.root()).Topics().Create(g.ctx, topic, nil))(t)
 	}
+	admin := storagev1.NewStorageAdminServiceClient(g.dial(g.storage, g.root()))
+	eventually(t, "the topic table at the storage", func() bool { // without it, no topic is new
+		return need(admin.Status(g.ctx, &storagev1.StatusRequest{}))(t).GetTopicTable().GetKnown()
+	})
 	return g
 }
 
