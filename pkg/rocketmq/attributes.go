@@ -17,6 +17,8 @@ type Attribute struct {
 	AnyCase bool
 	// Lacks is what Tandem would need for the other values; empty: they mean nothing.
 	Lacks string
+	// Check judges the value in place of Values; it may be nil.
+	Check func(value string) error
 }
 
 // TopicAttributes returns the attributes of topics.
@@ -30,6 +32,10 @@ func TopicAttributes() Attributes {
 		"cleanup.policy":        {Values: []string{"DELETE"}, Lacks: "compaction"},
 		"reserve.time":          {Values: []string{"-1"}, Lacks: "retention by topic: fileReservedTime holds for all"},
 		"lite.topic.expiration": {Values: []string{"-1"}, Lacks: "lite topics"},
+		AttributeDedupWindow: {Check: func(value string) error {
+			_, err := ParseDedupWindow(value)
+			return err
+		}},
 	}
 }
 
@@ -52,6 +58,9 @@ func (all Attributes) Names() []string { return slices.Sorted(maps.Keys(all)) }
 // Check refuses a value that would not have its effect. It takes a name that is not known.
 func (all Attributes) Check(name, value string) error {
 	a, known := all[name]
+	if a.Check != nil {
+		return a.Check(value)
+	}
 	if !known || slices.ContainsFunc(a.Values, func(v string) bool {
 		return v == value || a.AnyCase && strings.EqualFold(v, value)
 	}) {

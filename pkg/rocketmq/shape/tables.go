@@ -3,6 +3,7 @@ package shape
 import (
 	"errors"
 	"strconv"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -24,7 +25,8 @@ type Topic struct {
 	GraceQueues int32
 	GraceEnd    int64
 
-	Batch bool // its queues are of type BatchCQ
+	Batch       bool // its queues are of type BatchCQ
+	DedupWindow time.Duration
 }
 
 // Topics reads config/topics.json below root, or its backup where that is broken; nil: there is no such table.
@@ -33,7 +35,7 @@ func Topics(fsys vfs.FS, root string) (map[string]Topic, error) {
 	err := dir{fsys, root}.sub(configDir).table(topicsFile, func(r *fastjson.Reader) error {
 		all = map[string]Topic{}
 		return members(r, "topicConfigTable", func(name string) error {
-			t, err := readTopic(r)
+			t, err := readTopic(r, name)
 			all[name] = t
 			return err
 		})
@@ -44,7 +46,7 @@ func Topics(fsys vfs.FS, root string) (map[string]Topic, error) {
 	return all, nil
 }
 
-func readTopic(r *fastjson.Reader) (t Topic, err error) {
+func readTopic(r *fastjson.Reader, name string) (t Topic, err error) {
 	return t, r.Object(func(key []byte) error {
 		number := map[string]*int32{
 			"readQueueNums": &t.ReadQueues, "writeQueueNums": &t.WriteQueues, "perm": &t.Perm,
@@ -61,12 +63,17 @@ func readTopic(r *fastjson.Reader) (t Topic, err error) {
 			return err
 		case string(key) == "attributes" && !r.Null():
 			return r.Object(func(key []byte) error {
-				if string(key) != "queue.type" {
-					return r.Skip()
+				switch string(key) {
+				case "queue.type":
+					kind, err := r.String()
+					t.Batch = kind == "BatchCQ"
+					return err
+				case rocketmq.AttributeDedupWindow:
+					text, err := r.String()
+					t.DedupWindow = rocketmq.DedupWindow(name, text)
+					return err
 				}
-				kind, err := r.String()
-				t.Batch = kind == "BatchCQ"
-				return err
+				return r.Skip()
 			})
 		case string(key) == "attributes":
 			return nil

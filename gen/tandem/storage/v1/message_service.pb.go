@@ -199,7 +199,12 @@ type Message struct {
 	BornHost       string `protobuf:"bytes,11,opt,name=born_host,json=bornHost,proto3" json:"born_host,omitempty"`
 	// For proxies: queue_id follows a route, which may be old. In the grace time of the topic (Topic.grace) the queues of
 	// the old route take the message; one that is no longer read passes it to one that is.
-	Routed        *bool `protobuf:"varint,12,opt,name=routed,proto3,oneof" json:"routed,omitempty"`
+	Routed *bool `protobuf:"varint,12,opt,name=routed,proto3,oneof" json:"routed,omitempty"`
+	// Names this put, so that it is stored once however often it is tried: a random number from 1 to 2^60 - 1 that all
+	// tries share. Unset: each try is stored. Reads do not return it. See services/storage/docs/REPEATS.md.
+	PutId *uint64 `protobuf:"fixed64,13,opt,name=put_id,json=putId,proto3,oneof" json:"put_id,omitempty"`
+	// Says that an earlier try with this put_id may be stored.
+	Repeat        *Repeat `protobuf:"bytes,14,opt,name=repeat,proto3" json:"repeat,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -318,6 +323,75 @@ func (x *Message) GetRouted() bool {
 	return false
 }
 
+func (x *Message) GetPutId() uint64 {
+	if x != nil && x.PutId != nil {
+		return *x.PutId
+	}
+	return 0
+}
+
+func (x *Message) GetRepeat() *Repeat {
+	if x != nil {
+		return x.Repeat
+	}
+	return nil
+}
+
+// Repeat tells the master how far back in its log an earlier try of a put can be.
+type Repeat struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the first try began, milliseconds since 1970 by the caller's clock.
+	FirstTryTimestamp int64 `protobuf:"varint,1,opt,name=first_try_timestamp,json=firstTryTimestamp,proto3" json:"first_try_timestamp,omitempty"`
+	// Milliseconds from then to this try.
+	AgeMs         int64 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Repeat) Reset() {
+	*x = Repeat{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Repeat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Repeat) ProtoMessage() {}
+
+func (x *Repeat) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Repeat.ProtoReflect.Descriptor instead.
+func (*Repeat) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Repeat) GetFirstTryTimestamp() int64 {
+	if x != nil {
+		return x.FirstTryTimestamp
+	}
+	return 0
+}
+
+func (x *Repeat) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
 type PutRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
@@ -334,7 +408,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[1]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -346,7 +420,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[1]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -359,7 +433,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{1}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *PutRequest) GetMessage() *Message {
@@ -417,14 +491,16 @@ type PutResult struct {
 	// Of a timed message: what Recall takes, at any later master too. Letters, digits and `-`.
 	RecallHandle string `protobuf:"bytes,13,opt,name=recall_handle,json=recallHandle,proto3" json:"recall_handle,omitempty"`
 	// The trace in which the node has recorded the put, 32 hex digits; absent when it has recorded none.
-	TraceId       *string `protobuf:"bytes,14,opt,name=trace_id,json=traceId,proto3,oneof" json:"trace_id,omitempty"`
+	TraceId *string `protobuf:"bytes,14,opt,name=trace_id,json=traceId,proto3,oneof" json:"trace_id,omitempty"`
+	// The message was stored before and is not stored again. The other fields describe that first copy.
+	Repeat        *bool `protobuf:"varint,15,opt,name=repeat,proto3,oneof" json:"repeat,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutResult) Reset() {
 	*x = PutResult{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[2]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -436,7 +512,7 @@ func (x *PutResult) String() string {
 func (*PutResult) ProtoMessage() {}
 
 func (x *PutResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[2]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -449,7 +525,7 @@ func (x *PutResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResult.ProtoReflect.Descriptor instead.
 func (*PutResult) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{2}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PutResult) GetStatus() PutStatus {
@@ -550,6 +626,13 @@ func (x *PutResult) GetTraceId() string {
 	return ""
 }
 
+func (x *PutResult) GetRepeat() bool {
+	if x != nil && x.Repeat != nil {
+		return *x.Repeat
+	}
+	return false
+}
+
 type PutResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Result        *PutResult             `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
@@ -559,7 +642,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[3]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -571,7 +654,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[3]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -584,7 +667,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{3}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PutResponse) GetResult() *PutResult {
@@ -608,7 +691,7 @@ type PutBatchRequest struct {
 
 func (x *PutBatchRequest) Reset() {
 	*x = PutBatchRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +703,7 @@ func (x *PutBatchRequest) String() string {
 func (*PutBatchRequest) ProtoMessage() {}
 
 func (x *PutBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +716,7 @@ func (x *PutBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBatchRequest.ProtoReflect.Descriptor instead.
 func (*PutBatchRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PutBatchRequest) GetMessages() []*Message {
@@ -674,7 +757,7 @@ type PutBatchResponse struct {
 
 func (x *PutBatchResponse) Reset() {
 	*x = PutBatchResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -686,7 +769,7 @@ func (x *PutBatchResponse) String() string {
 func (*PutBatchResponse) ProtoMessage() {}
 
 func (x *PutBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -699,7 +782,7 @@ func (x *PutBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBatchResponse.ProtoReflect.Descriptor instead.
 func (*PutBatchResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PutBatchResponse) GetResults() []*PutResult {
@@ -731,7 +814,7 @@ type PutStreamRequest struct {
 
 func (x *PutStreamRequest) Reset() {
 	*x = PutStreamRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +826,7 @@ func (x *PutStreamRequest) String() string {
 func (*PutStreamRequest) ProtoMessage() {}
 
 func (x *PutStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +839,7 @@ func (x *PutStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStreamRequest.ProtoReflect.Descriptor instead.
 func (*PutStreamRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PutStreamRequest) GetSequence() uint64 {
@@ -823,7 +906,7 @@ type PutStreamResponse struct {
 
 func (x *PutStreamResponse) Reset() {
 	*x = PutStreamResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +918,7 @@ func (x *PutStreamResponse) String() string {
 func (*PutStreamResponse) ProtoMessage() {}
 
 func (x *PutStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +931,7 @@ func (x *PutStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStreamResponse.ProtoReflect.Descriptor instead.
 func (*PutStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PutStreamResponse) GetSequence() uint64 {
@@ -923,7 +1006,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -935,7 +1018,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -948,7 +1031,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetRequest) GetTopic() string {
@@ -1017,7 +1100,7 @@ type GetManyRequest struct {
 
 func (x *GetManyRequest) Reset() {
 	*x = GetManyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1112,7 @@ func (x *GetManyRequest) String() string {
 func (*GetManyRequest) ProtoMessage() {}
 
 func (x *GetManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1125,7 @@ func (x *GetManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetManyRequest.ProtoReflect.Descriptor instead.
 func (*GetManyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetManyRequest) GetReads() []*GetRequest {
@@ -1062,7 +1145,7 @@ type GetManyResponse struct {
 
 func (x *GetManyResponse) Reset() {
 	*x = GetManyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1157,7 @@ func (x *GetManyResponse) String() string {
 func (*GetManyResponse) ProtoMessage() {}
 
 func (x *GetManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1170,7 @@ func (x *GetManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetManyResponse.ProtoReflect.Descriptor instead.
 func (*GetManyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetManyResponse) GetResults() []*GetResponse {
@@ -1117,7 +1200,7 @@ type StoredMessage struct {
 
 func (x *StoredMessage) Reset() {
 	*x = StoredMessage{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1212,7 @@ func (x *StoredMessage) String() string {
 func (*StoredMessage) ProtoMessage() {}
 
 func (x *StoredMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1225,7 @@ func (x *StoredMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredMessage.ProtoReflect.Descriptor instead.
 func (*StoredMessage) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StoredMessage) GetMessage() *Message {
@@ -1236,7 +1319,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1331,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1344,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetResponse) GetStatus() GetStatus {
@@ -1334,7 +1417,7 @@ type SlaveHint struct {
 
 func (x *SlaveHint) Reset() {
 	*x = SlaveHint{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1346,7 +1429,7 @@ func (x *SlaveHint) String() string {
 func (*SlaveHint) ProtoMessage() {}
 
 func (x *SlaveHint) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1359,7 +1442,7 @@ func (x *SlaveHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlaveHint.ProtoReflect.Descriptor instead.
 func (*SlaveHint) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SlaveHint) GetAddress() string {
@@ -1392,7 +1475,7 @@ type GetStreamRequest struct {
 
 func (x *GetStreamRequest) Reset() {
 	*x = GetStreamRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1487,7 @@ func (x *GetStreamRequest) String() string {
 func (*GetStreamRequest) ProtoMessage() {}
 
 func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1500,7 @@ func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamRequest.ProtoReflect.Descriptor instead.
 func (*GetStreamRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetStreamRequest) GetTopic() string {
@@ -1476,7 +1559,7 @@ type GetStreamResponse struct {
 
 func (x *GetStreamResponse) Reset() {
 	*x = GetStreamResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1571,7 @@ func (x *GetStreamResponse) String() string {
 func (*GetStreamResponse) ProtoMessage() {}
 
 func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1584,7 @@ func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamResponse.ProtoReflect.Descriptor instead.
 func (*GetStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetStreamResponse) GetMessages() []*StoredMessage {
@@ -1544,7 +1627,7 @@ type GetByOffsetRequest struct {
 
 func (x *GetByOffsetRequest) Reset() {
 	*x = GetByOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1556,7 +1639,7 @@ func (x *GetByOffsetRequest) String() string {
 func (*GetByOffsetRequest) ProtoMessage() {}
 
 func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1569,7 +1652,7 @@ func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetRequest.ProtoReflect.Descriptor instead.
 func (*GetByOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetByOffsetRequest) GetOffset() int64 {
@@ -1595,7 +1678,7 @@ type GetByOffsetResponse struct {
 
 func (x *GetByOffsetResponse) Reset() {
 	*x = GetByOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1607,7 +1690,7 @@ func (x *GetByOffsetResponse) String() string {
 func (*GetByOffsetResponse) ProtoMessage() {}
 
 func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1620,7 +1703,7 @@ func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetResponse.ProtoReflect.Descriptor instead.
 func (*GetByOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetByOffsetResponse) GetMessage() *StoredMessage {
@@ -1646,7 +1729,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1741,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1754,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListQueuesRequest) GetTopic() string {
@@ -1714,7 +1797,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1726,7 +1809,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1739,7 +1822,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Queue) GetTopic() string {
@@ -1780,7 +1863,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +1875,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +1888,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -1830,7 +1913,7 @@ type WatchQueuesRequest struct {
 
 func (x *WatchQueuesRequest) Reset() {
 	*x = WatchQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1925,7 @@ func (x *WatchQueuesRequest) String() string {
 func (*WatchQueuesRequest) ProtoMessage() {}
 
 func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1938,7 @@ func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesRequest.ProtoReflect.Descriptor instead.
 func (*WatchQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{22}
 }
 
 type WatchQueuesResponse struct {
@@ -1872,7 +1955,7 @@ type WatchQueuesResponse struct {
 
 func (x *WatchQueuesResponse) Reset() {
 	*x = WatchQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +1967,7 @@ func (x *WatchQueuesResponse) String() string {
 func (*WatchQueuesResponse) ProtoMessage() {}
 
 func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +1980,7 @@ func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesResponse.ProtoReflect.Descriptor instead.
 func (*WatchQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchQueuesResponse) GetQueues() []*Queue {
@@ -1933,7 +2016,7 @@ type SearchOffsetRequest struct {
 
 func (x *SearchOffsetRequest) Reset() {
 	*x = SearchOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2028,7 @@ func (x *SearchOffsetRequest) String() string {
 func (*SearchOffsetRequest) ProtoMessage() {}
 
 func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2041,7 @@ func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetRequest.ProtoReflect.Descriptor instead.
 func (*SearchOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SearchOffsetRequest) GetTopic() string {
@@ -1995,7 +2078,7 @@ type SearchOffsetResponse struct {
 
 func (x *SearchOffsetResponse) Reset() {
 	*x = SearchOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2090,7 @@ func (x *SearchOffsetResponse) String() string {
 func (*SearchOffsetResponse) ProtoMessage() {}
 
 func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2103,7 @@ func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetResponse.ProtoReflect.Descriptor instead.
 func (*SearchOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SearchOffsetResponse) GetQueueOffset() int64 {
@@ -2065,7 +2148,7 @@ type GetByKeyRequest struct {
 
 func (x *GetByKeyRequest) Reset() {
 	*x = GetByKeyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +2160,7 @@ func (x *GetByKeyRequest) String() string {
 func (*GetByKeyRequest) ProtoMessage() {}
 
 func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +2173,7 @@ func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetByKeyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetByKeyRequest) GetTopic() string {
@@ -2161,7 +2244,7 @@ type GetByKeyResponse struct {
 
 func (x *GetByKeyResponse) Reset() {
 	*x = GetByKeyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2256,7 @@ func (x *GetByKeyResponse) String() string {
 func (*GetByKeyResponse) ProtoMessage() {}
 
 func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2269,7 @@ func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetByKeyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetByKeyResponse) GetMessages() []*StoredMessage {
@@ -2207,7 +2290,7 @@ var File_tandem_storage_v1_message_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\n" +
-	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/head.proto\x1a\x1ftandem/storage/v1/traffic.proto\"\xd5\x03\n" +
+	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/head.proto\x1a\x1ftandem/storage/v1/traffic.proto\"\xaf\x04\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\bqueue_id\x18\x02 \x01(\x05H\x00R\aqueueId\x88\x01\x01\x12\x12\n" +
@@ -2223,19 +2306,25 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0freconsume_times\x18\n" +
 	" \x01(\x05R\x0ereconsumeTimes\x12\x1b\n" +
 	"\tborn_host\x18\v \x01(\tR\bbornHost\x12\x1b\n" +
-	"\x06routed\x18\f \x01(\bH\x01R\x06routed\x88\x01\x01\x1a=\n" +
+	"\x06routed\x18\f \x01(\bH\x01R\x06routed\x88\x01\x01\x12\x1a\n" +
+	"\x06put_id\x18\r \x01(\x06H\x02R\x05putId\x88\x01\x01\x121\n" +
+	"\x06repeat\x18\x0e \x01(\v2\x19.tandem.storage.v1.RepeatR\x06repeat\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
 	"\t_queue_idB\t\n" +
-	"\a_routed\"\xbc\x01\n" +
+	"\a_routedB\t\n" +
+	"\a_put_id\"O\n" +
+	"\x06Repeat\x12.\n" +
+	"\x13first_try_timestamp\x18\x01 \x01(\x03R\x11firstTryTimestamp\x12\x15\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xbc\x01\n" +
 	"\n" +
 	"PutRequest\x124\n" +
 	"\amessage\x18\x01 \x01(\v2\x1a.tandem.storage.v1.MessageR\amessage\x12\x17\n" +
 	"\x04acks\x18\x02 \x01(\x05H\x00R\x04acks\x88\x01\x01\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12!\n" +
 	"\fearly_header\x18\x04 \x01(\bR\vearlyHeaderB\a\n" +
-	"\x05_acks\"\xfa\x03\n" +
+	"\x05_acks\"\xa2\x04\n" +
 	"\tPutResult\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.tandem.storage.v1.PutStatusR\x06status\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
@@ -2252,8 +2341,10 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x06reason\x18\v \x01(\tR\x06reason\x12%\n" +
 	"\x0etransaction_id\x18\f \x01(\tR\rtransactionId\x12#\n" +
 	"\rrecall_handle\x18\r \x01(\tR\frecallHandle\x12\x1e\n" +
-	"\btrace_id\x18\x0e \x01(\tH\x00R\atraceId\x88\x01\x01B\v\n" +
-	"\t_trace_id\"C\n" +
+	"\btrace_id\x18\x0e \x01(\tH\x00R\atraceId\x88\x01\x01\x12\x1b\n" +
+	"\x06repeat\x18\x0f \x01(\bH\x01R\x06repeat\x88\x01\x01B\v\n" +
+	"\t_trace_idB\t\n" +
+	"\a_repeat\"C\n" +
 	"\vPutResponse\x124\n" +
 	"\x06result\x18\x01 \x01(\v2\x1c.tandem.storage.v1.PutResultR\x06result\"\xc3\x01\n" +
 	"\x0fPutBatchRequest\x126\n" +
@@ -2429,106 +2520,108 @@ func file_tandem_storage_v1_message_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_message_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(PutStatus)(0),               // 0: tandem.storage.v1.PutStatus
 	(GetStatus)(0),               // 1: tandem.storage.v1.GetStatus
 	(*Message)(nil),              // 2: tandem.storage.v1.Message
-	(*PutRequest)(nil),           // 3: tandem.storage.v1.PutRequest
-	(*PutResult)(nil),            // 4: tandem.storage.v1.PutResult
-	(*PutResponse)(nil),          // 5: tandem.storage.v1.PutResponse
-	(*PutBatchRequest)(nil),      // 6: tandem.storage.v1.PutBatchRequest
-	(*PutBatchResponse)(nil),     // 7: tandem.storage.v1.PutBatchResponse
-	(*PutStreamRequest)(nil),     // 8: tandem.storage.v1.PutStreamRequest
-	(*PutStreamResponse)(nil),    // 9: tandem.storage.v1.PutStreamResponse
-	(*GetRequest)(nil),           // 10: tandem.storage.v1.GetRequest
-	(*GetManyRequest)(nil),       // 11: tandem.storage.v1.GetManyRequest
-	(*GetManyResponse)(nil),      // 12: tandem.storage.v1.GetManyResponse
-	(*StoredMessage)(nil),        // 13: tandem.storage.v1.StoredMessage
-	(*GetResponse)(nil),          // 14: tandem.storage.v1.GetResponse
-	(*SlaveHint)(nil),            // 15: tandem.storage.v1.SlaveHint
-	(*GetStreamRequest)(nil),     // 16: tandem.storage.v1.GetStreamRequest
-	(*GetStreamResponse)(nil),    // 17: tandem.storage.v1.GetStreamResponse
-	(*GetByOffsetRequest)(nil),   // 18: tandem.storage.v1.GetByOffsetRequest
-	(*GetByOffsetResponse)(nil),  // 19: tandem.storage.v1.GetByOffsetResponse
-	(*ListQueuesRequest)(nil),    // 20: tandem.storage.v1.ListQueuesRequest
-	(*Queue)(nil),                // 21: tandem.storage.v1.Queue
-	(*ListQueuesResponse)(nil),   // 22: tandem.storage.v1.ListQueuesResponse
-	(*WatchQueuesRequest)(nil),   // 23: tandem.storage.v1.WatchQueuesRequest
-	(*WatchQueuesResponse)(nil),  // 24: tandem.storage.v1.WatchQueuesResponse
-	(*SearchOffsetRequest)(nil),  // 25: tandem.storage.v1.SearchOffsetRequest
-	(*SearchOffsetResponse)(nil), // 26: tandem.storage.v1.SearchOffsetResponse
-	(*GetByKeyRequest)(nil),      // 27: tandem.storage.v1.GetByKeyRequest
-	(*GetByKeyResponse)(nil),     // 28: tandem.storage.v1.GetByKeyResponse
-	nil,                          // 29: tandem.storage.v1.Message.PropertiesEntry
-	(*durationpb.Duration)(nil),  // 30: google.protobuf.Duration
-	(*FindTopicsRequest)(nil),    // 31: tandem.storage.v1.FindTopicsRequest
-	(*GetHeadsRequest)(nil),      // 32: tandem.storage.v1.GetHeadsRequest
-	(*GetTrafficRequest)(nil),    // 33: tandem.storage.v1.GetTrafficRequest
-	(*FindTopicsResponse)(nil),   // 34: tandem.storage.v1.FindTopicsResponse
-	(*GetHeadsResponse)(nil),     // 35: tandem.storage.v1.GetHeadsResponse
-	(*GetTrafficResponse)(nil),   // 36: tandem.storage.v1.GetTrafficResponse
+	(*Repeat)(nil),               // 3: tandem.storage.v1.Repeat
+	(*PutRequest)(nil),           // 4: tandem.storage.v1.PutRequest
+	(*PutResult)(nil),            // 5: tandem.storage.v1.PutResult
+	(*PutResponse)(nil),          // 6: tandem.storage.v1.PutResponse
+	(*PutBatchRequest)(nil),      // 7: tandem.storage.v1.PutBatchRequest
+	(*PutBatchResponse)(nil),     // 8: tandem.storage.v1.PutBatchResponse
+	(*PutStreamRequest)(nil),     // 9: tandem.storage.v1.PutStreamRequest
+	(*PutStreamResponse)(nil),    // 10: tandem.storage.v1.PutStreamResponse
+	(*GetRequest)(nil),           // 11: tandem.storage.v1.GetRequest
+	(*GetManyRequest)(nil),       // 12: tandem.storage.v1.GetManyRequest
+	(*GetManyResponse)(nil),      // 13: tandem.storage.v1.GetManyResponse
+	(*StoredMessage)(nil),        // 14: tandem.storage.v1.StoredMessage
+	(*GetResponse)(nil),          // 15: tandem.storage.v1.GetResponse
+	(*SlaveHint)(nil),            // 16: tandem.storage.v1.SlaveHint
+	(*GetStreamRequest)(nil),     // 17: tandem.storage.v1.GetStreamRequest
+	(*GetStreamResponse)(nil),    // 18: tandem.storage.v1.GetStreamResponse
+	(*GetByOffsetRequest)(nil),   // 19: tandem.storage.v1.GetByOffsetRequest
+	(*GetByOffsetResponse)(nil),  // 20: tandem.storage.v1.GetByOffsetResponse
+	(*ListQueuesRequest)(nil),    // 21: tandem.storage.v1.ListQueuesRequest
+	(*Queue)(nil),                // 22: tandem.storage.v1.Queue
+	(*ListQueuesResponse)(nil),   // 23: tandem.storage.v1.ListQueuesResponse
+	(*WatchQueuesRequest)(nil),   // 24: tandem.storage.v1.WatchQueuesRequest
+	(*WatchQueuesResponse)(nil),  // 25: tandem.storage.v1.WatchQueuesResponse
+	(*SearchOffsetRequest)(nil),  // 26: tandem.storage.v1.SearchOffsetRequest
+	(*SearchOffsetResponse)(nil), // 27: tandem.storage.v1.SearchOffsetResponse
+	(*GetByKeyRequest)(nil),      // 28: tandem.storage.v1.GetByKeyRequest
+	(*GetByKeyResponse)(nil),     // 29: tandem.storage.v1.GetByKeyResponse
+	nil,                          // 30: tandem.storage.v1.Message.PropertiesEntry
+	(*durationpb.Duration)(nil),  // 31: google.protobuf.Duration
+	(*FindTopicsRequest)(nil),    // 32: tandem.storage.v1.FindTopicsRequest
+	(*GetHeadsRequest)(nil),      // 33: tandem.storage.v1.GetHeadsRequest
+	(*GetTrafficRequest)(nil),    // 34: tandem.storage.v1.GetTrafficRequest
+	(*FindTopicsResponse)(nil),   // 35: tandem.storage.v1.FindTopicsResponse
+	(*GetHeadsResponse)(nil),     // 36: tandem.storage.v1.GetHeadsResponse
+	(*GetTrafficResponse)(nil),   // 37: tandem.storage.v1.GetTrafficResponse
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
-	29, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
-	2,  // 1: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
-	30, // 2: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
-	0,  // 3: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
-	4,  // 4: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
-	2,  // 5: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
-	30, // 6: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
-	4,  // 7: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
-	2,  // 8: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
-	30, // 9: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
-	30, // 10: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
-	4,  // 11: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	30, // 12: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
-	30, // 13: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
-	10, // 14: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
-	14, // 15: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
-	2,  // 16: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
-	1,  // 17: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
-	13, // 18: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	15, // 19: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	13, // 20: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	15, // 21: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	13, // 22: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
-	21, // 23: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	21, // 24: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	13, // 25: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	3,  // 26: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	6,  // 27: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	8,  // 28: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	10, // 29: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	11, // 30: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
-	16, // 31: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	18, // 32: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	27, // 33: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	31, // 34: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
-	32, // 35: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
-	20, // 36: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	23, // 37: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	25, // 38: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	33, // 39: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	5,  // 40: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	7,  // 41: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	9,  // 42: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	14, // 43: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	12, // 44: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	17, // 45: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	19, // 46: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	28, // 47: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	34, // 48: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	35, // 49: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	22, // 50: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	24, // 51: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	26, // 52: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	36, // 53: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	40, // [40:54] is the sub-list for method output_type
-	26, // [26:40] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	30, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
+	3,  // 1: tandem.storage.v1.Message.repeat:type_name -> tandem.storage.v1.Repeat
+	2,  // 2: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
+	31, // 3: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
+	0,  // 4: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
+	5,  // 5: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
+	2,  // 6: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
+	31, // 7: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
+	5,  // 8: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
+	2,  // 9: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
+	31, // 10: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
+	31, // 11: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
+	5,  // 12: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
+	31, // 13: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	31, // 14: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
+	11, // 15: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
+	15, // 16: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
+	2,  // 17: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
+	1,  // 18: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
+	14, // 19: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	16, // 20: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	14, // 21: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	16, // 22: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	14, // 23: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
+	22, // 24: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	22, // 25: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	14, // 26: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	4,  // 27: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	7,  // 28: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	9,  // 29: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	11, // 30: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	12, // 31: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	17, // 32: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	19, // 33: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	28, // 34: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	32, // 35: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
+	33, // 36: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
+	21, // 37: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	24, // 38: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	26, // 39: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	34, // 40: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	6,  // 41: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	8,  // 42: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	10, // 43: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	15, // 44: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	13, // 45: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	18, // 46: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	20, // 47: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	29, // 48: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	35, // 49: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	36, // 50: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	23, // 51: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	25, // 52: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	27, // 53: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	37, // 54: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	41, // [41:55] is the sub-list for method output_type
+	27, // [27:41] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }
@@ -2539,17 +2632,17 @@ func file_tandem_storage_v1_message_service_proto_init() {
 	file_tandem_storage_v1_head_proto_init()
 	file_tandem_storage_v1_traffic_proto_init()
 	file_tandem_storage_v1_message_service_proto_msgTypes[0].OneofWrappers = []any{}
-	file_tandem_storage_v1_message_service_proto_msgTypes[1].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[2].OneofWrappers = []any{}
-	file_tandem_storage_v1_message_service_proto_msgTypes[4].OneofWrappers = []any{}
-	file_tandem_storage_v1_message_service_proto_msgTypes[6].OneofWrappers = []any{}
+	file_tandem_storage_v1_message_service_proto_msgTypes[3].OneofWrappers = []any{}
+	file_tandem_storage_v1_message_service_proto_msgTypes[5].OneofWrappers = []any{}
+	file_tandem_storage_v1_message_service_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_message_service_proto_rawDesc), len(file_tandem_storage_v1_message_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

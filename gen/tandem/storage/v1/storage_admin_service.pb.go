@@ -848,6 +848,8 @@ type StatusResponse struct {
 	LogId uint64 `protobuf:"fixed64,40,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	// The pairs for which this process is the witness, by broker name.
 	WitnessedPairs []*WitnessedPair `protobuf:"bytes,41,rep,name=witnessed_pairs,json=witnessedPairs,proto3" json:"witnessed_pairs,omitempty"`
+	// Unset: the node is of release 3 or older, and stores every repeat.
+	Dedup *DedupStatus `protobuf:"bytes,42,opt,name=dedup,proto3" json:"dedup,omitempty"`
 	// How this process checks its callers.
 	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1139,6 +1141,13 @@ func (x *StatusResponse) GetLogId() uint64 {
 func (x *StatusResponse) GetWitnessedPairs() []*WitnessedPair {
 	if x != nil {
 		return x.WitnessedPairs
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetDedup() *DedupStatus {
+	if x != nil {
+		return x.Dedup
 	}
 	return nil
 }
@@ -2600,6 +2609,105 @@ func (x *IndexStatus) GetError() string {
 	return ""
 }
 
+// DedupStatus describes what a node remembers for the topics that have the attribute dedup.window.
+type DedupStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Topics with a window; 0: the other fields are unset.
+	Topics int32 `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
+	// The longest of their windows.
+	LongestWindow *durationpb.Duration `protobuf:"bytes,2,opt,name=longest_window,json=longestWindow,proto3" json:"longest_window,omitempty"`
+	// Messages in memory; some may have left their window.
+	Messages int64 `protobuf:"varint,3,opt,name=messages,proto3" json:"messages,omitempty"`
+	// Memory for them, and its bound dedupMemory, bytes.
+	MemoryBytes int64 `protobuf:"varint,4,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	MemoryLimit int64 `protobuf:"varint,5,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"`
+	// Set while that bound makes the longest window shorter: repeats of messages that are older than this are stored.
+	ShortenedTo *durationpb.Duration `protobuf:"bytes,6,opt,name=shortened_to,json=shortenedTo,proto3" json:"shortened_to,omitempty"`
+	// The node is still reading the log for a window. Meanwhile it may store a repeat of an earlier message.
+	Building      bool `protobuf:"varint,7,opt,name=building,proto3" json:"building,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DedupStatus) Reset() {
+	*x = DedupStatus{}
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DedupStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DedupStatus) ProtoMessage() {}
+
+func (x *DedupStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DedupStatus.ProtoReflect.Descriptor instead.
+func (*DedupStatus) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *DedupStatus) GetTopics() int32 {
+	if x != nil {
+		return x.Topics
+	}
+	return 0
+}
+
+func (x *DedupStatus) GetLongestWindow() *durationpb.Duration {
+	if x != nil {
+		return x.LongestWindow
+	}
+	return nil
+}
+
+func (x *DedupStatus) GetMessages() int64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *DedupStatus) GetMemoryBytes() int64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *DedupStatus) GetMemoryLimit() int64 {
+	if x != nil {
+		return x.MemoryLimit
+	}
+	return 0
+}
+
+func (x *DedupStatus) GetShortenedTo() *durationpb.Duration {
+	if x != nil {
+		return x.ShortenedTo
+	}
+	return nil
+}
+
+func (x *DedupStatus) GetBuilding() bool {
+	if x != nil {
+		return x.Building
+	}
+	return false
+}
+
 // Succession says how the log of a master's epoch relates to the log before it.
 type Succession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2615,7 +2723,7 @@ type Succession struct {
 
 func (x *Succession) Reset() {
 	*x = Succession{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2735,7 @@ func (x *Succession) String() string {
 func (*Succession) ProtoMessage() {}
 
 func (x *Succession) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2748,7 @@ func (x *Succession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Succession.ProtoReflect.Descriptor instead.
 func (*Succession) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{31}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Succession) GetPreviousEpoch() int64 {
@@ -2727,7 +2835,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xe6\x0e\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\x9c\x0f\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2776,6 +2884,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"succession\x12\x15\n" +
 	"\x06log_id\x18( \x01(\x06R\x05logId\x12I\n" +
 	"\x0fwitnessed_pairs\x18) \x03(\v2 .tandem.storage.v1.WitnessedPairR\x0ewitnessedPairs\x124\n" +
+	"\x05dedup\x18* \x01(\v2\x1e.tandem.storage.v1.DedupStatusR\x05dedup\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
@@ -2881,7 +2990,15 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\vIndexStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tlag_bytes\x18\x02 \x01(\x03R\blagBytes\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"l\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xa3\x02\n" +
+	"\vDedupStatus\x12\x16\n" +
+	"\x06topics\x18\x01 \x01(\x05R\x06topics\x12@\n" +
+	"\x0elongest_window\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\rlongestWindow\x12\x1a\n" +
+	"\bmessages\x18\x03 \x01(\x03R\bmessages\x12!\n" +
+	"\fmemory_bytes\x18\x04 \x01(\x03R\vmemoryBytes\x12!\n" +
+	"\fmemory_limit\x18\x05 \x01(\x03R\vmemoryLimit\x12<\n" +
+	"\fshortened_to\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\vshortenedTo\x12\x1a\n" +
+	"\bbuilding\x18\a \x01(\bR\bbuilding\"l\n" +
 	"\n" +
 	"Succession\x12%\n" +
 	"\x0eprevious_epoch\x18\x01 \x01(\x03R\rpreviousEpoch\x12\x1a\n" +
@@ -2928,7 +3045,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_storage_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(Role)(0),                     // 0: tandem.storage.v1.Role
 	(LinkState)(0),                // 1: tandem.storage.v1.LinkState
@@ -2963,90 +3080,94 @@ var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(*ReadRollbackResponse)(nil),  // 30: tandem.storage.v1.ReadRollbackResponse
 	(*RollbackGap)(nil),           // 31: tandem.storage.v1.RollbackGap
 	(*IndexStatus)(nil),           // 32: tandem.storage.v1.IndexStatus
-	(*Succession)(nil),            // 33: tandem.storage.v1.Succession
-	nil,                           // 34: tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	(*durationpb.Duration)(nil),   // 35: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 36: google.protobuf.Timestamp
-	(*Epoch)(nil),                 // 37: tandem.storage.v1.Epoch
-	(*RequiredInForce)(nil),       // 38: tandem.storage.v1.RequiredInForce
-	(*RetentionStatus)(nil),       // 39: tandem.storage.v1.RetentionStatus
-	(*StartedAnew)(nil),           // 40: tandem.storage.v1.StartedAnew
-	(*DeliveryStatus)(nil),        // 41: tandem.storage.v1.DeliveryStatus
-	(*v1.GuardStatus)(nil),        // 42: tandem.authz.v1.GuardStatus
-	(*StoredMessage)(nil),         // 43: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 44: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 45: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 46: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 47: tandem.storage.v1.RepairResponse
+	(*DedupStatus)(nil),           // 33: tandem.storage.v1.DedupStatus
+	(*Succession)(nil),            // 34: tandem.storage.v1.Succession
+	nil,                           // 35: tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	(*durationpb.Duration)(nil),   // 36: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
+	(*Epoch)(nil),                 // 38: tandem.storage.v1.Epoch
+	(*RequiredInForce)(nil),       // 39: tandem.storage.v1.RequiredInForce
+	(*RetentionStatus)(nil),       // 40: tandem.storage.v1.RetentionStatus
+	(*StartedAnew)(nil),           // 41: tandem.storage.v1.StartedAnew
+	(*DeliveryStatus)(nil),        // 42: tandem.storage.v1.DeliveryStatus
+	(*v1.GuardStatus)(nil),        // 43: tandem.authz.v1.GuardStatus
+	(*StoredMessage)(nil),         // 44: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),          // 45: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),         // 46: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),         // 47: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),        // 48: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
-	35, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
-	36, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
-	36, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
+	36, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
+	37, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
+	37, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: tandem.storage.v1.UpstreamStatus.state:type_name -> tandem.storage.v1.LinkState
-	36, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
-	36, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
+	37, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
+	37, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
 	8,  // 7: tandem.storage.v1.KnownDamage.places:type_name -> tandem.storage.v1.DamagedPlace
 	0,  // 8: tandem.storage.v1.StatusResponse.role:type_name -> tandem.storage.v1.Role
 	3,  // 9: tandem.storage.v1.StatusResponse.watermarks:type_name -> tandem.storage.v1.Watermarks
-	37, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	38, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
 	4,  // 11: tandem.storage.v1.StatusResponse.slaves:type_name -> tandem.storage.v1.SlaveStatus
 	5,  // 12: tandem.storage.v1.StatusResponse.upstream:type_name -> tandem.storage.v1.UpstreamStatus
 	6,  // 13: tandem.storage.v1.StatusResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	36, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	37, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	7,  // 15: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
 	14, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
-	34, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	38, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	35, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	39, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
 	11, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
-	39, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
-	40, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
+	40, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
+	41, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
 	32, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
-	41, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
+	42, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
 	10, // 24: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
-	33, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
+	34, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
 	13, // 26: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
-	42, // 27: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	36, // 28: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
-	35, // 29: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	35, // 30: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	12, // 31: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
-	36, // 32: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
-	36, // 33: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	35, // 34: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 35: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 36: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 37: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	43, // 38: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	31, // 39: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	2,  // 40: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	15, // 41: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	17, // 42: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	19, // 43: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	21, // 44: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	23, // 45: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	25, // 46: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	27, // 47: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	29, // 48: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	44, // 49: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	45, // 50: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 51: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	16, // 52: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	18, // 53: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	20, // 54: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	22, // 55: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	24, // 56: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	26, // 57: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	28, // 58: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	30, // 59: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	46, // 60: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	47, // 61: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	51, // [51:62] is the sub-list for method output_type
-	40, // [40:51] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	33, // 27: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
+	43, // 28: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
+	37, // 29: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
+	36, // 30: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	36, // 31: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	12, // 32: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
+	37, // 33: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	37, // 34: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	36, // 35: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 36: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 37: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 38: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	44, // 39: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	31, // 40: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	36, // 41: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
+	36, // 42: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
+	2,  // 43: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	15, // 44: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	17, // 45: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	19, // 46: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	21, // 47: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	23, // 48: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	25, // 49: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	27, // 50: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	29, // 51: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	45, // 52: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	46, // 53: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 54: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	16, // 55: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	18, // 56: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	20, // 57: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	22, // 58: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	24, // 59: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	26, // 60: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	28, // 61: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	30, // 62: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	47, // 63: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	48, // 64: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	54, // [54:65] is the sub-list for method output_type
+	43, // [43:54] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -3065,7 +3186,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_storage_admin_service_proto_rawDesc), len(file_tandem_storage_v1_storage_admin_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

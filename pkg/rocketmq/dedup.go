@@ -1,0 +1,47 @@
+package rocketmq
+
+import (
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// Names and limits of Tandem's deduplication, which RocketMQ keeps without obeying them.
+const (
+	// AttributeDedupWindow is the time within which a topic stores a repeated send once.
+	AttributeDedupWindow = "dedup.window"
+	// MinDedupWindow and MaxDedupWindow bound a window other than 0.
+	MinDedupWindow, MaxDedupWindow = time.Second, time.Hour
+	// PropertyDedupKey is an application's own name for a message in a topic with a window.
+	PropertyDedupKey = "DEDUP_KEY"
+	// MaxDedupKey bounds its value, bytes.
+	MaxDedupKey = 255
+)
+
+// ParseDedupWindow reads the value of AttributeDedupWindow. 0 means that there is no window.
+func ParseDedupWindow(text string) (time.Duration, error) {
+	const remedy = "write a duration from 1s to 1h, such as 2m, or 0 for no window"
+	d, err := time.ParseDuration(text)
+	switch {
+	case err != nil:
+		return 0, errdefs.Invalid("attributes", "%s=%.64q is no duration", AttributeDedupWindow, text).WithRemedy(remedy)
+	case d != 0 && (d < MinDedupWindow || d > MaxDedupWindow):
+		return 0, errdefs.Invalid("attributes", "%s=%.64q is out of range", AttributeDedupWindow, text).WithRemedy(remedy)
+	}
+	return d, nil
+}
+
+// TakesDedupWindow reports whether a topic can have a window. Retries and dead letters keep their ids on purpose.
+func TakesDedupWindow(topic string) bool {
+	return !strings.HasPrefix(topic, RetryPrefix) && !strings.HasPrefix(topic, DeadLetterPrefix) &&
+		!IsInternalTopic(topic)
+}
+
+// DedupWindow returns the window in force for a topic whose attribute has that value: 0 unless both are valid.
+func DedupWindow(topic, text string) time.Duration {
+	if d, err := ParseDedupWindow(text); err == nil && TakesDedupWindow(topic) {
+		return d
+	}
+	return 0
+}
