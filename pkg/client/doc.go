@@ -14,8 +14,9 @@
 //	(nil, ErrOutcomeUnknown) the request left, the answer did not come: the message may be stored.
 //	(nil, other error)       the message is not stored.
 //
-// Only what is certainly not stored is sent again by itself; ProducerOptions.Resend extends that to unknown outcomes,
-// at the price of duplicates (both copies carry one UNIQ_KEY, so that a consumer can tell).
+// Only what is certainly not stored is sent again by itself; ProducerOptions.Resend extends that to unknown outcomes.
+// All tries then have one put id, by which the master stores the message once. To be safe from a repeat of your own too,
+// give the topic a window and the message the property DEDUP_KEY (services/storage/docs/REPEATS.md).
 //
 // # Many callers
 //

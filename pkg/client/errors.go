@@ -13,7 +13,7 @@ var (
 	ErrClosed = nodes.ErrClosed
 	// ErrOutcomeUnknown: the message was sent and no answer came; it may be stored or not.
 	ErrOutcomeUnknown = errdefs.New(errdefs.Unknown, "OUTCOME_UNKNOWN", "no answer came: the message may or may not be stored").
-				WithRemedy("look for it in its queue before sending it again, or allow duplicates with Resend")
+				WithRemedy("look for it in its queue before sending it again, or set Resend, which stores it once")
 	// ErrUnreachable: no connection to the address, or it broke.
 	ErrUnreachable = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable, "cannot reach the storage")
 	// ErrNoMaster: none of the nodes that answered is a writable master; nothing was sent.

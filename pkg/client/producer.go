@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -37,8 +38,8 @@ type ProducerOptions struct {
 	// connection, no writable master. 0: until the deadline of the call, for a Sender Options.Timeout without progress;
 	// negative: only a master that is named or found at once is tried.
 	RetryFor time.Duration
-	// Resend also tries again when the outcome is unknown. A message may then be stored twice; both copies carry the same
-	// UNIQ_KEY.
+	// Resend also tries again when the outcome is unknown. The message is still stored once, unless the master is of
+	// release 3 or older; then both copies carry the same UNIQ_KEY.
 	Resend bool
 	// OnRetry is called with the error that keeps messages from being stored, and for how long they pause before the next try; may be nil.
 	// It is called by the goroutine of the put or of Run.
@@ -116,7 +117,7 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 	defer l.Leave()
 	t := turn.From(ctx)
 	t.To(n.Addr)
-	if l.Enter() || t.Behind() {
+	if (l.Enter() || t.Behind()) && m.GetRepeat() == nil { // the search for an earlier try would hold up the others
 		switch out := p.putShared(ctx, l, m, limit); out.Result {
 		case share.Answered:
 			return out.Answer, nil
@@ -137,7 +138,8 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 	}
 	var result *Result
 	req := &storagev1.PutRequest{Message: m, Acks: p.o.Acks, Timeout: p.timeout(), EarlyHeader: t != nil}
-	err = p.do(ctx, lost, func(ctx context.Context, n *nodes.Node, opts ...grpc.CallOption) (Status, error) {
+	err = p.do(ctx, lost, func(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error) {
+		req.Message = tryOf(m, began, maybe)
 		resp, err := n.Msg.Put(ctx, req, opts...)
 		result = resp.GetResult()
 		return result.GetStatus(), err
@@ -157,11 +159,15 @@ func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, erro
 	req := &storagev1.PutBatchRequest{
 		Messages: make([]*Message, len(ms)), Acks: p.o.Acks, Timeout: p.timeout(), EarlyHeader: turn.From(ctx) != nil,
 	}
+	prepared, began := make([]*Message, len(ms)), time.Now()
 	for i, m := range ms {
-		req.Messages[i] = p.prepare(ctx, m)
+		prepared[i] = p.prepare(ctx, m)
 	}
 	var results []*Result
-	err := p.do(ctx, nil, func(ctx context.Context, n *nodes.Node, opts ...grpc.CallOption) (Status, error) {
+	err := p.do(ctx, nil, func(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error) {
+		for i, m := range prepared {
+			req.Messages[i] = tryOf(m, began, maybe)
+		}
 		resp, err := n.Msg.PutBatch(ctx, req, opts...)
 		results = resp.GetResults()
 		if err == nil && len(results) != len(ms) {
@@ -173,15 +179,15 @@ func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, erro
 		return results[0].GetStatus(), nil
 	})
 	if err != nil {
-		endPutSpan(span, req.Messages[0], nil, err)
+		endPutSpan(span, prepared[0], nil, err)
 		return nil, err
 	}
-	endPutSpan(span, req.Messages[0], results[0], nil)
+	endPutSpan(span, prepared[0], results[0], nil)
 	return results, nil
 }
 
-// call is one try of a put at a node.
-type call func(context.Context, *nodes.Node, ...grpc.CallOption) (Status, error)
+// call is one try of a put at a node. maybe says that an earlier try may be stored.
+type call func(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error)
 
 // do carries a put out at the master, found again as often as the options allow while the message is certainly not stored
 // or Resend is set. lost says why it is not known what became of an earlier try; nil: there was none. Each try keeps
@@ -204,9 +210,9 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		var to peer.Peer
 		var status Status
 		if t == nil {
-			status, err = try(ctx, n, grpc.Peer(&to))
+			status, err = try(ctx, n, maybe, grpc.Peer(&to))
 		} else {
-			status, err = try(ctx, n, grpc.Peer(&to), grpcx.OnHeader{Arrived: t.Appended})
+			status, err = try(ctx, n, maybe, grpc.Peer(&to), grpcx.OnHeader{Arrived: t.Appended})
 		}
 		if err == nil && status != StatusNotMaster {
 			if maybe && !Stored(status) {
@@ -267,17 +273,37 @@ func (p *Producer) newRetry(limit time.Duration) *nodes.Retry[*nodes.Node] {
 	return r
 }
 
-// prepare returns the message as it goes out: with the trace of ctx, a UNIQ_KEY where it may be sent twice, and its
-// sender where it is a half message. The caller's message is not changed.
+// tryOf returns a prepared message for one try of a put that began at that time. maybe says that an earlier one may be
+// stored. The caller may have made that try itself, and then the message says so.
+func tryOf(m *Message, began time.Time, maybe bool) *Message {
+	given := m.GetRepeat()
+	if !maybe && given == nil {
+		return m
+	}
+	m = shallow(m)
+	m.Repeat = &storagev1.Repeat{
+		FirstTryTimestamp: cmp.Or(given.GetFirstTryTimestamp(), began.UnixMilli()),
+		AgeMs:             given.GetAgeMs() + time.Since(began).Milliseconds(),
+	}
+	return m
+}
+
+// prepare returns the message as it goes out: with the trace of ctx, a UNIQ_KEY and a put id where it may be sent twice,
+// and its sender where it is a half message. The caller's message is not changed.
 func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
 	traced := trace.SpanContextFromContext(ctx).IsValid()
 	keyed := p.o.Resend && m.GetProperties()[record.PropertyUniqueKey] == ""
 	signed := strings.EqualFold(m.GetProperties()[propertyHalf], "true") &&
 		m.GetProperties()[rocketmq.PropertySender] == ""
-	if !traced && !keyed && !signed {
-		return m
+	named := p.o.Resend && m.GetPutId() == 0
+	if traced || keyed || signed {
+		m = editable(m)
+	} else if named {
+		m = shallow(m)
 	}
-	m = editable(m)
+	if named {
+		m.PutId = new(record.NewPutID())
+	}
 	if traced {
 		propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(m.Properties))
 	}
@@ -294,13 +320,21 @@ func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
 func editable(m *Message) *Message {
 	props := make(map[string]string, len(m.GetProperties())+2)
 	maps.Copy(props, m.GetProperties())
+	m = shallow(m)
+	m.Properties = props
+	return m
+}
+
+// shallow returns a copy of m that shares everything with it.
+func shallow(m *Message) *Message {
 	if m == nil {
-		return &Message{Properties: props}
+		return &Message{}
 	}
 	return &Message{
-		Topic: m.GetTopic(), QueueId: m.QueueId, Body: m.GetBody(), Properties: props, Tag: m.GetTag(), Keys: m.GetKeys(),
-		Flag: m.GetFlag(), BornTimestamp: m.GetBornTimestamp(), SysFlag: m.GetSysFlag(),
-		ReconsumeTimes: m.GetReconsumeTimes(), BornHost: m.GetBornHost(), Routed: m.Routed,
+		Topic: m.GetTopic(), QueueId: m.QueueId, Body: m.GetBody(), Properties: m.GetProperties(), Tag: m.GetTag(),
+		Keys: m.GetKeys(), Flag: m.GetFlag(), BornTimestamp: m.GetBornTimestamp(), SysFlag: m.GetSysFlag(),
+		ReconsumeTimes: m.GetReconsumeTimes(), BornHost: m.GetBornHost(), Routed: m.Routed, PutId: m.PutId,
+		Repeat: m.GetRepeat(),
 	}
 }
 

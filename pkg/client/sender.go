@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -35,7 +36,8 @@ type pending struct {
 	message *Message // as it goes out
 	done    func(Outcome)
 	span    trace.Span
-	size    int // of message in a request, bytes, rounded up
+	began   time.Time // of a message with a put id
+	size    int       // of message in a request, bytes, rounded up
 }
 
 type (
@@ -79,6 +81,9 @@ func (s *Sender) Send(ctx context.Context, m *Message, done func(Outcome)) (uint
 	spanCtx, span := s.p.c.spans.Start(ctx, m.GetTopic(), 1)
 	e := pending{given: m, message: s.p.prepare(spanCtx, m), done: done, span: span}
 	e.size = sizeOf(e.message)
+	if e.message.GetPutId() != 0 {
+		e.began = time.Now()
+	}
 	var seq uint64
 	var err error
 	if limit := s.p.c.o.MaxMessage - requestRoom; e.size > limit {
@@ -151,7 +156,7 @@ const (
 	requestRoom = 1 << 10
 	// messageRoom is what the small fields of a message take at most, and fieldRoom what a text or a property takes beside its
 	// own bytes.
-	messageRoom, fieldRoom = 80, 16
+	messageRoom, fieldRoom = 112, 16
 )
 
 // sizeOf returns what a message takes in a request, bytes, rounded up.
@@ -181,7 +186,7 @@ func (p *Producer) request(number uint64, waiting []*item) (*storagev1.PutStream
 		Sequence: number, Messages: make([]*Message, n), Acks: p.o.Acks, Timeout: p.timeout(),
 	}
 	for i := range n {
-		req.Messages[i] = waiting[i].Value.message
+		req.Messages[i] = tryOf(waiting[i].Value.message, waiting[i].Value.began, waiting[i].Maybe)
 	}
 	return req, n
 }

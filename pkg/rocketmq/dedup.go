@@ -40,8 +40,9 @@ func TakesDedupWindow(topic string) bool {
 
 // DedupWindow returns the window in force for a topic whose attribute has that value: 0 unless both are valid.
 func DedupWindow(topic, text string) time.Duration {
-	if d, err := ParseDedupWindow(text); err == nil && TakesDedupWindow(topic) {
-		return d
+	if text == "" || !TakesDedupWindow(topic) {
+		return 0
 	}
-	return 0
+	d, _ := ParseDedupWindow(text) // an earlier release has stored any value
+	return d
 }

@@ -23,9 +23,9 @@ func PatchedSize(v *View, added int) int {
 	return size
 }
 
-// AppendPatched appends rec, which v describes, with another store host, and with added properties in place of its
-// `__CRC32#`. The record must be Patchable. rec may lie in the spare capacity of dst; where it begins right behind dst,
-// nothing is copied.
+// AppendPatched appends rec, which v describes, with another store host, without the id of its put, and with added
+// properties in place of its `__CRC32#`. The record must be Patchable. rec may lie in the spare capacity of dst; where
+// it begins right behind dst, nothing is copied.
 func AppendPatched(dst, rec []byte, v *View, storeHost netip.AddrPort, added []byte) []byte {
 	at, propertiesAt := len(dst), int(v.Size)-len(v.Properties)
 	kept := propertiesAt + len(trimCRC(v.Properties))
@@ -42,7 +42,8 @@ func AppendPatched(dst, rec []byte, v *View, storeHost netip.AddrPort, added []b
 	binary.BigEndian.PutUint32(out, uint32(len(out)))
 	binary.BigEndian.PutUint16(out[propertiesAt-2:], uint16(len(out)-propertiesAt))
 	hostAt := posBornHost + 16 + hostExtra(v.SysFlag&SysFlagBornHostV6) // behind the born host and the store timestamp
-	putHost(out, hostAt, storeHost.Addr(), int32(storeHost.Port()), isV6(storeHost))
+	timesAt := putHost(out, hostAt, storeHost.Addr(), int32(storeHost.Port()), isV6(storeHost))
+	binary.BigEndian.PutUint64(out[timesAt+4:], uint64(v.PreparedOffset())) // behind the reconsume times
 	return dst
 }
 

@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -27,6 +29,37 @@ type Put struct {
 	Retries Retries
 	// Turn keeps the put behind earlier ones of its sender; nil: it has no order.
 	Turn *turn.Turn
+	Tries
+}
+
+// Tries is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a put
+// that is not repeated.
+type Tries struct {
+	id       uint64 // of the first message; the others follow
+	began    time.Time
+	repeated bool // an earlier try may be stored
+}
+
+// Begin is called before each try. The first call gives the put its id.
+func (t *Tries) Begin() {
+	if t.id == 0 {
+		t.id, t.began = record.NewPutID(), time.Now()
+	}
+}
+
+// End is called with the outcome of a try that another one follows.
+func (t *Tries) End(results []*client.Result, err error) {
+	if errors.Is(err, client.ErrOutcomeUnknown) || err == nil && client.Stored(results[0].GetStatus()) {
+		t.repeated = t.id != 0
+	}
+}
+
+// IDOf returns the put id of the message with that index; 0: it has none.
+func (t *Tries) IDOf(i int) uint64 {
+	if t.id == 0 {
+		return 0
+	}
+	return t.id + uint64(i)
 }
 
 // Retries says when a put is tried again.
@@ -36,7 +69,7 @@ type Retries uint8
 const (
 	// WhileNotStored waits for a master, and stores the messages at most once.
 	WhileNotStored Retries = iota
-	// EvenIfUnknown also sends again what may be stored.
+	// EvenIfUnknown also sends again what may be stored. Only a master of release 3 or older then stores it twice.
 	EvenIfUnknown
 	// Never fails at once without a master.
 	Never

@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"time"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/turn"
 )
@@ -25,9 +27,17 @@ func (a *grpcAppender) Append(ctx context.Context, p Put) ([]*client.Result, err
 		ctx = turn.With(ctx, p.Turn)
 	}
 	messages, queue, routed := make([]*client.Message, len(p.Messages)), p.Queue, true
+	var repeat *storagev1.Repeat
+	if p.repeated {
+		repeat = &storagev1.Repeat{FirstTryTimestamp: p.began.UnixMilli(), AgeMs: time.Since(p.began).Milliseconds()}
+	}
 	for i := range messages {
-		messages[i] = p.Messages[i].Proto()
-		messages[i].QueueId, messages[i].Routed = &queue, &routed
+		m := p.Messages[i].Proto()
+		m.QueueId, m.Routed, m.Repeat = &queue, &routed, repeat
+		if p.id != 0 {
+			m.PutId = new(p.IDOf(i))
+		}
+		messages[i] = m
 	}
 	if len(messages) > 1 {
 		return a[p.Retries].PutBatch(ctx, messages)

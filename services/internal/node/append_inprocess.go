@@ -54,8 +54,12 @@ func (a *InProcessAppender) SetMaster(addr string) {
 func (a *InProcessAppender) Append(ctx context.Context, p Put) ([]*client.Result, error) {
 	master := a.master.Load()
 	local := a.storageOf(master)
-	if local == nil || p.Retries == EvenIfUnknown && slices.ContainsFunc(p.Messages, lacksID) {
+	// The search for an earlier try would hold up the other puts of this process.
+	if local == nil || p.repeated || p.Retries == EvenIfUnknown && slices.ContainsFunc(p.Messages, lacksID) {
 		return a.Else.Append(ctx, p)
+	}
+	if p.Retries == EvenIfUnknown {
+		p.Begin()
 	}
 	p.Turn.To(master.addr)
 	results, err := local.Append(ctx, p, master.replaced)
@@ -69,6 +73,7 @@ func (a *InProcessAppender) Append(ctx context.Context, p Put) ([]*client.Result
 	case ctx.Err() != nil:
 		err = grpcx.FromStatus(status.FromContextError(ctx.Err()).Err())
 	case p.Retries == EvenIfUnknown: // also what a replaced master has stored and not confirmed
+		p.repeated = true
 		again, failure := a.Else.Append(ctx, p)
 		if failure == nil && client.Stored(again[0].GetStatus()) {
 			return again, nil

@@ -7,6 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -28,11 +29,12 @@ func (s sink) Report() *watermark.Mark {
 	return s.Written()
 }
 
-// roleLog is the log for package mastership. Its truncations also truncate the queues and the known damage.
+// roleLog is the log for package mastership. Its truncations also truncate what is derived from the log.
 type roleLog struct {
 	commitlog.Intact
 	dispatch *derived.Dispatcher
 	damage   *damage.Registry
+	repeats  *dedup.Filter
 }
 
 func (l roleLog) Rollback(to, epoch, keep int64) error {
@@ -59,6 +61,7 @@ func (l roleLog) Truncate(to int64) error {
 		return err
 	}
 	l.damage.Truncated(to)
+	defer l.repeats.Truncated(to)
 	return l.dispatch.Truncated(to)
 }
 
@@ -67,6 +70,7 @@ func (l roleLog) Reset(start int64) error {
 		return err
 	}
 	l.damage.Truncated(0)
+	defer l.repeats.Truncated(0)
 	return l.dispatch.Reset(start)
 }
 

@@ -29,6 +29,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/delivery"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
@@ -66,6 +67,7 @@ type app struct {
 	peers     *rpc.Peers
 	role      *mastership.Manager
 	store     *store.Store
+	repeats   *dedup.Filter
 	delivery  *delivery.Service
 	waiting   *derived.Feed
 	handback  *delivery.Handback
@@ -105,8 +107,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openConfigLink, a.openRole, a.openDelivery,
-		a.openRetention, a.openWitness, a.openServer,
+		a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats, a.openConfigLink, a.openRole,
+		a.openDelivery, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -123,6 +125,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "commitlog", Run: a.log.Run},
 		{Name: "consumequeue", Run: a.queues.Run},
 		{Name: "dispatch", Run: a.runDispatch},
+		{Name: "dedup", Run: a.runRepeats},
 		{Name: "replication", Run: func(ctx context.Context) error { return a.master.Run(ctx, haLn) }},
 		{Name: "role", Run: a.role.Run},
 		{Name: "appends", Run: a.inProcess.RunAppends},
@@ -344,7 +347,7 @@ func (a *app) savedTopics() map[string]topics.Saved {
 	for name, t := range all {
 		saved[name] = topics.Saved{
 			ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch,
-			GraceQueues: t.GraceQueues, GraceEnd: t.GraceEnd,
+			GraceQueues: t.GraceQueues, GraceEnd: t.GraceEnd, DedupWindow: t.DedupWindow,
 		}
 	}
 	if len(saved) > 0 && a.cfg.ConfigSync.Address == "" {
@@ -370,7 +373,7 @@ func (a *app) openRole() error {
 		ConfigSync: a.configLink.ConfigSync, TLS: c.HA.TLS != tlsOff, Pair: a.pair(),
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
-	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage}, links{a.master, a}, a.slave, a.peers)
+	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.repeats}, links{a.master, a}, a.slave, a.peers)
 	if err != nil {
 		return err
 	}
@@ -379,7 +382,7 @@ func (a *app) openRole() error {
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
 		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)}, Confirming: a.confirming(),
-		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(),
+		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(), Repeats: a.repeats, Withdrawn: a.withdrawn,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
 	}, a.log, a.master, a.queues, a.topics, a.role)
 	return err

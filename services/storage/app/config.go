@@ -59,6 +59,9 @@ type Config struct {
 
 	Delivery
 
+	// The windows of topics for repeats.
+	DedupMemory service.Size `yaml:"dedupMemory"`
+
 	// The key index.
 	MessageIndexEnable string `yaml:"messageIndexEnable"`
 	MaxHashSlotNum     int    `yaml:"maxHashSlotNum"`
@@ -167,7 +170,7 @@ func (c *Config) Validate() error {
 		c.checkTLS, c.checkRights,
 		c.checkSlaveRead,
 		c.checkRetention,
-		c.checkIndex, c.checkDelivery,
+		c.checkIndex, c.checkDelivery, c.checkDedup,
 	} {
 		if err := check(); err != nil {
 			return err

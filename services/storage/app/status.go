@@ -99,7 +99,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Rollbacks = rpc.RollbacksOf(kept)
 	out.Damage = knownDamage(a.damage.Known())
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
-	out.Indexes, out.Delivery = a.indexes(), a.deliveryStatus()
+	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
 	out.GroupSize = int32(len(a.cfg.HA.Peers))
 	out.UnreachedPeers = st.Unreached

@@ -15,12 +15,15 @@ import (
 // with later does not matter in a trace, and there may be millions of it.
 const traceAge = time.Minute
 
-// observer looks at each record as it is dispatched; nil when no traces are collected.
+// observer returns what looks at each record as it is dispatched.
 func (a *app) observer() func(int64, *record.View) {
-	if !a.cfg.Telemetry.Traced() {
-		return nil
+	traced := a.cfg.Telemetry.Traced()
+	return func(offset int64, v *record.View) {
+		a.repeats.Observe(v)
+		if traced {
+			a.joinTrace(offset, v)
+		}
 	}
-	return a.joinTrace
 }
 
 // joinTrace adds a slave's append to the trace of the put, which came along in the message's properties. What was in

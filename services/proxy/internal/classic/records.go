@@ -113,7 +113,7 @@ func (e *encoder) add(v *record.View) {
 	e.out = record.Append(e.out, &record.Draft{
 		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.props,
 		BornTimestamp: v.BornTimestamp, BornHost: born, StoreHost: e.host, ReconsumeTimes: v.ReconsumeTimes,
-		PreparedTransactionOffset: v.PreparedTransactionOffset,
+		PreparedTransactionOffset: v.PreparedOffset(),
 	}, false)
 	record.Stamp(e.out[at:], v.QueueOffset, v.PhysicalOffset, v.StoreTimestamp)
 }

@@ -166,12 +166,14 @@ const oneWayTries = 3
 // goes to another broker group where the topic allows that; else it waits for b's next master.
 func (b *broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, batch route.Batch, refusal error) error {
 	results, err := []*client.Result(nil), refusal
+	batch.Begin()
 	for try := 1; ; try++ {
 		spared := !batch.Half && t.Spares(b.Broker)
 		if refusal == nil && (!spared || !b.Down()) {
 			if results, err = b.put(ctx, queueID, batch, false); route.Final(results, err) {
 				break
 			}
+			batch.End(results, err)
 			batch.Turn.Repeat()
 		}
 		if spared {

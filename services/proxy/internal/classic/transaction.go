@@ -120,7 +120,12 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 			return answer{}, err
 		}
 	}
-	return answer{}, b.Producer.EndTransactionAt(ctx, group, offset, id, decision)
+	err := b.Producer.EndTransactionAt(ctx, group, offset, id, decision)
+	// A repeat by an application's key has a message id of its own, and got the first copy's as its transaction id.
+	if first := r.Field("transactionId"); errdefs.ClassOf(err) == errdefs.NotFound && first != "" && first != id {
+		err = b.Producer.EndTransactionAt(ctx, group, offset, first, decision)
+	}
+	return answer{}, err
 }
 
 // resumeCheck puts a transaction that was given up as a new half message, about which its producer group is asked.

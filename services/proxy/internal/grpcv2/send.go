@@ -109,6 +109,9 @@ func (s *Server) store(
 			Offset:        max(0, r.GetQueueOffset()),
 			TransactionId: core.Qualify(b, r.GetTransactionId()), RecallHandle: core.Qualify(b, r.GetRecallHandle()),
 		}
+		if r.GetRepeat() { // by an application's key it may have another id
+			entries[i].MessageId = cmp.Or(r.GetMessageId(), entries[i].GetMessageId())
+		}
 		s.core.Sent.Add(instrument.OneIf(err == nil))
 	}
 	return nil

@@ -30,9 +30,11 @@ type Batch struct {
 	Turn *turn.Turn
 	// Key orders the messages with all others of that key; empty: no order.
 	Key string
-	// A Timed message that may be stored is not sent again: a recall would miss one copy. A Half message is, but only to
-	// the same broker group, where both copies are one transaction.
+	// A Timed message that may be stored is not sent again: at a master of release 3 a recall would miss one copy. A Half
+	// message is, but only to the same broker group, where both copies are one transaction.
 	Timed, Half bool
+	// Tries is for a caller that puts the batch more than once.
+	node.Tries
 }
 
 // Send stores a batch and returns the broker group that answered last, with a result for each message.
@@ -73,6 +75,7 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 func (c *Cluster) spread(ctx context.Context, t Topic, round uint32, batch Batch) (*Broker, []*client.Result, error) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: 200 * time.Millisecond}
 	hopeless := !slices.ContainsFunc(t.Shares, func(s Share) bool { return s.targets > 0 && !s.Gone() })
+	batch.Begin()
 	for left := t.Shares; ; {
 		shares := usable(left)
 		b, queue := nth(shares, int32(round%uint32(queues(shares))))
@@ -80,6 +83,7 @@ func (c *Cluster) spread(ctx context.Context, t Topic, round uint32, batch Batch
 		if !again {
 			return b, results, err
 		}
+		batch.End(results, err)
 		left = slices.DeleteFunc(slices.Clone(left), func(s Share) bool { return s.Broker == b || !s.Up() })
 		if queues(left) > 0 {
 			c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
@@ -124,7 +128,8 @@ func (b *Broker) health() int {
 	return 2
 }
 
-// try puts once, and reports whether another broker group should get the batch. With spare it leaves half of the time.
+// try puts without waiting for a master, and reports whether another broker group should get the batch. With spare it
+// leaves half of the time.
 func (b *Broker) try(
 	ctx context.Context, queue int32, batch Batch, spare bool,
 ) (results []*client.Result, again bool, err error) {
@@ -136,6 +141,12 @@ func (b *Broker) try(
 	}
 	results, err = b.put(part, node.Never, queue, batch)
 	stored := errors.Is(err, client.ErrOutcomeUnknown)
+	if stored && !batch.Timed && part.Err() == nil { // only this group can tell whether it has the batch
+		batch.End(results, err)
+		if repeated, failure := b.put(part, node.Never, queue, batch); failure == nil && client.Stored(repeated[0].GetStatus()) {
+			results, err = repeated, nil
+		}
+	}
 	switch {
 	case ctx.Err() != nil || errdefs.ClassOf(err) == errdefs.InvalidArgument,
 		errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge:
@@ -164,7 +175,7 @@ func (b *Broker) put(
 ) (results []*client.Result, err error) {
 	for range newTopicTries {
 		results, err = b.Node.Append(ctx, node.Put{
-			Messages: batch.Messages, Queue: queue, Retries: retries, Turn: batch.Turn,
+			Messages: batch.Messages, Queue: queue, Retries: retries, Turn: batch.Turn, Tries: batch.Tries,
 		})
 		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !backoff.Sleep(ctx, newTopicPause) {
 			break

@@ -116,6 +116,29 @@ func (s *Service) End(ctx context.Context, group, id string, commit bool, may fu
 	return nil
 }
 
+// Withdrawn reports whether a timed or half message of the log was recalled, rolled back or given up, or whether its
+// outcome is forgotten. It waits only at the beginning of a term.
+func (s *Service) Withdrawn(ctx context.Context, e waiting.Entry) (bool, error) {
+	t, err := s.begin(ctx)
+	if err != nil || e.Offset >= t.table.End() { // nothing is closed before the table has read it
+		return false, err
+	}
+	now, state, err := t.table.Find(e)
+	if err == nil && state == waiting.Open {
+		s.mu.Lock()
+		c, closing := t.closing[subjectOf(now)]
+		state = t.table.State(now.Ref)
+		s.mu.Unlock()
+		if closing {
+			return c.how != committed && c.how != delivered && c.how != moved, nil
+		}
+	}
+	if e.Queue == waiting.Halves {
+		return state < waiting.Marked, err
+	}
+	return state == waiting.Marked || state == waiting.Unknown, err
+}
+
 // closer checks that the caller may close a record, and makes the record that does it.
 type closer func(waiting.Record) (record.Draft, error)
 

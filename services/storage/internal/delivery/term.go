@@ -26,8 +26,14 @@ type term struct {
 	ready  atomic.Bool // the table has read all that earlier terms have written
 
 	// Guarded by Service.mu.
-	closing map[subject]int64 // end of the record that closes it, until the table has read that
-	pruned  int64             // the table's end at the last look
+	closing map[subject]closure // until the table has read that
+	pruned  int64               // the table's end at the last look
+}
+
+// closure is how a subject was closed.
+type closure struct {
+	end int64 // of the record that closes it
+	how outcome
 }
 
 // subject is what has one outcome: a record, or all half records with one key.
@@ -50,7 +56,7 @@ func (s *Service) begin(ctx context.Context) (*term, error) {
 		w, err := s.store.Writer()
 		t := s.term
 		if table := s.index.Table(); err == nil && (t == nil || t.writer != w || t.table != table) {
-			t = &term{writer: w, table: table, closing: map[subject]int64{}}
+			t = &term{writer: w, table: table, closing: map[subject]closure{}}
 			s.term = t
 		}
 		s.mu.Unlock()
@@ -87,13 +93,13 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if read := t.table.End(); read != t.pruned {
-		maps.DeleteFunc(t.closing, func(_ subject, end int64) bool { return end <= read })
+		maps.DeleteFunc(t.closing, func(_ subject, c closure) bool { return c.end <= read })
 		t.pruned = read
 	}
 	if t != s.term || t.table.Err() != nil {
 		return 0, derived.ErrIndexBehind
 	}
-	if t.closing[subjectOf(r.Entry)] > 0 || t.table.State(r.Entry.Ref) != waiting.Open {
+	if t.closing[subjectOf(r.Entry)].end > 0 || t.table.State(r.Entry.Ref) != waiting.Open {
 		return 0, errClosed
 	}
 	ops := t.opsAfter(r.Entry, how)
@@ -105,7 +111,7 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 		opEnd, _ := t.writer.Append(ctx, waiting.Op(half, time.Now().UnixMilli())) // else RocketMQ checks it once more
 		end = max(end, opEnd)
 	}
-	t.closing[subjectOf(r.Entry)] = end
+	t.closing[subjectOf(r.Entry)] = closure{end, how}
 	s.closed[how].Add(1)
 	return end, nil
 }

@@ -64,6 +64,15 @@ func messageOf(from caller, field string, m *storagev1.Message) (store.Message, 
 	if out.BornTimestamp < 0 {
 		return out, errdefs.Invalid(field+".born_timestamp", "%d is negative", out.BornTimestamp)
 	}
+	if out.PutID = m.GetPutId(); out.PutID > record.MaxPutID {
+		return out, errdefs.Invalid(field+".put_id", "%d is more than 2^60 - 1", out.PutID)
+	}
+	if r := m.GetRepeat(); r != nil {
+		if out.PutID == 0 {
+			return out, errdefs.Invalid(field+".repeat", "is set without a put_id")
+		}
+		out.FirstTry, out.Age = max(r.GetFirstTryTimestamp(), 1), r.GetAgeMs()
+	}
 	props, err := propertiesOf(from, field, m)
 	out.Properties = props
 	return out, err
@@ -151,6 +160,9 @@ func setResult(out *storagev1.PutResult, r *store.Result) {
 	} else if e != nil && e.Queue == waiting.Timers {
 		out.RecallHandle = e.Handle()
 	}
+	if r.Repeat {
+		out.Repeat = new(true)
+	}
 	if r.Err != nil {
 		out.Reason = r.Err.Error()
 	}
@@ -176,7 +188,7 @@ func storedOf(rs []store.Record) []*storagev1.StoredMessage {
 		out[i] = &storagev1.StoredMessage{
 			Message: m, Offset: rs[i].Offset, Size: v.Size, QueueOffset: v.QueueOffset, StoreTimestamp: v.StoreTimestamp,
 			BornHost: v.BornHost.String(), StoreHost: v.StoreHost.String(), ReconsumeTimes: v.ReconsumeTimes,
-			PreparedTransactionOffset: v.PreparedTransactionOffset,
+			PreparedTransactionOffset: v.PreparedOffset(),
 			OffsetMessageId:           record.OffsetMessageID(v.StoreHost, rs[i].Offset),
 		}
 	}

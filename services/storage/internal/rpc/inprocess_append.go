@@ -147,12 +147,12 @@ func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
 		return node.ErrNotStored
 	}
 	if w := (store.Wait{Acks: -1}); len(q.Messages) == 1 {
-		*m = storeMessage(&q.Messages[0], q.Queue)
+		*m = storeMessage(&q.Put, 0)
 		q.pending, err = s.service.store.Begin(q.ctx, m, w)
 	} else {
 		batch := make([]store.Message, len(q.Messages))
 		for i := range batch {
-			batch[i] = storeMessage(&q.Messages[i], q.Queue)
+			batch[i] = storeMessage(&q.Put, i)
 		}
 		q.pending, err = s.service.store.BeginBatch(q.ctx, batch, w)
 	}
@@ -165,9 +165,11 @@ func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
 	return err
 }
 
-func storeMessage(m *node.Message, queue int32) store.Message {
+func storeMessage(p *node.Put, i int) store.Message {
+	m := &p.Messages[i]
 	return store.Message{
-		Topic: m.Topic, QueueID: queue, Routed: true, Flag: m.Flag, SysFlag: m.SysFlag, BornTimestamp: m.BornTimestamp,
-		BornHost: m.BornHost, ReconsumeTimes: m.ReconsumeTimes, Body: m.Body, Properties: m.Properties,
+		PutID: p.IDOf(i), Topic: m.Topic, QueueID: p.Queue, Routed: true, Flag: m.Flag, SysFlag: m.SysFlag,
+		BornTimestamp: m.BornTimestamp, BornHost: m.BornHost, ReconsumeTimes: m.ReconsumeTimes, Body: m.Body,
+		Properties: m.Properties,
 	}
 }

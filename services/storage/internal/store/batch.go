@@ -7,13 +7,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/traffic"
 )
 
 // MaxBatch is the largest number of messages in a batch.
 const MaxBatch = 4096
 
-// BeginBatch is Begin for messages of one topic and queue: it appends all or none, side by side in one file. Finish
-// waits for them as one, and completes Pending.Batch. An error names the number of the message at fault.
+// BeginBatch is Begin for messages of one topic and queue: it appends all that are no repeats or none, side by side in
+// one file. Finish waits for them as one, and completes Pending.Batch. An error names the number of the message at
+// fault.
 func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (p Pending, err error) {
 	if err := s.checkBatch(ms); err != nil {
 		return Pending{}, err
@@ -26,27 +28,51 @@ func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (p Pending
 	if err := s.plan(ctx, &p, w, ms[0].Properties); err != nil {
 		return Pending{}, err
 	}
-	if err := s.append(ctx, &p, &sc.batch, ms[0].Topic); err != nil {
+	if err := s.watchRepeats(ctx, sc, &p); err != nil {
 		return Pending{}, err
 	}
-	for i, rec := range sc.batch.Records { // only now: the append adds the offsets of light queues
-		p.Batch[i].Size = int32(len(rec))
+	if err := s.appendUnlessRepeat(ctx, sc, &p); err != nil {
+		return Pending{}, err
 	}
+	if n := s.placeBatch(sc, &p); n > 0 {
+		s.traffic.dropped.Add(p.began, n, 0, traffic.Name{Topic: ms[0].Topic})
+	}
+	p.check = nil
 	w.appended(&p)
 	return p, nil
 }
 
-// completeBatch gives each message of a batch the result of the first, at its own place.
-func (p *Pending) completeBatch() {
-	offset := p.Offset
+// placeBatch gives each message of a batch its place, and returns how many were repeats.
+func (s *Store) placeBatch(sc *scratch, p *Pending) (repeats int) {
+	next, stored := p.Result, sc.batch.Records
 	for i, own := range p.Batch {
 		r := &p.Batch[i]
-		*r = p.Result
-		r.MessageID = own.MessageID
-		if p.Offset >= 0 {
-			r.Offset, r.QueueOffset, r.Size = offset, p.QueueOffset+int64(i), own.Size
-			offset += int64(own.Size)
+		switch {
+		case p.Status != PutOK || p.check == nil || p.check.Stores(i):
+			*r = next
+			r.MessageID = own.MessageID
+			if p.Status == PutOK { // the size is known only now: the append adds the offsets of light queues
+				r.Size, stored = int32(len(stored[0])), stored[1:]
+				next.Offset, next.QueueOffset = next.Offset+int64(r.Size), next.QueueOffset+1
+			}
+			continue
+		case p.check.Repeats[i].First != nil:
+			*r = s.resultOf(p.check.Repeats[i].First)
+		default:
+			*r = p.Batch[p.check.Repeats[i].Twin-1]
+			r.Repeat = true
 		}
+		repeats++
+	}
+	p.Result = p.Batch[0]
+	return repeats
+}
+
+// completeBatch gives each message of a batch the outcome of the wait for all.
+func (p *Pending) completeBatch() {
+	for i := range p.Batch {
+		r := &p.Batch[i]
+		r.Status, r.Err, r.Acked, r.Flushed = p.Status, p.Err, p.Acked, p.Flushed
 	}
 }
 

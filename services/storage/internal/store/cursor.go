@@ -32,7 +32,10 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 		}
 		cursors[k] = commitlog.NewCursor(next)
 	}
-	s.epoch.Store(&epoch{cursors: cursors, inherited: tail})
+	if s.o.Repeats != nil {
+		s.o.Repeats.BeginEpoch(dispatched)
+	}
+	s.epoch.Store(&epoch{began: end, cursors: cursors, inherited: tail})
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/traffic"
 )
@@ -48,6 +49,9 @@ type Message struct {
 	ReconsumeTimes int32
 	Body           []byte
 	Properties     []byte // encoded as record.AppendProperty does
+	PutID          uint64 // the same in all tries of a put; 0: none
+	// Of a repeat: when its first try began by the caller's clock, and how long ago, ms. FirstTry is 0 for a first try.
+	FirstTry, Age int64
 }
 
 // Wait says what a put waits for.
@@ -78,6 +82,7 @@ type Result struct {
 	MessageID      string         // UNIQ_KEY
 	Acked, Flushed int            // slaves that have it, and those among them that flushed it
 	Waits          *waiting.Entry // of a message that waits; its QueueOffset is -1
+	Repeat         bool           // the message was in the log before, and the rest describes that copy
 	Err            error          // why Status is not PutOK
 }
 
@@ -99,6 +104,7 @@ type Pending struct {
 	flushBy        time.Time       // the same for the flush
 	light          []lightDraft    // until the append
 	only           *epoch          // the one that may take the message; nil: any
+	check          *dedup.Check    // during the append; nil: the put is stored in any case
 }
 
 // scratch is the memory of one Begin. Where hundreds of goroutines put, the pool's memory is in the CPU's cache
@@ -109,6 +115,7 @@ type scratch struct {
 	props   []byte
 	batch   commitlog.Batch
 	records [1][]byte
+	check   dedup.Check
 }
 
 var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
@@ -119,6 +126,7 @@ const maxScratch = 1 << 20
 func putScratch(s *scratch) {
 	if cap(s.rec) <= maxScratch {
 		s.draft, s.batch, s.records[0] = record.Draft{}, commitlog.Batch{}, nil
+		s.check.Put, s.check.Repeats = dedup.Put{}, nil
 		scratchPool.Put(s)
 	}
 }
@@ -147,12 +155,17 @@ func (s *Store) begin(ctx context.Context, m *Message, w Wait, p *Pending) (err 
 	if err := s.draft(ctx, m, 0, sc, p); err != nil {
 		return err
 	}
+	if err := s.watchRepeats(ctx, sc, p); err != nil {
+		return err
+	}
 	if waiting.Asks(m.Properties) {
 		err = s.beginWaiting(ctx, w, sc, p)
 	} else {
 		err = s.appendDraft(ctx, m.Properties, w, sc, p)
 	}
-	if p.Status == PutOK {
+	if p.check = nil; p.Repeat {
+		s.traffic.dropped.Add(p.began, 1, 0, traffic.Name{Topic: m.Topic})
+	} else if p.Status == PutOK {
 		s.traffic.put(p.began, m)
 	}
 	w.appended(p)
@@ -169,7 +182,9 @@ func (s *Store) beginWaiting(ctx context.Context, w Wait, sc *scratch, p *Pendin
 	if waits {
 		p.QueueID, p.light = d.QueueID, nil
 	}
-	err = s.appendDraft(ctx, d.Properties, w, sc, p)
+	if err = s.appendDraft(ctx, d.Properties, w, sc, p); p.Repeat {
+		return err
+	}
 	p.QueueID = queueID
 	var v record.View
 	if waits && p.Status == PutOK && record.Decode(sc.rec, &v) == nil {
@@ -186,7 +201,11 @@ func (s *Store) appendDraft(ctx context.Context, props []byte, w Wait, sc *scrat
 	if err := s.plan(ctx, p, w, props); err != nil {
 		return err
 	}
-	return s.append(ctx, p, &sc.batch, sc.draft.Topic)
+	err := s.appendUnlessRepeat(ctx, sc, p)
+	if err == nil && len(sc.batch.Records) == 0 {
+		p.Result = s.resultOf(p.check.Repeats[0].First)
+	}
+	return err
 }
 
 // checkWait checks what a caller asks to wait for.
@@ -235,7 +254,7 @@ func (s *Store) draft(ctx context.Context, m *Message, index int, sc *scratch, p
 	} else {
 		d.Properties = s.addID(m.Properties, sc, p)
 	}
-	if err := s.o.Limits.Validate(d); err != nil {
+	if err := cmp.Or(s.o.Limits.Validate(d), s.notePut(m, index, sc, p)); err != nil {
 		return err
 	}
 	p.QueueID, p.StoreHost = d.QueueID, s.o.StoreHost
@@ -353,7 +372,8 @@ var (
 		"the flush was not confirmed in time; the message is in this node's log")
 )
 
-// append appends the batch to the queue of p and fills in p; a full disk is a status.
+// append appends the batch to the queue of p and fills in p; a full disk is a status. It takes the records out of the
+// batch that are repeats.
 func (s *Store) append(ctx context.Context, p *Pending, b *commitlog.Batch, topic string) error {
 	a, err := s.appendInEpoch(p, b, topic)
 	if err != nil {
@@ -363,7 +383,10 @@ func (s *Store) append(ctx context.Context, p *Pending, b *commitlog.Batch, topi
 		return nil //nolint:nilerr // refused: the status says it
 	}
 	p.Status, p.Offset, p.QueueOffset, p.StoreTimestamp = PutOK, a.Offset, a.QueueOffset, a.StoreTimestamp
-	p.Size, p.next = int32(len(b.Records[0])), a.Next
+	if p.next = a.Next; len(b.Records) == 0 {
+		return nil
+	}
+	p.Size = int32(len(b.Records[0]))
 	s.metrics.appended(len(b.Records), a.Next-a.Offset)
 	s.traffic.Stored.Add(p.began, len(b.Records), a.Next-a.Offset, traffic.Name{Topic: topic})
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
@@ -396,6 +419,13 @@ func (s *Store) appendInEpoch(p *Pending, b *commitlog.Batch, topic string) (com
 		p.acked = p.from.Acked(p.acks)
 	}
 	b.Cursor, b.Now = s.cursor(r, topic, p.QueueID), p.began
+	if p.check != nil {
+		return s.appendOnce(r, p, b, topic)
+	}
+	return s.write(r, p, b, topic)
+}
+
+func (s *Store) write(r *epoch, p *Pending, b *commitlog.Batch, topic string) (commitlog.Appended, error) {
 	if drafts := p.light; drafts != nil || record.IsLight(topic) {
 		p.light = nil
 		return s.appendLight(r, b, drafts)

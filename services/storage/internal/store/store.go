@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 )
@@ -85,6 +86,10 @@ type Options struct {
 	SlaveReads SlaveReads
 	// Waiting has the limits of delayed messages.
 	Waiting waiting.Rules
+	// Repeats finds the first copy of a message; nil: every put is stored.
+	Repeats *dedup.Filter
+	// Withdrawn reports whether a timed or half message was recalled or rolled back. It is needed with Repeats.
+	Withdrawn func(context.Context, waiting.Entry) (bool, error)
 	// Keys is the key index; nil: there is none.
 	Keys       Keys
 	StoreHost  netip.AddrPort // stored in each record and in offset message ids
@@ -163,6 +168,7 @@ func (s *Store) FlushTimeout() time.Duration {
 
 // epoch is the state of one period in which this node accepts writes.
 type epoch struct {
+	began int64      // the log's end then
 	light sync.Mutex // held while cursors of light queues are used
 
 	mu      sync.RWMutex // guards cursors

@@ -12,14 +12,14 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/traffic"
 )
 
-// Traffic has a table for each TrafficKind of the proto.
-type Traffic struct{ Stored, Read, SentBack *traffic.Table }
+// Traffic has a table for each TrafficKind of the proto, and one for the repeats that were not stored.
+type Traffic struct{ Stored, Read, SentBack, dropped *traffic.Table }
 
 // Traffic returns what the store has counted.
 func (s *Store) Traffic() Traffic { return s.traffic }
 
 func newTraffic(now time.Time) Traffic {
-	return Traffic{traffic.NewTable(now), traffic.NewTable(now), traffic.NewTable(now)}
+	return Traffic{traffic.NewTable(now), traffic.NewTable(now), traffic.NewTable(now), traffic.NewTable(now)}
 }
 
 // measure makes the counters by topic.
@@ -37,6 +37,8 @@ func (t Traffic) measure(set *instrument.Set, now func() time.Time) {
 	set.Totals("storage.topic.put.bytes", "By", "Bytes of records appended, by topic.", each(t.Stored, bytes))
 	set.Totals("storage.topic.get.messages", "{message}", "Messages read for groups, by topic.", each(t.Read, messages))
 	set.Totals("storage.topic.get.bytes", "By", "Bytes of records read for groups, by topic.", each(t.Read, bytes))
+	set.Totals("storage.dedup.dropped", "{message}", "Repeats that were not stored again, by topic.",
+		each(t.dropped, messages))
 }
 
 func (t Traffic) read(now time.Time, g *Get, records []Record) {

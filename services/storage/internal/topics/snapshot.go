@@ -3,7 +3,10 @@ package topics
 import (
 	"hash/maphash"
 	"maps"
+	"time"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
@@ -16,6 +19,7 @@ type snapshot struct {
 	sum     uint64
 	count   int
 	topics  [parts]map[string]config
+	windows *dedup.Windows // shared with the snapshot before, unless they have changed
 }
 
 // config is what counts of a topic.
@@ -73,7 +77,29 @@ func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 		m[t.Name] = config{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
 		next.count += len(m) - before
 	}
+	next.windows = s.windowsAfter(d)
 	return next, nil
+}
+
+// windowsAfter returns the windows of the next snapshot. s is nil before the first one.
+func (s *snapshot) windowsAfter(d *chunk.Delta) *dedup.Windows {
+	byTopic := map[string]time.Duration{}
+	if !d.Full {
+		maps.Copy(byTopic, s.windows.ByTopic)
+	}
+	for _, topic := range d.Deleted {
+		delete(byTopic, topic)
+	}
+	for _, t := range d.Topics {
+		delete(byTopic, t.Name)
+		if window := rocketmq.DedupWindow(t.Name, t.DedupWindow); window > 0 {
+			byTopic[t.Name] = window
+		}
+	}
+	if s != nil && maps.Equal(byTopic, s.windows.ByTopic) {
+		return s.windows
+	}
+	return &dedup.Windows{ByTopic: byTopic}
 }
 
 // mayReplace refuses an empty table that does not say of each own topic that it was deleted.

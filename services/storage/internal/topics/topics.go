@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
@@ -43,6 +44,7 @@ type Saved struct {
 	ReadQueues, WriteQueues, Perm int32
 	GraceQueues                   int32
 	GraceEnd                      int64 // ms
+	DedupWindow                   time.Duration
 
 	Batch bool // of type BatchCQ: a plain queue of it would keep a broker from its start
 }
@@ -57,6 +59,7 @@ type View struct {
 	o       Options
 	metrics *metrics
 	table   atomic.Pointer[snapshot] // nil: none yet
+	saved   *dedup.Windows           // those of Options.Saved
 	// published grows with each snapshot.
 	published *watermark.Mark
 	unknown   sync.Once // the warning that there is no table yet
@@ -83,7 +86,25 @@ type State struct {
 
 // NewStatic returns the view in which every topic has that many queues, save for those that were saved.
 func NewStatic(queues int, saved map[string]Saved) *View {
-	return &View{o: Options{Queues: queues, Saved: saved}}
+	return &View{o: Options{Queues: queues, Saved: saved}, saved: windowsOf(saved, false)}
+}
+
+func windowsOf(saved map[string]Saved, provisional bool) *dedup.Windows {
+	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, Provisional: provisional}
+	for topic, t := range saved {
+		if t.DedupWindow > 0 {
+			w.ByTopic[topic] = t.DedupWindow
+		}
+	}
+	return w
+}
+
+// Windows returns the topics that have the attribute dedup.window.
+func (v *View) Windows() *dedup.Windows {
+	if s := v.table.Load(); s != nil {
+		return s.windows
+	}
+	return v.saved
 }
 
 // New makes a view of the table at o.Address. Run follows it.
@@ -93,7 +114,7 @@ func New(o Options) (*View, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "topics")
 	v := &View{
-		o: o, published: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial},
+		o: o, published: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial}, saved: windowsOf(o.Saved, o.Address != ""),
 		creations: creations{running: map[string]*creation{}}, ahead: make(chan struct{}, maxAhead),
 		st: State{Address: o.Address, Reason: errConnecting.Reason, Remedy: errConnecting.Remedy},
 	}

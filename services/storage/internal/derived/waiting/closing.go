@@ -30,10 +30,7 @@ func (r Record) CopyTo(topic string, queueID int32) record.Draft {
 }
 
 // Topic returns the topic to which the message was put.
-func (r Record) Topic() string {
-	topic, _ := r.View.Property(propRealTopic)
-	return string(topic)
-}
+func (r Record) Topic() string { return string(RealTopic(r.View)) }
 
 // Delivered returns the message as its consumers get it; of a half message, the commit record.
 func (r Record) Delivered() (record.Draft, error) {

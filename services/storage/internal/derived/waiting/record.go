@@ -95,8 +95,7 @@ func (r Rules) EntryOf(v *record.View) (Entry, bool) {
 	if !ok || !record.Queued(v.SysFlag) || v.QueueOffset < 0 || v.QueueOffset > maxQueueOffset {
 		return Entry{}, false
 	}
-	topic, _ := v.Property(propRealTopic)
-	return Entry{Ref{q, v.QueueOffset}, v.PhysicalOffset, v.Size, r.due(q, v), keyOf(q, topic, v)}, true
+	return Entry{Ref{q, v.QueueOffset}, v.PhysicalOffset, v.Size, r.due(q, v), keyOf(q, RealTopic(v), v)}, true
 }
 
 func (r Rules) due(q Queue, v *record.View) int64 {
@@ -129,6 +128,18 @@ func Slot(due int64) int64 { return (due - 1) / second * second }
 func Group(v *record.View) string {
 	group, _ := v.Property(propGroup)
 	return string(group)
+}
+
+// RealTopic returns the topic to which a waiting message was put, aliasing the record.
+func RealTopic(v *record.View) []byte {
+	topic, _ := v.Property(propRealTopic)
+	return topic
+}
+
+// RealQueue returns the queue to which a waiting message was put.
+func RealQueue(v *record.View) int32 {
+	queue, _ := number(v, propRealQueue)
+	return int32(queue)
 }
 
 // Sender returns the id of the producer that has put a half message; empty if it gave none.

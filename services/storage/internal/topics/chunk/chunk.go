@@ -29,6 +29,8 @@ type Topic struct {
 	// GraceQueues take sends by the topic's old route until GraceEnd, in milliseconds since 1970.
 	GraceQueues int32
 	GraceEnd    int64
+	// DedupWindow is the value of that attribute.
+	DedupWindow string
 }
 
 // Permissions (RocketMQ: PermName).
@@ -171,7 +173,11 @@ func (p *parser) topic() Topic {
 	p.Byte() // order and filter type
 	t.ReadQueues, t.WriteQueues, t.Perm = p.Int32(), p.Int32(), p.Int32()
 	p.Int32()                                                         // topicSysFlag
-	p.pass()                                                          // attributes
+	for n := p.Uvarint(math.MaxInt32); n > 0 && p.Err() == nil; n-- { // attributes
+		if name, value := p.Take(p.Count()), p.Take(p.Count()); string(name) == rocketmq.AttributeDedupWindow {
+			t.DedupWindow = string(value)
+		}
+	}
 	for n := p.Uvarint(math.MaxInt32); n > 0 && p.Err() == nil; n-- { // fields that RocketMQ does not know
 		switch name, value := p.Take(p.Count()), p.Take(p.Count()); string(name) {
 		case rocketmq.FieldGraceQueues:

@@ -1,0 +1,77 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+const (
+	defaultDedupMemory, maxDedupMemory = 384 << 20, 256 << 30
+	// outcomeTime bounds the wait of a repeat for what has become of its first copy, as other puts may wait behind it.
+	outcomeTime = time.Second
+)
+
+func (c *Config) checkDedup() error {
+	return errdefs.Within("dedupMemory", cmp.Or(c.DedupMemory, dedup.MinMemory), dedup.MinMemory, maxDedupMemory)
+}
+
+// dedupMemory is by default half of the memory that a container's heap leaves free, at most.
+func (c *Config) dedupMemory() int64 {
+	return cmp.Or(int64(c.DedupMemory), min(defaultDedupMemory, service.Memory()/8))
+}
+
+func (a *app) openRepeats() (err error) {
+	a.repeats, err = dedup.Open(a.fs, a.cfg.StorePathRootDir, a.log, dedup.Options{
+		Windows: a.topics.Windows, Memory: a.cfg.dedupMemory(),
+		Dispatched: func() int64 { return a.dispatch.Dispatched().Load() },
+		Queued: func(v *record.View) bool {
+			return a.store.CheckQueued(&store.Record{Offset: v.PhysicalOffset, View: *v}) == nil
+		},
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dedup"),
+	})
+	a.env.Defer("dedup", func(error) error { a.repeats.Close(); return nil })
+	return err
+}
+
+func (a *app) runRepeats(ctx context.Context) error {
+	_ = a.dispatch.Ready() // it sets Dispatched, and the dispatcher reports a failure
+	return a.repeats.Run(ctx)
+}
+
+// withdrawn is store.Options.Withdrawn. Its error tells a client that the put is not stored, and may be tried again.
+func (a *app) withdrawn(ctx context.Context, e waiting.Entry) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, outcomeTime)
+	defer cancel()
+	withdrawn, err := a.delivery.Withdrawn(ctx, e)
+	if err != nil && errdefs.ReasonOf(err) != errdefs.ReasonNotMaster {
+		err = derived.ErrIndexBehind.WithMsg("it is not known yet what has become of the first copy").Wrap(err)
+	}
+	return withdrawn, err
+}
+
+func (a *app) dedupStatus() *storagev1.DedupStatus {
+	s := a.repeats.Status()
+	if s.Topics == 0 {
+		return &storagev1.DedupStatus{}
+	}
+	out := &storagev1.DedupStatus{
+		Topics: int32(s.Topics), LongestWindow: durationpb.New(s.Longest), Messages: s.Messages, MemoryBytes: s.Memory,
+		MemoryLimit: a.cfg.dedupMemory(), Building: s.Building,
+	}
+	if s.ShortenedTo > 0 {
+		out.ShortenedTo = durationpb.New(s.ShortenedTo)
+	}
+	return out
+}

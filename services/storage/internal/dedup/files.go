@@ -1,0 +1,222 @@
+package dedup
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+// Dir is the folder of the files, within the storage's folder.
+const Dir = "tandem/dedup"
+
+const (
+	format = 1
+	// A file is written after so many entries, or so many bytes of the log. A start after a crash reads them again.
+	saveEntries, saveBytes = 1 << 18, 128 << 20
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// anchor tells a record from one that another master has stored at its offset.
+type anchor struct {
+	offset, stored int64
+	bodyCRC        uint32
+}
+
+func anchorOf(v *record.View) anchor { return anchor{v.PhysicalOffset, v.StoreTimestamp, v.BodyCRC} }
+
+// state is what a file and those before it hold together.
+type state struct {
+	seed    uint64
+	head    int64
+	last    anchor
+	evicted int64
+	covered map[string]time.Duration
+	expiry  int64 // the latest second in which an entry of this file expires
+}
+
+func (s state) appendTo(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(append(b, format), s.seed)
+	for _, n := range []int64{s.head, s.last.offset, s.last.stored, int64(s.last.bodyCRC), s.evicted, s.expiry} {
+		b = binary.AppendVarint(b, n)
+	}
+	b = binary.AppendUvarint(b, uint64(len(s.covered)))
+	for _, topic := range slices.Sorted(maps.Keys(s.covered)) {
+		b = binary.AppendUvarint(packed.AppendText(b, topic), uint64(s.covered[topic]))
+	}
+	return b
+}
+
+// encode returns the parts of a file.
+func encode(s state, entries []byte) [][]byte {
+	head := s.appendTo(nil)
+	sum := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, entries)
+	return [][]byte{head, entries, binary.BigEndian.AppendUint32(nil, sum)}
+}
+
+// decode undoes encode.
+func decode(b []byte) (s state, entries []byte, ok bool) {
+	n := len(b) - crc32.Size
+	if n < 9 || b[0] != format || crc32.Checksum(b[:n], castagnoli) != binary.BigEndian.Uint32(b[n:]) {
+		return state{}, nil, false
+	}
+	r := packed.NewReader(b[9:n], false)
+	s = state{
+		seed: binary.BigEndian.Uint64(b[1:]), head: r.Varint(), last: anchor{r.Varint(), r.Varint(), uint32(r.Varint())},
+		evicted: r.Varint(), expiry: r.Varint(), covered: map[string]time.Duration{},
+	}
+	for left := r.Count(); left > 0 && r.Err() == nil; left-- {
+		topic := r.Text()
+		s.covered[topic] = time.Duration(r.Uvarint(uint64(rocketmq.MaxDedupWindow)))
+	}
+	return s, b[n-r.Left() : n], r.Err() == nil && r.Left()%entrySize == 0
+}
+
+// files keeps the entries of a window in numbered files, each with those that came since the one before. Nothing is
+// synced: a file that is missing, damaged or of another log ends the row, and the log is read from there. The window's
+// lock guards the fields.
+type files struct {
+	fs  vfs.FS
+	dir string
+
+	writing sync.Mutex // held while a file is written, which the window's lock is not
+	kept    []keptFile
+	saved   state // of the last file
+	pending []byte
+	expiry  int64 // the latest in pending
+}
+
+type keptFile struct{ number, head, expiry int64 }
+
+func (f *files) name(number int64) string { return filepath.Join(f.dir, fmt.Sprintf("%020d", number)) }
+
+// list returns the numbers of the files, ascending, and how many entries each has at most.
+func (f *files) list() (numbers, entries []int64) {
+	infos, _ := f.fs.ReadDir(f.dir) // without them the log is read
+	for _, info := range infos {
+		if n, err := strconv.ParseInt(info.Name, 10, 64); err == nil && !info.Dir {
+			numbers, entries = append(numbers, n), append(entries, info.Size/entrySize)
+		}
+	}
+	return numbers, entries
+}
+
+func (f *files) read(number int64) (s state, entries []byte, ok bool) {
+	b, err := durable.ReadFile(f.fs, f.name(number))
+	if err != nil {
+		return state{}, nil, false
+	}
+	return decode(b)
+}
+
+// lastWindows returns the windows of the newest sound file, or nil.
+func (f *files) lastWindows() map[string]time.Duration {
+	numbers, _ := f.list()
+	for _, n := range slices.Backward(numbers) {
+		if s, _, ok := f.read(n); ok {
+			return s.covered
+		}
+	}
+	return nil
+}
+
+// load fills an empty table from the files that fit the log, removes the others, and returns the state of the last.
+func (f *files) load(t *table, now int64, fits func(state) bool) (_ state, ok bool) {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	numbers, entries := f.list()
+	f.kept, f.saved, f.expiry = nil, state{}, 0
+	total, first := int64(0), len(numbers) // the files before first find no room
+	for ; first > 0 && total < t.capacity(); first-- {
+		total += entries[first-1]
+	}
+	t.fill(total, now, func(add func(entry)) {
+		for i, n := range numbers {
+			s, b, ok := f.read(n)
+			if !ok || i > 0 && (n != numbers[i-1]+1 || s.seed != f.saved.seed) || !fits(s) {
+				return
+			}
+			f.kept, f.saved = append(f.kept, keptFile{n, s.head, s.expiry}), s
+			if i < first && s.expiry >= now {
+				t.evicted = max(t.evicted, s.last.offset)
+			}
+			for ; i >= first && s.expiry >= now && len(b) > 0; b = b[entrySize:] {
+				add(entryAt(b))
+			}
+		}
+	})
+	for _, n := range slices.Backward(numbers[len(f.kept):]) {
+		_ = f.fs.Remove(f.name(n)) // one that stays does not fit at the next start either
+	}
+	return f.saved, len(f.kept) > 0
+}
+
+// removeAll removes the folder.
+func (f *files) removeAll() {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	f.kept, f.saved = nil, state{}
+	if _, err := f.fs.Stat(f.dir); err == nil {
+		_ = f.fs.RemoveAll(f.dir) // files that stay are still right
+	}
+}
+
+// note adds an entry to the next file.
+func (f *files) note(e entry, expiry int64) {
+	f.pending, f.expiry = e.appendTo(f.pending), max(f.expiry, expiry)
+}
+
+// due reports whether enough has gathered for a file when the log is read up to head.
+func (f *files) due(head int64) bool {
+	return len(f.pending) >= saveEntries*entrySize || head-f.saved.head >= saveBytes
+}
+
+// begin ends the next file. The result writes it and removes the files that are of no use any more; it must be called.
+func (f *files) begin(s state, now int64) (write func() error) {
+	number := int64(1)
+	if len(f.kept) > 0 {
+		number = f.kept[len(f.kept)-1].number + 1
+	}
+	s.expiry = f.expiry
+	parts := encode(s, f.pending)
+	f.kept = append(f.kept, keptFile{number, s.head, s.expiry})
+	f.saved, f.pending, f.expiry = s, nil, 0
+	n := slices.IndexFunc(f.kept, func(k keptFile) bool { return k.number == number || k.expiry >= now && k.head > s.evicted })
+	old := f.kept[:n]
+	f.kept = f.kept[n:]
+	f.writing.Lock()
+	return func() error {
+		defer f.writing.Unlock()
+		err := f.write(f.name(number), parts)
+		for _, k := range old {
+			_ = f.fs.Remove(f.name(k.number)) // its write may have failed
+		}
+		return err
+	}
+}
+
+func (f *files) write(name string, parts [][]byte) error {
+	if err := f.fs.MkdirAll(f.dir, 0o755); err != nil {
+		return err
+	}
+	file, err := f.fs.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = file.WritevAt(parts, 0)
+	return errors.Join(err, file.Close())
+}

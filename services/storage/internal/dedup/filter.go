@@ -1,0 +1,180 @@
+package dedup
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+// How often the log is followed while a topic has a window, and while none has.
+const followEvery, idleEvery = 100 * time.Millisecond, time.Second
+
+// Options of a Filter.
+type Options struct {
+	// Windows returns the same pointer until they change.
+	Windows func() *Windows
+	// Memory bounds the table of the windows, bytes.
+	Memory int64
+	// Dispatched returns a log offset at which a record ends, close to the end of the log.
+	Dispatched func() int64
+	// Queued reports whether a queue names the record.
+	Queued func(*record.View) bool
+	Now    func() time.Time // nil: the system's clock
+	Log    *slog.Logger     // may be nil
+	Meter  metric.Meter     // may be nil
+}
+
+// Filter recognises repeats. Its methods may be called concurrently.
+type Filter struct {
+	o      Options
+	ids    putIDs
+	window window
+	saved  *Windows // those of the files at the start; nil: there were none
+	status atomic.Pointer[Status]
+	failed bool // the last file could not be written; only Run uses it
+}
+
+// Status describes the windows of a node.
+type Status struct {
+	Topics           int
+	Longest          time.Duration
+	Messages, Memory int64
+	// ShortenedTo is what the bound on memory leaves of the longest window; 0: all.
+	ShortenedTo time.Duration
+	// Building says that earlier messages are still being read.
+	Building bool
+}
+
+// Open makes the filter of the storage in the folder root. It makes no file before a topic has a window.
+func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler)).With("component", "dedup")
+	r, seed := reader{log, o.Queued}, rand.Uint64()|1
+	f := &Filter{
+		o:   o,
+		ids: putIDs{log: r, table: newTable(idMemory), hash: func(id uint64) uint64 { return (id ^ id>>32) * seed }},
+		window: window{
+			log: r, dispatched: o.Dispatched, hash: xxhash.Sum64, table: newTable(o.Memory),
+			files: &files{fs: fsys, dir: filepath.Join(root, filepath.FromSlash(Dir))},
+		},
+	}
+	if saved := f.window.files.lastWindows(); saved != nil {
+		f.saved = &Windows{ByTopic: saved, Provisional: true}
+	}
+	f.status.Store(&Status{})
+	set := instrument.New(o.Meter)
+	set.Gauge("storage.dedup.messages", "{message}", "Messages in the windows of topics.",
+		func() int64 { return f.Status().Messages })
+	set.Gauge("storage.dedup.memory", "By", "Memory of the windows of topics.", func() int64 { return f.Status().Memory })
+	set.Gauge("storage.dedup.shortened", "s", "By how much dedupMemory shortens the longest window.", func() int64 {
+		s := f.Status()
+		return int64((s.Longest - cmp.Or(s.ShortenedTo, s.Longest) + time.Second - 1) / time.Second)
+	})
+	return f, set.Err()
+}
+
+// Close gives back the memory. Run has returned, and there are no more puts.
+func (f *Filter) Close() {
+	f.ids.mu.Lock()
+	defer f.ids.mu.Unlock()
+	f.window.mu.Lock()
+	defer f.window.mu.Unlock()
+	f.ids.table.clear()
+	f.window.unload()
+}
+
+// windows returns the windows in force. Until the topic table is known, those from before the start hold.
+func (f *Filter) windows() *Windows {
+	if now := f.o.Windows(); !now.Provisional || f.saved == nil {
+		return now
+	}
+	return f.saved
+}
+
+// Window returns the window of a topic; 0: it has none.
+func (f *Filter) Window(topic string) time.Duration { return f.windows().ByTopic[topic] }
+
+// Status returns the state of the windows, which is up to a second old. It waits for no put.
+func (f *Filter) Status() Status {
+	s, windows := *f.status.Load(), f.windows()
+	s.Topics, s.Longest = len(windows.ByTopic), longest(windows.ByTopic)
+	s.Building = s.Topics > 0 && f.window.settled.Load() != windows
+	if s.ShortenedTo >= s.Longest {
+		s.ShortenedTo = 0
+	}
+	return s
+}
+
+// Observe is called with each record that is dispatched.
+func (f *Filter) Observe(v *record.View) { f.ids.observe(v) }
+
+// BeginEpoch is called before a master takes puts. Observe has seen the records before the log offset dispatched.
+func (f *Filter) BeginEpoch(dispatched int64) { f.ids.beginEpoch(dispatched, f.o.Now().Unix()) }
+
+// Truncated is called after the log was truncated at an offset, and before the next append.
+func (f *Filter) Truncated(to int64) {
+	w := &f.window
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if to < w.head {
+		w.unload()
+	}
+}
+
+// Run follows the log until ctx ends, and then saves what the files lack.
+func (f *Filter) Run(ctx context.Context) error {
+	for pause := time.Duration(0); backoff.Sleep(ctx, pause); {
+		switch more := f.follow(false); {
+		case more && f.window.puts.Swap(false):
+			pause = time.Millisecond // about as long as a step, so that puts have the lock half of the time
+		case more:
+			pause = 0
+		case len(f.windows().ByTopic) > 0:
+			pause = followEvery
+		default:
+			pause = idleEvery
+		}
+	}
+	f.follow(true)
+	return nil
+}
+
+// follow does one step of Run, and reports whether the next one is due at once.
+func (f *Filter) follow(last bool) (more bool) {
+	w, now := &f.window, f.o.Now()
+	f.ids.sweep(now.Unix())
+	w.mu.Lock()
+	w.adopt(f.windows(), now)
+	var write func() error
+	if len(w.windows.ByTopic) > 0 {
+		more = w.readHead(f.o.Dispatched(), now)
+		if more = w.readBack(now) || more; !more {
+			w.table.sweep(now.Unix())
+		}
+		write = w.save(now.Unix(), last)
+	}
+	f.status.Store(new(w.status(now)))
+	w.mu.Unlock()
+	if write != nil {
+		err := write()
+		if err != nil && !f.failed {
+			f.o.Log.Warn("the windows cannot be saved; the next start reads them from the log", slog.Any("error", err))
+		}
+		f.failed = err != nil
+	}
+	return more
+}

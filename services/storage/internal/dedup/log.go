@@ -1,0 +1,103 @@
+package dedup
+
+import (
+	"bytes"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
+)
+
+// Log is the commit log.
+type Log interface {
+	derived.Viewer
+	End() int64
+}
+
+// reader reads the log. It reports no damage, as the queues do that: what it cannot read is not there.
+type reader struct {
+	Log
+	queued func(*record.View) bool
+}
+
+// span is a part of the log that is still to be read. It begins and ends between records.
+type span struct{ pos, end int64 }
+
+func (s span) done() bool { return s.pos >= s.end }
+
+// scan calls f with the records in about 1 MiB at the start of s, and returns where the rest begins. It is not ok
+// while the log is being truncated.
+func (r reader) scan(s span, f func(*record.View)) (next int64, ok bool) {
+	from := max(s.pos, r.FirstOffset())
+	next, err := derived.Records{Viewer: r.Log, End: func() int64 { return s.end }}.Scan(from, f)
+	switch {
+	case err != nil:
+		return s.pos, from < r.FirstOffset()
+	case next == from: // damage up to the end
+		return max(s.end, from), true
+	}
+	return next, true
+}
+
+// read returns a copy of the sound record at a log offset, or nil.
+func (r reader) read(offset int64) *record.View {
+	head, release, err := r.View(offset, 64)
+	if err != nil {
+		return nil
+	}
+	size := record.Claims(head)
+	begins := record.Begins(head, offset)
+	release()
+	if !begins {
+		return nil
+	}
+	b, release, err := r.View(offset, size)
+	if err != nil {
+		return nil
+	}
+	b = bytes.Clone(b)
+	release()
+	v := new(record.View)
+	if _, kind, err := record.CheckView(b, offset, record.CheckOptions{CRC: true, Offset: true}, v); err != nil ||
+		kind != record.Record {
+		return nil
+	}
+	return v
+}
+
+// since returns the offset of a record shortly before the first one that was stored at the time, ms, or later.
+func (r reader) since(time int64) int64 {
+	const closeEnough = 64 << 10
+	found := r.FirstOffset()
+	for low, high := found, r.End(); high-low > closeEnough; {
+		middle := low + (high-low)/2
+		v := r.read(r.recordAfter(middle))
+		if v == nil || v.StoreTimestamp >= time || v.PhysicalOffset >= high {
+			high = middle
+			continue
+		}
+		low = v.PhysicalOffset
+		if r.queued(v) { // else it may be a part of some message's body
+			found = low
+		}
+	}
+	return found
+}
+
+// recordAfter returns the offset of the first thing behind a log offset that looks like a sound record, or -1.
+func (r reader) recordAfter(offset int64) int64 {
+	for limit := 4 << 10; limit <= 64<<20; limit *= 4 {
+		b, release, err := r.View(offset, limit)
+		if err != nil {
+			break
+		}
+		skip, found := record.Next(b, offset)
+		release()
+		if found {
+			return offset + int64(skip)
+		}
+		if len(b) < limit { // the end of the file, or of the log
+			return offset + int64(len(b))
+		}
+	}
+	return -1
+}

@@ -1,0 +1,144 @@
+package dedup
+
+import (
+	"sync"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+)
+
+const (
+	// idMemory bounds the table of put ids, bytes. It holds 2.5 million of them.
+	idMemory = 64 << 20
+	// maxLookBack bounds the part of the log that is read for a repeat, bytes, rounded up to whole files.
+	maxLookBack = 2 << 30
+	// repeatLife is for how long after a repeat an earlier try is still recognised, s.
+	repeatLife = 10 * 60
+	// readLife is for how long what was read from the log serves further repeats, s. Its entries live twice as long.
+	readLife = 60
+	// maxObserved bounds the repeats that a node notes for the time when it is master.
+	maxObserved = 1 << 17
+
+	// clockSlack allows for the clocks of two masters, and for the way of a repeat, ms.
+	clockSlack = 5_000
+	// maxStall bounds what the caller's clock adds to that, as it may be wrong, ms.
+	maxStall = 120_000
+)
+
+// FirstTry returns the store time from which on the first try of a put can be in the log. The caller says when that
+// try began and how long ago; the two differ where the repeat was held up. All are in ms.
+func FirstTry(now, began, age int64) int64 {
+	latest := now - min(max(age, 0), now)
+	return max(min(began, latest), latest-maxStall) - clockSlack
+}
+
+// putIDs finds records by the id of their put. It has those of the repeats, and of a part of the log while repeats come.
+type putIDs struct {
+	log  reader
+	hash func(uint64) uint64
+
+	mu     sync.RWMutex // shared from the search for a first try to its append; exclusive for a repeat
+	table  *table
+	from   int64 // the table has the ids from this log offset up to head, except for those in back
+	back   span
+	head   int64
+	readAt int64 // second in which the reading began; 0: nothing is read
+
+	observedMu sync.Mutex
+	observed   []entry // repeats in the log that the table lacks
+}
+
+// lookBack returns the log offset from which a repeat is searched whose first try was stored at the time, ms, or later.
+func (p *putIDs) lookBack(time int64) int64 {
+	limit := p.log.End() - maxLookBack
+	return max(p.log.since(time), limit-limit%p.log.FileSize())
+}
+
+// readOn reads a part of what the table lacks of the log from an offset to its end, and reports whether more is left.
+func (p *putIDs) readOn(from, now int64) (more bool) {
+	switch {
+	case max(now-p.readAt, p.readAt-now) > readLife || from > p.head:
+		p.from, p.back, p.head, p.readAt = from, span{}, from, now
+	case from < p.from && p.back.done():
+		p.from, p.back = from, span{from, p.from}
+	case from < p.from:
+		p.from, p.back.pos = from, from
+	}
+	add := func(v *record.View) {
+		if id, _ := v.PutID(); id != 0 {
+			p.table.add(newEntry(p.hash(id), now+2*readLife, v.PhysicalOffset), now)
+		}
+	}
+	if !p.back.done() {
+		p.back.pos, more = p.log.scan(p.back, add)
+		return more
+	}
+	end := p.log.End()
+	p.head, more = p.log.scan(span{p.head, end}, add)
+	return more && p.head < end
+}
+
+// find returns the record that another try of the put v has stored behind a log offset, or nil.
+func (p *putIDs) find(v *record.View, after, now int64) (first *record.View) {
+	id, _ := v.PutID()
+	if id == 0 {
+		return nil
+	}
+	for offset := range p.table.find(p.hash(id), now) {
+		if offset <= after {
+			continue
+		}
+		if found := p.log.read(offset); found != nil && samePut(found, v) {
+			first, after = found, offset
+		}
+	}
+	return first
+}
+
+// remember keeps the record of a put that was repeated. p.mu is held exclusively.
+func (p *putIDs) remember(v *record.View, now int64) {
+	if id, _ := v.PutID(); id != 0 {
+		p.table.add(newEntry(p.hash(id), now+repeatLife, v.PhysicalOffset), now)
+	}
+}
+
+// observe notes a record that was stored as a repeat. It does not wait for a put.
+func (p *putIDs) observe(v *record.View) {
+	id, repeated := v.PutID()
+	if !repeated {
+		return
+	}
+	p.observedMu.Lock()
+	defer p.observedMu.Unlock()
+	if len(p.observed) == maxObserved {
+		p.observed = append(p.observed[:0], p.observed[maxObserved/2:]...)
+	}
+	p.observed = append(p.observed, newEntry(p.hash(id), v.StoreTimestamp/1000+repeatLife, v.PhysicalOffset))
+}
+
+// beginEpoch forgets what was read, as the log may have been truncated, and takes over the repeats that other masters
+// have stored. Those from the log offset unobserved on are still to be noted.
+func (p *putIDs) beginEpoch(unobserved, now int64) {
+	for s, ok := (span{unobserved, p.log.End()}), true; ok && !s.done(); {
+		s.pos, ok = p.log.scan(s, p.observe)
+	}
+	p.observedMu.Lock()
+	observed := p.observed
+	p.observed = nil
+	p.observedMu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.readAt = 0
+	for _, e := range observed {
+		if e.left(now) <= longestLife {
+			p.table.add(e, now)
+		}
+	}
+}
+
+// sweep gives back memory, unless a put is in the way.
+func (p *putIDs) sweep(now int64) {
+	if p.mu.TryLock() {
+		defer p.mu.Unlock()
+		p.table.sweep(now)
+	}
+}

@@ -1,0 +1,257 @@
+package dedup
+
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	entrySize  = 16
+	shardCount = 256
+	pageSlots  = 4096 / entrySize
+	expiryBits = 24
+	expiryMask = 1<<expiryBits - 1
+
+	// MinMemory is the least memory of a table that has entries in all its shards, bytes.
+	MinMemory = shardCount * pageSlots * entrySize
+
+	// Shares of a shard's slots, in percent: it is rebuilt when fullLoad are used, and then gets so many that freshLoad
+	// are. One that cannot grow keeps keptLoad.
+	fullLoad, freshLoad, keptLoad = 80, 55, 60
+
+	// maxEqual bounds the entries with one hash, and so the records that a put is compared with.
+	maxEqual = 8
+	// longestLife is more than any entry lives, s. An expiry that is further ahead stems from a clock that was set back.
+	longestLife = 3 * 3600
+)
+
+// entry says that the record at a log offset has a hash.
+type entry struct {
+	key    uint64 // the upper 40 bits of the hash, then the lower 24 bits of the second in which it expires; 0: none
+	offset int64
+}
+
+func newEntry(hash uint64, expiry, offset int64) entry {
+	return entry{hash&^expiryMask | uint64(expiry)&expiryMask, offset}
+}
+
+func entryAt(b []byte) entry {
+	return entry{binary.LittleEndian.Uint64(b), int64(binary.LittleEndian.Uint64(b[8:]))}
+}
+
+func (e entry) appendTo(b []byte) []byte {
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, e.key), uint64(e.offset))
+}
+
+func (e entry) has(hash uint64) bool { return (e.key^hash)&^expiryMask == 0 }
+
+// left returns the seconds from now to the expiry; more than longestLife for an entry that has expired.
+func (e entry) left(now int64) uint64 { return (e.key - uint64(now)) & expiryMask }
+
+// table is a hash table of entries with a bound on its memory. That memory is mapped and not on the heap, where the
+// collector would let as much garbage gather again. Times are seconds since 1970. Only find may run concurrently.
+type table struct {
+	shards   [shardCount]shard
+	maxSlots int   // of a shard
+	used     int64 // slots of all shards, expired entries included
+	slots    int64
+	evicted  int64 // entries before this log offset may have been removed for lack of memory
+	swept    uint8 // the shard that sweep looked at last
+	scratch  []entry
+}
+
+// shard is a part of a table that is rebuilt by itself, so that no put waits long. It probes linearly.
+type shard struct {
+	memory []byte
+	used   int
+}
+
+func newTable(memory int64) *table {
+	return &table{maxSlots: int(max(memory/MinMemory, 1)) * pageSlots}
+}
+
+// capacity returns how many entries the table keeps at least.
+func (t *table) capacity() int64 { return int64(t.maxSlots) * shardCount * keptLoad / 100 }
+
+func (t *table) shardOf(hash uint64) *shard { return &t.shards[hash>>56] }
+
+func (s *shard) slots() int { return len(s.memory) / entrySize }
+
+func (s *shard) full() bool { return s.used*100 >= s.slots()*fullLoad }
+
+func (s *shard) at(i int) entry { return entryAt(s.memory[i*entrySize:]) }
+
+func (s *shard) set(i int, e entry) { e.appendTo(s.memory[i*entrySize : i*entrySize]) }
+
+func (s *shard) home(hash uint64) int {
+	return int(uint64(uint32(hash>>expiryBits)) * uint64(s.slots()) >> 32)
+}
+
+func (s *shard) next(i int) int {
+	if i+1 == s.slots() {
+		return 0
+	}
+	return i + 1
+}
+
+// find yields the log offsets of the entries with a hash that have not expired.
+func (t *table) find(hash uint64, now int64) iter.Seq[int64] {
+	return func(yield func(int64) bool) {
+		s := t.shardOf(hash)
+		if s.used == 0 {
+			return
+		}
+		for i := s.home(hash); s.at(i).key != 0; i = s.next(i) {
+			if e := s.at(i); e.has(hash) && e.left(now) <= longestLife && !yield(e.offset) {
+				return
+			}
+		}
+	}
+}
+
+// add adds an entry. If the table has it, the later expiry holds.
+func (t *table) add(e entry, now int64) {
+	s := t.shardOf(e.key)
+	if s.full() {
+		t.rebuild(s, now)
+	}
+	if s.full() { // the system has no memory
+		t.evicted = max(t.evicted, e.offset)
+		return
+	}
+	t.place(s, e, now)
+}
+
+func (t *table) place(s *shard, e entry, now int64) {
+	i, equal, oldest := s.home(e.key), 0, 0
+	for ; s.at(i).key != 0; i = s.next(i) {
+		there := s.at(i)
+		if !there.has(e.key) {
+			continue
+		}
+		if there.offset == e.offset {
+			if left := there.left(now); left > longestLife || left < e.left(now) {
+				s.set(i, e)
+			}
+			return
+		}
+		if equal == 0 || there.offset < s.at(oldest).offset {
+			oldest = i
+		}
+		equal++
+	}
+	if equal < maxEqual {
+		s.set(i, e)
+		s.used++
+		t.used++
+	} else if e.offset > s.at(oldest).offset {
+		s.set(oldest, e)
+	}
+}
+
+// live returns the entries of a shard that have not expired. They are valid until the next call.
+func (t *table) live(s *shard, now int64) []entry {
+	t.scratch = t.scratch[:0]
+	for i := range s.slots() {
+		if e := s.at(i); e.key != 0 && e.left(now) <= longestLife {
+			t.scratch = append(t.scratch, e)
+		}
+	}
+	return t.scratch
+}
+
+// slotsFor returns the size of a shard for n entries.
+func (t *table) slotsFor(n int) int { return min((n*100/freshLoad/pageSlots+1)*pageSlots, t.maxSlots) }
+
+// rebuild removes what has expired from a shard, and the oldest entries if it cannot grow, and gives it a fitting size.
+func (t *table) rebuild(s *shard, now int64) {
+	live := t.live(s, now)
+	if want := t.slotsFor(len(live)); want > s.slots()+s.slots()/16 || want < s.slots()-s.slots()/16 || want == t.maxSlots {
+		t.resize(s, want)
+	}
+	clear(s.memory)
+	t.used -= int64(s.used)
+	s.used = 0
+	from := t.evict(live, s.slots()*keptLoad/100)
+	for _, e := range live {
+		if e.offset >= from && !s.full() {
+			t.place(s, e, now)
+		}
+	}
+}
+
+// evict returns the log offset from which on about keep of the entries lie. They are in the order of their hashes, so
+// the first ones are a random sample.
+func (t *table) evict(live []entry, keep int) (from int64) {
+	if len(live) <= keep {
+		return 0
+	}
+	sample := make([]int64, min(len(live), 1024))
+	for i := range sample {
+		sample[i] = live[i].offset
+	}
+	slices.Sort(sample)
+	from = sample[min((len(live)-keep)*len(sample)/len(live), len(sample)-1)]
+	t.evicted = max(t.evicted, from)
+	return from
+}
+
+// resize gives a shard new, empty memory. If it has that size, or the system has no memory, it stays as it is.
+func (t *table) resize(s *shard, slots int) {
+	if slots == s.slots() {
+		return
+	}
+	var memory []byte
+	if slots > 0 {
+		var err error
+		const flags = unix.MAP_ANON | unix.MAP_PRIVATE | unix.MAP_POPULATE
+		if memory, err = unix.Mmap(-1, 0, slots*entrySize, unix.PROT_READ|unix.PROT_WRITE, flags); err != nil {
+			return
+		}
+	}
+	if s.memory != nil {
+		_ = unix.Munmap(s.memory) // it fails only for memory that is not mapped
+	}
+	t.used, t.slots = t.used-int64(s.used), t.slots+int64(slots-s.slots())
+	*s = shard{memory: memory}
+}
+
+// sweep gives back the memory that the next shard no longer needs.
+func (t *table) sweep(now int64) {
+	t.swept++
+	s := &t.shards[t.swept]
+	if n := len(t.live(s, now)); n == 0 {
+		t.resize(s, 0)
+	} else if t.slotsFor(n) < s.slots()-s.slots()/8 {
+		t.rebuild(s, now)
+	}
+}
+
+// clear removes all entries and gives back all memory.
+func (t *table) clear() {
+	for i := range t.shards {
+		t.resize(&t.shards[i], 0)
+	}
+	t.evicted, t.scratch = 0, nil
+}
+
+// fill gives an empty table about n entries, which each passes to add. They are first sorted into their shards, and
+// then placed while a shard is in the CPU's cache: that is several times faster than to add them one by one.
+func (t *table) fill(n, now int64, each func(add func(entry))) {
+	for i := range t.shards {
+		t.resize(&t.shards[i], t.slotsFor(int(n/shardCount)))
+	}
+	each(func(e entry) {
+		if s := t.shardOf(e.key); !s.full() {
+			s.set(s.used, e)
+			s.used++
+			t.used++
+		}
+	})
+	for i := range t.shards {
+		t.rebuild(&t.shards[i], now)
+	}
+}
