@@ -135,7 +135,7 @@ func TestCrashPointsOfANewStart(t *testing.T) {
 	const first = 100 * stillFile
 	link := func(s stillStore) error {
 		if s.log.FirstOffset() != first {
-			if err := (roleLog{commitlog.Intact{Log: s.log}, s.dispatch, s.damage}).Reset(first); err != nil {
+			if err := (roleLog{commitlog.Intact{Log: s.log}, s.dispatch, s.damage, s.repeats}).Reset(first); err != nil {
 				return err
 			}
 		}

@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -114,9 +115,9 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 	}
 	for w.readHead(w.log.End(), c.Now) {
 	}
-	var earlier map[uint64]int // the first record with a hash, among those that are stored
+	var earlier map[uint64][]int // the records that are stored, by hash
 	if len(records) > 1 {
-		earlier = make(map[uint64]int, len(records))
+		earlier = make(map[uint64][]int, len(records))
 	}
 	for i, rec := range records {
 		if !c.Stores(i) || record.Decode(rec, v) != nil {
@@ -127,11 +128,13 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 			c.found(i, len(records), Repeat{First: first})
 			continue
 		}
-		if j, ok := earlier[hash]; ok && isTwin(records[j], v) {
-			c.found(i, len(records), Repeat{Twin: j + 1})
+		equal := earlier[hash]
+		if at := slices.IndexFunc(equal, func(j int) bool { return isTwin(records[j], v) }); at >= 0 {
+			c.found(i, len(records), Repeat{Twin: equal[at] + 1})
 			continue
-		} else if !ok && earlier != nil {
-			earlier[hash] = i
+		}
+		if earlier != nil && len(equal) < maxEqual {
+			earlier[hash] = append(equal, i)
 		}
 		c.hashes = append(c.hashes, hash)
 	}

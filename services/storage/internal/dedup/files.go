@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -64,14 +65,17 @@ func (s state) appendTo(b []byte) []byte {
 // encode returns the parts of a file.
 func encode(s state, entries []byte) [][]byte {
 	head := s.appendTo(nil)
-	sum := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, entries)
-	return [][]byte{head, entries, binary.BigEndian.AppendUint32(nil, sum)}
+	return [][]byte{head, entries, checksum(head, entries)}
+}
+
+func checksum(head, entries []byte) []byte {
+	return binary.BigEndian.AppendUint32(nil, crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, entries))
 }
 
 // decode undoes encode.
 func decode(b []byte) (s state, entries []byte, ok bool) {
 	n := len(b) - crc32.Size
-	if n < 9 || b[0] != format || crc32.Checksum(b[:n], castagnoli) != binary.BigEndian.Uint32(b[n:]) {
+	if n < 9 || b[0] != format || !bytes.Equal(checksum(b[:n], nil), b[n:]) {
 		return state{}, nil, false
 	}
 	r := packed.NewReader(b[9:n], false)

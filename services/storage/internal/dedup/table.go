@@ -84,7 +84,11 @@ func (s *shard) full() bool { return s.used*100 >= s.slots()*fullLoad }
 
 func (s *shard) at(i int) entry { return entryAt(s.memory[i*entrySize:]) }
 
-func (s *shard) set(i int, e entry) { e.appendTo(s.memory[i*entrySize : i*entrySize]) }
+func (s *shard) set(i int, e entry) {
+	b := s.memory[i*entrySize:][:entrySize]
+	binary.LittleEndian.PutUint64(b, e.key)
+	binary.LittleEndian.PutUint64(b[8:], uint64(e.offset))
+}
 
 func (s *shard) home(hash uint64) int {
 	return int(uint64(uint32(hash>>expiryBits)) * uint64(s.slots()) >> 32)
@@ -225,7 +229,7 @@ func (t *table) sweep(now int64) {
 	s := &t.shards[t.swept]
 	if n := len(t.live(s, now)); n == 0 {
 		t.resize(s, 0)
-	} else if t.slotsFor(n) < s.slots()-s.slots()/8 {
+	} else if t.slotsFor(n) < s.slots()-s.slots()/8 || n < s.used/2 {
 		t.rebuild(s, now)
 	}
 }
@@ -241,17 +245,21 @@ func (t *table) clear() {
 // fill gives an empty table about n entries, which each passes to add. They are first sorted into their shards, and
 // then placed while a shard is in the CPU's cache: that is several times faster than to add them one by one.
 func (t *table) fill(n, now int64, each func(add func(entry))) {
-	for i := range t.shards {
-		t.resize(&t.shards[i], t.slotsFor(int(n/shardCount)))
-	}
+	slots := t.slotsFor(int(n / shardCount))
 	each(func(e entry) {
-		if s := t.shardOf(e.key); !s.full() {
+		s := t.shardOf(e.key)
+		if s.used == 0 {
+			t.resize(s, slots)
+		}
+		if !s.full() {
 			s.set(s.used, e)
 			s.used++
 			t.used++
 		}
 	})
 	for i := range t.shards {
-		t.rebuild(&t.shards[i], now)
+		if t.shards[i].used > 0 {
+			t.rebuild(&t.shards[i], now)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 
 	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
@@ -53,7 +54,8 @@ func encode(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk
 		for _, n := range []int32{t.ReadQueues, t.WriteQueues, t.Perm, 1} {
 			b = binary.AppendVarint(b, int64(n))
 		}
-		b = packed.AppendText(packed.AppendText(append(b, 1), "queue.type"), `a,"b}`)
+		b = packed.AppendText(packed.AppendText(append(b, 2), rocketmq.AttributeDedupWindow), t.DedupWindow)
+		b = packed.AppendText(packed.AppendText(b, "queue.type"), `a,"b}`)
 		b = packed.AppendText(packed.AppendText(append(b, 1), "x"), `{0:[1,2],1:"}"}`)
 	}
 	b = append(b, 0)

@@ -1,0 +1,243 @@
+package dedup
+
+import (
+	"bytes"
+	"encoding/hex"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+)
+
+func windowedRig(t *testing.T) *rig {
+	t.Helper()
+	t.Parallel()
+	return newRig(t, memfs.New(), "data", 4<<20, map[string]time.Duration{"T": time.Hour})
+}
+
+// fill writes messages past the filter, one each millisecond.
+func (r *rig) fill(from, to int) {
+	for n := from; n < to; n++ {
+		r.now = r.now.Add(time.Millisecond)
+		r.write(numbered(n).draft())
+	}
+}
+
+// countingLog counts the bytes that are looked at.
+type countingLog struct {
+	Log
+	bytes int
+}
+
+func (c *countingLog) View(offset int64, limit int) ([]byte, func(), error) {
+	b, release, err := c.Log.View(offset, limit)
+	c.bytes += len(b)
+	return b, release, err
+}
+
+func TestAStartReadsTheFilesAndNotTheLog(t *testing.T) {
+	r := windowedRig(t)
+	r.fill(0, 20_000)
+	r.stop()
+	log := &countingLog{Log: r.log}
+	r.tune = func(f *Filter) { f.window.log.Log = log }
+	r.windows = &Windows{Provisional: true} // the topic table comes later
+	r.open()
+	if r.stores(numbered(0)) || r.stores(numbered(19_999)) || !r.stores(numbered(20_000)) || log.bytes > 2000 {
+		t.Errorf("a repeat was stored, or %d bytes of the log were read", log.bytes)
+	}
+	r.windows = &Windows{}
+	r.stop()
+	if _, err := r.fs.Stat("data/" + Dir); !os.IsNotExist(err) || r.Status() != (Status{}) {
+		t.Errorf("without a window: %v, %+v", err, r.Status())
+	}
+}
+
+func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
+	r := windowedRig(t)
+	r.memory = MinMemory
+	r.open()
+	const n = 80_000
+	for part := 0; part < n; part += n / 8 {
+		r.fill(part, part+n/8)
+		r.stop()
+	}
+	for range 2 {
+		r.follow(false)
+		s := r.Status()
+		kept := int(s.ShortenedTo / time.Millisecond)
+		if s.Memory > MinMemory || kept < MinMemory/40 || kept >= n || s.Building {
+			t.Fatalf("%+v", s)
+		}
+		for i := n - kept + 1; i < n; i += 7 {
+			if r.stores(numbered(i)) {
+				t.Fatalf("the repeat of %d was stored, though the window has %v", i, s.ShortenedTo)
+			}
+		}
+		r.open()
+	}
+	if !r.stores(numbered(0)) {
+		t.Error("the oldest message is still known")
+	}
+	r.now = r.now.Add(2 * time.Hour)
+	r.fill(0, 1)
+	for range shardCount + 1 {
+		r.follow(true)
+	}
+	numbers, _ := r.window.files.list()
+	if s := r.Status(); s.ShortenedTo != 0 || s.Messages != 1 || s.Memory != pageSlots*entrySize || len(numbers) != 1 {
+		t.Errorf("after the window: %+v, with the files %v", s, numbers)
+	}
+}
+
+func TestAMessageTakesAtMost32Bytes(t *testing.T) {
+	t.Parallel()
+	table := newTable(1 << 30)
+	defer table.clear()
+	for n := int64(1); n <= 1_500_000; n++ {
+		table.add(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 0)
+		if memory := table.slots * entrySize; memory > 30*n+MinMemory {
+			t.Fatalf("%d bytes for %d messages", memory, n)
+		}
+	}
+}
+
+func TestAPutDoesNotWaitLongForEarlierMessages(t *testing.T) {
+	r := windowedRig(t)
+	r.windows = &Windows{}
+	r.follow(false)
+	r.fill(0, 30_000)
+	r.o.Now = func() time.Time { // each look at the clock takes long
+		r.now = r.now.Add(changePatience)
+		return r.now
+	}
+	r.windows = &Windows{ByTopic: map[string]time.Duration{"T": time.Hour}}
+	if !r.stores(numbered(29_999)) || r.stores(numbered(29_999)) || !r.Status().Building {
+		t.Errorf("while the window is built: %+v", r.Status())
+	}
+	r.stop()
+	if r.stores(numbered(29_998)) || r.Status().Building {
+		t.Errorf("when it is built: %+v", r.Status())
+	}
+}
+
+// TestARecordInABodyIsNoPlaceToStart forges records at their right offsets, each behind the one before.
+func TestARecordInABodyIsNoPlaceToStart(t *testing.T) {
+	r := windowedRig(t)
+	const bodyAt = 88
+	for range 30 {
+		var body []byte
+		for len(body) < 100<<10 {
+			forged := record.Append(nil, message{topic: "forged", body: "x"}.draft(), false)
+			record.Stamp(forged, 0, r.log.End()+bodyAt+int64(len(body)), 1)
+			body = append(body, forged...)
+		}
+		r.write(&record.Draft{Topic: "other", Body: body})
+	}
+	if v := r.window.log.read(bodyAt); v == nil || string(v.Topic) != "forged" {
+		t.Fatalf("the forgery fails: %v", v)
+	}
+	if v := r.window.log.read(r.window.log.since(r.now.UnixMilli())); string(v.Topic) != "other" {
+		t.Errorf("the reading begins at %d, in a body", v.PhysicalOffset)
+	}
+}
+
+func TestARepeatReadsOnlyTheEndOfTheLog(t *testing.T) {
+	r := windowedRig(t)
+	r.windows = &Windows{}
+	r.fill(0, 60_000)
+	p := try{messages: []message{numbered(0)}, id: 7}
+	first, _ := r.put(p)
+	p.began = r.now
+	r.fill(0, 1000)
+	log := &countingLog{Log: r.log}
+	r.ids.log.Log = log
+	// The repeat is held up for a minute, and its age says nothing of that.
+	for _, stall := range []time.Duration{0, time.Minute + time.Second} {
+		r.check.Put = Put{Named: true, After: -1, Now: r.now.Add(stall)}
+		r.check.FirstTry = FirstTry(r.check.Now.UnixMilli(), p.began.UnixMilli(), 1000)
+		if from := r.ids.lookBack(r.check.FirstTry); from > first[0] || r.log.End()-from > r.log.End()/8 {
+			t.Errorf("after %v the reading begins at %d of %d", stall, from, r.log.End())
+		}
+	}
+	if again, stored := r.put(p); stored[0] || again[0] != first[0] || int64(log.bytes) > r.log.End()/4 {
+		t.Errorf("the repeat is at %d, and %d bytes were read", again[0], log.bytes)
+	}
+}
+
+func TestWhatTheStoreMakesOfAMessageIsNoFirstCopy(t *testing.T) {
+	r := windowedRig(t)
+	delivered, committed := numbered(1).draft(), numbered(2).draft()
+	delivered.PreparedTransactionOffset, committed.SysFlag = 1<<62, record.TransactionCommit
+	r.write(delivered)
+	r.write(committed)
+	if !r.stores(numbered(1)) || !r.stores(numbered(2)) {
+		t.Error("a send was dropped")
+	}
+}
+
+func exampleState() (state, []byte) {
+	return state{
+		seed: 0x0102030405060708, head: 300, last: anchor{150, 1_000_000, 9}, expiry: 1120,
+		covered: map[string]time.Duration{"T": 2 * time.Minute},
+	}, newEntry(0xAABBCCDDEE<<expiryBits, 1120, 150).appendTo(nil)
+}
+
+func TestTheFormatIsAsDescribed(t *testing.T) {
+	s, entries := exampleState()
+	file := bytes.Join(encode(s, entries), nil)
+	var v record.View
+	if err := record.Decode(record.Append(nil, message{topic: "T", id: "7", body: "x", tag: "a"}.draft(), false), &v); err != nil {
+		t.Fatal(err)
+	}
+	identity, _ := appendIdentity(nil, v.Topic, &v)
+	page, err := os.ReadFile("FORMAT.md")
+	for _, b := range [][]byte{file, identity} {
+		if text := hex.EncodeToString(b); !strings.Contains(strings.Join(strings.Fields(string(page)), ""), text) {
+			t.Errorf("FORMAT.md lacks %s: %v", text, err)
+		}
+	}
+	if got, gotEntries, ok := decode(file); !ok || !reflect.DeepEqual(got, s) || !bytes.Equal(gotEntries, entries) {
+		t.Errorf("read as %+v", got)
+	}
+}
+
+// FuzzDecode gives each input a right checksum.
+func FuzzDecode(f *testing.F) {
+	s, entries := exampleState()
+	f.Add(append(s.appendTo(nil), entries...))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		s, entries, ok := decode(append(b, checksum(b, nil)...))
+		if !ok {
+			return
+		}
+		if again, same, ok := decode(bytes.Join(encode(s, entries), nil)); !ok || !reflect.DeepEqual(again, s) ||
+			!bytes.Equal(same, entries) {
+			t.Errorf("%+v becomes %+v", s, again)
+		}
+	})
+}
+
+// BenchmarkLoad measures a start with ten million messages in the files.
+func BenchmarkLoad(b *testing.B) {
+	const total = 10_000_000
+	f := &files{fs: vfs.OS(), dir: b.TempDir()}
+	for n := int64(1); n <= total; n++ {
+		if f.note(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 100); f.due(0) || n == total {
+			if err := f.begin(state{head: n}, 0)(); err != nil {
+				b.Fatal(err)
+			}
+		}
+	}
+	for b.Loop() {
+		t := newTable(384 << 20)
+		f.load(t, 0, func(state) bool { return true })
+		b.ReportMetric(float64(t.slots*entrySize)/float64(t.used), "bytes/message")
+		t.clear()
+	}
+}
