@@ -269,8 +269,15 @@ func (a *app) openQueues() error {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	a.env.Defer("consumequeue", func(error) error { return a.queues.Close() })
+	traced := a.observer()
 	a.dispatch, err = derived.New(derived.Options{
-		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observer(),
+		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy,
+		Observe: func(offset int64, v *record.View) {
+			a.repeats.Observe(v)
+			if traced != nil {
+				traced(offset, v)
+			}
+		},
 		Bad: func(offset, next int64) { a.damage.Record(damage.ByDispatch, offset, next) },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),
 	}, a.log, a.queues)

@@ -15,15 +15,12 @@ import (
 // with later does not matter in a trace, and there may be millions of it.
 const traceAge = time.Minute
 
-// observer returns what looks at each record as it is dispatched.
+// observer looks at each record as it is dispatched; nil when no traces are collected.
 func (a *app) observer() func(int64, *record.View) {
-	traced := a.cfg.Telemetry.Traced()
-	return func(offset int64, v *record.View) {
-		a.repeats.Observe(v)
-		if traced {
-			a.joinTrace(offset, v)
-		}
+	if !a.cfg.Telemetry.Traced() {
+		return nil
 	}
+	return a.joinTrace
 }
 
 // joinTrace adds a slave's append to the trace of the put, which came along in the message's properties. What was in

@@ -5,6 +5,8 @@
 //	Begin:  writable master? -> legal? -> enough slaves? -> encode -> Log.Append         the message exists from here on
 //	Finish: wait Flushed (sync flush) -> wait Acked(k) (sync master)                 each with the put's deadline
 //
+// A repeat is not appended. It waits in the same way for its first copy, which package dedup finds.
+//
 // Both waits are on watermarks that rise on their own, so they follow one another without a goroutine, a
 // callback or a future. Passing the deadline is a status, not an error: the message is in the log.
 //

@@ -98,7 +98,8 @@ func (s *Store) appendOnce(r *epoch, p *Pending, b *commitlog.Batch, topic strin
 				a.Offset, a.Next = v.PhysicalOffset, max(a.Next, v.PhysicalOffset+int64(v.Size))
 			}
 		}
-		if dropRepeats(c, b, p); len(b.Records) == 0 {
+		dropRepeats(c, b, p)
+		if len(b.Records) == 0 {
 			return a, nil
 		}
 	}
