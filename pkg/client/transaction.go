@@ -39,8 +39,7 @@ func AsHalf(m *Message, group string) *Message {
 // PutHalf begins a transaction of a producer group: m is stored, and consumers get it once the TransactionId of the
 // result is committed. Only with StatusOK does the transaction outlast the loss of the master.
 //
-// It is Put of AsHalf. Copies that Resend makes have one UNIQ_KEY, and are one transaction while that is open. After
-// ErrOutcomeUnknown a check may come for the message.
+// It is Put of AsHalf. After ErrOutcomeUnknown a check may come for the message.
 func (p *Producer) PutHalf(ctx context.Context, group string, m *Message) (*Result, error) {
 	return p.Put(ctx, AsHalf(m, group))
 }
