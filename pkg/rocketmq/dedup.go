@@ -11,8 +11,10 @@ import (
 const (
 	// AttributeDedupWindow is the time within which a topic stores a repeated send once.
 	AttributeDedupWindow = "dedup.window"
-	// MinDedupWindow and MaxDedupWindow bound a window other than 0.
-	MinDedupWindow, MaxDedupWindow = time.Second, time.Hour
+	// MinDedupWindow is the shortest window other than 0.
+	MinDedupWindow = time.Second
+	// MaxDedupWindow is the longest window.
+	MaxDedupWindow = time.Hour
 	// PropertyDedupKey is an application's own name for a message in a topic with a window.
 	PropertyDedupKey = "DEDUP_KEY"
 	// MaxDedupKey bounds its value, bytes.

@@ -119,14 +119,23 @@ func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) e
 	}
 	addOrigin(req.GetMessage().GetProperties(), d, retry)
 	var result *client.Result
+	id, began, tried := record.NewPutID(), time.Now(), false
 	err := c.persist(ctx, source{epoch: to.GetEpoch()}, func(n *master) error {
-		resp, err := n.Msg.Put(ctx, req)
+		var repeat *storagev1.Repeat
+		if tried {
+			repeat = &storagev1.Repeat{FirstTryTimestamp: began.UnixMilli(), AgeMs: time.Since(began).Milliseconds()}
+		}
+		put := func() (*storagev1.PutResponse, error) {
+			req.Message.PutId, req.Message.Repeat = &id, repeat
+			return n.Msg.Put(ctx, req)
+		}
+		resp, err := put()
 		if errdefs.ClassOf(nodes.Explain(err, n.Addr)) == errdefs.InvalidArgument ||
 			resp.GetResult().GetStatus() == client.StatusMessageIllegal {
 			req.Message = copyOf(d, to.GetTopic()) // its properties leave no room for more
-			resp, err = n.Msg.Put(ctx, req)
+			resp, err = put()
 		}
-		result = resp.GetResult()
+		result, tried = resp.GetResult(), true
 		return err
 	})
 	if err == nil && (to.GetConfirm() || result.GetStatus() != client.StatusOK) {

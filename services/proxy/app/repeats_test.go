@@ -20,7 +20,9 @@ func TestAWindowHoldsAcrossProxiesAndProtocols(t *testing.T) {
 		Attributes: map[string]string{"message.type": "MIXED", rocketmq.AttributeDedupWindow: "2m"},
 	}, nil)
 	r.must(err)
-	_, err = r.broker.Master(r.ctx(), "the window", func(s *client.NodeStatus) bool { return s.GetDedup().GetTopics() == 1 })
+	_, err = r.broker.Master(r.ctx(), "the window", func(s *client.NodeStatus) bool {
+		return s.GetDedup().GetTopics() == 1
+	})
 	r.must(err)
 	c := r.classic().join("TAG", "*")
 	other := r.twin(func(c *Config) { c.Storages, c.ConfigSyncs = r.cfg.Storages, r.cfg.ConfigSyncs })

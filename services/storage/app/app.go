@@ -107,8 +107,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats, a.openConfigLink, a.openRole,
-		a.openDelivery, a.openRetention, a.openWitness, a.openServer,
+		a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats, a.openConfigLink,
+		a.openRole, a.openDelivery, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -389,7 +389,8 @@ func (a *app) openRole() error {
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
 		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)}, Confirming: a.confirming(),
-		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(), Repeats: a.repeats, Withdrawn: a.withdrawn,
+		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(),
+		Repeats: a.repeats, Withdrawn: a.withdrawn,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
 	}, a.log, a.master, a.queues, a.topics, a.role)
 	return err

@@ -48,7 +48,8 @@ var docs = authz.WithDocs(map[string]string{
 	"enabledAppendPropCRC":  "records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on",
 	"enableLmq":             "a put enters the light queues (%LMQ%) that its property INNER_MULTI_DISPATCH names",
 
-	"dedupMemory": "memory for the topics with a dedup.window, 30 bytes a message; 0: 384MiB, at most an eighth of the machine's or container's",
+	"dedupMemory": "memory for the topics with a dedup.window, 30 bytes a message; 0: 384MiB, " +
+		"at most an eighth of the machine's or container's",
 
 	"slaveReadEnable":               "as master, send readers of old messages to a slave; slaves serve reads in any case",
 	"accessMessageInMemoryMaxRatio": "a message is old when more log follows it than this percentage of the memory",

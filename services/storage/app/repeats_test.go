@@ -66,16 +66,35 @@ func wantStored(t *testing.T, got *storagev1.PutResult) *storagev1.PutResult {
 	return got
 }
 
+// wantRefused fails the test unless a put is refused for a field.
+func (n *node) wantRefused(field string, bad func(*storagev1.PutRequest)) {
+	n.t.Helper()
+	if _, err := n.tryPut([]byte("x"), bad); errdefs.As(err) == nil || errdefs.As(err).Field != field {
+		n.t.Errorf("%s: %v", field, err)
+	}
+}
+
 func TestAWindowDropsOnlyRepeats(t *testing.T) {
 	t.Parallel()
 	n := alone(t)
 	table, body := withWindow(t, n), []byte("x")
 	var firsts []*storagev1.PutResult
 	distinct := [][]string{
-		{}, {"TAGS=a"}, {"TAGS=b"}, {"UNIQ_KEY=2"}, {"DELAY=17"}, {"DELAY=18"}, {"DELAY=18", "CONSUME_START_TIME=1"},
-		{"DELAY=18", "CONSUME_START_TIME=2"}, {"TIMER_DELAY_SEC=900"}, {"TIMER_DELAY_MS=900000"},
-		{fmt.Sprint("TIMER_DELIVER_MS=", time.Now().Add(time.Hour).UnixMilli())}, {"TRAN_MSG=true", "PGROUP=shop"},
-		{"TRAN_MSG=true", "PGROUP=other"}, {"DEDUP_KEY=1"}, {"DEDUP_KEY=1", "TRAN_MSG=true", "PGROUP=shop"},
+		{},
+		{"TAGS=a"},
+		{"TAGS=b"},
+		{"UNIQ_KEY=2"},
+		{"DELAY=17"},
+		{"DELAY=18"},
+		{"DELAY=18", "CONSUME_START_TIME=1"},
+		{"DELAY=18", "CONSUME_START_TIME=2"},
+		{"TIMER_DELAY_SEC=900"},
+		{"TIMER_DELAY_MS=900000"},
+		{fmt.Sprint("TIMER_DELIVER_MS=", time.Now().Add(time.Hour).UnixMilli())},
+		{"TRAN_MSG=true", "PGROUP=shop"},
+		{"TRAN_MSG=true", "PGROUP=other"},
+		{"DEDUP_KEY=1"},
+		{"DEDUP_KEY=1", "TRAN_MSG=true", "PGROUP=shop"},
 	}
 	put := func(properties []string, queue int32) *storagev1.PutResult {
 		return n.put(body, later(append([]string{"UNIQ_KEY=1"}, properties...)...), to(laterTopic, queue),
@@ -94,12 +113,8 @@ func TestAWindowDropsOnlyRepeats(t *testing.T) {
 	n.awaitMetric(float64(len(distinct)+2), "storage_dedup_dropped_total", `topic="`+laterTopic+`"`)
 
 	long := later("DEDUP_KEY=" + strings.Repeat("k", 256))
-	if _, err := n.tryPut(body, long); errdefs.As(err) == nil || errdefs.As(err).Field != "message.properties[DEDUP_KEY]" {
-		t.Errorf("a key that is too long: %v", err)
-	}
-	if _, err := n.tryPut(body, later("DEDUP_KEY=")); errdefs.As(err) == nil || errdefs.As(err).Field != "message.properties" {
-		t.Errorf("an empty key: %v", err)
-	}
+	n.wantRefused("message.properties[DEDUP_KEY]", long)
+	n.wantRefused("message.properties", later("DEDUP_KEY="))
 	table.Set(chunk.Topic{Name: laterTopic, ReadQueues: 2, WriteQueues: 2, Perm: 6, DedupWindow: "soon"})
 	n.awaitWindows(0)
 	wantStored(t, put(nil, 0))
@@ -113,7 +128,8 @@ func TestARepeatOfWhatWasWithdrawnIsStored(t *testing.T) {
 	half, timed := later("TRAN_MSG=true", "PGROUP=shop", "DEDUP_KEY=h"), later("TIMER_DELAY_SEC=900", "DEDUP_KEY=t")
 	for range 20 { // the outcome is in the log, or in the index too
 		n.wantEnd(wantStored(t, n.put([]byte("rolled back"), half)).GetTransactionId(), false, "")
-		if reason := n.recall(laterTopic, wantStored(t, n.put([]byte("recalled"), timed)).GetRecallHandle()); reason != "" {
+		handle := wantStored(t, n.put([]byte("recalled"), timed)).GetRecallHandle()
+		if reason := n.recall(laterTopic, handle); reason != "" {
 			t.Fatal(reason)
 		}
 	}
@@ -272,13 +288,8 @@ func TestTheTriesOfAPutAreStoredOnceInAnyOrder(t *testing.T) {
 	if m := g[1].queued(laterTopic)[0]; m.GetPreparedTransactionOffset() != 0 || m.GetMessage().PutId != nil {
 		t.Errorf("a read shows the put id: %v", m)
 	}
-	for field, bad := range map[string]func(*storagev1.PutRequest){
-		"message.put_id": asTry(1<<60, false), "message.repeat": asTry(0, true),
-	} {
-		if _, err := g[1].tryPut(body, bad); errdefs.As(err) == nil || errdefs.As(err).Field != field {
-			t.Errorf("%s: %v", field, err)
-		}
-	}
+	g[1].wantRefused("message.put_id", asTry(1<<60, false))
+	g[1].wantRefused("message.repeat", asTry(0, true))
 }
 
 func TestAStalledTryDoesNotUndoARecall(t *testing.T) {

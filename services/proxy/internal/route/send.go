@@ -143,7 +143,8 @@ func (b *Broker) try(
 	stored := errors.Is(err, client.ErrOutcomeUnknown)
 	if stored && !batch.Timed && part.Err() == nil { // only this group can tell whether it has the batch
 		batch.End(results, err)
-		if repeated, failure := b.put(part, node.Never, queue, batch); failure == nil && client.Stored(repeated[0].GetStatus()) {
+		repeated, failure := b.put(part, node.Never, queue, batch)
+		if failure == nil && client.Stored(repeated[0].GetStatus()) {
 			results, err = repeated, nil
 		}
 	}

@@ -199,7 +199,9 @@ func (f *files) begin(s state, now int64) (write func() error) {
 	parts := encode(s, f.pending)
 	f.kept = append(f.kept, keptFile{number, s.head, s.expiry})
 	f.saved, f.pending, f.expiry = s, nil, 0
-	n := slices.IndexFunc(f.kept, func(k keptFile) bool { return k.number == number || k.expiry >= now && k.head > s.evicted })
+	n := slices.IndexFunc(f.kept, func(k keptFile) bool {
+		return k.number == number || k.expiry >= now && k.head > s.evicted
+	})
 	old := f.kept[:n]
 	f.kept = f.kept[n:]
 	f.writing.Lock()

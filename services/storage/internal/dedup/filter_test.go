@@ -192,7 +192,8 @@ func TestTheFormatIsAsDescribed(t *testing.T) {
 	s, entries := exampleState()
 	file := bytes.Join(encode(s, entries), nil)
 	var v record.View
-	if err := record.Decode(record.Append(nil, message{topic: "T", id: "7", body: "x", tag: "a"}.draft(), false), &v); err != nil {
+	rec := record.Append(nil, message{topic: "T", id: "7", body: "x", tag: "a"}.draft(), false)
+	if err := record.Decode(rec, &v); err != nil {
 		t.Fatal(err)
 	}
 	identity, _ := appendIdentity(nil, v.Topic, &v)

@@ -173,7 +173,8 @@ func (t *table) slotsFor(n int) int { return min((n*100/freshLoad/pageSlots+1)*p
 // rebuild removes what has expired from a shard, and the oldest entries if it cannot grow, and gives it a fitting size.
 func (t *table) rebuild(s *shard, now int64) {
 	live := t.live(s, now)
-	if want := t.slotsFor(len(live)); want > s.slots()+s.slots()/16 || want < s.slots()-s.slots()/16 || want == t.maxSlots {
+	// New memory is not worth a small change.
+	if want := t.slotsFor(len(live)); max(want-s.slots(), s.slots()-want) > s.slots()/32 || want == t.maxSlots {
 		t.resize(s, want)
 	}
 	clear(s.memory)

@@ -177,7 +177,9 @@ func (w *window) hashOf(topic []byte, v *record.View) uint64 {
 
 // find returns the newest record behind a log offset that the send v repeats, or nil. A record from the future counts
 // only as far as one from the past does: the clock was set back.
-func (w *window) find(hash uint64, v *record.View, window time.Duration, after int64, now time.Time) (first *record.View) {
+func (w *window) find(
+	hash uint64, v *record.View, window time.Duration, after int64, now time.Time,
+) (first *record.View) {
 	for offset := range w.table.find(hash, now.Unix()) {
 		if offset <= after {
 			continue
