@@ -94,6 +94,8 @@ transactionTimeOut: 6s
 transactionCheckInterval: 30s
 # checks that producers get before a transaction is given up
 transactionCheckMax: 15
+# memory for the topics with a dedup.window, 30 bytes a message; 0: 384MiB, at most an eighth of the machine's or container's
+dedupMemory: "0"
 # build the key index: true, false, or auto: once the folder has one or a search asks for it
 messageIndexEnable: auto
 # slots of an index file, 4 bytes of memory each; 0: as the files, else 5000000

@@ -150,7 +150,8 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 	return result, nil
 }
 
-// PutBatch stores messages of one topic and queue, all or none, side by side in one log file. One result a message, in order.
+// PutBatch stores messages of one topic and queue, all or none, side by side in one log file. One result a
+// message, in order. A message that the master knows as a repeat keeps its place.
 func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, error) {
 	if len(ms) == 0 {
 		return nil, errdefs.Invalid("messages", "is empty")

@@ -15,6 +15,8 @@ const (
 	MinDedupWindow = time.Second
 	// MaxDedupWindow is the longest window.
 	MaxDedupWindow = time.Hour
+	// FieldDedupSince notes in a topic's entry when it got its window, in milliseconds since 1970.
+	FieldDedupSince = "tandemDedupSince"
 	// PropertyDedupKey is an application's own name for a message in a topic with a window.
 	PropertyDedupKey = "DEDUP_KEY"
 	// MaxDedupKey bounds its value, bytes.

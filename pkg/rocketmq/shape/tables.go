@@ -27,6 +27,7 @@ type Topic struct {
 
 	Batch       bool // its queues are of type BatchCQ
 	DedupWindow time.Duration
+	DedupSince  int64 // ms
 }
 
 // Topics reads config/topics.json below root, or its backup where that is broken; nil: there is no such table.
@@ -56,6 +57,10 @@ func readTopic(r *fastjson.Reader, name string) (t Topic, err error) {
 		case string(key) == rocketmq.FieldGraceEnd:
 			end, err := r.Int(0, 1<<63-1)
 			t.GraceEnd = end
+			return err
+		case string(key) == rocketmq.FieldDedupSince:
+			since, err := r.Int(0, 1<<63-1)
+			t.DedupSince = since
 			return err
 		case number != nil:
 			n, err := r.Int(0, 1<<31-1)

@@ -354,7 +354,7 @@ func (a *app) savedTopics() map[string]topics.Saved {
 	for name, t := range all {
 		saved[name] = topics.Saved{
 			ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch,
-			GraceQueues: t.GraceQueues, GraceEnd: t.GraceEnd, DedupWindow: t.DedupWindow,
+			GraceQueues: t.GraceQueues, GraceEnd: t.GraceEnd, DedupWindow: t.DedupWindow, DedupSince: t.DedupSince,
 		}
 	}
 	if len(saved) > 0 && a.cfg.ConfigSync.Address == "" {

@@ -34,7 +34,7 @@ func (c *Config) dedupMemory() int64 {
 
 func (a *app) openRepeats() (err error) {
 	a.repeats, err = dedup.Open(a.fs, a.cfg.StorePathRootDir, a.log, dedup.Options{
-		Windows: a.topics.Windows, Memory: a.cfg.dedupMemory(),
+		Windows: a.topics.Windows, Memory: a.cfg.dedupMemory(), Waiting: a.cfg.waitingRules(),
 		Dispatched: func() int64 { return a.dispatch.Dispatched().Load() },
 		Queued: func(v *record.View) bool {
 			return a.store.CheckQueued(&store.Record{Offset: v.PhysicalOffset, View: *v}) == nil
@@ -51,10 +51,10 @@ func (a *app) runRepeats(ctx context.Context) error {
 }
 
 // withdrawn is store.Options.Withdrawn. Its error tells a client that the put is not stored, and may be tried again.
-func (a *app) withdrawn(ctx context.Context, e waiting.Entry) (bool, error) {
+func (a *app) withdrawn(ctx context.Context, e waiting.Entry, share time.Duration) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, outcomeTime)
 	defer cancel()
-	withdrawn, err := a.delivery.Withdrawn(ctx, e)
+	withdrawn, err := a.delivery.Withdrawn(ctx, e, share)
 	if err != nil && errdefs.ReasonOf(err) != errdefs.ReasonNotMaster {
 		err = derived.ErrIndexBehind.WithMsg("it is not known yet what has become of the first copy").Wrap(err)
 	}

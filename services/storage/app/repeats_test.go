@@ -149,6 +149,74 @@ func TestARepeatOfWhatWasWithdrawnIsStored(t *testing.T) {
 	n.wantBodies(laterTopic, "committed", "delivered")
 }
 
+// putKeys puts a batch of messages whose keys are their bodies.
+func (n *node) putKeys(keys ...string) {
+	n.t.Helper()
+	req := &storagev1.PutBatchRequest{}
+	for _, key := range keys {
+		req.Messages = append(req.Messages, &storagev1.Message{
+			Topic: laterTopic, QueueId: new(int32(0)), Body: []byte(key), Properties: map[string]string{"DEDUP_KEY": key},
+		})
+	}
+	if _, err := n.message().PutBatch(n.t.Context(), req); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func TestABatchStoresWhatWasRecalled(t *testing.T) {
+	t.Parallel()
+	n := alone(t)
+	withWindow(t, n)
+	n.putKeys("known")
+	for _, key := range []string{"first", "last", "waits"} {
+		r := n.put([]byte("timed"), later("TIMER_DELAY_SEC=900", "DEDUP_KEY="+key))
+		if key != "waits" && n.recall(laterTopic, r.GetRecallHandle()) != "" {
+			t.Fatal("no recall")
+		}
+	}
+	n.putKeys("first", "known")
+	n.putKeys("new", "waits", "last")
+	n.wantBodies(laterTopic, "known", "first", "new", "last")
+}
+
+// A rollback that comes just after a second sender has joined may be the first sender's, or the answer to a check.
+func TestASharedTransactionIsLeftToItsNewSender(t *testing.T) {
+	t.Parallel()
+	n := alone(t)
+	withWindow(t, n)
+	id := n.half("first", "DEDUP_KEY=long", "CHECK_IMMUNITY_TIME_IN_SECONDS=900")
+	if shared := n.half("second", "DEDUP_KEY=long"); shared != id {
+		t.Fatalf("the repeat has the transaction %s, not %s", shared, id)
+	}
+	n.wantEnd(id, false, "")
+	n.wantEnd(id, true, "")
+	n.wantBodies(laterTopic, "first")
+
+	id = n.half("unwanted", "DEDUP_KEY=short", "CHECK_IMMUNITY_TIME_IN_SECONDS=1")
+	n.awaitWaiting(0, 0, 1)
+	n.half("unwanted", "DEDUP_KEY=short")
+	n.wantEnd(n.checks("shop")().GetTransactionId(), false, "")
+	n.wantEnd(id, true, "TRANSACTION_ENDED")
+
+	again := later("TRAN_MSG=true", "PGROUP=shop", "UNIQ_KEY=1")
+	n.wantEnd(n.put([]byte("x"), again).GetTransactionId(), false, "")
+	second := wantStored(t, n.put([]byte("x"), again))
+	n.awaitWaiting(0, 0, 1)
+	wantRepeat(t, second, n.put([]byte("x"), again))
+}
+
+func TestATopicThatIsCreatedAgainHasAnEmptyWindow(t *testing.T) {
+	t.Parallel()
+	n := alone(t)
+	table, keyed := withWindow(t, n), later("DEDUP_KEY=1")
+	since := n.put([]byte("old"), keyed).GetStoreTimestamp() + 1
+	table.Delete(laterTopic)
+	n.awaitWindows(0)
+	table.Set(chunk.Topic{Name: laterTopic, ReadQueues: 2, WriteQueues: 2, Perm: 6, DedupWindow: "1h", DedupSince: since})
+	n.awaitWindows(1)
+	wantRepeat(t, wantStored(t, n.put([]byte("new"), keyed)), n.put([]byte("new"), keyed))
+}
+
 func TestABatchStoresWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	n := alone(t, func(c *Config) { c.EnableLmq = true })

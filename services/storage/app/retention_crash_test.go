@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
@@ -46,6 +47,8 @@ func openStill(t *testing.T, fsys *memfs.FS) stillStore {
 	s.dispatch, err = derived.New(derived.Options{}, s.log, s.queues)
 	s.must(err)
 	s.damage, err = damage.NewRegistry(nil)
+	s.must(err)
+	s.repeats, err = dedup.Open(fsys, "/s", s.log, dedup.Options{})
 	s.must(err)
 	o := retention.Options{Policy: retention.Policy{Size: 2 * stillFile}, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}}
 	s.cleaner, err = retention.New(o, s.log, s, s)

@@ -2,22 +2,40 @@ package dedup
 
 import (
 	"context"
+	"math"
+	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 )
 
-// Check is one put on its way through a Filter. Its memory can serve one put after the other.
+const (
+	// holdSteps bounds what Hold reads for a repeat, in steps of about 1 MiB. Prepare has read all but the last records.
+	holdSteps = 32
+	// otherFields is by how much two records with the same body differ in size at most, bytes.
+	otherFields = 64 << 10
+)
+
+// Check is one put on its way through a Filter. After Reset its memory serves the next put.
 type Check struct {
 	Put
 	// Repeats has an element for each record after Hold, or none if no record is a repeat.
 	Repeats []Repeat
+	// Withdrawn is true for the log offsets of first copies that do not count; it may be nil.
+	Withdrawn map[int64]bool
 
-	from   int64 // log offset from which on a first try is searched
-	hashes []uint64
-	view   record.View
+	from                 int64 // log offset from which on a first try is searched
+	holdsIDs, holdsTopic bool
+	hashes               []uint64
+	offsets              []int64
+	view                 record.View
 }
+
+// Reset forgets the put.
+func (c *Check) Reset() { c.Put, c.Repeats, c.Withdrawn = Put{}, nil, nil }
 
 // Put says how the records of a put are checked.
 type Put struct {
@@ -26,18 +44,35 @@ type Put struct {
 	// Named says that records have put ids. FirstTry is not 0 for a repeat: see the function of that name.
 	Named    bool
 	FirstTry int64
-	// After is the log offset up to which first copies do not count; -1: all do.
-	After int64
-	Now   time.Time
+	Now      time.Time
 }
 
 // Repeat says of which message a record is a repeat. The zero value is for a record that has to be stored.
 type Repeat struct {
-	// First is a copy of the record in the log. SamePut says that another try of this very put has stored it.
-	First   *record.View
+	// First is in the log. SamePut says that another try of this very put has stored it.
+	First   *First
 	SamePut bool
 	// Twin is the number, from 1, of an earlier record of the same put.
 	Twin int
+}
+
+// First describes a first copy as the result of its put did.
+type First struct {
+	Offset, QueueOffset, StoreTimestamp int64
+	Size, QueueID                       int32
+	StoreHost                           netip.AddrPort
+	MessageID                           string
+	Waits                               *waiting.Entry
+}
+
+// Stores reports whether the record with that index has to be stored.
+func (c *Check) Stores(i int) bool { return len(c.Repeats) == 0 || c.Repeats[i] == Repeat{} }
+
+func (c *Check) found(i, of int, r Repeat) {
+	if len(c.Repeats) == 0 {
+		c.Repeats = make([]Repeat, of)
+	}
+	c.Repeats[i] = r
 }
 
 // Prepare does the reading for a put that may take long, and lets other puts pass meanwhile.
@@ -47,7 +82,7 @@ func (f *Filter) Prepare(ctx context.Context, c *Check) error {
 	}
 	for more := c.FirstTry != 0; more && ctx.Err() == nil; {
 		f.ids.mu.Lock()
-		more = f.ids.readOn(c.from, c.Now.Unix())
+		more = f.ids.readOn(c.from, f.o.Now().Unix())
 		f.ids.mu.Unlock()
 	}
 	w := &f.window
@@ -61,46 +96,76 @@ func (f *Filter) Prepare(ctx context.Context, c *Check) error {
 	return ctx.Err()
 }
 
-// Hold fills c.Repeats for the records of a put, which are not stamped yet. Until Release no other copy of them passes.
-func (f *Filter) Hold(c *Check, records [][]byte) {
-	c.Repeats, c.hashes = c.Repeats[:0], c.hashes[:0]
-	switch now := c.Now.Unix(); {
-	case c.FirstTry != 0:
+// Hold fills c.Repeats for the records of a put, which are not stamped yet. Until Release, which must follow in any
+// case, no other copy of them passes. It reports false if the put needs another Prepare first.
+func (f *Filter) Hold(c *Check, records [][]byte) bool {
+	c.Repeats, c.hashes = nil, c.hashes[:0]
+	if c.holdsIDs = c.Named; c.FirstTry != 0 {
 		f.ids.mu.Lock()
-		for f.ids.readOn(c.from, now) {
+		for step := 0; f.ids.readOn(c.from, f.o.Now().Unix()); step++ {
+			if step == holdSteps {
+				return false
+			}
 		}
-	case c.Named:
+	} else if c.Named {
 		f.ids.mu.RLock()
 	}
-	if c.Named && f.ids.table.used > 0 {
+	if c.FirstTry != 0 || c.Named && f.ids.repeats.used > 0 {
 		f.findTries(c, records)
 	}
-	if c.Window > 0 {
+	if c.holdsTopic = c.Window > 0; c.holdsTopic {
 		f.window.mu.Lock()
 		f.findInWindow(c, records)
 	}
+	return true
 }
 
-func (c *Check) found(i, of int, r Repeat) {
-	if len(c.Repeats) == 0 {
-		c.Repeats = append(c.Repeats, make([]Repeat, of)...)
-	}
-	c.Repeats[i] = r
-}
-
-// Stores reports whether the record with that index has to be stored.
-func (c *Check) Stores(i int) bool { return len(c.Repeats) == 0 || c.Repeats[i] == Repeat{} }
-
-func (f *Filter) findTries(c *Check, records [][]byte) {
-	for i, rec := range records {
-		if record.Decode(rec, &c.view) != nil {
+// first returns the newest record at c.offsets that has at most maxSize bytes and is the same, or nil.
+func (f *Filter) first(c *Check, maxSize int, same func(*record.View) bool) (first *First) {
+	slices.Sort(c.offsets)
+	for _, offset := range slices.Backward(slices.Compact(c.offsets)) {
+		if first != nil || c.Withdrawn[offset] {
 			continue
 		}
-		if first := f.ids.find(&c.view, c.After, c.Now.Unix()); first != nil {
-			c.found(i, len(records), Repeat{First: first, SamePut: true})
-			if c.FirstTry != 0 {
-				f.ids.remember(first, c.Now.Unix())
+		f.ids.log.at(offset, maxSize, func(v *record.View) {
+			if same(v) {
+				first = f.describe(v)
 			}
+		})
+	}
+	return first
+}
+
+func (f *Filter) describe(v *record.View) *First {
+	id, _ := v.Property(record.PropertyUniqueKey)
+	first := &First{v.PhysicalOffset, v.QueueOffset, v.StoreTimestamp, v.Size, v.QueueID, v.StoreHost, string(id), nil}
+	if e, waits := f.o.Waiting.EntryOf(v); waits {
+		first.Waits, first.QueueID, first.QueueOffset = &e, waiting.RealQueue(v), -1
+	}
+	return first
+}
+
+func (f *Filter) findTries(c *Check, records [][]byte) {
+	v, now := &c.view, c.Now.Unix()
+	for i, rec := range records {
+		if record.Decode(rec, v) != nil {
+			continue
+		}
+		id, _ := v.PutID()
+		// A first try can only have been overtaken by a repeat.
+		if c.offsets = f.ids.repeats.find(c.offsets[:0], f.ids.hash(id), now); c.FirstTry != 0 {
+			c.offsets = f.ids.read.find(c.offsets, f.ids.hash(id), now)
+		}
+		if id == 0 || len(c.offsets) == 0 {
+			continue
+		}
+		first := f.first(c, len(rec)+otherFields, func(first *record.View) bool { return samePut(first, v) })
+		if first == nil {
+			continue
+		}
+		c.found(i, len(records), Repeat{First: first, SamePut: true})
+		if c.FirstTry != 0 {
+			f.ids.remember(id, first.Offset, now)
 		}
 	}
 }
@@ -109,13 +174,12 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 	w, v := &f.window, &c.view
 	w.puts.Store(true)
 	w.adopt(f.windows(), c.Now)
-	window := w.windows.ByTopic[c.Topic]
-	if window == 0 { // it was removed just now
+	if w.windows.ByTopic[c.Topic] == 0 { // it was removed just now
 		return
 	}
 	for w.readHead(w.log.End(), c.Now) {
 	}
-	var earlier map[uint64][]int // the records that are stored, by hash
+	var earlier map[uint64][]int // the records before this one, by hash
 	if len(records) > 1 {
 		earlier = make(map[uint64][]int, len(records))
 	}
@@ -124,10 +188,6 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 			continue
 		}
 		hash := w.hashOf(sentTo(v), v)
-		if first := w.find(hash, v, window, c.After, c.Now); first != nil {
-			c.found(i, len(records), Repeat{First: first})
-			continue
-		}
 		equal := earlier[hash]
 		if at := slices.IndexFunc(equal, func(j int) bool { return isTwin(records[j], v) }); at >= 0 {
 			c.found(i, len(records), Repeat{Twin: equal[at] + 1})
@@ -136,8 +196,27 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 		if earlier != nil && len(equal) < maxEqual {
 			earlier[hash] = append(equal, i)
 		}
-		c.hashes = append(c.hashes, hash)
+		if first := f.firstInWindow(c, hash); first != nil {
+			c.found(i, len(records), Repeat{First: first})
+		} else {
+			c.hashes = append(c.hashes, hash)
+		}
 	}
+}
+
+// firstInWindow returns the first copy of c.view, which has that hash, or nil.
+func (f *Filter) firstInWindow(c *Check, hash uint64) *First {
+	w, v := &f.window, &c.view
+	if c.offsets = w.table.find(c.offsets[:0], hash, c.Now.Unix()); len(c.offsets) == 0 {
+		return nil
+	}
+	maxSize := int(v.Size) + otherFields
+	if _, keyed := v.Property(rocketmq.PropertyDedupKey); keyed {
+		maxSize = math.MaxInt
+	}
+	return f.first(c, maxSize, func(first *record.View) bool {
+		return w.counts(c.Topic, first, c.Now) && sameMessage(first, v)
+	})
 }
 
 func isTwin(rec []byte, v *record.View) bool {
@@ -152,8 +231,8 @@ func (f *Filter) Release(c *Check, stored [][]byte) {
 		if c.FirstTry == 0 && c.Window == 0 || record.Decode(rec, v) != nil {
 			break
 		}
-		if c.FirstTry != 0 {
-			f.ids.remember(v, now)
+		if id, _ := v.PutID(); c.FirstTry != 0 {
+			f.ids.remember(id, v.PhysicalOffset, now)
 		}
 		// This only spares the next put the reading of the record, which it has to do where others lie before it.
 		if len(c.hashes) == len(stored) && v.PhysicalOffset == w.head {
@@ -161,13 +240,13 @@ func (f *Filter) Release(c *Check, stored [][]byte) {
 			w.head, w.last = w.head+int64(v.Size), anchorOf(v)
 		}
 	}
-	*v = record.View{}
-	if c.Window > 0 {
+	if c.holdsTopic {
 		w.mu.Unlock()
 	}
-	if c.FirstTry != 0 {
+	if c.holdsIDs && c.FirstTry != 0 {
 		f.ids.mu.Unlock()
-	} else if c.Named {
+	} else if c.holdsIDs {
 		f.ids.mu.RUnlock()
 	}
+	*v, c.holdsTopic, c.holdsIDs = record.View{}, false, false
 }

@@ -48,11 +48,12 @@ type state struct {
 	evicted int64
 	covered map[string]time.Duration
 	expiry  int64 // the latest second in which an entry of this file expires
+	oldest  int64 // the number of the oldest file that is still needed
 }
 
 func (s state) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, format), s.seed)
-	for _, n := range []int64{s.head, s.last.offset, s.last.stored, int64(s.last.bodyCRC), s.evicted, s.expiry} {
+	for _, n := range []int64{s.head, s.last.offset, s.last.stored, int64(s.last.bodyCRC), s.evicted, s.expiry, s.oldest} {
 		b = binary.AppendVarint(b, n)
 	}
 	b = binary.AppendUvarint(b, uint64(len(s.covered)))
@@ -81,7 +82,7 @@ func decode(b []byte) (s state, entries []byte, ok bool) {
 	r := packed.NewReader(b[9:n], false)
 	s = state{
 		seed: binary.BigEndian.Uint64(b[1:]), head: r.Varint(), last: anchor{r.Varint(), r.Varint(), uint32(r.Varint())},
-		evicted: r.Varint(), expiry: r.Varint(), covered: map[string]time.Duration{},
+		evicted: r.Varint(), expiry: r.Varint(), oldest: r.Varint(), covered: map[string]time.Duration{},
 	}
 	for left := r.Count(); left > 0 && r.Err() == nil; left-- {
 		topic := r.Text()
@@ -127,15 +128,15 @@ func (f *files) read(number int64) (s state, entries []byte, ok bool) {
 	return decode(b)
 }
 
-// lastWindows returns the windows of the newest sound file, or nil.
-func (f *files) lastWindows() map[string]time.Duration {
+// newest returns the state of the newest sound file.
+func (f *files) newest() (state, bool) {
 	numbers, _ := f.list()
 	for _, n := range slices.Backward(numbers) {
 		if s, _, ok := f.read(n); ok {
-			return s.covered
+			return s, true
 		}
 	}
-	return nil
+	return state{}, false
 }
 
 // load fills an empty table from the files that fit the log, removes the others, and returns the state of the last.
@@ -148,10 +149,12 @@ func (f *files) load(t *table, now int64, fits func(state) bool) (_ state, ok bo
 	for ; first > 0 && total < t.capacity(); first-- {
 		total += entries[first-1]
 	}
+	newest, _ := f.newest()
 	t.fill(total, now, func(add func(entry)) {
 		for i, n := range numbers {
 			s, b, ok := f.read(n)
-			if !ok || i > 0 && (n != numbers[i-1]+1 || s.seed != f.saved.seed) || !fits(s) {
+			follows := i == 0 && n <= newest.oldest || i > 0 && n == numbers[i-1]+1 && s.seed == f.saved.seed
+			if !ok || !follows || !fits(s) {
 				return
 			}
 			f.kept, f.saved = append(f.kept, keptFile{n, s.head, s.expiry}), s
@@ -195,15 +198,15 @@ func (f *files) begin(s state, now int64) (write func() error) {
 	if len(f.kept) > 0 {
 		number = f.kept[len(f.kept)-1].number + 1
 	}
-	s.expiry = f.expiry
-	parts := encode(s, f.pending)
-	f.kept = append(f.kept, keptFile{number, s.head, s.expiry})
-	f.saved, f.pending, f.expiry = s, nil, 0
+	f.kept = append(f.kept, keptFile{number, s.head, f.expiry})
 	n := slices.IndexFunc(f.kept, func(k keptFile) bool {
 		return k.number == number || k.expiry >= now && k.head > s.evicted
 	})
 	old := f.kept[:n]
 	f.kept = f.kept[n:]
+	s.expiry, s.oldest = f.expiry, f.kept[0].number
+	parts := encode(s, f.pending)
+	f.saved, f.pending, f.expiry = s, nil, 0
 	f.writing.Lock()
 	return func() error {
 		defer f.writing.Unlock()

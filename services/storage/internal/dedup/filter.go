@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 )
 
 // How often the log is followed while a topic has a window, and while none has.
@@ -31,9 +32,11 @@ type Options struct {
 	Dispatched func() int64
 	// Queued reports whether a queue names the record.
 	Queued func(*record.View) bool
-	Now    func() time.Time // nil: the system's clock
-	Log    *slog.Logger     // may be nil
-	Meter  metric.Meter     // may be nil
+	// Waiting gives a first copy that waits its handle.
+	Waiting waiting.Rules
+	Now     func() time.Time // nil: the system's clock
+	Log     *slog.Logger     // may be nil
+	Meter   metric.Meter     // may be nil
 }
 
 // Filter recognises repeats. Its methods may be called concurrently.
@@ -65,15 +68,18 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler)).With("component", "dedup")
 	r, seed := reader{log, o.Queued}, rand.Uint64()|1
 	f := &Filter{
-		o:   o,
-		ids: putIDs{log: r, table: newTable(idMemory), hash: func(id uint64) uint64 { return (id ^ id>>32) * seed }},
+		o: o,
+		ids: putIDs{
+			log: r, repeats: newTable(repeatMemory), read: newTable(readMemory),
+			hash: func(id uint64) uint64 { return (id ^ id>>32) * seed },
+		},
 		window: window{
 			log: r, dispatched: o.Dispatched, hash: xxhash.Sum64, table: newTable(o.Memory),
 			files: &files{fs: fsys, dir: filepath.Join(root, filepath.FromSlash(Dir))},
 		},
 	}
-	if saved := f.window.files.lastWindows(); saved != nil {
-		f.saved = &Windows{ByTopic: saved, Provisional: true}
+	if saved, ok := f.window.files.newest(); ok {
+		f.saved = &Windows{ByTopic: saved.covered, Since: o.Windows().Since, Provisional: true}
 	}
 	f.status.Store(&Status{})
 	set := instrument.New(o.Meter)
@@ -93,7 +99,8 @@ func (f *Filter) Close() {
 	defer f.ids.mu.Unlock()
 	f.window.mu.Lock()
 	defer f.window.mu.Unlock()
-	f.ids.table.clear()
+	f.ids.repeats.clear()
+	f.ids.read.clear()
 	f.window.unload()
 }
 

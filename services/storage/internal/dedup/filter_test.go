@@ -139,11 +139,12 @@ func TestARecordInABodyIsNoPlaceToStart(t *testing.T) {
 		}
 		r.write(&record.Draft{Topic: "other", Body: body})
 	}
-	if v := r.window.log.read(bodyAt); v == nil || string(v.Topic) != "forged" {
-		t.Fatalf("the forgery fails: %v", v)
+	log := r.window.log
+	if log.anchorAt(bodyAt).stored != 1 {
+		t.Fatal("the forgery fails")
 	}
-	if v := r.window.log.read(r.window.log.since(r.now.UnixMilli())); string(v.Topic) != "other" {
-		t.Errorf("the reading begins at %d, in a body", v.PhysicalOffset)
+	if from := log.since(r.now.UnixMilli()); log.anchorAt(from).stored != r.now.UnixMilli() {
+		t.Errorf("the reading begins at %d, in a body", from)
 	}
 }
 
@@ -159,7 +160,7 @@ func TestARepeatReadsOnlyTheEndOfTheLog(t *testing.T) {
 	r.ids.log.Log = log
 	// The repeat is held up for a minute, and its age says nothing of that.
 	for _, stall := range []time.Duration{0, time.Minute + time.Second} {
-		r.check.Put = Put{Named: true, After: -1, Now: r.now.Add(stall)}
+		r.check.Put = Put{Named: true, Now: r.now.Add(stall)}
 		r.check.FirstTry = FirstTry(r.check.Now.UnixMilli(), p.began.UnixMilli(), 1000)
 		if from := r.ids.lookBack(r.check.FirstTry); from > first[0] || r.log.End()-from > r.log.End()/8 {
 			t.Errorf("after %v the reading begins at %d of %d", stall, from, r.log.End())
@@ -167,6 +168,39 @@ func TestARepeatReadsOnlyTheEndOfTheLog(t *testing.T) {
 	}
 	if again, stored := r.put(p); stored[0] || again[0] != first[0] || int64(log.bytes) > r.log.End()/4 {
 		t.Errorf("the repeat is at %d, and %d bytes were read", again[0], log.bytes)
+	}
+}
+
+func TestRepeatsDoNotWaitForEachOthersReading(t *testing.T) {
+	r := windowedRig(t)
+	large := message{topic: "other", id: "1", body: strings.Repeat("x", 64<<10)}.draft()
+	for range 160 {
+		r.write(large)
+	}
+	steps := 0
+	for now := r.now.Unix(); r.ids.readOn(0, now) && steps < 100; steps++ {
+		if r.ids.readOn(r.write(large), now) {
+			t.Fatal("a fresh repeat has to read more than the end of the log")
+		}
+	}
+	if steps > 20 {
+		t.Errorf("%d steps of 1 MiB for a log of %d MiB", steps, r.log.End()>>20)
+	}
+}
+
+func TestALongReadingForgetsNoRepeat(t *testing.T) {
+	r := windowedRig(t)
+	r.windows, r.ids.read = &Windows{}, newTable(MinMemory)
+	overtaken := try{messages: []message{numbered(0)}, id: 1}
+	r.put(try{overtaken.messages, overtaken.id, r.now})
+	for id := range uint64(70_000) {
+		d := numbered(0).draft()
+		d.SetPutID(1000+id, false)
+		r.write(d)
+	}
+	r.put(try{overtaken.messages, 2, r.now})
+	if _, stored := r.put(overtaken); stored[0] || r.ids.read.evicted == 0 {
+		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.ids.read.evicted)
 	}
 }
 
@@ -183,7 +217,7 @@ func TestWhatTheStoreMakesOfAMessageIsNoFirstCopy(t *testing.T) {
 
 func exampleState() (state, []byte) {
 	return state{
-		seed: 0x0102030405060708, head: 300, last: anchor{150, 1_000_000, 9}, expiry: 1120,
+		seed: 0x0102030405060708, head: 300, last: anchor{150, 1_000_000, 9}, expiry: 1120, oldest: 1,
 		covered: map[string]time.Duration{"T": 2 * time.Minute},
 	}, newEntry(0xAABBCCDDEE<<expiryBits, 1120, 150).appendTo(nil)
 }

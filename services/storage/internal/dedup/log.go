@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"bytes"
+	"math"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -38,30 +39,34 @@ func (r reader) scan(s span, f func(*record.View)) (next int64, ok bool) {
 	return next, true
 }
 
-// read returns a copy of the sound record at a log offset, or nil.
-func (r reader) read(offset int64) *record.View {
+// at calls f with the record at a log offset, if one of at most maxSize bytes begins there. f keeps nothing of the view.
+// No checksum is verified: a repair can bring back a record that is damaged.
+func (r reader) at(offset int64, maxSize int, f func(*record.View)) {
 	head, release, err := r.View(offset, 64)
 	if err != nil {
-		return nil
+		return
 	}
-	size := record.Claims(head)
-	begins := record.Begins(head, offset)
+	size, begins := record.Claims(head), record.Begins(head, offset)
 	release()
-	if !begins {
-		return nil
+	if !begins || size > maxSize {
+		return
 	}
 	b, release, err := r.View(offset, size)
 	if err != nil {
-		return nil
+		return
 	}
-	b = bytes.Clone(b)
-	release()
+	defer release()
 	v := new(record.View)
-	if _, kind, err := record.CheckView(b, offset, record.CheckOptions{CRC: true, Offset: true}, v); err != nil ||
-		kind != record.Record {
-		return nil
+	_, kind, err := record.CheckView(b, offset, record.CheckOptions{Offset: true}, v)
+	if err == nil && kind == record.Record {
+		f(v)
 	}
-	return v
+}
+
+// anchorAt returns the anchor of the record at a log offset; the zero value if there is none.
+func (r reader) anchorAt(offset int64) (a anchor) {
+	r.at(offset, math.MaxInt, func(v *record.View) { a = anchorOf(v) })
+	return a
 }
 
 // since returns the offset of a record shortly before the first one that was stored at the time, ms, or later.
@@ -70,13 +75,17 @@ func (r reader) since(time int64) int64 {
 	found := r.FirstOffset()
 	for low, high := found, r.End(); high-low > closeEnough; {
 		middle := low + (high-low)/2
-		v := r.read(r.recordAfter(middle))
-		if v == nil || v.StoreTimestamp >= time || v.PhysicalOffset >= high {
+		var head record.View
+		r.at(r.recordAfter(middle), math.MaxInt, func(v *record.View) {
+			head = *v
+			head.Topic, head.Body, head.Properties = bytes.Clone(v.Topic), nil, nil
+		})
+		if head.Size == 0 || head.StoreTimestamp >= time || head.PhysicalOffset >= high {
 			high = middle
 			continue
 		}
-		low = v.PhysicalOffset
-		if r.queued(v) { // else it may be a part of some message's body
+		low = head.PhysicalOffset
+		if r.queued(&head) { // else it may be a part of some message's body
 			found = low
 		}
 	}

@@ -81,7 +81,7 @@ func (w *walk) play(p try) {
 				w.t.Fatalf("%+v of put %d was stored, though %+v is at %d", m, putID, w.model[offset], offset)
 			}
 		}
-		w.model[offsets[i]] = logged{m, putID, time.UnixMilli(w.window.log.read(offsets[i]).StoreTimestamp)}
+		w.model[offsets[i]] = logged{m, putID, time.UnixMilli(w.window.log.anchorAt(offsets[i]).stored)}
 	}
 }
 
@@ -142,15 +142,15 @@ func (w *walk) replicate() {
 	for range w.random.IntN(40) {
 		m := w.message(pick(w, "A", "B", "C"), false)
 		offset := w.write(m.draft())
-		w.model[offset] = logged{m, 0, time.UnixMilli(w.window.log.read(offset).StoreTimestamp)}
+		w.model[offset] = logged{m, 0, time.UnixMilli(w.window.log.anchorAt(offset).stored)}
 	}
 }
 
-// damage cuts a file of the window short, or removes one that is not the oldest.
+// damage cuts a file of the window short, or removes one.
 func (w *walk) damage() {
 	files := w.window.files
-	if numbers, _ := files.list(); len(numbers) > 1 && w.random.IntN(2) == 0 {
-		w.must(w.fs.Remove(files.name(pick(w, numbers[1:]...))))
+	if numbers, _ := files.list(); len(numbers) > 0 && w.random.IntN(2) == 0 {
+		w.must(w.fs.Remove(files.name(pick(w, numbers...))))
 	} else if len(numbers) > 0 {
 		f, err := w.fs.OpenFile(files.name(pick(w, numbers...)), os.O_RDWR, 0)
 		w.must(err)

@@ -1,14 +1,16 @@
 package dedup
 
 import (
+	"math"
+	"slices"
 	"sync"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 const (
-	// idMemory bounds the table of put ids, bytes. It holds 2.5 million of them.
-	idMemory = 64 << 20
+	// readMemory and repeatMemory bound the tables of put ids, bytes. They hold 5 million and 600,000 of them.
+	readMemory, repeatMemory = 128 << 20, 16 << 20
 	// maxLookBack bounds the part of the log that is read for a repeat, bytes, rounded up to whole files.
 	maxLookBack = 2 << 30
 	// repeatLife is for how long after a repeat an earlier try is still recognised, s.
@@ -31,17 +33,16 @@ func FirstTry(now, began, age int64) int64 {
 	return max(min(began, latest), latest-maxStall) - clockSlack
 }
 
-// putIDs finds records by the id of their put. It has those of the repeats, and of a part of the log while repeats come.
+// putIDs finds records by the id of their put.
 type putIDs struct {
 	log  reader
 	hash func(uint64) uint64
 
-	mu     sync.RWMutex // shared from the search for a first try to its append; exclusive for a repeat
-	table  *table
-	from   int64 // the table has the ids from this log offset up to head, except for those in back
-	back   span
-	head   int64
-	readAt int64 // second in which the reading began; 0: nothing is read
+	mu      sync.RWMutex // shared from the search for a first try to its append; exclusive for a repeat
+	repeats *table       // the puts that were repeated
+	read    *table       // the puts in those parts of the log that were read for repeats
+	unread  []span       // the other parts, ascending; the last one has no end. Empty: all
+	readAt  int64        // second in which the reading began
 
 	observedMu sync.Mutex
 	observed   []entry // repeats in the log that the table lacks
@@ -53,51 +54,32 @@ func (p *putIDs) lookBack(time int64) int64 {
 	return max(p.log.since(time), limit-limit%p.log.FileSize())
 }
 
-// readOn reads a part of what the table lacks of the log from an offset to its end, and reports whether more is left.
+// readOn reads a part of what is unread of the log from an offset on, and reports whether more is left.
 func (p *putIDs) readOn(from, now int64) (more bool) {
-	switch {
-	case max(now-p.readAt, p.readAt-now) > readLife || from > p.head:
-		p.from, p.back, p.head, p.readAt = from, span{}, from, now
-	case from < p.from && p.back.done():
-		p.from, p.back = from, span{from, p.from}
-	case from < p.from:
-		p.from, p.back.pos = from, from
+	if len(p.unread) == 0 || max(now-p.readAt, p.readAt-now) > readLife {
+		p.unread, p.readAt = []span{{0, math.MaxInt64}}, now
 	}
-	add := func(v *record.View) {
-		if id, _ := v.PutID(); id != 0 {
-			p.table.add(newEntry(p.hash(id), now+2*readLife, v.PhysicalOffset), now)
-		}
-	}
-	if !p.back.done() {
-		p.back.pos, more = p.log.scan(p.back, add)
-		return more
+	i := slices.IndexFunc(p.unread, func(s span) bool { return s.end > from })
+	if s := p.unread[i]; s.pos < from {
+		p.unread = slices.Replace(p.unread, i, i+1, span{s.pos, from}, span{from, s.end})
+		i++
 	}
 	end := p.log.End()
-	p.head, more = p.log.scan(span{p.head, end}, add)
-	return more && p.head < end
-}
-
-// find returns the record that another try of the put v has stored behind a log offset, or nil.
-func (p *putIDs) find(v *record.View, after, now int64) (first *record.View) {
-	id, _ := v.PutID()
-	if id == 0 {
-		return nil
-	}
-	for offset := range p.table.find(p.hash(id), now) {
-		if offset <= after {
-			continue
+	next, ok := p.log.scan(span{p.unread[i].pos, min(p.unread[i].end, end)}, func(v *record.View) {
+		if id, _ := v.PutID(); id != 0 {
+			p.read.add(newEntry(p.hash(id), now+2*readLife, v.PhysicalOffset), now)
 		}
-		if found := p.log.read(offset); found != nil && samePut(found, v) {
-			first, after = found, offset
-		}
+	})
+	if p.unread[i].pos = next; p.unread[i].done() {
+		p.unread = slices.Delete(p.unread, i, i+1)
 	}
-	return first
+	return ok && next < end
 }
 
 // remember keeps the record of a put that was repeated. p.mu is held exclusively.
-func (p *putIDs) remember(v *record.View, now int64) {
-	if id, _ := v.PutID(); id != 0 {
-		p.table.add(newEntry(p.hash(id), now+repeatLife, v.PhysicalOffset), now)
+func (p *putIDs) remember(id uint64, offset, now int64) {
+	if id != 0 {
+		p.repeats.add(newEntry(p.hash(id), now+repeatLife, offset), now)
 	}
 }
 
@@ -127,10 +109,10 @@ func (p *putIDs) beginEpoch(unobserved, now int64) {
 	p.observedMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.readAt = 0
+	p.unread = nil
 	for _, e := range observed {
 		if e.left(now) <= longestLife {
-			p.table.add(e, now)
+			p.repeats.add(e, now)
 		}
 	}
 }
@@ -139,6 +121,7 @@ func (p *putIDs) beginEpoch(unobserved, now int64) {
 func (p *putIDs) sweep(now int64) {
 	if p.mu.TryLock() {
 		defer p.mu.Unlock()
-		p.table.sweep(now)
+		p.repeats.sweep(now)
+		p.read.sweep(now)
 	}
 }

@@ -110,7 +110,7 @@ type try struct {
 // put does what the store does. It returns the log offset of each message, and which of them were stored now.
 func (r *rig) put(p try) (offsets []int64, stored []bool) {
 	c, topic := &r.check, p.messages[0].topic
-	c.Put = Put{Topic: topic, Window: r.Window(topic), Named: p.id != 0, After: -1, Now: r.now}
+	c.Put = Put{Topic: topic, Window: r.Window(topic), Named: p.id != 0, Now: r.now}
 	if !p.began.IsZero() {
 		c.FirstTry = FirstTry(r.now.UnixMilli(), p.began.UnixMilli(), r.now.Sub(p.began).Milliseconds())
 	}
@@ -123,7 +123,9 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		records = append(records, record.Append(nil, d, true))
 	}
 	r.must(r.Prepare(r.t.Context(), c))
-	r.Hold(c, records)
+	if !r.Hold(c, records) {
+		r.t.Fatal("Prepare has left too much to read")
+	}
 	for i, rec := range records {
 		if stored = append(stored, c.Stores(i)); stored[i] {
 			fresh = append(fresh, rec)
@@ -141,7 +143,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		case stored[i]:
 			offsets, a.Offset = append(offsets, a.Offset), a.Offset+int64(len(rec))
 		case c.Repeats[i].First != nil:
-			offsets = append(offsets, c.Repeats[i].First.PhysicalOffset)
+			offsets = append(offsets, c.Repeats[i].First.Offset)
 		default:
 			offsets = append(offsets, offsets[c.Repeats[i].Twin-1])
 		}

@@ -2,7 +2,6 @@ package dedup
 
 import (
 	"encoding/binary"
-	"iter"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -101,19 +100,18 @@ func (s *shard) next(i int) int {
 	return i + 1
 }
 
-// find yields the log offsets of the entries with a hash that have not expired.
-func (t *table) find(hash uint64, now int64) iter.Seq[int64] {
-	return func(yield func(int64) bool) {
-		s := t.shardOf(hash)
-		if s.used == 0 {
-			return
-		}
-		for i := s.home(hash); s.at(i).key != 0; i = s.next(i) {
-			if e := s.at(i); e.has(hash) && e.left(now) <= longestLife && !yield(e.offset) {
-				return
-			}
+// find appends the log offsets of the entries with a hash that have not expired.
+func (t *table) find(dst []int64, hash uint64, now int64) []int64 {
+	s := t.shardOf(hash)
+	if s.used == 0 {
+		return dst
+	}
+	for i := s.home(hash); s.at(i).key != 0; i = s.next(i) {
+		if e := s.at(i); e.has(hash) && e.left(now) <= longestLife {
+			dst = append(dst, e.offset)
 		}
 	}
+	return dst
 }
 
 // add adds an entry. If the table has it, the later expiry holds.

@@ -21,6 +21,8 @@ const (
 // Windows are the windows of all topics that have one. A value never changes.
 type Windows struct {
 	ByTopic map[string]time.Duration
+	// Since is when a topic got its window, ms. Earlier messages do not count: they may be of a topic that was deleted.
+	Since map[string]int64
 	// Provisional says that the topic table is not known yet.
 	Provisional bool
 }
@@ -79,7 +81,7 @@ func (w *window) adopt(windows *Windows, now time.Time) {
 	var missing time.Duration
 	for topic, d := range windows.ByTopic {
 		if covered[topic] = min(d, w.covered[topic]); covered[topic] < d {
-			missing = max(missing, d)
+			missing = max(missing, min(d, now.Sub(time.UnixMilli(windows.Since[topic]))), time.Millisecond)
 		}
 	}
 	w.windows, w.covered, w.back = windows, covered, span{}
@@ -109,8 +111,7 @@ func (w *window) load(now int64) {
 
 // fits reports whether the log still has the last record of a state, or has dropped it with its oldest files.
 func (w *window) fits(s state) bool {
-	v := w.log.read(s.last.offset)
-	return s.head <= w.log.End() && (v != nil && anchorOf(v) == s.last || s.last.offset < w.log.FirstOffset())
+	return s.head <= w.log.End() && (w.log.anchorAt(s.last.offset) == s.last || s.last.offset < w.log.FirstOffset())
 }
 
 // unload forgets everything that is in memory.
@@ -175,21 +176,11 @@ func (w *window) hashOf(topic []byte, v *record.View) uint64 {
 	return w.hash(w.identity)
 }
 
-// find returns the newest record behind a log offset that the send v repeats, or nil. A record from the future counts
-// only as far as one from the past does: the clock was set back.
-func (w *window) find(
-	hash uint64, v *record.View, window time.Duration, after int64, now time.Time,
-) (first *record.View) {
-	for offset := range w.table.find(hash, now.Unix()) {
-		if offset <= after {
-			continue
-		}
-		found := w.log.read(offset)
-		if found != nil && now.Sub(time.UnixMilli(found.StoreTimestamp)).Abs() <= window && sameMessage(found, v) {
-			first, after = found, offset
-		}
-	}
-	return first
+// counts reports whether a record of a topic is in its window. One from the future counts only as far as one from the
+// past does: the clock was set back.
+func (w *window) counts(topic string, first *record.View, now time.Time) bool {
+	return first.StoreTimestamp >= w.windows.Since[topic] &&
+		now.Sub(time.UnixMilli(first.StoreTimestamp)).Abs() <= w.windows.ByTopic[topic]
 }
 
 // save begins a file if one is due, or if any would have news. It returns what writes it, or nil.
@@ -206,10 +197,7 @@ func (w *window) save(now int64, always bool) (write func() error) {
 // status describes the window.
 func (w *window) status(now time.Time) Status {
 	if w.evicted.offset != w.table.evicted {
-		w.evicted = anchor{offset: w.table.evicted}
-		if v := w.log.read(w.table.evicted); v != nil {
-			w.evicted = anchorOf(v)
-		}
+		w.evicted = anchor{offset: w.table.evicted, stored: w.log.anchorAt(w.table.evicted).stored}
 	}
 	s := Status{Messages: w.table.used, Memory: w.table.slots * entrySize}
 	if age := now.Sub(time.UnixMilli(w.evicted.stored)); age < longest(w.windows.ByTopic) {

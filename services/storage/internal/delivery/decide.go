@@ -104,6 +104,7 @@ func (s *Service) End(ctx context.Context, group, id string, commit bool, may fu
 		return waiting.Op(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
 	})
 	switch {
+	case errors.Is(err, errShared): // the next check decides
 	case err != nil:
 		return err
 	case was == waiting.Unknown:
@@ -118,25 +119,37 @@ func (s *Service) End(ctx context.Context, group, id string, commit bool, may fu
 
 // Withdrawn reports whether a timed or half message of the log was recalled, rolled back or given up, or whether its
 // outcome is forgotten. It waits only at the beginning of a term.
-func (s *Service) Withdrawn(ctx context.Context, e waiting.Entry) (bool, error) {
+//
+// With share, a further sender joins a transaction that is open. For that long it is not checked and not rolled back:
+// a rollback may be the first sender's, or the answer to a check, and knows nothing of the work that begins now.
+func (s *Service) Withdrawn(ctx context.Context, e waiting.Entry, share time.Duration) (bool, error) {
 	t, err := s.begin(ctx)
-	if err != nil || e.Offset >= t.table.End() { // nothing is closed before the table has read it
+	if err != nil {
 		return false, err
 	}
-	now, state, err := t.table.Find(e)
-	if err == nil && state == waiting.Open {
-		s.mu.Lock()
-		c, closing := t.closing[subjectOf(now)]
-		state = t.table.State(now.Ref)
-		s.mu.Unlock()
-		if closing {
-			return c.how != committed && c.how != delivered && c.how != moved, nil
+	state := waiting.Open // nothing is closed before the table has read it
+	if e.Offset < t.table.End() {
+		if e, state, err = t.table.Find(e); err != nil || state == waiting.Unknown {
+			return true, err
 		}
 	}
-	if e.Queue == waiting.Halves {
-		return state < waiting.Marked, err
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if read := t.table.End(); state == waiting.Open && e.Offset < read {
+		if c := t.closing[subjectOf(e)]; c.end > read && c.how != moved {
+			return c.how != committed && c.how != delivered, nil
+		}
+		if state = t.table.State(e.Ref); state == waiting.Unknown {
+			return true, t.table.Err()
+		}
 	}
-	return state == waiting.Marked || state == waiting.Unknown, err
+	if e.Queue != waiting.Halves {
+		return state == waiting.Marked, nil
+	}
+	if state == waiting.Open && share > 0 {
+		t.share(e, time.Now().Add(share))
+	}
+	return state == waiting.Closed, nil
 }
 
 // closer checks that the caller may close a record, and makes the record that does it.

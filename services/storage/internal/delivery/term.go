@@ -19,6 +19,9 @@ const patience = 5 * time.Second
 // errClosed says that a record has been closed since it was looked up.
 var errClosed = errors.New("the record does not wait any more")
 
+// errShared says that a transaction is not rolled back, as another sender has just joined it.
+var errShared = errors.New("the transaction is shared")
+
 // term is the time for which both an epoch and a table last.
 type term struct {
 	writer store.Writer
@@ -26,8 +29,9 @@ type term struct {
 	ready  atomic.Bool // the table has read all that earlier terms have written
 
 	// Guarded by Service.mu.
-	closing map[subject]closure // until the table has read that
-	pruned  int64               // the table's end at the last look
+	closing map[subject]closure  // until the table has read that
+	pruned  int64                // the table's end at the last look
+	shared  map[uint64]time.Time // by key: until when a transaction is not rolled back
 }
 
 // closure is how a subject was closed.
@@ -56,7 +60,7 @@ func (s *Service) begin(ctx context.Context) (*term, error) {
 		w, err := s.store.Writer()
 		t := s.term
 		if table := s.index.Table(); err == nil && (t == nil || t.writer != w || t.table != table) {
-			t = &term{writer: w, table: table, closing: map[subject]closure{}}
+			t = &term{writer: w, table: table, closing: map[subject]closure{}, shared: map[uint64]time.Time{}}
 			s.term = t
 		}
 		s.mu.Unlock()
@@ -102,6 +106,9 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	if t.closing[subjectOf(r.Entry)].end > 0 || t.table.State(r.Entry.Ref) != waiting.Open {
 		return 0, errClosed
 	}
+	if how == rolledBack && time.Now().Before(t.shared[r.Entry.Key]) {
+		return 0, errShared
+	}
 	ops := t.opsAfter(r.Entry, how)
 	end, err := t.writer.Append(ctx, d)
 	if err != nil {
@@ -114,6 +121,15 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	t.closing[subjectOf(r.Entry)] = closure{end, how}
 	s.closed[how].Add(1)
 	return end, nil
+}
+
+// share puts off the rollback and the checks of a transaction. Service.mu is held.
+func (t *term) share(e waiting.Entry, until time.Time) {
+	if n := len(t.shared); n&(n-1) == 0 { // whenever it has doubled
+		maps.DeleteFunc(t.shared, func(_ uint64, at time.Time) bool { return at.Before(time.Now()) })
+	}
+	t.shared[e.Key] = until
+	t.table.Postpone(waiting.Item{Entry: e, Retry: waiting.Retry{At: until.UnixMilli() + 1}})
 }
 
 // opsAfter returns the half records for which RocketMQ needs an op record, besides the record that closes e.

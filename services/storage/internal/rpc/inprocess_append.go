@@ -146,7 +146,7 @@ func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
 	if s.service.store.Prepare(q.Messages[0].Topic) != nil { // the search for a new topic would hold up the queue
 		return node.ErrNotStored
 	}
-	if w := (store.Wait{Acks: -1}); len(q.Messages) == 1 {
+	if w := (store.Wait{Acks: -1, Hurried: true}); len(q.Messages) == 1 {
 		*m = storeMessage(&q.Put, 0)
 		q.pending, err = s.service.store.Begin(q.ctx, m, w)
 	} else {

@@ -28,13 +28,10 @@ func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (p Pending
 	if err := s.plan(ctx, &p, w, ms[0].Properties); err != nil {
 		return Pending{}, err
 	}
-	if err := s.watchRepeats(ctx, sc, &p); err != nil {
+	if err := s.appendUnlessRepeat(ctx, w, sc, &p); err != nil {
 		return Pending{}, err
 	}
-	if err := s.appendUnlessRepeat(ctx, sc, &p); err != nil {
-		return Pending{}, err
-	}
-	if n := s.placeBatch(sc, &p); n > 0 {
+	if n := p.placeBatch(sc.batch.Records); n > 0 {
 		s.traffic.dropped.Add(p.began, n, 0, traffic.Name{Topic: ms[0].Topic})
 	}
 	p.check = nil
@@ -42,9 +39,9 @@ func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (p Pending
 	return p, nil
 }
 
-// placeBatch gives each message of a batch its place, and returns how many were repeats.
-func (s *Store) placeBatch(sc *scratch, p *Pending) (repeats int) {
-	next, stored := p.Result, sc.batch.Records
+// placeBatch gives each message of a batch its place, and returns how many were repeats. stored are the others.
+func (p *Pending) placeBatch(stored [][]byte) (repeats int) {
+	next := p.Result
 	for i, own := range p.Batch {
 		r := &p.Batch[i]
 		switch {
@@ -57,7 +54,7 @@ func (s *Store) placeBatch(sc *scratch, p *Pending) (repeats int) {
 			}
 			continue
 		case p.check.Repeats[i].First != nil:
-			*r = s.resultOf(p.check.Repeats[i].First)
+			*r = resultOf(p.check.Repeats[i].First)
 		default:
 			*r = p.Batch[p.check.Repeats[i].Twin-1]
 			r.Repeat = true

@@ -35,7 +35,7 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 	if s.o.Repeats != nil {
 		s.o.Repeats.BeginEpoch(dispatched)
 	}
-	s.epoch.Store(&epoch{began: end, cursors: cursors, inherited: tail})
+	s.epoch.Store(&epoch{cursors: cursors, inherited: tail})
 	return nil
 }
 

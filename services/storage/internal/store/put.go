@@ -61,6 +61,8 @@ type Wait struct {
 	Flush   time.Duration // for the flush, where that is less than the store's; 0: the store's
 	// Early learns that the messages are in the log, if the put then waits; it may be nil.
 	Early interface{ Appended() }
+	// Hurried refuses a repeat with ErrWouldWait if it has to ask what has become of its first copy.
+	Hurried bool
 }
 
 // appended informs Early.
@@ -126,7 +128,7 @@ const maxScratch = 1 << 20
 func putScratch(s *scratch) {
 	if cap(s.rec) <= maxScratch {
 		s.draft, s.batch, s.records[0] = record.Draft{}, commitlog.Batch{}, nil
-		s.check.Put, s.check.Repeats = dedup.Put{}, nil
+		s.check.Reset()
 		scratchPool.Put(s)
 	}
 }
@@ -153,9 +155,6 @@ func (s *Store) begin(ctx context.Context, m *Message, w Wait, p *Pending) (err 
 	sc := scratchPool.Get().(*scratch) //nolint:errcheck // the pool holds nothing else
 	defer putScratch(sc)
 	if err := s.draft(ctx, m, 0, sc, p); err != nil {
-		return err
-	}
-	if err := s.watchRepeats(ctx, sc, p); err != nil {
 		return err
 	}
 	if waiting.Asks(m.Properties) {
@@ -201,9 +200,9 @@ func (s *Store) appendDraft(ctx context.Context, props []byte, w Wait, sc *scrat
 	if err := s.plan(ctx, p, w, props); err != nil {
 		return err
 	}
-	err := s.appendUnlessRepeat(ctx, sc, p)
+	err := s.appendUnlessRepeat(ctx, w, sc, p)
 	if err == nil && len(sc.batch.Records) == 0 {
-		p.Result = s.resultOf(p.check.Repeats[0].First)
+		p.Result = resultOf(p.check.Repeats[0].First)
 	}
 	return err
 }

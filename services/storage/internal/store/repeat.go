@@ -3,7 +3,9 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -20,7 +22,7 @@ func (s *Store) notePut(m *Message, index int, sc *scratch, p *Pending) error {
 	}
 	c := &sc.check
 	if index == 0 {
-		c.Put = dedup.Put{Topic: m.Topic, Window: s.o.Repeats.Window(m.Topic), After: -1, Now: p.began}
+		c.Put = dedup.Put{Topic: m.Topic, Window: s.o.Repeats.Window(m.Topic), Now: p.began}
 	}
 	sc.draft.SetPutID(m.PutID, m.FirstTry != 0)
 	c.Named = c.Named || m.PutID != 0
@@ -38,49 +40,71 @@ func (s *Store) notePut(m *Message, index int, sc *scratch, p *Pending) error {
 	return nil
 }
 
-// watchRepeats has the append of p look for first copies, if there can be any.
-func (s *Store) watchRepeats(ctx context.Context, sc *scratch, p *Pending) error {
+// ErrWouldWait refuses a put that is Hurried.
+var ErrWouldWait = errors.New("the put would have to wait for the outcome of its first copy")
+
+// errUndecided says that a put has to be looked at again before anything of it is appended.
+var errUndecided = errors.New("it is not known yet which records are repeats")
+
+// appendUnlessRepeat appends sc.batch, except for repeats. What may take long happens outside of the locks.
+func (s *Store) appendUnlessRepeat(ctx context.Context, w Wait, sc *scratch, p *Pending) error {
 	c := &sc.check
-	if !c.Named && c.Window == 0 {
-		return nil
+	if c.Named || c.Window > 0 {
+		p.check = c
 	}
-	p.check = c
-	if c.FirstTry == 0 && c.Window == 0 {
-		return nil
-	}
-	if err := s.guard.CheckWritable(); err != nil {
-		return err
-	}
-	return s.o.Repeats.Prepare(ctx, c)
-}
-
-// appendUnlessRepeat appends sc.batch, except for repeats. A first copy that was withdrawn does not count.
-func (s *Store) appendUnlessRepeat(ctx context.Context, sc *scratch, p *Pending) error {
-	for records := sc.batch.Records; ; sc.batch.Records = records {
-		err := s.append(ctx, p, &sc.batch, sc.draft.Topic)
-		if err != nil || p.Status != PutOK || len(sc.batch.Records) > 0 {
+	for {
+		if c.FirstTry != 0 || c.Window > 0 {
+			if err := s.guard.CheckWritable(); err != nil {
+				return err
+			}
+			if err := s.o.Repeats.Prepare(ctx, c); err != nil {
+				return err
+			}
+		}
+		if err := s.append(ctx, p, &sc.batch, sc.draft.Topic); !errors.Is(err, errUndecided) {
 			return err
 		}
-		// Only a put of one message can wait, and so repeat a half message.
-		withdrawn, err := s.withdrawn(ctx, p.check.Repeats[0], p.check.FirstTry != 0)
-		if err != nil || withdrawn {
-			p.Status, p.Offset, p.check.After = 0, -1, p.check.Repeats[0].First.PhysicalOffset
+		if w.Hurried {
+			return ErrWouldWait
 		}
-		if err != nil || !withdrawn {
+		if err := s.askOutcomes(ctx, c, p.MessageID); err != nil {
 			return err
 		}
 	}
 }
 
-// withdrawn reports whether the first copy of a repeat was recalled or rolled back, so that the repeat has to be stored.
-// Another try of the same put only replaces a half message whose check has come before any answer did: whoever has
-// recalled a message has had the answer, and wants no copy of it.
-func (s *Store) withdrawn(ctx context.Context, r dedup.Repeat, laterTry bool) (bool, error) {
-	e, waits := s.o.Waiting.EntryOf(r.First)
-	if !waits || e.Queue >= waiting.Levels || r.SamePut && (e.Queue != waiting.Halves || !laterTry) {
-		return false, nil
+// inDoubt reports whether the first copy of a repeat may have been recalled or rolled back, so that the repeat has to be
+// stored. Another try of the same put only replaces a half message whose check has come before any answer did: whoever
+// has recalled a message has had the answer, and wants no copy of it.
+func inDoubt(c *dedup.Check, r dedup.Repeat) bool {
+	if r.First == nil || r.First.Waits == nil {
+		return false
 	}
-	return s.o.Withdrawn(ctx, e)
+	_, asked := c.Withdrawn[r.First.Offset]
+	queue := r.First.Waits.Queue
+	return !asked && (queue == waiting.Timers && !r.SamePut || queue == waiting.Halves && (!r.SamePut || c.FirstTry != 0))
+}
+
+// askOutcomes notes in c which first copies were withdrawn. id is the message id of a put that has one message.
+func (s *Store) askOutcomes(ctx context.Context, c *dedup.Check, id string) error {
+	for _, r := range c.Repeats {
+		if !inDoubt(c, r) {
+			continue
+		}
+		var share time.Duration // as long as the first sender had before its first check
+		if e := r.First.Waits; e.Queue == waiting.Halves && r.First.MessageID != id {
+			share = time.Duration(e.Due-r.First.StoreTimestamp) * time.Millisecond
+		}
+		withdrawn, err := s.o.Withdrawn(ctx, *r.First.Waits, share)
+		if err != nil {
+			return err
+		}
+		if c.Withdrawn == nil {
+			c.Withdrawn = map[int64]bool{}
+		}
+		c.Withdrawn[r.First.Offset] = withdrawn
+	}
+	return nil
 }
 
 // appendOnce takes the repeats out of the batch, and appends the rest. If none is left, Offset is that of a first copy,
@@ -88,20 +112,24 @@ func (s *Store) withdrawn(ctx context.Context, r dedup.Repeat, laterTry bool) (b
 func (s *Store) appendOnce(r *epoch, p *Pending, b *commitlog.Batch, topic string) (a commitlog.Appended, err error) {
 	c := p.check
 	var stored [][]byte
-	s.o.Repeats.Hold(c, b.Records)
 	defer func() { s.o.Repeats.Release(c, stored) }()
+	if !s.o.Repeats.Hold(c, b.Records) ||
+		slices.ContainsFunc(c.Repeats, func(r dedup.Repeat) bool { return inDoubt(c, r) }) {
+		return a, errUndecided
+	}
 	if len(c.Repeats) > 0 {
-		// A slave that has a record of an earlier epoch, and nothing more, may not follow this epoch yet.
-		a.Next = r.began
 		for _, repeat := range c.Repeats {
-			if v := repeat.First; v != nil {
-				a.Offset, a.Next = v.PhysicalOffset, max(a.Next, v.PhysicalOffset+int64(v.Size))
+			if first := repeat.First; first != nil {
+				a.Offset, a.Next = first.Offset, max(a.Next, first.Offset+int64(first.Size))
 			}
 		}
 		dropRepeats(c, b, p)
 		if len(b.Records) == 0 {
 			return a, nil
 		}
+	}
+	if c.FirstTry != 0 || c.Window > 0 { // it may have waited, and a store time that runs backwards misleads searches
+		b.Now = s.o.Now()
 	}
 	if a, err = s.write(r, p, b, topic); err == nil {
 		stored = b.Records
@@ -122,21 +150,14 @@ func dropRepeats(c *dedup.Check, b *commitlog.Batch, p *Pending) {
 		}
 		records = append(records, rec)
 	}
-	if b.Records = records; len(records) > 0 { // else the put may be tried again as it is
-		p.light = light
-	}
+	b.Records, p.light = records, light
 }
 
 // resultOf returns the result of a repeat: that of its first copy.
-func (s *Store) resultOf(first *record.View) Result {
-	id, _ := first.Property(record.PropertyUniqueKey)
-	r := Result{
-		Status: PutOK, Repeat: true, Offset: first.PhysicalOffset, Size: first.Size, QueueID: first.QueueID,
+func resultOf(first *dedup.First) Result {
+	return Result{
+		Status: PutOK, Repeat: true, Offset: first.Offset, Size: first.Size, QueueID: first.QueueID,
 		QueueOffset: first.QueueOffset, StoreTimestamp: first.StoreTimestamp, StoreHost: first.StoreHost,
-		MessageID: string(id),
+		MessageID: first.MessageID, Waits: first.Waits,
 	}
-	if e, waits := s.o.Waiting.EntryOf(first); waits {
-		r.Waits, r.QueueID, r.QueueOffset = &e, waiting.RealQueue(first), -1
-	}
-	return r
 }

@@ -83,23 +83,28 @@ func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 
 // windowsAfter returns the windows of the next snapshot. s is nil before the first one.
 func (s *snapshot) windowsAfter(d *chunk.Delta) *dedup.Windows {
-	byTopic := map[string]time.Duration{}
+	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, Since: map[string]int64{}}
 	if !d.Full {
-		maps.Copy(byTopic, s.windows.ByTopic)
+		maps.Copy(w.ByTopic, s.windows.ByTopic)
+		maps.Copy(w.Since, s.windows.Since)
+	}
+	remove := func(topic string) {
+		delete(w.ByTopic, topic)
+		delete(w.Since, topic)
 	}
 	for _, topic := range d.Deleted {
-		delete(byTopic, topic)
+		remove(topic)
 	}
 	for _, t := range d.Topics {
-		delete(byTopic, t.Name)
+		remove(t.Name)
 		if window := rocketmq.DedupWindow(t.Name, t.DedupWindow); window > 0 {
-			byTopic[t.Name] = window
+			w.ByTopic[t.Name], w.Since[t.Name] = window, t.DedupSince
 		}
 	}
-	if s != nil && maps.Equal(byTopic, s.windows.ByTopic) {
+	if s != nil && maps.Equal(w.ByTopic, s.windows.ByTopic) && maps.Equal(w.Since, s.windows.Since) {
 		return s.windows
 	}
-	return &dedup.Windows{ByTopic: byTopic}
+	return w
 }
 
 // mayReplace refuses an empty table that does not say of each own topic that it was deleted.

@@ -45,6 +45,7 @@ type Saved struct {
 	GraceQueues                   int32
 	GraceEnd                      int64 // ms
 	DedupWindow                   time.Duration
+	DedupSince                    int64 // ms
 
 	Batch bool // of type BatchCQ: a plain queue of it would keep a broker from its start
 }
@@ -90,10 +91,10 @@ func NewStatic(queues int, saved map[string]Saved) *View {
 }
 
 func windowsOf(saved map[string]Saved, provisional bool) *dedup.Windows {
-	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, Provisional: provisional}
+	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, Since: map[string]int64{}, Provisional: provisional}
 	for topic, t := range saved {
 		if t.DedupWindow > 0 {
-			w.ByTopic[topic] = t.DedupWindow
+			w.ByTopic[topic], w.Since[topic] = t.DedupWindow, t.DedupSince
 		}
 	}
 	return w

@@ -9,12 +9,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
-// A topic's notes are what Tandem keeps for its routes: the grace, and what other broker groups have of it. They are
-// among the unknown fields, so every release and every file carries them, and they are no settings: a change or an
-// import cannot set them.
+// A topic's notes are what Tandem keeps for itself: the grace, what other broker groups have of it, and since when it
+// has a window. They are among the unknown fields, so every release and every file carries them, and they are no
+// settings: a change or an import cannot set them.
 
 func isNote(f Field) bool {
-	return f.Name == rocketmq.FieldGraceQueues || f.Name == rocketmq.FieldGraceEnd || f.Name == rocketmq.FieldElsewhere
+	return f.Name == rocketmq.FieldGraceQueues || f.Name == rocketmq.FieldGraceEnd ||
+		f.Name == rocketmq.FieldElsewhere || f.Name == rocketmq.FieldDedupSince
 }
 
 // WithoutNotes returns the topic's settings. The result must not be changed.
@@ -53,12 +54,16 @@ func (t *TopicConfig) writable() int32 {
 func (t *TopicConfig) After(old *TopicConfig, now, grace int64) *TopicConfig {
 	t = t.WithoutNotes()
 	if old == nil {
-		return t
+		return t.withWindowSince(strconv.FormatInt(now, 10))
 	}
 	if t.Equal(old.WithoutNotes()) {
 		return old
 	}
-	next := t.Clone()
+	since := strconv.FormatInt(now, 10)
+	if old.hasWindow() {
+		since = GetField(old.Unknown, rocketmq.FieldDedupSince)
+	}
+	next := t.withWindowSince(since).Clone()
 	if raw := GetField(old.Unknown, rocketmq.FieldElsewhere); raw != "" {
 		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldElsewhere, raw})
 	}
@@ -74,6 +79,21 @@ func (t *TopicConfig) After(old *TopicConfig, now, grace int64) *TopicConfig {
 		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldGraceEnd, strconv.FormatInt(end, 10)})
 	}
 	return next
+}
+
+func (t *TopicConfig) hasWindow() bool {
+	return rocketmq.DedupWindow("", t.Attributes[rocketmq.AttributeDedupWindow]) > 0
+}
+
+// withWindowSince notes that time if the topic has a window. So a topic that is created again does not take the
+// messages of the deleted one for first copies.
+func (t *TopicConfig) withWindowSince(since string) *TopicConfig {
+	if since == "" || !t.hasWindow() {
+		return t
+	}
+	t = t.Clone()
+	t.Unknown = SetField(t.Unknown, Field{rocketmq.FieldDedupSince, since})
+	return t
 }
 
 // Elsewhere is what another broker group has of a topic.

@@ -1,6 +1,10 @@
 package entry
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
 
 func TestGraceCoversEveryRouteThatAClientMayHave(t *testing.T) {
 	const grace = 45
@@ -44,5 +48,17 @@ func TestNotesOnOtherGroupsOutlastChanges(t *testing.T) {
 	}
 	if imported := topic.After(nil, 1, 1); imported.Elsewhere() != nil {
 		t.Errorf("an import has set %v", imported.Elsewhere())
+	}
+}
+
+func TestATopicNotesSinceWhenItHasAWindow(t *testing.T) {
+	var topic *TopicConfig
+	for i, step := range []struct{ window, since string }{{"2m", "0"}, {"2m", "0"}, {"1h", "0"}, {"0", ""}, {"1m", "4"}} {
+		next := &TopicConfig{Attributes: map[string]string{rocketmq.AttributeDedupWindow: step.window}}
+		topic = next.After(topic, int64(i), 0)
+		since := GetField(topic.Unknown, rocketmq.FieldDedupSince)
+		if since != step.since || !topic.WithoutNotes().Equal(next) {
+			t.Errorf("step %d: %+v", i, topic)
+		}
 	}
 }

@@ -29,8 +29,9 @@ type Topic struct {
 	// GraceQueues take sends by the topic's old route until GraceEnd, in milliseconds since 1970.
 	GraceQueues int32
 	GraceEnd    int64
-	// DedupWindow is the value of that attribute.
+	// DedupWindow is the value of that attribute, and DedupSince when it was set, in milliseconds since 1970.
 	DedupWindow string
+	DedupSince  int64
 }
 
 // Permissions (RocketMQ: PermName).
@@ -183,6 +184,8 @@ func (p *parser) topic() Topic {
 		case rocketmq.FieldGraceQueues:
 			queues, _ := strconv.ParseInt(string(value), 10, 32) // what is no number gives no grace
 			t.GraceQueues = int32(queues)
+		case rocketmq.FieldDedupSince:
+			t.DedupSince, _ = strconv.ParseInt(string(value), 10, 64)
 		case rocketmq.FieldGraceEnd:
 			t.GraceEnd, _ = strconv.ParseInt(string(value), 10, 64)
 		}

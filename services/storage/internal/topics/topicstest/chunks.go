@@ -3,6 +3,7 @@ package topicstest
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"strconv"
 
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -56,7 +57,8 @@ func encode(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk
 		}
 		b = packed.AppendText(packed.AppendText(append(b, 2), rocketmq.AttributeDedupWindow), t.DedupWindow)
 		b = packed.AppendText(packed.AppendText(b, "queue.type"), `a,"b}`)
-		b = packed.AppendText(packed.AppendText(append(b, 1), "x"), `{0:[1,2],1:"}"}`)
+		b = packed.AppendText(packed.AppendText(append(b, 2), rocketmq.FieldDedupSince), strconv.FormatInt(t.DedupSince, 10))
+		b = packed.AppendText(packed.AppendText(b, "x"), `{0:[1,2],1:"}"}`)
 	}
 	b = append(b, 0)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
