@@ -204,6 +204,38 @@ func TestOnlyChangedSettingsMustHaveAnEffect(t *testing.T) {
 	m.expect("topics", m.names(), "old")
 }
 
+func TestWhichTopicsTakeADedupWindow(t *testing.T) {
+	t.Parallel()
+	m, _ := led(t)
+	if _, err := m.importText(configsyncv1.Kind_KIND_TOPICS, configsyncv1.ImportMode_IMPORT_MODE_MERGE,
+		`{"topicConfigTable":{"%DLQ%old":{"topicName":"%DLQ%old","attributes":{"dedup.window":"1m"}}}}`); err != nil {
+		t.Fatal(err)
+	}
+	const noEffect = "dedup.window would have no effect on"
+	for _, tc := range []struct{ topic, window, refusal string }{
+		{"orders", "2m", ""},
+		{"orders", "0", ""},
+		{"orders", "120", "is no duration"},
+		{"orders", "2h", "is out of range"},
+		{"%RETRY%billing", "2m", noEffect},
+		{"%DLQ%billing", "2m", noEffect},
+		{"rmq_sys_wheel_timer", "2m", noEffect},
+		{"%DLQ%old", "1m", ""}, // what an import has brought may stay
+		{"%DLQ%old", "2m", noEffect},
+	} {
+		_, err := m.topics().UpdateTopic(t.Context(), &configsyncv1.UpdateTopicRequest{
+			Topic:        &configsyncv1.Topic{Name: tc.topic, Attributes: map[string]string{"dedup.window": tc.window}},
+			AllowMissing: true,
+		})
+		e := errdefs.As(grpcx.FromStatus(err))
+		refused := e != nil && e.Class == errdefs.InvalidArgument && strings.Contains(e.Msg, tc.refusal)
+		if tc.refusal == "" && err != nil || tc.refusal != "" && !refused {
+			t.Errorf("%+v: %v", tc, err)
+		}
+	}
+	m.expect("topics", m.names(), "%DLQ%old", "orders")
+}
+
 // TestAnImportBringsNoDeletions: what was deleted in another broker group says nothing about the messages of this one.
 func TestAnImportBringsNoDeletions(t *testing.T) {
 	t.Parallel()

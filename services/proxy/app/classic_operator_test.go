@@ -130,6 +130,35 @@ func TestSettingsWithoutEffectAreRefused(t *testing.T) {
 	c.call(0, 200, nil, group(`"retryQueueNums":4,"notifyConsumerIdsChangedEnable":true,"brokerId":0,"groupSysFlag":0`))
 }
 
+func TestMqadminSetsADedupWindow(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "", allowingAdmin).classic()
+	topic := fields{"readQueueNums": "1", "writeQueueNums": "1", "perm": "6", "topicFilterType": "SINGLE_TAG"}
+	for _, step := range []struct{ change, refusal, want string }{
+		{"+message.type=FIFO,+dedup.window=2m", "", "dedup.window:2m "},
+		{"+dedup.window=30s", "", "dedup.window:30s "},
+		{"", "", "dedup.window:30s "},
+		{"+dedup.window=120", "is no duration", "dedup.window:30s "},
+		{"+dedup.window", "is no duration", "dedup.window:30s "},
+		{"+dedup.window=61m", "is out of range", "dedup.window:30s "},
+		{"+dedup.window=-1s", "is out of range", "dedup.window:30s "},
+		{"-dedup.window", "", ""},
+	} {
+		if request := with(topic, "attributes", step.change); step.refusal == "" {
+			c.call(0, 17, request, "")
+		} else {
+			c.says(c.call(1, 17, request, ""), step.refusal)
+		}
+		have, err := c.broker.Config.Topics().Get(c.ctx(), c.name.GetName())
+		c.must(err)
+		if got := fmt.Sprint(have.GetAttributes()); got != "map["+step.want+"message.type:FIFO]" {
+			t.Errorf("after %q: %s", step.change, got)
+		}
+	}
+	retries := with(with(topic, "attributes", "+dedup.window=2m"), "topic", "%RETRY%"+c.name.GetName())
+	c.says(c.call(1, 17, retries, ""), "dedup.window would have no effect")
+}
+
 func TestFeaturesThatTandemLacksAreNamed(t *testing.T) {
 	t.Parallel()
 	c := newRig(t, "").classic()

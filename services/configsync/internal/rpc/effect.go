@@ -30,6 +30,19 @@ func setAttributes(have *map[string]string, next map[string]string, known rocket
 	return nil
 }
 
+// attributesOf returns the attributes that a topic can have.
+func attributesOf(topic string) rocketmq.Attributes {
+	known := rocketmq.TopicAttributes()
+	if !rocketmq.TakesDedupWindow(topic) {
+		known[rocketmq.AttributeDedupWindow] = rocketmq.Attribute{Check: func(string) error {
+			return errdefs.Invalid("attributes", "%s would have no effect on %.127q: topics of retries, of dead "+
+				"letters and of the system store every message", rocketmq.AttributeDedupWindow, topic).
+				WithRemedy("set it on the topic that producers send to")
+		}}
+	}
+	return known
+}
+
 // misspelt returns the known name from which a name differs by a slip, such as the plus sign of mqadmin.
 func misspelt(name string, known []string) string {
 	const slips = 2

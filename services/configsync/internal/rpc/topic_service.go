@@ -7,7 +7,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -61,7 +60,7 @@ var topicFields = []field[*topicConfig, *wireTopic]{
 	plain("sys_flag", func(c *topicConfig, t *wireTopic) { c.SysFlag = t.GetSysFlag() }),
 	plain("order", func(c *topicConfig, t *wireTopic) { c.Order = t.GetOrder() }),
 	{"attributes", func(c *topicConfig, t *wireTopic) error {
-		return setAttributes(&c.Attributes, t.GetAttributes(), rocketmq.TopicAttributes())
+		return setAttributes(&c.Attributes, t.GetAttributes(), attributesOf(t.GetName()))
 	}},
 }
 
