@@ -119,6 +119,9 @@ type ChangeOptions struct {
 	Create bool
 	// Force changes the queues of a FIFO topic although messages of it wait.
 	Force bool
+	// OnlyAttribute limits the field `attributes` of an Update to the attribute of this name, which is removed if the
+	// given entry lacks it. Each broker group keeps its other attributes, also those that are set meanwhile.
+	OnlyAttribute string
 }
 
 // Change is what became of an entry in one broker group. Before is nil where it is new.
@@ -207,7 +210,7 @@ func (t Table[E]) Update(ctx context.Context, e E, fields []string, o ChangeOpti
 	model := slices.IndexFunc(steps, func(s *step[E]) bool { return s.before != nil })
 	for _, s := range steps {
 		if o.Create && model >= 0 && s.before == nil && s.err == nil {
-			s.create, s.entry = true, merged(steps[model].before, e, fields)
+			s.create, s.entry = true, merged(steps[model].before, overAttributes(steps[model].before, e, o), fields)
 		}
 	}
 	return whereFound(t.apply(ctx, steps, o))
@@ -244,6 +247,9 @@ func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, err
 	c, err := s.broker.Config()
 	if err != nil {
 		return nil, err
+	}
+	if !s.create && o.OnlyAttribute != "" {
+		return updateAttribute(ctx, t.of(c), s, o)
 	}
 	if !s.create {
 		return t.of(c).Update(ctx, s.entry, s.fields, o.Create, config.Condition{Etag: o.Etag})
