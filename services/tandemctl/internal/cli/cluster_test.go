@@ -125,6 +125,7 @@ func TestTwoBrokerGroups(t *testing.T) {
 	s.step("what an address leads to", whatAnAddressLeadsTo)
 	s.step("one group is asked for", oneGroupIsAskedFor)
 	s.step("differences between the tables", differencesBetweenTables)
+	s.step("windows for repeats", windowsInTwoGroups)
 	s.step("a frozen node", aFrozenNode)
 	s.step("one group is down", func(s *stage) { oneGroupIsDown(s, id) })
 	s.step("FIFO and retiring", fifoAndRetiring)

@@ -163,6 +163,7 @@ func (k *entryCommands[E]) update(example string) *cobra.Command {
 		if len(fields) == 0 && !o.Create {
 			return usagef("nothing to change is given; see %s --help", cmd.CommandPath())
 		}
+		o.OnlyAttribute = onlyAttribute(cmd)
 		return k.change(cmd, func(t admin.Table[E]) ([]admin.In[admin.Change[E]], error) {
 			return t.Update(cmd.Context(), e, fields, o)
 		})

@@ -21,8 +21,9 @@ func (a *app) topicCommand() *cobra.Command {
 			"  tandemctl topic update orders --perm r",
 	})
 	k := entryCommands[*config.Topic]{
-		about: topicTypes, force: "change the queues of a FIFO topic although messages of it wait: their order can break",
-		a: a, what: "topic", of: topicsOf, flags: func() entryFlags[*config.Topic] { return &topicFlags{} },
+		about: topicTypes + "\n\n" + aboutWindow,
+		force: "change the queues of a FIFO topic although messages of it wait: their order can break",
+		a:     a, what: "topic", of: topicsOf, flags: func() entryFlags[*config.Topic] { return &topicFlags{} },
 		header: []string{"TOPIC", "READ QUEUES", "WRITE QUEUES", "PERM", "FILTER", "ORDER", "ATTRIBUTES"},
 		row:    topicRow, changed: a.adviseOnTopic, question: func(t *config.Topic) string {
 			return fmt.Sprintf("Messages stay, but new groups will not get them. "+
@@ -35,8 +36,11 @@ func (a *app) topicCommand() *cobra.Command {
 		k.get(),
 		k.create("  tandemctl topic create orders --queues 8\n"+
 			"  tandemctl topic create payments --attribute message.type=FIFO\n"+
+			"  tandemctl topic create invoices --dedup-window 2m\n"+
 			"  tandemctl topic create archive --perm r"),
-		k.update("  tandemctl topic update orders --queues 16\n  tandemctl topic update orders --perm r --create"),
+		k.update("  tandemctl topic update orders --queues 16\n"+
+			"  tandemctl topic update orders --dedup-window 2m\n"+
+			"  tandemctl topic update orders --perm r --create"),
 		k.remove("Remove a topic; its messages and its groups' offsets stay, and new groups start after them"),
 	)
 	return cmd
@@ -64,6 +68,7 @@ type topicFlags struct {
 	sysFlag             int32
 	order               bool
 	attributes          []string
+	window              string
 }
 
 func (f *topicFlags) register(cmd *cobra.Command) {
@@ -76,6 +81,7 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ's `bits`: 1 unit, 2 unit-sub")
 	fs.BoolVar(&f.order, "order", false, "no outage shortens its route, so keys keep their queues; as with message.type=FIFO")
 	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
+	fs.StringVar(&f.window, windowFlag, "", "store a repeated send once within this `time`, 1s to 1h; 0: no window")
 	offer(cmd, "perm", "rw", "r", "w", "-")
 	offer(cmd, "filter-type", "SINGLE_TAG", "MULTI_TAG")
 }
@@ -130,8 +136,8 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 		t.Order = f.order
 		fields = append(fields, "order")
 	}
-	if given("attribute") {
-		if t.Attributes, err = pairs("attribute", f.attributes); err != nil {
+	if given("attribute") || given(windowFlag) {
+		if t.Attributes, err = f.allAttributes(cmd); err != nil {
 			return nil, nil, err
 		}
 		fields = append(fields, "attributes")

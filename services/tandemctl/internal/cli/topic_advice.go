@@ -48,6 +48,7 @@ func (a *app) adviseOnTopic(cmd *cobra.Command, c *admin.Cluster, changes []admi
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTime)
 	defer cancel()
+	a.adviseOnWindow(ctx, cmd, c, changes)
 	for _, change := range changes {
 		v := topicAdvisor{advise: a.advise, old: change.Value.Before}
 		if c.Clustered() {
