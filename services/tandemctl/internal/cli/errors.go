@@ -142,7 +142,8 @@ func explain(err error) (what string, next []string) {
 	if errors.As(err, &of) {
 		advice = of.advice
 	} else if e.Reason == client.ErrOutcomeUnknown.Reason {
-		return what, []string{"look for it with `tandemctl get` before putting it again, or put with --resend and accept that it may be there twice"}
+		return what, []string{"look for it with `tandemctl get` before putting it again; " +
+			"with --resend a put tries again by itself, and is stored once"}
 	}
 	if e.Reason == client.ErrUnreachable.Reason && strings.Contains(what, "connection refused") {
 		next = nil // the advice below says it better

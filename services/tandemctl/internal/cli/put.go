@@ -44,11 +44,13 @@ func (a *app) putCommand() *cobra.Command {
 		Short: "Put messages and say where each one is",
 		Long: "Put one message whose body is the arguments, or all of stdin when there are none;\n" +
 			"with -f one message for each line of a file (- is stdin).\n\n" +
+			"A repeat is not stored again: the answer is that of its first copy, and a line on stderr says so.\n" +
 			"Where the master records a trace of a put, its id is printed on stderr.\n" +
 			"The exit code is 1 unless every message is PUT_OK.",
 		Example: "  tandemctl put --topic demo hello\n" +
 			"  tandemctl put --topic demo --tag t --key order-7 --acks 2 hello\n" +
 			"  tandemctl put --topic demo --delay 30s later\n" +
+			"  tandemctl put --topic orders --property DEDUP_KEY=order-7 paid   # once within the topic's window\n" +
 			"  tandemctl put --topic demo --count 100000 --number --stream --quiet load\n" +
 			"  seq 1000 | tandemctl put --topic demo -f - --batch 100",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -75,7 +77,8 @@ func (a *app) putCommand() *cobra.Command {
 	fs.BoolVar(&f.number, "number", false, "end each body with its number")
 	fs.IntVar(&f.batch, "batch", 0, "put this many messages side by side in one queue and one call, all or none")
 	fs.BoolVar(&f.stream, "stream", false, "put over one stream, without waiting for one message before the next")
-	fs.BoolVar(&f.resend, "resend", false, "send again when the outcome is unknown; may store a message twice")
+	fs.BoolVar(&f.resend, "resend", false,
+		"send again when the outcome is unknown; it is stored once, except by a master of release 3")
 	fs.BoolVar(&f.trace, "trace", false, "have the nodes record one trace of all messages, whatever their sampleRatio")
 	fs.BoolVarP(&f.quiet, "quiet", "q", false, "only the sum at the end")
 	return cmd
@@ -325,15 +328,16 @@ const maxRows = 20
 
 // tally prints results and sums them up.
 type tally struct {
-	a      *app
-	quiet  bool
-	rows   *stream
-	counts map[client.Status]int
-	total  int
-	failed int // without a result
-	began  time.Time
-	reason string
-	group  *group // set where slaves were too few
+	a       *app
+	quiet   bool
+	rows    *stream
+	counts  map[client.Status]int
+	total   int
+	failed  int // without a result
+	repeats int // answered with their first copy
+	began   time.Time
+	reason  string
+	group   *group // set where slaves were too few
 
 	traced      bool   // a result has named a trace
 	shareTraces bool   // several rows may be of one
@@ -363,6 +367,9 @@ func (t *tally) add(r *client.Result) error {
 	t.total++
 	t.trouble, t.traced = trouble{}, t.traced || r.GetTraceId() != ""
 	t.counts[r.GetStatus()]++
+	if r.GetRepeat() {
+		t.repeats++
+	}
 	if r.GetStatus() != client.StatusOK && t.reason == "" {
 		t.reason = r.GetReason()
 	}
@@ -378,6 +385,9 @@ func (t *tally) add(r *client.Result) error {
 		return nil
 	}
 	t.tracedRow(r)
+	if r.GetRepeat() { // on stderr, as scripts read the table
+		sayf(t.a.errOut, "repeat: not stored again; the row shows its first copy, at offset %d\n", r.GetOffset())
+	}
 	return nil
 }
 
@@ -389,6 +399,9 @@ func (t *tally) end(err error) error {
 		sayf(t.a.out, "%s in %s (%.0f/s)", human.Plural(t.total+t.failed, "message"), human.Duration(took), float64(t.total)/took.Seconds())
 		for _, st := range slices.Sorted(maps.Keys(t.counts)) {
 			sayf(t.a.out, ", %d %s", t.counts[st], client.StatusName(st))
+		}
+		if t.repeats > 0 {
+			sayf(t.a.out, ", %s not stored again", human.Plural(t.repeats, "repeat"))
 		}
 		if t.failed > 0 {
 			sayf(t.a.out, ", %d without an answer", t.failed)

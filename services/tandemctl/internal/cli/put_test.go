@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -161,5 +162,28 @@ func TestPutNamesItsTrace(t *testing.T) {
 	}
 	if plain.err != "" || len(strings.Fields(plain.out)) != len(strings.Fields(traced.out)) {
 		t.Errorf("without a trace:\n%s%s\nwith one:\n%s", plain.out, plain.err, traced.out)
+	}
+}
+
+func TestPutShowsARepeat(t *testing.T) {
+	const note = "repeat: not stored again; the row shows its first copy, at offset 7\n"
+	for _, tc := range []struct {
+		output   string
+		quiet    bool
+		out, err string
+	}{
+		{"table", false, ", 2 PUT_OK, 1 repeat not stored again\n", note},
+		{"table", true, ", 2 PUT_OK, 1 repeat not stored again\n", ""},
+		{"json", false, `"repeat":true`, ""},
+	} {
+		var out, errOut strings.Builder
+		a := &app{output: tc.output, out: &out, errOut: &errOut}
+		sum := &tally{a: a, quiet: tc.quiet, counts: map[client.Status]int{}}
+		err := errors.Join(sum.add(&client.Result{Status: client.StatusOK, Offset: 7}),
+			sum.add(&client.Result{Status: client.StatusOK, Offset: 7, Repeat: new(true)}), sum.end(nil))
+		if err != nil || !strings.Contains(out.String(), tc.out) || strings.Count(out.String(), "repeat") != 1 ||
+			errOut.String() != tc.err {
+			t.Errorf("%+v: %v\n%s%s", tc, err, &out, &errOut)
+		}
 	}
 }
