@@ -37,6 +37,9 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 		for _, f := range g.Findings {
 			s.fault(b.Name, "", "failover is not ready: "+f.Reason, f.Remedy)
 		}
+		for _, f := range g.Dedup {
+			s.fault(b.Name, "", f.Reason, f.Remedy)
+		}
 	}
 	before := len(s.Problems)
 	for _, v := range storages {

@@ -3,6 +3,9 @@ package admin
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -21,6 +24,46 @@ func TestALeaderOfAnEarlierEpochIsAProblem(t *testing.T) {
 		s.examineBroker(b, storages)
 		if s.Healthy() != healthy || !healthy && !strings.Contains(s.Problems[0].Reason, "still leads in epoch 1") {
 			t.Errorf("epoch %d: %+v", epoch, s.Problems)
+		}
+	}
+}
+
+func TestProblemsWithWindows(t *testing.T) {
+	type dedup = storagev1.DedupStatus
+	node := func(addr string, role storagev1.Role, d *dedup) diagnosis.Storage {
+		s := &client.NodeStatus{BrokerName: "a", Role: role, Open: true, Dedup: d}
+		return diagnosis.Storage{Addr: addr, Status: s}
+	}
+	master := func(d *dedup) diagnosis.Storage { return node("a:1", storagev1.Role_ROLE_ASYNC_MASTER, d) }
+	slave := func(d *dedup) diagnosis.Storage { return node("b:1", storagev1.Role_ROLE_SLAVE, d) }
+	window, foreign := &dedup{Topics: 1}, slave(nil)
+	foreign.Status.BrokerName = "b"
+	short := &dedup{
+		Topics: 1, LongestWindow: durationpb.New(time.Hour), ShortenedTo: durationpb.New(40 * time.Second),
+		MemoryLimit: 1 << 20,
+	}
+	for name, tc := range map[string]struct {
+		a, b           diagnosis.Storage
+		healthy        bool
+		reason, remedy string // of the only problem or notice
+	}{
+		"all obey":            {master(window), slave(window), true, "", ""},
+		"old, without window": {master(&dedup{}), slave(nil), true, "", ""},
+		"a witness":           {master(window), node("w:1", storagev1.Role_ROLE_WITNESS, nil), true, "", ""},
+		"of another group":    {master(window), foreign, true, "", ""},
+		"building":            {master(window), slave(&dedup{Topics: 1, Building: true}), true, "still reading", "none"},
+		"an old slave":        {master(window), slave(nil), false, "b:1 is of release 3", "upgrade"},
+		"an old master":       {master(nil), slave(window), false, "a:1 is of release 3", "upgrade"},
+		"shortened":           {master(short), slave(window), false, "for 40s instead of 1h0m", "raise dedupMemory"},
+	} {
+		s, b, storages := &Status{}, &BrokerStatus{}, []diagnosis.Storage{tc.a, tc.b}
+		b.outline(storages)
+		s.examineBroker(b, storages)
+		found := len(s.Problems) == 1 && strings.Contains(s.Problems[0].Reason, tc.reason) &&
+			strings.Contains(s.Problems[0].Remedy, tc.remedy)
+		if s.Healthy() != tc.healthy || diagnosis.Healthy(storages) != tc.healthy ||
+			tc.reason == "" && len(s.Problems) > 0 || tc.reason != "" && !found {
+			t.Errorf("%s: %+v", name, s.Problems)
 		}
 	}
 }

@@ -36,6 +36,7 @@ func Examine(v Storage, now time.Time) (r Report) {
 	}
 	r.Slaves.required(s)
 	r.Retention.retention(s, now)
+	r.Other.dedup(s.GetDedup())
 	r.Other.delivery(s.GetDelivery())
 	r.Other.peers(s)
 	r.Other.witness(s)
@@ -46,11 +47,14 @@ func Examine(v Storage, now time.Time) (r Report) {
 	return r
 }
 
-// Healthy reports whether all nodes serve and replicate, their config sync nodes work, and their groups
-// would survive the loss of the master where failover is on. Damage, a full disk and truncations do not count.
+// Healthy reports whether all nodes serve, replicate and keep the windows of their topics, their config sync nodes
+// work, and their groups would survive the loss of the master where failover is on. Damage, a full disk and truncations
+// do not count.
 func Healthy(all []Storage) bool {
 	return !slices.ContainsFunc(all, func(v Storage) bool { return hindered(v.Status) || LacksConfigSync(v) }) &&
-		!slices.ContainsFunc(bestInformed(all), func(s *client.NodeStatus) bool { return GroupReason(s) != "" })
+		!slices.ContainsFunc(bestInformed(all), func(s *client.NodeStatus) bool {
+			return GroupReason(s) != "" || len(withoutDedup(s, all)) > 0
+		})
 }
 
 // role adds what keeps a node from its role, unless its link to the master has the same reason.
@@ -124,7 +128,7 @@ const reasonRole = "ROLE_NOT_AS_CONFIGURED"
 // hindered reports whether something keeps a node from serving, or a link of it from replicating.
 func hindered(s *client.NodeStatus) bool {
 	r, master := s.GetReason(), s.GetRole() != storagev1.Role_ROLE_SLAVE && !WitnessOnly(s)
-	return master && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole ||
+	return master && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole || shortened(s) ||
 		s.GetUpstream().GetReason() != "" || s.GetFailover().GetWitness().GetReason() != "" ||
 		slices.ContainsFunc(s.GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() != "" })
 }
@@ -137,6 +141,9 @@ func Hindrances(s *client.NodeStatus) []string {
 	}
 	for _, l := range s.GetSlaves() {
 		all = append(all, l.GetReason())
+	}
+	if shortened(s) {
+		all = append(all, reasonShortened)
 	}
 	return slices.DeleteFunc(all, func(r string) bool { return r == "" || r == reasonSlave || r == reasonRole })
 }

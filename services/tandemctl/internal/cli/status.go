@@ -32,6 +32,7 @@ func (a *app) statusCommand() *cobra.Command {
 			"answer, or has a reason that keeps it from that, such as NOT_ENOUGH_NODES or WRONG_CLUSTER. 2: wrong command line.\n" +
 			"It is also 1 when a storage's config sync node is down or fails, or when the storage does not use\n" +
 			"its topic table. Storages without config sync nodes are valid.\n" +
+			"It is 1 too while a storage shortens the --dedup-window of a topic, or is too old to know it.\n" +
 			"Damage, a full disk and what was truncated and kept are shown and do not count. With -w it is 0 after Ctrl-C.\n\n" +
 			"FAILOVER is off, ready, waiting 1.2s/3s (the master's silence, and ha.failoverTimeout), candidate for\n" +
 			"epoch 7, or what keeps the node from taking over. The last lines say whether the group would survive\n" +
@@ -212,6 +213,7 @@ func (p page) storage(v diagnosis.Storage) {
 	p.retention(s.GetRetention())
 	p.findings(found.Retention)
 	p.delivery(s.GetDelivery())
+	p.dedup(s.GetDedup())
 	p.findings(found.Other)
 }
 
@@ -234,6 +236,19 @@ func (p page) groups(all []diagnosis.Storage) {
 		if g.ConfigSync != "" {
 			say(p.w, "config sync:", g.ConfigSync)
 		}
+		if len(g.Dedup) > 0 {
+			say(p.w, "dedup: not all storages drop repeats")
+			p.findings(g.Dedup)
+		}
+	}
+}
+
+// dedup shows what the node remembers for the topics with a window, if there are any.
+func (p page) dedup(d *storagev1.DedupStatus) {
+	if d.GetTopics() > 0 {
+		sayf(p.w, "  dedup: %s with a window of up to %s, %s in %s of %s\n", human.Plural(int(d.GetTopics()), "topic"),
+			human.Duration(d.GetLongestWindow().AsDuration()), human.Plural(int(d.GetMessages()), "message"),
+			human.Size(d.GetMemoryBytes()), human.Size(d.GetMemoryLimit()))
 	}
 }
 

@@ -53,6 +53,27 @@ func TestStatusSaysWhenRequiredDiffers(t *testing.T) {
 	}
 }
 
+func TestStatusShowsWindows(t *testing.T) {
+	minute := durationpb.New(time.Minute)
+	current, old := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{})
+	old.OnStatus(func(s *storagev1.StatusResponse) { s.Dedup = nil })
+	status := func(d *storagev1.DedupStatus, addr string, code int, want string) {
+		t.Helper()
+		current.OnStatus(func(s *storagev1.StatusResponse) { s.Dedup = d })
+		r := ctl(t, addr, "", "status")
+		if r.code != code || !strings.Contains(r.out, want) || want == "" && strings.Contains(r.out, "dedup") {
+			t.Errorf("want %q: %+v", want, r)
+		}
+	}
+	both := current.Addr() + "," + old.Addr()
+	status(&storagev1.DedupStatus{}, both, exitOK, "")
+	status(&storagev1.DedupStatus{Topics: 2, LongestWindow: minute, Messages: 30, MemoryBytes: 1024, MemoryLimit: 2048},
+		current.Addr(), exitOK, "  dedup: 2 topics with a window of up to 1m0s, 30 messages in 1.0 KiB of 2.0 KiB\n")
+	status(&storagev1.DedupStatus{Topics: 1, Building: true}, current.Addr(), exitOK, "still reading its log")
+	status(&storagev1.DedupStatus{Topics: 1, ShortenedTo: minute}, current.Addr(), exitFailed, "-> raise dedupMemory")
+	status(&storagev1.DedupStatus{Topics: 1}, both, exitFailed, "the storage "+old.Addr()+" is of release 3")
+}
+
 func TestStatusTable(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	master := &client.NodeStatus{

@@ -1,0 +1,51 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/human"
+)
+
+// Why a storage stores repeats that the window of their topic should drop.
+const (
+	reasonShortened = "DEDUP_WINDOW_SHORTENED"
+	reasonNoDedup   = "DEDUP_NOT_SUPPORTED"
+)
+
+func shortened(s *client.NodeStatus) bool { return s.GetDedup().GetShortenedTo() != nil }
+
+// dedup adds why a node remembers less than the windows of its topics ask for.
+func (f *findings) dedup(d *storagev1.DedupStatus) {
+	if to := d.GetShortenedTo(); to != nil {
+		f.add(fmt.Sprintf("repeats are recognised for %s instead of %s, as dedupMemory (%s) is used up: %s",
+			human.Duration(to.AsDuration()), human.Duration(d.GetLongestWindow().AsDuration()),
+			human.Size(d.GetMemoryLimit()), reasonShortened),
+			"raise dedupMemory on the group's storages, within the memory that they have; "+
+				"or shorten the window: `tandemctl topic update TOPIC --dedup-window TIME`")
+	}
+	if d.GetBuilding() {
+		f.add("it is still reading its log for the windows of its topics; as master it may store a repeat meanwhile",
+			"none is needed: it ends by itself")
+	}
+}
+
+// withoutDedup names the storages of the group of s that know no windows, if another one has topics with a window.
+func withoutDedup(s *client.NodeStatus, all []Storage) (f findings) {
+	group := slices.DeleteFunc(slices.Clone(all), func(v Storage) bool {
+		return v.Err != nil || v.Status == nil || WitnessOnly(v.Status) ||
+			v.Status.GetCluster() != s.GetCluster() || v.Status.GetBrokerName() != s.GetBrokerName()
+	})
+	if !slices.ContainsFunc(group, func(v Storage) bool { return v.Status.GetDedup().GetTopics() > 0 }) {
+		return nil
+	}
+	for _, v := range group {
+		if v.Status.GetDedup() == nil {
+			f.add(fmt.Sprintf("topics have a window, but the storage %s is of release 3 or older, and stores every "+
+				"repeat while it is master: %s", v.Addr, reasonNoDedup), "upgrade that storage")
+		}
+	}
+	return f
+}
