@@ -42,6 +42,7 @@ func (s *site) startCluster(ctx context.Context) {
 		app := dialProxy(c)
 		s.repeat(ctx, app.send)
 		s.repeat(ctx, app.consume)
+		s.putRepeats(ctx, c)
 	}
 	s.startLedger(ctx)
 }

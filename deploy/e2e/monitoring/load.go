@@ -15,13 +15,16 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 const (
-	topic = "orders"
-	group = "billing"
-	pause = 100 * time.Millisecond // between two calls of a load
+	topic    = "orders"
+	group    = "billing"
+	windowed = "payments"             // a topic with a window for repeats
+	pause    = 100 * time.Millisecond // between two calls of a load
 )
 
 // put stores a message of so many bytes in queue 0.
@@ -32,6 +35,18 @@ func put(ctx context.Context, c *cluster.Cluster, topic string, size int, proper
 
 func (s *site) putMessages(ctx context.Context, c *cluster.Cluster, size int) {
 	s.repeat(ctx, func(ctx context.Context) error { return put(ctx, c, topic, size, nil) })
+}
+
+func addWindowed(ctx context.Context, c *cluster.Cluster) {
+	attributes := map[string]string{rocketmq.AttributeDedupWindow: "1h"}
+	must.Get(c.Config.Topics().Create(ctx, &config.Topic{Name: windowed, Attributes: attributes}, nil))
+}
+
+// putRepeats puts one message again and again.
+func (s *site) putRepeats(ctx context.Context, c *cluster.Cluster) {
+	addWindowed(ctx, c)
+	key := map[string]string{rocketmq.PropertyDedupKey: "order-1"}
+	s.repeat(ctx, func(ctx context.Context) error { return put(ctx, c, windowed, 1, key) })
 }
 
 func (s *site) appendEntries(ctx context.Context) {

@@ -4,13 +4,17 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // fault is something that is done to a site, and the alerts that must then fire.
@@ -28,7 +32,7 @@ func scenes() map[string]scene {
 	return map[string]scene{
 		"slave": (*site).slave, "masters": (*site).masters, "configsync": (*site).configSync, "tables": (*site).tables,
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
-		"ledger": (*site).ledger, "witness": (*site).witness,
+		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup,
 	}
 }
 
@@ -198,6 +202,23 @@ func (s *site) consumers(ctx context.Context) []fault {
 		`TandemConsumerBehind consumer_group="idle", topic="orders"`, `TandemMessagesHidden topic="closed"`,
 		`TandemDeadLetters consumer_group="billing"`, "TandemTransactionsUnanswered",
 	}}}
+}
+
+func (s *site) dedup(ctx context.Context) []fault {
+	c := s.group(cluster.Broker, 1, "dedupMemory=1MiB")
+	s.start(ctx)
+	addWindowed(ctx, c)
+	return []fault{{"more messages in a window than dedupMemory holds", func() {
+		const messages = 1 << 16 // they would fit only at 16 bytes each
+		producer, batch := c.Client.Producer(client.ProducerOptions{}), make([]*client.Message, 1024)
+		for first := 0; first < messages; first += len(batch) {
+			for i := range batch {
+				key := map[string]string{rocketmq.PropertyDedupKey: strconv.Itoa(first + i)}
+				batch[i] = &client.Message{Topic: windowed, QueueId: new(int32(0)), Body: []byte("m"), Properties: key}
+			}
+			must.Do(harness.Confirmed(must.Get(producer.PutBatch(ctx, batch))[0], nil))
+		}
+	}, []string{"TandemDedupWindowShortened"}}}
 }
 
 func (s *site) ledger(ctx context.Context) []fault {

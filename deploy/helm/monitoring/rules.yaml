@@ -275,6 +275,21 @@ groups:
             No producer of its group answers the checks. Start one, with its transaction checker. To decide by hand, use
             `tandemctl transaction`.
 
+      - alert: TandemDedupWindowShortened
+        expr: |
+          max by (namespace, tandem_cluster, tandem_broker) (
+            (storage_dedup_shortened_seconds > 0)
+            * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The window for repeats in {{ $labels.tandem_broker }} is {{ $value | humanizeDuration }} too short."
+          runbook: >-
+            No message is lost, but a late repeat is stored again. `tandemctl status` shows what is left of the window.
+            Raise dedupMemory on the group's storages, within the memory that they have. Or shorten the window with
+            `tandemctl topic update TOPIC --dedup-window TIME`.
+
       # Config sync and proxies
 
       - alert: TandemNoConfigSyncLeader
