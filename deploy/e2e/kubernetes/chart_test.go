@@ -78,6 +78,9 @@ func TestChartConfiguresThePrograms(t *testing.T) {
 		"--set ledger.nodes=7 --set-json groups=[]":                                                                      1,
 		"--set antiAffinity=required,image.registry=example.com,storage.maxMessageSize=1MiB,storage.fileReservedTime=48": 1,
 		"--set form=services,storage.brokerRole=ASYNC_MASTER,storage.maxMessageSize=2097152":                             3,
+
+		"--set storage.dedupMemory=512MiB":               1,
+		"--set storage.dedupMemory=512MiB,form=services": 3,
 	} {
 		t.Run(flags, func(t *testing.T) {
 			if out, err := helm(t, "lint --strict", flags); err != nil {

@@ -30,6 +30,10 @@ func TestFileOfAGroup(t *testing.T) {
 		"configsync.storePathRootDir=/data", "storage.fileReservedTime=72h", "telemetry.debugListen=127.0.0.1:10913")
 }
 
+func TestDedupMemoryIsAKeyOfTheStorage(t *testing.T) {
+	load(t, "b.yaml", "storage:\n  dedupMemory: 512MiB").has(t, "storage.dedupMemory=512MiB")
+}
+
 func TestRolesFollowFromTheNodes(t *testing.T) {
 	for sets, want := range map[string]string{
 		"nodes=a,b node=a":                                   "ASYNC_MASTER ASYNC_MASTER false",
