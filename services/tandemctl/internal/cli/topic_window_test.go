@@ -77,6 +77,12 @@ func windowsInTwoGroups(s *stage) {
 	s.run("topic update paid --attribute owner=b --broker broker-b", exitOK, "the window for repeats in broker-b")
 	s.run("topic update paid --dedup-window 3m --broker broker-b", exitOK, advice)
 	s.run("topic update paid --dedup-window 4m", exitOK, advice, "dedup.window=4m owner=a", "dedup.window=4m owner=b")
+	const put = "put --broker broker-a --topic paid --property DEDUP_KEY=order-7 x"
+	// Only the master has the line about required slaves.
+	s.soon("status --addr "+s.groups[0].Addrs[0], "required 1 dedup: 1 topic with a window of up to 4m0s")
+	s.lacks(s.run(put, exitOK, "PUT_OK"), "repeat")
+	s.run(put, exitOK, "PUT_OK", "repeat: not stored again")
+	s.run(put+" -o json", exitOK, `"repeat":true`)
 	s.lacks(s.run("topic update paid --dedup-window 0", exitOK, "no owner=a", "no owner=b"), advice)
 	s.run("topic delete paid --yes", exitOK)
 }
