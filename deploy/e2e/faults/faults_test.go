@@ -254,3 +254,19 @@ func TestTranslateChangesOnlyWhatComesDown(t *testing.T) {
 	send(t, far, "dial host:1 now")
 	receive(t, near, "dial link:2 now")
 }
+
+func TestTapSeesWhatGoesUpAndMayEndEarly(t *testing.T) {
+	r, seen := newRig(t), make(chan string, 1)
+	r.link.Tap(func(up io.Reader) {
+		b, _ := io.ReadAll(io.LimitReader(up, 5))
+		seen <- string(b)
+	})
+	near, far := r.pair()
+	send(t, far, "down")
+	receive(t, near, "down")
+	send(t, near, "first and second")
+	receive(t, far, "first and second")
+	if got := <-seen; got != "first" {
+		t.Errorf("the tap has seen %q", got)
+	}
+}

@@ -42,6 +42,7 @@ type Link struct {
 	ends           map[net.Conn]context.CancelFunc // by accepted connection
 	ways           [2]faults
 	name, alias    []byte // see Translate
+	tap            func(io.Reader)
 }
 
 // faults are the faults of one way.
@@ -98,6 +99,10 @@ func (l *Link) CutAfter(w Way, n int64) { l.locked(func() { l.ways[w].limit = n 
 func (l *Link) Translate(name, alias string) {
 	l.locked(func() { l.name, l.alias = []byte(name), []byte(alias) })
 }
+
+// Tap has read see what goes up over each new connection, before the target does. It runs in a goroutine for each
+// connection, and may return early.
+func (l *Link) Tap(read func(io.Reader)) { l.locked(func() { l.tap = read }) }
 
 // Hold keeps back the bytes of these ways, and the end of a connection, as a network that loses every packet does.
 func (l *Link) Hold(ways ...Way) {
@@ -185,7 +190,9 @@ func (l *Link) serve(caller net.Conn) {
 			queue := make(chan piece, maxQueued)
 			all.Go(func() { l.read(ctx, w, conns[0], queue) })
 			all.Go(func() {
-				if !l.write(ctx, w, conns[1], queue) {
+				seen := l.startTap(w, &all)
+				defer seen.Close() //nolint:errcheck // a pipe's never fails
+				if !l.write(ctx, w, seen, conns[1], queue) {
 					end()
 				}
 			})
@@ -193,6 +200,20 @@ func (l *Link) serve(caller net.Conn) {
 		all.Wait()
 		return
 	}
+}
+
+// startTap returns where the bytes of a way are shown. Writes fail at once if nothing reads them.
+func (l *Link) startTap(w Way, all *sync.WaitGroup) io.WriteCloser {
+	var read func(io.Reader)
+	l.locked(func() { read = l.tap })
+	from, to := io.Pipe()
+	all.Go(func() {
+		if read != nil && w == Up {
+			read(from)
+		}
+		_ = from.Close() // never fails
+	})
+	return to
 }
 
 // admit notes a connection and returns the targets to try, in order. A refused connection gets none.
@@ -240,7 +261,7 @@ func (l *Link) read(ctx context.Context, w Way, from net.Conn, queue chan<- piec
 }
 
 // write delivers the pieces of one way. It reports whether that way has ended in order, so that the other may go on.
-func (l *Link) write(ctx context.Context, w Way, to net.Conn, queue <-chan piece) bool {
+func (l *Link) write(ctx context.Context, w Way, seen io.Writer, to net.Conn, queue <-chan piece) bool {
 	for {
 		var p piece
 		select {
@@ -252,6 +273,7 @@ func (l *Link) write(ctx context.Context, w Way, to net.Conn, queue <-chan piece
 			return false
 		}
 		data, cut := l.take(w, p.data)
+		_, _ = seen.Write(data) // the tap may have ended
 		n, err := to.Write(data)
 		l.locked(func() { l.delivered[w].Advance(l.delivered[w].Load() + int64(n)) })
 		if cut || err != nil {
