@@ -116,6 +116,18 @@ func (c *Cluster) AddTopic(ctx context.Context, name, messageType string) error 
 	return err
 }
 
+// AwaitWindows waits until each storage has so many topics with dedup.window, and has read its log for them.
+func (c *Cluster) AwaitWindows(ctx context.Context, topics int32) error {
+	return c.Await(ctx, "the windows of the topics at each storage", func() bool {
+		for i := range c.Addrs {
+			if d := c.Status(ctx, i).GetDedup(); d == nil || d.GetTopics() != topics || d.GetBuilding() {
+				return false
+			}
+		}
+		return true
+	})
+}
+
 // Status returns the status of a storage; nil if it does not answer. It dials anew, so that no pause between two
 // attempts to connect counts as the node's time.
 func (c *Cluster) Status(ctx context.Context, i int) *client.NodeStatus {

@@ -2,7 +2,8 @@
 //
 // It takes a store folder that a real RocketMQ broker wrote, starts a sync master on it and two slaves, each with a config sync node
 // beside it, and puts messages while nodes are killed. A consumer group reads half of them; the master's machine dies,
-// a slave takes over by itself, and the group goes on there at its committed offsets. An application sends and receives
+// a slave takes over by itself, and the group goes on there at its committed offsets. A message that is sent
+// before that kill and again after it is stored once. An application sends and receives
 // plain, transactional and delayed messages through the proxy, and uses topics of 2 and of 16 queues. The
 // master's config sync node is killed, the master hands over, and the application receives again. At the end all logs are the same
 // bytes, what RocketMQ wrote is untouched, every acknowledged message is on every node, and the four tables are the

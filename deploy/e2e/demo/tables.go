@@ -35,8 +35,9 @@ func (s *story) takeOverTables(ctx context.Context) {
 func (s *story) changeMaster(ctx context.Context) {
 	step("The master's machine dies, a slave takes over by itself, and a consumer goes on where it stood")
 	s.consumeHalf(ctx)
-	old := s.leads
+	old, first := s.leads, s.sendOrder(ctx)
 	s.failOver(ctx)
+	s.sendOrderAgain(ctx, first)
 	at := must.Get(s.reader.committed(ctx, s.leads))
 	must.Hold(maps.Equal(at, s.reader.at), "the group had committed %v, %s knows %v", s.reader.at, s.leads, at)
 	s.reader.at = at
