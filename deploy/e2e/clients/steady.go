@@ -30,6 +30,15 @@ func SteadyClassic(ctx context.Context, dir string) map[string][]string {
 	return map[string][]string{"classic": Install(ctx, Classic).compile(ctx, dir, "Classic"), "classicgo": {binary}}
 }
 
+// SteadyJava prepares only the two Java applications, "java" and "classic".
+func SteadyJava(ctx context.Context, dir string) map[string][]string {
+	must.Do(os.CopyFS(dir, must.Get(fs.Sub(steady, "steady"))))
+	return map[string][]string{
+		"java":    Install(ctx, Java).compile(ctx, dir, "Steady"),
+		"classic": Install(ctx, Classic).compile(ctx, dir, "Classic"),
+	}
+}
+
 // compile compiles a class in dir with a Java client, and returns the command that runs it there.
 func (c *Client) compile(ctx context.Context, dir, class string) []string {
 	source := filepath.Join(dir, class+".java")

@@ -20,6 +20,7 @@
 // The scenes:
 //
 //	faults   kills, freezes, cuts and restarts, and an operator who resizes topics, resets groups and fills the log
+//	once     answers are dropped and masters killed; the log of a topic with dedup.window has each send once (once.go)
 //	rolling  all processes are restarted in turn under ordered listeners of 0.5 s; nothing may repeat or be refused
 //	upgrade  a group of release 2 is upgraded node by node, with changes of the master in both directions
 //	secure   such a group is upgraded, gets rights and TLS, a new secret and a new cluster key; no send may fail

@@ -59,7 +59,8 @@ type run struct {
 func main() {
 	var o options
 	h := harness.New("torture-proxy").WithForm()
-	scenes := harness.ScenesFlag("all", "faults", "rolling", "upgrade", "secure", "pairs", "standin", "slaveread")
+	scenes := harness.ScenesFlag("all",
+		"faults", "once", "rolling", "upgrade", "secure", "pairs", "standin", "slaveread")
 	flag.StringVar(&o.layout, "layout", "3", "3 nodes, or witness: a pair with one, for the scenes faults and rolling")
 	flag.Uint64Var(&o.seed, "seed", 0, "of the steps of the scene pairs; 0: a random one")
 	flag.StringVar(&o.steps, "steps", "", "play only these steps of the scene pairs, by their names, joined by commas")
@@ -88,6 +89,7 @@ type script struct {
 	start  func(context.Context, *cluster.Launcher)
 	play   func(context.Context)
 	topics []string // of the load
+	judge  func()   // nil: the account of the groups
 }
 
 // choose returns the script of the scene, and sets its groups, its load and its binaries.
@@ -97,6 +99,9 @@ func (r *run) choose(ctx context.Context, l *cluster.Launcher) (s script) {
 	switch r.scene {
 	case "faults":
 		s.play, r.groups, r.load.troubled = r.playFaults, slices.Concat(r.groups, []group{fragile, parking}, classics), true
+	case "once":
+		o := &once{run: r, dropped: map[string]int{}}
+		s, r.groups = script{start: o.start, play: o.play, judge: o.judge}, nil
 	case "rolling":
 		s.play, r.groups, r.load.work = r.playRolling, []group{fifo}, 500*time.Millisecond
 		r.rate, s.topics = 1, []string{fifo.topic}
@@ -109,7 +114,7 @@ func (r *run) choose(ctx context.Context, l *cluster.Launcher) (s script) {
 			s.play, r.env = r.playSecure, credentialsOf(firstSecret)
 		}
 	case "pairs":
-		s = script{r.startPairs, r.playPairs, []string{push.topic, fifo.topic}}
+		s = script{start: r.startPairs, play: r.playPairs, topics: []string{push.topic, fifo.topic}}
 		r.groups = []group{push, simple, fifo, classic, classicFIFO}
 		r.load.troubled, r.load.allWays, r.load.work = true, true, 20*time.Millisecond
 	case "standin":
@@ -130,7 +135,10 @@ func (r *run) play(ctx context.Context, l *cluster.Launcher) {
 	defer r.stop(cancel)
 	r.openHistory(ctx)
 	s.start(ctx, l)
-	defer r.judge()
+	if s.judge == nil {
+		s.judge = r.judge
+	}
+	defer s.judge()
 	if len(s.topics) > 0 {
 		r.background.Go(ctx, func(ctx context.Context) { r.load.run(ctx, r.rate, s.topics...) })
 		r.awaitClients(ctx)

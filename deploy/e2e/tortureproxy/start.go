@@ -77,7 +77,7 @@ func (r *run) startGroup(ctx context.Context, l *cluster.Launcher) {
 		nodes, settings = 2, append(settings, r.witness.PairSettings()...)
 	}
 	r.startOnly(ctx, l, nodes, settings...)
-	r.startProxies(ctx)
+	r.startProxies(ctx, slices.Contains(r.groups, classic))
 	if slices.Contains(r.groups, parking) {
 		r.startParker(ctx)
 	}
@@ -85,10 +85,10 @@ func (r *run) startGroup(ctx context.Context, l *cluster.Launcher) {
 }
 
 // startProxies starts two, and the links to them. Classic clients have one address for both.
-func (r *run) startProxies(ctx context.Context) {
+func (r *run) startProxies(ctx context.Context, withClassic bool) {
 	a, b := r.Nodes[0].ProxyAddr, r.Nodes[1].ProxyAddr
 	all := [][]string{{a}, {b}}
-	if slices.Contains(r.groups, classic) {
+	if withClassic {
 		all = append(all, []string{a, b})
 	}
 	var settings []string

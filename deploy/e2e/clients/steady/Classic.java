@@ -5,7 +5,9 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -30,11 +32,13 @@ import org.apache.rocketmq.remoting.RPCHook;
 
 /**
  * Steady.java for the classic client. The groups of the topic fifo are orderly, and a stream whose name ends with
- * -async or -oneway is sent that way. Its timeouts are the defaults.
+ * -oneway or -batch is sent that way too. Its timeouts are the defaults.
  */
 public class Classic implements TransactionListener {
     private static final String NAME = "classic";
     private static final int RETRIES = 3;
+    private static final int BATCH_SIZE = 3;
+    private static final ThreadLocal<List<Message>> BATCH = ThreadLocal.withInitial(ArrayList::new);
     private static FileOutputStream history;
 
     private Classic() {}
@@ -51,10 +55,11 @@ public class Classic implements TransactionListener {
         producer.setCompressMsgBodyOverHowmuch(1 << 20); // the account reads the stored bodies
         producer.start();
         note("started", "-", new String[] {"-", "-", "0"});
+        boolean byStream = System.getenv("STEADY_TOPICS") != null;
         Map<String, ExecutorService> senders = new HashMap<>();
         new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines().forEach(line -> {
             String[] body = line.split(" ");
-            senders.computeIfAbsent(body[0], t -> Executors.newSingleThreadExecutor())
+            senders.computeIfAbsent(body[byStream ? 1 : 0], t -> Executors.newSingleThreadExecutor())
                 .execute(() -> send(producer, line, body));
         });
         Runtime.getRuntime().halt(0);
@@ -112,6 +117,10 @@ public class Classic implements TransactionListener {
         if (body[3].equals("delayed")) {
             m.setDelayTimeLevel(2);
         }
+        if (body[1].endsWith("-batch")) {
+            addToBatch(producer, m);
+            return;
+        }
         SendCallback outcome = new SendCallback() {
             @Override
             public void onSuccess(SendResult result) {
@@ -134,7 +143,8 @@ public class Classic implements TransactionListener {
                 producer.send(m, outcome);
                 return;
             }
-            SendResult result = switch (body[0]) {
+            String way = body[1].endsWith("-tx") ? "tx" : body[1].endsWith("-fifo") ? "fifo" : body[0];
+            SendResult result = switch (way) {
                 case "tx" -> producer.sendMessageInTransaction(m, null);
                 case "fifo" -> {
                     m.getProperties().put("__SHARDINGKEY", body[1]); // the message group of gRPC
@@ -145,6 +155,25 @@ public class Classic implements TransactionListener {
             outcome.onSuccess(result);
         } catch (Exception e) {
             outcome.onException(e);
+        }
+    }
+
+    /** Sends the batch of this thread's stream when it is full. */
+    private static void addToBatch(TransactionMQProducer producer, Message m) {
+        List<Message> batch = BATCH.get();
+        batch.add(m);
+        if (batch.size() < BATCH_SIZE) {
+            return;
+        }
+        BATCH.remove();
+        boolean sent = false;
+        try {
+            sent = producer.send(batch).getSendStatus() == SendStatus.SEND_OK;
+        } catch (Exception e) {
+            System.err.println("a batch: " + e);
+        }
+        for (Message one : batch) {
+            note(sent ? "sent" : "unsent", "-", new String(one.getBody(), StandardCharsets.UTF_8).split(" "));
         }
     }
 

@@ -26,7 +26,8 @@ import org.apache.rocketmq.client.apis.producer.TransactionResolution;
 
 /**
  * The same program as steady.py, but it leaves open transactions to the checks. With STEADY_SLOW in the environment, a
- * push consumer has one thread and a small cache.
+ * push consumer has one thread and a small cache. With STEADY_TOPICS it sends to the topics of that list, and each
+ * stream has a thread of its own. A stream whose name ends with -async, -fifo or -tx is sent that way.
  */
 public class Steady {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
@@ -47,12 +48,14 @@ public class Steady {
             String[] words = args[i].split(":");
             consume(c, words[0], Map.of(words[1], new FilterExpression(words[2])));
         }
-        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(c).setTopics("normal", "fifo", "tx")
+        String topics = System.getenv("STEADY_TOPICS");
+        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(c)
+            .setTopics((topics == null ? "normal,fifo,tx" : topics).split(","))
             .setTransactionChecker(Steady::check).build();
         Map<String, ExecutorService> senders = new HashMap<>();
         new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines().forEach(line -> {
             String[] body = line.split(" ");
-            senders.computeIfAbsent(body[0], t -> Executors.newSingleThreadExecutor())
+            senders.computeIfAbsent(body[topics == null ? 0 : 1], t -> Executors.newSingleThreadExecutor())
                 .execute(() -> send(producer, line, body));
         });
         Runtime.getRuntime().halt(0);
@@ -92,15 +95,19 @@ public class Steady {
         }
         MessageBuilder m = PROVIDER.newMessageBuilder().setTopic(body[0]).setTag(kind)
             .setBody(line.getBytes(StandardCharsets.UTF_8));
-        if (body[0].equals("fifo")) {
+        if (body[0].equals("fifo") || body[1].endsWith("-fifo")) {
             m.setMessageGroup(body[1]);
         }
         if (kind.equals("delayed")) {
             m.setDeliveryTimestamp(System.currentTimeMillis() + 8000);
         }
+        if (body[1].endsWith("-async")) {
+            producer.sendAsync(m.build()).whenComplete((receipt, e) -> note(e == null ? "sent" : "unsent", "-", body));
+            return;
+        }
         String result = "unsent";
         try {
-            if (!body[0].equals("tx")) {
+            if (!body[0].equals("tx") && !body[1].endsWith("-tx")) {
                 producer.send(m.build());
                 result = "sent";
                 return;

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+)
+
+func TestTallyFindsViolations(t *testing.T) {
+	for _, tc := range []struct {
+		name, topic           string
+		confirmed             bool
+		ids                   []string
+		copies                int
+		lost, excess, renamed int
+	}{
+		{"a repeat is dropped", windowTopic, true, []string{"A", "A"}, 1, 0, 0, 0},
+		{"a repeat is stored", windowTopic, false, []string{"A", "A"}, 2, 0, 1, 0},
+		{"a client's repeat without a window", plainTopic, true, []string{"A", "A"}, 2, 0, 0, 0},
+		{"a proxy's repeat without a window", plainTopic, true, []string{"A"}, 2, 0, 1, 0},
+		{"a request that the tap has missed", windowTopic, true, nil, 1, 0, 1, 0},
+		{"lost", plainTopic, true, []string{"A"}, 0, 1, 0, 0},
+		{"not confirmed", plainTopic, false, []string{"A"}, 0, 0, 0, 0},
+		{"another id", plainTopic, true, []string{"A", "B"}, 1, 0, 0, 1},
+	} {
+		var got tally
+		got.add(message{streamOf(tc.topic, "java", "sync"), 1}, tc.confirmed, tc.ids, tc.copies)
+		if len(got.lost) != tc.lost || len(got.excess) != tc.excess || len(got.renamed) != tc.renamed {
+			t.Errorf("%s: %+v", tc.name, got)
+		}
+	}
+}
+
+// TestTapJoinsFrames: a request may be split, with frames of other streams between its parts.
+func TestTapJoinsFrames(t *testing.T) {
+	request := func(id string) []byte {
+		b, err := proto.Marshal(&v2.SendMessageRequest{Messages: []*v2.Message{{
+			Body: []byte("window window-java-sync 7 good 0 "), SystemProperties: &v2.SystemProperties{MessageId: id},
+		}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(b))), b...)
+	}
+	conn := []byte(http2Preface)
+	frame := func(kind, stream byte, payload []byte) {
+		conn = append(append(conn, 0, 0, byte(len(payload)), kind, 0, 0, 0, 0, stream), payload...)
+	}
+	frame(0, 1, request("A")[:20])
+	frame(1, 3, []byte("headers"))
+	frame(0, 3, request("B"))
+	frame(0, 1, request("A")[20:])
+	var seen tap
+	seen.readClient(bytes.NewReader(conn))
+	if got := seen.requests(message{"window-java-sync", 7}); !slices.Equal(got, []string{"B", "A"}) {
+		t.Errorf("the ids are %v", got)
+	}
+}
