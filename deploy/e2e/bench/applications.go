@@ -117,6 +117,9 @@ func applicationProbes() (all []probe) {
 	for _, l := range slices.Concat(loads, signedLoads) {
 		for _, server := range l.servers() {
 			all = append(all, l.probe(server))
+			if server == toBroker && slices.Contains(windowLoads, l) { // right after what it is compared with
+				all = append(all, l.probe(toWindowed))
+			}
 		}
 	}
 	return all

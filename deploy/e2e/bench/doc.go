@@ -24,6 +24,7 @@
 //	config    nine config sync nodes with 100,000 topics and 1,000,000 offsets: takes minutes, measured once
 //	idle      100,000 idle queues beside 8: see below
 //	rights    enforced rights beside none, for puts and for Java clients that sign in both cases; a catch-up over TLS
+//	dedup     sends and puts with dedup.window beside none; ten million messages in a window: see below
 //	applications   loads of RocketMQ's Java client for gRPC, beside RocketMQ 5.5: see below
 //	classic        the same with its classic Java client
 //
@@ -69,6 +70,17 @@
 // Two groups of the servers services and broker have 8 and 100,000 queues with one message each. In each round each
 // is started, gets the load live (p50, p99, CPU) and then puts by 64 callers for 2 s (the rate). Then the master's node
 // is killed with -9 and started; it is ready when it accepts writes.
+//
+// # Windows
+//
+// The rows dedup have the server broker twice; in one, the topic has a window of 2 minutes. Both get the loads send1
+// and send64 of both Java clients, and puts with ProducerOptions.Resend, which have a message id as sends do. Which
+// of the two is first changes from round to round.
+//
+// Then a pair with a witness, on a disk, gets -in-window small messages in a window of an hour. Three times each, both
+// storages are stopped and started, both are killed with -9 and started, and the master is killed. Each time counts
+// until a new put is confirmed; a repeat of the oldest and of the newest message must then be dropped. The window is
+// removed, and the same is measured on the same log. The rows are differences of the medians, from the first round.
 //
 // # Tuning
 //

@@ -29,6 +29,7 @@ type settings struct {
 	time           time.Duration
 	warmUp         int
 	streamMiB      int
+	inWindow       int
 	disk, mem      string
 	congestion     string
 	profile        string
@@ -45,6 +46,7 @@ func main() {
 	flag.DurationVar(&s.time, "time", 500*time.Millisecond, "length of one measurement of puts, appends or a plain stream")
 	flag.IntVar(&s.warmUp, "warm", untilSteady, "rounds in which the JVMs compile; -1: until their CPU is steady")
 	flag.IntVar(&s.streamMiB, "stream-mib", 960, "MiB of one catch-up stream, at most 1000")
+	flag.IntVar(&s.inWindow, "in-window", 10_000_000, "messages in the large window of the rows dedup")
 	flag.StringVar(&s.disk, "disk", os.TempDir(), "folder for the files of streams and of the rows on a disk")
 	flag.StringVar(&s.mem, "mem", memory(), "folder for all other files")
 	flag.StringVar(&s.congestion, "congestion", "", "congestion control of storages and plain streams; empty: the system's")
@@ -71,6 +73,7 @@ func memory() string {
 func run(ctx context.Context, s settings) {
 	must.Hold(s.rounds >= 1 && s.warmUp >= untilSteady && s.streamMiB >= 1 && s.streamMiB <= 1000,
 		"-rounds must be 1 or more, -warm -1 or more, -stream-mib 1 to 1000")
+	must.Hold(s.inWindow >= 1, "-in-window must be 1 or more")
 	if s.ref != "" && s.servers == "" {
 		s.servers = strings.Join([]string{toServices, toBroker, toSlave}, ",") // the stub has no revisions
 	}

@@ -48,7 +48,7 @@ func (r *rig) measure(ctx context.Context, probes []probe) (*results, error) {
 // play measures round i, each probe for one revision after the other. Each round another revision comes first.
 func (r *rig) play(ctx context.Context, part []probe, i int, got *results) {
 	r.profiling = i == 0 && r.profile != ""
-	for _, p := range part {
+	for _, p := range inTurns(part, i) {
 		for k := range r.revisions {
 			k = (k + i) % len(r.revisions)
 			v, rounds := r.revisions[k], got.rounds[k]

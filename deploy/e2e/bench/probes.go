@@ -113,7 +113,7 @@ func probes() []probe {
 
 		{quarterScale, atScale(25_000, 12), once},
 		{fullScale, atScale(100_000, 60), once},
-	}, diskProbes(), witnessProbes(), idleProbes(), applicationProbes())
+	}, diskProbes(), witnessProbes(), idleProbes(), applicationProbes(), dedupProbes())
 }
 
 func ledgerProbes() []probe {

@@ -77,7 +77,7 @@ func compare(id, of, beside, name string, g goal) row {
 // rows are all lines. The ids group them; more than one line may share one.
 func rows() []row {
 	return slices.Concat(storageRows(), ledgerRows(), diskRows(), witnessRows(), configRows(), idleRows(),
-		applicationRows(), rightsRows())
+		applicationRows(), rightsRows(), dedupRows())
 }
 
 func storageRows() []row {
@@ -160,7 +160,7 @@ func configRows() []row {
 // it leaves out the rows that take minutes, and searches.
 func choose(all []row, list string, revisions bool) ([]row, error) {
 	if list == "" {
-		long := []string{"config", "key", idleID, applicationsID, classicID, rightsID, witnessID}
+		long := []string{"config", "key", idleID, applicationsID, classicID, rightsID, witnessID, dedupID}
 		return slices.DeleteFunc(all, func(r row) bool { return revisions && slices.Contains(long, r.id) }), nil
 	}
 	var chosen []row

@@ -110,6 +110,9 @@ func (v *revision) startTandem(ctx context.Context, server, below string) *site 
 		v.needs(rightsPackage)
 		must.Do(l.Secure(enforced))
 	}
+	if server == toWindowed {
+		v.needs(dedupFile)
+	}
 	s := newSite()
 	s.group = must.Get(l.Start(ctx, 2, fmt.Sprint("mappedFileSizeCommitLog=", putFile)))
 	if server == toGuarded {
@@ -121,6 +124,9 @@ func (v *revision) startTandem(ctx context.Context, server, below string) *site 
 	}
 	for _, g := range groups {
 		must.Get(s.group.Config.Groups().Create(ctx, g, nil))
+	}
+	if server == toWindowed {
+		setWindow(ctx, s.group, "2m")
 	}
 	must.Do(s.group.AddProxy(ctx, s.group.Nodes[0]))
 	s.endpoint, s.atSlave = s.group.Nodes[0].ProxyAddr, s.group.Nodes[1].ProxyAddr

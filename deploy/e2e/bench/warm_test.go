@@ -38,6 +38,7 @@ func TestWarmUpsSpareTandem(t *testing.T) {
 		{"applications", "send1,tag", "services,broker", "send1, stub"},
 		{"idle", "", "", "live, stub"},
 		{"rights", "", "", "signed send64, stub; signed classic send64, stub"},
+		{"dedup", "", "", "send1, stub; send64, stub; classic send1, stub; classic send64, stub"},
 		{"rmq,13,disk", "", "", rocket1 + "; " + rocket64},
 	} {
 		chosen, _ := choose(rows(), tc.rows, false)

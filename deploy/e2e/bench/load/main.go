@@ -29,7 +29,7 @@ func put(ctx context.Context, args *worker.Args, a *worker.Answer) error {
 		return err
 	}
 	defer c.Close() //nolint:errcheck // nothing is under way
-	var options client.ProducerOptions
+	options := client.ProducerOptions{Resend: args.Text("resend") != ""}
 	if acks := int32(args.Int("acks")); acks >= 0 { // else the storage decides
 		options.Acks = &acks
 	}
