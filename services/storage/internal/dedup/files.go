@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -28,6 +27,8 @@ const (
 	format = 1
 	// A file is written after so many entries, or so many bytes of the log. A start after a crash reads them again.
 	saveEntries, saveBytes = 1 << 18, 128 << 20
+	// maxFile bounds what is read into memory, bytes.
+	maxFile = 1 << 30
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -120,19 +121,29 @@ func (f *files) list() (numbers, entries []int64) {
 	return numbers, entries
 }
 
-func (f *files) read(number int64) (s state, entries []byte, ok bool) {
-	b, err := durable.ReadFile(f.fs, f.name(number))
+// read reads a file into a buffer, which entries is a part of. A new one for each file would grow the heap.
+func (f *files) read(number int64, buffer *[]byte) (s state, entries []byte, ok bool) {
+	file, err := f.fs.OpenFile(f.name(number), os.O_RDONLY|vfs.Brief, 0)
 	if err != nil {
 		return state{}, nil, false
 	}
-	return decode(b)
+	defer file.Close() //nolint:errcheck // nothing was written
+	size, err := file.Size()
+	if err != nil || size > maxFile {
+		return state{}, nil, false
+	}
+	*buffer = slices.Grow((*buffer)[:0], int(size))[:size]
+	if n, _ := file.ReadAt(*buffer, 0); n < len(*buffer) {
+		return state{}, nil, false
+	}
+	return decode(*buffer)
 }
 
 // newest returns the state of the newest sound file.
-func (f *files) newest() (state, bool) {
+func (f *files) newest(buffer *[]byte) (state, bool) {
 	numbers, _ := f.list()
 	for _, n := range slices.Backward(numbers) {
-		if s, _, ok := f.read(n); ok {
+		if s, _, ok := f.read(n, buffer); ok {
 			return s, true
 		}
 	}
@@ -149,10 +160,11 @@ func (f *files) load(t *table, now int64, fits func(state) bool) (_ state, ok bo
 	for ; first > 0 && total < t.capacity(); first-- {
 		total += entries[first-1]
 	}
-	newest, _ := f.newest()
+	buffer := new([]byte)
+	newest, _ := f.newest(buffer)
 	t.fill(total, now, func(add func(entry)) {
 		for i, n := range numbers {
-			s, b, ok := f.read(n)
+			s, b, ok := f.read(n, buffer)
 			follows := i == 0 && n <= newest.oldest || i > 0 && n == numbers[i-1]+1 && s.seed == f.saved.seed
 			if !ok || !follows || !fits(s) {
 				return

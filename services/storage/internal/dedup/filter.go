@@ -78,7 +78,7 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 			files: &files{fs: fsys, dir: filepath.Join(root, filepath.FromSlash(Dir))},
 		},
 	}
-	if saved, ok := f.window.files.newest(); ok {
+	if saved, ok := f.window.files.newest(new([]byte)); ok {
 		f.saved = &Windows{ByTopic: saved.covered, Since: o.Windows().Since, Provisional: true}
 	}
 	f.status.Store(&Status{})
