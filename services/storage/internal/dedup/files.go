@@ -218,7 +218,7 @@ func (f *files) begin(s state, now int64) (write func() error) {
 	f.kept = f.kept[n:]
 	s.expiry, s.oldest = f.expiry, f.kept[0].number
 	parts := encode(s, f.pending)
-	f.saved, f.pending, f.expiry = s, nil, 0
+	f.saved, f.pending, f.expiry = s, make([]byte, 0, len(f.pending)+len(f.pending)/8), 0
 	f.writing.Lock()
 	return func() error {
 		defer f.writing.Unlock()

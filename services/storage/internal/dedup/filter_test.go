@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"os"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
 
 func windowedRig(t *testing.T) *rig {
@@ -274,5 +276,32 @@ func BenchmarkLoad(b *testing.B) {
 		f.load(t, 0, func(state) bool { return true })
 		b.ReportMetric(float64(t.slots*entrySize)/float64(t.used), "bytes/message")
 		t.clear()
+	}
+}
+
+// BenchmarkPut measures what a window adds to the append of a master, and what a slave pays for each message.
+func BenchmarkPut(b *testing.B) {
+	for _, role := range []string{"plain", "master", "slave"} {
+		b.Run(role, func(b *testing.B) {
+			r := newRig(b, vfs.OS(), b.TempDir(), 256<<20, map[string]time.Duration{"T": time.Hour})
+			id := strings.Repeat("0", 32)
+			rec := record.Append(nil, message{topic: "T", id: id, body: strings.Repeat("x", 200), tag: "a"}.draft(), true)
+			digits, c := rec[bytes.Index(rec, []byte(id)):], &r.check
+			batch := &commitlog.Batch{Records: [][]byte{rec}, Now: r.now}
+			c.Put = Put{Topic: "T", Window: time.Hour, Named: true, Now: r.now}
+			for n := int64(0); b.Loop(); n++ {
+				strconv.AppendInt(digits[:0], 1e12+n, 10)
+				if role == "master" {
+					r.Hold(c, batch.Records)
+				}
+				_, err := r.log.Append(batch)
+				r.must(err)
+				if role == "master" {
+					r.Release(c, batch.Records)
+				}
+				for role != "plain" && n%5000 == 0 && r.follow(false) {
+				}
+			}
+		})
 	}
 }

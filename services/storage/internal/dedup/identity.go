@@ -68,7 +68,10 @@ func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 
 func appendFields(dst []byte, fields ...[]byte) []byte {
 	for _, field := range fields {
-		dst = append(binary.BigEndian.AppendUint16(dst, uint16(len(field))), field...)
+		dst = binary.BigEndian.AppendUint16(dst, uint16(len(field)))
+		if len(field) > 0 { // most are empty, and the copy is a call
+			dst = append(dst, field...)
+		}
 	}
 	return dst
 }
