@@ -40,7 +40,6 @@ func newRig(t testing.TB, fs vfs.FS, root string, fileSize int64, windows map[st
 }
 
 func (r *rig) must(err error) {
-
 	if err != nil {
 		r.t.Helper()
 		r.t.Fatal(err)
