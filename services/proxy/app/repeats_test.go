@@ -44,12 +44,11 @@ func TestAWindowHoldsAcrossProxiesAndProtocols(t *testing.T) {
 		t.Errorf("a key that is too long: %s", a.Remark)
 	}
 
-	first := c.put("half", "UNIQ_KEY=E", "TRAN_MSG=true", "DEDUP_KEY=payment")
+	first := c.put("half", "UNIQ_KEY=E", "TRAN_MSG=true", "CHECK_IMMUNITY_TIME_IN_SECONDS=900", "DEDUP_KEY=payment")
 	repeat := c.put("after a restart", "UNIQ_KEY=F", "TRAN_MSG=true", "DEDUP_KEY=payment")
-	c.call(0, 37, fields{
-		"producerGroup": "producers", "commitOrRollback": "8", "commitLogOffset": offsetOf(repeat), "msgId": "F",
-		"transactionId": repeat.Fields["transactionId"],
-	}, "")
+	end := fields{"producerGroup": "producers", "commitLogOffset": offsetOf(repeat), "msgId": "E"}
+	c.call(0, 37, with(end, "commitOrRollback", "12"), "") // of the first sender
+	c.call(0, 37, with(end, "commitOrRollback", "8", "msgId", "F", "transactionId", repeat.Fields["transactionId"]), "")
 	committed := c.records(c.begin(11, pullFields(2, time.Minute), "")())
 	if offsetOf(repeat) != offsetOf(first) || len(committed) != 1 || string(committed[0].Body) != "half" {
 		t.Errorf("the transaction of a repeat ends as %+v", committed)

@@ -188,7 +188,7 @@ func TestASharedTransactionIsLeftToItsNewSender(t *testing.T) {
 	if shared := n.half("second", "DEDUP_KEY=long"); shared != id {
 		t.Fatalf("the repeat has the transaction %s, not %s", shared, id)
 	}
-	n.wantEnd(id, false, "")
+	n.wantEnd(id, false, "TRANSACTION_SHARED")
 	n.wantEnd(id, true, "")
 	n.wantBodies(laterTopic, "first")
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -124,6 +125,9 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 	// A repeat by an application's key has a message id of its own, and got the first copy's as its transaction id.
 	if first := r.Field("transactionId"); errdefs.ClassOf(err) == errdefs.NotFound && first != "" && first != id {
 		err = b.Producer.EndTransactionAt(ctx, group, offset, first, decision)
+	}
+	if errors.Is(err, client.ErrTransactionShared) { // the producer is asked again, and has nothing to do now
+		err = nil
 	}
 	return answer{}, err
 }

@@ -2,6 +2,7 @@ package grpcv2
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -29,6 +30,9 @@ func (s *Server) EndTransaction(
 		case req.GetResolution() == v2.TransactionResolution_ROLLBACK:
 			err = b.Producer.EndTransactionOn(ctx, topic, topic, id, client.RollBack)
 		default: // the Go client's answer to a check whose outcome it does not know
+		}
+		if errors.Is(err, client.ErrTransactionShared) { // the producer is asked again, and has nothing to do now
+			return nil
 		}
 		if errdefs.ClassOf(err) == errdefs.InvalidArgument {
 			return refuse(v2.Code_INVALID_TRANSACTION_ID, "%v", err)

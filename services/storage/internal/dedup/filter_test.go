@@ -65,8 +65,8 @@ func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 	r.memory = MinMemory
 	r.open()
 	const n = 80_000
-	for part := 0; part < n; part += n / 8 {
-		r.fill(part, part+n/8)
+	for _, part := range [][2]int{{0, 10_000}, {10_000, n - 100}, {n - 100, n}} { // one file has more than fits
+		r.fill(part[0], part[1])
 		r.stop()
 	}
 	for range 2 {
@@ -85,6 +85,12 @@ func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 	}
 	if !r.stores(numbered(0)) {
 		t.Error("the oldest message is still known")
+	}
+	r.stop()
+	r.memory *= 4
+	r.open()
+	if r.stop(); r.stores(numbered(1)) || r.Status().ShortenedTo != 0 {
+		t.Errorf("with more memory: %+v", r.Status())
 	}
 	r.now = r.now.Add(2 * time.Hour)
 	r.fill(0, 1)

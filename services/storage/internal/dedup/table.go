@@ -10,6 +10,7 @@ import (
 const (
 	entrySize  = 16
 	shardCount = 256
+	shardShift = 56 // the upper 8 bits of a hash choose its shard
 	pageSlots  = 4096 / entrySize
 	expiryBits = 24
 	expiryMask = 1<<expiryBits - 1
@@ -75,7 +76,7 @@ func newTable(memory int64) *table {
 // capacity returns how many entries the table keeps at least.
 func (t *table) capacity() int64 { return int64(t.maxSlots) * shardCount * keptLoad / 100 }
 
-func (t *table) shardOf(hash uint64) *shard { return &t.shards[hash>>56] }
+func (t *table) shardOf(hash uint64) *shard { return &t.shards[hash>>shardShift] }
 
 func (s *shard) slots() int { return len(s.memory) / entrySize }
 
@@ -186,15 +187,14 @@ func (t *table) rebuild(s *shard, now int64) {
 	}
 }
 
-// evict returns the log offset from which on about keep of the entries lie. They are in the order of their hashes, so
-// the first ones are a random sample.
+// evict returns the log offset from which on about keep of the entries lie.
 func (t *table) evict(live []entry, keep int) (from int64) {
 	if len(live) <= keep {
 		return 0
 	}
 	sample := make([]int64, min(len(live), 1024))
 	for i := range sample {
-		sample[i] = live[i].offset
+		sample[i] = live[i*len(live)/len(sample)].offset
 	}
 	slices.Sort(sample)
 	from = sample[min((len(live)-keep)*len(sample)/len(live), len(sample)-1)]
@@ -245,16 +245,19 @@ func (t *table) clear() {
 // then placed while a shard is in the CPU's cache: that is several times faster than to add them one by one.
 func (t *table) fill(n, now int64, each func(add func(entry))) {
 	slots := t.slotsFor(int(n / shardCount))
+	var placed [shardCount]bool
 	each(func(e entry) {
-		s := t.shardOf(e.key)
+		s, placed := t.shardOf(e.key), &placed[e.key>>shardShift]
 		if s.used == 0 {
 			t.resize(s, slots)
 		}
-		if !s.full() {
-			s.set(s.used, e)
-			s.used++
-			t.used++
+		if *placed = *placed || s.full(); *placed { // add rebuilds it, and evicts the oldest entries
+			t.add(e, now)
+			return
 		}
+		s.set(s.used, e)
+		s.used++
+		t.used++
 	})
 	for i := range t.shards {
 		if t.shards[i].used > 0 {

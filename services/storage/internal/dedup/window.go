@@ -107,6 +107,14 @@ func (w *window) load(now int64) {
 	}
 	w.seed, w.head, w.last, w.covered = saved.seed, saved.head, saved.last, saved.covered
 	w.table.evicted = max(w.table.evicted, saved.evicted)
+	// After the bound on memory was raised, what it has evicted is read from the log again.
+	if w.table.used < w.table.capacity()*3/4 {
+		age := time.Duration(now-w.log.anchorAt(w.table.evicted).stored/1000) * time.Second
+		if w.table.evicted > 0 && age <= longest(w.covered) {
+			w.covered = nil
+		}
+		w.table.evicted = 0
+	}
 }
 
 // fits reports whether the log still has the last record of a state, or has dropped it with its oldest files.

@@ -22,6 +22,9 @@ var (
 		WithField("transaction_id").WithRemedy("use the broker of its put; a put without PUT_OK may be lost")
 	ErrEnded = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_ENDED", "the transaction has the other outcome").
 			WithRemedy("the first outcome holds; put a new message")
+	ErrShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED",
+		"the transaction stays open: a repeat of its message has just joined it, whose sender may commit").
+		WithRemedy("leave it to the next check, or roll it back after transactionTimeOut")
 	ErrWrongGroup = errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another group has put the message").
 			WithField("producer_group").WithRemedy("name the group of its property PGROUP")
 )
@@ -104,7 +107,6 @@ func (s *Service) End(ctx context.Context, group, id string, commit bool, may fu
 		return waiting.Op(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
 	})
 	switch {
-	case errors.Is(err, errShared): // the next check decides
 	case err != nil:
 		return err
 	case was == waiting.Unknown:

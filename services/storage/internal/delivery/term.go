@@ -19,9 +19,6 @@ const patience = 5 * time.Second
 // errClosed says that a record has been closed since it was looked up.
 var errClosed = errors.New("the record does not wait any more")
 
-// errShared says that a transaction is not rolled back, as another sender has just joined it.
-var errShared = errors.New("the transaction is shared")
-
 // term is the time for which both an epoch and a table last.
 type term struct {
 	writer store.Writer
@@ -107,7 +104,7 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 		return 0, errClosed
 	}
 	if how == rolledBack && time.Now().Before(t.shared[r.Entry.Key]) {
-		return 0, errShared
+		return 0, ErrShared
 	}
 	ops := t.opsAfter(r.Entry, how)
 	end, err := t.writer.Append(ctx, d)

@@ -14,10 +14,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
@@ -98,6 +100,12 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 	props, err := pairs("property", f.properties)
 	if err != nil {
 		return err
+	}
+	for name, value := range props {
+		if value == "" || !utf8.ValidString(name+"="+value) {
+			return errdefs.Invalid("--property", "%.64q has no value, or is not UTF-8", name).
+				WithRemedy("give it a text, or leave it out")
+		}
 	}
 	return a.with(ctx, func(c *client.Client) error {
 		ctx, giveUp := context.WithCancel(ctx)
