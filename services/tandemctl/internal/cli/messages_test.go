@@ -15,6 +15,16 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
+func TestPutNamesAPropertyThatCannotBeStored(t *testing.T) {
+	s := clienttest.Start(t, clienttest.Options{})
+	for _, property := range []string{"DEDUP_KEY=", "DEDUP_KEY=\xff"} {
+		r := ctl(t, s.Addr(), "", "put", "--topic", "demo", "--property", property, "x")
+		if r.code == exitOK || !strings.Contains(r.err, `"DEDUP_KEY" has no value, or is not UTF-8`) {
+			t.Errorf("%q: exit code %d, %s", property, r.code, r.err)
+		}
+	}
+}
+
 func TestPutOne(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{})
 	ctl(t, s.Addr(), "", "put", "--topic", "demo", "--tag", "x", "--key", "k1", "--key", "k2", "--property", "a=b=c", "--acks", "2", "hello", "world").
