@@ -61,7 +61,7 @@ func dedupRows() (all []row) {
 	return all
 }
 
-// dedupProbes lacks those of the Java clients, which are among applicationProbes.
+// dedupProbes lacks the Java clients' probes, which are among applicationProbes.
 func dedupProbes() (all []probe) {
 	for _, n := range witnessCallers {
 		for _, server := range []string{toBroker, toWindowed} {

@@ -18,7 +18,7 @@ import (
 const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 var (
-	// bodies finds those of the scene once in a request.
+	// bodies finds the message bodies of the scene once in a request.
 	bodies = regexp.MustCompile(`(` + windowTopic + `|` + plainTopic + `) [a-z-]+ \d+ `)
 	// classicIDs finds message ids in encoded properties.
 	classicIDs = regexp.MustCompile("UNIQ_KEY\x01([0-9A-F]+)")

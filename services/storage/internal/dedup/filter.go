@@ -44,7 +44,7 @@ type Filter struct {
 	o      Options
 	ids    putIDs
 	window window
-	saved  *Windows // those of the files at the start; nil: there were none
+	saved  *Windows // the windows in the files at the start; nil: there were none
 	status atomic.Pointer[Status]
 	failed bool // the last file could not be written; only Run uses it
 }

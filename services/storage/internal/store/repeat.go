@@ -107,7 +107,7 @@ func (s *Store) askOutcomes(ctx context.Context, c *dedup.Check, id string) erro
 	return nil
 }
 
-// appendOnce takes the repeats out of the batch, and appends the rest. If none is left, Offset is that of a first copy,
+// appendOnce takes the repeats out of the batch, and appends the rest. If none is left, Offset is a first copy's offset,
 // and Next is what has to be confirmed for all of them.
 func (s *Store) appendOnce(r *epoch, p *Pending, b *commitlog.Batch, topic string) (a commitlog.Appended, err error) {
 	c := p.check
@@ -153,7 +153,7 @@ func dropRepeats(c *dedup.Check, b *commitlog.Batch, p *Pending) {
 	b.Records, p.light = records, light
 }
 
-// resultOf returns the result of a repeat: that of its first copy.
+// resultOf returns the first copy's result for its repeat.
 func resultOf(first *dedup.First) Result {
 	return Result{
 		Status: PutOK, Repeat: true, Offset: first.Offset, Size: first.Size, QueueID: first.QueueID,

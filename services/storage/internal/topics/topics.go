@@ -60,7 +60,7 @@ type View struct {
 	o       Options
 	metrics *metrics
 	table   atomic.Pointer[snapshot] // nil: none yet
-	saved   *dedup.Windows           // those of Options.Saved
+	saved   *dedup.Windows           // the windows in Options.Saved
 	// published grows with each snapshot.
 	published *watermark.Mark
 	unknown   sync.Once // the warning that there is no table yet
