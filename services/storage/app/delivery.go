@@ -67,8 +67,8 @@ func (a *app) openDelivery() error {
 	a.waiting = a.dispatch.Add("waiting", index, derived.AtOnce)
 	a.delivery, err = delivery.New(delivery.Options{
 		CheckInterval: c.TransactionCheckInterval, MaxChecks: int32(c.TransactionCheckMax), MaxAge: policy.Age,
-		Queue: a.configLink.Queue,
-		Log:   a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "delivery"),
+		Queue: a.configLink.Queue, Share: a.shareTime,
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "delivery"),
 	}, a.log, a.store, index, a.waiting)
 	a.handback = &delivery.Handback{
 		Service: a.delivery, SaveLevels: a.writeLevels,

@@ -9,6 +9,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
@@ -59,6 +60,15 @@ func (a *app) withdrawn(ctx context.Context, e waiting.Entry, share time.Duratio
 		err = derived.ErrIndexBehind.WithMsg("it is not known yet what has become of the first copy").Wrap(err)
 	}
 	return withdrawn, err
+}
+
+// shareTime is delivery.Options.Share. Without a key a repeat has the message id of the first copy, and so its sender.
+func (a *app) shareTime(half waiting.Record) time.Duration {
+	_, keyed := half.View.Property(rocketmq.PropertyDedupKey)
+	if w := a.topics.Windows(); !keyed || !w.Provisional && w.ByTopic[half.Topic()] == 0 {
+		return 0
+	}
+	return time.Duration(a.cfg.waitingRules().Immunity(half.View)) * time.Millisecond
 }
 
 func (a *app) dedupStatus() *storagev1.DedupStatus {

@@ -205,6 +205,29 @@ func TestASharedTransactionIsLeftToItsNewSender(t *testing.T) {
 	wantRepeat(t, second, n.put([]byte("x"), again))
 }
 
+// The log does not show that a sender has joined, so the next master has to assume it.
+func TestASharedTransactionOutlivesItsMaster(t *testing.T) {
+	t.Parallel()
+	g := group(t, syncMaster, 1)
+	withWindow(t, g...)
+	const long = "CHECK_IMMUNITY_TIME_IN_SECONDS=900"
+	shared, unkeyed := g[0].half("first", "DEDUP_KEY=1", long), g[0].half("unwanted", long)
+	short := g[0].half("unwanted", "DEDUP_KEY=2", "CHECK_IMMUNITY_TIME_IN_SECONDS=1")
+	g[0].half("second", "DEDUP_KEY=1")
+	if _, err := g[1].promote(false); err != nil {
+		t.Fatal(err)
+	}
+	n := g[1].awaitWritable()
+	n.awaitSlaves(1)
+	n.wantEnd(shared, false, "TRANSACTION_SHARED")
+	n.wantEnd(shared, true, "")
+	n.wantEnd(unkeyed, false, "")
+	n.wantEnd(n.half("unwanted", "DEDUP_KEY=3", long), false, "")
+	n.wantEnd(n.checks("shop")().GetTransactionId(), false, "") // the check waits until its answer can count
+	n.wantEnd(short, true, "TRANSACTION_ENDED")
+	n.wantBodies(laterTopic, "first")
+}
+
 func TestATopicThatIsCreatedAgainHasAnEmptyWindow(t *testing.T) {
 	t.Parallel()
 	n := alone(t)

@@ -46,6 +46,7 @@ func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error 
 		case t.table.State(it.Ref) != waiting.Open:
 		case err != nil:
 			s.postpone(ctx, t, it, err)
+		case s.leaveToSender(t, it, r):
 		case it.Retry.Checks < s.o.MaxChecks && s.ask(ctx, t, rd, &it, r):
 		case it.Retry.Checks >= s.o.MaxChecks,
 			s.o.MaxAge > 0 && it.Retry.Failures >= minFailures && time.Since(time.UnixMilli(it.Due)) > s.o.MaxAge:
@@ -57,6 +58,19 @@ func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error 
 		}
 	}
 	return nil
+}
+
+// leaveToSender puts the check of a shared transaction off until its answer can count, and reports whether it has.
+func (s *Service) leaveToSender(t *term, it waiting.Item, r waiting.Record) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	until := s.sharedUntil(t, r)
+	shared := time.Now().Before(until)
+	if shared {
+		it.Retry.At = until.UnixMilli() + 1
+		t.table.Postpone(it)
+	}
+	return shared
 }
 
 // ask sends a check to the producer whose turn it is, or puts it off while its sender may be about to connect again.
@@ -130,7 +144,7 @@ func (s *Service) giveUp(ctx context.Context, t *term, it waiting.Item, r waitin
 			fmt.Errorf("group %q has not ended it after %d checks", waiting.Group(r.View), it.Retry.Checks))
 	case errdefs.ClassOf(err) == errdefs.InvalidArgument:
 		s.postpone(ctx, t, it, err)
-	case !errors.Is(err, errClosed):
+	case !errors.Is(err, errClosed) && !errors.Is(err, ErrShared): // a sender that joins puts the check off
 		return err
 	}
 	return nil

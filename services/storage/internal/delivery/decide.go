@@ -23,7 +23,7 @@ var (
 	ErrEnded = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_ENDED", "the transaction has the other outcome").
 			WithRemedy("the first outcome holds; put a new message")
 	ErrShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED",
-		"the transaction stays open: a repeat of its message has just joined it, whose sender may commit").
+		"the transaction stays open: a repeat of its message may have just joined it, whose sender may commit").
 		WithRemedy("leave it to the next check, or roll it back after transactionTimeOut")
 	ErrWrongGroup = errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another group has put the message").
 			WithField("producer_group").WithRemedy("name the group of its property PGROUP")

@@ -42,6 +42,8 @@ type Options struct {
 	MaxAge time.Duration
 	// Queue returns a queue of the topic that is read now, queueID if it is one. It fails only when ctx ends.
 	Queue func(ctx context.Context, topic string, queueID int32) (int32, error)
+	// Share returns for how long a repeat would keep a transaction open; 0: no other sender can join it.
+	Share func(half waiting.Record) time.Duration
 	Log   *slog.Logger
 	Meter metric.Meter
 }

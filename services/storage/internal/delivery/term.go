@@ -23,6 +23,8 @@ var errClosed = errors.New("the record does not wait any more")
 type term struct {
 	writer store.Writer
 	table  *waiting.Table
+	began  time.Time
+	start  int64       // the log's end then
 	ready  atomic.Bool // the table has read all that earlier terms have written
 
 	// Guarded by Service.mu.
@@ -57,7 +59,10 @@ func (s *Service) begin(ctx context.Context) (*term, error) {
 		w, err := s.store.Writer()
 		t := s.term
 		if table := s.index.Table(); err == nil && (t == nil || t.writer != w || t.table != table) {
-			t = &term{writer: w, table: table, closing: map[subject]closure{}, shared: map[uint64]time.Time{}}
+			t = &term{
+				writer: w, table: table, began: time.Now(), start: s.log.End(),
+				closing: map[subject]closure{}, shared: map[uint64]time.Time{},
+			}
 			s.term = t
 		}
 		s.mu.Unlock()
@@ -103,7 +108,7 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	if t.closing[subjectOf(r.Entry)].end > 0 || t.table.State(r.Entry.Ref) != waiting.Open {
 		return 0, errClosed
 	}
-	if how == rolledBack && time.Now().Before(t.shared[r.Entry.Key]) {
+	if (how == rolledBack || how == givenUp) && time.Now().Before(s.sharedUntil(t, r)) {
 		return 0, ErrShared
 	}
 	ops := t.opsAfter(r.Entry, how)
@@ -127,6 +132,16 @@ func (t *term) share(e waiting.Entry, until time.Time) {
 	}
 	t.shared[e.Key] = until
 	t.table.Postpone(waiting.Item{Entry: e, Retry: waiting.Retry{At: until.UnixMilli() + 1}})
+}
+
+// sharedUntil returns the time before which only a commit ends a transaction. The log does not show who has joined, so
+// one from an earlier term counts as joined when this term began. Service.mu is held.
+func (s *Service) sharedUntil(t *term, r waiting.Record) time.Time {
+	until, joined := t.shared[r.Entry.Key]
+	if wasMoved := r.View.PreparedOffset() != 0; !joined && (r.Entry.Offset < t.start || wasMoved) {
+		return t.began.Add(s.o.Share(r))
+	}
+	return until
 }
 
 // opsAfter returns the half records for which RocketMQ needs an op record, besides the record that closes e.

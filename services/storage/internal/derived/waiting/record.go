@@ -98,6 +98,14 @@ func (r Rules) EntryOf(v *record.View) (Entry, bool) {
 	return Entry{Ref{q, v.QueueOffset}, v.PhysicalOffset, v.Size, r.due(q, v), keyOf(q, RealTopic(v), v)}, true
 }
 
+// Immunity returns the time from the put of a half record to its first check, ms.
+func (r Rules) Immunity(half *record.View) int64 {
+	if n, ok := number(half, propImmunity); ok && n >= 0 {
+		return min(n, maxImmunity) * second
+	}
+	return r.FirstCheck
+}
+
 func (r Rules) due(q Queue, v *record.View) int64 {
 	if _, moved := refIn(v); moved {
 		if due, ok := number(v, propOriginalDue); ok {
@@ -106,10 +114,7 @@ func (r Rules) due(q Queue, v *record.View) int64 {
 	}
 	switch q {
 	case Halves:
-		if n, ok := number(v, propImmunity); ok && n >= 0 {
-			return v.StoreTimestamp + min(n, maxImmunity)*second
-		}
-		return v.StoreTimestamp + r.FirstCheck
+		return v.StoreTimestamp + r.Immunity(v)
 	case Timers:
 		slot, _ := number(v, propSlot)
 		if name, at, err := deliverTime(v.Properties, v.StoreTimestamp); name != "" && err == nil && at > slot {
