@@ -148,12 +148,12 @@ func (f *fetch) giveBack(r *run, from int64) {
 
 // read takes the messages of a run that pass the filter, and has the coordinator finish the others.
 func (f *fetch) read(ctx context.Context, r *run) error {
-	found, end, err := f.scan(ctx, r)
+	found, end, first, err := f.scan(ctx, r)
 	if err != nil {
 		return err
 	}
 	if end > endOf(r) || int64(len(found)) < end-r.GetQueueOffset() {
-		req := &configsyncv1.SkipRequest{Handle: f.handle(r, r.GetQueueOffset(), 0, 0), End: end}
+		req := &configsyncv1.SkipRequest{Handle: f.handle(r, r.GetQueueOffset(), 0, 0), End: end, MinQueueOffset: first}
 		for _, m := range found {
 			req.Matches = append(req.Matches, m.GetQueueOffset())
 		}
@@ -192,7 +192,8 @@ func (f *fetch) take(r *run, m *client.StoredMessage) {
 }
 
 // scan returns the matches from the start of a run up to end. It reads beyond the run where the filter leaves room.
-func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage, end int64, err error) {
+// first is where the queue begins, if retention has taken what was to be read.
+func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage, end, first int64, err error) {
 	limit, room := max(endOf(r), r.GetScanEnd()), int(r.GetCount())+max(f.spare, 0)
 	end = r.GetQueueOffset()
 	for want, scans := r.GetCount(), 0; end < limit && scans < maxScans; want = min(4*want, maxGet) {
@@ -207,7 +208,10 @@ func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage
 		}
 		resp, err := f.get(ctx, r, end, int32(min(int64(want), limit-end)))
 		if err != nil {
-			return nil, 0, err
+			return nil, 0, 0, err
+		}
+		if end < resp.GetMinQueueOffset() {
+			first = resp.GetMinQueueOffset()
 		}
 		for _, m := range resp.GetMessages() {
 			if m.GetQueueOffset() >= limit || !f.matches(r, m) {
@@ -215,12 +219,12 @@ func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage
 			}
 			found, f.bytes = append(found, m), f.bytes+int(m.GetSize())
 			if len(found) == room || f.bytes >= maxBatchBytes {
-				return found, m.GetQueueOffset() + 1, nil
+				return found, m.GetQueueOffset() + 1, first, nil
 			}
 		}
 		end = min(resp.GetNextQueueOffset(), limit)
 	}
-	return found, end, nil
+	return found, end, first, nil
 }
 
 func (f *fetch) request(r *run, from int64, count int32) *client.GetRequest {

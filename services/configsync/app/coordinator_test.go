@@ -143,6 +143,19 @@ func TestARareMatchTakesFewReads(t *testing.T) {
 	}
 }
 
+// A read can learn of a removal before the coordinator does.
+func TestWhatIsRemovedUnderALeaseIsCounted(t *testing.T) {
+	t.Parallel()
+	s := newSharing(t, 1, plain(5)...)
+	s.is(s.Ack(t.Context(), "G", "T", s.receive(coordinator.Request{MaxMessages: 1}, 0).Messages[0].Handle)[0], nil)
+	s.storages[0].locked(func() { s.storages[0].first = 3 })
+	s.receive(coordinator.Request{}, 3, 4)
+	resp, err := s.nodes[0].offsets().ListLag(t.Context(), &configsyncv1.ListLagRequest{Group: "G"})
+	if l := resp.GetLags(); err != nil || len(l) != 1 || l[0].GetRemoved() != 2 || l[0].GetLag() != 2 {
+		t.Errorf("%v, %v; want 2 removed and a lag of 2", l, err)
+	}
+}
+
 func TestLargeAndDamagedMessages(t *testing.T) {
 	t.Parallel()
 	large := &client.Message{Topic: "T", Flag: 4 << 20} // the fake reports the flag as the size

@@ -14,6 +14,7 @@ import (
 type fakeLog struct {
 	records   []*storagev1.StoredMessage // by offset
 	topics    map[string][]*storagev1.StoredMessage
+	first     int64 // of each queue, for Get alone: the other calls have yet to show it
 	gets      int
 	inSync    int32
 	required  int32
@@ -67,7 +68,10 @@ func (f *fakeStorage) Get(_ context.Context, req *storagev1.GetRequest) (*storag
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.gets++
-	resp := &storagev1.GetResponse{NextQueueOffset: req.GetQueueOffset()}
+	resp := &storagev1.GetResponse{NextQueueOffset: max(req.GetQueueOffset(), f.first), MinQueueOffset: f.first}
+	if req.GetQueueOffset() < f.first {
+		return resp, nil
+	}
 	for _, m := range f.topics[req.GetTopic()][req.GetQueueOffset():] {
 		switch tag := m.GetMessage().GetTag(); {
 		case len(resp.GetMessages()) == int(req.GetMaxMessages()):

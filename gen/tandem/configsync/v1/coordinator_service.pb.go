@@ -775,9 +775,11 @@ type SkipRequest struct {
 	// The caller has read from there up to this queue offset.
 	End int64 `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
 	// The offsets in that range that pass the filter, ascending; 1,024 at most.
-	Matches       []int64 `protobuf:"varint,3,rep,packed,name=matches,proto3" json:"matches,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Matches []int64 `protobuf:"varint,3,rep,packed,name=matches,proto3" json:"matches,omitempty"`
+	// The queue's first offset, if a read has found messages removed. Those count as removed, not as filtered.
+	MinQueueOffset int64 `protobuf:"varint,4,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SkipRequest) Reset() {
@@ -829,6 +831,13 @@ func (x *SkipRequest) GetMatches() []int64 {
 		return x.Matches
 	}
 	return nil
+}
+
+func (x *SkipRequest) GetMinQueueOffset() int64 {
+	if x != nil {
+		return x.MinQueueOffset
+	}
+	return 0
 }
 
 type SkipResponse struct {
@@ -2329,11 +2338,12 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\rknows_transit\x18\t \x01(\bR\fknowsTransit\x12\x1e\n" +
 	"\bstand_in\x18\n" +
 	" \x01(\x03H\x00R\astandIn\x88\x01\x01B\v\n" +
-	"\t_stand_in\"Q\n" +
+	"\t_stand_in\"{\n" +
 	"\vSkipRequest\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12\x18\n" +
-	"\amatches\x18\x03 \x03(\x03R\amatches\"\"\n" +
+	"\amatches\x18\x03 \x03(\x03R\amatches\x12(\n" +
+	"\x10min_queue_offset\x18\x04 \x01(\x03R\x0eminQueueOffset\"\"\n" +
 	"\fSkipResponse\x12\x12\n" +
 	"\x04held\x18\x01 \x03(\x03R\x04held\"\xc3\x02\n" +
 	"\n" +

@@ -13,7 +13,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
 // Bounds of the copies between two commits.
@@ -77,6 +79,10 @@ func (s *session) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 		}
 		if err != nil {
 			return copies, err
+		}
+		if first := resp.GetMinQueueOffset(); span.From < first { // the commit would hide what retention has just taken
+			at := entry.QueueOffset{Queue: l.at.Queue, Offset: span.From, Epoch: l.at.Epoch}
+			s.Account(l.at.Group, l.at.Topic, at, storage.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}
 		for _, m := range resp.GetMessages() {
 			count, bytes = count+1, bytes+int(m.GetSize())

@@ -30,3 +30,22 @@ func TestForwardingStopsAtAFailedCopy(t *testing.T) {
 		expect(count)
 	})
 }
+
+func TestForwardingCountsWhatItFindsRemoved(t *testing.T) {
+	simulate(t, func(r *rig) {
+		const from = "%RETRY%G"
+		r.put(from, 0, 5)
+		r.mu.Lock()
+		r.refused = []byte{1}
+		r.mu.Unlock()
+		r.expect(&request{ClientId: "m"})
+		pass(time.Minute)
+		r.mu.Lock()
+		r.refused, r.begins[place{from, 0}] = nil, 3 // the watch does not show it
+		r.mu.Unlock()
+		pass(2 * failurePause)
+		at := r.tables.Offsets(from, "G")[0]
+		lag, removed := r.c.Account("G", from, at, r.ends(math.MaxInt64)[from][0])
+		r.check(lag == 0 && removed == 2, "lag %d, removed %d", lag, removed)
+	})
+}

@@ -256,8 +256,12 @@ func (r *rig) Search(_ context.Context, topic string, id int32, storeTime int64)
 
 // Get returns retries of topic T whose body is their queue offset.
 func (r *rig) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	end := r.ends(math.MaxInt64).Max(req.GetTopic(), req.GetQueueId())
-	resp := &storagev1.GetResponse{NextQueueOffset: min(end, req.GetQueueOffset()+int64(req.GetMaxMessages()))}
+	b := r.ends(math.MaxInt64)[req.GetTopic()][req.GetQueueId()]
+	resp := &storagev1.GetResponse{NextQueueOffset: b.Min, MinQueueOffset: b.Min, MaxQueueOffset: b.Max}
+	if req.GetQueueOffset() < b.Min {
+		return resp, nil
+	}
+	resp.NextQueueOffset = min(b.Max, req.GetQueueOffset()+int64(req.GetMaxMessages()))
 	for offset := req.GetQueueOffset(); offset < resp.GetNextQueueOffset(); offset++ {
 		resp.Messages = append(resp.Messages, &storagev1.StoredMessage{QueueOffset: offset, Message: &storagev1.Message{
 			Body: []byte{byte(offset)}, Properties: map[string]string{rocketmq.PropertyRetryTopic: "T"},

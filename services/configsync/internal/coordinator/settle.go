@@ -242,6 +242,9 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 			q.Return(offset, r.Delivery, false)
 		}
 	default:
+		if first := min(req.GetMinQueueOffset(), q.End()); first > q.Floor() { // the watch has yet to show it
+			at.sub.setBounds(at.sub.stored[r.Source], map[int32]storage.Bounds{r.QueueID: {Min: first, Max: q.End()}})
+		}
 		finished := q.Next() - int64(q.Open())
 		resp.Held = q.Skip(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
 		if n := q.Next() - int64(q.Open()) - finished; n > 0 {
