@@ -369,6 +369,19 @@ func (r *rig) account(group string) (lag, removed int64) {
 	return r.c.Account(group, "T", at, r.ends(math.MaxInt64)["T"][0])
 }
 
+// The commit that passes over removed messages may reach a slave at any moment, and then only the count shows them.
+func TestTheLossOfACommittingGroupIsSavedAtOnce(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		r.retain(5)
+		r.c.Account("G", "T", entry.QueueOffset{Offset: 2}, r.ends(math.MaxInt64)["T"][0])
+		pass(0)
+		r.restart(r.c.file.latest().data, 10)
+		_, removed := r.c.Account("G", "T", entry.QueueOffset{Offset: 7}, r.ends(math.MaxInt64)["T"][0])
+		r.check(removed == 3, "removed %d", removed)
+	})
+}
+
 func TestLagAndLosses(t *testing.T) {
 	simulate(t, func(r *rig) {
 		want := func(lag, removed int64) {

@@ -61,9 +61,10 @@ type session struct {
 	subscribed quota
 	waiting    quota
 
-	ended   *signal // the last snapshot is taken
-	wanted  *signal // a caller needs the ends of the queues
-	tried   *signal // they have come, or noEnds says why not
+	urgent  chan struct{} // asks for a snapshot before the next tick
+	ended   *signal       // the last snapshot is taken
+	wanted  *signal       // a caller needs the ends of the queues
+	tried   *signal       // they have come, or noEnds says why not
 	noEnds  atomic.Pointer[errdefs.Error]
 	mu      sync.RWMutex // guards the following
 	groups  map[string]*group
@@ -96,7 +97,7 @@ func (q *quota) take(what string) error {
 func newSession(c *Coordinator, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
 		Coordinator: c, epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{},
-		ended: newSignal(), wanted: newSignal(), tried: newSignal(), resent: newResendLog(),
+		ended: newSignal(), wanted: newSignal(), tried: newSignal(), resent: newResendLog(), urgent: make(chan struct{}, 1),
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
 	}
 	s.deliveries.Store(rand.Uint64()>>2 + 1)
@@ -132,12 +133,21 @@ func (s *session) run(ctx context.Context) error {
 	for {
 		select {
 		case <-tick.C:
-			if err := s.sweep(ctx); err != nil {
-				return err
-			}
+		case <-s.urgent:
 		case <-ctx.Done():
 			return s.close(context.WithoutCancel(ctx))
 		}
+		if err := s.sweep(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *session) sweepSoon() {
+	s.dirty.Store(true)
+	select {
+	case s.urgent <- struct{}{}:
+	default:
 	}
 }
 
