@@ -190,7 +190,12 @@ func TestASharedTransactionIsLeftToItsNewSender(t *testing.T) {
 	}
 	n.wantEnd(id, false, "TRANSACTION_SHARED")
 	n.wantEnd(id, true, "")
-	n.wantBodies(laterTopic, "first")
+	id = n.half("wrong", "DEDUP_KEY=refused", "CHECK_IMMUNITY_TIME_IN_SECONDS=900")
+	n.half("wrong", "DEDUP_KEY=refused")
+	n.wantEnd(id, false, "TRANSACTION_SHARED")
+	n.wantEnd(n.half("corrected", "DEDUP_KEY=refused"), true, "")
+	n.wantEnd(id, true, "") // the second sender's
+	n.wantBodies(laterTopic, "first", "corrected", "wrong")
 
 	id = n.half("unwanted", "DEDUP_KEY=short", "CHECK_IMMUNITY_TIME_IN_SECONDS=1")
 	n.awaitWaiting(0, 0, 1)
@@ -219,10 +224,10 @@ func TestASharedTransactionOutlivesItsMaster(t *testing.T) {
 	}
 	n := g[1].awaitWritable()
 	n.awaitSlaves(1)
+	n.wantEnd(n.half("unwanted", "DEDUP_KEY=3", long), false, "")
 	n.wantEnd(shared, false, "TRANSACTION_SHARED")
 	n.wantEnd(shared, true, "")
 	n.wantEnd(unkeyed, false, "")
-	n.wantEnd(n.half("unwanted", "DEDUP_KEY=3", long), false, "")
 	n.wantEnd(n.checks("shop")().GetTransactionId(), false, "") // the check waits until its answer can count
 	n.wantEnd(short, true, "TRANSACTION_ENDED")
 	n.wantBodies(laterTopic, "first")

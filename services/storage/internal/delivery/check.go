@@ -60,19 +60,6 @@ func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error 
 	return nil
 }
 
-// leaveToSender puts the check of a shared transaction off until its answer can count, and reports whether it has.
-func (s *Service) leaveToSender(t *term, it waiting.Item, r waiting.Record) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	until := s.sharedUntil(t, r)
-	shared := time.Now().Before(until)
-	if shared {
-		it.Retry.At = until.UnixMilli() + 1
-		t.table.Postpone(it)
-	}
-	return shared
-}
-
 // ask sends a check to the producer whose turn it is, or puts it off while its sender may be about to connect again.
 // It returns false if no stream takes the check.
 func (s *Service) ask(ctx context.Context, t *term, rd *round, it *waiting.Item, r waiting.Record) bool {
@@ -144,7 +131,7 @@ func (s *Service) giveUp(ctx context.Context, t *term, it waiting.Item, r waitin
 			fmt.Errorf("group %q has not ended it after %d checks", waiting.Group(r.View), it.Retry.Checks))
 	case errdefs.ClassOf(err) == errdefs.InvalidArgument:
 		s.postpone(ctx, t, it, err)
-	case !errors.Is(err, errClosed) && !errors.Is(err, ErrShared): // a sender that joins puts the check off
+	case !errors.Is(err, errClosed) && !errors.Is(err, ErrShared): // the next round puts the check off
 		return err
 	}
 	return nil

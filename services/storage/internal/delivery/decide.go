@@ -24,7 +24,7 @@ var (
 			WithRemedy("the first outcome holds; put a new message")
 	ErrShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED",
 		"the transaction stays open: a repeat of its message may have just joined it, whose sender may commit").
-		WithRemedy("leave it to the next check, or roll it back after transactionTimeOut")
+		WithRemedy("leave it to the next check, or roll it back after transactionTimeOut or the message's own immunity time")
 	ErrWrongGroup = errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another group has put the message").
 			WithField("producer_group").WithRemedy("name the group of its property PGROUP")
 )
@@ -149,7 +149,11 @@ func (s *Service) Withdrawn(ctx context.Context, e waiting.Entry, share time.Dur
 		return state == waiting.Marked, nil
 	}
 	if state == waiting.Open && share > 0 {
-		t.share(e, time.Now().Add(share))
+		if s.shares.doubted[e.Key] { // the repeat may correct a message that its sender takes to be rolled back
+			return true, nil
+		}
+		s.shares.join(e.Key, share)
+		t.table.Postpone(waiting.Item{Entry: e, Retry: waiting.Retry{At: time.Now().Add(share).UnixMilli() + 1}})
 	}
 	return state == waiting.Closed, nil
 }

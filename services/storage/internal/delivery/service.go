@@ -61,8 +61,9 @@ type Service struct {
 	lateness  metric.Float64Histogram
 	warnedAt  time.Time // of the last warning about an absent sender; only the round of checks uses it
 
-	mu   sync.Mutex // held from the look at a record's state to the append that closes it
-	term *term
+	mu     sync.Mutex // held from the look at a record's state to the append that closes it
+	term   *term
+	shares *shares
 }
 
 // New makes a Service. feed is the index's feed.

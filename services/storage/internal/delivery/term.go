@@ -23,14 +23,11 @@ var errClosed = errors.New("the record does not wait any more")
 type term struct {
 	writer store.Writer
 	table  *waiting.Table
-	began  time.Time
-	start  int64       // the log's end then
 	ready  atomic.Bool // the table has read all that earlier terms have written
 
 	// Guarded by Service.mu.
-	closing map[subject]closure  // until the table has read that
-	pruned  int64                // the table's end at the last look
-	shared  map[uint64]time.Time // by key: until when a transaction is not rolled back
+	closing map[subject]closure // until the table has read that
+	pruned  int64               // the table's end at the last look
 }
 
 // closure is how a subject was closed.
@@ -59,10 +56,10 @@ func (s *Service) begin(ctx context.Context) (*term, error) {
 		w, err := s.store.Writer()
 		t := s.term
 		if table := s.index.Table(); err == nil && (t == nil || t.writer != w || t.table != table) {
-			t = &term{
-				writer: w, table: table, began: time.Now(), start: s.log.End(),
-				closing: map[subject]closure{}, shared: map[uint64]time.Time{},
+			if t == nil || t.writer != w {
+				s.shares = newShares(w)
 			}
+			t = &term{writer: w, table: table, closing: map[subject]closure{}}
 			s.term = t
 		}
 		s.mu.Unlock()
@@ -108,7 +105,8 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	if t.closing[subjectOf(r.Entry)].end > 0 || t.table.State(r.Entry.Ref) != waiting.Open {
 		return 0, errClosed
 	}
-	if (how == rolledBack || how == givenUp) && time.Now().Before(s.sharedUntil(t, r)) {
+	if (how == rolledBack || how == givenUp) && s.sharedFor(r) > 0 {
+		s.shares.doubted[r.Entry.Key] = true
 		return 0, ErrShared
 	}
 	ops := t.opsAfter(r.Entry, how)
@@ -121,27 +119,11 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 		end = max(end, opEnd)
 	}
 	t.closing[subjectOf(r.Entry)] = closure{end, how}
+	if how != moved && r.Entry.Queue == waiting.Halves {
+		delete(s.shares.doubted, r.Entry.Key)
+	}
 	s.closed[how].Add(1)
 	return end, nil
-}
-
-// share puts off the rollback and the checks of a transaction. Service.mu is held.
-func (t *term) share(e waiting.Entry, until time.Time) {
-	if n := len(t.shared); n&(n-1) == 0 { // whenever it has doubled
-		maps.DeleteFunc(t.shared, func(_ uint64, at time.Time) bool { return at.Before(time.Now()) })
-	}
-	t.shared[e.Key] = until
-	t.table.Postpone(waiting.Item{Entry: e, Retry: waiting.Retry{At: until.UnixMilli() + 1}})
-}
-
-// sharedUntil returns the time before which only a commit ends a transaction. The log does not show who has joined, so
-// one from an earlier term counts as joined when this term began. Service.mu is held.
-func (s *Service) sharedUntil(t *term, r waiting.Record) time.Time {
-	until, joined := t.shared[r.Entry.Key]
-	if wasMoved := r.View.PreparedOffset() != 0; !joined && (r.Entry.Offset < t.start || wasMoved) {
-		return t.began.Add(s.o.Share(r))
-	}
-	return until
 }
 
 // opsAfter returns the half records for which RocketMQ needs an op record, besides the record that closes e.

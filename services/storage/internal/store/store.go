@@ -169,6 +169,9 @@ func (s *Store) FlushTimeout() time.Duration {
 
 // epoch is the state of one period in which this node accepts writes.
 type epoch struct {
+	began time.Time
+	start int64 // the log's end then
+
 	light sync.Mutex // held while cursors of light queues are used
 
 	mu      sync.RWMutex // guards cursors
