@@ -65,14 +65,23 @@ func (s *story) failOver(ctx context.Context) {
 		return s.sent.Count(harness.Stored) > before
 	})
 	found := since()
-	s.cluster.awaitConfig(ctx, configOf(s.leads), "opening", (*configsyncv1.StatusResponse).GetOpen)
+	s.awaitTables(ctx)
 	say("the same producer gets PUT_OK again after %v; the tables accept writes after %v", found, since())
 	s.during(ctx, s.leads+" is master")
 }
 
+// awaitTables waits until the master's tables accept writes in its epoch. After a restart of the storage they are open
+// in the epoch before for a while, although their node has not reached the storage again.
+func (s *story) awaitTables(ctx context.Context) {
+	epoch := must.Get(s.cluster.admin(s.leads).Status(ctx, &storagev1.StatusRequest{})).GetPromisedEpoch()
+	s.cluster.awaitConfig(ctx, configOf(s.leads), "opening", func(st *configsyncv1.StatusResponse) bool {
+		return st.GetOpen() && st.GetEpoch() >= epoch
+	})
+}
+
 // consumeHalf has the consumer read half of all messages from the master, and waits until the slaves know how far it is.
 func (s *story) consumeHalf(ctx context.Context) {
-	s.cluster.awaitConfig(ctx, configOf(s.leads), "opening", (*configsyncv1.StatusResponse).GetOpen)
+	s.awaitTables(ctx)
 	n := s.reader.consume(ctx, s.leads, half)
 	began := time.Now()
 	for _, side := range s.cluster.names {
