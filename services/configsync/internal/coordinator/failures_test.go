@@ -396,10 +396,11 @@ func TestLagAndLosses(t *testing.T) {
 		want(92, 0)
 		r.retain(3)
 		want(91, 1)
+		pass(0)
 		r.retain(20)
 		r.restart(r.snapshot(), 100)
 		want(80, 12)
-		r.check(strings.Contains(r.logged.Tail(), "group=G topic=T messages=12"), "%s", r.logged.Tail())
+		r.check(strings.Contains(r.logged.Tail(), "group=G topic=T messages=11"), "%s", r.logged.Tail())
 
 		pass(2 * time.Second)
 		r.must(r.tables.Flush(t.Context()))

@@ -81,6 +81,9 @@ func (s *session) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 			return copies, err
 		}
 		if first := resp.GetMinQueueOffset(); span.From < first { // the commit would hide what retention has just taken
+			if len(copies) > 0 { // they are no loss once they are put
+				return copies, nil
+			}
 			at := entry.QueueOffset{Queue: l.at.Queue, Offset: span.From, Epoch: l.at.Epoch}
 			s.Account(l.at.Group, l.at.Topic, at, storage.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}

@@ -101,18 +101,23 @@ func readLosses(r *packed.Reader) map[groupQueue]loss {
 	return all
 }
 
+func (s *session) countRemoved(
+	at groupQueue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
+) int64 {
+	total, changed := s.losses.count(at, resetEpoch, begin, unfinished)
+	if changed { // a slave should have the count before the group's next commit, which hides the loss
+		s.sweepSoon()
+	}
+	return total
+}
+
 // countRemoved counts what a queue that begins at an offset now has lost, and returns all that it has lost.
 func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
 	sub.refresh()
 	if q.committed == entry.NoOffset && q.source != receipt.Original && q.Next() == 0 {
 		begin = 0 // a retry topic from before the group's time
 	}
-	s, at := sub.g.s, groupQueue{sub.g.name, sub.stored[q.source], q.id}
-	total, changed := s.losses.count(at, q.ResetEpoch(), begin, q.Unfinished)
-	if changed {
-		s.dirty.Store(true)
-	}
-	return total
+	return sub.g.s.countRemoved(groupQueue{sub.g.name, sub.stored[q.source], q.id}, q.ResetEpoch(), begin, q.Unfinished)
 }
 
 // Account returns how many messages a group has left in a queue with these bounds, and how many retention has removed
@@ -138,11 +143,7 @@ func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b stora
 			return q.Unfinished(max(b.Min, at.Offset), b.Max), removed
 		}
 	}
-	removed, changed := s.losses.count(groupQueue{group, topic, at.Queue}, at.Epoch, begin, unfinished)
-	if changed { // a slave should have the count before the group's next commit, which hides the loss
-		s.sweepSoon()
-	}
-	return lag, removed
+	return lag, s.countRemoved(groupQueue{group, topic, at.Queue}, at.Epoch, begin, unfinished)
 }
 
 // reader returns the group's state in a queue of a stored topic, or nil.

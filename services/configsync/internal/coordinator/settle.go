@@ -237,7 +237,8 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 	defer at.close()
 	switch _, q, stale := at.seek(req.GetHandle(), false); {
 	case stale != nil: // a delivery from before a reset holds nothing
-	case r.Epoch != s.epoch: // it may have read other messages
+	case r.Epoch != s.epoch, // it may have read other messages
+		s.standsIn() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
 		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
 			q.Return(offset, r.Delivery, false)
 		}

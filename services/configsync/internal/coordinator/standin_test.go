@@ -71,6 +71,20 @@ func TestAStandInNeverSkips(t *testing.T) {
 	})
 }
 
+func TestAStandInKeepsWhatOnlyItsMasterHasRemoved(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		held := r.lease(&request{MaxMessages: 2})
+		r.loseMaster(r.snapshot())
+		r.ack(r.expect(&request{MaxMessages: 1}, 2)...)
+		_, err := r.c.Skip(r.ctx(), &configsyncv1.SkipRequest{Handle: held[0].handle, End: 2, MinQueueOffset: 5})
+		r.must(err)
+		r.ack(r.expect(&request{MaxMessages: 1}, 3)...)
+		pass(time.Minute)
+		r.expect(&request{MaxMessages: 1}, 0)
+	})
+}
+
 func TestAStandInChecksPullers(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)
