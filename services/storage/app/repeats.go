@@ -52,10 +52,10 @@ func (a *app) runRepeats(ctx context.Context) error {
 }
 
 // withdrawn is store.Options.Withdrawn. Its error tells a client that the put is not stored, and may be tried again.
-func (a *app) withdrawn(ctx context.Context, e waiting.Entry, share time.Duration) (bool, error) {
+func (a *app) withdrawn(ctx context.Context, e waiting.Entry, share time.Duration, otherBody bool) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, outcomeTime)
 	defer cancel()
-	withdrawn, err := a.delivery.Withdrawn(ctx, e, share)
+	withdrawn, err := a.delivery.Withdrawn(ctx, e, share, otherBody)
 	if err != nil && errdefs.ReasonOf(err) != errdefs.ReasonNotMaster {
 		err = derived.ErrIndexBehind.WithMsg("it is not known yet what has become of the first copy").Wrap(err)
 	}

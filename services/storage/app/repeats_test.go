@@ -219,6 +219,9 @@ func TestASharedTransactionOutlivesItsMaster(t *testing.T) {
 	shared, unkeyed := g[0].half("first", "DEDUP_KEY=1", long), g[0].half("unwanted", long)
 	short := g[0].half("unwanted", "DEDUP_KEY=2", "CHECK_IMMUNITY_TIME_IN_SECONDS=1")
 	g[0].half("second", "DEDUP_KEY=1")
+	wrong := g[0].half("wrong", "DEDUP_KEY=4", "UNIQ_KEY=4", long)
+	g[0].half("wrong", "DEDUP_KEY=4")
+	g[0].wantEnd(wrong, false, "TRANSACTION_SHARED")
 	if _, err := g[1].promote(false); err != nil {
 		t.Fatal(err)
 	}
@@ -226,11 +229,15 @@ func TestASharedTransactionOutlivesItsMaster(t *testing.T) {
 	n.awaitSlaves(1)
 	n.wantEnd(n.half("unwanted", "DEDUP_KEY=3", long), false, "")
 	n.wantEnd(shared, false, "TRANSACTION_SHARED")
+	if again := n.half("first", "DEDUP_KEY=1"); again != shared {
+		t.Errorf("a repeat with the same body has the transaction %s, not %s", again, shared)
+	}
 	n.wantEnd(shared, true, "")
+	n.wantEnd(n.half("corrected", "DEDUP_KEY=4", "UNIQ_KEY=4"), true, "")
 	n.wantEnd(unkeyed, false, "")
 	n.wantEnd(n.checks("shop")().GetTransactionId(), false, "") // the check waits until its answer can count
 	n.wantEnd(short, true, "TRANSACTION_ENDED")
-	n.wantBodies(laterTopic, "first")
+	n.wantBodies(laterTopic, "first", "corrected")
 }
 
 func TestATopicThatIsCreatedAgainHasAnEmptyWindow(t *testing.T) {

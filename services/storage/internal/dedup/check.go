@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"bytes"
 	"context"
 	"math"
 	"net/netip"
@@ -52,6 +53,8 @@ type Repeat struct {
 	// First is in the log. SamePut says that another try of this very put has stored it.
 	First   *First
 	SamePut bool
+	// OtherBody says that only its key makes the record a repeat of First.
+	OtherBody bool
 	// Twin is the number, from 1, of an earlier record of the same put.
 	Twin int
 }
@@ -196,27 +199,30 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 		if earlier != nil && len(equal) < maxEqual {
 			earlier[hash] = append(equal, i)
 		}
-		if first := f.firstInWindow(c, hash); first != nil {
-			c.found(i, len(records), Repeat{First: first})
+		if repeat := f.repeatInWindow(c, hash); repeat.First != nil {
+			c.found(i, len(records), repeat)
 		} else {
 			c.hashes = append(c.hashes, hash)
 		}
 	}
 }
 
-// firstInWindow returns the first copy of c.view, which has that hash, or nil.
-func (f *Filter) firstInWindow(c *Check, hash uint64) *First {
+// repeatInWindow looks for the first copy of c.view, which has that hash.
+func (f *Filter) repeatInWindow(c *Check, hash uint64) Repeat {
 	w, v := &f.window, &c.view
 	if c.offsets = w.table.find(c.offsets[:0], hash, c.Now.Unix()); len(c.offsets) == 0 {
-		return nil
+		return Repeat{}
 	}
 	maxSize := int(v.Size) + otherFields
 	if _, keyed := v.Property(rocketmq.PropertyDedupKey); keyed {
 		maxSize = math.MaxInt
 	}
-	return f.first(c, maxSize, func(first *record.View) bool {
+	var otherBody bool
+	first := f.first(c, maxSize, func(first *record.View) bool {
+		otherBody = !bytes.Equal(first.Body, v.Body)
 		return w.counts(c.Topic, first, c.Now) && sameMessage(first, v)
 	})
+	return Repeat{First: first, OtherBody: otherBody}
 }
 
 func isTwin(rec []byte, v *record.View) bool {

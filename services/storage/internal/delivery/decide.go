@@ -124,12 +124,13 @@ func (s *Service) End(ctx context.Context, group, id string, commit bool, may fu
 //
 // With share, a further sender joins a transaction that is open. For that long it is not checked and not rolled back:
 // a rollback may be the first sender's, or the answer to a check, and knows nothing of the work that begins now.
-func (s *Service) Withdrawn(ctx context.Context, e waiting.Entry, share time.Duration) (bool, error) {
+// A message with another body does not join where a rollback may have been refused, as it may be the correction.
+func (s *Service) Withdrawn(ctx context.Context, e waiting.Entry, share time.Duration, otherBody bool) (bool, error) {
 	t, err := s.begin(ctx)
 	if err != nil {
 		return false, err
 	}
-	state := waiting.Open // nothing is closed before the table has read it
+	put, state := e.Offset, waiting.Open // nothing is closed before the table has read it
 	if e.Offset < t.table.End() {
 		if e, state, err = t.table.Find(e); err != nil || state == waiting.Unknown {
 			return true, err
@@ -149,7 +150,7 @@ func (s *Service) Withdrawn(ctx context.Context, e waiting.Entry, share time.Dur
 		return state == waiting.Marked, nil
 	}
 	if state == waiting.Open && share > 0 {
-		if s.shares.doubted[e.Key] { // the repeat may correct a message that its sender takes to be rolled back
+		if otherBody && (s.shares.refused[e.Key] || put < s.shares.start) {
 			return true, nil
 		}
 		s.shares.join(e.Key, share)

@@ -11,15 +11,15 @@ import (
 // shares is what an epoch knows of the transactions that further senders have joined, by the keys of their entries.
 // Service.mu guards it.
 type shares struct {
-	began   time.Time
-	start   int64 // the log's end then
+	began   time.Time // or when it last failed to read what earlier epochs have written
+	start   int64     // the log's end at its beginning
 	until   map[uint64]time.Time
-	doubted map[uint64]bool // the open ones of which a rollback was refused
+	refused map[uint64]bool // the open ones of which a rollback was refused
 }
 
 func newShares(w store.Writer) *shares {
 	began, start := w.Began()
-	return &shares{began: began, start: start, until: map[uint64]time.Time{}, doubted: map[uint64]bool{}}
+	return &shares{began: began, start: start, until: map[uint64]time.Time{}, refused: map[uint64]bool{}}
 }
 
 // join lets only a commit end a transaction for a while.

@@ -72,6 +72,9 @@ func (s *Service) begin(ctx context.Context) (*term, error) {
 		if err == nil {
 			t.ready.Store(true)
 		} else if t.table == s.index.Table() || ctx.Err() != nil {
+			s.mu.Lock()
+			s.shares.began = time.Now() // no commit was taken until now
+			s.mu.Unlock()
 			return nil, err
 		}
 	}
@@ -106,7 +109,9 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 		return 0, errClosed
 	}
 	if (how == rolledBack || how == givenUp) && s.sharedFor(r) > 0 {
-		s.shares.doubted[r.Entry.Key] = true
+		if how == rolledBack {
+			s.shares.refused[r.Entry.Key] = true
+		}
 		return 0, ErrShared
 	}
 	ops := t.opsAfter(r.Entry, how)
@@ -120,7 +125,7 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	}
 	t.closing[subjectOf(r.Entry)] = closure{end, how}
 	if how != moved && r.Entry.Queue == waiting.Halves {
-		delete(s.shares.doubted, r.Entry.Key)
+		delete(s.shares.refused, r.Entry.Key)
 	}
 	s.closed[how].Add(1)
 	return end, nil

@@ -92,10 +92,10 @@ func (s *Store) askOutcomes(ctx context.Context, c *dedup.Check, id string) erro
 			continue
 		}
 		var share time.Duration // as long as the first sender had before its first check
-		if e := r.First.Waits; e.Queue == waiting.Halves && r.First.MessageID != id {
+		if e := r.First.Waits; e.Queue == waiting.Halves && (r.First.MessageID != id || r.OtherBody) {
 			share = time.Duration(e.Due-r.First.StoreTimestamp) * time.Millisecond
 		}
-		withdrawn, err := s.o.Withdrawn(ctx, *r.First.Waits, share)
+		withdrawn, err := s.o.Withdrawn(ctx, *r.First.Waits, share, r.OtherBody)
 		if err != nil {
 			return err
 		}

@@ -90,7 +90,7 @@ type Options struct {
 	Repeats *dedup.Filter
 	// Withdrawn reports whether a timed or half message was recalled or rolled back. Else another sender shares its
 	// transaction for the time share. It is needed with Repeats.
-	Withdrawn func(ctx context.Context, e waiting.Entry, share time.Duration) (bool, error)
+	Withdrawn func(ctx context.Context, e waiting.Entry, share time.Duration, otherBody bool) (bool, error)
 	// Keys is the key index; nil: there is none.
 	Keys       Keys
 	StoreHost  netip.AddrPort // stored in each record and in offset message ids
