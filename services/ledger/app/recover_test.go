@@ -430,8 +430,11 @@ func TestRecoverBesideADamagedFolder(t *testing.T) {
 	behind.end()
 	last := c.put(g[1:], "only at the others").GetIndex()
 	damaged.awaitCommit(last)
+	log := damaged.app.log
 	damaged.end()
 	g[2].end()
+	// A leader hands over as it stops, and may still get the first entry of its successor.
+	had := log.Last()
 	file, err := damaged.fs.OpenFile("/folder1/data/00000000000000000000", os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -443,7 +446,7 @@ func TestRecoverBesideADamagedFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := behind.tryRecover("", "-dry-run", "/folder1")
-	if want := fmt.Sprintf("to %d of /folder1: ", last); err != nil || !strings.Contains(out, want) {
+	if want := fmt.Sprintf("to %d of /folder1: ", had); err != nil || !strings.Contains(out, want) {
 		t.Errorf("no %q in:\n%s%v", want, out, err)
 	}
 	_, err = damaged.tryRecover("", "-yes")
