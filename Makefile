@@ -206,21 +206,13 @@ ci-system: build ## The second half: the demo, the console, 20 rounds of torture
 	@.ci/stage delivery go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 \
 	  -transactions 6000 -slack 20s
 	@.ci/stage torture-ledger go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
-	@$(MAKE) -j 2 --output-sync ci-proxy-witness ci-proxy-once
+	@.ci/stage torture-proxy-witness go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
+	  -layout witness -scenes faults
+	@.ci/stage torture-proxy-once go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -scenes once
 	@.ci/stage torture-proxy go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
 	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
 	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
-
-# These two stages run side by side. The second has no bound on time, so it takes only the CPU that the first leaves.
-.PHONY: ci-proxy-witness ci-proxy-once
-ci-proxy-witness:
-	@.ci/stage torture-proxy-witness go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
-	  -layout witness -scenes faults
-
-ci-proxy-once:
-	@.ci/stage torture-proxy-once nice go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s \
-	  -scenes once
 
 .PHONY: images
 images: ## Build the container images (needs a Docker engine).

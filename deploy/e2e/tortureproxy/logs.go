@@ -27,6 +27,7 @@ type entry struct {
 	time     time.Time
 	goal     string // the topic for which it waits, else its own
 	attempts int32
+	waited   bool // it waits for its goal, or is the delivery of a record that did
 }
 
 // readLog returns the records in a node's folder from an offset on, and where they end.
@@ -59,7 +60,9 @@ func entryOf(broker string, v *record.View) entry {
 		stored:  stored{place{broker, string(v.Topic), v.QueueID}, v.QueueOffset},
 		at:      v.PhysicalOffset, time: time.UnixMilli(v.StoreTimestamp), goal: string(v.Topic), attempts: v.ReconsumeTimes,
 	}
-	if goal, ok := v.Property("REAL_TOPIC"); ok && rocketmq.IsInternalTopic(e.goal) {
+	goal, waited := v.Property("REAL_TOPIC")
+	e.waited = waited
+	if waited && rocketmq.IsInternalTopic(e.goal) {
 		e.goal = string(goal)
 	}
 	return e

@@ -8,7 +8,7 @@ import (
 )
 
 // countRecords counts the records of each message of the scene once. The record that delivers a waiting message is no
-// send: it is made at least once.
+// send: it is made at least once. A delayed message that arrives after its time does not wait, and is both.
 func countRecords(log []entry) (sends, deliveries map[message]int) {
 	sends, deliveries = map[message]int{}, map[message]int{}
 	for _, e := range log {
@@ -16,6 +16,9 @@ func countRecords(log []entry) (sends, deliveries map[message]int) {
 		case e.goal != e.topic():
 		case e.waits() && e.place.topic == e.goal:
 			deliveries[e.message]++
+			if !e.waited {
+				sends[e.message]++
+			}
 		default:
 			sends[e.message]++
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"testing"
 
@@ -33,6 +34,19 @@ func TestTallyFindsViolations(t *testing.T) {
 		if len(got.lost) != tc.lost || len(got.excess) != tc.excess || len(got.renamed) != tc.renamed {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
+	}
+}
+
+func TestALateDelayedMessageIsASend(t *testing.T) {
+	early, late := message{"plain-java-delayed", 1}, message{"plain-java-delayed", 2}
+	in := func(topic string, m message, waited bool) entry {
+		return entry{message: m, stored: stored{place: place{topic: topic}}, goal: plainTopic, waited: waited}
+	}
+	sends, deliveries := countRecords([]entry{
+		in("rmq_sys_wheel_timer", early, true), in(plainTopic, early, true), in(plainTopic, late, false),
+	})
+	if want := map[message]int{early: 1, late: 1}; !maps.Equal(sends, want) || !maps.Equal(deliveries, want) {
+		t.Errorf("sends %v, deliveries %v", sends, deliveries)
 	}
 }
 

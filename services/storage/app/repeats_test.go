@@ -149,6 +149,17 @@ func TestARepeatOfWhatWasWithdrawnIsStored(t *testing.T) {
 	n.wantBodies(laterTopic, "committed", "delivered")
 }
 
+// A timed message that arrives after its time does not wait, unlike its first copy.
+func TestARepeatAfterTheTimeOfItsMessage(t *testing.T) {
+	t.Parallel()
+	n := alone(t)
+	withWindow(t, n)
+	timed := later(fmt.Sprint("TIMER_DELIVER_MS=", time.Now().Add(time.Second).UnixMilli()), "UNIQ_KEY=1")
+	first := wantStored(t, n.put([]byte("x"), timed))
+	n.awaitQueued(laterTopic, 1)
+	wantRepeat(t, first, n.put([]byte("x"), timed))
+}
+
 // putKeys puts a batch of messages whose keys are their bodies.
 func (n *node) putKeys(keys ...string) {
 	n.t.Helper()
