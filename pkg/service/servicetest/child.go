@@ -21,9 +21,9 @@ func Command(variable string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// forks keeps children from being born while a service of this process stops: until its exec a child holds all files that are
-// open here, locks of folders among them.
-var forks sync.RWMutex
+// forks is held while a child starts. Until its exec a child holds all files that are open here, listeners among them, so
+// the stop of a service of this process waits for it at its end.
+var forks sync.Mutex
 
 // Fork starts a child.
 func Fork(t testing.TB, cmd *exec.Cmd) {

@@ -56,10 +56,11 @@ func Serve(name string, c service.Common, build func(*service.Env) ([]service.Ac
 		}
 	}
 	return &Running{over: over, stop: sync.OnceValue(func() error {
-		forks.RLock()
-		defer forks.RUnlock()
 		cancel()
-		return <-ended
+		err := <-ended
+		forks.Lock()
+		defer forks.Unlock()
+		return err
 	})}, nil
 }
 

@@ -80,6 +80,26 @@ func TestChild(t *testing.T) {
 	_, _ = r.Close(), w.Close()
 }
 
+// A child that waits for a slow stop would hold up the stops of all other tests.
+func TestAChildStartsDuringAStop(t *testing.T) {
+	c, cmd := service.Defaults(""), servicetest.Command(childVar)
+	c.Telemetry.LogWriter = &servicetest.Record{}
+	r, err := servicetest.Serve("x", c, func(*service.Env) ([]service.Actor, error) {
+		return []service.Actor{{Name: "a", Run: func(ctx context.Context) error {
+			<-ctx.Done()
+			servicetest.Fork(t, cmd)
+			return nil
+		}}}, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := r.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	_ = servicetest.End(t, cmd, syscall.SIGKILL)
+}
+
 func TestSettings(t *testing.T) {
 	type inner struct {
 		Size int `yaml:"size"`
