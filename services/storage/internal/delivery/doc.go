@@ -7,6 +7,8 @@
 // rules keep that true. A term begins only when the table has read the entire log. It appends only in its epoch and
 // while its table is valid. It remembers what it has closed until the table has read that.
 //
+// A repeat can join an open transaction, which the log does not show. shares.go holds its rollback and its checks back.
+//
 // RocketMQ does not read outcomes from the log. Handback keeps its progress files for the day when it gets the folder.
 //
 // RocketMQ's names: ScheduleMessageService, TimerMessageStore, RecallMessageProcessor, EndTransactionProcessor,
