@@ -150,43 +150,6 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 	return result, nil
 }
 
-// PutBatch stores messages of one topic and queue, all or none, side by side in one log file. One result a
-// message, in order. A message that the master knows as a repeat keeps its place.
-func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, error) {
-	if len(ms) == 0 {
-		return nil, errdefs.Invalid("messages", "is empty")
-	}
-	ctx, span := p.c.spans.Start(ctx, ms[0].GetTopic(), len(ms))
-	req := &storagev1.PutBatchRequest{
-		Messages: make([]*Message, len(ms)), Acks: p.o.Acks, Timeout: p.timeout(), EarlyHeader: turn.From(ctx) != nil,
-	}
-	prepared, began := make([]*Message, len(ms)), time.Now()
-	for i, m := range ms {
-		prepared[i] = p.prepare(ctx, m)
-	}
-	var results []*Result
-	err := p.do(ctx, nil, func(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error) {
-		for i, m := range prepared {
-			req.Messages[i] = tryOf(m, began, maybe)
-		}
-		resp, err := n.Msg.PutBatch(ctx, req, opts...)
-		results = resp.GetResults()
-		if err == nil && len(results) != len(ms) {
-			return 0, errdefs.Newf(errdefs.Unknown, "", "%d results for %d messages", len(results), len(ms))
-		}
-		if err != nil {
-			return 0, err
-		}
-		return results[0].GetStatus(), nil
-	})
-	if err != nil {
-		endPutSpan(span, prepared[0], nil, err)
-		return nil, err
-	}
-	endPutSpan(span, prepared[0], results[0], nil)
-	return results, nil
-}
-
 // call is one try of a put at a node. maybe says that an earlier try may be stored.
 type call func(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error)
 

@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
 )
 
 // Put implements MessageService.
@@ -30,8 +32,17 @@ func (s *Storage) Put(_ context.Context, req *storagev1.PutRequest) (*storagev1.
 
 // PutBatch implements MessageService.
 func (s *Storage) PutBatch(_ context.Context, req *storagev1.PutBatchRequest) (*storagev1.PutBatchResponse, error) {
-	resp := &storagev1.PutBatchResponse{}
-	for _, m := range req.GetMessages() {
+	resp, messages := &storagev1.PutBatchResponse{}, req.GetMessages()
+	if req.GetPacked() != nil {
+		err := packedbatch.Each(req.GetPacked(), func(_ int, m *storagev1.Message) error {
+			messages = append(messages, proto.CloneOf(m))
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, m := range messages {
 		r, err := s.put(m)
 		if err != nil {
 			return nil, err

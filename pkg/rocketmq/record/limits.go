@@ -15,6 +15,10 @@ const (
 	MaxProperties = 32767
 )
 
+// MaxBatch returns the largest number of messages in a batch where maxMessageSize is maxBody. RocketMQ bounds only the
+// bytes of a batch, in which a message has 22 beside its body and its properties.
+func MaxBatch(maxBody int) int { return max(maxBody/23, 4096) }
+
 // Limits is what a put must keep to. The zero value has RocketMQ's defaults.
 type Limits struct {
 	MaxBody int  // bytes; 0: DefaultMaxBody

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/turn"
 )
@@ -31,6 +32,9 @@ type Put struct {
 	Turn *turn.Turn
 	Tries
 }
+
+// large reports whether the put has so many messages that it takes far more memory than its bytes.
+func (p *Put) large() bool { return len(p.Messages) > packedbatch.MaxUnpacked }
 
 // Tries is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a put
 // that is not repeated.

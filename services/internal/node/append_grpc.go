@@ -4,25 +4,42 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc/status"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/turn"
 )
 
 // grpcAppender calls the master wherever it is. pkg/client finds it, and lets concurrent puts share a stream.
-type grpcAppender [Never + 1]*client.Producer
+type grpcAppender struct {
+	producers [Never + 1]*client.Producer
+	large     *semaphore.Weighted // places for large batches
+}
+
+// maxLargeBatches bounds the large batches that are under way to a broker group. Further ones wait.
+const maxLargeBatches = 2
 
 // AppendOverGRPC returns the Appender that calls the storages of a client.
 func AppendOverGRPC(c *client.Client) Appender {
-	return &grpcAppender{
+	return &grpcAppender{large: semaphore.NewWeighted(maxLargeBatches), producers: [...]*client.Producer{
 		WhileNotStored: c.Producer(client.ProducerOptions{}),
 		EvenIfUnknown:  c.Producer(client.ProducerOptions{Resend: true}),
 		Never:          c.Producer(client.ProducerOptions{RetryFor: -1}),
-	}
+	}}
 }
 
 // Append implements Appender.
 func (a *grpcAppender) Append(ctx context.Context, p Put) ([]*client.Result, error) {
+	if p.large() {
+		// The turn comes first, or a put could hold the place for which an earlier one waits.
+		if p.Turn.Await(ctx, nil) != nil || a.large.Acquire(ctx, 1) != nil {
+			return nil, grpcx.FromStatus(status.FromContextError(ctx.Err()).Err())
+		}
+		defer a.large.Release(1)
+	}
 	if p.Turn != nil {
 		ctx = turn.With(ctx, p.Turn)
 	}
@@ -40,9 +57,9 @@ func (a *grpcAppender) Append(ctx context.Context, p Put) ([]*client.Result, err
 		messages[i] = m
 	}
 	if len(messages) > 1 {
-		return a[p.Retries].PutBatch(ctx, messages)
+		return a.producers[p.Retries].PutBatch(ctx, messages)
 	}
-	result, err := a[p.Retries].Put(ctx, messages[0])
+	result, err := a.producers[p.Retries].Put(ctx, messages[0])
 	if err != nil {
 		return nil, err
 	}

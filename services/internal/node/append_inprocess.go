@@ -54,8 +54,9 @@ func (a *InProcessAppender) SetMaster(addr string) {
 func (a *InProcessAppender) Append(ctx context.Context, p Put) ([]*client.Result, error) {
 	master := a.master.Load()
 	local := a.storageOf(master)
-	// The search for an earlier try would hold up the other puts of this process.
-	if local == nil || p.repeated || p.Retries == EvenIfUnknown && slices.ContainsFunc(p.Messages, lacksID) {
+	// The search for an earlier try would hold up the other puts of this process, and so would a large batch.
+	if local == nil || p.repeated || p.large() ||
+		p.Retries == EvenIfUnknown && slices.ContainsFunc(p.Messages, lacksID) {
 		return a.Else.Append(ctx, p)
 	}
 	if p.Retries == EvenIfUnknown {

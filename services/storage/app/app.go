@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -422,6 +423,8 @@ func (a *app) openServer() error {
 			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetByOffset_FullMethodName,
 			storagev1.MessageService_GetByKey_FullMethodName, storagev1.MessageService_GetMany_FullMethodName,
 		},
+		// The handlers bound their replies. The results of a large batch take more than any request.
+		Tuning:   []grpc.ServerOption{grpc.MaxSendMsgSize(math.MaxInt32)},
 		SlowCall: -1, // a put that waits for a slave is no news, one a message would flood the log
 	})
 	if err != nil {
@@ -431,7 +434,7 @@ func (a *app) openServer() error {
 	messages := rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
 	messages.Traffic, messages.FlushTimeout = a.store.Traffic(), a.store.FlushTimeout()
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
-	messages.EpochID = a.role.EpochID
+	messages.EpochID, messages.MaxBatch = a.role.EpochID, record.MaxBatch(int(a.cfg.MaxMessageSize))
 	storagev1.RegisterMessageServiceServer(a.server, messages)
 	a.inProcess = rpc.NewInProcess(messages, a.server, a.role.CheckWritable)
 	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})

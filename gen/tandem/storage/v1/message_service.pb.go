@@ -181,7 +181,8 @@ type Message struct {
 	// Properties; names and values without the bytes 01 and 02; 32,767 bytes encoded at most. As in RocketMQ, some make
 	// the message wait (services/storage/docs/DELIVERY.md): DELAY (a level from 1); TIMER_DELIVER_MS (milliseconds since
 	// 1970), TIMER_DELAY_MS or TIMER_DELAY_SEC; TRAN_MSG=true with PGROUP (a half message of that producer group) and,
-	// optionally, CHECK_IMMUNITY_TIME_IN_SECONDS. PutBatch refuses them.
+	// optionally, CHECK_IMMUNITY_TIME_IN_SECONDS. PutBatch refuses them; where `routed` is set it ignores them, as
+	// RocketMQ does.
 	Properties map[string]string `protobuf:"bytes,4,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Tag of the message (property TAGS).
 	Tag string `protobuf:"bytes,5,opt,name=tag,proto3" json:"tag,omitempty"`
@@ -679,12 +680,14 @@ func (x *PutResponse) GetResult() *PutResult {
 
 type PutBatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Messages of one topic and one queue; 4,096 of them and maxMessageSize of bodies at most.
+	// Messages of one topic and one queue; 4,096 of them and maxMessageSize of bodies at most. More go into `packed`.
 	Messages []*Message `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	// As in PutRequest.
-	Acks          *int32               `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
-	Timeout       *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	EarlyHeader   bool                 `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
+	Acks        *int32               `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
+	Timeout     *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	EarlyHeader bool                 `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
+	// In place of `messages`, for a batch that is too long or too large as a list. Release 4 does not know it.
+	Packed        *PackedMessages `protobuf:"bytes,5,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -747,9 +750,122 @@ func (x *PutBatchRequest) GetEarlyHeader() bool {
 	return false
 }
 
+func (x *PutBatchRequest) GetPacked() *PackedMessages {
+	if x != nil {
+		return x.Packed
+	}
+	return nil
+}
+
+// PackedMessages is the messages of a batch in few bytes: at most one message for each 23 bytes of maxMessageSize, as in
+// RocketMQ. Each list has one element a message.
+type PackedMessages struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Has the topic, queue_id, routed, born_host, reconsume_times and repeat of all messages, and the put_id of the first.
+	Common *Message `protobuf:"bytes,1,opt,name=common,proto3" json:"common,omitempty"`
+	// The body and then the properties of each message. A property is its name, the byte 01, its value and the byte 02.
+	Data            []byte   `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	BodySizes       []uint32 `protobuf:"varint,3,rep,packed,name=body_sizes,json=bodySizes,proto3" json:"body_sizes,omitempty"`
+	PropertiesSizes []uint32 `protobuf:"varint,4,rep,packed,name=properties_sizes,json=propertiesSizes,proto3" json:"properties_sizes,omitempty"`
+	Flags           []int32  `protobuf:"zigzag32,5,rep,packed,name=flags,proto3" json:"flags,omitempty"`
+	SysFlags        []int32  `protobuf:"zigzag32,6,rep,packed,name=sys_flags,json=sysFlags,proto3" json:"sys_flags,omitempty"`
+	// The born_timestamp of a message minus the one before it; the first element is the first born_timestamp.
+	BornSteps []int64 `protobuf:"zigzag64,7,rep,packed,name=born_steps,json=bornSteps,proto3" json:"born_steps,omitempty"`
+	// Empty: each message's put_id is one more than the one before, or no message has one.
+	PutIds        []uint64 `protobuf:"fixed64,8,rep,packed,name=put_ids,json=putIds,proto3" json:"put_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PackedMessages) Reset() {
+	*x = PackedMessages{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PackedMessages) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PackedMessages) ProtoMessage() {}
+
+func (x *PackedMessages) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PackedMessages.ProtoReflect.Descriptor instead.
+func (*PackedMessages) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PackedMessages) GetCommon() *Message {
+	if x != nil {
+		return x.Common
+	}
+	return nil
+}
+
+func (x *PackedMessages) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *PackedMessages) GetBodySizes() []uint32 {
+	if x != nil {
+		return x.BodySizes
+	}
+	return nil
+}
+
+func (x *PackedMessages) GetPropertiesSizes() []uint32 {
+	if x != nil {
+		return x.PropertiesSizes
+	}
+	return nil
+}
+
+func (x *PackedMessages) GetFlags() []int32 {
+	if x != nil {
+		return x.Flags
+	}
+	return nil
+}
+
+func (x *PackedMessages) GetSysFlags() []int32 {
+	if x != nil {
+		return x.SysFlags
+	}
+	return nil
+}
+
+func (x *PackedMessages) GetBornSteps() []int64 {
+	if x != nil {
+		return x.BornSteps
+	}
+	return nil
+}
+
+func (x *PackedMessages) GetPutIds() []uint64 {
+	if x != nil {
+		return x.PutIds
+	}
+	return nil
+}
+
 type PutBatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One result a message, in order.
+	// One result a message, in order. The answer to a packed batch can be larger than maxReplySize.
 	Results       []*PutResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -757,7 +873,7 @@ type PutBatchResponse struct {
 
 func (x *PutBatchResponse) Reset() {
 	*x = PutBatchResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +885,7 @@ func (x *PutBatchResponse) String() string {
 func (*PutBatchResponse) ProtoMessage() {}
 
 func (x *PutBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +898,7 @@ func (x *PutBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBatchResponse.ProtoReflect.Descriptor instead.
 func (*PutBatchResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PutBatchResponse) GetResults() []*PutResult {
@@ -814,7 +930,7 @@ type PutStreamRequest struct {
 
 func (x *PutStreamRequest) Reset() {
 	*x = PutStreamRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -826,7 +942,7 @@ func (x *PutStreamRequest) String() string {
 func (*PutStreamRequest) ProtoMessage() {}
 
 func (x *PutStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -839,7 +955,7 @@ func (x *PutStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStreamRequest.ProtoReflect.Descriptor instead.
 func (*PutStreamRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PutStreamRequest) GetSequence() uint64 {
@@ -906,7 +1022,7 @@ type PutStreamResponse struct {
 
 func (x *PutStreamResponse) Reset() {
 	*x = PutStreamResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1034,7 @@ func (x *PutStreamResponse) String() string {
 func (*PutStreamResponse) ProtoMessage() {}
 
 func (x *PutStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1047,7 @@ func (x *PutStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStreamResponse.ProtoReflect.Descriptor instead.
 func (*PutStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PutStreamResponse) GetSequence() uint64 {
@@ -1006,7 +1122,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1134,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1147,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetRequest) GetTopic() string {
@@ -1100,7 +1216,7 @@ type GetManyRequest struct {
 
 func (x *GetManyRequest) Reset() {
 	*x = GetManyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1112,7 +1228,7 @@ func (x *GetManyRequest) String() string {
 func (*GetManyRequest) ProtoMessage() {}
 
 func (x *GetManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1125,7 +1241,7 @@ func (x *GetManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetManyRequest.ProtoReflect.Descriptor instead.
 func (*GetManyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetManyRequest) GetReads() []*GetRequest {
@@ -1145,7 +1261,7 @@ type GetManyResponse struct {
 
 func (x *GetManyResponse) Reset() {
 	*x = GetManyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1273,7 @@ func (x *GetManyResponse) String() string {
 func (*GetManyResponse) ProtoMessage() {}
 
 func (x *GetManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1286,7 @@ func (x *GetManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetManyResponse.ProtoReflect.Descriptor instead.
 func (*GetManyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetManyResponse) GetResults() []*GetResponse {
@@ -1200,7 +1316,7 @@ type StoredMessage struct {
 
 func (x *StoredMessage) Reset() {
 	*x = StoredMessage{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1328,7 @@ func (x *StoredMessage) String() string {
 func (*StoredMessage) ProtoMessage() {}
 
 func (x *StoredMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1341,7 @@ func (x *StoredMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredMessage.ProtoReflect.Descriptor instead.
 func (*StoredMessage) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StoredMessage) GetMessage() *Message {
@@ -1319,7 +1435,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1447,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1460,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetResponse) GetStatus() GetStatus {
@@ -1417,7 +1533,7 @@ type SlaveHint struct {
 
 func (x *SlaveHint) Reset() {
 	*x = SlaveHint{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1545,7 @@ func (x *SlaveHint) String() string {
 func (*SlaveHint) ProtoMessage() {}
 
 func (x *SlaveHint) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1558,7 @@ func (x *SlaveHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlaveHint.ProtoReflect.Descriptor instead.
 func (*SlaveHint) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SlaveHint) GetAddress() string {
@@ -1475,7 +1591,7 @@ type GetStreamRequest struct {
 
 func (x *GetStreamRequest) Reset() {
 	*x = GetStreamRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1603,7 @@ func (x *GetStreamRequest) String() string {
 func (*GetStreamRequest) ProtoMessage() {}
 
 func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1616,7 @@ func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamRequest.ProtoReflect.Descriptor instead.
 func (*GetStreamRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetStreamRequest) GetTopic() string {
@@ -1559,7 +1675,7 @@ type GetStreamResponse struct {
 
 func (x *GetStreamResponse) Reset() {
 	*x = GetStreamResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1687,7 @@ func (x *GetStreamResponse) String() string {
 func (*GetStreamResponse) ProtoMessage() {}
 
 func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1700,7 @@ func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamResponse.ProtoReflect.Descriptor instead.
 func (*GetStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetStreamResponse) GetMessages() []*StoredMessage {
@@ -1627,7 +1743,7 @@ type GetByOffsetRequest struct {
 
 func (x *GetByOffsetRequest) Reset() {
 	*x = GetByOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1755,7 @@ func (x *GetByOffsetRequest) String() string {
 func (*GetByOffsetRequest) ProtoMessage() {}
 
 func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1768,7 @@ func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetRequest.ProtoReflect.Descriptor instead.
 func (*GetByOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetByOffsetRequest) GetOffset() int64 {
@@ -1678,7 +1794,7 @@ type GetByOffsetResponse struct {
 
 func (x *GetByOffsetResponse) Reset() {
 	*x = GetByOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1806,7 @@ func (x *GetByOffsetResponse) String() string {
 func (*GetByOffsetResponse) ProtoMessage() {}
 
 func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1819,7 @@ func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetResponse.ProtoReflect.Descriptor instead.
 func (*GetByOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetByOffsetResponse) GetMessage() *StoredMessage {
@@ -1729,7 +1845,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1741,7 +1857,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1754,7 +1870,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListQueuesRequest) GetTopic() string {
@@ -1797,7 +1913,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1809,7 +1925,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1822,7 +1938,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Queue) GetTopic() string {
@@ -1863,7 +1979,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1875,7 +1991,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1888,7 +2004,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -1913,7 +2029,7 @@ type WatchQueuesRequest struct {
 
 func (x *WatchQueuesRequest) Reset() {
 	*x = WatchQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2041,7 @@ func (x *WatchQueuesRequest) String() string {
 func (*WatchQueuesRequest) ProtoMessage() {}
 
 func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2054,7 @@ func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesRequest.ProtoReflect.Descriptor instead.
 func (*WatchQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{23}
 }
 
 type WatchQueuesResponse struct {
@@ -1955,7 +2071,7 @@ type WatchQueuesResponse struct {
 
 func (x *WatchQueuesResponse) Reset() {
 	*x = WatchQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2083,7 @@ func (x *WatchQueuesResponse) String() string {
 func (*WatchQueuesResponse) ProtoMessage() {}
 
 func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2096,7 @@ func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesResponse.ProtoReflect.Descriptor instead.
 func (*WatchQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WatchQueuesResponse) GetQueues() []*Queue {
@@ -2016,7 +2132,7 @@ type SearchOffsetRequest struct {
 
 func (x *SearchOffsetRequest) Reset() {
 	*x = SearchOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2144,7 @@ func (x *SearchOffsetRequest) String() string {
 func (*SearchOffsetRequest) ProtoMessage() {}
 
 func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2157,7 @@ func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetRequest.ProtoReflect.Descriptor instead.
 func (*SearchOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SearchOffsetRequest) GetTopic() string {
@@ -2078,7 +2194,7 @@ type SearchOffsetResponse struct {
 
 func (x *SearchOffsetResponse) Reset() {
 	*x = SearchOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2206,7 @@ func (x *SearchOffsetResponse) String() string {
 func (*SearchOffsetResponse) ProtoMessage() {}
 
 func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2219,7 @@ func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetResponse.ProtoReflect.Descriptor instead.
 func (*SearchOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SearchOffsetResponse) GetQueueOffset() int64 {
@@ -2148,7 +2264,7 @@ type GetByKeyRequest struct {
 
 func (x *GetByKeyRequest) Reset() {
 	*x = GetByKeyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2160,7 +2276,7 @@ func (x *GetByKeyRequest) String() string {
 func (*GetByKeyRequest) ProtoMessage() {}
 
 func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2173,7 +2289,7 @@ func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetByKeyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetByKeyRequest) GetTopic() string {
@@ -2244,7 +2360,7 @@ type GetByKeyResponse struct {
 
 func (x *GetByKeyResponse) Reset() {
 	*x = GetByKeyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2372,7 @@ func (x *GetByKeyResponse) String() string {
 func (*GetByKeyResponse) ProtoMessage() {}
 
 func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2385,7 @@ func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetByKeyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{27}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetByKeyResponse) GetMessages() []*StoredMessage {
@@ -2346,13 +2462,25 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\t_trace_idB\t\n" +
 	"\a_repeat\"C\n" +
 	"\vPutResponse\x124\n" +
-	"\x06result\x18\x01 \x01(\v2\x1c.tandem.storage.v1.PutResultR\x06result\"\xc3\x01\n" +
+	"\x06result\x18\x01 \x01(\v2\x1c.tandem.storage.v1.PutResultR\x06result\"\xfe\x01\n" +
 	"\x0fPutBatchRequest\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.tandem.storage.v1.MessageR\bmessages\x12\x17\n" +
 	"\x04acks\x18\x02 \x01(\x05H\x00R\x04acks\x88\x01\x01\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12!\n" +
-	"\fearly_header\x18\x04 \x01(\bR\vearlyHeaderB\a\n" +
-	"\x05_acks\"J\n" +
+	"\fearly_header\x18\x04 \x01(\bR\vearlyHeader\x129\n" +
+	"\x06packed\x18\x05 \x01(\v2!.tandem.storage.v1.PackedMessagesR\x06packedB\a\n" +
+	"\x05_acks\"\x8d\x02\n" +
+	"\x0ePackedMessages\x122\n" +
+	"\x06common\x18\x01 \x01(\v2\x1a.tandem.storage.v1.MessageR\x06common\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1d\n" +
+	"\n" +
+	"body_sizes\x18\x03 \x03(\rR\tbodySizes\x12)\n" +
+	"\x10properties_sizes\x18\x04 \x03(\rR\x0fpropertiesSizes\x12\x14\n" +
+	"\x05flags\x18\x05 \x03(\x11R\x05flags\x12\x1b\n" +
+	"\tsys_flags\x18\x06 \x03(\x11R\bsysFlags\x12\x1d\n" +
+	"\n" +
+	"born_steps\x18\a \x03(\x12R\tbornSteps\x12\x17\n" +
+	"\aput_ids\x18\b \x03(\x06R\x06putIds\"J\n" +
 	"\x10PutBatchResponse\x126\n" +
 	"\aresults\x18\x01 \x03(\v2\x1c.tandem.storage.v1.PutResultR\aresults\"\x95\x02\n" +
 	"\x10PutStreamRequest\x12\x1a\n" +
@@ -2520,7 +2648,7 @@ func file_tandem_storage_v1_message_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_message_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(PutStatus)(0),               // 0: tandem.storage.v1.PutStatus
 	(GetStatus)(0),               // 1: tandem.storage.v1.GetStatus
@@ -2530,98 +2658,101 @@ var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(*PutResult)(nil),            // 5: tandem.storage.v1.PutResult
 	(*PutResponse)(nil),          // 6: tandem.storage.v1.PutResponse
 	(*PutBatchRequest)(nil),      // 7: tandem.storage.v1.PutBatchRequest
-	(*PutBatchResponse)(nil),     // 8: tandem.storage.v1.PutBatchResponse
-	(*PutStreamRequest)(nil),     // 9: tandem.storage.v1.PutStreamRequest
-	(*PutStreamResponse)(nil),    // 10: tandem.storage.v1.PutStreamResponse
-	(*GetRequest)(nil),           // 11: tandem.storage.v1.GetRequest
-	(*GetManyRequest)(nil),       // 12: tandem.storage.v1.GetManyRequest
-	(*GetManyResponse)(nil),      // 13: tandem.storage.v1.GetManyResponse
-	(*StoredMessage)(nil),        // 14: tandem.storage.v1.StoredMessage
-	(*GetResponse)(nil),          // 15: tandem.storage.v1.GetResponse
-	(*SlaveHint)(nil),            // 16: tandem.storage.v1.SlaveHint
-	(*GetStreamRequest)(nil),     // 17: tandem.storage.v1.GetStreamRequest
-	(*GetStreamResponse)(nil),    // 18: tandem.storage.v1.GetStreamResponse
-	(*GetByOffsetRequest)(nil),   // 19: tandem.storage.v1.GetByOffsetRequest
-	(*GetByOffsetResponse)(nil),  // 20: tandem.storage.v1.GetByOffsetResponse
-	(*ListQueuesRequest)(nil),    // 21: tandem.storage.v1.ListQueuesRequest
-	(*Queue)(nil),                // 22: tandem.storage.v1.Queue
-	(*ListQueuesResponse)(nil),   // 23: tandem.storage.v1.ListQueuesResponse
-	(*WatchQueuesRequest)(nil),   // 24: tandem.storage.v1.WatchQueuesRequest
-	(*WatchQueuesResponse)(nil),  // 25: tandem.storage.v1.WatchQueuesResponse
-	(*SearchOffsetRequest)(nil),  // 26: tandem.storage.v1.SearchOffsetRequest
-	(*SearchOffsetResponse)(nil), // 27: tandem.storage.v1.SearchOffsetResponse
-	(*GetByKeyRequest)(nil),      // 28: tandem.storage.v1.GetByKeyRequest
-	(*GetByKeyResponse)(nil),     // 29: tandem.storage.v1.GetByKeyResponse
-	nil,                          // 30: tandem.storage.v1.Message.PropertiesEntry
-	(*durationpb.Duration)(nil),  // 31: google.protobuf.Duration
-	(*FindTopicsRequest)(nil),    // 32: tandem.storage.v1.FindTopicsRequest
-	(*GetHeadsRequest)(nil),      // 33: tandem.storage.v1.GetHeadsRequest
-	(*GetTrafficRequest)(nil),    // 34: tandem.storage.v1.GetTrafficRequest
-	(*FindTopicsResponse)(nil),   // 35: tandem.storage.v1.FindTopicsResponse
-	(*GetHeadsResponse)(nil),     // 36: tandem.storage.v1.GetHeadsResponse
-	(*GetTrafficResponse)(nil),   // 37: tandem.storage.v1.GetTrafficResponse
+	(*PackedMessages)(nil),       // 8: tandem.storage.v1.PackedMessages
+	(*PutBatchResponse)(nil),     // 9: tandem.storage.v1.PutBatchResponse
+	(*PutStreamRequest)(nil),     // 10: tandem.storage.v1.PutStreamRequest
+	(*PutStreamResponse)(nil),    // 11: tandem.storage.v1.PutStreamResponse
+	(*GetRequest)(nil),           // 12: tandem.storage.v1.GetRequest
+	(*GetManyRequest)(nil),       // 13: tandem.storage.v1.GetManyRequest
+	(*GetManyResponse)(nil),      // 14: tandem.storage.v1.GetManyResponse
+	(*StoredMessage)(nil),        // 15: tandem.storage.v1.StoredMessage
+	(*GetResponse)(nil),          // 16: tandem.storage.v1.GetResponse
+	(*SlaveHint)(nil),            // 17: tandem.storage.v1.SlaveHint
+	(*GetStreamRequest)(nil),     // 18: tandem.storage.v1.GetStreamRequest
+	(*GetStreamResponse)(nil),    // 19: tandem.storage.v1.GetStreamResponse
+	(*GetByOffsetRequest)(nil),   // 20: tandem.storage.v1.GetByOffsetRequest
+	(*GetByOffsetResponse)(nil),  // 21: tandem.storage.v1.GetByOffsetResponse
+	(*ListQueuesRequest)(nil),    // 22: tandem.storage.v1.ListQueuesRequest
+	(*Queue)(nil),                // 23: tandem.storage.v1.Queue
+	(*ListQueuesResponse)(nil),   // 24: tandem.storage.v1.ListQueuesResponse
+	(*WatchQueuesRequest)(nil),   // 25: tandem.storage.v1.WatchQueuesRequest
+	(*WatchQueuesResponse)(nil),  // 26: tandem.storage.v1.WatchQueuesResponse
+	(*SearchOffsetRequest)(nil),  // 27: tandem.storage.v1.SearchOffsetRequest
+	(*SearchOffsetResponse)(nil), // 28: tandem.storage.v1.SearchOffsetResponse
+	(*GetByKeyRequest)(nil),      // 29: tandem.storage.v1.GetByKeyRequest
+	(*GetByKeyResponse)(nil),     // 30: tandem.storage.v1.GetByKeyResponse
+	nil,                          // 31: tandem.storage.v1.Message.PropertiesEntry
+	(*durationpb.Duration)(nil),  // 32: google.protobuf.Duration
+	(*FindTopicsRequest)(nil),    // 33: tandem.storage.v1.FindTopicsRequest
+	(*GetHeadsRequest)(nil),      // 34: tandem.storage.v1.GetHeadsRequest
+	(*GetTrafficRequest)(nil),    // 35: tandem.storage.v1.GetTrafficRequest
+	(*FindTopicsResponse)(nil),   // 36: tandem.storage.v1.FindTopicsResponse
+	(*GetHeadsResponse)(nil),     // 37: tandem.storage.v1.GetHeadsResponse
+	(*GetTrafficResponse)(nil),   // 38: tandem.storage.v1.GetTrafficResponse
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
-	30, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
+	31, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
 	3,  // 1: tandem.storage.v1.Message.repeat:type_name -> tandem.storage.v1.Repeat
 	2,  // 2: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
-	31, // 3: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
+	32, // 3: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
 	0,  // 4: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
 	5,  // 5: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
 	2,  // 6: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
-	31, // 7: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
-	5,  // 8: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
-	2,  // 9: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
-	31, // 10: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
-	31, // 11: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
-	5,  // 12: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	31, // 13: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
-	31, // 14: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
-	11, // 15: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
-	15, // 16: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
-	2,  // 17: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
-	1,  // 18: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
-	14, // 19: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	16, // 20: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	14, // 21: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	16, // 22: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	14, // 23: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
-	22, // 24: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	22, // 25: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	14, // 26: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	4,  // 27: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	7,  // 28: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	9,  // 29: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	11, // 30: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	12, // 31: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
-	17, // 32: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	19, // 33: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	28, // 34: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	32, // 35: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
-	33, // 36: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
-	21, // 37: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	24, // 38: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	26, // 39: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	34, // 40: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	6,  // 41: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	8,  // 42: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	10, // 43: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	15, // 44: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	13, // 45: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	18, // 46: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	20, // 47: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	29, // 48: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	35, // 49: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	36, // 50: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	23, // 51: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	25, // 52: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	27, // 53: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	37, // 54: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	41, // [41:55] is the sub-list for method output_type
-	27, // [27:41] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	32, // 7: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
+	8,  // 8: tandem.storage.v1.PutBatchRequest.packed:type_name -> tandem.storage.v1.PackedMessages
+	2,  // 9: tandem.storage.v1.PackedMessages.common:type_name -> tandem.storage.v1.Message
+	5,  // 10: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
+	2,  // 11: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
+	32, // 12: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
+	32, // 13: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
+	5,  // 14: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
+	32, // 15: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	32, // 16: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
+	12, // 17: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
+	16, // 18: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
+	2,  // 19: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
+	1,  // 20: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
+	15, // 21: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	17, // 22: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	15, // 23: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	17, // 24: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	15, // 25: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
+	23, // 26: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	23, // 27: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	15, // 28: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	4,  // 29: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	7,  // 30: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	10, // 31: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	12, // 32: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	13, // 33: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	18, // 34: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	20, // 35: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	29, // 36: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	33, // 37: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
+	34, // 38: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
+	22, // 39: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	25, // 40: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	27, // 41: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	35, // 42: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	6,  // 43: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	9,  // 44: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	11, // 45: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	16, // 46: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	14, // 47: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	19, // 48: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	21, // 49: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	30, // 50: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	36, // 51: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	37, // 52: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	24, // 53: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	26, // 54: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	28, // 55: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	38, // 56: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	43, // [43:57] is the sub-list for method output_type
+	29, // [29:43] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }
@@ -2635,14 +2766,14 @@ func file_tandem_storage_v1_message_service_proto_init() {
 	file_tandem_storage_v1_message_service_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[3].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[5].OneofWrappers = []any{}
-	file_tandem_storage_v1_message_service_proto_msgTypes[7].OneofWrappers = []any{}
+	file_tandem_storage_v1_message_service_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_message_service_proto_rawDesc), len(file_tandem_storage_v1_message_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
@@ -62,11 +63,14 @@ type Message struct {
 	Traffic store.Traffic
 	// FlushTimeout is the longest wait of a put for the flush; 0: puts do not wait for it.
 	FlushTimeout time.Duration
+	// MaxBatch is the largest number of messages in a packed batch.
+	MaxBatch int
 
 	store      Store
 	dispatched func() *watermark.Mark
 	maxReply   int
 	shares     putShares
+	unpacking  *semaphore.Weighted
 }
 
 // Room that a reply keeps for everything that is not record bytes, bytes.
@@ -74,7 +78,7 @@ const replyRoom = 64 << 10
 
 // NewMessage makes the service. dispatched is the mark of what is built into queues; maxReply is the largest reply, bytes.
 func NewMessage(s Store, dispatched func() *watermark.Mark, maxReply int) *Message {
-	return &Message{store: s, dispatched: dispatched, maxReply: maxReply}
+	return &Message{store: s, dispatched: dispatched, maxReply: maxReply, unpacking: semaphore.NewWeighted(maxPackedBatches)}
 }
 
 // Put implements MessageService.
@@ -113,36 +117,6 @@ type earlyHeader struct {
 
 func (h earlyHeader) Appended() {
 	_ = grpc.SendHeader(h.call, metadata.Pairs(grpcx.EarlyHeader, "1")) // it fails only with the call
-}
-
-// PutBatch implements MessageService.
-func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) (*storagev1.PutBatchResponse, error) {
-	w, err := waitOf(req.Acks, req.GetTimeout())
-	if err != nil {
-		return nil, err
-	}
-	if err := s.admitPuts(ctx, req.GetMessages()...); err != nil {
-		return nil, err
-	}
-	ms, from := make([]store.Message, len(req.GetMessages())), callerOf(ctx)
-	for i, m := range req.GetMessages() {
-		if ms[i], err = messageOf(from, "messages", m); err != nil {
-			return nil, withMessage(err, i)
-		}
-	}
-	if req.GetEarlyHeader() {
-		w.Early = earlyHeader{ctx}
-	}
-	p, err := s.store.BeginBatch(ctx, ms, w)
-	if err == nil {
-		_, err = s.store.Finish(ctx, &p)
-	}
-	if err != nil {
-		return nil, err
-	}
-	resp := &storagev1.PutBatchResponse{Results: resultsOf(p.Batch)}
-	linkTrace(ctx, len(ms) == 1, resp.Results...)
-	return resp, nil
 }
 
 // Get implements MessageService.

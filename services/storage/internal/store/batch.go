@@ -10,9 +10,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/traffic"
 )
 
-// MaxBatch is the largest number of messages in a batch.
-const MaxBatch = 4096
-
 // BeginBatch is Begin for messages of one topic and queue: it appends all that are no repeats or none, side by side in
 // one file. Finish waits for them as one, and completes Pending.Batch. An error names the number of the message at
 // fault.
@@ -74,15 +71,16 @@ func (p *Pending) completeBatch() {
 }
 
 func (s *Store) checkBatch(ms []Message) error {
-	if len(ms) == 0 || len(ms) > MaxBatch {
-		return errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", len(ms), MaxBatch)
+	if most := record.MaxBatch(s.maxBody()); len(ms) == 0 || len(ms) > most {
+		return errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", len(ms), most)
 	}
 	total := 0
 	for i := range ms {
 		if ms[i].Topic != ms[0].Topic || ms[i].QueueID != ms[0].QueueID {
 			return errdefs.Invalid("messages", "message %d is of another topic or queue than the first", i)
 		}
-		if waiting.Asks(ms[i].Properties) {
+		// RocketMQ's clients get what a broker does with a batch: no message of it waits.
+		if !ms[0].Routed && waiting.Asks(ms[i].Properties) {
 			return ErrNotBuilt.WithField("properties").With("message", i).
 				WithRemedy("send delayed, timed and half messages with Put or PutStream")
 		}

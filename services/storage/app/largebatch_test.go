@@ -1,0 +1,97 @@
+package app
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	groupnode "github.com/tandemlog/tandem/services/internal/node"
+)
+
+func defaultSizes(c *Config) {
+	c.MappedFileSizeCommitLog, c.MappedFileSizeConsumeQueue, c.MaxMessageSize = 64<<20, 6_000_000, record.DefaultMaxBody
+}
+
+func batchOf(topic string, count int, properties func(i int) []byte) (p groupnode.Put) {
+	for i := range count {
+		p.Messages = append(p.Messages, groupnode.Message{Topic: topic, Body: []byte("x"), Properties: properties(i)})
+	}
+	return p
+}
+
+func noProperties(int) []byte { return nil }
+
+func TestTheLargestBatchOfRocketMQIsStored(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		n := alone(t)
+		if !testing.Short() {
+			n.change(defaultSizes)
+		}
+		n.cfg.MappedFileSizeCommitLog = max(n.cfg.MappedFileSizeCommitLog, 2<<20)
+		r, topic, most := start(n), strings.Repeat("t", 127), int(n.cfg.MaxMessageSize)/23
+		p := batchOf(topic, most, noProperties)
+		p.Retries = groupnode.EvenIfUnknown
+		for i, result := range r.mustAppend(p) {
+			if result.GetQueueOffset() != int64(i) {
+				t.Fatalf("message %d: %v", i, result)
+			}
+		}
+		_, err := r.Append(t.Context(), batchOf(topic, most+1, noProperties))
+		if e := errdefs.As(err); e == nil || e.Field != "messages" || !strings.Contains(e.Msg, fmt.Sprint(most)) {
+			t.Errorf("one message more: %v", err)
+		}
+	})
+}
+
+func TestABatchThatIsTooLargeAsAListIsStored(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		const count = 4096
+		p := batchOf(strings.Repeat("t", 127), count, noProperties)
+		host := netip.MustParseAddrPort("[2001:db8:1111:2222:3333:4444:5555:6666]:50000")
+		body := make([]byte, record.DefaultMaxBody/count-22)
+		for i := range p.Messages {
+			p.Messages[i].Body = body
+			p.Messages[i].BornHost = host
+		}
+		p.Retries = groupnode.EvenIfUnknown // with an id, and as a repeat, each message takes most
+		p.Begin()
+		p.End(nil, client.ErrOutcomeUnknown)
+		start(alone(t, defaultSizes)).mustAppend(p)
+	})
+}
+
+func TestALargeBatchIsStoredOnceInAWindow(t *testing.T) {
+	t.Parallel()
+	n := alone(t, func(c *Config) { c.MappedFileSizeCommitLog = 2 << 20 })
+	withWindow(t, n)
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{n.cfg.Listen}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	r := &appenderRig{t: t, Appender: groupnode.AppendOverGRPC(c)}
+	id := func(i int) []byte { return record.AppendProperty(nil, "UNIQ_KEY", fmt.Sprint(i)) }
+	firsts := r.mustAppend(batchOf(laterTopic, 4500, id))
+	results := r.mustAppend(batchOf(laterTopic, 5000, id))
+	wantRepeat(t, firsts[4499], results[4499])
+	if got := wantStored(t, results[4500]); got.GetQueueOffset() != 4500 {
+		t.Errorf("the first new message gets %v", got)
+	}
+}
+
+func TestABatchOfAProxyDoesNotWait(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		p := batchOf(appendedTopic, 3, func(i int) []byte {
+			return []byte([]string{"DELAY\x0118\x02", "TIMER_DELAY_SEC\x01900\x02", "TRAN_MSG\x01true\x02"}[i])
+		})
+		for i, result := range start(alone(t)).mustAppend(p) {
+			if result.GetQueueOffset() != int64(i) {
+				t.Errorf("message %d: %v", i, result)
+			}
+		}
+	})
+}

@@ -1,0 +1,93 @@
+package rpc
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+// maxPackedBatches bounds the packed batches that are unpacked at a time, as each message then takes about 1 KiB.
+// Further ones wait.
+const maxPackedBatches = 2
+
+// PutBatch implements MessageService.
+func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) (*storagev1.PutBatchResponse, error) {
+	w, err := waitOf(req.Acks, req.GetTimeout())
+	if err != nil {
+		return nil, err
+	}
+	var ms []store.Message
+	if req.GetPacked() == nil {
+		ms, err = s.listedMessages(ctx, req.GetMessages())
+	} else if err = s.admitPacked(ctx, req); err == nil {
+		defer s.unpacking.Release(1)
+		ms, err = s.packedMessages(ctx, req.GetPacked())
+	}
+	if err != nil {
+		return nil, err
+	}
+	if req.GetEarlyHeader() {
+		w.Early = earlyHeader{ctx}
+	}
+	p, err := s.store.BeginBatch(ctx, ms, w)
+	if err == nil {
+		_, err = s.store.Finish(ctx, &p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp := &storagev1.PutBatchResponse{Results: resultsOf(p.Batch)}
+	linkTrace(ctx, len(p.Batch) == 1, resp.Results...)
+	return resp, nil
+}
+
+func (s *Message) listedMessages(ctx context.Context, list []*storagev1.Message) (_ []store.Message, err error) {
+	if len(list) > packedbatch.MaxUnpacked {
+		return nil, errdefs.Invalid("messages", "%d messages, the list has 1 to %d", len(list), packedbatch.MaxUnpacked).
+			WithRemedy("send a larger batch in the field packed")
+	}
+	if err := s.admitPuts(ctx, list...); err != nil {
+		return nil, err
+	}
+	ms, from := make([]store.Message, len(list)), callerOf(ctx)
+	for i, m := range list {
+		if ms[i], err = messageOf(from, "messages", m); err != nil {
+			return nil, withMessage(err, i)
+		}
+	}
+	return ms, nil
+}
+
+// admitPacked waits for the caller's quota, and then for a place in s.unpacking, which the caller releases.
+func (s *Message) admitPacked(ctx context.Context, req *storagev1.PutBatchRequest) error {
+	n := len(req.GetPacked().GetBodySizes())
+	if len(req.GetMessages()) > 0 {
+		return errdefs.Invalid("packed", "is set together with messages")
+	}
+	if n > s.MaxBatch {
+		return errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", n, s.MaxBatch)
+	}
+	if who := authz.From(ctx); who.HasQuota() {
+		if err := who.Send(ctx, n, len(req.GetPacked().GetData())); err != nil {
+			return err
+		}
+	}
+	return s.unpacking.Acquire(ctx, 1)
+}
+
+func (s *Message) packedMessages(ctx context.Context, p *storagev1.PackedMessages) ([]store.Message, error) {
+	ms, who, from := make([]store.Message, len(p.GetBodySizes())), authz.From(ctx), callerOf(ctx)
+	return ms, packedbatch.Each(p, func(i int, m *storagev1.Message) (err error) {
+		if err := checkPut(who, s.store, m); err != nil {
+			return err
+		}
+		if ms[i], err = messageOf(from, "messages", m); err != nil {
+			return withMessage(err, i)
+		}
+		return nil
+	})
+}
