@@ -39,6 +39,7 @@ func TestAGroupStartsOnAnImportedFolder(t *testing.T) {
 	g[1].cfg.MappedFileSizeCommitLog = 256 << 10
 	g[1].start()
 	g[0].awaitWritable().awaitSlaves(1)
+	g[1].awaitEnd(g[0].end64()) // a slave counts as in sync before it has the whole log
 	if got := g[1].queued("TopicD"); len(got) != 3 {
 		t.Errorf("the slave has %v", got)
 	}
