@@ -79,7 +79,7 @@ torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a fu
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: ledger-scenes
-ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded from releases 1 to 3, and takes 20 million entries into 1 GiB (SCENES=replace,upgrade1,upgrade2,upgrade3,purge).
+ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded from releases 1 to 4, and takes 20 million entries into 1 GiB (SCENES=replace,upgrade1,upgrade2,upgrade3,upgrade4,purge).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-proxy

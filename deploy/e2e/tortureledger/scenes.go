@@ -35,6 +35,8 @@ func (s *scene) play(ctx context.Context, name string, size purgeSize) {
 		s.upgrade(ctx, "a6b26c9", true)
 	case "upgrade3":
 		s.upgrade(ctx, "49120c69", false)
+	case "upgrade4":
+		s.upgrade(ctx, "07bc0d2e", false)
 	case "purge":
 		s.purge(ctx, size)
 	default:
@@ -148,7 +150,7 @@ func (s *scene) awaitID(ctx context.Context) {
 			return !st.GetGroupIdSettled() || st.GetGroupId() != id
 		})
 	}))
-	fmt.Printf("the group has got the id %016x\n", id)
+	fmt.Printf("the group has the id %016x\n", id)
 }
 
 // refusesChange checks that extra cannot be added while only so many nodes are upgraded.

@@ -17,7 +17,7 @@
 //  2. Run `make test` and `go test ./deploy/e2e/monitoring` with TANDEM_RECORD_RELEASE=1, which writes its lists.
 //     Remove the lines that are no promise to users, and the metrics that a test shows only now and then.
 //  3. Run `buf build --exclude-source-info -o proto/releaseN.binpb`. `make lint` compares the protos with each image.
-//  4. Let its binaries write the folders that the tests in services/*/app/release_test.go describe. Pack them as
+//  4. Let its binaries write the folders that the tests in services/*/app/release*_test.go describe. Pack them as
 //     services/{storage,ledger,broker}/app/testdata/golden/releaseN-SERVICE.tar.gz, beside a text for Stored, and
 //     export its tables to services/configsync/app/testdata/releaseN. A ledger whose members change keeps their
 //     addresses, which the test's nodes dial: give it the ports 1 to 5 of loopback, in a network namespace.

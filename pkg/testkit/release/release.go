@@ -25,6 +25,7 @@ var all = []Release{
 	{1, "495fd2d"},
 	{2, "a6b26c9"},
 	{3, "49120c69"},
+	{4, "07bc0d2e"},
 }
 
 // Name is what the files and folders of the release are called: release1.

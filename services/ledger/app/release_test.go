@@ -63,7 +63,7 @@ func openReleasedFolders(t *testing.T, r release.Release) {
 			Id: st.GetId(), Term: st.GetTerm(), Vote: st.GetVote(), Voter: st.GetVoter(),
 			FirstIndex: st.GetFirstIndex(), LastIndex: st.GetLastIndex(), CommittedIndex: st.GetCommittedIndex(),
 		}
-		release.Same(t, "members", []*ledgerv1.StatusResponse{have}, []*ledgerv1.StatusResponse{want})
+		sameMember(t, st, have, want)
 		release.Same(t, "entries of "+want.GetId(), read(s, ledgerv1.Consistency_CONSISTENCY_LOCAL), entries[:want.GetCommittedIndex()+1])
 		s.end()
 	}
@@ -81,6 +81,15 @@ func openReleasedFolders(t *testing.T, r release.Release) {
 		t.Errorf("entry %d, appended again with its key: %v, %v", keyed.GetIndex(), again, err)
 	}
 	newClient(t).put(g, "one more")
+}
+
+// sameMember compares a part of a member's status with the release's, and the id of the group if the release had one.
+func sameMember(t *testing.T, status, part, want *ledgerv1.StatusResponse) {
+	t.Helper()
+	if want.GetGroupId() != 0 {
+		part.GroupId, part.GroupIdSettled = new(status.GetGroupId()), status.GetGroupIdSettled()
+	}
+	release.Same(t, "members", []*ledgerv1.StatusResponse{part}, []*ledgerv1.StatusResponse{want})
 }
 
 // TestReleasedMembersAndPurge opens the folders of a group that has removed all its founders, and has purged the
@@ -104,7 +113,7 @@ func TestReleasedMembersAndPurge(t *testing.T) {
 				Id: st.GetId(), Key: st.GetKey(), FirstIndex: st.GetFirstIndex(), Floor: st.GetFloor(),
 				Members: st.GetMembers(), MembersIndex: st.GetMembersIndex(),
 			}
-			release.Same(t, "members", []*ledgerv1.StatusResponse{have}, []*ledgerv1.StatusResponse{want})
+			sameMember(t, st, have, want)
 		}
 		read := func(s *testNode, from int64) ([]*ledgerv1.LedgerEntry, error) {
 			got, err := s.ledger().GetRange(t.Context(), &ledgerv1.GetRangeRequest{

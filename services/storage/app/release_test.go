@@ -19,17 +19,16 @@ func TestReleasedNames(t *testing.T) { release.KeepService(t, "storage", childVa
 func startReleased(t *testing.T, r release.Release) (old, master *node) {
 	t.Helper()
 	dir := r.Folders(t, "storage")
-	nodes := group(t, syncMaster, 1, levels("1s 30s 36500d"), func(c *Config) {
-		c.MappedFileSizeCommitLog, c.MappedFileSizeConsumeQueue = 0, 0
-		c.MaxMessageSize, c.HA.MasterRole = 2<<10, syncMaster
-	})
+	nodes := group(t, syncMaster, 1, levels("1s 30s 36500d"), asReleased)
 	old, master = nodes[0], nodes[1]
 	old.cfg.StorePathRootDir, master.cfg.StorePathRootDir = filepath.Join(dir, "slave"), filepath.Join(dir, "master")
 	old.cfg.BrokerID, master.cfg.BrokerID = 0, 2
 	old.start()
 	master.start().awaitWritable()
 	master.awaitSlaves(1)
-	old.awaitEnd(master.end64())
+	end := master.end64()
+	master.awaitEnd(end)
+	old.awaitEnd(end)
 	return old, master
 }
 
