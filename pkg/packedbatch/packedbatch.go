@@ -65,9 +65,9 @@ func followingID(first uint64, index int) uint64 {
 // appendProperties appends the properties of m, with its tag and its keys.
 func appendProperties(dst []byte, m *storagev1.Message) ([]byte, *errdefs.Error) {
 	for name, value := range m.GetProperties() {
-		if !isText(name) || !isText(value) {
+		if !isText(name) || value == "" || strings.ContainsRune(value, 2) {
 			return nil, errdefs.Invalid("messages.properties",
-				"the name or the value of %.64q is empty, or has the byte 01 or 02", name)
+				"the name or the value of %.64q is empty, or has a byte that separates properties", name)
 		}
 		dst = record.AppendProperty(dst, name, value)
 	}

@@ -19,10 +19,11 @@ func ValidLight(name string) bool {
 		!strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f || r == '/' })
 }
 
-// FeedsLight reports whether messages of a topic enter the light queues that they name. Copies that wait, or are
-// retried, keep the properties of the original and do not.
+// FeedsLight reports whether messages of a topic enter the light queues that they name. Copies that wait, are
+// retried or are dead letters keep the properties of the original and do not.
 func FeedsLight(topic string) bool {
-	return !strings.HasPrefix(topic, "%RETRY%") && !strings.HasPrefix(topic, "rmq_sys_") && topic != "SCHEDULE_TOPIC_XXXX"
+	return !strings.HasPrefix(topic, "%RETRY%") && !strings.HasPrefix(topic, "%DLQ%") &&
+		!strings.HasPrefix(topic, "rmq_sys_") && topic != "SCHEDULE_TOPIC_XXXX"
 }
 
 // LightUnit is the place of a record in a light queue.

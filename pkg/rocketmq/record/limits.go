@@ -56,23 +56,11 @@ func (l Limits) checkProperties(props []byte) error {
 		return errdefs.Invalid("properties", "take %d bytes encoded, more than the %d that a record holds", size, MaxProperties)
 	}
 	for at := 0; at < len(props); {
-		name, value, rest := nextProperty(props[at:])
+		name, _, rest := nextProperty(props[at:])
 		if name == nil {
 			return errdefs.Invalid("properties", "pair at byte %d lacks a name, a value or the byte 01 between them", at)
 		}
-		if err := checkText(value); err != nil {
-			return err.WithField("properties[" + string(name) + "]")
-		}
 		at = len(props) - len(rest)
-	}
-	return nil
-}
-
-func checkText(value []byte) *errdefs.Error {
-	for i := range len(value) {
-		if c := value[i]; c == nameSeparator || c == pairSeparator {
-			return errdefs.Invalid("properties", "value contains byte %02x at %d, which separates properties", c, i)
-		}
 	}
 	return nil
 }

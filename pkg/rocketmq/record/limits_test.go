@@ -60,7 +60,7 @@ func TestValidateOthers(t *testing.T) {
 		{"no name", Limits{}, func(d *Draft) { d.Properties = []byte("a\x01b\x02\x01v\x02") }, "properties", "byte 4"},
 		{"no value", Limits{}, func(d *Draft) { d.Properties = []byte("name\x01\x02") }, "properties", "byte 0"},
 		{"no 01", Limits{}, func(d *Draft) { d.Properties = []byte("name\x02") }, "properties", "byte 0"},
-		{"01 in a value", Limits{}, func(d *Draft) { d.Properties = []byte("name\x01a\x01b\x02") }, "properties[name]", "01 at 1"},
+		{"01 in a value", Limits{}, func(d *Draft) { d.Properties = []byte("name\x01a\x01b\x02") }, "", ""},
 		{"02 alone", Limits{}, func(d *Draft) { d.Properties = []byte("a\x01b\x02\x02") }, "properties", "byte 4"},
 	} {
 		tc.check(t)

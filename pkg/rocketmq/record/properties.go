@@ -7,7 +7,7 @@ const (
 	pairSeparator byte = 0x02 // after each pair; some RocketMQ versions leave out the last one
 )
 
-// AppendProperty appends one encoded pair: name 01 value 02. Neither may be empty or contain these two bytes.
+// AppendProperty appends one encoded pair: name 01 value 02. Neither may be empty or contain 02, nor the name 01.
 func AppendProperty(dst []byte, name, value string) []byte {
 	dst = append(dst, name...)
 	dst = append(dst, nameSeparator)

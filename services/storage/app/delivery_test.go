@@ -129,13 +129,11 @@ func TestBadWaitingMessagesAreRefused(t *testing.T) {
 	t.Parallel()
 	n := alone(t).start().awaitWritable()
 	for properties, want := range map[string]string{
-		"DELAY=19": "0 to 18", "DELAY=-1": "0 to 18", "DELAY=one": "[DELAY]", "TIMER_DELIVER_MS=noon": "not an integer",
+		"DELAY=one": "[DELAY]", "TIMER_DELIVER_MS=noon": "not an integer",
 		"TIMER_DELAY_SEC=259201": "timerMaxDelaySec", "TIMER_DELAY_SEC=99999999999999999999": "timerMaxDelaySec",
-		"TIMER_DELAY_SEC=9 TIMER_DEL_UNIQKEY=a": "Recall", "TRAN_MSG=true": "[PGROUP]",
+		"TIMER_DELIVER_MS=9 TIMER_DEL_UNIQKEY=a": "time has passed", "TRAN_MSG=true": "[PGROUP]",
 		"TRAN_MSG=true PGROUP=g DELAY=1": "cannot be delayed", "TRAN_MSG=true PGROUP=g TIMER_DELAY_MS=9": "cannot be delayed",
-		"TRAN_MSG=true PGROUP=g CHECK_IMMUNITY_TIME_IN_SECONDS=x": "0 to 86400",
-		"DELAY=1 long=" + strings.Repeat("x", 32600):              "too long for a message that waits",
-		"TIMER_DELAY_SEC=9": "the entire record",
+		"DELAY=1 long=" + strings.Repeat("x", 32670): "more than the 32767",
 	} {
 		_, err := n.tryPut(make([]byte, n.cfg.MaxMessageSize), later(strings.Fields(properties)...))
 		if !strings.Contains(fmt.Sprint(err), want) {

@@ -178,11 +178,11 @@ type Message struct {
 	QueueId *int32 `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
 	// Body, 1 byte to maxMessageSize (4 MiB).
 	Body []byte `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
-	// Properties; names and values without the bytes 01 and 02; 32,767 bytes encoded at most. As in RocketMQ, some make
-	// the message wait (services/storage/docs/DELIVERY.md): DELAY (a level from 1); TIMER_DELIVER_MS (milliseconds since
-	// 1970), TIMER_DELAY_MS or TIMER_DELAY_SEC; TRAN_MSG=true with PGROUP (a half message of that producer group) and,
-	// optionally, CHECK_IMMUNITY_TIME_IN_SECONDS. PutBatch refuses them; where `routed` is set it ignores them, as
-	// RocketMQ does.
+	// Properties; names lack the bytes 01 and 02, and values the byte 02; 32,767 bytes encoded at most. As in RocketMQ,
+	// some make the message wait (services/storage/docs/DELIVERY.md): DELAY (a level from 1); TIMER_DELIVER_MS
+	// (milliseconds since 1970), TIMER_DELAY_MS or TIMER_DELAY_SEC; TRAN_MSG=true with PGROUP (a half message of that
+	// producer group) and, optionally, CHECK_IMMUNITY_TIME_IN_SECONDS. PutBatch refuses them; where `routed` is set it
+	// ignores them, as RocketMQ does.
 	Properties map[string]string `protobuf:"bytes,4,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Tag of the message (property TAGS).
 	Tag string `protobuf:"bytes,5,opt,name=tag,proto3" json:"tag,omitempty"`
@@ -199,7 +199,8 @@ type Message struct {
 	ReconsumeTimes int32  `protobuf:"varint,10,opt,name=reconsume_times,json=reconsumeTimes,proto3" json:"reconsume_times,omitempty"`
 	BornHost       string `protobuf:"bytes,11,opt,name=born_host,json=bornHost,proto3" json:"born_host,omitempty"`
 	// For proxies: queue_id follows a route, which may be old. In the grace time of the topic (Topic.grace) the queues of
-	// the old route take the message; one that is no longer read passes it to one that is.
+	// the old route take the message; one that is no longer read passes it to one that is. As in RocketMQ, a queue that
+	// is only read takes it too, and a timed message that was delivered (it has TIMER_OUT_MS) does not wait again.
 	Routed *bool `protobuf:"varint,12,opt,name=routed,proto3,oneof" json:"routed,omitempty"`
 	// Names this put, so that it is stored once however often it is tried: a random number from 1 to 2^60 - 1 that all
 	// tries share. Unset: each try is stored. Reads do not return it. See services/storage/docs/REPEATS.md.

@@ -71,8 +71,10 @@ type Topic struct {
 func (t Topic) Accepting(s Share) int32 {
 	permits := func(s Share) bool { return s.Config.GetPerm()&permWrite != 0 }
 	switch old := s.Config.GetGrace().GetWriteQueues(); {
+	case permits(s) && s.Config.GetWriteQueues() > 0: // RocketMQ also takes a send to a queue that is only read
+		return max(old, s.Config.GetWriteQueues(), s.Config.GetReadQueues())
 	case permits(s):
-		return max(old, s.Config.GetWriteQueues())
+		return old
 	case old > 0 && slices.ContainsFunc(t.Shares, permits):
 		return old
 	}

@@ -91,8 +91,9 @@ func propertiesOf(from caller, field string, m *storagev1.Message) ([]byte, erro
 	}
 	for _, name := range names {
 		value := props[name]
-		if name == "" || hasSeparator(name) || hasSeparator(value) {
-			return nil, errdefs.Invalid(fmt.Sprintf("%s.properties[%q]", field, name), "names are not empty, and neither names nor values contain the bytes 01 and 02")
+		if name == "" || hasSeparator(name) || strings.ContainsRune(value, 2) {
+			return nil, errdefs.Invalid(fmt.Sprintf("%s.properties[%q]", field, name),
+				"a name is not empty and lacks the bytes 01 and 02, and a value lacks the byte 02")
 		}
 		if name == record.PropertyCRC32 {
 			continue // the store's own

@@ -137,7 +137,7 @@ func TestPutNamesTheField(t *testing.T) {
 		"message.born_timestamp":  edit(func(r *storagev1.PutRequest) { r.Message.BornTimestamp = -1 }),
 		"message.tag":             edit(func(r *storagev1.PutRequest) { r.Message.Tag = "a\x02" }),
 		"message.keys":            edit(func(r *storagev1.PutRequest) { r.Message.Keys = []string{"a b"} }),
-		`message.properties["a"]`: edit(func(r *storagev1.PutRequest) { r.Message.Properties = map[string]string{"a": "\x01"} }),
+		`message.properties["a"]`: edit(func(r *storagev1.PutRequest) { r.Message.Properties = map[string]string{"a": "\x02"} }),
 		`message.properties[""]`:  edit(func(r *storagev1.PutRequest) { r.Message.Properties = map[string]string{"": "v"} }),
 	} {
 		_, err := newService(&recorder{}).Put(t.Context(), req)

@@ -26,7 +26,7 @@ func (s *Store) draftLight(d *record.Draft, index int, p *Pending) error {
 		return nil
 	}
 	names, ok := record.FindProperty(d.Properties, record.PropertyInnerMultiDispatch)
-	if !ok || !record.FeedsLight(d.Topic) {
+	if !ok {
 		return nil
 	}
 	var props []byte
@@ -37,7 +37,7 @@ func (s *Store) draftLight(d *record.Draft, index int, p *Pending) error {
 		return true
 	})
 	d.Properties = props
-	if !s.o.LightQueues {
+	if !s.o.LightQueues || !record.FeedsLight(d.Topic) {
 		return nil
 	}
 	const field = "properties[" + record.PropertyInnerMultiDispatch + "]"

@@ -42,7 +42,7 @@ const (
 type Message struct {
 	Topic          string
 	QueueID        int32 // below 0: the store chooses in turn
-	Routed         bool  // QueueID follows a route, which may be old
+	Routed         bool  // it comes from a client of RocketMQ, and QueueID follows a route, which may be old
 	Flag, SysFlag  int32
 	BornTimestamp  int64 // ms; 0: now
 	BornHost       netip.AddrPort
@@ -157,10 +157,16 @@ func (s *Store) begin(ctx context.Context, m *Message, w Wait, p *Pending) (err 
 	if err := s.draft(ctx, m, 0, sc, p); err != nil {
 		return err
 	}
-	if waiting.Asks(m.Properties) {
-		err = s.beginWaiting(ctx, w, sc, p)
-	} else {
+	switch {
+	case !waiting.Asks(m.Properties):
 		err = s.appendDraft(ctx, m.Properties, w, sc, p)
+	case m.Routed && waiting.HasWaited(m.Properties, p.began.UnixMilli()):
+		if m.PutID == 0 { // without an id the record would count as a delivery that RocketMQ has made
+			sc.draft.SetPutID(record.NewPutID(), false)
+		}
+		err = s.appendDraft(ctx, m.Properties, w, sc, p)
+	default:
+		err = s.beginWaiting(ctx, w, sc, p)
 	}
 	if p.check = nil; p.Repeat {
 		s.traffic.dropped.Add(p.began, 1, 0, traffic.Name{Topic: m.Topic})
@@ -287,7 +293,8 @@ func (s *Store) writeQueue(ctx context.Context, m *Message) (int32, error) {
 		return 0, err
 	case m.QueueID < 0:
 		return s.topics.ReadableQueue(m.Topic, int32(s.turn.Add(1)%uint32(n))), nil
-	case int(m.QueueID) >= n:
+	// RocketMQ also takes a send to a queue that is only read.
+	case int(m.QueueID) >= n && (!m.Routed || m.QueueID >= s.topics.ReadQueues(m.Topic)):
 		return 0, errdefs.Invalid("queue_id", "%d is not a queue of topic %s, which has %d", m.QueueID, m.Topic, n)
 	}
 	return m.QueueID, nil

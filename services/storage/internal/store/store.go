@@ -62,6 +62,8 @@ type Topics interface {
 	WriteQueues(ctx context.Context, topic string) (int, error)
 	// GraceQueue returns the queue for a put that follows the topic's old route; false: that route does not hold.
 	GraceQueue(topic string, queueID int32) (int32, bool)
+	// ReadQueues returns how many queues of a topic are read; 0 if that is not known.
+	ReadQueues(topic string) int32
 	// ReadableQueue returns queueID, or another queue if that one is not read.
 	ReadableQueue(topic string, queueID int32) int32
 	// Prepare returns what creates a topic that WriteQueues would create; nil: there is nothing to do.

@@ -178,6 +178,15 @@ func (v *View) GraceQueue(topic string, queueID int32) (int32, bool) {
 	return queueID, true
 }
 
+// ReadQueues returns how many queues of a topic are read; 0 for one that is not in the table.
+func (v *View) ReadQueues(topic string) int32 {
+	if s := v.table.Load(); s != nil {
+		c, _ := s.get(topic)
+		return c.read
+	}
+	return v.o.Saved[topic].ReadQueues
+}
+
 // ReadableQueue returns queueID if that queue is both written and read, else another one that is. Permissions do not
 // count: a message that was held back is confirmed already. A topic that is not in the table may be created again with
 // any number of queues, and gets queue 0.

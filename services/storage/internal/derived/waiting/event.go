@@ -57,6 +57,9 @@ func (r Rules) events(dst []event, v *record.View) []event {
 	case record.Transaction(v.SysFlag) == record.TransactionCommit:
 		dst = append(dst, event{Entry{Key: keyOf(Halves, v.Topic, v)}, at, ends, true, ""})
 	}
+	if id, _ := v.PutID(); id != 0 { // a producer has sent on what was delivered; that closes nothing
+		return dst
+	}
 	if bytes.Contains(v.Properties, []byte(propSlot)) {
 		dst = claim(Timers)
 	}

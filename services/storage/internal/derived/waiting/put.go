@@ -1,8 +1,8 @@
 package waiting
 
 import (
-	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// propertyRoom is what later records of a waiting message add to its properties at most, bytes.
-	propertyRoom = 200
-	maxImmunity  = 24 * 3600 // seconds
+	// propertyRoom is what a waiting record usually adds to the properties of its message at most, bytes.
+	propertyRoom = 100
+	// maxImmunity keeps the time of a first check from overflowing, seconds.
+	maxImmunity = math.MaxInt32
 )
 
 // ErrDelayTooLong refuses a timed message beyond Rules.MaxDelay.
@@ -41,36 +42,72 @@ func Asks(props []byte) (asks bool) {
 	return asks
 }
 
+// HasWaited reports whether properties that Ask are those of a timed message that was delivered and is sent on.
+// RocketMQ stores such a message at once. It does wait again if its sender has given it a level or a new delivery time.
+func HasWaited(props []byte, now int64) bool {
+	if _, delivered := record.FindProperty(props, propSlot); !delivered {
+		return false
+	}
+	level, err := levelOf(props)
+	timed, due, _ := deliverTime(props, now) // RocketMQ does not read the time of such a message
+	return err == nil && level == 0 && !isHalf(props) && (timed != record.PropertyTimerDeliverMs || due <= now)
+}
+
 // Divert turns a valid draft that Asks into its waiting record, unless it is due at the time now. It refuses what
-// could not be delivered later, by Tandem or by RocketMQ.
+// RocketMQ refuses, or could never deliver.
 func (r Rules) Divert(d *record.Draft, now int64, limits record.Limits) (waits bool, err error) {
-	level, err := bounded(d.Properties, record.PropertyDelay, int64(r.Levels.Max()))
+	level, err := levelOf(d.Properties)
 	if err != nil {
 		return false, err
 	}
 	timed, due, err := deliverTime(d.Properties, now)
-	if err != nil {
+	if err != nil && level == 0 { // a level overrides the time
 		return false, err
 	}
-	half, _ := record.FindProperty(d.Properties, record.PropertyTransactionMessage)
+	_, delivered := record.FindProperty(d.Properties, propSlot)
+	_, cancels := record.FindProperty(d.Properties, propRecall)
 	topic, queue := d.Topic, d.QueueID
 	// A message that is passed on has these from its last wait.
 	d.Properties = without(d.Properties, propRealTopic, propRealQueue, propSlot, propRolls, propChecks, propFirstHalf)
 	switch {
-	case strings.EqualFold(string(half), "true"):
-		err = divertHalf(d, level > 0 || timed != "")
+	// Old clients retry a committed message with its TRAN_MSG.
+	case isHalf(d.Properties) && (level == 0 || d.ReconsumeTimes == 0):
+		delayed := level > 0 || due > now && (!delivered || timed == record.PropertyTimerDeliverMs)
+		if err := divertHalf(d, delayed); err != nil {
+			return false, err
+		}
 	case level > 0:
-		d.Topic, d.QueueID = rocketmq.TopicSchedule, int32(level-1)
-		d.Properties = without(d.Properties, timeProperties...)
+		divertToLevel(d, min(level, int64(r.Levels.Max())))
+	case due <= now && timed != "" && cancels:
+		return false, errdefs.Invalid(field(propRecall), "cancels a message whose time has passed").
+			WithRemedy("give the message's own delivery time, and send this before then")
 	case due <= now:
 		return false, nil
 	case due-now > r.MaxDelay:
 		return false, ErrDelayTooLong.WithField(field(timed)).With("limit", time.Duration(r.MaxDelay)*time.Millisecond)
 	default:
-		err = divertTimed(d, due)
+		d.Topic, d.QueueID, d.Properties = rocketmq.TopicTimer, 0, withNumber(d.Properties, propSlot, Slot(due))
 	}
 	d.Properties = withNumber(record.AppendProperty(d.Properties, propRealTopic, topic), propRealQueue, int64(queue))
-	return true, cmp.Or(err, checkSize(d, cmp.Or(limits.MaxBody, record.DefaultMaxBody)))
+	return true, limits.Validate(d)
+}
+
+func isHalf(props []byte) bool {
+	half, _ := record.FindProperty(props, record.PropertyTransactionMessage)
+	return strings.EqualFold(string(half), "true")
+}
+
+// levelOf returns the delay level that properties ask for, which may be above the highest; 0: none.
+func levelOf(props []byte) (int64, error) {
+	text, ok := record.FindProperty(props, record.PropertyDelay)
+	if !ok {
+		return 0, nil
+	}
+	n, err := strconv.ParseInt(string(text), 10, 64) // beyond that it returns the bound
+	if errors.Is(err, strconv.ErrSyntax) {
+		return 0, errdefs.Invalid(field(record.PropertyDelay), "%.40q is not an integer", text)
+	}
+	return max(n, 0), nil
 }
 
 func divertHalf(d *record.Draft, delayed bool) error {
@@ -82,29 +119,16 @@ func divertHalf(d *record.Draft, delayed bool) error {
 		return errdefs.Invalid(field(propGroup), "has %d bytes, not 1 to %d", len(group), rocketmq.MaxGroup).
 			WithRemedy("name the producer group that answers the checks of this transaction")
 	}
-	d.Topic, d.QueueID, d.Properties = rocketmq.TopicTransactionHalf, 0, without(d.Properties, record.PropertyDelay)
-	_, err := bounded(d.Properties, propImmunity, maxImmunity)
-	return err
-}
-
-func divertTimed(d *record.Draft, due int64) error {
-	if _, ok := record.FindProperty(d.Properties, propRecall); ok {
-		return errdefs.Invalid(field(propRecall), "belongs to the store itself").WithRemedy("call Recall")
-	}
-	d.Topic, d.QueueID, d.Properties = rocketmq.TopicTimer, 0, withNumber(d.Properties, propSlot, Slot(due))
+	// Without its TIMER_OUT_MS, a delay that has passed would count again when the committed message is sent on.
+	d.Properties = without(d.Properties, record.PropertyDelay, record.PropertyTimerDelaySec, record.PropertyTimerDelayMs)
+	d.Topic, d.QueueID = rocketmq.TopicTransactionHalf, 0
 	return nil
 }
 
-func checkSize(d *record.Draft, maxBody int) error {
-	if over := len(d.Properties) + propertyRoom - record.MaxProperties; over > 0 {
-		return errdefs.Invalid("properties", "are %d bytes too long for a message that waits", over)
-	}
-	// A larger record stops RocketMQ's timer for good.
-	if over := record.EncodedSize(d, true) + propertyRoom - maxBody; over > 0 && d.Topic == rocketmq.TopicTimer {
-		return errdefs.Invalid("body", "is %d bytes too long: the entire record of a timed message counts", over).
-			WithRemedy("split or compress it, or raise maxMessageSize")
-	}
-	return nil
+func divertToLevel(d *record.Draft, level int64) {
+	props := without(d.Properties, record.PropertyDelay,
+		record.PropertyTimerDelaySec, record.PropertyTimerDelayMs, record.PropertyTimerDeliverMs)
+	d.Topic, d.QueueID, d.Properties = rocketmq.TopicSchedule, int32(level-1), withNumber(props, record.PropertyDelay, level)
 }
 
 // deliverTime returns the property that sets a time, if there is one, and that time for a message stored at now.
@@ -129,24 +153,11 @@ func deliverTime(props []byte, now int64) (name string, due int64, err error) {
 	return "", 0, nil
 }
 
-// bounded reads a property that is absent, or a number from 0 to most.
-func bounded(props []byte, name string, most int64) (int64, error) {
-	text, ok := record.FindProperty(props, name)
-	if !ok {
-		return 0, nil
-	}
-	n, err := strconv.ParseInt(string(text), 10, 64)
-	if err != nil || n < 0 || n > most {
-		return 0, errdefs.Invalid(field(name), "%.40q is not a number from 0 to %d", text, most).With("max", most)
-	}
-	return n, nil
-}
-
 func field(property string) string { return "properties[" + property + "]" }
 
 // without returns a copy of the properties that lacks those names and the record's checksum.
 func without(props []byte, names ...string) []byte {
-	out := make([]byte, 0, len(props)+propertyRoom/2)
+	out := make([]byte, 0, len(props)+propertyRoom)
 	record.EachProperty(props, func(name, value []byte) bool {
 		if string(name) != record.PropertyCRC32 && !slices.Contains(names, string(name)) {
 			out = record.AppendProperty(out, string(name), string(value))
