@@ -65,11 +65,11 @@ func (l Limits) checkProperties(props []byte) error {
 	return nil
 }
 
-// CheckTopic says whether messages may be put to the topic: 1 to 127 characters of [a-zA-Z0-9_%|-], 255 where it is a
-// retry topic. The error is an errdefs.Invalid of field topic.
+// CheckTopic says whether messages may be put to the topic: 1 to 127 characters of [a-zA-Z0-9_%|-], 255 where it has
+// retries or dead letters. The error is an errdefs.Invalid of field topic.
 func CheckTopic(topic string) error {
 	limit := rocketmq.MaxTopic
-	if strings.HasPrefix(topic, rocketmq.RetryPrefix) {
+	if strings.HasPrefix(topic, rocketmq.RetryPrefix) || strings.HasPrefix(topic, rocketmq.DeadLetterPrefix) {
 		limit = rocketmq.MaxGroup
 	}
 	switch topic {
