@@ -95,6 +95,9 @@ func TestAWindowDropsOnlyRepeats(t *testing.T) {
 		{"TRAN_MSG=true", "PGROUP=other"},
 		{"DEDUP_KEY=1"},
 		{"DEDUP_KEY=1", "TRAN_MSG=true", "PGROUP=shop"},
+		{"KEYS=k"},
+		{"other=property"},
+		{"__SHARDINGKEY=a"},
 	}
 	put := func(properties []string, queue int32) *storagev1.PutResult {
 		return n.put(body, later(append([]string{"UNIQ_KEY=1"}, properties...)...), to(laterTopic, queue),
@@ -104,13 +107,12 @@ func TestAWindowDropsOnlyRepeats(t *testing.T) {
 		firsts = append(firsts, wantStored(t, put(properties, 1)))
 	}
 	for i, properties := range distinct {
-		wantRepeat(t, firsts[i], put(append(properties, "other=property"), 0))
+		wantRepeat(t, firsts[i], put(append(properties, "traceparent=of the next try"), 0))
 	}
-	wantRepeat(t, firsts[0], put([]string{"CONSUME_START_TIME=1"}, 0))
 	body = []byte("another body")
 	wantStored(t, put(nil, 0))
 	wantRepeat(t, firsts[13], put([]string{"DEDUP_KEY=1", "UNIQ_KEY=3", "TAGS=c", "DELAY=3"}, 0))
-	n.awaitMetric(float64(len(distinct)+2), "storage_dedup_dropped_total", `topic="`+laterTopic+`"`)
+	n.awaitMetric(float64(len(distinct)+1), "storage_dedup_dropped_total", `topic="`+laterTopic+`"`)
 
 	long := later("DEDUP_KEY=" + strings.Repeat("k", 256))
 	n.wantRefused("message.properties[DEDUP_KEY]", long)

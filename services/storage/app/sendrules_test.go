@@ -133,3 +133,15 @@ func TestADeadLetterEntersNoLightQueue(t *testing.T) {
 	n.put([]byte("x"), into("%LMQ%a"), to("%DLQ%g", 0))
 	n.hasLight("%LMQ%a", 1)
 }
+
+// The consumer gets the same MAX_OFFSET each time, as it may from different queues.
+func TestAConsumedMessageThatIsSentAgainIsNoRepeat(t *testing.T) {
+	t.Parallel()
+	n := alone(t)
+	withWindow(t, n)
+	n.put([]byte("x"), later())
+	for round := range 4 {
+		again := sentOn(n.queued(laterTopic)[round], "MIN_OFFSET=0", "MAX_OFFSET=1")
+		wantRepeat(t, wantStored(t, n.put([]byte("x"), again)), n.put([]byte("x"), again))
+	}
+}

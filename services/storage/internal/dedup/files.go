@@ -24,7 +24,9 @@ import (
 const Dir = "tandem/dedup"
 
 const (
-	format = 1
+	format = 2
+	// oldFormat is release 4's. Its hashes are of other identities, so only its list of windows is of use.
+	oldFormat = 1
 	// A file is written after so many entries, or so many bytes of the log. A start after a crash reads them again.
 	saveEntries, saveBytes = 1 << 18, 128 << 20
 	// maxFile bounds what is read into memory, bytes.
@@ -50,6 +52,7 @@ type state struct {
 	covered map[string]time.Duration
 	expiry  int64 // the latest second in which an entry of this file expires
 	oldest  int64 // the number of the oldest file that is still needed
+	old     bool  // the file has the oldFormat
 }
 
 func (s state) appendTo(b []byte) []byte {
@@ -77,13 +80,13 @@ func checksum(head, entries []byte) []byte {
 // decode undoes encode.
 func decode(b []byte) (s state, entries []byte, ok bool) {
 	n := len(b) - crc32.Size
-	if n < 9 || b[0] != format || !bytes.Equal(checksum(b[:n], nil), b[n:]) {
+	if n < 9 || b[0] != format && b[0] != oldFormat || !bytes.Equal(checksum(b[:n], nil), b[n:]) {
 		return state{}, nil, false
 	}
 	r := packed.NewReader(b[9:n], false)
 	s = state{
 		seed: binary.BigEndian.Uint64(b[1:]), head: r.Varint(), last: anchor{r.Varint(), r.Varint(), uint32(r.Varint())},
-		evicted: r.Varint(), expiry: r.Varint(), oldest: r.Varint(), covered: map[string]time.Duration{},
+		evicted: r.Varint(), expiry: r.Varint(), oldest: r.Varint(), covered: map[string]time.Duration{}, old: b[0] == oldFormat,
 	}
 	for left := r.Count(); left > 0 && r.Err() == nil; left-- {
 		topic := r.Text()
@@ -166,7 +169,7 @@ func (f *files) load(t *table, now int64, fits func(state) bool) (_ state, ok bo
 		for i, n := range numbers {
 			s, b, ok := f.read(n, buffer)
 			follows := i == 0 && n <= newest.oldest || i > 0 && n == numbers[i-1]+1 && s.seed == f.saved.seed
-			if !ok || !follows || !fits(s) {
+			if !ok || s.old || !follows || !fits(s) {
 				return
 			}
 			f.kept, f.saved = append(f.kept, keptFile{n, s.head, s.expiry}), s

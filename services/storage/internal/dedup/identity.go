@@ -3,14 +3,26 @@ package dedup
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
+	"strconv"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 )
 
-// propertyConsumed is the time at which a classic client gave a message to its listener.
-const propertyConsumed = "CONSUME_START_TIME"
+const (
+	// propertyConsumed is set by a classic client on each message that it has pulled.
+	propertyConsumed = "MAX_OFFSET"
+	// propertySentOn counts how often a message was consumed and then sent to a topic with a window.
+	propertySentOn = "TANDEM_SENT_ON"
+	// propertyCancels makes a send the cancellation of a timed message.
+	propertyCancels  = "TIMER_DEL_UNIQKEY"
+	propertyProducer = "PGROUP"
+
+	// fewProperties is how many are sorted without an allocation.
+	fewProperties = 32
+)
 
 // sentTo returns the topic to which a producer has sent a record. It is nil for a record that the store has made of
 // another one: a delivery, a commit, a recall, a record that was moved.
@@ -24,46 +36,89 @@ func sentTo(v *record.View) []byte {
 	return v.Topic
 }
 
+// AppendSentOn appends the properties with which a send to a topic with a window is stored, if it is a consumed message
+// that is sent again; else it returns nil. Its sender may have changed nothing, and so a count tells it from the copy that
+// was consumed. A client's retry of the send gets the same count.
+func AppendSentOn(dst, props []byte) []byte {
+	if !bytes.Contains(props, []byte(propertyConsumed)) {
+		return nil
+	}
+	var consumed bool
+	var count uint64
+	record.EachProperty(props, func(name, value []byte) bool {
+		switch string(name) {
+		case propertySentOn:
+			count, _ = strconv.ParseUint(string(value), 10, 62) // 0 for what is no number
+		case record.PropertyCRC32:
+		default:
+			consumed = consumed || string(name) == propertyConsumed
+			dst = append(append(append(append(dst, name...), 1), value...), 2)
+		}
+		return true
+	})
+	if !consumed {
+		return nil
+	}
+	return append(strconv.AppendUint(append(dst, propertySentOn+"\x01"...), count+1, 10), 2)
+}
+
 // appendIdentity appends what a repeat has in common with the send v to the topic. keyed says that the application has
 // named the message; else the bodies must be equal too. Files hold hashes of the result: see FORMAT.md.
 func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
-	var key, id, tag, group, consumed []byte
-	var delays [4][]byte
+	var key, group, cancels []byte
+	pairs := make([][]byte, 0, fewProperties) // on the stack
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
 		switch string(name) {
 		case rocketmq.PropertyDedupKey:
 			key = value
-		case record.PropertyUniqueKey:
-			id = value
-		case record.PropertyTags:
-			tag = value
-		case record.PropertyDelay:
-			delays[0] = value
-		case record.PropertyTimerDelaySec:
-			delays[1] = value
-		case record.PropertyTimerDelayMs:
-			delays[2] = value
-		case record.PropertyTimerDeliverMs:
-			delays[3] = value
-		case propertyConsumed:
-			consumed = value
+		case propertyProducer:
+			group = value
+		case propertyCancels:
+			cancels = value
+		}
+		if setBySender(name, value) {
+			pairs = append(pairs, name[:len(name)+1+len(value)]) // the value follows the name and a separator
 		}
 		return true
 	})
 	// A half message may be rolled back, and only its producer group can end it, so it stands in for no other send.
-	if string(v.Topic) == rocketmq.TopicTransactionHalf {
-		group = []byte(waiting.Group(v))
+	if string(v.Topic) != rocketmq.TopicTransactionHalf {
+		group = nil
 	}
 	dst = appendFields(dst, topic, group, key)
 	if key != nil {
-		return dst, true
+		return append(dst, cancels...), true // a cancellation may have the key of the message that it cancels
 	}
-	// A listener that sends its message again with a delay, to look at it later, may do so more than once.
-	if _, waits := waiting.QueueOf(v.Topic, v.QueueID); !waits || group != nil {
-		consumed = nil
+	dst = binary.BigEndian.AppendUint32(dst, v.BodyCRC)
+	dst = binary.BigEndian.AppendUint32(dst, uint32(v.Flag))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(v.ReconsumeTimes))
+	slices.SortFunc(pairs, bytes.Compare) // clients and proxies keep properties in maps
+	return appendFields(dst, pairs...), false
+}
+
+// setBySender reports whether a property is the same in all tries of a send, as its sender has set it.
+func setBySender(name, value []byte) bool {
+	switch string(name) {
+	case record.PropertyUniqueKey, record.PropertyTags, record.PropertyKeys, propertySentOn:
+		return true
+	case record.PropertyWait: // only some clients and servers write the default
+		return string(value) == "false"
+	// A storage, a proxy or a broker of RocketMQ sets these.
+	case record.PropertyCRC32, record.PropertyInnerMultiQueueOffset, "REAL_TOPIC", "REAL_QID", "TIMER_OUT_MS",
+		"TIMER_ROLL_TIMES", "__transactionId__", "TRANSACTION_CHECK_TIMES", "TRAN_PREPARED_QUEUE_OFFSET", "POP_CK",
+		"CLUSTER", "MSG_REGION", "TRACE_ON", "__BORNHOST", "BORN_TIMESTAMP":
+		return false
+	// Tracing libraries give each try a span of its own.
+	case record.PropertyTraceParent, "tracestate", "TRACE_CONTEXT", "b3", "uber-trace-id", "sw8", "sw8-x",
+		"X-Amzn-Trace-Id", "elasticapmtraceparent":
+		return false
 	}
-	dst = appendFields(appendFields(dst, id, tag, consumed), delays[:]...)
-	return binary.BigEndian.AppendUint32(dst, v.BodyCRC), false
+	for _, prefix := range [...]string{"TANDEM_", "X-B3-", "ot-tracer-", "x-datadog-"} {
+		if len(name) >= len(prefix) && string(name[:len(prefix)]) == prefix {
+			return false
+		}
+	}
+	return true
 }
 
 func appendFields(dst []byte, fields ...[]byte) []byte {

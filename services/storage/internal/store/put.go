@@ -115,6 +115,7 @@ type scratch struct {
 	draft   record.Draft
 	rec     []byte
 	props   []byte
+	sentOn  []byte
 	batch   commitlog.Batch
 	records [1][]byte
 	check   dedup.Check
@@ -262,8 +263,19 @@ func (s *Store) draft(ctx context.Context, m *Message, index int, sc *scratch, p
 	if err := cmp.Or(s.o.Limits.Validate(d), s.notePut(m, index, sc, p)); err != nil {
 		return err
 	}
+	if sc.check.Window > 0 {
+		countSentOn(sc)
+	}
 	p.QueueID, p.StoreHost = d.QueueID, s.o.StoreHost
 	return s.draftLight(d, index, p)
+}
+
+// countSentOn tells a consumed message that is sent again from the copy that was consumed, if its record has the room.
+func countSentOn(sc *scratch) {
+	props := dedup.AppendSentOn(sc.sentOn[:0], sc.draft.Properties)
+	if props != nil && len(props)+record.CRCSize <= record.MaxProperties {
+		sc.sentOn, sc.draft.Properties = props, props
+	}
 }
 
 // queueFor returns the queue that takes m, by the topic table.
