@@ -185,7 +185,7 @@ func storedOf(rs []store.Record) []*storagev1.StoredMessage {
 			return true
 		})
 		m.Tag = m.Properties[record.PropertyTags]
-		m.Keys = strings.Fields(m.Properties[record.PropertyKeys])
+		m.Keys = strings.FieldsFunc(m.Properties[record.PropertyKeys], func(c rune) bool { return c == ' ' })
 		out[i] = &storagev1.StoredMessage{
 			Message: m, Offset: rs[i].Offset, Size: v.Size, QueueOffset: v.QueueOffset, StoreTimestamp: v.StoreTimestamp,
 			BornHost: v.BornHost.String(), StoreHost: v.StoreHost.String(), ReconsumeTimes: v.ReconsumeTimes,
