@@ -109,6 +109,7 @@ func (b *brokerConf) translate(m machine) error {
 	b.refuseFolders()
 	b.translateValues()
 	b.translateRetention()
+	b.translateElected()
 	if len(b.c.Nodes) == 0 {
 		b.translateSingle()
 	}
@@ -118,13 +119,16 @@ func (b *brokerConf) translate(m machine) error {
 // logLine matches the key that a line of RocketMQ's log seems to have: its date.
 var logLine = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
 
+// unusedInRocketMQ4 is a key that RocketMQ 4 prints, and that has nothing to do with the proxy's key of that name.
+const unusedInRocketMQ4 = "maxDelayTime"
+
 // checkText refuses lines that would be ignored although they are surely meant to count.
 func (b *brokerConf) checkText() error {
 	own, theirs := docs(), foreign()
 	for _, p := range b.lines {
 		near := nearest.To(p.Key, []string{"nodes", "storePathRootDir"})
 		for _, section := range []string{"proxy.", "configsync.", "storage."} {
-			if own[section+p.Key] != "" && theirs[p.Key] == "" {
+			if own[section+p.Key] != "" && theirs[p.Key] == "" && p.Key != unusedInRocketMQ4 {
 				near = section + p.Key
 			}
 		}
@@ -148,7 +152,8 @@ func (b *brokerConf) refuse() {
 		}
 		b.used[p.Key] = true
 		if p.Key == "enableDLegerCommitLog" {
-			r.remedy = strings.Replace(r.remedy, anyHosts, cmp.Or(b.dLedgerHosts(), anyHosts), 1)
+			hosts := cmp.Or(b.dLedgerHosts(), anyHosts)
+			r.remedy = strings.Replace(r.remedy, anyHosts, hosts+electedKeys(strings.Count(hosts, ",")+1), 1)
 		}
 		if !slices.Contains(r.harmless, strings.ToLower(p.Value)) {
 			b.fail(p.Key, errNotHonoured.WithMsg("cannot be honoured: %s", r.why).WithRemedy("%s", r.remedy))
@@ -258,6 +263,7 @@ func (b *brokerConf) report() {
 	if len(b.leftOut) > 0 {
 		b.d.Note(slog.LevelInfo, "the file leaves keys out, so %s", strings.Join(b.leftOut, "; "))
 	}
+	b.reportNoticeable()
 	var ignored []string
 	for _, p := range b.lines {
 		switch {

@@ -52,6 +52,7 @@ func (c *Config) derive(d service.Deriver, m machine) error {
 	deriveRights(d)
 	c.deriveAddresses(d, c.listening(d, nodes[self]))
 	c.deriveRoles(d, nodes, self)
+	conf.reportLostFailover()
 	c.deriveRoutes(d, nodes)
 	return nil
 }

@@ -68,12 +68,13 @@ func refusals() map[string]refusal {
 
 		"enableControllerMode": {
 			off, "Tandem's nodes elect their master without a controller",
-			"remove this key, brokerId and brokerRole, and list the group with its last master first: nodes=HOST,HOST,HOST",
+			"remove this key, brokerId and brokerRole, and list the group with its last master first; a pair also needs " +
+				"a witness: nodes=" + anyHosts,
 		},
 		"enableDLegerCommitLog": {
 			off, "Tandem has no log in DLedger",
-			"make a new storePathRootDir with `broker import-dledger OLD... NEW`, remove the key, and list the group, " +
-				"the node with that folder first: nodes=" + anyHosts,
+			"make a new storePathRootDir with `broker import-dledger OLD... NEW`, remove this key, brokerId and " +
+				"brokerRole, and add these lines, with the node that has the new folder first: nodes=" + anyHosts,
 		},
 		"duplicationEnable":  {off, "Tandem replicates the log itself", "remove the key, and list the group in nodes"},
 		"messageStorePlugIn": {nil, "Tandem reads no tiered store or other plug-in", "remove the key if the local log is enough"},

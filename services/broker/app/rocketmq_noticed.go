@@ -1,0 +1,126 @@
+package app
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+)
+
+// noticeable is about keys of broker.conf that change what applications see, and that have no effect here.
+type noticeable struct {
+	// lines are the keys, each with the value that asks for nothing: RocketMQ's default, or what Tandem does. A key
+	// without a value is reported with any.
+	lines   string
+	instead string
+}
+
+// noticeables are taken from BrokerConfig and MessageStoreConfig of RocketMQ 4.9 and 5.5. Their other keys are about
+// threads, buffers, files and metrics, or are translated or refused.
+var noticeables = []noticeable{
+	// Sends.
+	{"startAcceptSendRequestTimeStamp=0", "sends are taken from the start on"},
+	{"storeReplyMessageEnable=true", "a reply goes to the requester, and is not stored"},
+	{"traceOn=true regionId=DefaultRegion", "every answer allows tracing, and names the region DefaultRegion"},
+	{"traceTopicEnable=false", "no trace topic is made at the start; create it with `tandemctl topic create`"},
+	{
+		"clusterTopicEnable=true brokerTopicEnable=true",
+		"the topics that are named after the cluster and the broker follow the table of topics",
+	},
+	{"validateSystemTopicWhenUpdateTopic=true", "the names of system topics are always checked"},
+	{"maxTopicLength=127 autoMessageVersionOnTopicLen=true", "topic names have RocketMQ's default limits"},
+	{"enableMultiDispatch=true", "enableLmq alone decides whether messages enter light queues"},
+	{"enableLmqQuota=false maxLmqConsumeQueueNum=20000", "the number of light queues has no quota"},
+	{"diskSpaceWarningLevelRatio=90", "sends are refused only when the disk is full"},
+	{"putMessageTimeout=8000", "a send waits as long as syncFlushTimeout and slaveTimeout say"},
+
+	// Timed messages and transactions.
+	{"timerWheelEnable=true timerStopEnqueue=false timerStopDequeue=false", "timed messages are taken and delivered"},
+	{"timerPrecisionMs=1000", "timed messages are delivered when they are due"},
+	{"timerCongestNumEachSlot=2147483647", "any number of timed messages may be due at one time"},
+	{"timerInterceptDelayLevel=false", "delay levels follow messageDelayLevel"},
+	{"recallMessageEnable=true allowRecallWhenBrokerNotWriteable=true", "timed messages can always be recalled"},
+	{"appendTopicForTimerDeleteKey=false", "it does not change how timed messages are cancelled"},
+	{"enableRegisterProducer=true", "producers are always registered, and are asked about open transactions"},
+
+	// Consumers.
+	{"longPollingEnable=true shortPollingTimeMills=1000", "a pull waits as long as its client asks"},
+	{"notifyConsumerIdsChangedEnable=true realTimeNotifyConsumerChange=true", "members are notified of changes at once"},
+	{"rejectPullConsumerEnable=false litePullMessageEnable=true", "pull consumers of all kinds are served"},
+	{
+		"disableConsumeIfConsumerReadSlowly=false",
+		"a slow group is not disabled; do that with `tandemctl group update --consume-enable=false`",
+	},
+	{"coldDataFlowControlEnable=false coldCtrStrategyEnable=false", "readers of old messages are not slowed down"},
+	{"enablePropertyFilter=true", "SQL92 filters are always allowed"},
+	{"filterSupportRetry=false", "it does not change which retries a filter passes"},
+	{"filterServerNums=0", "there are no filter servers, so class filters do not work"},
+	{"useStaticSubscription=false", "a group's subscriptions are those of its members"},
+	{"useServerSideResetOffset=true", "the server resets offsets, and running members follow"},
+	{"enableBroadcastOffsetStore=true", "broadcasting consumers keep their offsets themselves"},
+	{"enableCleanExpiredOffset=false", "offsets stay until they are removed"},
+	{"lockInStrictMode=false", "the master's config sync node alone grants the locks of queues"},
+	{"channelExpiredTimeout=120000 subscriptionExpiredTimeout=600000", "silent clients expire after fixed times"},
+	{"readUnCommitted=false", "consumers see a message once it is confirmed"},
+	{"clearRetryTopicWhenDeleteTopic=true", "it does not change what the deletion of a topic removes"},
+	{
+		"defaultMessageRequestMode=PULL defaultPopShareQueueNum=-1 serverLoadBalancerEnable=true",
+		"classic consumers pull, and each queue has one member",
+	},
+	{
+		"enablePopMessageThreshold=false popInflightMessageThreshold=10000 popPollingSize=1024 maxPopPollingSize=100000",
+		"proxy.maxReceives and the coordinator's own limits bound the receives of gRPC consumers",
+	},
+	{
+		"enableRetryTopicV2=false useSeparateRetryQueue=false popResponseReturnActualRetryTopic=false " +
+			"popFromRetryProbability=20 skipWhenCKRePutReachMaxTimes=false enableSkipLongAwaitingAck=false",
+		"the retries of gRPC consumers stay in their queue, and come when they are due",
+	},
+	{"initPopOffsetByCheckMsgInMem=true", "the group's attribute consume.from says where a new gRPC group starts"},
+	{"priorityOrderAsc=true popFromRetryProbabilityForPriority=0", "there are no priority messages"},
+	{"enableLiteEventMode=true maxLiteSubscriptionCount=100000 minLiteTTl=900000", "there are no lite topics"},
+
+	// Searches.
+	{"maxMsgsNumBatch=64 defaultQueryMaxNum=32", "a search by key has Tandem's own limit"},
+	{
+		"indexRocksDBEnable=false indexFileWriteEnable=true indexFileReadEnable=true",
+		"messageIndexEnable alone decides whether keys are indexed",
+	},
+
+	// Replication.
+	{
+		"allAckInSyncStateSet=false enableAutoInSyncReplicas=false minInSyncReplicas=1",
+		"a send waits for a fixed number of slaves, storage.ha.required",
+	},
+	{
+		"enableSlaveActingMaster=false enableRemoteEscape=false",
+		"without a master, delayed messages and transactions wait; a group with failover elects a new master",
+	},
+	{"preferredLeaderId brokerElectionPriority=2147483647", "storage.ha.priority says which node is preferred as master"},
+	{"asyncLearner=false", "this node may confirm sends; storage.ha.priority=0 keeps it from being elected"},
+	{"haFlowControlEnable=false", "replication has no rate limit"},
+	{"syncFromLastFile=false", "storage.ha.startFrom says where an empty slave begins"},
+
+	// Discovery and monitoring.
+	{
+		"fetchNamesrvAddrByAddressServer=false fetchNameSrvAddrByDnsLookup=false",
+		"name servers are known only from namesrvAddr",
+	},
+	{"metricsExporterType=DISABLE", "metrics are at telemetry.debugListen, and have Tandem's names"},
+}
+
+// reportNoticeable warns of each line without effect that applications may notice, and counts it as dealt with.
+func (b *brokerConf) reportNoticeable() {
+	for _, p := range b.lines {
+		asks := func(line string) bool {
+			key, neutral, _ := strings.Cut(line, "=")
+			return key == p.Key && !strings.EqualFold(neutral, p.Value)
+		}
+		for _, n := range noticeables {
+			if !b.used[p.Key] && slices.ContainsFunc(strings.Fields(n.lines), asks) {
+				b.used[p.Key] = true
+				b.d.Note(slog.LevelWarn, "%s: %s=%.40q has no effect, and applications may notice that: %s", p.Source,
+					p.Key, p.Value, n.instead)
+			}
+		}
+	}
+}
