@@ -93,6 +93,8 @@ flushConsumerOffsetInterval: 5s
 maxTopicQueueNums: 65535
 # proxies store sends by a topic's old route that long; above the clients' interval for routes, 30s
 routeGraceTime: 45s
+# also write the offsets for a RocketMQ broker with enableLmq; a folder that such a broker had needs no key
+enableLmq: false
 tls:
   # certificate (PEM) of the gRPC port; empty: no TLS
   certFile: ""

@@ -21,10 +21,7 @@ func (f *Folder) Write(out io.Writer, root string, asJSON bool) error {
 		if f.Err() == nil {
 			return nil
 		}
-		return json.NewEncoder(out).Encode(struct {
-			Folder string `json:"folder"`
-			Form   Form   `json:"form"`
-		}{root, f.Form()})
+		return f.writeJSON(out, root)
 	}
 	var lines []string
 	if f.Err() != nil {
@@ -40,6 +37,9 @@ func (f *Folder) Write(out io.Writer, root string, asJSON bool) error {
 	for _, note := range f.Notes {
 		lines = append(lines, "note    form    "+note)
 	}
+	for _, warning := range f.Warnings {
+		lines = append(lines, "warning "+warning)
+	}
 	for _, line := range lines {
 		if _, err := fmt.Fprintln(out, line); err != nil {
 			return err
@@ -48,11 +48,21 @@ func (f *Folder) Write(out io.Writer, root string, asJSON bool) error {
 	return nil
 }
 
+func (f *Folder) writeJSON(out io.Writer, root string) error {
+	return json.NewEncoder(out).Encode(struct {
+		Folder string `json:"folder"`
+		Form   Form   `json:"form"`
+	}{root, f.Form()})
+}
+
 // Check writes what `check` says of the folder, and returns why a start would not open it. A folder above or below the
 // right one is the error none, with a remedy that names the right one.
 func (f *Folder) Check(out io.Writer, root string, asJSON bool, none *errdefs.Error) error {
 	if errors.Is(f.Err(), ErrOtherLevel) {
 		return none.With("folder", root).WithRemedy("%s: %s", f.refusal.Msg, f.refusal.Remedy)
+	}
+	if asJSON && f.Err() == nil && len(f.Warnings) > 0 { // no later line of a check of tables has the form
+		return f.writeJSON(out, root)
 	}
 	return errors.Join(f.Write(out, root, asJSON), f.Err())
 }
@@ -65,6 +75,8 @@ type Form struct {
 	Warning *Refusal `json:"warning,omitempty"` // it would be refused, but Tandem has used it before
 	Waiting Waiting  `json:"waiting"`
 	Notes   []string `json:"notes,omitempty"`
+	// Warnings name what config/ has that Tandem does not obey.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Verdict follows what `check` says in its last line of a sound folder that Tandem has not used yet.
@@ -90,7 +102,7 @@ func (f *Folder) Form() Form {
 		}
 		return &Refusal{e.Reason, e.WithRemedy("").Error(), e.Remedy}
 	}
-	return Form{f.Err() == nil, f.Foreign, say(errdefs.As(f.Err())), say(f.Warning()), f.Waiting, f.Notes}
+	return Form{f.Err() == nil, f.Foreign, say(errdefs.As(f.Err())), say(f.Warning()), f.Waiting, f.Notes, f.Warnings}
 }
 
 // NoteBack adds what has to be done at the broker when it gets the store folder back: topics that a storage made without a config

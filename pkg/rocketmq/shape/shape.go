@@ -20,6 +20,8 @@ type Folder struct {
 	Own     bool     // Tandem has state of its own in it
 	Notes   []string // what is served in part, and what to do when RocketMQ has the folder back
 	Waiting Waiting
+	// Warnings name what config/ has that Tandem does not obey.
+	Warnings []string
 
 	refusal   *errdefs.Error
 	adoptable bool
@@ -58,6 +60,9 @@ func (f *Folder) Log(log *slog.Logger) {
 		log.Info("messages wait in this folder; the master delivers them",
 			slog.Int64("messages", f.Waiting.Total()), slog.String("of", f.Waiting.String()))
 	}
+	for _, warning := range f.Warnings {
+		log.Warn("the folder has something that is not taken over", slog.String("what", warning))
+	}
 	for _, note := range f.Notes {
 		log.Info("about the folder", slog.String("note", note))
 	}
@@ -65,6 +70,10 @@ func (f *Folder) Log(log *slog.Logger) {
 
 func (f *Folder) note(format string, args ...any) {
 	f.Notes = append(f.Notes, fmt.Sprintf(format, args...))
+}
+
+func (f *Folder) warn(format string, args ...any) {
+	f.Warnings = append(f.Warnings, fmt.Sprintf(format, args...))
 }
 
 // refuse keeps the first refusal: the steps go from the one that explains the others to those that it explains.

@@ -141,6 +141,7 @@ func Tables(fsys vfs.FS, root string) (*Folder, error) {
 		return nil, err
 	}
 	f.Foreign = len(infos) > 0 && !f.Own
+	f.WarnOfConfig(fsys, root)
 	if err := f.judgeTables(config); err != nil || len(infos) > 0 {
 		return f, err
 	}
@@ -149,7 +150,7 @@ func Tables(fsys vfs.FS, root string) (*Folder, error) {
 
 // judgeTables refuses tables that are in RocksDB.
 func (f *Folder) judgeTables(config dir) error {
-	for _, name := range []string{"topics", "subscriptionGroups", "consumerOffsets", "rdb"} {
+	for _, name := range tableDatabases {
 		is, _, err := config.sub(name).database()
 		if err != nil {
 			return err

@@ -116,30 +116,9 @@ func (s *store) countDelayed() error {
 	})
 }
 
-// ConsumerOffsets returns the offsets of all groups in the folder root, by topic@group and queue.
-func ConsumerOffsets(fsys vfs.FS, root string) (map[string]map[int64]int64, error) {
-	return dir{fsys, root}.offsets("")
-}
-
 // consumed returns how far a group has come in the queues of its topics, by topic.
 func (s *store) consumed(group string) (map[string]map[int64]int64, error) {
 	return s.offsets("@" + group)
-}
-
-// offsets returns the rows of the consumer offsets whose names end in suffix, by the rest of the name.
-func (d dir) offsets(suffix string) (map[string]map[int64]int64, error) {
-	all := map[string]map[int64]int64{}
-	return all, d.sub(configDir).table(offsetsFile, func(r *fastjson.Reader) error {
-		return members(r, "offsetTable", func(name string) error {
-			topic, is := strings.CutSuffix(name, suffix)
-			if !is {
-				return r.Skip()
-			}
-			offsets, err := numbers(r)
-			all[topic] = offsets
-			return err
-		})
-	})
 }
 
 // countPopped counts the receipts of pop that its own consumer has not dealt with.

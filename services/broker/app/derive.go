@@ -63,6 +63,7 @@ func (c *Config) deriveShared(d service.Deriver) {
 		d.Inherit(key, "storage."+key)
 		d.Inherit("storage."+key, "configsync."+key)
 	}
+	d.Inherit("storage.enableLmq", "configsync.enableLmq")
 	d.Inherit("storage.brokerClusterName", "proxy.classic.clusterName")
 	d.Inherit("fileReservedTime", "storage.fileReservedTime")
 	for _, key := range []string{"maxMessageSize", "defaultTopicQueueNums"} {

@@ -123,13 +123,19 @@ func (a *app) openTables() error {
 	}
 	a.registry, err = registry.Open(a.fs, dir, registry.Options{
 		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums),
-		RouteGrace: a.cfg.RouteGraceTime,
-		Logger:     a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"),
+		RouteGrace: a.cfg.RouteGraceTime, LightCopy: a.cfg.EnableLmq,
+		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"),
 	})
 	if err != nil {
 		return fmt.Errorf("open the tables in %s: %w", dir, err)
 	}
 	a.env.Defer("registry", func(error) error { return a.registry.Close() })
+	if a.cfg.BrokerID == 0 || a.cfg.Master.Legacy { // 0 is the id of RocketMQ's master
+		return nil
+	}
+	if err := a.registry.YieldToMaster(context.Background()); err != nil {
+		return fmt.Errorf("take over the tables of a slave in %s: %w", dir, err)
+	}
 	return nil
 }
 

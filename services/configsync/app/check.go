@@ -100,6 +100,7 @@ type checkLine struct {
 	Entries  int         `json:"entries"`
 	Version  string      `json:"version"`
 	Foreign  bool        `json:"foreign,omitempty"`
+	Note     string      `json:"note,omitempty"`
 	Files    []fileState `json:"files,omitempty"`
 }
 
@@ -117,6 +118,7 @@ func report(out io.Writer, asJSON bool, in *disk.Inspection) error {
 	l := checkLine{
 		Kind: in.Kind.String(), Complete: in.Broken == nil, Source: in.Source.String(), Entries: in.Entries, Version: in.Version.String(), Foreign: in.Foreign,
 	}
+	l.Note = in.Light.String()
 	if in.Broken != nil {
 		l.Why = in.Broken.Error()
 	}
@@ -140,6 +142,9 @@ func (l *checkLine) write(out io.Writer) error {
 	}
 	if l.Foreign {
 		tail += ", another program has written it since"
+	}
+	if l.Note != "" {
+		tail += "; " + l.Note
 	}
 	_, err := fmt.Fprintf(out, "%-6s  %s: %d entries, version %s, from %s%s\n", word, l.Kind, l.Entries, l.Version, l.Source, tail)
 	for _, f := range l.Files {

@@ -37,6 +37,7 @@ type Config struct {
 	FlushConsumerOffsetInterval time.Duration `yaml:"flushConsumerOffsetInterval"`
 	MaxTopicQueueNums           int           `yaml:"maxTopicQueueNums"`
 	RouteGraceTime              time.Duration `yaml:"routeGraceTime"`
+	EnableLmq                   bool          `yaml:"enableLmq"`
 
 	TLS    grpcx.TLSSection `yaml:"tls"`
 	Rights authz.Section    `yaml:"rights"`

@@ -43,6 +43,7 @@ var docs = authz.WithDocs(map[string]string{
 	"flushConsumerOffsetInterval": "gathered offset commits are saved, and RocketMQ's JSON files rewritten, at least that often",
 	"maxTopicQueueNums":           "most queues that a topic may have",
 	"routeGraceTime":              "proxies store sends by a topic's old route that long; above the clients' interval for routes, 30s",
+	"enableLmq":                   "also write the offsets for a RocketMQ broker with enableLmq; a folder that such a broker had needs no key",
 
 	"tls.certFile":          "certificate (PEM) of the gRPC port; empty: no TLS",
 	"tls.keyFile":           "its private key (PEM)",

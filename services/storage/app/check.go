@@ -84,6 +84,7 @@ func checkForm(fsys vfs.FS, dir string, owner lineagefile.Broker, out io.Writer,
 	}
 	if found.Err() == nil {
 		found.NoteBack(fsys, dir)
+		found.WarnOfConfig(fsys, dir)
 	}
 	if err := lineagefile.New(fsys, dir).CheckOwner(owner); errors.Is(err, lineagefile.ErrOtherBroker) {
 		found.Notes = append(found.Notes, fmt.Sprintf("a start with this configuration is refused: %v", err))

@@ -51,9 +51,12 @@ type SubscriptionGroup struct {
 	// Fields that Tandem does not know, a JSON object; kept as they are. Output only.
 	UnknownJson string `protobuf:"bytes,15,opt,name=unknown_json,json=unknownJson,proto3" json:"unknown_json,omitempty"`
 	// Hash of name and content, the same on all nodes, for preconditions. Output only.
-	Etag          uint64 `protobuf:"fixed64,16,opt,name=etag,proto3" json:"etag,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Etag uint64 `protobuf:"fixed64,16,opt,name=etag,proto3" json:"etag,omitempty"`
+	// Topics that the group may not read (RocketMQ's forbiddenTable), in the order of their names. An update replaces all
+	// of them; an empty list counts only where the update mask names this field.
+	ForbiddenTopics []string `protobuf:"bytes,17,rep,name=forbidden_topics,json=forbiddenTopics,proto3" json:"forbidden_topics,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SubscriptionGroup) Reset() {
@@ -196,6 +199,13 @@ func (x *SubscriptionGroup) GetEtag() uint64 {
 		return x.Etag
 	}
 	return 0
+}
+
+func (x *SubscriptionGroup) GetForbiddenTopics() []string {
+	if x != nil {
+		return x.ForbiddenTopics
+	}
+	return nil
 }
 
 type CreateSubscriptionGroupRequest struct {
@@ -769,7 +779,7 @@ var File_tandem_configsync_v1_subscription_group_service_proto protoreflect.File
 
 const file_tandem_configsync_v1_subscription_group_service_proto_rawDesc = "" +
 	"\n" +
-	"5tandem/configsync/v1/subscription_group_service.proto\x12\x14tandem.configsync.v1\x1a google/protobuf/field_mask.proto\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xcd\b\n" +
+	"5tandem/configsync/v1/subscription_group_service.proto\x12\x14tandem.configsync.v1\x1a google/protobuf/field_mask.proto\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xf8\b\n" +
 	"\x11SubscriptionGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x0econsume_enable\x18\x02 \x01(\bH\x00R\rconsumeEnable\x88\x01\x01\x12:\n" +
@@ -789,7 +799,8 @@ const file_tandem_configsync_v1_subscription_group_service_proto_rawDesc = "" +
 	"attributes\x12*\n" +
 	"\x11retry_policy_json\x18\x0e \x01(\tR\x0fretryPolicyJson\x12!\n" +
 	"\funknown_json\x18\x0f \x01(\tR\vunknownJson\x12\x12\n" +
-	"\x04etag\x18\x10 \x01(\x06R\x04etag\x1a=\n" +
+	"\x04etag\x18\x10 \x01(\x06R\x04etag\x12)\n" +
+	"\x10forbidden_topics\x18\x11 \x03(\tR\x0fforbiddenTopics\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x11\n" +

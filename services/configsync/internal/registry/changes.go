@@ -1,8 +1,10 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -25,7 +27,7 @@ func (c Condition) check(t *table.Table, key string) error {
 		return ErrExists.With("key", key)
 	case (c.Update || c.Etag != nil) && !exists:
 		return ErrNotFound.With("key", key)
-	case c.Etag != nil && *c.Etag != e.Etag():
+	case c.Etag != nil && *c.Etag != t.Etag(e):
 		return ErrPrecondition.WithField("etag").With("key", key)
 	}
 	return nil
@@ -36,7 +38,7 @@ func (r *Registry) PutTopic(ctx context.Context, t *entry.TopicConfig, c Conditi
 	if err := t.Validate(r.o.MaxQueues); err != nil {
 		return table.Entry{}, err
 	}
-	return r.put(ctx, t.Name, t, c)
+	return r.put(ctx, t.Name, t, nil, c)
 }
 
 // withNotes returns v as it takes the place of an entry of t.
@@ -76,23 +78,39 @@ func (r *Registry) PutGroup(ctx context.Context, g *entry.GroupConfig, c Conditi
 	if err := g.Validate(); err != nil {
 		return table.Entry{}, err
 	}
-	return r.put(ctx, g.Name, g, c)
+	return r.put(ctx, g.Name, g, nil, c)
 }
 
-// DeleteGroup removes a group. Its offsets stay, see ResetOffsets.
+// PutGroupForbidding is PutGroup, and in the same change sets all topics that the group may not read.
+func (r *Registry) PutGroupForbidding(ctx context.Context, g *entry.GroupConfig, topics []string, c Condition,
+) (table.Entry, error) {
+	if err := g.Validate(); err != nil {
+		return table.Entry{}, err
+	}
+	have := r.Snapshot(entry.Groups)
+	for _, topic := range topics {
+		if err := table.ValidateOffsetTopic(topic, g.Name); err != nil && !have.Forbids(g.Name, topic) {
+			return table.Entry{}, errdefs.As(err).WithField("forbidden_topics")
+		}
+	}
+	return r.put(ctx, g.Name, g, map[string][]string{g.Name: topics}, c)
+}
+
+// DeleteGroup removes a group with its forbidden topics. Its offsets stay, see ResetOffsets.
 func (r *Registry) DeleteGroup(ctx context.Context, name string, c Condition) error {
 	return r.remove(ctx, entry.Groups, name, c)
 }
 
 // put returns the entry as this change has left it.
-func (r *Registry) put(ctx context.Context, key string, v entry.Value, c Condition) (table.Entry, error) {
+func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Condition,
+) (table.Entry, error) {
 	var made table.Entry
 	err := r.stores[v.Kind()].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
 		if err := c.check(t, key); err != nil {
 			return nil, err
 		}
 		e := t.Edit(r.epoch.Load(), r.nowMS())
-		if err := e.Put(r.withNotes(t, key, v)); err != nil {
+		if err := cmp.Or(e.Put(r.withNotes(t, key, v)), e.Forbid(forbid)); err != nil {
 			return nil, err
 		}
 		next, _ := e.Done()
@@ -110,6 +128,9 @@ func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Co
 		}
 		e := t.Edit(r.epoch.Load(), r.nowMS())
 		e.Delete(key)
+		if err := e.Forbid(map[string][]string{key: nil}); err != nil {
+			return nil, err
+		}
 		next, _ := e.Done()
 		return next, nil
 	}})

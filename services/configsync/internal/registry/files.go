@@ -95,6 +95,9 @@ func (s *store) begin() (t *table.Table, due bool, err error) {
 }
 
 func (s *store) replace(t *table.Table) error {
+	if err := s.disk.WriteCopy(t); err != nil { // first, so that the table stays due if this fails
+		return err
+	}
 	data := jsonfile.AppendFile(make([]byte, 0, s.size+s.size/8), t)
 	s.size = len(data)
 	if err := s.disk.WriteTemp(data); err != nil {

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -63,17 +64,27 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 	return out, nil
 }
 
-// addAll puts each entry of a table of topics or groups in.
+// addAll puts each entry of a table of topics or groups in. It adds forbidden topics, and lifts none.
 func (r *Registry) addAll(own, in *table.Table) (*table.Table, table.Report, error) {
 	var report table.Report
 	e := own.Edit(r.epoch.Load(), r.nowMS())
+	forbid := map[string][]string{}
+	for _, group := range in.Barred() {
+		topics := slices.DeleteFunc(in.Forbidden(group), func(topic string) bool { return own.Forbids(group, topic) })
+		if len(topics) > 0 {
+			forbid[group] = append(topics, own.Forbidden(group)...)
+		}
+	}
+	if err := e.Forbid(forbid); err != nil {
+		return nil, report, err
+	}
 	for x := range in.Ascend("") {
 		x.Value = r.withNotes(own, x.Key, x.Value)
 		old, had := own.Get(x.Key)
 		switch {
 		case !had:
 			report.Added++
-		case !old.Value.Equal(x.Value):
+		case !old.Value.Equal(x.Value), forbid[x.Key] != nil:
 			report.Updated++
 		}
 		if err := e.Put(x.Value); err != nil {

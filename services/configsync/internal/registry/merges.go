@@ -84,3 +84,20 @@ func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.Ja
 		return table.FollowJava(own, java, o, r.nowMS())
 	})
 }
+
+// YieldToMaster makes the tables that a RocketMQ slave has left count only where those of its master are not known,
+// see table.AsSlaveCopy.
+func (r *Registry) YieldToMaster(ctx context.Context) error {
+	for _, kind := range entry.Kinds() {
+		if r.CheckComplete(kind) != nil {
+			continue
+		}
+		err := r.stores[kind].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+			return t.AsSlaveCopy(), nil
+		}})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -34,6 +34,9 @@ type Options struct {
 	MaxQueues    int32         // of a topic, 65,535
 	RouteGrace   time.Duration // for which the old write queues of a topic take sends; 0: none
 	MaxPending   int           // queues with unsaved commits before a commit waits for the disk, 100,000
+
+	// LightCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the folder.
+	LightCopy bool
 }
 
 func (o Options) withDefaults() Options {
@@ -98,6 +101,9 @@ func (r *Registry) load(kind entry.Kind) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.o.LightCopy {
+		d.KeepCopy()
+	}
 	s := &store{r: r, kind: kind, revision: watermark.New(1), writer: make(chan struct{}, 1), disk: d}
 	s.table.Store(l.Table)
 	if l.Broken != nil {
@@ -108,10 +114,16 @@ func (r *Registry) load(kind entry.Kind) (*store, error) {
 	switch {
 	case l.Broken != nil:
 		log.Error("table is not complete, this node must not lead", "error", l.Broken)
+	case l.Light != disk.NoLight:
+		log.Warn("the folder has offsets of a broker with enableLmq", "outcome", l.Light.String())
 	case l.Source == disk.FromBackup:
 		log.Warn("table file could not be read, its backup is used", "error", l.Why, "replayed", l.Replayed)
 	case l.Foreign:
 		log.Warn("table file was written by another program, its content counts")
+	}
+	if groups := l.Table.Barred(); len(groups) > 0 {
+		log.Info("some consumer groups are forbidden to read topics; `tandemctl group get` names these",
+			"count", len(groups), "groups", groups[:min(len(groups), 10)])
 	}
 	return s, nil
 }

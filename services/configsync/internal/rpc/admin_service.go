@@ -196,7 +196,7 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 // imported reads a file as an operator may bring it. What a RocketMQ master sends, and what a node finds at its start, is not held
 // against all of this.
 func imported(k entry.Kind, data []byte) (*table.Table, error) {
-	t, err := jsonfile.Decode(k, data)
+	t, err := jsonfile.DecodeForeign(k, data)
 	if err == nil {
 		for e := range t.Ascend("") {
 			if err = entry.ValidateImported(e.Key, e.Value); err != nil {

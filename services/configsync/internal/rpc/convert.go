@@ -118,8 +118,8 @@ func topicOf(e table.Entry) *configsyncv1.Topic {
 	return t
 }
 
-// groupOf is the wire form of a group.
-func groupOf(e table.Entry) *configsyncv1.SubscriptionGroup {
+// groupOf is the wire form of a group of the table t.
+func groupOf(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup {
 	g, ok := e.Value.(*entry.GroupConfig)
 	if !ok {
 		return nil
@@ -130,6 +130,7 @@ func groupOf(e table.Entry) *configsyncv1.SubscriptionGroup {
 		ConsumeBroadcastEnable: &c.ConsumeBroadcastEnable, NotifyConsumerIdsChangedEnable: &c.NotifyConsumerIDsChanged,
 		RetryQueues: &c.RetryQueues, RetryMaxTimes: &c.RetryMax, BrokerId: c.BrokerID, WhichBrokerWhenConsumeSlowly: &c.SlowBrokerID,
 		ConsumeMessageOrderly: c.ConsumeMessageOrderly, GroupSysFlag: c.SysFlag, ConsumeTimeoutMinutes: &c.ConsumeTimeoutMinutes,
-		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownJSON(c.Unknown), Etag: e.Etag(),
+		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownJSON(c.Unknown),
+		ForbiddenTopics: t.Forbidden(c.Name), Etag: t.Etag(e),
 	}
 }

@@ -77,8 +77,9 @@ type entries[C interface{ Clone() C }, M message] struct {
 	fresh    func(name string) C
 	role     Role
 	snapshot func(entry.Kind) *table.Table
-	save     func(context.Context, C, registry.Condition) (table.Entry, error)
-	remove   Remove
+	// save stores the config that the request m and its update mask have made.
+	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Condition) (table.Entry, error)
+	remove Remove
 }
 
 func (s *entries[C, M]) version() *configsyncv1.DataVersion {
@@ -108,7 +109,7 @@ func (s *entries[C, M]) put(ctx context.Context, m M, old table.Entry, paths []s
 		return table.Entry{}, err
 	}
 	defer s.role.Leave()
-	e, err := s.save(ctx, next, c)
+	e, err := s.save(ctx, next, m, paths, c)
 	return e, underField(s.what, err)
 }
 
@@ -155,13 +156,14 @@ const maxUpdates = 16
 func (s *entries[C, M]) update(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (table.Entry, error) {
 	for try := 1; ; try++ {
-		old, exists := s.snapshot(s.kind).Get(m.GetName())
+		t := s.snapshot(s.kind)
+		old, exists := t.Get(m.GetName())
 		if !exists && !allowMissing {
 			return table.Entry{}, registry.ErrNotFound.With(s.what, m.GetName()).WithField(s.what + ".name")
 		}
 		c := asked
 		if exists {
-			etag := old.Etag()
+			etag := t.Etag(old)
 			if asked.Etag != nil && *asked.Etag != etag {
 				return table.Entry{}, registry.ErrPrecondition.With("have", etag).With("want", *asked.Etag)
 			}

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -17,6 +18,7 @@ import (
 type Groups interface {
 	Snapshot(k entry.Kind) *table.Table
 	PutGroup(ctx context.Context, g *entry.GroupConfig, c registry.Condition) (table.Entry, error)
+	PutGroupForbidding(_ context.Context, _ *entry.GroupConfig, topics []string, _ registry.Condition) (table.Entry, error)
 }
 
 // Group implements SubscriptionGroupService.
@@ -30,7 +32,15 @@ type Group struct {
 func NewGroup(t Groups, remove Remove, r Role) *Group {
 	return &Group{entries: entries[*groupConfig, *wireGroup]{
 		what: "group", kind: entry.Groups, resource: rights.Group, fields: groupFields, fresh: entry.NewGroup,
-		role: r, snapshot: t.Snapshot, save: t.PutGroup, remove: remove,
+		role: r, snapshot: t.Snapshot, remove: remove,
+		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Condition) (table.Entry, error) {
+			// The mask "*" lifts nothing: a client of an earlier release does not know the field.
+			if topics := g.GetForbiddenTopics(); slices.Contains(paths, forbiddenTopics) ||
+				len(topics) > 0 && (len(paths) == 0 || slices.Contains(paths, "*")) {
+				return t.PutGroupForbidding(ctx, c, topics, asked)
+			}
+			return t.PutGroup(ctx, c, asked)
+		},
 	}}
 }
 
@@ -38,6 +48,8 @@ type (
 	groupConfig = entry.GroupConfig
 	wireGroup   = configsyncv1.SubscriptionGroup
 )
+
+const forbiddenTopics = "forbidden_topics"
 
 // groupFields as topicFields.
 var groupFields = []field[*groupConfig, *wireGroup]{
@@ -58,6 +70,7 @@ var groupFields = []field[*groupConfig, *wireGroup]{
 	plain("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
 	plain("consume_timeout_minutes",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeTimeoutMinutes = g.GetConsumeTimeoutMinutes() }),
+	plain(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // they stand beside the entries, and save sets them
 	{"attributes", func(c *groupConfig, g *wireGroup) error {
 		return setAttributes(&c.Attributes, g.GetAttributes(), rocketmq.GroupAttributes())
 	}},
@@ -80,7 +93,7 @@ func (s *Group) CreateSubscriptionGroup(ctx context.Context, req *configsyncv1.C
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.CreateSubscriptionGroupResponse{Group: groupOf(e), TableVersion: s.version()}, nil
+	return &configsyncv1.CreateSubscriptionGroupResponse{Group: groupOf(s.snapshot(entry.Groups), e), TableVersion: s.version()}, nil
 }
 
 // UpdateSubscriptionGroup implements SubscriptionGroupService.
@@ -90,7 +103,7 @@ func (s *Group) UpdateSubscriptionGroup(ctx context.Context, req *configsyncv1.U
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: groupOf(e), TableVersion: s.version()}, nil
+	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: groupOf(s.snapshot(entry.Groups), e), TableVersion: s.version()}, nil
 }
 
 // DeleteSubscriptionGroup implements SubscriptionGroupService.
@@ -107,7 +120,7 @@ func (s *Group) GetSubscriptionGroup(_ context.Context, req *configsyncv1.GetSub
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.GetSubscriptionGroupResponse{Group: groupOf(e), TableVersion: version}, nil
+	return &configsyncv1.GetSubscriptionGroupResponse{Group: groupOf(s.snapshot(entry.Groups), e), TableVersion: version}, nil
 }
 
 // ListSubscriptionGroups implements SubscriptionGroupService.
@@ -116,7 +129,8 @@ func (s *Group) ListSubscriptionGroups(ctx context.Context, req *configsyncv1.Li
 		return nil, err
 	}
 	t := s.snapshot(entry.Groups)
-	groups, next, err := page(t, s.visible(ctx), req.GetPrefix(), req.GetPageToken(), req.GetPageSize(), groupOf)
+	groups, next, err := page(t, s.visible(ctx), req.GetPrefix(), req.GetPageToken(), req.GetPageSize(),
+		func(e table.Entry) *wireGroup { return groupOf(t, e) })
 	if err != nil {
 		return nil, err
 	}

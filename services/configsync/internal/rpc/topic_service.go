@@ -35,7 +35,10 @@ type Topic struct {
 func NewTopic(t Topics, remove Remove, r Role) *Topic {
 	return &Topic{topics: t, entries: entries[*topicConfig, *wireTopic]{
 		what: "topic", kind: entry.Topics, resource: rights.Topic, fields: topicFields, fresh: entry.NewTopic,
-		role: r, snapshot: t.Snapshot, save: t.PutTopic, remove: remove,
+		role: r, snapshot: t.Snapshot, remove: remove,
+		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Condition) (table.Entry, error) {
+			return t.PutTopic(ctx, c, asked)
+		},
 	}}
 }
 

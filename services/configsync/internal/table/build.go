@@ -96,6 +96,7 @@ func (b *Builder) Table(v entry.Version, form Form, unknown []entry.Field) *Tabl
 			t.unknown = append(t.unknown, f)
 		}
 	}
+	t.bars = readBars(t.unknown)
 	t.floor, t.unknownMark = v.Counter, v.Counter
 	return &t
 }

@@ -110,7 +110,7 @@ func (e *Edit) hash(key string, v entry.Value) (h uint64) {
 
 func (e *Edit) setUnknown(fields []entry.Field) {
 	if !slices.Equal(fields, e.next.unknown) {
-		e.next.unknown = fields
+		e.next.unknown, e.next.bars = fields, readBars(fields)
 		e.next.unknownMark = e.counter
 		e.changed = true
 	}

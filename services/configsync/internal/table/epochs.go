@@ -1,6 +1,10 @@
 package table
 
-import "github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+import (
+	"slices"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
 
 // WithEpochs returns a table of offsets that came from RocketMQ's file, which has none, with the epochs that entries know:
 // a queue of both keeps its offset and gets the epoch, one that a reset removed comes back as removed. The version stays.
@@ -40,5 +44,22 @@ func (t *Table) WithEpochs(entries []Entry) *Table {
 	next := e.next
 	next.tree = e.edit.Tree()
 	next.derived = t.derived
+	return &next
+}
+
+// WithOffsetsOf returns a table of offsets with those of other joined in. The version stays.
+func (t *Table) WithOffsetsOf(other *Table) *Table {
+	e := t.Edit(0, 0)
+	e.counter = t.version.Counter
+	for in := range other.Ascend("") {
+		if offsets, ok := in.Value.(*entry.Offsets); ok {
+			e.join(in.Key, slices.Collect(offsets.All())...)
+		}
+	}
+	if !e.changed {
+		return t
+	}
+	next := e.next
+	next.tree = e.edit.Tree()
 	return &next
 }

@@ -34,6 +34,13 @@ func withOther(r Report, other bool) Report {
 }
 
 func joinPeer(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
+	switch {
+	case peer.yieldsTo(own):
+		return own, Report{}, nil
+	case own.yieldsTo(peer):
+		next := *peer
+		return &next, compare(own, peer), nil
+	}
 	newest := own.version
 	if peer.version.Compare(newest) > 0 {
 		newest = peer.version

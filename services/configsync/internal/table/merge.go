@@ -44,6 +44,9 @@ func followAny(own *Table, d *Delta, force bool) (*Table, Report, error) {
 	if d.Kind != own.kind {
 		return own, Report{}, ErrKind.With("kind", own.kind).With("got", d.Kind)
 	}
+	if !d.Full && own.isSlaveCopy() {
+		return own, Report{}, ErrGap.With("kind", own.kind).With("have", own.version).With("from", d.From)
+	}
 	if !d.Full {
 		return followDelta(own, d)
 	}
@@ -51,7 +54,7 @@ func followAny(own *Table, d *Delta, force bool) (*Table, Report, error) {
 	if err != nil {
 		return own, Report{}, err
 	}
-	if force {
+	if force || own.kind.Offsets() && own.yieldsTo(master) {
 		return master, compare(own, master), nil
 	}
 	order := d.To.Compare(own.version)

@@ -28,6 +28,7 @@ type Table struct {
 	unknown     []entry.Field
 	unknownMark int64
 	derived     string
+	bars        bars // what forbiddenField among the unknown ones says
 
 	gone  *tombstones
 	floor int64  // deltas reach back to this counter

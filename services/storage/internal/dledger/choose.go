@@ -18,13 +18,14 @@ var criteria = []struct {
 	{"its last entry has the highest term", func(m *Member) int64 { return m.Last.Term }},
 	{"it has the most entries of the last term", func(m *Member) int64 { return m.Last.Index }},
 	{"it has all entries, and keeps the oldest messages", func(m *Member) int64 { return -m.First }},
-	{"it has all entries, and the newest consumer offsets", (*Member).progress},
 }
 
 // Choice says whose log is imported and why, and whose tables.
 type Choice struct {
 	Log, Tables *Member
 	Why         string
+
+	led bool // the tables are those of a leader
 }
 
 // Choose chooses among the members. It fails where the best log lacks entries which a member has committed.
@@ -36,9 +37,16 @@ func Choose(members []*Member) (Choice, error) {
 			best, why = slices.DeleteFunc(best, func(m *Member) bool { return c.value(m) < most }), c.why
 		}
 	}
-	c := Choice{best[0], best[0], why}
-	if len(best) > 1 {
-		c.Why = "it has all entries, and no member has more messages or newer consumer offsets"
+	c := Choice{Log: best[0], Why: why}
+	c.Tables, c.led = chooseTables(members, c.Log.Last)
+	switch {
+	case len(best) == 1:
+	case !slices.Contains(best, c.Tables):
+		c.Why = "it has all entries, and no member has more messages"
+	case c.led:
+		c.Log, c.Why = c.Tables, "it has all entries, and was the leader"
+	default:
+		c.Log, c.Why = c.Tables, "it has all entries, and the newest consumer offsets"
 	}
 	for _, m := range members {
 		if err := c.Log.checkRelated(m); err != nil {
@@ -46,9 +54,6 @@ func Choose(members []*Member) (Choice, error) {
 		}
 		if m.Committed > c.Log.Last.Index {
 			return c, m.endsEarly(fmt.Sprintf("it has committed entry %d, which no named folder has", m.Committed))
-		}
-		if m.Last == c.Log.Last && m.progress() > c.Tables.progress() {
-			c.Tables = m
 		}
 	}
 	return c, nil

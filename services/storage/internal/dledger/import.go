@@ -25,6 +25,7 @@ type Plan struct {
 	Need, Free int64
 
 	from, tables *Member
+	led          bool // the tables are those of a leader
 	to           string
 	queues       *queues
 }
@@ -39,7 +40,7 @@ type Report struct {
 // Prepare checks the queues of a member, and the new folder. It writes nothing.
 func Prepare(ctx context.Context, c Choice, to string) (p *Plan, err error) {
 	from := c.Log
-	p = &Plan{from: from, tables: c.Tables, to: to, Need: int64(len(from.files)) * from.files[0].size}
+	p = &Plan{from: from, tables: c.Tables, led: c.led, to: to, Need: int64(len(from.files)) * from.files[0].size}
 	left, err := p.leftovers()
 	if err != nil {
 		return nil, err
@@ -111,6 +112,9 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 		r.Warnings = append(r.Warnings, fmt.Sprintf("left out what follows log offset %d, which is not known as committed: %s",
 			p.from.End, p.from.flaw))
 	}
+	if !p.led {
+		r.Warnings = append(r.Warnings, p.queues.staleOffsets(p.tables.consumed)...)
+	}
 	slices.Sort(r.Warnings)
 	return r, nil
 }
@@ -132,13 +136,18 @@ func (p *Plan) begin(mark string) error {
 	return err
 }
 
-// copyTables copies a folder, without the files of RocketMQ's timer: they count on log offsets.
+// copyTables copies a folder, without the files of RocketMQ's timer: they count on log offsets. Of two files of
+// consumer offsets it copies the one that counts, as the copies do not keep the times that tell.
 func (p *Plan) copyTables(dir string) error {
 	fsys := p.from.fsys
 	infos, err := list(fsys, filepath.Join(p.tables.Root, dir))
+	outdated := shape.LightOffsetsFile
+	if shape.OffsetsFile(fsys, filepath.Join(p.tables.Root, dir)) == outdated {
+		outdated = "consumerOffset.json"
+	}
 	for _, info := range infos {
 		switch name := filepath.Join(dir, info.Name); {
-		case err != nil, strings.HasPrefix(info.Name, "timer"):
+		case err != nil, strings.HasPrefix(info.Name, "timer"), strings.HasPrefix(info.Name, outdated):
 		case info.Dir:
 			err = p.copyTables(name)
 		default:

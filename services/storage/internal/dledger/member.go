@@ -33,6 +33,8 @@ type Member struct {
 	First, End int64
 
 	fsys     vfs.FS
+	id       string // its dLegerSelfId
+	vote     vote
 	files    []logFile
 	flaw     string                     // of what stands at End
 	consumed map[string]map[int64]int64 // by topic@group and queue
@@ -98,6 +100,8 @@ func (m *Member) findFiles() error {
 			WithRemedy("move the one away that is not of the broker's dLegerSelfId")
 	}
 	node := filepath.Join(m.Root, nodes[0].Name)
+	voted, _ := durable.ReadFile(m.fsys, filepath.Join(node, "currterm")) // without it, the member is no known leader
+	m.id, m.vote = strings.TrimPrefix(nodes[0].Name, "dledger-"), parseVote(voted)
 	text, _ := durable.ReadFile(m.fsys, filepath.Join(node, "checkpoint")) // a crash may leave none; the queues tell too
 	if line := committedLine.FindSubmatch(text); line != nil {
 		m.Committed, _ = strconv.ParseInt(string(line[1]), 10, 64) // too large a number is the largest, and is refused
@@ -173,16 +177,6 @@ func (m *Member) readTables() error {
 		return ErrTables.WithMsg("config/ has no topics.json")
 	}
 	return nil
-}
-
-// progress is the sum of its consumer offsets. Followers copy them from the leader some seconds later.
-func (m *Member) progress() (sum int64) {
-	for _, queues := range m.consumed {
-		for _, offset := range queues {
-			sum += offset
-		}
-	}
-	return sum
 }
 
 // fileAt returns the file that has a log offset.

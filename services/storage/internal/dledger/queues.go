@@ -179,6 +179,17 @@ func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
 	return all
 }
 
+// staleOffsets names the offsets of a follower that may count the messages of a deleted topic.
+func (qs *queues) staleOffsets(consumed map[string]map[int64]int64) (all []string) {
+	for name := range consumed {
+		if topic, group, _ := strings.Cut(name, "@"); qs.replaced[topic] > 0 {
+			all = append(all, fmt.Sprintf("group %s may skip messages of %s: the tables are not known to be the leader's, and "+
+				"a follower keeps the offsets of a deleted topic; name the leader's folder too, or reset the group", group, topic))
+		}
+	}
+	return all
+}
+
 // keepExpired copies the last file of each queue that has no message in the log. Its units are before the new log.
 func (qs *queues) keepExpired(fsys vfs.FS, from, to string) error {
 	return queuefile.Each(len(qs.all), func(i int) error {

@@ -69,6 +69,8 @@ func (c *content) read(r *fastjson.Reader, key string) error {
 		c.add("topics.json")
 	case "subscriptionGroupTable":
 		c.add("subscriptionGroup.json")
+	case "lmqOffsetTable": // of a broker with enableLmq
+		c.add("consumerOffset.json")
 	case "offsetTable": // by topic@group, or by delay level
 		return r.Object(func(key []byte) error {
 			if slices.Contains(key, '@') {

@@ -18,6 +18,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // kindFiles are RocketMQ's files, in the order of the tables' numbers.
@@ -217,6 +219,9 @@ func readPath(path string) ([]*config.File, error) {
 	if info.IsDir() {
 		names = nil
 		for _, name := range kindFiles {
+			if name == "consumerOffset.json" {
+				name = shape.OffsetsFile(vfs.OS(), path)
+			}
 			if _, err := os.Stat(filepath.Join(path, name)); !errors.Is(err, os.ErrNotExist) {
 				names = append(names, filepath.Join(path, name))
 			}

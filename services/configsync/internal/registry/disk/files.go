@@ -28,11 +28,13 @@ var (
 // OwnDir is the folder for the files that RocketMQ does not have. It lies in the folder of the JSON files.
 const OwnDir = "tandem"
 
-// Disk keeps one kind. All methods but WriteTemp need the caller to let one goroutine in at a time.
+// Disk keeps one kind. All methods but WriteTemp and WriteCopy need the caller to let one goroutine in at a time.
 type Disk struct {
 	fsys vfs.FS
 	dir  string
 	kind entry.Kind
+
+	copies bool // the table is also written for a broker with enableLmq
 
 	journal *journal.Journal
 	saved   *table.Table // in the JSON file; nil: something else

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/journal"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -31,6 +32,7 @@ type Inspection struct {
 	Version entry.Version // of that
 	Source  Source
 	Foreign bool
+	Light   Light
 	Broken  error // why it would not be complete
 }
 
@@ -38,7 +40,11 @@ type Inspection struct {
 func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 	out := Inspection{Kind: kind}
 	d := &Disk{fsys: fsys, dir: dir, kind: kind}
-	for _, f := range []Finding{{File: kind.File(), Role: "file"}, {File: kind.File() + backupSuffix, Role: "backup"}} {
+	files := []Finding{{File: kind.File(), Role: "file"}, {File: kind.File() + backupSuffix, Role: "backup"}}
+	if light := shape.LightOffsetsFile; kind == entry.ConsumerOffsets {
+		files = append(files, Finding{File: light, Role: "file"}, Finding{File: light + backupSuffix, Role: "backup"})
+	}
+	for _, f := range files {
 		t, err := d.readFile(f.File)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -56,11 +62,12 @@ func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 	for _, s := range segments {
 		out.Files = append(out.Files, segment(kind, s))
 	}
-	l, err := d.read(segments)
+	l, err := d.readWithLight(segments)
 	if err != nil {
 		l = Loaded{Table: table.New(kind), Source: Nothing, Broken: err}
 	}
 	out.Entries, out.Version, out.Source, out.Foreign, out.Broken = l.Table.Len(), l.Table.Version(), l.Source, l.Foreign, l.Broken
+	out.Light = l.Light
 	return out, nil
 }
 

@@ -6,9 +6,11 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/journal"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -26,6 +28,7 @@ type Loaded struct {
 	Foreign  bool  // another program wrote the file since
 	Broken   error // why the table is not complete
 	Why      error // why the file could not be read
+	Light    Light // what has become of the offsets of a broker with enableLmq
 
 	good bool // the file itself can be read
 	same bool // the file has all of the table
@@ -60,7 +63,7 @@ func Open(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
 		return nil, Loaded{}, err
 	}
 	d := &Disk{fsys: fsys, dir: dir, kind: kind, journal: j}
-	l, err := d.read(segments)
+	l, err := d.load(segments)
 	switch {
 	case err != nil:
 	case l.Foreign && unsaved(segments):
@@ -75,7 +78,7 @@ func Open(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
 	if numbers := j.Numbers(); len(numbers) > 0 {
 		d.segment, d.backup = numbers[0], numbers[0]
 	}
-	if l.same {
+	if l.same && !d.copies { // after a crash the copy may be behind
 		d.saved = l.Table
 	}
 	return d, l, nil
@@ -92,7 +95,11 @@ func (d *Disk) readFile(name string) (*table.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := jsonfile.Decode(d.kind, data)
+	decode := jsonfile.Decode
+	if strings.HasPrefix(name, shape.LightOffsetsFile) {
+		decode = jsonfile.DecodeForeign
+	}
+	t, err := decode(d.kind, data)
 	switch {
 	case errors.Is(err, fastjson.ErrSyntax):
 		return nil, fmt.Errorf("read %s: %w", name, err)

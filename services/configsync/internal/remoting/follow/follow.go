@@ -241,7 +241,7 @@ func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) 
 		}
 		return nil, err
 	}
-	return jsonfile.Decode(k, body)
+	return jsonfile.DecodeForeign(k, body)
 }
 
 // take takes the master's table by the rules of its kind.

@@ -1,6 +1,7 @@
 package entry
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -46,11 +47,7 @@ func validateImported(key string, v Value) error {
 		}
 		return v.validateFields()
 	case *Offsets:
-		topic, group, _ := SplitOffsetKey(key)
-		if err := importedName("topic", topic, maxImportedTopic); err != nil {
-			return err
-		}
-		if err := importedName("group", group, rocketmq.MaxGroup); err != nil {
+		if err := importedOffsetKey(key); err != nil {
 			return err
 		}
 		if n := len(v.queues); n > 0 && v.queues[n-1].Queue >= MaxQueues {
@@ -58,6 +55,18 @@ func validateImported(key string, v Value) error {
 		}
 	}
 	return nil // a delay level has its key checked
+}
+
+// LightGroupInKey is in the key of the offsets of a light group, whose name begins with %LMQ%.
+const LightGroupInKey = "@%LMQ%"
+
+// importedOffsetKey checks the names in topic@group. A broker does not check those of light groups and their queues.
+func importedOffsetKey(key string) error {
+	if strings.Contains(key, LightGroupInKey) {
+		return nil
+	}
+	topic, group, _ := SplitOffsetKey(key)
+	return cmp.Or(importedName("topic", topic, maxImportedTopic), importedName("group", group, rocketmq.MaxGroup))
 }
 
 // maxImportedTopic is the length of a retry topic of POP: %RETRY%, a group, a separator, a topic.

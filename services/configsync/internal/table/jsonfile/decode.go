@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -32,8 +33,12 @@ func wireOnly(name string) bool {
 const pullField = "pullOffsetTable"
 
 // Decode reads a table. Its deltas reach back to the version that it has here.
-func Decode(kind entry.Kind, data []byte) (*table.Table, error) {
+func Decode(kind entry.Kind, data []byte) (*table.Table, error) { return decode(kind, data, nil) }
+
+// decode is Decode. If there is a builder light, it gets the offsets of light groups.
+func decode(kind entry.Kind, data []byte, light *table.Builder) (*table.Table, error) {
 	d := decoder{kind: kind, reader: fastjson.NewReader(data), build: table.NewBuilder(kind), form: table.FormNoVersion}
+	d.light = light
 	// The version may stand after the entries, and each entry has its counter.
 	if err := d.findVersion(data); err != nil {
 		return nil, err
@@ -50,6 +55,10 @@ func Decode(kind entry.Kind, data []byte) (*table.Table, error) {
 			}
 			seen = true
 			return d.entries()
+		case name == lightField && light != nil:
+			return d.lightOffsets()
+		case name == rocketmq.FieldOffsetsCopy && light != nil:
+			return d.reader.Skip()
 		default:
 			return d.unknownField(name)
 		}
@@ -70,6 +79,7 @@ type decoder struct {
 	kind    entry.Kind
 	reader  *fastjson.Reader
 	build   *table.Builder
+	light   *table.Builder
 	version entry.Version
 	form    table.Form
 	unknown []entry.Field

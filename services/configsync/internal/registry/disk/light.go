@@ -1,0 +1,138 @@
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry/journal"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"
+)
+
+// Light says what becomes of the consumer offsets that a broker with enableLmq has left in its own file.
+type Light uint8
+
+// What becomes of them.
+const (
+	NoLight      Light = iota // there is no such file, or it is this node's copy
+	LightTaken                // they take the place of the table
+	LightJoined               // an earlier release has passed them over; each higher one counts
+	LightIgnored              // they are of an earlier time
+)
+
+// String says it in a sentence for the operator.
+func (l Light) String() string {
+	return [...]string{
+		"",
+		"the offsets are taken from " + shape.LightOffsetsFile + ", which a broker with enableLmq has written last",
+		"the offsets of " + shape.LightOffsetsFile + " are added, where they are higher and were not reset since",
+		"the offsets of " + shape.LightOffsetsFile + " are of an earlier time, and do not count",
+	}[l]
+}
+
+// readWithLight is read, and for consumer offsets also takes those of a broker with enableLmq. It writes nothing.
+func (d *Disk) readWithLight(segments []journal.Segment) (Loaded, error) {
+	l, err := d.read(segments)
+	if err != nil || d.kind != entry.ConsumerOffsets {
+		return l, err
+	}
+	found := shape.FindLightOffsets(d.fsys, d.dir)
+	if d.copies = found.Exists; !found.Foreign {
+		return l, nil
+	}
+	light, err := d.readLight()
+	own := len(segments) > 0 && !l.Foreign // Tandem was the last to write consumerOffset.json
+	current := found.Current
+	if own && found.Order == 0 { // Tandem's version has the time of its last change, and the broker's that of its start
+		current = err == nil && light.Version().Timestamp > l.Table.Version().Timestamp
+	}
+	switch {
+	case current && err != nil:
+		l = incomplete(d.kind, err)
+	case current:
+		l = Loaded{Table: inherit(light, segments), Source: FromFile, Light: LightTaken}
+	case l.Broken != nil:
+	case own && err == nil && !found.Abandoned:
+		l.Table, l.Light = l.Table.WithOffsetsOf(light), LightJoined
+	default:
+		l.Light = LightIgnored
+	}
+	return l, nil
+}
+
+func (d *Disk) readLight() (*table.Table, error) {
+	var errs []error
+	for _, name := range []string{shape.LightOffsetsFile, shape.LightOffsetsFile + backupSuffix} {
+		t, err := d.readFile(name)
+		if err == nil {
+			return t, nil
+		}
+		errs = append(errs, err)
+	}
+	return nil, errors.Join(errs...)
+}
+
+// load reads the table. Offsets of a broker with enableLmq are first written into consumerOffset.json, as the journal
+// goes on from that file. The broker's file then becomes a copy, so that they are taken once.
+func (d *Disk) load(segments []journal.Segment) (Loaded, error) {
+	l, err := d.readWithLight(segments)
+	if err != nil || l.Light == NoLight {
+		return l, err
+	}
+	light, loser := l.Light, shape.LightOffsetsFile
+	if light == LightTaken {
+		loser = d.kind.File()
+	}
+	if err := d.keepAside(loser); err != nil {
+		return l, err
+	}
+	if light != LightIgnored {
+		if err := durable.WriteFile(d.fsys, d.path(""), jsonfile.AppendFile(nil, l.Table)); err != nil {
+			return l, fmt.Errorf("take over %s: %w", shape.LightOffsetsFile, err)
+		}
+		if l, err = d.read(segments); err != nil {
+			return l, err
+		}
+		l.Light = light
+	}
+	return l, d.WriteCopy(l.Table)
+}
+
+// keepAside keeps a file that is about to be overwritten, in case the operator knows better.
+func (d *Disk) keepAside(name string) error {
+	data, err := durable.ReadFile(d.fsys, filepath.Join(d.dir, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = durable.WriteFile(d.fsys, filepath.Join(d.dir, OwnDir, name+".aside"), data)
+	}
+	if err != nil {
+		return fmt.Errorf("keep %s: %w", name, err)
+	}
+	return nil
+}
+
+// KeepCopy has consumer offsets also written for a broker with enableLmq, as they are in a folder that has its file.
+func (d *Disk) KeepCopy() {
+	if d.kind == entry.ConsumerOffsets {
+		d.copies, d.saved = true, nil
+	}
+}
+
+// WriteCopy writes t for a broker with enableLmq, if the folder keeps such a copy. It may run beside other methods.
+func (d *Disk) WriteCopy(t *table.Table) error {
+	if !d.copies {
+		return nil
+	}
+	data := jsonfile.AppendLightFile(nil, t)
+	if err := durable.WriteFile(d.fsys, filepath.Join(d.dir, shape.LightOffsetsFile), data); err != nil {
+		return fmt.Errorf("write %s: %w", shape.LightOffsetsFile, err)
+	}
+	return nil
+}

@@ -1,0 +1,29 @@
+package table
+
+import "github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+
+// slaveCopyVersion is the version of a table that a RocketMQ slave has left. It is below every version of a broker.
+var slaveCopyVersion = entry.Version{Timestamp: 1}
+
+// AsSlaveCopy returns t as a table that counts only where its master's table is not known. A RocketMQ slave keeps
+// offsets that its master has deleted, lacks the forbidden topics, and counts its versions further than the master.
+// A table that is empty, or that a master of Tandem has versioned, stays as it is.
+func (t *Table) AsSlaveCopy() *Table {
+	if t.version.State > 0 || t.Len() == 0 || t.isSlaveCopy() {
+		return t
+	}
+	b := NewBuilder(t.kind)
+	for e := range t.Ascend("") {
+		e.Change = 0
+		b.put(e)
+	}
+	return b.Table(slaveCopyVersion, FormFull, t.unknown)
+}
+
+func (t *Table) isSlaveCopy() bool { return t.version == slaveCopyVersion }
+
+// yieldsTo reports whether t is a slave's copy, and other more than that or than the table of a new folder.
+func (t *Table) yieldsTo(other *Table) bool {
+	isNew := other.Len() == 0 && other.version.IsZero() && other.form == FormFull
+	return t.isSlaveCopy() && !other.isSlaveCopy() && !isNew
+}
