@@ -86,9 +86,7 @@ func (m *mode) refusedSlave(ctx context.Context) {
 // refusedMaster has a slave of the master take Tandem for it: the controller and the master end, and Tandem is at its address.
 func (m *mode) refusedMaster(ctx context.Context) {
 	slave := m.broker(ctx, m.q, "slave", filepath.Join(m.dir, "slave", "store"), m.settings...)
-	end := newWalker(m.master.store).end()
-	log := newWalker(slave.store)
-	await(ctx, "the slave following its master", func() bool { return log.end() == end })
+	newWalker(slave.store).reach(ctx, "the slave following its master", newWalker(m.master.store).end())
 	must.Do(m.controller.Kill())
 	must.Do(m.master.Kill())
 	store := filepath.Join(m.dir, "tandem-master")

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -24,7 +25,8 @@ type leading struct {
 	newer  *rocketmq.RocketMQ
 	store  string // the folder taken over
 	origin string // a copy of what RocketMQ wrote
-	taken  int64  // where Tandem's part of the log begins
+	taken  int64  // where RocketMQ's part of the log ends
+	begun  int64  // where Tandem's puts begin
 	tandem *node
 	slave  *broker
 	puts   []string // Tandem's messages as RocketMQ should show them: see lineOf
@@ -61,13 +63,19 @@ func (l *leading) write(ctx context.Context) {
 	must.Do(os.CopyFS(l.origin, os.DirFS(l.store)))
 }
 
-// takeOver opens Tandem on that folder as a sync master, with a RocketMQ slave.
+// takeOver opens Tandem on that folder as a sync master, with a RocketMQ slave. The folder may have delayed messages
+// that RocketMQ has not delivered any more. The log grows by itself until Tandem has done that.
 func (l *leading) takeOver(ctx context.Context) {
 	l.tandem = l.stage.tandem(ctx, l.store, "brokerRole=SYNC_MASTER", "ha.legacySlaves=true")
-	l.tandem.await(ctx, "opening", func(st *client.NodeStatus) bool {
-		return st.GetOpen() && st.GetWatermarks().GetWrittenOffset() == l.taken
-	})
+	l.tandem.await(ctx, "opening", (*client.NodeStatus).GetOpen)
 	l.slave = l.javaSlave(ctx, l.q, l.tandem.at.HAAddr)
+	l.tandem.await(ctx, "delivering the delayed messages", func(st *client.NodeStatus) bool {
+		l.begun = st.GetWatermarks().GetWrittenOffset()
+		return st.GetDelivery().GetDelivering() && st.GetDelivery().GetLevelMessages() == 0 &&
+			st.GetWatermarks().GetDispatchedOffset() == l.begun &&
+			!slices.ContainsFunc(st.GetIndexes(), func(i *storagev1.IndexStatus) bool { return i.GetLagBytes() > 0 })
+	})
+	must.Hold(l.begun >= l.taken, "Tandem's log ends at %d, and RocketMQ's ended at %d", l.begun, l.taken)
 	l.inSync(ctx, l.tandem)
 	l.say("Tandem took the folder over as SYNC_MASTER; an empty RocketMQ %s slave has all of it", l.q.Version)
 }
@@ -179,7 +187,7 @@ func (l *leading) decode(ctx context.Context) {
 		tandem := slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
 			offset, _, _ := strings.Cut(line, "\t")
 			at, err := strconv.ParseInt(offset, 10, 64)
-			return err == nil && at < l.taken
+			return err == nil && at < l.begun
 		})
 		must.Dof(sameLines(l.puts, tandem), "RocketMQ %s's decoder, on the slave's log", q.Version)
 		l.say("RocketMQ %s's own decoder reads %d records in the slave's log, the last %d as Tandem's client put them", q.Version, len(lines), len(tandem))
