@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -110,10 +111,10 @@ func (g *group) stop(all []*runningActor, first *runningActor) (time.Duration, [
 	return time.Until(deadline), errs
 }
 
-// sameCause reports whether err says what first has reported already.
+// sameCause reports whether err says what first has reported already, or has that as its cause.
 func sameCause(first, err error) bool {
-	a, b := errdefs.As(first), errdefs.As(err)
-	return a != nil && b != nil && a.Error() == b.Error()
+	a := errdefs.As(first)
+	return a != nil && errdefs.As(err) != nil && strings.Contains(err.Error(), a.Error())
 }
 
 // closeAll runs closes in reverse within the budget.

@@ -43,7 +43,9 @@ func TestAFolderThatIsTakenAway(t *testing.T) {
 		}
 		lines := strings.Split(strings.TrimSpace(c.n.log.String()), "\n")
 		last := lines[len(lines)-1]
-		if !strings.HasPrefix(last, "storage: folder: ") || !strings.Contains(last, dir) || strings.Contains(last, "close ") {
+		// The guard notices it, or a flush before the guard's next look. The cause is reported once.
+		if !strings.HasPrefix(last, "storage: ") || strings.Count(last, "was removed or replaced") != 1 ||
+			!strings.Contains(last, dir) || strings.Contains(last, "close ") {
 			t.Errorf("the last word of node %d: %s", id, last)
 		}
 		var left []string
