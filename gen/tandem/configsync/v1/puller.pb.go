@@ -1333,8 +1333,8 @@ type QueryPositionResponse struct {
 	// there by START_POSITION_UNSPECIFIED.
 	FirstOffset   int64 `protobuf:"varint,3,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
 	BeginsAtFirst bool  `protobuf:"varint,4,opt,name=begins_at_first,json=beginsAtFirst,proto3" json:"begins_at_first,omitempty"`
-	// Without an offset: the group is not new to the topic, or a stand-in cannot know. Every puller begins at
-	// first_offset.
+	// Without an offset: the group has started in the topic before the queue had old messages, or a stand-in cannot
+	// know. Every puller begins at first_offset.
 	Started bool     `protobuf:"varint,5,opt,name=started,proto3" json:"started,omitempty"`
 	Serving *Serving `protobuf:"bytes,6,opt,name=serving,proto3" json:"serving,omitempty"`
 	// See PositionBasis.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -44,8 +45,7 @@ func (c *Coordinator) QueryPosition(ctx context.Context, req *configsyncv1.Query
 			s.marks.follow(q, at.Epoch, claim.GetBroadcaster(), s.now())
 		}
 	case resp.Offset == nil:
-		resp.Started = started || s.standsIn()
-		err = s.findStart(ctx, q, resp)
+		err = s.findStart(ctx, q, started, resp)
 	}
 	return resp, err
 }
@@ -61,7 +61,11 @@ func (s *session) prepare(ctx context.Context, q groupQueue, claim *configsyncv1
 			return err
 		}
 	}
-	if _, started := s.offsetIn(q); started || claim.GetStart() == nil || isRetry(q.topic) {
+	if _, started := s.offsetIn(q); started || isRetry(q.topic) || claim.GetBroadcaster() != "" {
+		return nil
+	}
+	if claim.GetStart() == nil {
+		s.markHistory(ctx, q.group, q.topic)
 		return nil
 	}
 	g, err := s.use(q.group)
@@ -74,6 +78,39 @@ func (s *session) prepare(ctx context.Context, q groupQueue, claim *configsyncv1
 		from.position = latest
 	}
 	return g.starting.do(ctx, func() error { return g.fixStart(ctx, q.topic, from) })
+}
+
+// markHistory notes the queues that a new group would not read from their start. Its puller has chosen a place in one
+// queue only, and the pullers of the others may come after its first commit. After a failure they read everything.
+func (s *session) markHistory(ctx context.Context, group, topic string) {
+	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
+	var marks []table.Commit
+	for id, start := range starts {
+		if start > firsts[id] && !s.hasHistory(groupQueue{group, topic, id}, firsts[id]) {
+			marks = append(marks, table.Commit{Topic: topic, Group: table.History.Of(group), Queue: id, Offset: start})
+		}
+	}
+	if len(marks) > 0 {
+		err = s.commit(ctx, marks, false) // the group's first commit is saved with them, or later
+	}
+	if err != nil {
+		s.o.Log.Debug("the history of a new group is not marked", slog.String("group", group), slog.Any("error", err))
+	}
+}
+
+// hasHistory reports whether a queue that begins at first still has messages from before the group has started.
+func (s *session) hasHistory(q groupQueue, first int64) bool {
+	mark, _ := s.offsetIn(groupQueue{table.History.Of(q.group), q.topic, q.id})
+	return mark.Offset > first
+}
+
+// firstsAndStarts returns the first offsets of a topic's queues, and the offsets at which a new group would start.
+func (s *session) firstsAndStarts(ctx context.Context, group, topic string) (firsts, starts map[int32]int64, err error) {
+	if firsts, err = s.starts(ctx, topic, earliest); err != nil || isRetry(topic) { // no retry may be passed over
+		return firsts, firsts, err
+	}
+	starts, err = s.starts(ctx, topic, s.startPosition(group, 0))
+	return firsts, starts, err
 }
 
 func isRetry(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
@@ -90,17 +127,15 @@ func (s *session) offsetIn(q groupQueue) (at entry.QueueOffset, started bool) {
 	return at, started
 }
 
-// findStart completes the position of a group that has no offset in the queue.
-func (s *session) findStart(ctx context.Context, q groupQueue, resp *position) error {
-	firsts, err := s.starts(ctx, q.topic, earliest)
-	starts := firsts
-	if err == nil && !resp.GetStarted() && !isRetry(q.topic) { // no retry may be passed over
-		starts, err = s.starts(ctx, q.topic, s.startPosition(q.group, 0))
-	}
+// findStart completes the position of a group that has no offset in the queue. started: it has one in another queue.
+func (s *session) findStart(ctx context.Context, q groupQueue, started bool, resp *position) error {
+	firsts, starts, err := s.firstsAndStarts(ctx, q.group, q.topic)
 	if err != nil && !errors.Is(err, errNoTopic) {
 		return err
 	}
-	resp.FirstOffset, resp.BeginsAtFirst = firsts[q.id], starts[q.id] <= firsts[q.id]
+	resp.FirstOffset = firsts[q.id]
+	resp.Started = s.standsIn() || started && !s.hasHistory(q, firsts[q.id])
+	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
 	return nil
 }
 

@@ -21,6 +21,9 @@ const (
 	// that reset if their epoch is above the offset's.
 	ResetTo  Mark = markPrefix + "RESET_TO_"
 	ResetEnd Mark = markPrefix + "RESET_END_"
+	// History is the end of the messages that a queue had before the group's first commit in the topic, if a new group
+	// would have passed over them.
+	History Mark = markPrefix + "HISTORY_"
 )
 
 // Of returns the name under which the mark of a group is kept.
