@@ -61,8 +61,12 @@ classic:
   clusterName: DefaultCluster
   # let every client change topics, groups and offsets, as mqadmin does; enforced rights replace it
   allowAdmin: false
+  # also listen two ports lower, where Java clients up to 4.5.0 send: below 8081, or once one asks
+  vipChannel: true
   # messages in the answer to a pull, at most; RocketMQ's maxTransferCountOnMessageInMemory
   maxPullMessages: 32
+  # bytes in that answer, unless its first message has more; maxTransferBytesOnMessageInMemory
+  maxPullBytes: 256KiB
   # that of the producers: a send waits for a master, a flush or a slave nearly that long
   sendMsgTimeout: 3s
 # take plain text beside TLS on the port

@@ -168,6 +168,9 @@ func ReadHeader(r io.Reader, maxFrame int) (*frame.Command, int, error) {
 	if err != nil {
 		return nil, 0, err
 	}
+	if p.Header > frame.MaxHeader {
+		return nil, 0, frame.ErrLength.With("header_length", p.Header).With("max_header", frame.MaxHeader)
+	}
 	header, err := read(r, p.Header)
 	if err != nil {
 		return nil, 0, err

@@ -43,7 +43,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil, err
 	}
 	cluster := shared.Cluster
-	front, err := newClassicFront(c, env, shared)
+	front, err := newClassicFront(c, env, shared, ln)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 
 func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate) (*core.Core, error) {
 	cluster, err := route.New(ctx, route.Options{
-		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessage: c.maxMessage(),
+		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessage: c.maxBrokerMessage(),
 		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, Queues: c.DefaultTopicQueueNums,
 		Traced: c.Telemetry.Traced(), Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
 	})

@@ -25,10 +25,19 @@ type Classic struct {
 	Advertise   []string `yaml:"advertise"`
 	ClusterName string   `yaml:"clusterName"`
 	AllowAdmin  bool     `yaml:"allowAdmin"`
+	VIPChannel  bool     `yaml:"vipChannel"`
 
 	MaxPullMessages int32         `yaml:"maxPullMessages"`
+	MaxPullBytes    service.Size  `yaml:"maxPullBytes"`
 	SendMsgTimeout  time.Duration `yaml:"sendMsgTimeout"`
 }
+
+// The highest values of classic.maxPullMessages and classic.maxPullBytes. A storage reads no more messages at a time,
+// and a client takes no frame above 16 MiB.
+const (
+	MostPullMessages = 1024
+	MostPullBytes    = 15 << 20
+)
 
 // splitEntry splits [NAME/]host:port.
 func splitEntry(entry string) (broker, addr string) {
@@ -83,21 +92,22 @@ func (c *Config) checkEntry(key, entry string) error {
 type classicFront struct {
 	*classic.Server
 	ports []classicPort
+	vip   *vipPorts
 }
 
 type classicPort struct {
 	net.Listener
-	broker string
+	classic.Port
 }
 
-func newClassicFront(c *Config, env *service.Env, shared *core.Core) (*classicFront, error) {
+func newClassicFront(c *Config, env *service.Env, shared *core.Core, main net.Listener) (*classicFront, error) {
 	o := classic.Options{
 		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin,
 		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPulled: c.Classic.MaxPullMessages,
 		CreateTopics: c.AutoCreateTopicEnable, Queues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
 		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Traced: c.Telemetry.Traced(),
-		SendTimeout: c.Classic.SendMsgTimeout,
+		SendTimeout: c.Classic.SendMsgTimeout, MaxPulledBytes: int32(c.Classic.MaxPullBytes),
 	}
 	for _, entry := range c.Classic.Advertise {
 		broker, addr := splitEntry(entry)
@@ -113,8 +123,10 @@ func newClassicFront(c *Config, env *service.Env, shared *core.Core) (*classicFr
 		if a, ok := ln.Addr().(*net.TCPAddr); ok && broker != "" {
 			o.Ports[broker] = cmp.Or(o.Ports[broker], a.AddrPort().Port())
 		}
-		front.ports = append(front.ports, classicPort{ln, broker})
+		front.ports = append(front.ports, classicPort{ln, classic.Port{Broker: broker}})
 	}
+	front.vip = newVIPPorts(c, env.Logger, main, front.ports)
+	o.OldClient = front.vip.open
 	var err error
 	front.Server, err = classic.New(o, shared)
 	return front, err
@@ -125,9 +137,12 @@ func (f *classicFront) actors(server *grpcx.Server) []service.Actor {
 	actors := []service.Actor{{Name: "classic", Run: f.Run}}
 	for _, port := range f.ports {
 		actors = append(actors, service.Actor{Name: "classic " + port.Addr().String(), Run: func(ctx context.Context) error {
-			f.Accept(ctx, port, port.broker, server.Secure)
+			f.Accept(ctx, port, port.Port, server.Secure)
 			return nil
 		}})
 	}
-	return actors
+	return append(actors, service.Actor{Name: "classic VIP ports", Run: func(ctx context.Context) error {
+		f.vip.run(ctx, func(port classicPort) { f.Accept(ctx, port, port.Port, server.Secure) })
+		return nil
+	}})
 }

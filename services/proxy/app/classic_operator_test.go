@@ -119,15 +119,15 @@ func TestSettingsWithoutEffectAreRefused(t *testing.T) {
 
 	group := func(settings string) string { return fmt.Sprintf(`{"groupName":%q,%s}`, c.name.GetName(), settings) }
 	for _, setting := range []string{
-		`"retryQueueNums":0`, `"retryQueueNums":4`, `"notifyConsumerIdsChangedEnable":false`, `"brokerId":1`, `"groupSysFlag":1`,
+		`"notifyConsumerIdsChangedEnable":false`, `"brokerId":1`, `"groupSysFlag":1`,
 		`"attributes":{"+a":"b"}`, `"attributes":{"+lite.bind.topic":"t"}`, `"groupRetryPolicy":{"type":"LINEAR"}`,
 	} {
 		c.call(1, 200, nil, group(setting))
 	}
 	// Tools send back what they have read.
-	_, err := c.broker.Config.Groups().Create(c.ctx(), &config.Group{Name: c.name.GetName(), RetryQueues: new(int32(4))}, nil)
+	_, err := c.broker.Config.Groups().Create(c.ctx(), &config.Group{Name: c.name.GetName(), BrokerId: 4}, nil)
 	c.must(err)
-	c.call(0, 200, nil, group(`"retryQueueNums":4,"notifyConsumerIdsChangedEnable":true,"brokerId":0,"groupSysFlag":0`))
+	c.call(0, 200, nil, group(`"notifyConsumerIdsChangedEnable":true,"brokerId":4,"groupSysFlag":0`))
 }
 
 func TestMqadminSetsADedupWindow(t *testing.T) {

@@ -181,13 +181,14 @@ func TestACopyWithoutItsAttempts(t *testing.T) {
 	send := func(level string) {
 		c.call(0, 310, with(c.sendFields(), "b", "%RETRY%"+name, "i", "RETRY_TOPIC\x01"+name+"\x02DELAY\x01"+level), level)
 	}
-	send("5") // it waits
-	send("18")
+	send("5")  // it waits
+	send("18") // it is the 16th retry, and waits too
+	send("19")
 	if !c.locks() {
 		t.Fatal("no lock")
 	}
 	send("6")
-	if got := c.bodiesIn("%DLQ%"+name, 2); !slices.Equal(got, []string{"18", "6"}) {
+	if got := c.bodiesIn("%DLQ%"+name, 2); !slices.Equal(got, []string{"19", "6"}) {
 		t.Errorf("the dead letters have the levels %v", got)
 	}
 }

@@ -88,7 +88,10 @@ func defaultConfig() *Config {
 		DefaultTopicQueueNums: 8, AutoCreateSubscriptionGroup: true, EnableTopicMessageTypeCheck: true,
 		MaxMessageSize: 4 << 20, MaxDelayTime: 24 * time.Hour, MinInvisibleTime: 10 * time.Second,
 		LongPollingTimeout: 5 * time.Second, MaxReceives: 10000, AllowPlainText: true,
-		Classic: Classic{ClusterName: "DefaultCluster", MaxPullMessages: 32, SendMsgTimeout: 3 * time.Second},
+		Classic: Classic{
+			ClusterName: "DefaultCluster", VIPChannel: true, MaxPullMessages: 32, MaxPullBytes: 256 << 10,
+			SendMsgTimeout: 3 * time.Second,
+		},
 	}
 }
 
@@ -99,7 +102,8 @@ func (c *Config) Validate() error {
 		c.checkBrokers(),
 		c.checkRights(),
 		within("defaultTopicQueueNums", c.DefaultTopicQueueNums, 1, 65535),
-		within("classic.maxPullMessages", c.Classic.MaxPullMessages, 1, 1024),
+		within("classic.maxPullMessages", c.Classic.MaxPullMessages, 1, MostPullMessages),
+		within("classic.maxPullBytes", c.Classic.MaxPullBytes, 1, MostPullBytes),
 		within("classic.sendMsgTimeout", c.Classic.SendMsgTimeout, 100*time.Millisecond, time.Minute),
 		within("maxMessageSize", c.MaxMessageSize, 1, 256<<20),
 		within("maxDelayTime", c.MaxDelayTime, time.Second, 366*24*time.Hour),
@@ -195,3 +199,8 @@ func (c *Config) checkTLS() error {
 // maxMessage bounds a gRPC message. A body of up to twice the limit is read, so that its sender gets the protocol's
 // own code and not a failure of the transport.
 func (c *Config) maxMessage() int { return max(2*int(c.MaxMessageSize)+1<<20, grpcx.DefaultMaxMessage) }
+
+// maxBrokerMessage bounds a gRPC message to or from a node, such as the records for a classic pull.
+func (c *Config) maxBrokerMessage() int {
+	return max(c.maxMessage(), int(c.Classic.MaxPullBytes)+1<<20)
+}

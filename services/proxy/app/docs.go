@@ -24,8 +24,10 @@ var docs = authz.WithDocs(map[string]string{
 	"classic.advertise":   "[NAME/]host:port that their routes name; empty: the address at which the connection arrived",
 	"classic.clusterName": "the cluster's name in routes, as `mqadmin -c` takes it",
 	"classic.allowAdmin":  "let every client change topics, groups and offsets, as mqadmin does; enforced rights replace it",
+	"classic.vipChannel":  "also listen two ports lower, where Java clients up to 4.5.0 send: below 8081, or once one asks",
 
 	"classic.maxPullMessages": "messages in the answer to a pull, at most; RocketMQ's maxTransferCountOnMessageInMemory",
+	"classic.maxPullBytes":    "bytes in that answer, unless its first message has more; maxTransferBytesOnMessageInMemory",
 	"classic.sendMsgTimeout":  "that of the producers: a send waits for a master, a flush or a slave nearly that long",
 
 	"trustedBalancers": "addresses or CIDR ranges whose PROXY header gives a client's address for the rules of rights",

@@ -10,8 +10,8 @@ import (
 const (
 	// PrefixSize is the size of the two lengths before the header.
 	PrefixSize = 8
-	// MaxHeader bounds headers that are read.
-	MaxHeader = 64 << 10
+	// MaxHeader bounds the headers that are read whole. Skim reads a larger one.
+	MaxHeader = 1 << 20
 	// DefaultMaxFrame is RocketMQ's own bound of what follows the first length.
 	DefaultMaxFrame = 16 << 20
 )
@@ -59,8 +59,8 @@ func ParsePrefix(b []byte, maxFrame int) (Prefix, error) {
 		}
 		return Prefix{}, err
 	}
-	if header > MaxHeader || header > int(length)-4 {
-		return Prefix{}, ErrLength.With("length", length).With("header_length", header).With("max_header", MaxHeader)
+	if header > int(length)-4 {
+		return Prefix{}, ErrLength.With("length", length).With("header_length", header)
 	}
 	e := Encoding(second >> 24)
 	if e != JSON && e != Binary {

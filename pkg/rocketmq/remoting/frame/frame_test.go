@@ -142,7 +142,7 @@ func TestPrefix(t *testing.T) {
 		"zero":                   {b: prefix(0, 0), err: ErrLength},
 		"three":                  {b: prefix(3, 0), err: ErrLength},
 		"header beyond frame":    {b: prefix(100, 97), err: ErrLength},
-		"header beyond bound":    {b: prefix(1<<20, MaxHeader+1), err: ErrLength},
+		"header to skim":         {b: prefix(4+MaxHeader+1, MaxHeader+1), want: Prefix{Header: MaxHeader + 1}},
 		"type 2":                 {b: prefix(100, 2<<24|50), err: ErrType},
 		"TLS":                    {b: []byte{0x16, 3, 1, 2, 0, 1, 0, 1}, err: ErrLength, like: "TLS"},
 		"HTTP":                   {b: []byte("GET / HT"), err: ErrLength, like: "text"},
@@ -215,7 +215,7 @@ func FuzzPrefix(f *testing.F) {
 			return
 		}
 		p, err := ParsePrefix(b, limit)
-		if err == nil && (p.Header < 0 || p.Header > MaxHeader || p.Body < 0 || 4+p.Header+p.Body > limit) {
+		if err == nil && (p.Header < 0 || p.Body < 0 || 4+p.Header+p.Body > limit) {
 			t.Fatalf("%x: %+v", b, p)
 		}
 	})

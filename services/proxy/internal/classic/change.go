@@ -173,9 +173,6 @@ func (d *groupData) group() (g *config.Group, fields []string) {
 func (d *groupData) checkEffect(before *config.Group) error {
 	const noEffect = "would have no effect: "
 	switch {
-	case changed(d.RetryQueueNums, 1, before.GetRetryQueues(), before != nil):
-		return errdefs.Invalid("retryQueueNums", noEffect+"retries go to one queue").
-			WithRemedy("leave it at 1; retryMaxTimes limits the retries")
 	case changed(d.NotifyConsumerIdsChangedEnable, true, before.GetNotifyConsumerIdsChangedEnable(), before != nil):
 		return errdefs.Invalid("notifyConsumerIdsChangedEnable", noEffect+"members are always notified").
 			WithRemedy("leave it true")

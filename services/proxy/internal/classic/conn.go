@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"net/netip"
 	"slices"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
@@ -50,6 +48,7 @@ type conn struct {
 	s       *Server
 	nc      net.Conn
 	only    *broker // the broker group of its port; nil: any
+	vip     bool    // see Port
 	local   netip.AddrPort
 	from    netip.AddrPort
 	remote  string       // from as text, or empty
@@ -106,9 +105,9 @@ func (s *signal) fire() {
 	}
 }
 
-func newConn(s *Server, nc net.Conn, only *broker) *conn {
+func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		s: s, nc: nc, only: only, local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
+		s: s, nc: nc, only: s.broker(port.Broker), vip: port.VIP, local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}),
 	}
 	awaited, abandon := context.WithCancel(context.Background())
@@ -204,15 +203,12 @@ func (c *conn) run() {
 
 // next reads a frame and starts the work on it.
 func (c *conn) next(in *bufio.Reader) error {
-	header, size, err := c.readHeader(in)
+	r := &request{conn: c}
+	cost, err := c.read(in, r)
 	if err != nil {
 		return err
 	}
-	r := &request{Command: header, conn: c}
-	cost, err := c.readBody(in, r, size)
-	if err != nil {
-		return err
-	}
+	header := r.Command
 	if header.Response() {
 		c.answered(parcel{header, r.body})
 		c.take(-cost)
@@ -249,75 +245,6 @@ func (c *conn) next(in *bufio.Reader) error {
 		}
 	}()
 	return nil
-}
-
-// readHeader counts a large header while it arrives. Without memory for it there is no number to answer to.
-func (c *conn) readHeader(in *bufio.Reader) (_ *frame.Command, bodySize int, _ error) {
-	maxFrame := max(frame.DefaultMaxFrame, 2*c.s.o.MaxBody)
-	first, err := in.Peek(frame.PrefixSize)
-	if err != nil {
-		return nil, 0, err
-	}
-	p, err := frame.ParsePrefix(first, maxFrame)
-	if err != nil {
-		return nil, 0, err
-	}
-	if size := frame.PrefixSize + p.Header; size <= readBuffer {
-		start, err := in.Peek(size)
-		if err != nil {
-			return nil, 0, err
-		}
-		defer in.Discard(size) //nolint:errcheck // they are in the buffer
-		header, err := c.parseHeader(p.Encoding, start[frame.PrefixSize:])
-		return header, p.Body, err
-	}
-	if !c.take(2 * p.Header) {
-		return nil, 0, errBusy
-	}
-	defer c.take(-2 * p.Header)
-	return remoting.ReadHeader(in, maxFrame)
-}
-
-// parseHeader gives a usual send its fields as a list. Other requests get a map, whose strings may be kept one by one.
-func (c *conn) parseHeader(e frame.Encoding, text []byte) (*frame.Command, error) {
-	if len(text) > smallHeader {
-		return frame.Parse(e, text)
-	}
-	header := new(frame.Command)
-	if err := c.parser.Parse(e, text, header); err != nil {
-		return nil, err
-	}
-	if isSend(header.Code) && !header.Response() {
-		header.List = c.parser.List()
-	} else {
-		header.Fields = c.parser.Map()
-	}
-	return header, nil
-}
-
-// readBody takes memory as the bytes arrive, and returns how much. Where there is none, the request is refused.
-func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err error) {
-	need := requestCost + len(r.Remark)
-	for name, value := range r.Fields {
-		need += fieldCost + len(name) + len(value)
-	}
-	for _, f := range r.List {
-		need += fieldCost + len(f.Name) + len(f.Value)
-	}
-	for {
-		n := min(size-len(r.body), max(piece, len(r.body)))
-		need += n
-		if !c.take(need) {
-			_, err = in.Discard(size - len(r.body))
-			r.body, r.refused = nil, errBusy
-			return cost, err
-		}
-		at := len(r.body)
-		cost, need, r.body = cost+need, 0, slices.Grow(r.body, n)[:at+n]
-		if _, err = io.ReadFull(in, r.body[at:]); err != nil || len(r.body) == size {
-			return cost, err
-		}
-	}
 }
 
 // work carries a request out, and reports whether the caller must see that write runs.

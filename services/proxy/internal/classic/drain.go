@@ -24,8 +24,10 @@ const (
 
 // Versions of the Java client (RocketMQ: MQVersion).
 const (
-	firstJava4  = 233 // 4.1.0; lower numbers are of other clients that call themselves Java
-	firstGoAway = 477 // 5.3.2
+	firstWithVIP    = 137 // 3.5.8
+	firstJava4      = 233 // 4.1.0; lower numbers are of other clients that call themselves Java
+	firstWithoutVIP = 315 // 4.5.1
+	firstGoAway     = 477 // 5.3.2
 )
 
 // The Java client 4 does not notice that the server has closed its connection: requests that it was just writing would

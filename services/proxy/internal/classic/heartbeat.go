@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
@@ -65,9 +64,6 @@ type member struct {
 func (r *request) parseHeartbeat() (data heartbeatData, members map[string]*member) {
 	r.decode(&data)
 	r.fail(checkClientID(data.ClientID))
-	if len(data.Consumers) > core.MaxTopics {
-		r.fail(errdefs.Invalid("consumerDataSet", "has more than %d groups", core.MaxTopics))
-	}
 	members = map[string]*member{}
 	for _, c := range data.Consumers {
 		if r.err != nil || core.CheckGroup(c.GroupName) != nil { // its pulls report a wrong name, and others go on

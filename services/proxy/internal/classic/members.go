@@ -10,6 +10,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -63,6 +64,12 @@ func (s *Server) assignment(ctx context.Context, r *request) (answer, error) {
 		return answer{}, r.err
 	}
 	t, fallback, err := s.routed(ctx, body.Topic)
+	if isRetry(body.Topic) && body.Topic != rocketmq.RetryPrefix+body.ConsumerGroup { // no pull would create it
+		fallback = nil
+	}
+	if errors.Is(err, route.ErrNoTopic) || err == nil && fallback == nil && len(t.Shares) == 0 {
+		return jsonAnswer(object{}) // without a list the client keeps what it has
+	}
 	ids := []string{body.ClientID}
 	if err == nil && body.MessageModel != "BROADCASTING" {
 		ids, err = s.memberIDs(r.conn, body.ConsumerGroup)

@@ -19,6 +19,8 @@ const (
 	propReplyTo   = "REPLY_TO_CLIENT"
 	propRegion    = "MSG_REGION"
 	propCluster   = "CLUSTER"
+	// propReceipt is of one delivery in POP mode. A client would acknowledge a message that is sent on by the old one.
+	propReceipt = "POP_CK"
 
 	region = "DefaultRegion"
 )
@@ -26,29 +28,34 @@ const (
 const (
 	// bodyFlags are the bits of a system flag that describe the body and the tag.
 	bodyFlags = 0x703
-	maxBatch  = 4096 // messages
+	// batchedCost is what a message of a batch takes besides its bytes, with its result and its id, bytes.
+	batchedCost = 512
 )
 
 // fewProperties is how many are checked for a repeated name without a map.
 const fewProperties = 16
 
 func checkProperties(text string) error {
-	if len(text) > record.MaxProperties || !utf8.ValidString(text) {
-		return errdefs.Invalid("properties", "are no UTF-8, or longer than %d bytes", record.MaxProperties)
+	if len(text) > record.MaxProperties {
+		return errdefs.Invalid("properties", "have %d bytes, more than the %d allowed", len(text), record.MaxProperties).
+			WithRemedy("put long values into the body")
 	}
 	return nil
 }
 
 // parseProperties leaves out what only the storage may set, and what would make a put slower without changing it. Of a
-// repeated name the last value counts.
+// repeated name the last value counts. What is no UTF-8 is replaced, as in RocketMQ.
 func parseProperties(text string) ([]byte, error) {
+	if !utf8.ValidString(text) {
+		text = strings.ToValidUTF8(text, string(utf8.RuneError))
+	}
 	if err := checkProperties(text); err != nil {
 		return nil, err
 	}
 	props, names, mayRepeat := make([]byte, 0, len(text)+1), make([]string, 0, fewProperties), false
 	for pair := range strings.SplitSeq(text, "\x02") {
 		switch name, value, _ := strings.Cut(pair, "\x01"); {
-		case name == "", value == "", name == rocketmq.PropertySender, name == "TANDEM_DUE_MS":
+		case name == "", value == "", name == rocketmq.PropertySender, name == "TANDEM_DUE_MS", name == propReceipt:
 		case name == record.PropertyWait && value != "false":
 		case name == record.PropertyDelay && (value == "0" || value[0] == '-'):
 		case strings.Contains(value, "\x01"):
@@ -67,32 +74,47 @@ func parseProperties(text string) ([]byte, error) {
 	return props, nil
 }
 
-// parseBatch reads the messages of a batch. Each is: its size, two unused numbers, its flag, its body and its
-// properties, the last two after their lengths.
-func parseBatch(body []byte) (messages []node.Message, _ error) {
-	const head, propsLength = 20, 2
-	for at := 0; at < len(body) || at == 0; {
+// A message of a batch is: its size, two unused numbers, its flag, its body and its properties, the last two after
+// their lengths. These are the sizes of what comes before the body, and before the properties.
+const batchedHead, batchedPropsLength = 20, 2
+
+// countBatch checks the sizes in a batch, and returns the number of its messages.
+func countBatch(body []byte) (count int, _ error) {
+	for at := 0; at < len(body) || at == 0; count++ {
 		item := body[at:]
-		if len(item) < head+propsLength {
-			return nil, errdefs.Invalid("body", "the batch has no complete message at byte %d", at)
+		if len(item) < batchedHead+batchedPropsLength {
+			return 0, errdefs.Invalid("body", "the batch has no complete message at byte %d", at)
 		}
-		size, bodySize := int64(binary.BigEndian.Uint32(item)), int64(binary.BigEndian.Uint32(item[16:]))
-		propsAt := head + bodySize + propsLength
-		if size > int64(len(item)) || propsAt > size ||
-			propsAt+int64(binary.BigEndian.Uint16(item[head+bodySize:])) != size {
-			return nil, errdefs.Invalid("body", "the sizes of the batch's message at byte %d do not add up", at)
+		size, bodyEnd := int64(binary.BigEndian.Uint32(item)), batchedHead+int64(binary.BigEndian.Uint32(item[16:]))
+		propsAt := bodyEnd + batchedPropsLength
+		if size > int64(len(item)) || propsAt > size || propsAt+int64(binary.BigEndian.Uint16(item[bodyEnd:])) != size {
+			return 0, errdefs.Invalid("body", "the sizes of the batch's message at byte %d do not add up", at)
 		}
-		if len(messages) == maxBatch {
-			return nil, errdefs.Invalid("body", "the batch has more than %d messages", maxBatch)
-		}
-		props, err := parseProperties(string(item[propsAt:size]))
+		at += int(size)
+	}
+	return count, nil
+}
+
+// parseBatch reads the messages of a batch, if reserve has the memory for them.
+func parseBatch(body []byte, reserve func(bytes int) error) ([]node.Message, error) {
+	count, err := countBatch(body)
+	if err == nil {
+		err = reserve(count * batchedCost)
+	}
+	if err != nil {
+		return nil, err
+	}
+	messages := make([]node.Message, count)
+	for i := range messages {
+		size, bodyEnd := binary.BigEndian.Uint32(body), batchedHead+binary.BigEndian.Uint32(body[16:])
+		props, err := parseProperties(string(body[bodyEnd+batchedPropsLength : size]))
 		if err != nil {
 			return nil, err
 		}
-		messages = append(messages, node.Message{
-			Flag: int32(binary.BigEndian.Uint32(item[12:])), Body: item[head : head+bodySize], Properties: props,
-		})
-		at += int(size)
+		messages[i] = node.Message{
+			Flag: int32(binary.BigEndian.Uint32(body[12:])), Body: body[batchedHead:bodyEnd], Properties: props,
+		}
+		body = body[size:]
 	}
 	return messages, nil
 }

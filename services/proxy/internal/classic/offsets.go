@@ -105,8 +105,9 @@ func (s *Server) commit(ctx context.Context, r *request) (answer, error) {
 	if r.err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
 		return answer{}, r.err
 	}
-	// For 30 s after the loss of a connection, this is all that the Java client 4 and the Go client send.
-	st, err := s.groups.standing(r.conn, q.group, !r.awaitsCommit())
+	// For 30 s after the loss of a connection, this is all that the Java client 4 and the Go client send. At a VIP
+	// port no heartbeat will ever say whose commits they are.
+	st, err := s.groups.standing(r.conn, q.group, !r.awaitsCommit() && !r.conn.vip)
 	if err != nil {
 		return answer{}, err
 	}
@@ -154,20 +155,13 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 	})
 }
 
-// search returns the first offset from a time on, with the bounds of the queue. A queue without messages has zeros.
+// search searches the queue that a request names.
 func (r *request) search(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
 	b, q := r.broker(), r.queue()
 	if r.err != nil {
 		return nil, r.err
 	}
-	req := &storagev1.SearchOffsetRequest{Topic: q.topic, QueueId: q.id, StoreTimestamp: max(from, 0)}
-	resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.SearchOffsetResponse, error) {
-		return m.SearchOffset(ctx, req)
-	})
-	if errdefs.ReasonOf(err) == "NO_QUEUE" {
-		return &storagev1.SearchOffsetResponse{}, nil
-	}
-	return resp, err
+	return b.search(ctx, q, from)
 }
 
 func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {

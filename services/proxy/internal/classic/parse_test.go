@@ -22,9 +22,11 @@ func batchItem(body, props string) []byte {
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(props))), props...)
 }
 
+func anyMemory(int) error { return nil }
+
 func TestBatches(t *testing.T) {
 	good := append(batchItem("one", "KEYS\x01k\x02WAIT\x01true\x02"), batchItem("two", "")...)
-	got, err := parseBatch(good)
+	got, err := parseBatch(good, anyMemory)
 	if err != nil || len(got) != 2 || string(got[1].Body) != "two" || got[0].Flag != 7 ||
 		string(got[0].Properties) != "KEYS\x01k\x02" {
 		t.Fatalf("%v, %v", got, err)
@@ -37,10 +39,9 @@ func TestBatches(t *testing.T) {
 	for name, body := range map[string][]byte{
 		"empty": nil, "cut short": good[:len(good)-1], "a byte more": append(bytes.Clone(good), 0),
 		"size": changed(3, 1), "negative size": changed(0, 0xff), "body length": changed(19, 4),
-		"negative body length": changed(16, 0xff), "no UTF-8": batchItem("x", "a\x01\xff"),
-		"too many": bytes.Repeat(batchItem("x", ""), maxBatch+1),
+		"negative body length": changed(16, 0xff),
 	} {
-		if _, err := parseBatch(body); errdefs.ClassOf(err) != errdefs.InvalidArgument {
+		if _, err := parseBatch(body, anyMemory); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -58,6 +59,7 @@ func TestPropertiesOfASend(t *testing.T) {
 		"a\x01old\x02" + many:                            sorted,
 		"__CRC32#\x011\x02WAIT\x01true\x02a\x01\x02\x02": "",
 		"WAIT\x01false\x02DELAY\x010":                    "WAIT\x01false\x02",
+		"POP_CK\x010 1 2\x02a\x01\xff":                   "a\x01\ufffd\x02",
 	} {
 		if got, err := parseProperties(text); string(got) != want || err != nil {
 			t.Errorf("%q becomes %q, %v", text, got, err)
@@ -72,7 +74,7 @@ func TestPropertiesOfASend(t *testing.T) {
 func FuzzBatch(f *testing.F) {
 	f.Add(append(batchItem("one", "TAGS\x01a\x02DELAY\x01-1"), batchItem("two", "\x01\x02\x02")...))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		messages, err := parseBatch(body)
+		messages, err := parseBatch(body, anyMemory)
 		if err == nil && len(messages) == 0 {
 			t.Fatal("a batch without messages")
 		}

@@ -25,9 +25,10 @@ const (
 
 const (
 	// maxHold is below the 30 s for which clients wait.
-	maxHold      = 25 * time.Second
-	maxPulled    = 1024      // messages
-	maxPullBytes = 256 << 10 // RocketMQ's; the first message may have more
+	maxHold   = 25 * time.Second
+	maxPulled = 1024 // messages
+	// leastPullRoom is what a pull that may have more bytes is cut down to while memory is short.
+	leastPullRoom = 256 << 10
 	// toolsGroup is the group of mqadmin's reads. It is in no table.
 	toolsGroup = "TOOLS_CONSUMER"
 	// movedTime is after what the Java client 4 has dropped a queue whose offset has moved, and can take it up again.
@@ -59,9 +60,9 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	flags := r.int32("sysFlag")
 	p.asked, p.version = r.number("queueOffset", -1, math.MaxInt64), r.optional("subVersion", 0)
 	p.next, p.most = max(p.asked, 0), min(int32(r.number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
-	p.bytes = maxPullBytes
-	if r.optional("maxMsgBytes", 0) > 0 {
-		p.bytes = int32(min(r.optional("maxMsgBytes", 0), maxPullBytes))
+	p.bytes = r.conn.s.o.MaxPulledBytes
+	if asked := r.optional("maxMsgBytes", 0); asked > 0 {
+		p.bytes = int32(min(asked, int64(p.bytes)))
 	}
 	if flags&pullMayWait != 0 {
 		p.hold = time.Duration(min(max(r.optional("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
@@ -271,15 +272,15 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	}
 	ctx, cancel := bounded()
 	defer cancel()
-	done, err := p.conn.awaitRoom(ctx)
+	room, err := p.conn.awaitRoom(ctx, int(p.bytes))
 	if err != nil {
 		return systemError, nil, 0, err
 	}
-	defer done()
+	defer p.conn.freeRoom(room)
 	e := p.conn.encoder(p.broker)
 	e.onlyIPv4 = p.r.Language == frame.CPP
 	got, err := p.broker.Node.Read(ctx, by, &storagev1.GetRequest{
-		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: p.bytes,
+		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: min(p.bytes, int32(room)),
 		TagFilter: sub.tags, Group: countedGroup(p.group),
 	}, e.room())
 	if err == nil {
@@ -321,22 +322,29 @@ func (p *pull) advance(resp *storagev1.GetResponse, count int) code {
 	return pullNotFound
 }
 
-// awaitRoom waits until the client has read most of its answers. The caller calls done when it has its messages.
-func (c *conn) awaitRoom(ctx context.Context) (done func(), _ error) {
+// awaitRoom waits until the client has read most of its answers, and returns for how many bytes it has taken memory.
+// The caller calls freeRoom when it has its messages.
+func (c *conn) awaitRoom(ctx context.Context, wanted int) (room int, _ error) {
 	select {
 	case c.reads <- struct{}{}:
 	case <-ctx.Done():
-		return nil, errBusy.WithMsg("the pulls of this connection are not answered in time")
+		return 0, errBusy.WithMsg("the pulls of this connection are not answered in time")
 	}
-	room := c.await(ctx.Done(), func() bool { return c.unsent < pullBacklog })
-	if !room || !c.take(maxPullBytes) {
-		<-c.reads
-		return nil, errBusy
+	if c.await(ctx.Done(), func() bool { return c.unsent < pullBacklog }) {
+		if wanted > leastPullRoom && c.take(wanted) {
+			return wanted, nil
+		}
+		if c.take(leastPullRoom) {
+			return leastPullRoom, nil
+		}
 	}
-	return func() {
-		c.take(-maxPullBytes)
-		<-c.reads
-	}, nil
+	<-c.reads
+	return 0, errBusy
+}
+
+func (c *conn) freeRoom(room int) {
+	c.take(-room)
+	<-c.reads
 }
 
 func (p *pull) answer(cursor *cursor, c code, body []byte) answer {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"strconv"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -113,48 +112,4 @@ func (s *Server) byOffset(ctx context.Context, r *request) (answer, error) {
 	_, record, err := s.recordAt(ctx, r, r.offset("offset"))
 	r.who.Received(len(record))
 	return answer{body: record}, err
-}
-
-// byKey answers with the newest messages of a key or a message id.
-func (s *Server) byKey(ctx context.Context, r *request) (answer, error) {
-	room, err := r.awaitQuota(ctx)
-	if err != nil {
-		return answer{}, err
-	}
-	req := &storagev1.GetByKeyRequest{
-		Topic: r.topic("topic"), Key: r.text("key"), Unique: r.Fields["_UNIQUE_KEY_QUERY"] == "true",
-		FromTimestamp: max(0, r.optional("beginTimestamp", 0)), ToTimestamp: max(0, r.optional("endTimestamp", 0)),
-		MaxMessages: int32(min(r.number("maxNum", 1, math.MaxInt32), maxPulled)), MaxBytes: int32(min(room, 2<<20)),
-	}
-	brokers := r.brokers()
-	if r.err != nil {
-		return answer{}, r.err
-	}
-	var body []byte
-	for _, b := range brokers {
-		_, _, err := s.share(ctx, b, req.GetTopic(), anyShare)
-		if errors.Is(err, route.ErrNoTopic) {
-			continue
-		}
-		resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
-			return m.GetByKey(ctx, req)
-		})
-		if err != nil {
-			return answer{}, err
-		}
-		e := r.conn.encoder(b)
-		for _, m := range resp.GetMessages() {
-			if err := r.needMessage(subOrGet, core.Described(sentTo(m), m.GetMessage()), m.GetOffset()); err != nil {
-				return answer{}, err
-			}
-			e.add(viewOf(m))
-		}
-		body = append(body, e.out...)
-	}
-	r.who.Received(len(body))
-	a := answer{body: body, fields: map[string]string{"indexLastUpdateTimestamp": "0", "indexLastUpdatePhyoffset": "0"}}
-	if len(body) == 0 {
-		a.code, a.remark = queryNotFound, "no message has this key in that time"
-	}
-	return a, nil
 }

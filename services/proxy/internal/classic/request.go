@@ -19,9 +19,8 @@ import (
 
 const (
 	maxQueueID = 1<<16 - 2
-	maxID      = 255     // of a client, bytes
-	maxJSON    = 1 << 20 // of a body, bytes
-	valueCost  = 128     // what an object or a further value of JSON may take when it is decoded, bytes
+	maxID      = 255 // of a client, bytes
+	valueCost  = 128 // what an object or a further value of JSON may take when it is decoded, bytes
 	traceTopic = "RMQ_SYS_TRACE_TOPIC"
 )
 
@@ -31,7 +30,7 @@ type request struct {
 	body    []byte
 	conn    *conn
 	buffer  *[]byte // for the body of its answer; see grown
-	decoded int     // bytes of the budget that decode has taken
+	decoded int     // bytes of the budget that reserve has taken
 	refused error   // why it is not carried out
 	err     error
 	byTool  bool // a commit that waits for the coordinator, and so is not carried out in order
@@ -108,18 +107,22 @@ func (r *request) queue() queue {
 	return queue{r.readTopic("topic"), int32(r.number("queueId", 0, maxQueueID))}
 }
 
+// reserve takes memory for what a request's body becomes, until the request is answered.
+func (r *request) reserve(size int) error {
+	if !r.conn.take(size) {
+		return errBusy
+	}
+	r.decoded += size
+	return nil
+}
+
 // decode reads a body of JSON.
 func (r *request) decode(into any) {
-	if len(r.body) > maxJSON {
-		r.fail(errdefs.Invalid("body", "has %d bytes, more than %d", len(r.body), maxJSON))
+	values := bytes.Count(r.body, []byte("{")) + bytes.Count(r.body, []byte(","))
+	if err := r.reserve(len(r.body) + valueCost*values); err != nil {
+		r.fail(err)
 		return
 	}
-	cost := len(r.body) + valueCost*(bytes.Count(r.body, []byte("{"))+bytes.Count(r.body, []byte(",")))
-	if !r.conn.take(cost) {
-		r.fail(errBusy)
-		return
-	}
-	r.decoded += cost
 	if err := json.Unmarshal(r.body, into); err != nil {
 		r.fail(errdefs.Invalid("body", "is not the JSON of this request: %v", err))
 	}

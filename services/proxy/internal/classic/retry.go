@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 	"time"
@@ -45,7 +46,27 @@ func (s *Server) retryTopic(ctx context.Context, b *broker, name string) (*confi
 		return nil, "", err
 	}
 	topic := rocketmq.RetryPrefix + name
-	return group, topic, b.EnsureTopic(ctx, topic, 1)
+	return group, topic, b.EnsureTopic(ctx, topic, max(retryQueues(group), 1))
+}
+
+// retryQueues returns the retryQueueNums of a group, which may be nil. With 0 the group wants no retries.
+func retryQueues(group *config.Group) int32 {
+	if group == nil || group.RetryQueues == nil {
+		return 1
+	}
+	return min(group.GetRetryQueues(), maxQueueID+1)
+}
+
+// retryQueue chooses one of the queues that the group asks for and that its retry topic has.
+func (s *Server) retryQueue(ctx context.Context, b *broker, topic string, asked int32) int32 {
+	if asked <= 1 {
+		return 0
+	}
+	_, share, err := s.share(ctx, b, topic, anyShare)
+	if err != nil { // the put reports an outage
+		return 0
+	}
+	return rand.Int32N(max(min(asked, share.Readable, share.Writable), 1))
 }
 
 // retry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it is
@@ -71,18 +92,20 @@ func (s *Server) retry(
 	})
 	rocketmq.DropFalseOrigins(m.GetProperties())
 	m.Topic = topic
-	if exhausted(limit) {
-		m.Topic = rocketmq.DeadLetterPrefix + name
-		delete(m.GetProperties(), record.PropertyDelay)
-		if err := b.EnsureTopic(ctx, m.GetTopic(), 1); err != nil {
-			return nil, err
-		}
+	if queues := retryQueues(group); queues > 0 && !exhausted(limit) {
+		return b.putCopy(ctx, c, name, s.retryQueue(ctx, b, topic, queues), m)
 	}
-	return b.putCopy(ctx, c, name, m)
+	m.Topic = rocketmq.DeadLetterPrefix + name
+	delete(m.GetProperties(), record.PropertyDelay)
+	if err := b.EnsureTopic(ctx, m.GetTopic(), 1); err != nil {
+		return nil, err
+	}
+	return b.putCopy(ctx, c, name, 0, m)
 }
 
-// retrySent is retry for a copy that the client has made. The Java client names the attempts only in its first try to
-// send it, so later tries are judged by the delay level. An orderly consumer sends only what it has given up.
+// retrySent is retry for a copy that the client has made, whose attempts include the retry that it asks for. The Java
+// client names them only in its first try to send it, so later tries are judged by the delay level. An orderly
+// consumer sends only what it has given up.
 func (s *Server) retrySent(
 	ctx context.Context, c *conn, b *broker, group string, m *client.Message, limit int64,
 ) (*client.Result, error) {
@@ -96,7 +119,7 @@ func (s *Server) retrySent(
 		return nil, err
 	}
 	return s.retry(ctx, c, b, group, m, func(limit int64) bool {
-		return int64(m.GetReconsumeTimes()) >= limit || failed && s.groups.orderly(group)
+		return int64(m.GetReconsumeTimes()) > limit || failed && s.groups.orderly(group)
 	}, limit)
 }
 
@@ -129,7 +152,9 @@ func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *broker) 
 
 // putCopy stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
 // stored and readable is a success, also without a slave.
-func (b *broker) putCopy(ctx context.Context, c *conn, group string, m *client.Message) (*client.Result, error) {
+func (b *broker) putCopy(
+	ctx context.Context, c *conn, group string, queueID int32, m *client.Message,
+) (*client.Result, error) {
 	origin := m.GetProperties()[rocketmq.PropertyRetryTopic]
 	if checkTopic(origin) != nil {
 		origin = m.GetTopic()
@@ -137,7 +162,7 @@ func (b *broker) putCopy(ctx context.Context, c *conn, group string, m *client.M
 	// The copy would get the traceparent of route.Untraced.
 	put, cancel := context.WithTimeout(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), copyTime)
 	defer cancel()
-	results, err := b.put(put, 0, route.Batch{Messages: []node.Message{node.MessageOf(m)}},
+	results, err := b.put(put, queueID, route.Batch{Messages: []node.Message{node.MessageOf(m)}},
 		b.serving.Load().StandIn != nil)
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -28,6 +29,9 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 	name := r.text("topic")
 	if r.err != nil {
 		return answer{}, r.err
+	}
+	if r.usesVIPChannel() && s.o.OldClient != nil {
+		s.o.OldClient()
 	}
 	t, fallback, err := s.routed(ctx, name)
 	if err == nil {
@@ -61,6 +65,11 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 		}
 	}
 	return jsonAnswer(object{"brokerDatas": brokers, "filterServerTable": object{}, "queueDatas": queues})
+}
+
+// usesVIPChannel reports whether the client, with its defaults, connects to the port two below a route's.
+func (r *request) usesVIPChannel() bool {
+	return r.Language == frame.Java && firstWithVIP <= r.Version && r.Version < firstWithoutVIP
 }
 
 // permOf returns the permission of a share in a route. A consumer sends to its retry topic where its message lies.

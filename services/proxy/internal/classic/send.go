@@ -63,12 +63,11 @@ func (r *request) takeTurn() {
 func (r *request) messages() (messages []node.Message) {
 	n, err := r.sendNames(), error(nil)
 	if len(r.body) > r.conn.s.o.MaxBody {
-		r.fail(errdefs.Invalid("body", "has %d bytes, more than the %d allowed", len(r.body), r.conn.s.o.MaxBody).
-			WithRemedy("split or compress it, or raise maxMessageSize"))
+		r.fail(r.conn.s.errBodySize(len(r.body)))
 		return nil
 	}
 	if batch := r.Field(n.batch); r.Code == sendBatch || batch == "true" || batch == "1" { // the C++ library writes 1
-		messages, err = parseBatch(r.body)
+		messages, err = parseBatch(r.body, r.reserve)
 	} else {
 		messages = []node.Message{{Body: r.body, Flag: r.int32(n.flag)}}
 		messages[0].Properties, err = parseProperties(r.Field(n.properties))
@@ -210,8 +209,7 @@ func (s *Server) destination(
 ) (route.Topic, int32, error) {
 	fits := func(t route.Topic, share route.Share) bool { return max(queueID, 0) < t.Accepting(share) }
 	t, share, err := s.share(ctx, b, topic, fits)
-	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == b.Name) &&
-		!strings.HasPrefix(topic, rocketmq.DeadLetterPrefix) {
+	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == b.Name) {
 		if err = who.Creating(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
 			t, share, err = s.share(ctx, b, topic, fits)
 		}
@@ -272,6 +270,9 @@ func (s *Server) countSent(results []*client.Result) {
 	}
 }
 
+// maxAnsweredIDs keeps the answer to a batch within a frame. No batch of the default maxMessageSize has more messages.
+const maxAnsweredIDs = 1 << 18
+
 // sent returns the answer to a send.
 func sent(c *conn, b *broker, topic string, results []*client.Result) (answer, error) {
 	first := results[0]
@@ -291,7 +292,7 @@ func sent(c *conn, b *broker, topic string, results []*client.Result) (answer, e
 	}
 	host := c.storeHost(b)
 	ids := make([]string, 0, 1) // on the stack, unless it is a batch
-	for _, r := range results {
+	for _, r := range results[:min(len(results), maxAnsweredIDs)] {
 		ids = append(ids, record.OffsetMessageID(host, r.GetOffset()))
 	}
 	a.list = []frame.Field{

@@ -37,15 +37,28 @@ type Options struct {
 	// AllowAdmin serves the requests that change topics, groups and offsets, also where rights are not enforced.
 	AllowAdmin bool
 	MaxPulled  int32 // messages in the answer to a pull
-	MaxBody    int   // bytes
-	MaxMemory  int64 // bytes that all connections may hold
+	// MaxPulledBytes bounds the records in that answer; the first may have more.
+	MaxPulledBytes int32
+	MaxBody        int   // bytes
+	MaxMemory      int64 // bytes that all connections may hold
 	// SendTimeout is the time that producers give a send.
 	SendTimeout time.Duration
 	// Traced says that spans are exported. A send then follows the property traceparent of its message.
 	Traced bool
+	// OldClient is called before a route goes to a client that uses the VIP channel by default; may be nil.
+	OldClient func()
 
 	Log   *slog.Logger
 	Meter metric.Meter
+}
+
+// Port says what a further port is for.
+type Port struct {
+	// Broker names the broker group that its requests mean; empty: any.
+	Broker string
+	// VIP says that it lies two below a port that routes name. Java clients with the VIP channel send everything but
+	// their heartbeats and pulls there.
+	VIP bool
 }
 
 // Server serves connections. Its methods may be called concurrently, Run once.
@@ -98,10 +111,10 @@ func (s *Server) connections() []*conn {
 }
 
 // Serve takes over a connection, and returns at once.
-func (s *Server) Serve(nc net.Conn) { s.serve(nc, nil) }
+func (s *Server) Serve(nc net.Conn) { s.serve(nc, Port{}) }
 
-func (s *Server) serve(nc net.Conn, only *broker) {
-	c := newConn(s, nc, only)
+func (s *Server) serve(nc net.Conn, port Port) {
+	c := newConn(s, nc, port)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Half of the memory is left to the requests of those that are connected.
@@ -121,9 +134,8 @@ func (s *Server) serve(nc net.Conn, only *broker) {
 	})
 }
 
-// Accept serves a further port until ctx ends. With the name of a broker group, that is the one which requests mean.
-// secure makes the handshake of a connection.
-func (s *Server) Accept(ctx context.Context, ln net.Listener, name string, secure func(net.Conn) (net.Conn, error)) {
+// Accept serves a further port until ctx ends. secure makes the handshake of a connection.
+func (s *Server) Accept(ctx context.Context, ln net.Listener, port Port, secure func(net.Conn) (net.Conn, error)) {
 	var handshakes sync.WaitGroup
 	defer handshakes.Wait()
 	defer context.AfterFunc(ctx, func() { _ = ln.Close() })()
@@ -141,7 +153,7 @@ func (s *Server) Accept(ctx context.Context, ln net.Listener, name string, secur
 		handshakes.Go(func() {
 			stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 			if nc, err := secure(raw); stop() && err == nil {
-				s.serve(nc, s.broker(name))
+				s.serve(nc, port)
 			} else {
 				_ = raw.Close() // secure has reported it
 			}

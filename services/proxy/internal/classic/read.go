@@ -1,0 +1,104 @@
+package classic
+
+import (
+	"bufio"
+	"io"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+// This file reads frames. A request that is too large, or for which there is no memory, is passed over and refused:
+// the client's producers and consumers share the connection, and must not lose it.
+
+// longestFrame is the most that is passed over, bytes. Greater lengths are the first bytes of TLS or of a text.
+const longestFrame = 256 << 20
+
+// read reads a frame into r, and returns how much memory it has taken.
+func (c *conn) read(in *bufio.Reader, r *request) (cost int, _ error) {
+	maxFrame := max(frame.DefaultMaxFrame, 2*c.s.o.MaxBody)
+	first, err := in.Peek(frame.PrefixSize)
+	if err != nil {
+		return 0, err
+	}
+	p, err := frame.ParsePrefix(first, max(maxFrame, longestFrame))
+	if err != nil {
+		return 0, err
+	}
+	switch size := frame.PrefixSize + p.Header; {
+	case p.Header > frame.MaxHeader:
+		r.refused = errdefs.Invalid("header", "has %d bytes, more than the %d allowed", p.Header, frame.MaxHeader).
+			WithRemedy("shorten the filter, or the message's properties, which may have %d bytes", record.MaxProperties)
+	case p.Header+p.Body > maxFrame:
+		r.refused = c.s.errBodySize(p.Body)
+	case size <= readBuffer:
+		var start []byte
+		if start, err = in.Peek(size); err == nil {
+			r.Command, err = c.parseHeader(p.Encoding, start[frame.PrefixSize:])
+			_, _ = in.Discard(size) // they are in the buffer
+		}
+	case c.take(2 * p.Header):
+		r.Command, _, err = remoting.ReadHeader(in, max(maxFrame, longestFrame))
+		c.take(-2 * p.Header)
+	default:
+		r.refused = errBusy
+	}
+	if r.refused != nil {
+		r.Command, err = frame.Skim(in, p)
+		return 0, err
+	}
+	if err != nil {
+		return 0, err
+	}
+	return c.readBody(in, r, p.Body)
+}
+
+func (s *Server) errBodySize(size int) error {
+	return errdefs.Invalid("body", "has %d bytes, more than the %d allowed", size, s.o.MaxBody).
+		WithRemedy("split or compress it, or raise maxMessageSize")
+}
+
+// parseHeader gives a usual send its fields as a list. Other requests get a map, whose strings may be kept one by one.
+func (c *conn) parseHeader(e frame.Encoding, text []byte) (*frame.Command, error) {
+	if len(text) > smallHeader {
+		return frame.Parse(e, text)
+	}
+	header := new(frame.Command)
+	if err := c.parser.Parse(e, text, header); err != nil {
+		return nil, err
+	}
+	if isSend(header.Code) && !header.Response() {
+		header.List = c.parser.List()
+	} else {
+		header.Fields = c.parser.Map()
+	}
+	return header, nil
+}
+
+// readBody takes memory as the bytes arrive, and returns how much. Where there is none, the request is refused.
+func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err error) {
+	need := requestCost + len(r.Remark)
+	for name, value := range r.Fields {
+		need += fieldCost + len(name) + len(value)
+	}
+	for _, f := range r.List {
+		need += fieldCost + len(f.Name) + len(f.Value)
+	}
+	for {
+		n := min(size-len(r.body), max(piece, len(r.body)))
+		need += n
+		if !c.take(need) {
+			_, err = in.Discard(size - len(r.body))
+			r.body, r.refused = nil, errBusy
+			return cost, err
+		}
+		at := len(r.body)
+		cost, need, r.body = cost+need, 0, slices.Grow(r.body, n)[:at+n]
+		if _, err = io.ReadFull(in, r.body[at:]); err != nil || len(r.body) == size {
+			return cost, err
+		}
+	}
+}
