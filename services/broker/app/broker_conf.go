@@ -108,6 +108,7 @@ func (b *brokerConf) translate(m machine) error {
 	b.refuse()
 	b.refuseFolders()
 	b.translateValues()
+	b.translatePulls()
 	b.translateRetention()
 	b.translateElected()
 	if len(b.c.Nodes) == 0 {

@@ -116,7 +116,7 @@ func TestRoutesWhileABrokerGroupIsDown(t *testing.T) {
 
 	c.call(0, 310, with(c.sendFields(), "n", "broker-a", "b", ordered, "i", "UNIQ_KEY\x01ID"), "fails")
 	c.eventually(12, fields{"topic": ordered, "key": "ID", "maxNum": "1", "_UNIQUE_KEY_QUERY": "true"}, "", succeeds)
-	c.call(0, 310, with(toSecond("%RETRY%"+normal), "j", "16", "i", "UNIQ_KEY\x01ID\x02RETRY_TOPIC\x01"+ordered), "fails")
+	c.call(0, 310, with(toSecond("%RETRY%"+normal), "j", "17", "i", "UNIQ_KEY\x01ID\x02RETRY_TOPIC\x01"+ordered), "fails")
 	r.bodiesIn("%DLQ%"+normal, 1) // beside its original
 
 	faults.Kill(second.Nodes[0].Processes()...)
@@ -166,7 +166,7 @@ func TestACopyIsRefusedWhileItsOriginalCannotBeLookedFor(t *testing.T) {
 	c.awaitRoute(topic, "broker-a:4:6 broker-b:4:6")
 	c.call(0, 310, with(c.sendFields("UNIQ_KEY=ID"), "n", "broker-a"), "fails")
 	c.eventually(12, fields{"key": "ID", "maxNum": "1", "_UNIQUE_KEY_QUERY": "true"}, "", succeeds)
-	given := with(c.sendFields("UNIQ_KEY=ID", "RETRY_TOPIC="+topic), "n", "broker-b", "b", "%RETRY%"+topic, "j", "16")
+	given := with(c.sendFields("UNIQ_KEY=ID", "RETRY_TOPIC="+topic), "n", "broker-b", "b", "%RETRY%"+topic, "j", "17")
 
 	home := r.broker.Nodes[0].Storage()
 	home.Freeze(true)

@@ -58,8 +58,6 @@ func parseProperties(text string) ([]byte, error) {
 		case name == "", value == "", name == rocketmq.PropertySender, name == "TANDEM_DUE_MS", name == propReceipt:
 		case name == record.PropertyWait && value != "false":
 		case name == record.PropertyDelay && (value == "0" || value[0] == '-'):
-		case strings.Contains(value, "\x01"):
-			return nil, errdefs.Invalid("properties", "the value of %.64q has the byte 01", name)
 		case name != record.PropertyCRC32:
 			props = record.AppendProperty(props, name, value)
 			mayRepeat = mayRepeat || len(names) == fewProperties || slices.Contains(names, name)

@@ -59,14 +59,12 @@ func TestPropertiesOfASend(t *testing.T) {
 		"a\x01old\x02" + many:                            sorted,
 		"__CRC32#\x011\x02WAIT\x01true\x02a\x01\x02\x02": "",
 		"WAIT\x01false\x02DELAY\x010":                    "WAIT\x01false\x02",
+		"a\x01b\x01c":                                    "a\x01b\x01c\x02",
 		"POP_CK\x010 1 2\x02a\x01\xff":                   "a\x01\ufffd\x02",
 	} {
 		if got, err := parseProperties(text); string(got) != want || err != nil {
 			t.Errorf("%q becomes %q, %v", text, got, err)
 		}
-	}
-	if _, err := parseProperties("a\x01b\x01c"); errdefs.ClassOf(err) != errdefs.InvalidArgument {
-		t.Errorf("a value with a separator: %v", err)
 	}
 }
 

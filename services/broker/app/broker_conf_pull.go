@@ -1,0 +1,37 @@
+package app
+
+import (
+	"log/slog"
+	"math"
+
+	proxy "github.com/tandemlog/tandem/services/proxy/app"
+)
+
+// translatePulls takes the limits of the answer to a pull. RocketMQ has one for messages in memory and one for messages
+// on the disk. The proxy cannot tell these apart, and takes the higher one: no client gets more than it asks for.
+func (b *brokerConf) translatePulls() {
+	for _, limit := range []struct {
+		own, prefix    string
+		inMemory, most int64 // inMemory is the default of RocketMQ
+	}{
+		{"proxy.classic.maxPullMessages", "maxTransferCountOnMessage", 32, proxy.MostPullMessages},
+		{"proxy.classic.maxPullBytes", "maxTransferBytesOnMessage", 256 << 10, proxy.MostPullBytes},
+	} {
+		memory, disk := limit.prefix+"InMemory", limit.prefix+"InDisk"
+		key, value := memory, limit.inMemory
+		if b.has(memory) {
+			value = b.number(memory, 1, math.MaxInt32)
+		}
+		if onDisk := b.number(disk, 1, math.MaxInt32); onDisk > value {
+			key, value = disk, onDisk
+		}
+		if b.d.IsSet(limit.own) {
+			continue
+		}
+		if value > limit.most {
+			b.d.Note(slog.LevelWarn, "%s: %s is %d, the most that a pull can get", b.byKey[key].Source, key, limit.most)
+		}
+		b.set(limit.own, min(value, limit.most), key)
+		b.used[memory], b.used[disk] = true, true
+	}
+}
