@@ -21,7 +21,7 @@ var (
 	// ErrTooLarge: a message is larger than Options.MaxMessage lets in.
 	ErrTooLarge = errdefs.New(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge, "the message is larger than this client takes").
 			WithRemedy("raise client.Options.MaxMessage (--max-message of tandemctl), or go on behind the message")
-	// ErrTransactionShared: a rollback is left to the next check, as a repeat may have just joined the transaction.
+	// ErrTransactionShared: a master of release 4 leaves a rollback to the next check. Later releases never say this.
 	ErrTransactionShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED", "the transaction stays open")
 	// ErrStalled: a stream that should speak was silent for longer than Options.Timeout.
 	ErrStalled = errdefs.New(errdefs.DeadlineExceeded, attempt.ReasonStalled, "the storage fell silent in the middle of a stream")

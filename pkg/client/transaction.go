@@ -48,28 +48,27 @@ func (p *Producer) PutHalf(ctx context.Context, group string, m *Message) (*Resu
 // (TRANSACTION_ENDED: it has the other outcome; TRANSACTION_NOT_FOUND; WRONG_PRODUCER_GROUP). After any other error the
 // transaction may still be open: call again, or leave it to AnswerChecks.
 func (p *Producer) EndTransaction(ctx context.Context, group, transactionID string, d Decision) error {
-	req := &storagev1.EndTransactionRequest{TransactionId: transactionID, ProducerGroup: group, Outcome: d}
-	return p.repeat(ctx, func(ctx context.Context, n *nodes.Node) error {
-		_, err := n.Delivery.EndTransaction(ctx, req)
-		return err
-	})
+	return p.End(ctx, &Ending{TransactionId: transactionID, ProducerGroup: group, Outcome: d})
 }
 
 // EndTransactionOn is EndTransaction for a half message that must have been put to this topic. It is for a caller that
 // acts for another, whose right on the topic it has checked.
 func (p *Producer) EndTransactionOn(ctx context.Context, topic, group, transactionID string, d Decision) error {
-	req := &storagev1.EndTransactionRequest{TransactionId: transactionID, ProducerGroup: group, Outcome: d, Topic: topic}
-	return p.repeat(ctx, func(ctx context.Context, n *nodes.Node) error {
-		_, err := n.Delivery.EndTransaction(ctx, req)
-		return err
-	})
+	return p.End(ctx, &Ending{TransactionId: transactionID, ProducerGroup: group, Outcome: d, Topic: topic})
 }
 
 // EndTransactionAt is EndTransaction for a caller that only has the Offset and the MessageId of the half message.
 func (p *Producer) EndTransactionAt(ctx context.Context, group string, offset int64, id string, d Decision) error {
-	req := &storagev1.EndTransactionRequest{Offset: &offset, MessageId: id, ProducerGroup: group, Outcome: d}
+	return p.End(ctx, &Ending{Offset: &offset, MessageId: id, ProducerGroup: group, Outcome: d})
+}
+
+// Ending names a transaction and its outcome.
+type Ending = storagev1.EndTransactionRequest
+
+// End is EndTransaction with every field of the request. A caller that passes on the answer to a check sets FromCheck.
+func (p *Producer) End(ctx context.Context, e *Ending) error {
 	return p.repeat(ctx, func(ctx context.Context, n *nodes.Node) error {
-		_, err := n.Delivery.EndTransaction(ctx, req)
+		_, err := n.Delivery.EndTransaction(ctx, e)
 		return err
 	})
 }
@@ -91,8 +90,8 @@ type CheckOptions struct {
 const parallelChecks = 16
 
 // AnswerChecks makes the caller a live producer of a group: the master asks it about transactions that have stayed
-// open, and what Decide says is stored. A transaction is checked at the Producer that put it while that one answers
-// checks, and otherwise at the group's producers in turn.
+// open, and what Decide says is stored. The first check goes to the Producer that put the message, if that one answers
+// checks, and the others go to the group's producers in turn. A later commit overrides a RollBack of Decide.
 //
 // It follows the master and outlasts outages. It returns, after the last call of Decide, when ctx ends (with its
 // error), the client is closed or a node refuses the request.
@@ -162,7 +161,9 @@ func (c *checker) listen(ctx context.Context, n *nodes.Node) error {
 func (c *checker) end(ctx context.Context, check *Check, d Decision) error {
 	ctx, cancel := context.WithTimeout(ctx, c.p.c.o.Timeout) // a deadline of ctx limits the whole loop
 	defer cancel()
-	return c.p.EndTransaction(ctx, c.o.Group, check.GetTransactionId(), d)
+	return c.p.End(ctx, &Ending{
+		TransactionId: check.GetTransactionId(), ProducerGroup: c.o.Group, Outcome: d, FromCheck: true,
+	})
 }
 
 func (c *checker) report(ctx context.Context, err error) {

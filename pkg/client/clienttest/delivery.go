@@ -19,6 +19,8 @@ type waiter struct {
 	outcome storagev1.TransactionOutcome // of a delayed message: commit is delivered, rollback is recalled
 	checks  int32
 	asked   bool // a check is to be sent
+	// provisional says that a check has rolled it back, which a commit overrides.
+	provisional bool
 }
 
 const (
@@ -131,7 +133,12 @@ func (s *Storage) EndTransaction(
 			return errdefs.New(errdefs.NotFound, "TRANSACTION_NOT_FOUND", "the id names no half message")
 		case w.message.GetProperties()["PGROUP"] != req.GetProducerGroup():
 			return errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another group has put the message")
-		case !s.end(w, req.GetOutcome()):
+		case w.outcome == waits && req.GetOutcome() == dropped:
+			w.provisional = req.GetFromCheck()
+		case w.provisional && req.GetOutcome() == delivered:
+			w.outcome, w.provisional = waits, false
+		}
+		if !s.end(w, req.GetOutcome()) {
 			return errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_ENDED", "the transaction has the other outcome")
 		}
 		return nil

@@ -106,7 +106,7 @@ func table() map[string]string {
 		"services/storage/internal/derived":                 "rocketmq/record watermark vfs derived/queue",
 		"services/storage/internal/derived/waiting":         "rocketmq/record derived durable vfs rocketmq",
 		"services/storage/internal/revive":                  "rocketmq/record store derived/queue derived/waiting receipt rocketmq backoff",
-		"services/storage/internal/delivery":                "rocketmq/record store derived derived/waiting durable mappedfile vfs rocketmq backoff watermark",
+		"services/storage/internal/delivery":                "rocketmq/record store dedup derived derived/waiting durable mappedfile vfs rocketmq backoff watermark",
 		"services/storage/internal/replication":             "replication/wire replication/link replication/acks watermark backoff",
 		"services/storage/internal/replication/wire":        "",
 		"services/storage/internal/replication/link":        "replication/wire watermark",

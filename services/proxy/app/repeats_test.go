@@ -46,11 +46,12 @@ func TestAWindowHoldsAcrossProxiesAndProtocols(t *testing.T) {
 
 	first := c.put("half", "UNIQ_KEY=E", "TRAN_MSG=true", "CHECK_IMMUNITY_TIME_IN_SECONDS=900", "DEDUP_KEY=payment")
 	repeat := c.put("after a restart", "UNIQ_KEY=F", "TRAN_MSG=true", "DEDUP_KEY=payment")
-	end := fields{"producerGroup": "producers", "commitLogOffset": offsetOf(repeat), "msgId": "E"}
-	c.call(0, 37, with(end, "commitOrRollback", "12"), "") // of the first sender
-	c.call(0, 37, with(end, "commitOrRollback", "8", "msgId", "F", "transactionId", repeat.Fields["transactionId"]), "")
+	end := fields{"producerGroup": "producers", "commitOrRollback": "8"}
+	c.call(0, 37, with(end, "commitLogOffset", offsetOf(repeat), "msgId", "F"), "")
+	c.call(0, 37, with(end, "commitLogOffset", offsetOf(first), "msgId", "E"), "")
+	c.put("last")
 	committed := c.records(c.begin(11, pullFields(2, time.Minute), "")())
-	if offsetOf(repeat) != offsetOf(first) || len(committed) != 1 || string(committed[0].Body) != "half" {
+	if len(committed) != 2 || string(committed[0].Body) != "after a restart" || string(committed[1].Body) != "last" {
 		t.Errorf("the transaction of a repeat ends as %+v", committed)
 	}
 	if v := c.records(c.begin(11, pullFields(0, time.Minute), "")())[0]; v.PreparedTransactionOffset != 0 {

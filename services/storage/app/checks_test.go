@@ -89,12 +89,21 @@ func TestBadNewsEndARelay(t *testing.T) {
 	}
 }
 
+// question is a check, and the producer that has got it.
+type question struct {
+	producer string
+	number   int32
+}
+
 // checkedProducer is a producer of the group "shop" that reports its name for each check, and decides nothing.
-func checkedProducer(ctx context.Context, c *client.Client, name string, asked chan<- string) *client.Producer {
+func checkedProducer(ctx context.Context, c *client.Client, name string, asked chan<- question) *client.Producer {
 	p, ready := c.Producer(client.ProducerOptions{}), make(chan string, 16)
 	go p.AnswerChecks(ctx, client.CheckOptions{
 		Group: "shop", OnReady: func(addr string) { ready <- addr },
-		Decide: func(context.Context, *client.Check) client.Decision { asked <- name; return client.Undecided },
+		Decide: func(_ context.Context, check *client.Check) client.Decision {
+			asked <- question{name, check.GetCheck()}
+			return client.Undecided
+		},
 	})
 	<-ready
 	return p
@@ -108,32 +117,24 @@ func TestTheSenderIsAskedAndThenTheOthersInTurn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	asked := make(chan string, 100)
+	asked := make(chan question, 1000)
 	for _, name := range []string{"a", "b", "c"} {
 		checkedProducer(t.Context(), c, name, asked)
 	}
-	ctx, leave := context.WithCancel(t.Context())
-	defer leave()
-	half, err := checkedProducer(ctx, c, "sender", asked).PutHalf(ctx, "shop",
+	half, err := checkedProducer(t.Context(), c, "sender", asked).PutHalf(t.Context(), "shop",
 		&client.Message{Topic: laterTopic, QueueId: new(int32(0)), Body: []byte("x")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 3 {
-		if name := <-asked; name != "sender" {
-			t.Fatalf("%s was asked while the sender was live", name)
+	// The checks reach their producers side by side, so each one reports its number.
+	names := make([]string, 5)
+	for slices.Contains(names, "") {
+		if check := <-asked; int(check.number) <= len(names) {
+			names[check.number-1] = check.producer
 		}
 	}
-	leave()
-	var others []string
-	for len(others) < 3 {
-		if name := <-asked; name != "sender" {
-			others = append(others, name)
-		}
-	}
-	slices.Sort(others)
-	if !slices.Equal(others, []string{"a", "b", "c"}) {
-		t.Errorf("asked %v", others)
+	if !slices.Equal(names, []string{"sender", "a", "b", "c", "sender"}) {
+		t.Errorf("asked %v", names)
 	}
 	if err := c.Producer(client.ProducerOptions{}).EndTransaction(t.Context(), "shop", half.GetTransactionId(),
 		client.Commit); err != nil {

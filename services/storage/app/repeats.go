@@ -9,7 +9,6 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
@@ -52,23 +51,14 @@ func (a *app) runRepeats(ctx context.Context) error {
 }
 
 // withdrawn is store.Options.Withdrawn. Its error tells a client that the put is not stored, and may be tried again.
-func (a *app) withdrawn(ctx context.Context, e waiting.Entry, share time.Duration, otherBody bool) (bool, error) {
+func (a *app) withdrawn(ctx context.Context, e waiting.Entry) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, outcomeTime)
 	defer cancel()
-	withdrawn, err := a.delivery.Withdrawn(ctx, e, share, otherBody)
+	withdrawn, err := a.delivery.Withdrawn(ctx, e)
 	if err != nil && errdefs.ReasonOf(err) != errdefs.ReasonNotMaster {
 		err = derived.ErrIndexBehind.WithMsg("it is not known yet what has become of the first copy").Wrap(err)
 	}
 	return withdrawn, err
-}
-
-// shareTime is delivery.Options.Share. Without a key a repeat has the message id of the first copy, and so its sender.
-func (a *app) shareTime(half waiting.Record) time.Duration {
-	_, keyed := half.View.Property(rocketmq.PropertyDedupKey)
-	if w := a.topics.Windows(); !keyed || !w.Provisional && w.ByTopic[half.Topic()] == 0 {
-		return 0
-	}
-	return time.Duration(a.cfg.waitingRules().Immunity(half.View)) * time.Millisecond
 }
 
 func (a *app) dedupStatus() *storagev1.DedupStatus {

@@ -91,10 +91,7 @@ func TestAWindowDropsOnlyRepeats(t *testing.T) {
 		{"TIMER_DELAY_SEC=900"},
 		{"TIMER_DELAY_MS=900000"},
 		{fmt.Sprint("TIMER_DELIVER_MS=", time.Now().Add(time.Hour).UnixMilli())},
-		{"TRAN_MSG=true", "PGROUP=shop"},
-		{"TRAN_MSG=true", "PGROUP=other"},
 		{"DEDUP_KEY=1"},
-		{"DEDUP_KEY=1", "TRAN_MSG=true", "PGROUP=shop"},
 		{"KEYS=k"},
 		{"other=property"},
 		{"__SHARDINGKEY=a"},
@@ -111,7 +108,7 @@ func TestAWindowDropsOnlyRepeats(t *testing.T) {
 	}
 	body = []byte("another body")
 	wantStored(t, put(nil, 0))
-	wantRepeat(t, firsts[13], put([]string{"DEDUP_KEY=1", "UNIQ_KEY=3", "TAGS=c", "DELAY=3"}, 0))
+	wantRepeat(t, firsts[11], put([]string{"DEDUP_KEY=1", "UNIQ_KEY=3", "TAGS=c", "DELAY=3"}, 0))
 	n.awaitMetric(float64(len(distinct)+1), "storage_dedup_dropped_total", `topic="`+laterTopic+`"`)
 
 	long := later("DEDUP_KEY=" + strings.Repeat("k", 256))
@@ -135,18 +132,13 @@ func TestARepeatOfWhatWasWithdrawnIsStored(t *testing.T) {
 			t.Fatal(reason)
 		}
 	}
-	first := wantStored(t, n.put([]byte("committed"), half))
-	for range 2 {
-		wantRepeat(t, first, n.put([]byte("repeat"), half))
-		n.wantEnd(first.GetTransactionId(), true, "")
-	}
+	n.wantEnd(wantStored(t, n.put([]byte("committed"), half)).GetTransactionId(), true, "")
 	soon := later("TIMER_DELAY_MS=50", "UNIQ_KEY=1")
 	delivered := wantStored(t, n.put([]byte("delivered"), soon))
 	n.awaitQueued(laterTopic, 2)
 	wantRepeat(t, delivered, n.put([]byte("delivered"), soon))
 	n.halt()
 	n.start().awaitWritable()
-	wantRepeat(t, first, n.put([]byte("repeat"), half))
 	wantStored(t, n.put([]byte("recalled"), timed))
 	n.wantBodies(laterTopic, "committed", "delivered")
 }
@@ -192,65 +184,33 @@ func TestABatchStoresWhatWasRecalled(t *testing.T) {
 	n.wantBodies(laterTopic, "known", "first", "new", "last")
 }
 
-// A rollback that comes just after a second sender has joined may be the first sender's, or the answer to a check.
-func TestASharedTransactionIsLeftToItsNewSender(t *testing.T) {
-	t.Parallel()
-	n := alone(t)
-	withWindow(t, n)
-	id := n.half("first", "DEDUP_KEY=long", "CHECK_IMMUNITY_TIME_IN_SECONDS=900")
-	if shared := n.half("second", "DEDUP_KEY=long"); shared != id {
-		t.Fatalf("the repeat has the transaction %s, not %s", shared, id)
-	}
-	n.wantEnd(id, false, "TRANSACTION_SHARED")
-	n.wantEnd(id, true, "")
-	id = n.half("wrong", "DEDUP_KEY=refused", "CHECK_IMMUNITY_TIME_IN_SECONDS=900")
-	n.half("wrong", "DEDUP_KEY=refused")
-	n.wantEnd(id, false, "TRANSACTION_SHARED")
-	n.wantEnd(n.half("corrected", "DEDUP_KEY=refused"), true, "")
-	n.wantEnd(id, true, "") // the second sender's
-	n.wantBodies(laterTopic, "first", "corrected", "wrong")
-
-	id = n.half("unwanted", "DEDUP_KEY=short", "CHECK_IMMUNITY_TIME_IN_SECONDS=1")
-	n.awaitWaiting(0, 0, 1)
-	n.half("unwanted", "DEDUP_KEY=short")
-	n.wantEnd(n.checks("shop")().GetTransactionId(), false, "")
-	n.wantEnd(id, true, "TRANSACTION_ENDED")
-
-	again := later("TRAN_MSG=true", "PGROUP=shop", "UNIQ_KEY=1")
-	n.wantEnd(n.put([]byte("x"), again).GetTransactionId(), false, "")
-	second := wantStored(t, n.put([]byte("x"), again))
-	n.awaitWaiting(0, 0, 1)
-	wantRepeat(t, second, n.put([]byte("x"), again))
-}
-
-// The log does not show that a sender has joined, so the next master has to assume it.
-func TestASharedTransactionOutlivesItsMaster(t *testing.T) {
+func TestTheRepeatsOfATransactionAreDroppedAtTheirCommit(t *testing.T) {
 	t.Parallel()
 	g := group(t, syncMaster, 1)
 	withWindow(t, g...)
-	const long = "CHECK_IMMUNITY_TIME_IN_SECONDS=900"
-	shared, unkeyed := g[0].half("first", "DEDUP_KEY=1", long), g[0].half("unwanted", long)
-	short := g[0].half("unwanted", "DEDUP_KEY=2", "CHECK_IMMUNITY_TIME_IN_SECONDS=1")
-	g[0].half("second", "DEDUP_KEY=1")
-	wrong := g[0].half("wrong", "DEDUP_KEY=4", "UNIQ_KEY=4", long)
-	g[0].half("wrong", "DEDUP_KEY=4")
-	g[0].wantEnd(wrong, false, "TRANSACTION_SHARED")
+	n := g[0]
+	wrong, corrected := n.half("wrong", "DEDUP_KEY=1"), n.half("corrected", "DEDUP_KEY=1")
+	again, afterFailover := n.half("again", "DEDUP_KEY=1"), n.half("after the failover", "DEDUP_KEY=1")
+	n.wantEnd(wrong, false, "")
+	n.wantEnd(corrected, true, "")
+	n.wantEnd(again, true, "")
+	n.wantEnd(again, false, "TRANSACTION_ENDED")
+	n.awaitMetric(1, "storage_dedup_dropped_total", `topic="`+laterTopic+`"`)
 	if _, err := g[1].promote(false); err != nil {
 		t.Fatal(err)
 	}
-	n := g[1].awaitWritable()
+	n = g[1].awaitWritable()
 	n.awaitSlaves(1)
-	n.wantEnd(n.half("unwanted", "DEDUP_KEY=3", long), false, "")
-	n.wantEnd(shared, false, "TRANSACTION_SHARED")
-	if again := n.half("first", "DEDUP_KEY=1"); again != shared {
-		t.Errorf("a repeat with the same body has the transaction %s, not %s", again, shared)
+	n.wantEnd(afterFailover, true, "")
+	n.wantEnd(again, true, "")
+
+	// Plain sends, and the transactions of other producer groups, are other messages.
+	wantStored(t, n.put([]byte("plain"), later("DEDUP_KEY=1")))
+	if got := n.endTransaction("other", n.half("other group", "DEDUP_KEY=1", "PGROUP=other"), true); got != "" {
+		t.Error(got)
 	}
-	n.wantEnd(shared, true, "")
-	n.wantEnd(n.half("corrected", "DEDUP_KEY=4", "UNIQ_KEY=4"), true, "")
-	n.wantEnd(unkeyed, false, "")
-	n.wantEnd(n.checks("shop")().GetTransactionId(), false, "") // the check waits until its answer can count
-	n.wantEnd(short, true, "TRANSACTION_ENDED")
-	n.wantBodies(laterTopic, "first", "corrected")
+	n.awaitWaiting(0, 0, 0)
+	n.wantBodies(laterTopic, "corrected", "plain", "other group")
 }
 
 func TestATopicThatIsCreatedAgainHasAnEmptyWindow(t *testing.T) {

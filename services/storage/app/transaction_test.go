@@ -1,15 +1,16 @@
 package app
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
@@ -127,24 +128,90 @@ func TestOnlyChecksThatAProducerGetsCount(t *testing.T) {
 	}
 	n.awaitWaiting(0, 0, 2)
 	n.wantBodies(rocketmq.TopicTransactionCheckMax, "no answer")
-	n.wantEnd(id, true, "TRANSACTION_ENDED")
+	n.wantEnd(id, true, "") // the sender's commit overrides the give-up
+	n.wantBodies(laterTopic, "no answer")
 	if c := n.checks("absent")(); c.GetTransactionId() != absent || c.GetCheck() != 1 {
 		t.Errorf("%v", c)
 	}
 }
 
-func TestAHalfMessageThatIsPutTwiceIsOneTransaction(t *testing.T) {
+// The application tries a transaction again with the same message, and its second send overtakes the first rollback.
+func TestEachHalfMessageIsATransactionOfItsOwn(t *testing.T) {
 	t.Parallel()
 	n := alone(t).start().awaitWritable()
-	for i, commit := range []bool{true, false} {
-		key := fmt.Sprint("UNIQ_KEY=", i)
-		first, second := n.half("x", key), n.half("x", key)
-		n.wantEnd(first, commit, "")
-		n.wantEnd(second, commit, "")
-		n.wantEnd(first, !commit, "TRANSACTION_ENDED")
-	}
+	first, second, third := n.half("x", "UNIQ_KEY=1"), n.half("x", "UNIQ_KEY=1"), n.half("x", "UNIQ_KEY=1")
+	n.wantEnd(first, false, "")
+	n.wantEnd(second, true, "")
+	n.wantEnd(first, true, "TRANSACTION_ENDED")
+	n.awaitWaiting(0, 0, 1)
+	n.wantEnd(third, true, "")
 	n.awaitWaiting(0, 0, 0)
-	n.wantBodies(laterTopic, "x")
+	n.wantBodies(laterTopic, "x", "x")
+	n.wantBodies(rocketmq.TopicTransactionOp, "0", "1", "2")
+}
+
+// answerCheck ends a transaction of the group "shop" as the answer to a check does.
+func (n *node) answerCheck(id string, outcome storagev1.TransactionOutcome) {
+	n.t.Helper()
+	req := &storagev1.EndTransactionRequest{ProducerGroup: "shop", TransactionId: id, Outcome: outcome, FromCheck: true}
+	if _, err := storagev1.NewDeliveryServiceClient(n.conn).EndTransaction(n.t.Context(), req); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func TestACommitOverridesTheRollbackOfACheckAtTheNextMaster(t *testing.T) {
+	t.Parallel()
+	g := group(t, syncMaster, 1)
+	next, old := g[1].start(), g[0].start().awaitWritable()
+	old.awaitSlaves(1)
+	id := old.half("slow")
+	old.answerCheck(id, client.RollBack)
+	next.awaitEnd(old.end64())
+	next.awaitWaiting(0, 0, 0)
+	if _, err := next.promote(false); err != nil {
+		t.Fatal(err)
+	}
+	next.awaitWritable().awaitSlaves(1)
+	next.wantEnd(id, true, "")
+	next.wantEnd(id, true, "")
+	next.wantEnd(id, false, "TRANSACTION_ENDED")
+	next.awaitWaiting(0, 0, 0)
+	next.wantBodies(laterTopic, "slow")
+}
+
+func TestACommitAfterRetentionHasRemovedItsMessageIsCounted(t *testing.T) {
+	t.Parallel()
+	n := alone(t, keeps(2)).start().awaitWritable()
+	id := n.half("slow")
+	n.answerCheck(id, client.RollBack)
+	n.putLarge(14)
+	n.awaitRetention(n.end64())
+	n.wantEnd(id, true, "TRANSACTION_NOT_FOUND")
+	n.awaitMetric(1, "storage_delivery_unknown_commits_total")
+	if !strings.Contains(n.log.String(), "a commit names a transaction that this log does not have") {
+		t.Error("the commit is not logged")
+	}
+}
+
+func TestChecksAndTheirCommitHaveRocketMQsProperties(t *testing.T) {
+	t.Parallel()
+	n := alone(t, quickChecks(2)).start().awaitWritable()
+	id, next := n.half("x", "UNIQ_KEY=A", "TRANSACTION_CHECK_TIMES=9"), n.checks("shop")
+	want := func(m *storagev1.StoredMessage, number string) {
+		t.Helper()
+		got := m.GetMessage().GetProperties()
+		if got["TRANSACTION_CHECK_TIMES"] != number || got["__transactionId__"] != "A" || got["TANDEM_SERIAL"] != "" {
+			t.Errorf("check %q: %v", number, got)
+		}
+	}
+	want(next().GetMessage(), "1")
+	want(next().GetMessage(), "2")
+	n.awaitWaiting(0, 0, 0)
+	n.wantEnd(id, true, "")
+	n.answerCheck(n.half("y", "UNIQ_KEY=A", "CHECK_IMMUNITY_TIME_IN_SECONDS=900"), client.Commit)
+	delivered := n.queued(laterTopic)
+	want(delivered[0], "")
+	want(delivered[1], "1")
 }
 
 func TestACommitWithoutItsSlaveIsNotConfirmed(t *testing.T) {

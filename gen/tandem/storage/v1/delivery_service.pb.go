@@ -185,7 +185,10 @@ type EndTransactionRequest struct {
 	MessageId string `protobuf:"bytes,5,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	// If set, the half message must have been put to this topic, or else the answer is TRANSACTION_NOT_FOUND. It is for a
 	// caller that has checked another's right on that topic, such as a proxy.
-	Topic         string `protobuf:"bytes,6,opt,name=topic,proto3" json:"topic,omitempty"`
+	Topic string `protobuf:"bytes,6,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Set it in the answer to a check. The sender's local transaction may still be running then, so such a rollback gives
+	// way to a later commit.
+	FromCheck     bool `protobuf:"varint,7,opt,name=from_check,json=fromCheck,proto3" json:"from_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -260,6 +263,13 @@ func (x *EndTransactionRequest) GetTopic() string {
 		return x.Topic
 	}
 	return ""
+}
+
+func (x *EndTransactionRequest) GetFromCheck() bool {
+	if x != nil {
+		return x.FromCheck
+	}
+	return false
 }
 
 type EndTransactionResponse struct {
@@ -517,7 +527,7 @@ func (*RelayChecksRequest_Reached) isRelayChecksRequest_News() {}
 // LiveProducer is a producer that can be asked about transactions.
 type LiveProducer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Property TANDEM_PRODUCER of its half messages; 1 to 255 bytes. It is asked about these, whatever their group.
+	// Property TANDEM_PRODUCER of its half messages; 1 to 255 bytes. It gets their first check, whatever their group.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The producer groups for which it is also asked about the transactions of others.
 	Groups        []string `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
@@ -891,7 +901,7 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\rrecall_handle\x18\x02 \x01(\tR\frecallHandle\"/\n" +
 	"\x0eRecallResponse\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\"\x83\x02\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\"\xa2\x02\n" +
 	"\x15EndTransactionRequest\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12%\n" +
 	"\x0eproducer_group\x18\x02 \x01(\tR\rproducerGroup\x12?\n" +
@@ -899,7 +909,9 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x03H\x00R\x06offset\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x05 \x01(\tR\tmessageId\x12\x14\n" +
-	"\x05topic\x18\x06 \x01(\tR\x05topicB\t\n" +
+	"\x05topic\x18\x06 \x01(\tR\x05topic\x12\x1d\n" +
+	"\n" +
+	"from_check\x18\a \x01(\bR\tfromCheckB\t\n" +
 	"\a_offset\"\x18\n" +
 	"\x16EndTransactionResponse\"b\n" +
 	"\x18CheckTransactionsRequest\x12%\n" +

@@ -39,12 +39,13 @@ type DeliveryServiceClient interface {
 	// RECALL_TOO_LATE: its time has come. NOT_FOUND with MESSAGE_NOT_FOUND: the handle names no message of this log.
 	Recall(ctx context.Context, in *RecallRequest, opts ...grpc.CallOption) (*RecallResponse, error)
 	// EndTransaction commits a half message or rolls it back. The first outcome holds: the same one again is OK and
-	// writes nothing, the other one is FAILED_PRECONDITION with TRANSACTION_ENDED. NOT_FOUND with TRANSACTION_NOT_FOUND:
-	// the id names no half message of this log. PERMISSION_DENIED with WRONG_PRODUCER_GROUP: another group has put it.
+	// writes nothing, the other one is FAILED_PRECONDITION with TRANSACTION_ENDED. But a commit overrides a rollback with
+	// from_check, and a give-up after the last check. NOT_FOUND with TRANSACTION_NOT_FOUND: the id names no half message
+	// of this log. PERMISSION_DENIED with WRONG_PRODUCER_GROUP: another group has put it.
 	EndTransaction(ctx context.Context, in *EndTransactionRequest, opts ...grpc.CallOption) (*EndTransactionResponse, error)
 	// CheckTransactions makes the caller a live producer of a group: it is sent open transactions of that group and
-	// answers with EndTransaction, or not at all while it does not know. A check goes to the producer that put the
-	// message while that is live, and otherwise to the group's producers in turn.
+	// answers with EndTransaction, or not at all while it does not know. The first check goes to the producer that put
+	// the message if that is live, and the others go to the group's producers in turn.
 	// The first response is empty and says that the stream is registered. It ends when the node stops accepting writes.
 	CheckTransactions(ctx context.Context, in *CheckTransactionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckTransactionsResponse], error)
 	// RelayChecks is CheckTransactions for a caller that stands for many producers, such as a proxy. It names them as
@@ -139,12 +140,13 @@ type DeliveryServiceServer interface {
 	// RECALL_TOO_LATE: its time has come. NOT_FOUND with MESSAGE_NOT_FOUND: the handle names no message of this log.
 	Recall(context.Context, *RecallRequest) (*RecallResponse, error)
 	// EndTransaction commits a half message or rolls it back. The first outcome holds: the same one again is OK and
-	// writes nothing, the other one is FAILED_PRECONDITION with TRANSACTION_ENDED. NOT_FOUND with TRANSACTION_NOT_FOUND:
-	// the id names no half message of this log. PERMISSION_DENIED with WRONG_PRODUCER_GROUP: another group has put it.
+	// writes nothing, the other one is FAILED_PRECONDITION with TRANSACTION_ENDED. But a commit overrides a rollback with
+	// from_check, and a give-up after the last check. NOT_FOUND with TRANSACTION_NOT_FOUND: the id names no half message
+	// of this log. PERMISSION_DENIED with WRONG_PRODUCER_GROUP: another group has put it.
 	EndTransaction(context.Context, *EndTransactionRequest) (*EndTransactionResponse, error)
 	// CheckTransactions makes the caller a live producer of a group: it is sent open transactions of that group and
-	// answers with EndTransaction, or not at all while it does not know. A check goes to the producer that put the
-	// message while that is live, and otherwise to the group's producers in turn.
+	// answers with EndTransaction, or not at all while it does not know. The first check goes to the producer that put
+	// the message if that is live, and the others go to the group's producers in turn.
 	// The first response is empty and says that the stream is registered. It ends when the node stops accepting writes.
 	CheckTransactions(*CheckTransactionsRequest, grpc.ServerStreamingServer[CheckTransactionsResponse]) error
 	// RelayChecks is CheckTransactions for a caller that stands for many producers, such as a proxy. It names them as

@@ -63,12 +63,13 @@ func validProducers(group string) bool {
 	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducers
 }
 
-// beginTransaction makes a half message one that this connection is asked about.
-func (s *Server) beginTransaction(c *conn, m *node.Message, group string) {
-	group = cmp.Or(m.Property(propProducers), strings.Clone(group)) // it is kept, and not the whole header
-	if validProducers(group) {
-		m.SetProperty(propProducers, group)
-		m.SetProperty(rocketmq.PropertySender, s.changeProducers(c, func(gs []string) []string { return append(gs, group) }))
+// beginTransaction makes a half message one that this connection is asked about first. A message that was consumed and
+// is sent on still names the group of its first producer, and only that group can answer for it.
+func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
+	own = strings.Clone(own) // it is kept, and not the whole header
+	if group := cmp.Or(m.Property(propProducers), own); group == own && validProducers(own) {
+		m.SetProperty(propProducers, own)
+		m.SetProperty(rocketmq.PropertySender, s.changeProducers(c, func(gs []string) []string { return append(gs, own) }))
 	}
 }
 
@@ -121,12 +122,18 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 			return answer{}, err
 		}
 	}
-	err := b.Producer.EndTransactionAt(ctx, group, offset, id, decision)
-	// A repeat by an application's key has a message id of its own, and got the first copy's as its transaction id.
-	if first := r.Field("transactionId"); errdefs.ClassOf(err) == errdefs.NotFound && first != "" && first != id {
-		err = b.Producer.EndTransactionAt(ctx, group, offset, first, decision)
+	checked := r.Field("fromTransactionCheck")
+	ending := &client.Ending{
+		Offset: &offset, MessageId: id, ProducerGroup: group, Outcome: decision,
+		FromCheck: checked == "true" || checked == "1", // the C++ library writes 1
 	}
-	if errors.Is(err, client.ErrTransactionShared) { // the producer is asked again, and has nothing to do now
+	err := b.Producer.End(ctx, ending)
+	// A master of release 4 joins a repeat with a key to its first copy, and gives it that copy's id as transaction id.
+	if first := r.Field("transactionId"); errdefs.ClassOf(err) == errdefs.NotFound && first != "" && first != id {
+		ending.MessageId = first
+		err = b.Producer.End(ctx, ending)
+	}
+	if errors.Is(err, client.ErrTransactionShared) { // such a master will ask the producer again
 		err = nil
 	}
 	return answer{}, err

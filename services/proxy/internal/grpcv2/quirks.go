@@ -61,6 +61,18 @@ func tooEarly(language v2.Language, half *client.StoredMessage) bool {
 		time.Since(time.UnixMilli(half.GetStoreTimestamp())) < cppFirstCheck
 }
 
+// hidesTransactionID reports whether a client keeps the transaction id of a check from its application. The proxy may
+// then mark that id. It has to, because the Go, C++ and C# clients, and older versions of the others, set no source.
+func hidesTransactionID(language v2.Language) bool {
+	switch language {
+	case v2.Language_JAVA, v2.Language_GOLANG, v2.Language_CPP, v2.Language_DOT_NET, v2.Language_PYTHON,
+		v2.Language_NODE_JS:
+		return true
+	default:
+		return false
+	}
+}
+
 // ackError returns the gRPC error that takes the place of an acknowledgement's status, or nil. The Go client's simple
 // consumer ignores the status. Its push consumer repeats the call after every gRPC error, so an invalid handle stays a
 // status; and UNAVAILABLE would close the connection with the Telemetry stream.

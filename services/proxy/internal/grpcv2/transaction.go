@@ -3,6 +3,7 @@ package grpcv2
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -13,6 +14,9 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
+// checkSuffix ends the transaction id in a check, for the clients that do not say that an outcome answers a check.
+const checkSuffix = "/check"
+
 // EndTransaction commits a transaction or rolls it back. The producer group of a half message is its topic.
 func (s *Server) EndTransaction(
 	ctx context.Context, req *v2.EndTransactionRequest,
@@ -22,16 +26,16 @@ func (s *Server) EndTransaction(
 		if err := core.CheckTopic(topic); err != nil {
 			return err
 		}
-		b, id, err := s.core.Resolve(req.GetTransactionId(), "transaction id")
-		switch {
-		case err != nil:
-		case req.GetResolution() == v2.TransactionResolution_COMMIT:
-			err = b.Producer.EndTransactionOn(ctx, topic, topic, id, client.Commit)
-		case req.GetResolution() == v2.TransactionResolution_ROLLBACK:
-			err = b.Producer.EndTransactionOn(ctx, topic, topic, id, client.RollBack)
-		default: // the Go client's answer to a check whose outcome it does not know
+		qualified, checked := strings.CutSuffix(req.GetTransactionId(), checkSuffix)
+		b, id, err := s.core.Resolve(qualified, "transaction id")
+		// The Go client answers a check whose outcome it does not know without a resolution.
+		if decision := decisionOf(req.GetResolution()); err == nil && decision != client.Undecided {
+			err = b.Producer.End(ctx, &client.Ending{
+				TransactionId: id, Topic: topic, ProducerGroup: topic, Outcome: decision,
+				FromCheck: checked || req.GetSource() == v2.TransactionSource_SOURCE_SERVER_CHECK,
+			})
 		}
-		if errors.Is(err, client.ErrTransactionShared) { // the producer is asked again, and has nothing to do now
+		if errors.Is(err, client.ErrTransactionShared) { // a master of release 4 will ask the producer again
 			return nil
 		}
 		if errdefs.ClassOf(err) == errdefs.InvalidArgument {
@@ -40,6 +44,17 @@ func (s *Server) EndTransaction(
 		return err
 	})
 	return &v2.EndTransactionResponse{Status: status}, nil
+}
+
+func decisionOf(resolution v2.TransactionResolution) client.Decision {
+	switch resolution {
+	case v2.TransactionResolution_COMMIT:
+		return client.Commit
+	case v2.TransactionResolution_ROLLBACK:
+		return client.RollBack
+	default:
+		return client.Undecided
+	}
 }
 
 // RelayChecks passes the checks of all broker groups on to the producers, until ctx ends.
@@ -60,10 +75,14 @@ func (p *session) ask(from *route.Broker, check *client.Check) bool {
 	if p.stalled.Load() {
 		wait = time.Millisecond
 	}
+	id := core.Qualify(from, check.GetTransactionId())
+	if hidesTransactionID(p.language) {
+		id += checkSuffix
+	}
 	select {
 	case p.checks <- &v2.RecoverOrphanedTransactionCommand{
 		Message:       outgoing(&v2.Resource{ResourceNamespace: p.namespace, Name: half.GetMessage().GetTopic()}, half),
-		TransactionId: core.Qualify(from, check.GetTransactionId()),
+		TransactionId: id,
 	}:
 		p.stalled.Store(false)
 		return true

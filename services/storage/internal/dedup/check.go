@@ -1,7 +1,6 @@
 package dedup
 
 import (
-	"bytes"
 	"context"
 	"math"
 	"net/netip"
@@ -53,8 +52,6 @@ type Repeat struct {
 	// First is in the log. SamePut says that another try of this very put has stored it.
 	First   *First
 	SamePut bool
-	// OtherBody says that only its key makes the record a repeat of First.
-	OtherBody bool
 	// Twin is the number, from 1, of an earlier record of the same put.
 	Twin int
 }
@@ -65,7 +62,7 @@ type First struct {
 	Size, QueueID                       int32
 	StoreHost                           netip.AddrPort
 	MessageID                           string
-	Waits                               *waiting.Entry
+	Waits                               *waiting.Ticket
 }
 
 // Stores reports whether the record with that index has to be stored.
@@ -142,7 +139,7 @@ func (f *Filter) first(c *Check, maxSize int, same func(*record.View) bool) (fir
 func (f *Filter) describe(v *record.View) *First {
 	id, _ := v.Property(record.PropertyUniqueKey)
 	first := &First{v.PhysicalOffset, v.QueueOffset, v.StoreTimestamp, v.Size, v.QueueID, v.StoreHost, string(id), nil}
-	if e, waits := f.o.Waiting.EntryOf(v); waits {
+	if e, waits := f.o.Waiting.TicketOf(v); waits {
 		first.Waits, first.QueueID, first.QueueOffset = &e, waiting.RealQueue(v), -1
 	}
 	return first
@@ -187,7 +184,7 @@ func (f *Filter) findInWindow(c *Check, records [][]byte) {
 		earlier = make(map[uint64][]int, len(records))
 	}
 	for i, rec := range records {
-		if !c.Stores(i) || record.Decode(rec, v) != nil {
+		if !c.Stores(i) || record.Decode(rec, v) != nil || isHalf(v) {
 			continue
 		}
 		hash := w.hashOf(sentTo(v), v)
@@ -217,12 +214,10 @@ func (f *Filter) repeatInWindow(c *Check, hash uint64) Repeat {
 	if _, keyed := v.Property(rocketmq.PropertyDedupKey); keyed {
 		maxSize = math.MaxInt
 	}
-	var otherBody bool
 	first := f.first(c, maxSize, func(first *record.View) bool {
-		otherBody = !bytes.Equal(first.Body, v.Body)
 		return w.counts(c.Topic, first, c.Now) && sameMessage(first, v)
 	})
-	return Repeat{First: first, OtherBody: otherBody}
+	return Repeat{First: first}
 }
 
 func isTwin(rec []byte, v *record.View) bool {

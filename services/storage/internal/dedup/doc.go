@@ -13,6 +13,9 @@
 // Windows (window.go) are followed in the log by every node, so a new master has them. Their entries are also written
 // to files (FORMAT.md), which spare a start the reading of the log.
 //
+// Half messages are in no window, as a transaction that is rolled back stands in for no other one. Package delivery
+// drops their repeats at the commit, and finds the first copy in a Commits.
+//
 // What this package does not do: it appends nothing, waits for no slave, and does not know whether a first copy was
 // recalled or rolled back. Package store does that.
 package dedup

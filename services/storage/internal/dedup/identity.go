@@ -82,7 +82,7 @@ func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 		return true
 	})
 	// A half message may be rolled back, and only its producer group can end it, so it stands in for no other send.
-	if string(v.Topic) != rocketmq.TopicTransactionHalf {
+	if !isHalf(v) {
 		group = nil
 	}
 	dst = appendFields(dst, topic, group, key)

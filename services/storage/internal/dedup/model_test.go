@@ -60,7 +60,7 @@ func (w *walk) repeats(offset int64, m message, putID uint64) bool {
 	first, ok := w.model[offset]
 	window := w.windows.ByTopic[m.topic]
 	return ok && (putID != 0 && first.putID == putID ||
-		window > 0 && w.now.Sub(first.stored).Abs() <= window && first.identity() == m.identity())
+		!m.half && window > 0 && w.now.Sub(first.stored).Abs() <= window && first.identity() == m.identity())
 }
 
 func (w *walk) play(p try) {

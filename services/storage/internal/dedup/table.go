@@ -56,6 +56,7 @@ func (e entry) left(now int64) uint64 { return (e.key - uint64(now)) & expiryMas
 type table struct {
 	shards   [shardCount]shard
 	maxSlots int   // of a shard
+	maxEqual int   // entries with one hash
 	used     int64 // slots of all shards, expired entries included
 	slots    int64
 	evicted  int64 // entries before this log offset may have been removed for lack of memory
@@ -70,7 +71,7 @@ type shard struct {
 }
 
 func newTable(memory int64) *table {
-	return &table{maxSlots: int(max(memory/MinMemory, 1)) * pageSlots}
+	return &table{maxSlots: int(max(memory/MinMemory, 1)) * pageSlots, maxEqual: maxEqual}
 }
 
 // capacity returns how many entries the table keeps at least.
@@ -146,7 +147,7 @@ func (t *table) place(s *shard, e entry, now int64) {
 		}
 		equal++
 	}
-	if equal < maxEqual {
+	if equal < t.maxEqual {
 		s.set(i, e)
 		s.used++
 		t.used++

@@ -162,6 +162,9 @@ func (w *window) readBack(now time.Time) (more bool) {
 
 // take adds a record of the log if it is in a window that is longer than the topic's window in known.
 func (w *window) take(v *record.View, now int64, known map[string]time.Duration) {
+	if isHalf(v) {
+		return
+	}
 	topic := sentTo(v)
 	if d := w.windows.ByTopic[string(topic)]; d > known[string(topic)] && expiry(v, d) >= now {
 		w.add(w.hashOf(topic, v), v, d, now)

@@ -46,7 +46,6 @@ func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error 
 		case t.table.State(it.Ref) != waiting.Open:
 		case err != nil:
 			s.postpone(ctx, t, it, err)
-		case s.leaveToSender(t, it, r):
 		case it.Retry.Checks < s.o.MaxChecks && s.ask(ctx, t, rd, &it, r):
 		case it.Retry.Checks >= s.o.MaxChecks,
 			s.o.MaxAge > 0 && it.Retry.Failures >= minFailures && time.Since(time.UnixMilli(it.Due)) > s.o.MaxAge:
@@ -65,13 +64,13 @@ func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error 
 func (s *Service) ask(ctx context.Context, t *term, rd *round, it *waiting.Item, r waiting.Record) bool {
 	sender, group, now := waiting.Sender(r.View), waiting.Group(r.View), time.Now()
 	topic := r.Topic()
-	if s.producers.expects(sender, group, topic, time.UnixMilli(r.View.StoreTimestamp), now) {
+	if it.Retry.Checks == 0 && s.producers.expects(sender, group, topic, time.UnixMilli(r.View.StoreTimestamp), now) {
 		it.Retry.At = now.Add(min(time.Second, s.o.CheckInterval)).UnixMilli()
 		t.table.Postpone(*it)
 		return true
 	}
 	p := s.producers.next(sender, group, topic, *it)
-	if sender != "" && (p == nil || p.id != sender) && now.Sub(s.warnedAt) > time.Minute {
+	if sender != "" && it.Retry.Checks == 0 && (p == nil || p.id != sender) && now.Sub(s.warnedAt) > time.Minute {
 		s.warnedAt = now
 		s.o.Log.WarnContext(ctx, "the producer of an open transaction takes no checks: it has ended, or lost its stream",
 			"producer", fmt.Sprintf("%.255s", sender), "group", group, "another_is_asked", p != nil)
@@ -79,8 +78,9 @@ func (s *Service) ask(ctx context.Context, t *term, rd *round, it *waiting.Item,
 	if p == nil {
 		return false
 	}
-	it.Retry.Asked = p.number
-	c := &Check{Half: r, Number: it.Retry.Checks + 1, Producer: p.id, reached: make(chan bool, 1)}
+	it.Retry.Asked, it.Retry.Sent = p.number, it.Retry.Checks+1
+	t.table.Postpone(*it) // the answer may come before the round has ended
+	c := &Check{Half: r, Number: it.Retry.Sent, Producer: p.id, reached: make(chan bool, 1)}
 	if !rd.offer(p.stream, c) {
 		return false
 	}
@@ -131,7 +131,7 @@ func (s *Service) giveUp(ctx context.Context, t *term, it waiting.Item, r waitin
 			fmt.Errorf("group %q has not ended it after %d checks", waiting.Group(r.View), it.Retry.Checks))
 	case errdefs.ClassOf(err) == errdefs.InvalidArgument:
 		s.postpone(ctx, t, it, err)
-	case !errors.Is(err, errClosed) && !errors.Is(err, ErrShared): // the next round puts the check off
+	case !errors.Is(err, errClosed):
 		return err
 	}
 	return nil

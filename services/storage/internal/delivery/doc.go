@@ -7,7 +7,9 @@
 // rules keep that true. A term begins only when the table has read the entire log. It appends only in its epoch and
 // while its table is valid. It remembers what it has closed until the table has read that.
 //
-// A repeat can join an open transaction, which the log does not show. shares.go holds its rollback and its checks back.
+// Each half message is a transaction of its own. A rollback that answers a check, and a give-up, are provisional: a
+// commit writes the half record again, and closes that one. In a topic with a window, the commit of a repeat delivers
+// nothing (commits.go).
 //
 // RocketMQ does not read outcomes from the log. Handback keeps its progress files for the day when it gets the folder.
 //

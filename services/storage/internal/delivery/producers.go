@@ -16,6 +16,9 @@ const (
 	// A sender that has lost its stream is waited for as long as the check interval, within these bounds. The upper one
 	// is the time in which a client gives up the connection to a frozen master.
 	minGrace, maxGrace = 2 * time.Second, 15 * time.Second
+	// senderTries is how often the first check is offered to a sender that does not take it, before others are asked.
+	// With the default interval that takes a minute.
+	senderTries = 7
 	// maxRegistered bounds the producers of one stream and their groups, together.
 	maxRegistered = 1 << 20
 )
@@ -158,22 +161,37 @@ func (ps *producers) expects(sender, group, topic string, stored, now time.Time)
 	return now.Sub(ps.left[sender]) < ps.grace || stored.Before(ps.began) && now.Sub(ps.began) < ps.grace
 }
 
-// next returns whom to ask about a transaction: its sender, or else the producer of its group after the one that was
-// asked last. It returns nil if there is none.
+// next returns whom to ask about a transaction. The first check goes to its sender, and each further one to the
+// producer of its group after the one that was asked last. It returns nil if there is none.
 func (ps *producers) next(sender, group, topic string, it waiting.Item) *producer {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	list := ps.named(sender, group, topic)
-	first := len(list) - 1 // its newest stream
-	if len(list) == 0 {
-		if list = taking(ps.byGroup[group], topic); len(list) == 0 {
-			return nil
+	senders, members := ps.named(sender, group, topic), taking(ps.byGroup[group], topic)
+	switch {
+	case len(senders)+len(members) == 0:
+		return nil
+	case it.Retry.Asked == 0 && len(senders) > 0:
+		return senders[len(senders)-1] // its newest stream
+	case it.Retry.Asked == 0:
+		return members[it.QueueOffset%int64(len(members))] // spreads the load
+	case len(senders) > 0 && it.Retry.Checks == 0 && it.Retry.Failures < senderTries:
+		members = nil
+	}
+	return after(it.Retry.Asked, senders, members) // a gRPC client may be a sender without being in the group
+}
+
+// after returns the producer with the next higher number in any of the lists, or else the one with the lowest.
+func after(number int64, lists ...[]*producer) *producer {
+	var higher, lowest []*producer
+	for _, list := range lists {
+		if i, _ := search(list, number+1); i < len(list) {
+			higher = append(higher, list[i])
+		} else if len(list) > 0 {
+			lowest = append(lowest, list[0])
 		}
-		first = int(it.QueueOffset % int64(len(list))) // spreads the load
 	}
-	if it.Retry.Asked == 0 {
-		return list[first]
+	if len(higher) == 0 {
+		higher = lowest
 	}
-	i, _ := search(list, it.Retry.Asked+1)
-	return list[i%len(list)]
+	return slices.MinFunc(higher, func(a, b *producer) int { return cmp.Compare(a.number, b.number) })
 }

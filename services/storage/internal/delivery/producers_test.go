@@ -34,7 +34,13 @@ func TestTurnsGoRoundTheProducersOfAllStreams(t *testing.T) {
 	want("e", "cda") // it does not answer for this group
 	ps.remove(large, "b")
 	want("b", "cdac")
-	want("plain", "plainplain")
+	want("plain", "plainplain") // until the first check has reached it, or it has refused that for a minute
+	it.Retry.Failures = senderTries
+	want("plain", "acdplain")
+	it.Retry = waiting.Retry{}
+	want("c", "c")
+	it.Retry.Checks = 1
+	want("c", "dacd")
 	ps.close(large)
 	want("plain", "aa")
 	ps.close(small)

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -29,6 +30,7 @@ const (
 
 // Log is the commit log.
 type Log interface {
+	FirstOffset() int64
 	End() int64
 	Readable() *watermark.Mark
 	FlushNow(ctx context.Context) (int64, error)
@@ -42,10 +44,11 @@ type Options struct {
 	MaxAge time.Duration
 	// Queue returns a queue of the topic that is read now, queueID if it is one. It fails only when ctx ends.
 	Queue func(ctx context.Context, topic string, queueID int32) (int32, error)
-	// Share returns for how long a repeat would keep a transaction open; 0: no other sender can join it.
-	Share func(half waiting.Record) time.Duration
-	Log   *slog.Logger
-	Meter metric.Meter
+	// Window returns the window within which a topic delivers the repeats of a transaction once.
+	Window func(topic string) dedup.Span
+	Rules  waiting.Rules
+	Log    *slog.Logger
+	Meter  metric.Meter
 }
 
 // Service closes waiting records. Its methods may be called concurrently.
@@ -61,15 +64,20 @@ type Service struct {
 	lateness  metric.Float64Histogram
 	warnedAt  time.Time // of the last warning about an absent sender; only the round of checks uses it
 
-	mu     sync.Mutex // held from the look at a record's state to the append that closes it
-	term   *term
-	shares *shares
+	unknownCommits atomic.Int64
+
+	mu      sync.Mutex // held from the look at a record's state to the append that closes it
+	term    *term
+	commits *dedup.Commits // of the term
 }
 
 // New makes a Service. feed is the index's feed.
 func New(o Options, log Log, st *store.Store, index *waiting.Index, feed *derived.Feed) (*Service, error) {
 	o.Log = o.Log.With("component", "delivery")
-	s := &Service{o: o, log: log, store: st, index: index, feed: feed, producers: newProducers(o.CheckInterval)}
+	s := &Service{
+		o: o, log: log, store: st, index: index, feed: feed, producers: newProducers(o.CheckInterval),
+		commits: dedup.NewCommits(),
+	}
 	return s, s.instrument()
 }
 
@@ -79,6 +87,9 @@ func (s *Service) Run(ctx context.Context) error {
 	wg.Go(func() { s.loop(ctx, waiting.Deliver, 10*time.Millisecond, s.deliver) })
 	wg.Go(func() { s.loop(ctx, waiting.Check, 250*time.Millisecond, s.check) })
 	wg.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.setTerm(nil)
 	return nil
 }
 

@@ -20,9 +20,13 @@ const (
 	givenUp
 	setAside
 	moved
+	dropped  // committed, and not delivered because a repeat of it was
+	reopened // written again for a commit that overrides a provisional rollback
 )
 
-var outcomeNames = [...]string{"delivered", "recalled", "committed", "rolled_back", "given_up", "set_aside", "moved"}
+var outcomeNames = [...]string{
+	"delivered", "recalled", "committed", "rolled_back", "given_up", "set_aside", "moved", "duplicate", "reopened",
+}
 
 // Status says what waits.
 type Status struct {
@@ -76,5 +80,7 @@ func (s *Service) instrument() error {
 			observe(s.closed[how].Load(), attribute.String("outcome", name))
 		}
 	})
+	set.Totals("storage.delivery.unknown_commits", "{call}", "commits of transactions that the log does not have",
+		func(observe instrument.Observe) { observe(s.unknownCommits.Load()) })
 	return set.Err()
 }

@@ -21,13 +21,16 @@ var errClosed = errors.New("the record does not wait any more")
 
 // term is the time for which both an epoch and a table last.
 type term struct {
-	writer store.Writer
-	table  *waiting.Table
-	ready  atomic.Bool // the table has read all that earlier terms have written
+	writer  store.Writer
+	table   *waiting.Table
+	ready   atomic.Bool // the table has read all that earlier terms have written
+	earlier earlierCommits
 
 	// Guarded by Service.mu.
 	closing map[subject]closure // until the table has read that
 	pruned  int64               // the table's end at the last look
+	// notesCommits is set by the first commit in a topic with a window. From then on Service.commits is kept.
+	notesCommits bool
 }
 
 // closure is how a subject was closed.
@@ -56,11 +59,8 @@ func (s *Service) begin(ctx context.Context) (*term, error) {
 		w, err := s.store.Writer()
 		t := s.term
 		if table := s.index.Table(); err == nil && (t == nil || t.writer != w || t.table != table) {
-			if t == nil || t.writer != w {
-				s.shares = newShares(w)
-			}
-			t = &term{writer: w, table: table, closing: map[subject]closure{}}
-			s.term = t
+			t = &term{writer: w, table: table, earlier: newEarlierCommits(), closing: map[subject]closure{}}
+			s.setTerm(t)
 		}
 		s.mu.Unlock()
 		if err != nil || t.ready.Load() && t.table.Err() == nil {
@@ -72,12 +72,15 @@ func (s *Service) begin(ctx context.Context) (*term, error) {
 		if err == nil {
 			t.ready.Store(true)
 		} else if t.table == s.index.Table() || ctx.Err() != nil {
-			s.mu.Lock()
-			s.shares.began = time.Now() // no commit was taken until now
-			s.mu.Unlock()
 			return nil, err
 		}
 	}
+}
+
+// setTerm ends the present term, and begins the next one unless that is nil. Service.mu is held.
+func (s *Service) setTerm(next *term) {
+	s.term = next
+	s.commits.Clear() // the log may have been truncated
 }
 
 // catchUp waits until the table of the term has read all that is in the log now.
@@ -95,6 +98,7 @@ func (s *Service) catchUp(ctx context.Context, t *term) error {
 }
 
 // close appends d, which closes r, unless another record does: errClosed. It returns the end of what it has appended.
+// In place of the commit record of a repeat it appends an op record that says so.
 func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outcome, d record.Draft) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,14 +109,15 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	if t != s.term || t.table.Err() != nil {
 		return 0, derived.ErrIndexBehind
 	}
-	if t.closing[subjectOf(r.Entry)].end > 0 || t.table.State(r.Entry.Ref) != waiting.Open {
+	from := waiting.Open
+	if how == reopened {
+		from = waiting.Provisional
+	}
+	if t.closing[subjectOf(r.Entry)].end > 0 || t.table.State(r.Entry.Ref) != from {
 		return 0, errClosed
 	}
-	if (how == rolledBack || how == givenUp) && s.sharedFor(r) > 0 {
-		if how == rolledBack {
-			s.shares.refused[r.Entry.Key] = true
-		}
-		return 0, ErrShared
+	if how == committed && s.isRepeat(r) {
+		how, d = dropped, waiting.DroppedCommit(r.Entry.QueueOffset, time.Now().UnixMilli())
 	}
 	ops := t.opsAfter(r.Entry, how)
 	end, err := t.writer.Append(ctx, d)
@@ -124,8 +129,10 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 		end = max(end, opEnd)
 	}
 	t.closing[subjectOf(r.Entry)] = closure{end, how}
-	if how != moved && r.Entry.Queue == waiting.Halves {
-		delete(s.shares.refused, r.Entry.Key)
+	if how == committed && t.notesCommits {
+		s.commits.Add(r.View)
+	} else if how == dropped {
+		s.store.CountRepeat(r.Topic())
 	}
 	s.closed[how].Add(1)
 	return end, nil
@@ -134,11 +141,11 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 // opsAfter returns the half records for which RocketMQ needs an op record, besides the record that closes e.
 func (t *term) opsAfter(e waiting.Entry, how outcome) []int64 {
 	switch {
-	case e.Queue != waiting.Halves:
+	case e.Queue != waiting.Halves, how == reopened:
 		return nil
 	case how == moved:
 		return []int64{e.QueueOffset}
-	case how == rolledBack:
+	case how == rolledBack, how == dropped:
 		return t.table.Siblings(e)
 	}
 	return append(t.table.Siblings(e), e.QueueOffset)

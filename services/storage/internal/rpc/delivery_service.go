@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/storage/internal/delivery"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -39,19 +40,16 @@ func (s *Delivery) EndTransaction(
 	if !commit && req.GetOutcome() != storagev1.TransactionOutcome_TRANSACTION_OUTCOME_ROLLBACK {
 		return nil, errdefs.Invalid("outcome", "%v is neither a commit nor a roll back", req.GetOutcome())
 	}
-	id := req.GetTransactionId()
-	if id == "" && req.Offset != nil {
-		var err error
-		if id, err = s.Service.TransactionAt(ctx, req.GetOffset(), req.GetMessageId()); err != nil {
-			return nil, err
-		}
-	}
 	who := authz.From(ctx)
-	err := s.Service.End(ctx, req.GetProducerGroup(), id, commit, func(topic string) error {
-		if req.GetTopic() != "" && req.GetTopic() != topic {
-			return delivery.ErrNoTransaction
-		}
-		return who.CheckFound(rights.Pub, rights.Topic(topic), "the topic of the transaction")
+	err := s.Service.End(ctx, delivery.Ending{
+		ID: req.GetTransactionId(), Offset: req.Offset, MessageID: req.GetMessageId(), Group: req.GetProducerGroup(),
+		Commit: commit, Checked: req.GetFromCheck(),
+		May: func(topic string) error {
+			if req.GetTopic() != "" && req.GetTopic() != topic {
+				return delivery.ErrNoTransaction
+			}
+			return who.CheckFound(rights.Pub, rights.Topic(topic), "the topic of the transaction")
+		},
 	})
 	if err != nil {
 		return nil, err
@@ -136,9 +134,9 @@ func checkOf(c *delivery.Check) *storagev1.CheckTransactionsResponse {
 	}
 	v := *c.Half.View
 	d, _ := c.Half.Delivered() // a commit reports what is wrong with it
-	v.Topic, v.QueueID, v.Properties = []byte(d.Topic), d.QueueID, d.Properties
+	v.Topic, v.QueueID, v.Properties = []byte(d.Topic), d.QueueID, waiting.WithCheck(d.Properties, c.Number)
 	return &storagev1.CheckTransactionsResponse{
 		Message:       storedOf([]store.Record{{Offset: v.PhysicalOffset, View: v}})[0],
-		TransactionId: c.Half.Entry.Handle(), Check: c.Number,
+		TransactionId: c.Half.Ticket().Handle(), Check: c.Number,
 	}
 }

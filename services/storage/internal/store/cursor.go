@@ -2,7 +2,6 @@ package store
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -36,7 +35,7 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 	if s.o.Repeats != nil {
 		s.o.Repeats.BeginEpoch(dispatched)
 	}
-	s.epoch.Store(&epoch{began: time.Now(), start: end, cursors: cursors, inherited: tail})
+	s.epoch.Store(&epoch{cursors: cursors, inherited: tail})
 	return nil
 }
 

@@ -81,11 +81,11 @@ type Result struct {
 	QueueOffset    int64
 	StoreTimestamp int64
 	StoreHost      netip.AddrPort
-	MessageID      string         // UNIQ_KEY
-	Acked, Flushed int            // slaves that have it, and those among them that flushed it
-	Waits          *waiting.Entry // of a message that waits; its QueueOffset is -1
-	Repeat         bool           // the message was in the log before, and the rest describes that copy
-	Err            error          // why Status is not PutOK
+	MessageID      string          // UNIQ_KEY
+	Acked, Flushed int             // slaves that have it, and those among them that flushed it
+	Waits          *waiting.Ticket // of a message that waits; its QueueOffset is -1
+	Repeat         bool            // the message was in the log before, and the rest describes that copy
+	Err            error           // why Status is not PutOK
 }
 
 // Pending is a message that is in the log and whose result is not known yet.
@@ -188,13 +188,16 @@ func (s *Store) beginWaiting(ctx context.Context, w Wait, sc *scratch, p *Pendin
 	if waits {
 		p.QueueID, p.light = d.QueueID, nil
 	}
+	if d.Topic == rocketmq.TopicTransactionHalf {
+		waiting.SetSerial(d)
+	}
 	if err = s.appendDraft(ctx, d.Properties, w, sc, p); p.Repeat {
 		return err
 	}
 	p.QueueID = queueID
 	var v record.View
 	if waits && p.Status == PutOK && record.Decode(sc.rec, &v) == nil {
-		e, _ := s.o.Waiting.EntryOf(&v)
+		e, _ := s.o.Waiting.TicketOf(&v)
 		p.Waits, p.QueueOffset = &e, -1
 	}
 	return err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -13,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/traffic"
 )
 
 // notePut gives sc.draft the put id of m, a record of the batch, and notes in sc.check how repeats are recognised.
@@ -67,7 +67,7 @@ func (s *Store) appendUnlessRepeat(ctx context.Context, w Wait, sc *scratch, p *
 		if w.Hurried {
 			return ErrWouldWait
 		}
-		if err := s.askOutcomes(ctx, c, p.MessageID); err != nil {
+		if err := s.askOutcomes(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -82,20 +82,16 @@ func inDoubt(c *dedup.Check, r dedup.Repeat) bool {
 	}
 	_, asked := c.Withdrawn[r.First.Offset]
 	queue := r.First.Waits.Queue
-	return !asked && (queue == waiting.Timers && !r.SamePut || queue == waiting.Halves && (!r.SamePut || c.FirstTry != 0))
+	return !asked && (queue == waiting.Timers && !r.SamePut || queue == waiting.Halves && c.FirstTry != 0)
 }
 
-// askOutcomes notes in c which first copies were withdrawn. id is the message id of a put that has one message.
-func (s *Store) askOutcomes(ctx context.Context, c *dedup.Check, id string) error {
+// askOutcomes notes in c which first copies were withdrawn.
+func (s *Store) askOutcomes(ctx context.Context, c *dedup.Check) error {
 	for _, r := range c.Repeats {
 		if !inDoubt(c, r) {
 			continue
 		}
-		var share time.Duration // as long as the first sender had before its first check
-		if e := r.First.Waits; e.Queue == waiting.Halves && (r.First.MessageID != id || r.OtherBody) {
-			share = time.Duration(e.Due-r.First.StoreTimestamp) * time.Millisecond
-		}
-		withdrawn, err := s.o.Withdrawn(ctx, *r.First.Waits, share, r.OtherBody)
+		withdrawn, err := s.o.Withdrawn(ctx, r.First.Waits.Entry)
 		if err != nil {
 			return err
 		}
@@ -151,6 +147,11 @@ func dropRepeats(c *dedup.Check, b *commitlog.Batch, p *Pending) {
 		records = append(records, rec)
 	}
 	b.Records, p.light = records, light
+}
+
+// CountRepeat counts a repeat that was dropped at its commit.
+func (s *Store) CountRepeat(topic string) {
+	s.traffic.dropped.Add(s.o.Now(), 1, 0, traffic.Name{Topic: topic})
 }
 
 // resultOf returns the first copy's result for its repeat.

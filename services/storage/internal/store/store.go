@@ -90,9 +90,8 @@ type Options struct {
 	Waiting waiting.Rules
 	// Repeats finds the first copy of a message; nil: every put is stored.
 	Repeats *dedup.Filter
-	// Withdrawn reports whether a timed or half message was recalled or rolled back. Else another sender shares its
-	// transaction for the time share. It is needed with Repeats.
-	Withdrawn func(ctx context.Context, e waiting.Entry, share time.Duration, otherBody bool) (bool, error)
+	// Withdrawn reports whether a timed or half message was recalled or rolled back. It is needed with Repeats.
+	Withdrawn func(ctx context.Context, e waiting.Entry) (bool, error)
 	// Keys is the key index; nil: there is none.
 	Keys       Keys
 	StoreHost  netip.AddrPort // stored in each record and in offset message ids
@@ -171,9 +170,6 @@ func (s *Store) FlushTimeout() time.Duration {
 
 // epoch is the state of one period in which this node accepts writes.
 type epoch struct {
-	began time.Time
-	start int64 // the log's end then
-
 	light sync.Mutex // held while cursors of light queues are used
 
 	mu      sync.RWMutex // guards cursors

@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -35,9 +34,6 @@ func (s *Store) Writer() (Writer, error) {
 	}
 	return w, nil
 }
-
-// Began returns when the epoch began, and where the log ended then.
-func (w Writer) Began() (at time.Time, offset int64) { return w.epoch.began, w.epoch.start }
 
 // Append appends a record and returns its end. The topic table and maxMessageSize have judged the message at its put,
 // and are not asked again. An error of class InvalidArgument says that this record will never be taken.

@@ -39,7 +39,7 @@ func (r Record) Delivered() (record.Draft, error) {
 	d := r.CopyTo(string(topic), int32(queue))
 	if r.Entry.Queue == Halves {
 		d.SysFlag, d.PreparedTransactionOffset = d.SysFlag|record.TransactionCommit, r.Entry.Offset
-		d.Properties = without(d.Properties, rocketmq.PropertySender)
+		d.Properties = commitProperties(d.Properties)
 	}
 	if !ok || queue < 0 || queue > math.MaxInt32 {
 		return d, errdefs.Invalid(field(propRealQueue), "names no queue")

@@ -15,7 +15,7 @@ const (
 	passes               // the entry is in its queue and does not wait: a recall
 	closes               // Ref
 	claims               // the oldest open record of the kind Queue with Key
-	ends                 // the transaction with Key
+	ends                 // the transaction with Key; Offset is what a commit record names, or -1
 	endsAt               // the transaction of the half record Ref
 )
 
@@ -24,7 +24,7 @@ type event struct {
 	Entry
 	at     int64
 	action action
-	marks  bool   // what it closes is committed, or recalled
+	ending ending // of what it closes
 	group  string // of which the entry that it opens is a retry
 }
 
@@ -33,29 +33,31 @@ func (r Rules) events(dst []event, v *record.View) []event {
 	at := v.PhysicalOffset
 	e, waits := r.EntryOf(v)
 	recall := waits && e.Queue == Timers && has(v, propRecall)
+	how := plain
 	if recall {
-		dst = append(dst, event{e, at, passes, false, ""})
+		dst, how = append(dst, event{e, at, passes, plain, ""}), marks
 	} else if waits {
-		dst = append(dst, event{e, at, opens, false, retryGroup(e.Queue, v)})
+		dst = append(dst, event{e, at, opens, plain, retryGroup(e.Queue, v)})
 	}
 	claim := func(kind Queue) []event {
-		return append(dst, event{Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, claims, false, ""})
+		return append(dst, event{Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, claims, plain, ""})
 	}
 	switch ref, refers := refIn(v); {
 	case string(v.Topic) == rocketmq.TopicTransactionCheckMax:
 		topic, _ := v.Property(propRealTopic)
-		return append(dst, event{Entry{Key: keyOf(Halves, topic, v)}, at, ends, false, ""})
+		return append(dst, event{Entry{Offset: -1, Key: keyOf(Halves, topic, v)}, at, ends, provisional, ""})
 	case refers:
-		return append(dst, event{Entry{Ref: ref}, at, closes, recall, ""})
+		return append(dst, event{Entry{Ref: ref}, at, closes, how, ""})
 	case waits:
 		if recall || e.Queue == Timers && has(v, propRolls) {
-			return append(dst, event{e, at, claims, recall, ""})
+			return append(dst, event{e, at, claims, how, ""})
 		}
 		return dst
 	case string(v.Topic) == rocketmq.TopicTransactionOp:
 		return opEvents(dst, v)
 	case record.Transaction(v.SysFlag) == record.TransactionCommit:
-		dst = append(dst, event{Entry{Key: keyOf(Halves, v.Topic, v)}, at, ends, true, ""})
+		half := Entry{Offset: v.PreparedTransactionOffset, Key: keyOf(Halves, v.Topic, v)}
+		dst = append(dst, event{half, at, ends, marks, ""})
 	}
 	if id, _ := v.PutID(); id != 0 { // a producer has sent on what was delivered; that closes nothing
 		return dst
@@ -79,7 +81,7 @@ func Concerns(v *record.View) bool { return len(Rules{}.events(nil, v)) > 0 }
 func opEvents(dst []event, v *record.View) []event {
 	for text := range bytes.SplitSeq(v.Body, []byte(",")) {
 		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil && n >= 0 && v.QueueID == 0 {
-			dst = append(dst, event{Entry{Ref: Ref{Halves, n}}, v.PhysicalOffset, endsAt, false, ""})
+			dst = append(dst, event{Entry{Ref: Ref{Halves, n}}, v.PhysicalOffset, endsAt, endingOf(v), ""})
 		}
 	}
 	return dst

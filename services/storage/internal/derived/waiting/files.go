@@ -105,7 +105,9 @@ func (t *Table) read(p *page, dst []Entry, closedToo bool) ([]Entry, error) {
 		t.err = derived.ErrIndexDamaged.Wrap(err)
 		return nil, t.err
 	}
-	for r, b := p.First, f.buf; len(b) > 0; r.QueueOffset, b = r.QueueOffset+1, b[entrySize:] {
+	// Behind the newest record lie entries that were truncated, or that the table is about to add.
+	last := t.lists[p.First.Queue].last.QueueOffset
+	for r, b := p.First, f.buf; len(b) > 0 && r.QueueOffset <= last; r.QueueOffset, b = r.QueueOffset+1, b[entrySize:] {
 		open := p.Open.has(r.QueueOffset)
 		if !open && !closedToo {
 			continue

@@ -27,7 +27,7 @@ func TestFormatHasTheExamples(t *testing.T) {
 	w.must(err)
 	for name, text := range map[string]string{
 		"entry":  hex.EncodeToString(w.index.Table().files.appendEntry(nil, &w.open[0])),
-		"handle": w.open[0].Handle(), "snapshot": hex.EncodeToString(snapshot),
+		"handle": Ticket{Entry: w.open[0]}.Handle(), "snapshot": hex.EncodeToString(snapshot),
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(string(page)), ""), name+text) {
 			t.Errorf("FORMAT.md lacks: %s %s", name, text)
@@ -50,7 +50,8 @@ func FuzzSnapshot(f *testing.F) {
 }
 
 func FuzzHandle(f *testing.F) {
-	f.Add(Entry{Ref: Ref{Timers, 9}, Key: 1, Due: 2}.Handle())
+	f.Add(Ticket{Entry: Entry{Ref: Ref{Timers, 9}, Key: 1, Due: 2}}.Handle())
+	f.Add(Ticket{Entry{Key: 1}, 3}.Handle())
 	f.Fuzz(func(t *testing.T, text string) {
 		e, timer := ParseHandle(Timers, text)
 		if _, half := ParseHandle(Halves, text); timer && half || e.QueueOffset < 0 {

@@ -4,28 +4,64 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"hash/crc32"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-const handleSize = 28
+const (
+	handleSize = 28
+	// serialFlag says that the third number of a handle is a serial, and not a time.
+	serialFlag = 1 << 63
+)
 
-// Handle returns the text by which a client names the message: a transaction id, or a recall handle.
-func (e Entry) Handle() string {
+// Ticket is the entry of a waiting record together with what a client needs to name the record.
+type Ticket struct {
+	Entry
+	serial uint64
+}
+
+// TicketOf returns the ticket of a waiting record; false for any other.
+func (r Rules) TicketOf(v *record.View) (Ticket, bool) {
+	e, waits := r.EntryOf(v)
+	return Record{e, v}.Ticket(), waits
+}
+
+// Ticket returns the ticket of the record.
+func (r Record) Ticket() Ticket {
+	if r.Entry.Queue != Halves {
+		return Ticket{Entry: r.Entry}
+	}
+	return Ticket{r.Entry, serialOf(r.View)}
+}
+
+// Handle returns the text by which a client names the message: a transaction id, or a recall handle. The key in it
+// leaves the serial out, so that a master of release 4, which knows no serials, finds the transaction too.
+func (t Ticket) Handle() string {
+	third := uint64(t.Due)
+	if t.serial != 0 {
+		third = serialFlag | t.serial
+	}
 	b := make([]byte, 0, handleSize)
-	for _, n := range [...]uint64{uint64(e.pack()), e.Key, uint64(e.Due)} {
+	for _, n := range [...]uint64{uint64(t.pack()), t.Key ^ t.serial, third} {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
 	return hex.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
 }
 
-// ParseHandle returns Ref, Key and Due of a handle for that queue.
+// ParseHandle returns Ref and Key of a handle for that queue, and Due of a recall handle.
 func ParseHandle(q Queue, text string) (Entry, bool) {
 	b, err := hex.DecodeString(text)
 	if err != nil || len(b) != handleSize {
 		return Entry{}, false
 	}
-	e := Entry{
-		Ref: Ref{q, int64(binary.BigEndian.Uint64(b) & maxQueueOffset)},
-		Key: binary.BigEndian.Uint64(b[8:]), Due: int64(binary.BigEndian.Uint64(b[16:])),
+	t := Ticket{Entry: Entry{
+		Ref: Ref{q, int64(binary.BigEndian.Uint64(b) & maxQueueOffset)}, Key: binary.BigEndian.Uint64(b[8:]),
+	}}
+	if third := binary.BigEndian.Uint64(b[16:]); q == Halves && third&serialFlag != 0 {
+		t.serial = third & serialMask
+		t.Key ^= t.serial
+	} else {
+		t.Due = int64(third)
 	}
-	return e, e.Handle() == text
+	return t.Entry, t.Handle() == text
 }

@@ -81,6 +81,14 @@ func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err err
 			return 0, err
 		}
 	}
+	if t != nil && t.unaware {
+		var met bool
+		if met, err = t.metSerials(log); vfs.IsScarce(err) {
+			return 0, err
+		} else if met || err != nil {
+			t = nil
+		}
+	}
 	if t != nil {
 		if _, err = t.dropBefore(log.FirstOffset()); err == nil && t.unlisted {
 			err = t.findRetries(log)

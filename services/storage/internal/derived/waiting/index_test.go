@@ -1,12 +1,9 @@
 package waiting
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -320,27 +317,6 @@ func TestAStartReadsOnlyTheLogAfterTheSnapshot(t *testing.T) {
 	if pos, err := w.index.Resume(t.Context(), derived.Records{Viewer: w, End: w.end}); pos != w.end() || err != nil {
 		t.Errorf("resumes at %d of %d: %v", pos, w.end(), err)
 	}
-}
-
-func TestASnapshotOfRelease3GetsItsRetriesFromTheLog(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, 1)
-	w.write(300)
-	w.verify()
-	table := w.index.Table()
-	w.must(w.index.Flush())
-	name := w.index.files.dir + "/" + snapshotNames[0]
-	b, err := durable.ReadFile(w.fs, name)
-	w.must(err)
-	b = bytes.Replace(b[:len(b)-crc32.Size], table.groups.appendTo(nil), nil, 1)
-	binary.BigEndian.PutUint32(b, magicWithoutGroups)
-	w.must(durable.WriteFile(w.fs, name, binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))))
-
-	w.start(w.fs)
-	if w.pos, err = w.index.Resume(t.Context(), derived.Records{Viewer: w, End: w.end}); w.pos != w.end() || err != nil {
-		t.Fatalf("resumes at %d of %d: %v", w.pos, w.end(), err)
-	}
-	w.verify()
 }
 
 func TestDueReturnsEachRecordInTimeAndInTheOrderOfSeconds(t *testing.T) {

@@ -37,13 +37,32 @@ type savedPage struct {
 	Open, Marked flags
 }
 
+// outcomes has the bits that only half records need. A snapshot has them behind each page of that queue.
+type outcomes struct {
+	Provisional flags // rolled back by a check, or given up
+	Dropped     flags // committed as a repeat, and so Marked too
+}
+
 // page is the state of 256 entries in a row.
 type page struct {
 	savedPage
+	outcomes outcomes
 	position int // in its heap, which has it while an entry is open
 }
 
 func (p *page) closed() bool { return p.Open == flags{} }
+
+func (p *page) state(queueOffset int64) State {
+	switch {
+	case p.Open.has(queueOffset):
+		return Open
+	case p.Marked.has(queueOffset):
+		return Marked
+	case p.outcomes.Provisional.has(queueOffset):
+		return Provisional
+	}
+	return Closed
+}
 
 // pageList has pages of one queue, in its order.
 type pageList struct {

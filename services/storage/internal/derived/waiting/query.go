@@ -13,6 +13,7 @@ const maxDuePages = 512
 type Retry struct {
 	At       int64
 	Checks   int32 // that have reached a producer
+	Sent     int32 // number of the last check that was sent
 	Failures int32 // in a row
 	Asked    int64 // number of the producer that had the last turn; 0: none
 }
@@ -30,6 +31,13 @@ func (t *Table) Postpone(it Item) {
 	if p := t.page(it.Ref); p != nil && p.Open.has(it.QueueOffset) {
 		t.retries[it.Ref] = it.Retry
 	}
+}
+
+// RetryOf returns what Postpone has last set for an open record.
+func (t *Table) RetryOf(r Ref) Retry {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.retries[r]
 }
 
 // Next returns a time before which no record is due for the task.
@@ -85,9 +93,10 @@ type State int
 
 // The states.
 const (
-	Unknown State = iota // not in this log, or closed long ago
-	Closed               // delivered, rolled back, given up, or replaced
-	Marked               // committed, or recalled
+	Unknown     State = iota // not in this log, or closed long ago
+	Closed                   // delivered, rolled back for good, or replaced
+	Provisional              // rolled back by a check, or given up: a commit still overrides that
+	Marked                   // committed, or recalled
 	Open
 )
 
@@ -95,15 +104,11 @@ const (
 func (t *Table) State(r Ref) State {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch p := t.page(r); {
-	case p == nil || t.err != nil:
+	p := t.page(r)
+	if p == nil || t.err != nil {
 		return Unknown
-	case p.Open.has(r.QueueOffset):
-		return Open
-	case p.Marked.has(r.QueueOffset):
-		return Marked
 	}
-	return Closed
+	return p.state(r.QueueOffset)
 }
 
 // Find returns the record of a handle, or the later one that has replaced it.
@@ -152,7 +157,10 @@ func (t *Table) pageFrom(from Ref, dst []Entry, closedToo bool) (_ []Entry, next
 	for _, p := range l.pages[i:] {
 		if closedToo || !p.closed() {
 			dst, err = t.read(p, slices.Grow(dst, pageEntries), closedToo)
-			return dst, p.First.QueueOffset + pageEntries, err
+			if next = p.First.QueueOffset + pageEntries; closedToo {
+				next = min(next, l.last.QueueOffset+1) // Find has to see a record that replaces another one meanwhile
+			}
+			return dst, next, err
 		}
 	}
 	return nil, 0, t.err

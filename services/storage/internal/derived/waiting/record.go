@@ -106,6 +106,9 @@ func (r Rules) Immunity(half *record.View) int64 {
 	return r.FirstCheck
 }
 
+// PutTime returns when a half message was first stored, ms, also for a record that was written again.
+func (r Rules) PutTime(half *record.View) int64 { return r.due(Halves, half) - r.Immunity(half) }
+
 func (r Rules) due(q Queue, v *record.View) int64 {
 	if _, moved := refIn(v); moved {
 		if due, ok := number(v, propOriginalDue); ok {
@@ -170,11 +173,11 @@ func has(v *record.View, name string) bool {
 // keyOf hashes what a waiting record for the topic has in common with the records that RocketMQ makes of it.
 func keyOf(q Queue, topic []byte, v *record.View) uint64 {
 	id, _ := v.Property(record.PropertyUniqueKey)
-	h := hashStart.text(topic)
+	h, serial := hashStart.text(topic), uint64(0)
 	switch q {
 	case Halves:
 		group, _ := v.Property(propGroup)
-		h = h.text(group).number(int64(v.BodyCRC))
+		h, serial = h.text(group).number(int64(v.BodyCRC)), serialOf(v)
 	case Timers:
 		if target, ok := v.Property(propRecall); ok {
 			id = bytes.TrimPrefix(target, []byte(string(topic)+"+")) // the prefix of RocketMQ 5.3.2 and 5.3.3
@@ -186,7 +189,7 @@ func keyOf(q Queue, topic []byte, v *record.View) uint64 {
 	if q >= Levels || id == nil {
 		h = h.number(v.BornTimestamp).number(int64(v.BodyCRC)).number(int64(v.ReconsumeTimes))
 	}
-	return uint64(h.text(id))
+	return uint64(h.text(id)) ^ serial
 }
 
 // hash is FNV-1a, with a wider step for numbers. Its values are saved and handed out: it must not change.

@@ -10,8 +10,10 @@ import (
 )
 
 const (
-	snapshotMagic = 0x54574932 // "TWI2"
-	// magicWithoutGroups marks snapshots of releases 2 and 3, which do not list the retries of consumer groups.
+	snapshotMagic = 0x54574933 // "TWI3"
+	// magicWithoutOutcomes marks snapshots of release 4, whose pages lack the outcomes.
+	magicWithoutOutcomes = 0x54574932 // "TWI2"
+	// magicWithoutGroups marks snapshots of releases 2 and 3, which also lack the retries of consumer groups.
 	magicWithoutGroups = 0x54574931 // "TWI1"
 )
 
@@ -41,21 +43,26 @@ func (t *Table) snapshot(at anchor) (b []byte, files map[string]bool) {
 	t.mu.Lock()
 	t.prune()
 	parts := []any{snapshotHead{snapshotMagic, uint32(len(t.lists)), t.files.salt, at, t.progress}}
-	var pages []savedPage
+	var pages []page
 	for _, q := range t.queues() {
 		parts = append(parts, t.lists[q].last)
 		for _, p := range t.lists[q].pages {
-			pages = append(pages, p.savedPage)
+			pages = append(pages, *p)
 		}
 	}
 	retries := t.groups.appendTo(nil)
 	t.mu.Unlock()
-	for _, part := range append(parts, retries, pages) {
+	for _, part := range append(parts, retries) {
 		b, _ = binary.Append(b, binary.BigEndian, part) // fails only for types without a fixed size
 	}
 	files = map[string]bool{}
 	for i := range pages {
-		files[fileName(pages[i].First)] = true
+		p := &pages[i]
+		b, _ = binary.Append(b, binary.BigEndian, &p.savedPage)
+		if p.First.Queue == Halves {
+			b, _ = binary.Append(b, binary.BigEndian, &p.outcomes)
+		}
+		files[fileName(p.First)] = true
 	}
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)), files
 }
@@ -68,12 +75,13 @@ func loadSnapshot(files entryFiles, b []byte) (*Table, anchor) {
 	}
 	r := bytes.NewReader(b[:n])
 	var head snapshotHead
-	if binary.Read(r, binary.BigEndian, &head) != nil || head.Magic != snapshotMagic && head.Magic != magicWithoutGroups {
+	if binary.Read(r, binary.BigEndian, &head) != nil || head.Magic < magicWithoutGroups || head.Magic > snapshotMagic {
 		return nil, anchor{}
 	}
 	files.salt = head.Salt
 	t := newTable(files)
 	t.progress, t.end = head.Progress, head.Anchor.Offset+int64(head.Anchor.Size)
+	t.unaware = head.Magic <= magicWithoutOutcomes
 	for range head.Queues {
 		l := &pageList{}
 		if binary.Read(r, binary.BigEndian, &l.last) != nil {
@@ -87,6 +95,9 @@ func loadSnapshot(files entryFiles, b []byte) (*Table, anchor) {
 	for r.Len() > 0 {
 		p := &page{}
 		err := binary.Read(r, binary.BigEndian, &p.savedPage)
+		if err == nil && p.First.Queue == Halves && !t.unaware {
+			err = binary.Read(r, binary.BigEndian, &p.outcomes)
+		}
 		q, l := p.First.Queue, t.lists[p.First.Queue]
 		if err != nil || l == nil || p.First.QueueOffset&^maxQueueOffset != 0 {
 			return nil, anchor{}

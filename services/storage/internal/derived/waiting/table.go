@@ -32,6 +32,8 @@ type Table struct {
 	groups  groupRetries
 	// unlisted says that the table was loaded from a snapshot without groups: see findRetries.
 	unlisted bool
+	// unaware says that it was loaded from a snapshot of a release without serials: see metSerials.
+	unaware bool
 	progress
 }
 
@@ -43,8 +45,8 @@ type progress struct {
 
 // claim is a record that closes another one, which has not been searched yet. One search serves many claims.
 type claim struct {
-	at    int64
-	marks bool
+	at     int64
+	ending ending
 }
 
 // Task is what has to be done with a record that is due.
@@ -61,7 +63,7 @@ func (q Queue) task() Task { return Task(min(q, Timers)) }
 func newTable(files entryFiles) *Table {
 	return &Table{
 		files: files, lists: map[Queue]*pageList{}, retries: map[Ref]Retry{},
-		halves: transactions{map[int64]uint64{}, map[uint64][]int64{}},
+		halves: newTransactions(),
 		groups: groupRetries{map[string]map[Queue]*retryList{}, map[Ref]*retryList{}},
 	}
 }
@@ -104,17 +106,17 @@ func (t *Table) apply(e event) {
 		}
 	case closes:
 		t.LastClose[kind] = e.at + 1
-		t.close(e.Ref, claim{e.at, e.marks})
+		t.close(e.Ref, claim{e.at, e.ending})
 	case claims:
 		if t.claims[kind] == nil {
 			t.claims[kind] = map[uint64][]claim{}
 		}
-		t.claims[kind][e.Key] = append(t.claims[kind][e.Key], claim{e.at, e.marks})
+		t.claims[kind][e.Key] = append(t.claims[kind][e.Key], claim{e.at, e.ending})
 	case ends:
-		t.endTransaction(e.Key, claim{e.at, e.marks})
+		t.endTransaction(t.halves.committedBy(e.Entry), claim{e.at, e.ending})
 	case endsAt:
-		if key, open := t.halves.keys[e.QueueOffset]; open {
-			t.endTransaction(key, claim{at: e.at})
+		if half, open := t.halves.open[e.QueueOffset]; open {
+			t.endTransaction(half.key, claim{e.at, e.ending})
 		}
 	}
 }
@@ -139,6 +141,8 @@ func (t *Table) add(e Entry) {
 	}
 	p.Open.set(e.QueueOffset, true)
 	p.Marked.set(e.QueueOffset, false)
+	p.outcomes.Provisional.set(e.QueueOffset, false)
+	p.outcomes.Dropped.set(e.QueueOffset, false)
 	if e.Queue == Halves {
 		t.halves.add(e)
 	}
@@ -148,12 +152,17 @@ func (t *Table) add(e Entry) {
 
 func (t *Table) close(r Ref, by claim) {
 	p := t.page(r)
-	if p != nil && by.marks {
-		p.Marked.set(r.QueueOffset, true)
-	}
-	if p == nil || !p.Open.has(r.QueueOffset) {
+	if p == nil {
 		return
 	}
+	if by.ending == marks || by.ending == drops {
+		p.Marked.set(r.QueueOffset, true)
+	}
+	p.outcomes.Provisional.set(r.QueueOffset, by.ending == provisional) // a record that reopens it clears the bit
+	if !p.Open.has(r.QueueOffset) {
+		return
+	}
+	p.outcomes.Dropped.set(r.QueueOffset, by.ending == drops)
 	p.Open.set(r.QueueOffset, false)
 	p.ClosedAt = by.at
 	t.open[r.Queue.Kind()]--
@@ -199,7 +208,7 @@ func (t *Table) match(e Entry, byKey map[uint64][]claim) {
 		return
 	}
 	t.close(e.Ref, all[i])
-	if all[i].marks { // RocketMQ recalls every record of the message
+	if all[i].ending == marks { // RocketMQ recalls every record of the message
 		return
 	}
 	copy(all[1:], all[:i])

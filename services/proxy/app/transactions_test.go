@@ -1,0 +1,73 @@
+package app
+
+import (
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+)
+
+// The checker finds no row while the local transaction runs. The Go client does not say that it answers a check.
+func TestAGRPCCommitOverridesTheRollbackOfACheck(t *testing.T) {
+	t.Parallel()
+	for language, source := range map[v2.Language]v2.TransactionSource{
+		v2.Language_GOLANG: v2.TransactionSource_SOURCE_UNSPECIFIED,
+		v2.Language_RUST:   v2.TransactionSource_SOURCE_SERVER_CHECK,
+	} {
+		t.Run(language.String(), func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, "TRANSACTION")
+			stream, _, err := greet(metadata.AppendToOutgoingContext(r.ctx(), "x-mq-language", language.String()), r,
+				r.producerSettings())
+			r.must(err)
+			id := r.send(r.message("slow", &props{
+				MessageType: v2.MessageType_TRANSACTION, OrphanedTransactionRecoveryDuration: durationpb.New(time.Second),
+			})).GetTransactionId()
+			command, err := stream.Recv()
+			r.must(err)
+			checked := command.GetRecoverOrphanedTransactionCommand().GetTransactionId()
+			if language == v2.Language_RUST && checked != id {
+				t.Errorf("the application, which has the id %s, is asked about %s", id, checked)
+			}
+			r.expect(v2.Code_OK)(r.EndTransaction(r.ctx(), &v2.EndTransactionRequest{
+				Topic: r.name, TransactionId: checked, Resolution: v2.TransactionResolution_ROLLBACK, Source: source,
+			}))
+			r.expect(v2.Code_OK)(r.commit(id))
+			if m := r.take(1, &request{})[0]; string(m.GetBody()) != "slow" {
+				t.Errorf("received %v", m)
+			}
+		})
+	}
+}
+
+func TestAClassicCommitOverridesTheRollbackOfACheck(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "NORMAL").classic().join("TAG", "*")
+	half := c.put("slow", "UNIQ_KEY=A", "TRAN_MSG=true", "CHECK_IMMUNITY_TIME_IN_SECONDS=0")
+	checked := c.records(reply{Command: half.Command, body: c.pushed(39).body})[0]
+	if number := property(checked, "TRANSACTION_CHECK_TIMES"); number != "1" {
+		t.Errorf("the first check has the number %q", number)
+	}
+	end := fields{"producerGroup": "producers", "msgId": "A", "commitLogOffset": offsetOf(half)}
+	c.call(0, 37, with(end, "commitOrRollback", "12", "fromTransactionCheck", "true"), "")
+	c.call(0, 37, with(end, "commitOrRollback", "8", "fromTransactionCheck", "false"), "")
+	if got := c.records(c.begin(11, pullFields(0, long), "")()); len(got) != 1 || string(got[0].Body) != "slow" {
+		t.Errorf("pulled %+v", got)
+	}
+}
+
+// A relay sends a committed message on, which still names the producer group that has begun it.
+func TestATransactionThatIsSentOnIsCheckedAtItsOwnGroup(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	origin, relay := r.classic(), r.classic()
+	origin.put("keeps the group known", "UNIQ_KEY=A", "TRAN_MSG=true", "CHECK_IMMUNITY_TIME_IN_SECONDS=900")
+	passedOn := relay.sendFields("UNIQ_KEY=B", "TRAN_MSG=true", "PGROUP=producers", "CHECK_IMMUNITY_TIME_IN_SECONDS=0")
+	relay.call(0, 310, with(passedOn, "a", "relays"), "sent on")
+	if id := origin.pushed(39).Fields["msgId"]; id != "B" {
+		t.Errorf("the check is about %q", id)
+	}
+}

@@ -1,0 +1,154 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+)
+
+// Errors of End.
+var (
+	ErrNoTransaction = errdefs.New(errdefs.NotFound, "TRANSACTION_NOT_FOUND",
+		"this log has no such transaction, or it has ended long ago").
+		WithField("transaction_id").WithRemedy("use the broker of its put; a put without PUT_OK may be lost")
+	ErrEnded = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_ENDED", "the transaction has the other outcome").
+			WithRemedy("the first outcome holds; put a new message")
+	ErrWrongGroup = errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another group has put the message").
+			WithField("producer_group").WithRemedy("name the group of its property PGROUP")
+)
+
+// Ending is what a producer says about a transaction.
+type Ending struct {
+	// ID is the id of the transaction. Without it, Offset and MessageID are the half message's log offset and UNIQ_KEY.
+	ID        string
+	Offset    *int64
+	MessageID string
+
+	Group  string
+	Commit bool
+	// Checked marks the answer to a check, which may come while the sender's local transaction still runs.
+	Checked bool
+	// May refuses the call for the topic of the transaction, or returns nil.
+	May func(topic string) error
+}
+
+// End commits a transaction, or rolls it back. A commit also overrides a rollback that has answered a check, and a
+// give-up.
+func (s *Service) End(ctx context.Context, e Ending) error {
+	err := s.end(ctx, e)
+	if e.Commit && errors.Is(err, ErrNoTransaction) {
+		if n := s.unknownCommits.Add(1); n <= 16 || n&(n-1) == 0 {
+			s.o.Log.WarnContext(ctx, "a commit names a transaction that this log does not have any more, or never had",
+				"group", shortened(e.Group), "transaction_id", shortened(e.ID), "message_id", shortened(e.MessageID),
+				"so_far", n)
+		}
+	}
+	return err
+}
+
+func (s *Service) end(ctx context.Context, e Ending) error {
+	h, err := s.transactionOf(ctx, e)
+	if err != nil {
+		return err
+	}
+	how := rolledBack
+	if e.Commit {
+		how = committed
+	}
+	was, err := s.decide(ctx, h, how, func(t *term, r waiting.Record) (record.Draft, error) {
+		if err := e.May(r.Topic()); err != nil {
+			return record.Draft{}, err
+		}
+		if waiting.Group(r.View) != e.Group {
+			return record.Draft{}, ErrWrongGroup
+		}
+		if e.Commit {
+			return s.commitRecord(ctx, t, r, e.Checked)
+		}
+		if e.Checked || mayHaveTwoSenders(t, r) {
+			return waiting.ProvisionalRollback(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
+		}
+		return waiting.Op(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
+	})
+	switch {
+	case err != nil:
+		return err
+	case was == waiting.Unknown:
+		return ErrNoTransaction
+	case was == waiting.Provisional && e.Commit:
+		return ErrNoTransaction.WithMsg("the transaction was rolled back by a check or given up, and its message is removed").
+			WithRemedy("put the message again")
+	case was == waiting.Closed && e.Commit:
+		return ErrEnded.WithMsg("the transaction was rolled back")
+	case was == waiting.Marked && !e.Commit:
+		return ErrEnded.WithMsg("the transaction was committed")
+	}
+	return nil
+}
+
+// commitRecord returns the record that delivers a half message, once close can tell whether the message is a repeat.
+func (s *Service) commitRecord(ctx context.Context, t *term, r waiting.Record, checked bool) (record.Draft, error) {
+	d, err := s.release(ctx, r)
+	if err != nil {
+		return d, err
+	}
+	if checked {
+		d.Properties = waiting.WithCheck(d.Properties, max(t.table.RetryOf(r.Entry.Ref).Sent, 1))
+	}
+	return d, s.readCommits(ctx, t, r)
+}
+
+// mayHaveTwoSenders reports whether an older release may have joined several sends in one transaction: by their
+// DEDUP_KEY, or by their message id and body. The rollback of one of them must not refuse the commit of another.
+func mayHaveTwoSenders(t *term, r waiting.Record) bool {
+	if waiting.HasSerial(r.View) {
+		return false
+	}
+	_, keyed := r.View.Property(rocketmq.PropertyDedupKey)
+	return keyed || len(t.table.Siblings(r.Entry)) > 0
+}
+
+// transactionOf returns the handle of the transaction that an Ending names.
+func (s *Service) transactionOf(ctx context.Context, e Ending) (waiting.Entry, error) {
+	if e.ID == "" && e.Offset != nil {
+		return s.transactionAt(ctx, *e.Offset, e.MessageID)
+	}
+	h, ok := waiting.ParseHandle(waiting.Halves, e.ID)
+	if !ok {
+		return h, errdefs.Invalid("transaction_id", "%.80q is not the id of a transaction", e.ID).
+			WithRemedy("use transaction_id of the put's result, or of a check")
+	}
+	return h, nil
+}
+
+// transactionAt returns the entry of the half message at an offset of the log. The message id tells it from another
+// message that a later master has put there.
+func (s *Service) transactionAt(ctx context.Context, offset int64, messageID string) (waiting.Entry, error) {
+	if _, err := s.begin(ctx); err != nil {
+		return waiting.Entry{}, err
+	}
+	unknown := ErrNoTransaction.WithField("offset").With("offset", offset)
+	if offset < 0 || offset >= s.log.End() {
+		return waiting.Entry{}, unknown
+	}
+	if err := s.log.Readable().Wait(ctx, offset+1); err != nil {
+		return waiting.Entry{}, err
+	}
+	r, err := s.store.GetByOffset(offset, 0)
+	if err != nil {
+		return waiting.Entry{}, unknown.Wrap(err)
+	}
+	e, waits := s.o.Rules.EntryOf(&r.View)
+	if id, _ := r.View.Property(record.PropertyUniqueKey); !waits || e.Queue != waiting.Halves || string(id) != messageID {
+		return waiting.Entry{}, unknown
+	}
+	return e, nil
+}
+
+// shortened bounds a caller's text for the log.
+func shortened(text string) string { return text[:min(len(text), maxProducerID)] }

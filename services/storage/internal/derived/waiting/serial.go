@@ -1,0 +1,44 @@
+package waiting
+
+import (
+	"math/rand/v2"
+	"strconv"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+)
+
+const (
+	// propSerial is a random number that makes a half message a transaction of its own. It is a part of the entry's
+	// key, and all records that are copied from the half message keep it.
+	propSerial = "TANDEM_SERIAL"
+	// serialMask covers the bits of a key that a serial changes.
+	serialMask = 1<<40 - 1
+)
+
+// SetSerial gives a half message that Divert has made a new serial. Where the properties lack the room for it, the name
+// of the sender gives way; if that is not enough, the half message goes without a serial, like one of RocketMQ.
+func SetSerial(half *record.Draft) {
+	serial := strconv.FormatUint(1+rand.Uint64N(serialMask), 16)
+	half.Properties = without(half.Properties, propSerial)
+	props := record.AppendProperty(half.Properties, propSerial, serial)
+	if len(props) > record.MaxProperties {
+		props = record.AppendProperty(without(half.Properties, rocketmq.PropertySender), propSerial, serial)
+	}
+	if len(props) <= record.MaxProperties {
+		half.Properties = props
+	}
+}
+
+// serialOf returns the serial of a record; 0 for a half message of RocketMQ, or of release 4 or older.
+func serialOf(v *record.View) uint64 {
+	text, ok := v.Property(propSerial)
+	if !ok {
+		return 0
+	}
+	serial, _ := strconv.ParseUint(string(text), 16, 64)
+	return serial & serialMask
+}
+
+// HasSerial reports whether a half record is a transaction of its own. Without a serial it may stand for several sends.
+func HasSerial(half *record.View) bool { return serialOf(half) != 0 }
