@@ -17,9 +17,10 @@
 //     price > 10 does not select 10.5, price > 10.0 does.
 //   - NOT binds more tightly than a comparison: write NOT (a = 1).
 //   - CONTAINS, STARTSWITH and ENDSWITH are FALSE for a missing property or an empty string, also with NOT.
+//   - Text after a complete selector is ignored if it begins with a token. There is no LIKE and no arithmetic, so
+//     a LIKE 'x%' and a + 1 > 2 both mean a, which selects nothing.
 //
-// There are two differences. Text after a complete selector, such as LIKE 'x%', is an error, where RocketMQ ignores it.
-// The constant 0.0, which RocketMQ refuses, is accepted.
+// There is one difference: the constant 0.0, which RocketMQ refuses, is accepted.
 //
 // What this package does not do: tag expressions (a || b), which the storage evaluates.
 package filter

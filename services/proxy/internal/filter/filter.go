@@ -8,9 +8,13 @@ import (
 
 // Limits of a selector: bytes, and parentheses or operators within each other. A row of ANDs or ORs is one level.
 const (
-	MaxLength = 32 << 10
-	MaxDepth  = 100
+	MaxLength = 1 << 20
+	MaxDepth  = 2000
 )
+
+// maxOperands bounds the memory of a parsed selector. The strings of an IN do not count. RocketMQ's stack overflows when
+// it evaluates so many.
+const maxOperands = 1 << 15
 
 // ErrSelector is the error of Parse. Its text and its detail "position" count characters from 1.
 var ErrSelector = errdefs.New(errdefs.InvalidArgument, "ILLEGAL_FILTER_EXPRESSION", "the SQL92 selector is not valid")
@@ -20,13 +24,13 @@ type Selector struct{ root expr }
 
 // Parse reads a selector.
 func Parse(source string) (*Selector, error) {
-	p := &parser{source: source}
+	p := &parser{lexer: newLexer(source)}
 	if len(source) > MaxLength {
 		p.fail(MaxLength, "the selector is longer than %d bytes", MaxLength)
 	}
 	p.scan()
 	root := p.or()
-	if p.token.class != end {
+	if p.token.class == illegal { // RocketMQ reads one more token, and ignores it and the rest
 		p.expected("an operator or the end")
 	}
 	root = p.condition(root)

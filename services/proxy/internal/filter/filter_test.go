@@ -48,6 +48,9 @@ func TestMatch(t *testing.T) {
 		"price > 10 OR TRUE": false,
 		"NOT (missing = 1)":  false,
 
+		"city IN (" + strings.Repeat("'elsewhere', ", 20000) + "'杭州')":           true,
+		strings.Repeat("(", 1000) + "TRUE" + strings.Repeat(" OR a = 1)", 1000):  true,
+		strings.Repeat("a = --1 OR ", 5000) + "TRUE -- no line ends":             true,
 		strings.Repeat("a = 1 OR ", 500) + "TRUE":                                true,
 		strings.Repeat("-(", 45) + "a" + strings.Repeat(") BETWEEN 1 AND 2", 45): false,
 	} {
@@ -60,8 +63,8 @@ func TestMatch(t *testing.T) {
 func TestErrorsNameThePosition(t *testing.T) {
 	for source, want := range map[string]string{
 		"":                               "1: expected a property or a value, found the end",
-		"a = '杭州' b":                     "10: expected an operator or the end",
-		"a LIKE 'x%'":                    `3: expected an operator or the end, found "LIKE"; use CONTAINS`,
+		"a = '杭州' ;":                     "10: expected an operator or the end",
+		"a NOT LIKE 'x%'":                `7: expected BETWEEN, IN, CONTAINS, STARTSWITH or ENDSWITH, found "LIKE"`,
 		"a != 1":                         `3: expected an operator or the end, found "!"; write <>`,
 		"a = 'x":                         "5: expected a property or a value, found a string that is not closed",
 		"(a = 1":                         "7: expected )",
@@ -71,9 +74,10 @@ func TestErrorsNameThePosition(t *testing.T) {
 		"a = 1 AND 2":                    "11: expected a condition",
 		"a BETWEEN 2 AND 1":              "11: the lower bound",
 		"a = 9223372036854775808":        "5: the number is too large",
-		strings.Repeat("(", 5000):        "101: more than 100 levels",
-		strings.Repeat("a=", 5000):       "203: more than 100 levels",
-		strings.Repeat(" ", MaxLength+1): "32769: the selector is longer",
+		strings.Repeat("(", 5000):        "2001: more than 2000 levels",
+		strings.Repeat("a=", 5000):       "4003: more than 2000 levels",
+		strings.Repeat("a OR ", 40000):   "163841: more than 32768 operands",
+		strings.Repeat(" ", MaxLength+1): "1048577: the selector is longer",
 	} {
 		if _, err := Parse(source); !errors.Is(err, ErrSelector) || !strings.Contains(err.Error(), "position "+want) {
 			t.Errorf("%.40s: %v, want %s", source, err, want)
@@ -91,6 +95,11 @@ func FuzzParse(f *testing.F) {
 				t.Fatal(err)
 			}
 			return
+		}
+		whole := &parser{lexer: newLexer(source)}
+		whole.scan()
+		if whole.or(); whole.token.class != end {
+			return // the text that is ignored may close the parenthesis
 		}
 		p := map[string]string{"a": a}
 		if opposite, err := Parse("NOT (" + source + ")"); err == nil && s.Match(a, p) && opposite.Match(a, p) {

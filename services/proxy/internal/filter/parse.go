@@ -3,42 +3,20 @@ package filter
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 )
 
-type class uint8
-
-const (
-	end class = iota
-	quoted
-	fraction
-	integer
-	word
-	symbol
-)
-
-// lexeme matches a comment or white space, or else a token, in the group with the number of its class.
-var lexeme = regexp.MustCompile(`^(?s:\s+|--[^\r\n]*[\r\n]|/\*.*?\*/|('(?:''|[^'])*')|` +
-	`((?:\d+\.\d*|\.\d+)(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+)|(0|[1-9]\d*[lL]?)|([A-Za-z_$][\w$]*)|(<>|<=|>=|.))`)
-
 var keywords = []string{"NOT", "AND", "OR", "BETWEEN", "IN", "IS", "CONTAINS", "STARTSWITH", "ENDSWITH"}
-
-type token struct {
-	class class
-	text  string
-	at    int
-}
 
 // parser descends through the grammar of the package comment. After the first error it sees only the end.
 type parser struct {
-	source string
-	token  token
-	depth  int
-	err    error
+	lexer
+	token           token
+	depth, operands int
+	err             error
 }
 
 func (p *parser) fail(at int, format string, args ...any) {
@@ -61,8 +39,6 @@ func (p *parser) expected(what string) {
 		found += "; write <> for not equal"
 	case `"`:
 		found += "; strings have single quotes"
-	case "LIKE":
-		found += "; use CONTAINS, STARTSWITH or ENDSWITH"
 	}
 	p.fail(p.token.at, "expected %s, found %s", what, found)
 }
@@ -70,17 +46,7 @@ func (p *parser) expected(what string) {
 // scan moves to the next token and returns the one before.
 func (p *parser) scan() token {
 	before := p.token
-	p.token = token{at: before.at + len(before.text)}
-	for p.token.at < len(p.source) {
-		groups := lexeme.FindStringSubmatch(p.source[p.token.at:])
-		for c := quoted; c <= symbol; c++ {
-			if groups[c] != "" {
-				p.token.class, p.token.text = c, groups[c]
-				return before
-			}
-		}
-		p.token.at += len(groups[0])
-	}
+	p.token = p.tokenAt(before.at + len(before.text))
 	return before
 }
 
@@ -243,6 +209,9 @@ func (p *parser) quoted() string {
 func (p *parser) unary() expr {
 	defer p.backTo(p.depth)
 	p.deeper()
+	if p.operands++; p.operands > maxOperands {
+		p.fail(p.token.at, "more than %d operands; use IN for a list of values", maxOperands)
+	}
 	e, t := constant(value{}), p.token
 	switch {
 	case p.take("+"):

@@ -4,8 +4,8 @@ import org.apache.rocketmq.filter.parser.SelectorParser;
 
 /**
  * Prints random selectors with RocketMQ's verdict on each of the messages in the first line: T, F, N for NULL, X for an
- * exception; "refused" if it does not parse. rocketmq.txt is from 5.4.0:
- * java -cp rocketmq-filter.jar:guava.jar:failureaccess.jar Judge.java 600
+ * exception; "refused" if it does not parse. rocketmq.txt is from 5.5.0:
+ * java -cp rocketmq-filter.jar:guava.jar:failureaccess.jar Judge.java 800
  */
 public class Judge {
     static final Random R = new Random(1);
@@ -34,12 +34,19 @@ public class Judge {
         };
     }
 
+    /** Returns text that may follow a complete selector. */
+    static String tail() {
+        return any("", " ") + any("LIKE 'a%'", "NOT LIKE 'a'", "b = 2", ")", "(", ",", "+ 1 > 2", "- 1", "* 2", "/ 2", ";", "!= 1",
+            "&& b = 1", "-- note", "/* open", "/**/", "/*/", "'open", "'x' ;", "''", "'", "\"x\"", ".", ".b", ".5", "07", "e", "E+",
+            "e-1", "L", "$", "#", "AND", "IS", "NULL");
+    }
+
     public static void main(String[] args) {
         List<String> pairs = new ArrayList<>(List.of("missing,missing", "5,missing", "abc,abc"));
         for (int i = 0; i < VALUES.length; i++) pairs.add(VALUES[i] + "," + VALUES[(i * 7 + 2) % VALUES.length]);
         System.out.println(String.join(";", pairs));
         for (int n = Integer.parseInt(args[0]); n > 0; n--) {
-            String selector = condition(2), verdicts = "";
+            String selector = condition(2) + (n <= 200 ? tail() : ""), verdicts = "";
             try {
                 Expression e = SelectorParser.parse(selector);
                 for (String pair : pairs) verdicts += verdict(e, pair.split(",", -1));
@@ -54,7 +61,7 @@ public class Judge {
         try {
             Object v = e.evaluate(new EmptyEvaluationContext() {
                 public Object get(String name) {
-                    String s = ab[name.charAt(0) - 'a'];
+                    String s = name.matches("[ab]") ? ab[name.charAt(0) - 'a'] : "missing";
                     return s.equals("missing") ? null : s;
                 }
             });
