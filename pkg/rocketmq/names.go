@@ -73,6 +73,8 @@ const SystemGroupPrefix = "CID_RMQ_SYS_"
 const (
 	MaxTopic = 127
 	MaxGroup = 255
+	// MaxRetryTopic is for a topic that begins with RetryPrefix. Its records have a longer field for the name.
+	MaxRetryTopic = 255
 )
 
 // IsInternalTopic reports whether only the store itself may write to the topic: what a client put there would be

@@ -40,7 +40,7 @@ func (c *Client) newBatch(f *fetch) *Batch {
 	if l.GetOrdered() {
 		d.terms = &configsyncv1.LeaseRequest{
 			ClientId: r.ClientID, AttemptId: r.AttemptID, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
-			MaxAttempts: r.MaxAttempts,
+			MaxAttempts: r.MaxAttempts, MinConsumeTimeout: durationpb.New(r.MinConsumeTimeout),
 		}
 	}
 	if l.GetRepeated() {

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,6 +43,9 @@ func (c *Client) DeadLetter(ctx context.Context, group, topic, handle string) er
 	ctx, cancel := c.bounded(ctx, 0)
 	defer cancel()
 	to, err := call(ctx, c, service.PrepareCopy, &configsyncv1.PrepareCopyRequest{Handle: handle, MayConfirm: true})
+	if errors.Is(err, ErrInvalidHandle) {
+		return stale(errdefs.As(err), false)
+	}
 	if err != nil || to.GetFinished() {
 		return err
 	}

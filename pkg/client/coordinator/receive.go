@@ -39,6 +39,8 @@ type Request struct {
 	// Renew counts Invisible from the member's last Heartbeat or Receive, until the member has reported nothing about
 	// the batch, or an earlier one, for the group's consume timeout.
 	Renew bool
+	// MinConsumeTimeout takes the place of the group's consume timeout where that is shorter.
+	MinConsumeTimeout time.Duration
 	// Wait is the longest wait for a message. It ends shortly before the deadline of the call.
 	Wait time.Duration
 	// Ordered hands out one batch at a time per queue, also where the group is not set to be orderly.
@@ -112,6 +114,7 @@ func (c *Client) lease(
 				MaxMessages: r.MaxMessages, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
 				Wait: durationpb.New(max(0, time.Until(waitEnd))), Ordered: r.Ordered, MaxAttempts: r.MaxAttempts,
 				Start: r.Start, Filter: cmp.Or(r.Filter, r.Tags), Caller: c.journal.caller,
+				MinConsumeTimeout: durationpb.New(r.MinConsumeTimeout),
 			})
 			return err
 		})

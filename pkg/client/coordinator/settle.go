@@ -51,8 +51,9 @@ type round struct {
 	since   time.Time     // of its oldest report
 	done    chan struct{} // closed when the following are set
 	refused map[int32]string
-	denied  []int32 // among them
-	err     error
+	// denied and cancelled are among the refused.
+	denied, cancelled []int32
+	err               error
 }
 
 // Ack finishes messages, and returns an error or nil for each handle. A message that is finished already is no error.
@@ -117,7 +118,7 @@ func (c *Client) settle(ctx context.Context, all ...*report) []error {
 		if err != nil {
 			errs[i] = err
 		} else if why, refused := r.refused[int32(at+i)]; refused {
-			errs[i] = ErrInvalidHandle.WithMsg("%s", why)
+			errs[i] = stale(ErrInvalidHandle.WithMsg("%s", why), slices.Contains(r.cancelled, int32(at+i)))
 			if slices.Contains(r.denied, int32(at+i)) {
 				errs[i] = errdefs.New(errdefs.PermissionDenied, nodes.ReasonDenied, why)
 			}
@@ -218,7 +219,7 @@ func (c *Client) postAgain(r *round) {
 
 func (c *Client) send(ctx context.Context, r *round) error {
 	resp, err := call(ctx, c, service.Settle, &configsyncv1.SettleRequest{Settlements: r.reports, Caller: c.journal.caller})
-	r.refused, r.denied = resp.GetRefused(), resp.GetDenied()
+	r.refused, r.denied, r.cancelled = resp.GetRefused(), resp.GetDenied(), resp.GetCancelled()
 	c.journal.add(r.reports, resp)
 	return err
 }

@@ -389,9 +389,11 @@ type LeaseRequest struct {
 	// The caller's filter, only to be shown and compared.
 	Filter string `protobuf:"bytes,13,opt,name=filter,proto3" json:"filter,omitempty"`
 	// See SettleRequest.
-	Caller        uint64 `protobuf:"fixed64,14,opt,name=caller,proto3" json:"caller,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Caller uint64 `protobuf:"fixed64,14,opt,name=caller,proto3" json:"caller,omitempty"`
+	// With renew: takes the place of the group's consume_timeout_minutes where that is shorter; 7 days at most.
+	MinConsumeTimeout *durationpb.Duration `protobuf:"bytes,15,opt,name=min_consume_timeout,json=minConsumeTimeout,proto3" json:"min_consume_timeout,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *LeaseRequest) Reset() {
@@ -520,6 +522,13 @@ func (x *LeaseRequest) GetCaller() uint64 {
 		return x.Caller
 	}
 	return 0
+}
+
+func (x *LeaseRequest) GetMinConsumeTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.MinConsumeTimeout
+	}
+	return nil
 }
 
 // LeasedRun is consecutive messages of one queue.
@@ -1053,7 +1062,9 @@ type SettleResponse struct {
 	Ordered []int32 `protobuf:"varint,2,rep,packed,name=ordered,proto3" json:"ordered,omitempty"`
 	Version int64   `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// Indexes of those among the refused for whose group or topic the caller lacks the right.
-	Denied        []int32 `protobuf:"varint,4,rep,packed,name=denied,proto3" json:"denied,omitempty"`
+	Denied []int32 `protobuf:"varint,4,rep,packed,name=denied,proto3" json:"denied,omitempty"`
+	// Indexes of those among the refused whose delivery a reset has cancelled, or whose part of the log is lost.
+	Cancelled     []int32 `protobuf:"varint,5,rep,packed,name=cancelled,proto3" json:"cancelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1112,6 +1123,13 @@ func (x *SettleResponse) GetVersion() int64 {
 func (x *SettleResponse) GetDenied() []int32 {
 	if x != nil {
 		return x.Denied
+	}
+	return nil
+}
+
+func (x *SettleResponse) GetCancelled() []int32 {
+	if x != nil {
+		return x.Cancelled
 	}
 	return nil
 }
@@ -2293,7 +2311,7 @@ var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescrip
 
 const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\"\xec\x03\n" +
+	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\"\xb7\x04\n" +
 	"\fLeaseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2310,7 +2328,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\fmax_attempts\x18\v \x01(\x05R\vmaxAttempts\x129\n" +
 	"\x05start\x18\f \x01(\x0e2#.tandem.configsync.v1.StartPositionR\x05start\x12\x16\n" +
 	"\x06filter\x18\r \x01(\tR\x06filter\x12\x16\n" +
-	"\x06caller\x18\x0e \x01(\x06R\x06callerB\v\n" +
+	"\x06caller\x18\x0e \x01(\x06R\x06caller\x12I\n" +
+	"\x13min_consume_timeout\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x11minConsumeTimeoutB\v\n" +
 	"\t_queue_id\"\xc0\x02\n" +
 	"\tLeasedRun\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x19\n" +
@@ -2359,12 +2378,13 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\rSettleRequest\x12B\n" +
 	"\vsettlements\x18\x01 \x03(\v2 .tandem.configsync.v1.SettlementR\vsettlements\x12\x16\n" +
 	"\x06caller\x18\x02 \x01(\x06R\x06caller\x124\n" +
-	"\x06replay\x18\x03 \x01(\x0e2\x1c.tandem.configsync.v1.ReplayR\x06replay\"\xe5\x01\n" +
+	"\x06replay\x18\x03 \x01(\x0e2\x1c.tandem.configsync.v1.ReplayR\x06replay\"\x83\x02\n" +
 	"\x0eSettleResponse\x12K\n" +
 	"\arefused\x18\x01 \x03(\v21.tandem.configsync.v1.SettleResponse.RefusedEntryR\arefused\x12\x18\n" +
 	"\aordered\x18\x02 \x03(\x05R\aordered\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x03R\aversion\x12\x16\n" +
-	"\x06denied\x18\x04 \x03(\x05R\x06denied\x1a:\n" +
+	"\x06denied\x18\x04 \x03(\x05R\x06denied\x12\x1c\n" +
+	"\tcancelled\x18\x05 \x03(\x05R\tcancelled\x1a:\n" +
 	"\fRefusedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
@@ -2578,69 +2598,70 @@ var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
 	32, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
 	32, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
 	0,  // 2: tandem.configsync.v1.LeaseRequest.start:type_name -> tandem.configsync.v1.StartPosition
-	1,  // 3: tandem.configsync.v1.LeasedRun.action:type_name -> tandem.configsync.v1.LeaseAction
-	7,  // 4: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
-	32, // 5: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
-	2,  // 6: tandem.configsync.v1.Settlement.outcome:type_name -> tandem.configsync.v1.Outcome
-	32, // 7: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
-	3,  // 8: tandem.configsync.v1.Settlement.transit:type_name -> tandem.configsync.v1.Transit
-	6,  // 9: tandem.configsync.v1.Settlement.terms:type_name -> tandem.configsync.v1.LeaseRequest
-	11, // 10: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
-	4,  // 11: tandem.configsync.v1.SettleRequest.replay:type_name -> tandem.configsync.v1.Replay
-	31, // 12: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
-	0,  // 13: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
-	18, // 14: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	5,  // 15: tandem.configsync.v1.HeartbeatRequest.protocol:type_name -> tandem.configsync.v1.MemberProtocol
-	18, // 16: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	32, // 17: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
-	5,  // 18: tandem.configsync.v1.GroupMember.protocol:type_name -> tandem.configsync.v1.MemberProtocol
-	33, // 19: tandem.configsync.v1.GroupQueue.oldest:type_name -> tandem.configsync.v1.MessageProgress
-	33, // 20: tandem.configsync.v1.GroupQueue.most_failed:type_name -> tandem.configsync.v1.MessageProgress
-	32, // 21: tandem.configsync.v1.GroupQueue.stalled:type_name -> google.protobuf.Duration
-	26, // 22: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
-	27, // 23: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
-	34, // 24: tandem.configsync.v1.DescribeGroupResponse.pullers:type_name -> tandem.configsync.v1.Puller
-	35, // 25: tandem.configsync.v1.DescribeGroupResponse.locked_queues:type_name -> tandem.configsync.v1.LockedQueue
-	36, // 26: tandem.configsync.v1.DescribeGroupResponse.tallies:type_name -> tandem.configsync.v1.GroupTally
-	32, // 27: tandem.configsync.v1.DescribeGroupResponse.since_commit:type_name -> google.protobuf.Duration
-	37, // 28: tandem.configsync.v1.DescribeGroupResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
-	6,  // 29: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
-	9,  // 30: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
-	12, // 31: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
-	14, // 32: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
-	16, // 33: tandem.configsync.v1.CoordinatorService.ConfirmCopy:input_type -> tandem.configsync.v1.ConfirmCopyRequest
-	19, // 34: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
-	21, // 35: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
-	23, // 36: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
-	25, // 37: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	38, // 38: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
-	39, // 39: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
-	40, // 40: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
-	41, // 41: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
-	42, // 42: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
-	43, // 43: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
-	29, // 44: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	8,  // 45: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	10, // 46: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	13, // 47: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	15, // 48: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	17, // 49: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
-	20, // 50: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	22, // 51: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
-	24, // 52: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	28, // 53: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	44, // 54: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
-	45, // 55: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
-	46, // 56: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
-	47, // 57: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
-	48, // 58: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
-	49, // 59: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
-	30, // 60: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	45, // [45:61] is the sub-list for method output_type
-	29, // [29:45] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	32, // 3: tandem.configsync.v1.LeaseRequest.min_consume_timeout:type_name -> google.protobuf.Duration
+	1,  // 4: tandem.configsync.v1.LeasedRun.action:type_name -> tandem.configsync.v1.LeaseAction
+	7,  // 5: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
+	32, // 6: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
+	2,  // 7: tandem.configsync.v1.Settlement.outcome:type_name -> tandem.configsync.v1.Outcome
+	32, // 8: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
+	3,  // 9: tandem.configsync.v1.Settlement.transit:type_name -> tandem.configsync.v1.Transit
+	6,  // 10: tandem.configsync.v1.Settlement.terms:type_name -> tandem.configsync.v1.LeaseRequest
+	11, // 11: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
+	4,  // 12: tandem.configsync.v1.SettleRequest.replay:type_name -> tandem.configsync.v1.Replay
+	31, // 13: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
+	0,  // 14: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
+	18, // 15: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	5,  // 16: tandem.configsync.v1.HeartbeatRequest.protocol:type_name -> tandem.configsync.v1.MemberProtocol
+	18, // 17: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
+	32, // 18: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
+	5,  // 19: tandem.configsync.v1.GroupMember.protocol:type_name -> tandem.configsync.v1.MemberProtocol
+	33, // 20: tandem.configsync.v1.GroupQueue.oldest:type_name -> tandem.configsync.v1.MessageProgress
+	33, // 21: tandem.configsync.v1.GroupQueue.most_failed:type_name -> tandem.configsync.v1.MessageProgress
+	32, // 22: tandem.configsync.v1.GroupQueue.stalled:type_name -> google.protobuf.Duration
+	26, // 23: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
+	27, // 24: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
+	34, // 25: tandem.configsync.v1.DescribeGroupResponse.pullers:type_name -> tandem.configsync.v1.Puller
+	35, // 26: tandem.configsync.v1.DescribeGroupResponse.locked_queues:type_name -> tandem.configsync.v1.LockedQueue
+	36, // 27: tandem.configsync.v1.DescribeGroupResponse.tallies:type_name -> tandem.configsync.v1.GroupTally
+	32, // 28: tandem.configsync.v1.DescribeGroupResponse.since_commit:type_name -> google.protobuf.Duration
+	37, // 29: tandem.configsync.v1.DescribeGroupResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
+	6,  // 30: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
+	9,  // 31: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
+	12, // 32: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
+	14, // 33: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
+	16, // 34: tandem.configsync.v1.CoordinatorService.ConfirmCopy:input_type -> tandem.configsync.v1.ConfirmCopyRequest
+	19, // 35: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
+	21, // 36: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
+	23, // 37: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
+	25, // 38: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
+	38, // 39: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
+	39, // 40: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
+	40, // 41: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
+	41, // 42: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
+	42, // 43: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
+	43, // 44: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
+	29, // 45: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
+	8,  // 46: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	10, // 47: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	13, // 48: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	15, // 49: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	17, // 50: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
+	20, // 51: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	22, // 52: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
+	24, // 53: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	28, // 54: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	44, // 55: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
+	45, // 56: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
+	46, // 57: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
+	47, // 58: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
+	48, // 59: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
+	49, // 60: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
+	30, // 61: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	46, // [46:62] is the sub-list for method output_type
+	30, // [30:46] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_coordinator_service_proto_init() }

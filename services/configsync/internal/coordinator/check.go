@@ -43,6 +43,7 @@ func checkLease(req *configsyncv1.LeaseRequest) error {
 		within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
 		within("max_messages", req.GetMaxMessages(), 0, maxBatch),
 		within("invisible", req.GetInvisible().AsDuration(), 0, maxInvisible),
+		within("min_consume_timeout", req.GetMinConsumeTimeout().AsDuration(), 0, maxInvisible),
 		within("wait", min(req.GetWait().AsDuration(), maxWait), 0, maxWait),
 		within("start", req.GetStart(), 0, latest),
 	)
@@ -61,7 +62,8 @@ func checkSettle(req *configsyncv1.SettleRequest) error {
 				configsyncv1.Outcome_OUTCOME_SENT, configsyncv1.Outcome_OUTCOME_POSTPONED))
 		if t := x.GetTerms(); t != nil {
 			err = cmp.Or(err, checkClient(t.GetClientId(), t.GetRenew()),
-				within("settlements.terms.invisible", t.GetInvisible().AsDuration(), 0, maxInvisible))
+				within("settlements.terms.invisible", t.GetInvisible().AsDuration(), 0, maxInvisible),
+				within("settlements.terms.min_consume_timeout", t.GetMinConsumeTimeout().AsDuration(), 0, maxInvisible))
 		}
 	}
 	return err

@@ -160,7 +160,7 @@ func (sub *subscription) newLease(now int64, req *configsyncv1.LeaseRequest) (*i
 	}
 	l.Member = m.Member
 	if req.GetRenew() {
-		l.Timeout = int64(max(sub.config.ConsumeTimeoutMinutes, 1)) * minute
+		l.Timeout = max(int64(max(sub.config.ConsumeTimeoutMinutes, 1))*minute, millis(req.GetMinConsumeTimeout()))
 	}
 	return l, m, nil
 }

@@ -138,7 +138,7 @@ func (s *session) leftByPullers(name string) []leftover {
 		switch {
 		case !reads && strings.HasSuffix(name, "_"+origin): // see leftBySharers
 			return ""
-		case entry.ValidateTopicName(origin) != nil || len(to) > rocketmq.MaxTopic, // no member could get it
+		case entry.ValidateTopicName(origin) != nil || len(to) > rocketmq.MaxRetryTopic, // no member could get it
 			// A client chooses the origin, and must not reach the pullers of another group by it.
 			!reads && s.o.Tables.Snapshot(entry.Groups).Group(name+"_"+origin) != nil:
 			to, _ = deadLetterTopic(name)

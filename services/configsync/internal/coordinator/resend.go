@@ -259,8 +259,8 @@ func (rs *retryReaders) plan(who *authz.Caller, r *resend, m *storagev1.StoredMe
 		r.refuse("it is from a topic on which the account has no right")
 	case !rs.classic && !rs.offsets[origin]:
 		r.refuse("it is from the topic %s, which the group does not read", origin)
-	case len(r.GetTopic()) > rocketmq.MaxTopic:
-		r.refuse("the name of its retry topic would have more than %d characters", rocketmq.MaxTopic)
+	case len(r.GetTopic()) > rocketmq.MaxRetryTopic:
+		r.refuse("the name of its retry topic would have more than %d characters", rocketmq.MaxRetryTopic)
 	case readQueues(rs.s.o.Tables.Snapshot(entry.Topics).Topic(r.GetTopic())) == 0:
 		r.refuse("the topic %s may not be read", r.GetTopic())
 	case other != "" && !who.May(authz.See, rights.Group(other)):

@@ -19,6 +19,7 @@ import (
 
 var (
 	errForeign    = receipt.ErrInvalid.WithMsg("the receipt handle was not made by this broker")
+	errLostEpoch  = receipt.ErrInvalid.WithMsg("the receipt handle is of an epoch that this broker's log does not have")
 	errTruncated  = receipt.ErrInvalid.WithMsg("the message of the receipt handle was truncated in a change of master")
 	errReset      = receipt.ErrInvalid.WithMsg("the group's offset was reset after this delivery")
 	errSuperseded = receipt.ErrInvalid.WithMsg("the message was handed out again after this delivery")
@@ -26,6 +27,13 @@ var (
 		"too few slaves are in sync to confirm a copy").
 		WithRemedy("start the slaves; until then failed messages stay in their queue")
 )
+
+// cancelled reports whether a handle was refused because a reset, or the loss of a part of the log, has ended its
+// delivery. These errors share their reason with the others, so errors.Is cannot tell them apart.
+func cancelled(err error) bool {
+	e := errdefs.As(err)
+	return e == errReset || e == errTruncated || e == errLostEpoch
+}
 
 // issuer is an epoch whose receipts may count.
 type issuer struct {
@@ -39,7 +47,9 @@ func (s *session) verify(handle string) (receipt.Receipt, error) {
 	switch by, known := s.issuers[r.Epoch]; {
 	case err != nil:
 		return r, err
-	case !known || !r.SealedBy(by.key):
+	case !known:
+		return r, errLostEpoch
+	case !r.SealedBy(by.key):
 		return r, errForeign
 	}
 	return r, nil
@@ -137,6 +147,9 @@ func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleReques
 		case err != nil:
 			c.events[eventRefused].Add(1)
 			resp.Refused[int32(i)] = errdefs.As(err).Msg
+			if cancelled(err) {
+				resp.Cancelled = append(resp.Cancelled, int32(i))
+			}
 		case ordered:
 			at.sub.noteCaller(s.now(), req.GetCaller())
 			resp.Ordered = append(resp.Ordered, int32(i))
@@ -270,15 +283,16 @@ func (c *Coordinator) PrepareCopy(
 	r, q, stale := at.seek(req.GetHandle(), false)
 	held := stale == nil && q.MayFinish(r.QueueOffset, r.Delivery) == inflight.Applied
 	at.close()
-	topic, _ := deadLetterTopic(r.Group)
+	topic, fits := deadLetterTopic(r.Group)
 	if req.GetRetry() {
 		topic = receipt.Retry.Topic(r.Group, r.Topic)
+		fits = len(topic) <= rocketmq.MaxRetryTopic
 	}
 	switch {
 	case !held: // no error, as RocketMQ's clients repeat the call until it succeeds
 		return &configsyncv1.PrepareCopyResponse{Finished: true}, nil
-	case len(topic) > rocketmq.MaxTopic:
-		return nil, errdefs.Invalid("handle", "topic %s would have more than %d characters", topic, rocketmq.MaxTopic).
+	case !fits:
+		return nil, errdefs.Invalid("handle", "the name of the topic %s would be too long for a record", topic).
 			WithRemedy("use a group with a shorter name")
 	}
 	acks, err := s.copyAcks(ctx, req.GetMayConfirm())

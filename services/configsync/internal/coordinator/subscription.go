@@ -168,7 +168,7 @@ func (sub *subscription) refresh() {
 		q.readable = q.readable && q.Floor() >= q.first
 	}
 	sub.readQueues, sub.refusal = readable[receipt.Original], nil
-	sub.spill = readable[receipt.Retry] > 0 && len(sub.stored[receipt.Retry]) <= rocketmq.MaxTopic
+	sub.spill = readable[receipt.Retry] > 0 && len(sub.stored[receipt.Retry]) <= rocketmq.MaxRetryTopic
 	if !sub.config.ConsumeEnable {
 		sub.refusal = errDisabled.With("group", name).
 			WithRemedy("enable it: `tandemctl group update %s --consume-enable=true`", name)
