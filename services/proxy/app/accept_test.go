@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -62,8 +63,13 @@ func TestSendsThatRocketMQAccepts(t *testing.T) {
 			continue
 		}
 		got := r.take(1, &request{})[0]
-		if !maps.Equal(got.GetUserProperties(), pairs{"a": "1"}) ||
-			c.delivered != nil && !c.delivered(got.GetSystemProperties()) {
+		want := maps.Clone(m.UserProperties)
+		maps.Copy(want, pairs{
+			"__SHARDINGKEY": cmp.Or(c.sys.GetMessageGroup(), c.user["__SHARDINGKEY"]),
+			"TRACE_CONTEXT": cmp.Or(c.sys.GetTraceContext(), c.user["TRACE_CONTEXT"]),
+		})
+		maps.DeleteFunc(want, func(name, value string) bool { return name == "" || value == "" || name == "TANDEM_PRODUCER" })
+		if !maps.Equal(got.GetUserProperties(), want) || c.delivered != nil && !c.delivered(got.GetSystemProperties()) {
 			t.Errorf("%s: received %v", name, got)
 		}
 		r.expect(v2.Code_OK)(r.deadLetter(handleOf(got)))

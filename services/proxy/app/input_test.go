@@ -117,7 +117,7 @@ func TestBadReceives(t *testing.T) {
 		v2.Code_TOPIC_NOT_FOUND:          {{MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: "none"}}}},
 		v2.Code_BAD_REQUEST:              {{BatchSize: -1}},
 		v2.Code_ILLEGAL_FILTER_EXPRESSION: {
-			by(v2.FilterType_SQL, "a >"), by(v2.FilterType_TAG, "||"), by(0, "a|b"),
+			by(v2.FilterType_SQL, "a >"), by(v2.FilterType_TAG, "||"), by(0, "||||"),
 		},
 		v2.Code_ILLEGAL_INVISIBLE_TIME: {
 			{InvisibleDuration: durationpb.New(9 * time.Second)}, {InvisibleDuration: durationpb.New(13 * time.Hour)},

@@ -45,6 +45,7 @@ func TestAnyProxyAnswersWithoutSettings(t *testing.T) {
 		QueueId: sys.QueueId, StoreHost: sys.StoreHost, StoreTimestamp: sys.StoreTimestamp,
 		ReceiptHandle: sys.ReceiptHandle,
 	})
+	sent.UserProperties["TRACE_CONTEXT"] = "opaque"
 	if !proto.Equal(got, sent) {
 		t.Errorf("received %v\nwant %v", got, sent)
 	}
@@ -103,7 +104,7 @@ func TestOrderedGroup(t *testing.T) {
 	}
 	r.expect(v2.Code_OK)(r.postpone(old, 0))
 	first := r.take(1, &request{BatchSize: 1})[0]
-	r.expect(v2.Code_INVALID_RECEIPT_HANDLE)(r.ack(old))
+	r.expect(v2.Code_OK)(r.ack(old))        // it finishes nothing
 	r.expect(v2.Code_OK)(r.deadLetter(old)) // clients repeat this call until it is OK
 	r.expect(v2.Code_OK)(r.deadLetter(handleOf(first)))
 	second := r.take(1, &request{})[0]
@@ -183,7 +184,8 @@ func TestTransactionIsCheckedAtAnotherProxy(t *testing.T) {
 	r.expectNothing()
 	r.expect(v2.Code_OK)(end(check.GetTransactionId(), v2.TransactionResolution_COMMIT))
 	for _, m := range append(r.take(1, &request{}), check.GetMessage()) {
-		if string(m.GetBody()) != "open" || len(m.GetUserProperties()) > 0 {
+		user := m.GetUserProperties()
+		if string(m.GetBody()) != "open" || user["CHECK_IMMUNITY_TIME_IN_SECONDS"] != "1" || user["TANDEM_PRODUCER"] != "" {
 			t.Errorf("received or checked %v", m)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -19,13 +20,19 @@ var (
 	ErrType          = errdefs.New(errdefs.InvalidArgument, "WRONG_MESSAGE_TYPE", "the topic takes another type")
 	ErrForeignHandle = errdefs.New(errdefs.InvalidArgument, "FOREIGN_HANDLE", "the handle is of no broker group")
 	ErrNoMessage     = errdefs.New(errdefs.NotFound, "NO_MESSAGE", "no new message")
+	ErrLite          = errdefs.New(errdefs.InvalidArgument, "LITE_UNSUPPORTED", "lite topics are not supported").
+				WithRemedy("use a push consumer or a simple consumer, in a group without the attribute " + liteAttribute)
 
 	errNotReadable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic may not be read")
 	errBusy        = errdefs.New(errdefs.ResourceExhausted, "PROXY_FULL", "the proxy is at a limit")
 )
 
-// maxGroupName is RocketMQ's limit, bytes.
-const maxGroupName = 120
+// maxSharingGroup is RocketMQ 5.5's limit for the name of a group, bytes. Classic clients of earlier versions allow
+// rocketmq.MaxGroup.
+const maxSharingGroup = 120
+
+// liteAttribute of a group names the parent topic whose lite topics its members subscribe to.
+const liteAttribute = "lite.bind.topic"
 
 func checkName(kind *errdefs.Error, what, name string, longest int) error {
 	if name == "" || len(name) > longest {
@@ -39,7 +46,11 @@ func checkName(kind *errdefs.Error, what, name string, longest int) error {
 
 // CheckTopic refuses a name that clients may not use.
 func CheckTopic(name string) error {
-	if err := checkName(ErrTopicName, "topic", name, rocketmq.MaxTopic); err != nil {
+	longest := rocketmq.MaxTopic
+	if strings.HasPrefix(name, rocketmq.RetryPrefix) { // a classic push consumer asks for that of its group
+		longest = len(rocketmq.RetryPrefix) + rocketmq.MaxGroup
+	}
+	if err := checkName(ErrTopicName, "topic", name, longest); err != nil {
 		return err
 	}
 	if rocketmq.IsInternalTopic(name) || name == rocketmq.TopicAutoCreate || name == "BenchmarkTest" ||
@@ -56,15 +67,15 @@ func CheckGroup(name string) error {
 		(rest == "TRANS" || name == rocketmq.ReviveGroup || strings.HasPrefix(rest, "TANDEM_")) {
 		return errSystemGroup(name)
 	}
-	return checkName(ErrGroupName, "consumer group", name, maxGroupName)
+	return checkName(ErrGroupName, "consumer group", name, rocketmq.MaxGroup)
 }
 
-// CheckSharingGroup is CheckGroup for gRPC clients, which RocketMQ lets use no system group.
+// CheckSharingGroup is CheckGroup for gRPC clients, which RocketMQ lets use no system group and only shorter names.
 func CheckSharingGroup(name string) error {
 	if strings.HasPrefix(name, rocketmq.SystemGroupPrefix) {
 		return errSystemGroup(name)
 	}
-	return CheckGroup(name)
+	return checkName(ErrGroupName, "consumer group", name, maxSharingGroup)
 }
 
 func errSystemGroup(name string) error {
@@ -76,6 +87,15 @@ type Subscription struct{ Group, Topic string }
 
 // Check checks both names.
 func (s Subscription) Check() error { return cmp.Or(CheckTopic(s.Topic), CheckSharingGroup(s.Group)) }
+
+// RefuseLite returns ErrLite if the group's settings (may be nil) bind it to the lite topics of this topic. Each of its
+// members would get the messages of all lite topics.
+func (s Subscription) RefuseLite(group *config.Group) error {
+	if group.GetAttributes()[liteAttribute] == s.Topic {
+		return ErrLite.With("group", s.Group)
+	}
+	return nil
+}
 
 // Accepts reports whether a topic takes messages of a type, such as NORMAL.
 func (c *Core) Accepts(t route.Topic, kind string) bool {

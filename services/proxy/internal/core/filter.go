@@ -39,27 +39,27 @@ func (f Filter) applyTo(r *coordinator.Request) error {
 	return nil
 }
 
-// setTags leaves a tag filter to the storage, unless it is too long or has a tag that the storage would trim further
-// than RocketMQ does.
+// setTags leaves a tag filter to the storage, unless it is too long, has no tag, or has one that the storage would trim
+// otherwise than RocketMQ does.
 func setTags(r *coordinator.Request, expression string) error {
 	trim := func(s string) string { return strings.TrimFunc(s, func(c rune) bool { return c <= ' ' }) }
-	if expression = trim(expression); expression == "" || expression == "*" {
+	if all := trim(expression); all == "" || all == "*" {
 		return nil
 	}
 	tags, here := map[string]bool{}, len(expression) > maxStorageTags
-	for tag := range strings.SplitSeq(expression, "||") {
-		if tag = trim(tag); tag != "" {
-			tags[tag], here = true, here || tag != strings.TrimSpace(tag)
+	for padded := range strings.SplitSeq(expression, "||") {
+		tag := trim(padded)
+		if here = here || tag != strings.TrimSpace(padded); tag != "" {
+			tags[tag] = true
 		}
 	}
 	switch {
-	// No tag has a single |: such a filter would finish all messages of the group unseen.
-	case len(tags) == 0 || strings.Contains(strings.ReplaceAll(expression, "||", ""), "|"):
+	case strings.ReplaceAll(expression, "||", "") == "": // RocketMQ takes "|| ||", which no message passes
 		return ErrFilter.WithMsg("%.64q is no tag filter; write * or tags joined by ||", expression)
-	case here:
+	case here || len(tags) == 0:
 		r.Match = func(m *client.StoredMessage) bool { return tags[m.GetMessage().GetTag()] }
 	default:
-		r.Tags = expression
+		r.Tags = trim(expression)
 	}
 	return nil
 }

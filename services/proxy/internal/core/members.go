@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 // memberTimeout bounds the wait for a coordinator's note of a member. A failure is not the client's concern: its next
 // heartbeat or receive makes up for it, and a member that has not left expires.
 const memberTimeout = time.Second
+
+// heartbeatTopics is how many subscriptions a coordinator takes in one heartbeat.
+const heartbeatTopics = 1024
 
 // Everywhere calls f for all broker groups at once, and returns the failures, which are only worth a log line.
 func (c *Core) Everywhere(ctx context.Context, f func(context.Context, *route.Broker) error) error {
@@ -59,10 +63,16 @@ func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Gr
 				return err
 			}
 		}
-		return b.Coordinator.Heartbeat(ctx, &coordinator.Member{
-			Group: m.GetGroup(), ClientId: m.GetClientId(), Address: m.GetAddress(), Subscriptions: at[b],
-			Protocol: coordinator.ProtocolGRPC,
-		})
+		for some := range slices.Chunk(at[b], heartbeatTopics) {
+			err := b.Coordinator.Heartbeat(ctx, &coordinator.Member{
+				Group: m.GetGroup(), ClientId: m.GetClientId(), Address: m.GetAddress(), Subscriptions: some,
+				Protocol: coordinator.ProtocolGRPC,
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 

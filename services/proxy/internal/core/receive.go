@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -15,6 +16,8 @@ const (
 	pollTimeout = time.Second
 	// answerTime is what a wait at several leaves of its deadline.
 	answerTime = 300 * time.Millisecond
+	// renewalTime is how long RocketMQ's proxy keeps a message for a push consumer, whatever its group's consume timeout.
+	renewalTime = 3 * time.Hour
 )
 
 // Terms are what a consumer receives by. Most fields mean the same as in coordinator.Request.
@@ -27,6 +30,14 @@ type Terms struct {
 	Invisible           time.Duration
 	// Renew marks a push consumer, which has a receive open at each broker group. Others have one for all groups.
 	Renew bool
+}
+
+// request returns what the coordinator is asked, without the filter and the wait.
+func (t Terms) request() coordinator.Request {
+	return coordinator.Request{
+		Group: t.Group, Topic: t.Topic, ClientID: t.ClientID, AttemptID: t.AttemptID,
+		MaxMessages: t.MaxMessages, Invisible: t.Invisible, Renew: t.Renew, MinConsumeTimeout: renewalTime,
+	}
 }
 
 // Batch is at least one message, and the broker group that they came from.
@@ -65,10 +76,7 @@ type receive struct {
 
 // Receive waits for messages, and begins with the named broker group. When the wait is over it returns ErrNoMessage.
 func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time.Duration) (_ Batch, err error) {
-	r := &receive{c: c, terms: terms, request: coordinator.Request{
-		Group: terms.Group, Topic: terms.Topic, ClientID: terms.ClientID, AttemptID: terms.AttemptID,
-		MaxMessages: terms.MaxMessages, Invisible: terms.Invisible, Renew: terms.Renew,
-	}}
+	r := &receive{c: c, terms: terms, request: terms.request()}
 	if err = terms.Filter.applyTo(&r.request); err == nil {
 		r.topic, err = c.Readable(ctx, terms.Topic)
 	}
@@ -124,7 +132,7 @@ func Outage(err error) bool {
 
 func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (Batch, error) {
 	group, err := r.c.GroupAt(ctx, b, r.terms.Group)
-	if err == nil {
+	if err = cmp.Or(err, r.terms.RefuseLite(group)); err == nil {
 		err = r.c.AlignStart(ctx, b, r.topic, r.terms.Group)
 	}
 	if err != nil {

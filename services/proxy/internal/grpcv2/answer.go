@@ -105,7 +105,7 @@ func (a answer) message(from *route.Broker, d coordinator.Delivery) error {
 	sys, sub := m.GetSystemProperties(), core.Subscription{Group: a.req.GetGroup().GetName(), Topic: m.GetTopic().GetName()}
 	span := a.s.startStep(a.stream.Context(), m.GetUserProperties()[propTraceParent], "deliver", sub, sys.GetMessageId())
 	annotate(span, m.GetTopic(), sys.GetMessageGroup())
-	sys.ReceiptHandle = new(receipt{from, d.Handle, traceParentOf(span)}.String())
+	sys.ReceiptHandle = new(receipt{from, d.Handle, traceParentOf(span), a.req.GetAutoRenew()}.String())
 	sys.DeliveryAttempt, sys.InvisibleDuration = &d.Attempt, a.req.GetInvisibleDuration()
 	err := a.stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Message{Message: m}})
 	endSpan(span, statusOf(err))

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -23,9 +24,12 @@ const (
 	maxRecovery      = time.Hour
 )
 
-// maxRecordText bounds all that becomes properties of a record. It leaves room in a record's 32,767 bytes for
-// separators, names, and what a delay, a transaction or a dead letter adds.
-const maxRecordText = 30 << 10
+// maxEntries bounds the memory that the entries of an acknowledgement, or the topics of a client, take.
+const maxEntries = 1 << 16
+
+// maxRecordText bounds all that becomes properties of a record. It leaves room for the names of the system properties,
+// and for a checksum. RocketMQ's proxy adds more than that.
+const maxRecordText = record.MaxProperties - 100
 
 func subscriptionOf(group, topic *v2.Resource) (core.Subscription, error) {
 	sub := core.Subscription{Group: group.GetName(), Topic: topic.GetName()}
@@ -76,7 +80,7 @@ func (s *Server) checkMessage(m *v2.Message) error {
 		return refuse(v2.Code_ILLEGAL_DELIVERY_TIME, "the delivery time %s is invalid or more than %v ahead; "+
 			"use an earlier one, or raise maxDelayTime of the proxy", at.AsTime().Format(time.RFC3339), s.o.MaxDelay)
 	}
-	if d := sys.GetOrphanedTransactionRecoveryDuration().AsDuration(); d > maxRecovery &&
+	if d := sys.GetOrphanedTransactionRecoveryDuration().AsDuration(); d.Truncate(time.Second) > maxRecovery &&
 		sys.GetMessageType() == v2.MessageType_TRANSACTION {
 		return refuse(v2.Code_BAD_REQUEST, "the transaction recovery time is %v; use 0s to %v", d, maxRecovery)
 	}
@@ -128,8 +132,9 @@ func checkUserProperties(m *v2.Message) error {
 		return refuse(v2.Code_MESSAGE_PROPERTIES_TOO_LARGE, "%d properties have %d bytes with tag and keys; "+
 			"use %d and %d bytes at most, and move the rest to the body", n, size, maxProperties, maxPropertyBytes)
 	}
-	// A space follows each key, and a dead letter repeats the id.
-	size += len(sys.GetKeys()) + 2*len(sys.GetMessageId()) + len(sys.GetBornHost()) + len(sys.GetTraceContext())
+	// A separator follows each key, each name and each value.
+	size += len(sys.GetKeys()) + 2*len(m.GetUserProperties())
+	size += len(sys.GetMessageId()) + len(sys.GetBornHost()) + len(sys.GetTraceContext()) + len(sys.GetMessageGroup())
 	if size > maxRecordText {
 		return refuse(v2.Code_MESSAGE_PROPERTIES_TOO_LARGE, "properties, keys, message id, born host and trace context "+
 			"take %d bytes; use %d at most, and move the rest to the body", size, maxRecordText)
@@ -140,16 +145,12 @@ func checkUserProperties(m *v2.Message) error {
 // typeOf derives the type of a message from its properties, as RocketMQ does. A message group beside a delivery time or
 // a transaction only chooses the queue.
 func typeOf(sys *v2.SystemProperties) (v2.MessageType, error) {
-	timed := sys.GetDeliveryTimestamp() != nil
-	switch half := sys.GetMessageType() == v2.MessageType_TRANSACTION; {
+	switch {
 	case sys.GetMessageType() > v2.MessageType_TRANSACTION || sys.GetLiteTopic() != "" || sys.GetPriority() != 0:
 		return 0, errUnsupported
-	case half && timed:
-		return 0, refuse(v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
-			"a transactional message cannot have a delivery time; use one of them")
-	case half:
+	case sys.GetMessageType() == v2.MessageType_TRANSACTION:
 		return v2.MessageType_TRANSACTION, nil
-	case timed:
+	case sys.GetDeliveryTimestamp() != nil:
 		return v2.MessageType_DELAY, nil
 	case sys.GetMessageGroup() != "":
 		return v2.MessageType_FIFO, nil

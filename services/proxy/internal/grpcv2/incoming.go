@@ -27,7 +27,7 @@ func incoming(m *v2.Message, from netip.AddrPort, sender string) node.Message {
 		}
 	}
 	for name, value := range m.GetUserProperties() {
-		if !internal(name) {
+		if !internal(name) && !replaced(name, sys) {
 			set(name, value)
 		}
 	}
@@ -37,17 +37,16 @@ func incoming(m *v2.Message, from netip.AddrPort, sender string) node.Message {
 	set(propTraceContext, sys.GetTraceContext())
 	set(record.PropertyTags, sys.GetTag())
 	// A space in a key separates two keys, as in RocketMQ.
-	set(record.PropertyKeys, strings.Join(strings.Fields(strings.Join(sys.GetKeys(), " ")), " "))
-	if at := sys.GetDeliveryTimestamp(); at != nil {
-		set(propDeliverAt, strconv.FormatInt(max(1, at.AsTime().UnixMilli()), 10))
-	}
+	set(record.PropertyKeys, strings.Trim(strings.Join(sys.GetKeys(), " "), " "))
 	if sys.GetMessageType() == v2.MessageType_TRANSACTION {
 		set(propHalf, "true")
 		set(propProducers, m.GetTopic().GetName())
 		set(rocketmq.PropertySender, sender)
-		if seconds := sys.GetOrphanedTransactionRecoveryDuration().GetSeconds(); seconds > 0 {
-			set(propRecovery, strconv.FormatInt(seconds, 10))
+		if d := sys.GetOrphanedTransactionRecoveryDuration(); d != nil {
+			set(propRecovery, strconv.FormatInt(max(0, d.GetSeconds()), 10))
 		}
+	} else if at := sys.GetDeliveryTimestamp(); at != nil { // a transactional message is delivered at its commit
+		set(propDeliverAt, strconv.FormatInt(max(1, at.AsTime().UnixMilli()), 10))
 	}
 	out := node.Message{Topic: m.GetTopic().GetName(), Body: m.GetBody(), Properties: props, BornHost: from}
 	if born := sys.GetBornTimestamp(); born.IsValid() {
@@ -57,6 +56,17 @@ func incoming(m *v2.Message, from netip.AddrPort, sender string) node.Message {
 		out.SysFlag = flagCompressed
 	}
 	return out
+}
+
+// replaced reports whether a system property of a message is stored in the place of the user property of this name.
+func replaced(name string, sys *v2.SystemProperties) bool {
+	switch name {
+	case propGroup, propTraceContext: // see liftProperties
+		return true
+	case propRecovery:
+		return sys.GetMessageType() == v2.MessageType_TRANSACTION && sys.GetOrphanedTransactionRecoveryDuration() != nil
+	}
+	return false
 }
 
 // bornHost returns the address of the client, or the zero value for one without IP.

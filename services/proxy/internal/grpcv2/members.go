@@ -14,6 +14,9 @@ func (s *Server) asMember(
 	ctx context.Context, method string, req withGroup, f func(context.Context, *route.Broker) error,
 ) *v2.Status {
 	return s.call(ctx, method, req, func(ctx context.Context) error {
+		if beat, ok := req.(*v2.HeartbeatRequest); ok && isLite(beat.GetClientType()) {
+			return s.refuseLite(ctx, beat.GetClientType())
+		}
 		group := req.GetGroup().GetName()
 		if group == "" {
 			return nil
@@ -47,12 +50,4 @@ func (s *Server) NotifyClientTermination(
 		return b.Coordinator.Leave(ctx, group, clientID(ctx))
 	})
 	return &v2.NotifyClientTerminationResponse{Status: status}, nil
-}
-
-// SyncLiteSubscription is refused with a code that clients know.
-func (s *Server) SyncLiteSubscription(
-	ctx context.Context, req *v2.SyncLiteSubscriptionRequest,
-) (*v2.SyncLiteSubscriptionResponse, error) {
-	status := s.call(ctx, "SyncLiteSubscription", req, func(context.Context) error { return errUnsupported })
-	return &v2.SyncLiteSubscriptionResponse{Status: status}, nil
 }

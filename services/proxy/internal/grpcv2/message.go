@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -28,6 +27,8 @@ const (
 	propBornHost     = "__BORNHOST"
 	propBornAt       = "BORN_TIMESTAMP"
 	propTraceContext = "TRACE_CONTEXT"
+	propLiteTopic    = "__LITE_TOPIC"
+	propPriority     = "_SYS_MSG_PRIORITY_"
 	propDeadTopic    = rocketmq.PropertyDeadTopic
 	propDeadID       = "DLQ_ORIGIN_MESSAGE_ID"
 	propTraceParent  = record.PropertyTraceParent // a user property, where OpenTelemetry's instrumentations look for it
@@ -53,25 +54,22 @@ func reserved(name string) bool {
 		"TRAN_PREPARED_QUEUE_OFFSET", "EXTEND_UNIQ_INFO", "INSTANCE_ID", "CORRELATION_ID", "REPLY_TO_CLIENT", "TTL",
 		"ARRIVE_TIME", "PUSH_REPLY_TIME", "CLUSTER", "MSG_TYPE", "INNER_MULTI_QUEUE_OFFSET",
 		"TIMER_DELAY_MS", "TIMER_DELAY_SEC", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS", "TIMER_ROLL_TIMES", "TIMER_OUT_MS",
-		"TIMER_DEL_UNIQKEY", "TIMER_DELAY_LEVEL", "__CRC32#":
+		"TIMER_DEL_UNIQKEY", "TIMER_DELAY_LEVEL", "__CRC32#", propLiteTopic, propPriority:
 		return true
 	}
 	return false
 }
 
-// internal reports whether a property is the system's, although RocketMQ takes a user property of this name.
-// Consumers see neither these nor the reserved ones.
+// internal reports whether a property is Tandem's own. Producers cannot set it, and consumers do not see it.
 func internal(name string) bool {
 	switch name {
-	case propGroup, propRecovery, propTraceContext, "INNER_MULTI_DISPATCH", "__transactionId__",
-		"TRANSACTION_CHECK_TIMES", "TANDEM_DUE_MS", rocketmq.PropertySender, rocketmq.PropertyResent:
+	case "TANDEM_DUE_MS", rocketmq.PropertySender, rocketmq.PropertyResent, rocketmq.PropertyFirstTopic:
 		return true
 	}
 	return false
 }
 
-// liftProperties moves the user properties that RocketMQ obeys to the system properties, where those are not set. For
-// most clients that is the only way to set the time of a transaction's first check.
+// liftProperties copies the user properties that RocketMQ obeys to the system properties, where those are not set.
 func liftProperties(m *v2.Message) {
 	sys, props := m.GetSystemProperties(), m.GetUserProperties()
 	if sys == nil || len(props) == 0 {
@@ -79,11 +77,6 @@ func liftProperties(m *v2.Message) {
 	}
 	sys.MessageGroup = optional(cmp.Or(sys.GetMessageGroup(), props[propGroup]))
 	sys.TraceContext = optional(cmp.Or(sys.GetTraceContext(), props[propTraceContext]))
-	if text := props[propRecovery]; text != "" && sys.OrphanedTransactionRecoveryDuration == nil {
-		if seconds, err := strconv.ParseInt(text, 10, 64); err == nil {
-			sys.OrphanedTransactionRecoveryDuration = &durationpb.Duration{Seconds: min(seconds, int64(maxRecovery.Seconds()))}
-		}
-	}
 }
 
 // outgoing returns a record as consumers get it, without what belongs to one delivery.
@@ -101,6 +94,7 @@ func outgoing(topic *v2.Resource, stored *client.StoredMessage) *v2.Message {
 		DeliveryTimestamp: parseTime(props[propDeliverAt]),
 		QueueId:           m.GetQueueId(), QueueOffset: new(stored.GetQueueOffset()), DeliveryAttempt: new(int32(1)),
 		MessageGroup: optional(props[propGroup]), TraceContext: optional(props[propTraceContext]),
+		LiteTopic: optional(props[propLiteTopic]), Priority: parsePriority(props[propPriority]),
 	}
 	switch {
 	case props[propHalf] == "true" || m.GetSysFlag()&flagTransaction != 0:
@@ -147,6 +141,16 @@ func parseTime(ms string) *timestamppb.Timestamp {
 	if ms != "" {
 		if n, err := strconv.ParseInt(ms, 10, 64); err == nil {
 			return timestamp(n)
+		}
+	}
+	return nil
+}
+
+// parsePriority reads the priority of a message that RocketMQ has stored; nil for none.
+func parsePriority(text string) *int32 {
+	if text != "" {
+		if n, err := strconv.ParseInt(text, 10, 32); err == nil && n >= 0 {
+			return new(int32(n))
 		}
 	}
 	return nil

@@ -29,7 +29,7 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 	ctx, _ = s.identify(ctx, "ReceiveMessage")
 	status := s.call(ctx, "ReceiveMessage", req, func(ctx context.Context) error {
 		terms, err := s.termsOf(ctx, req)
-		if err = cmp.Or(full, err); err != nil {
+		if err = cmp.Or(full, err, s.refuseLite(ctx, 0)); err != nil {
 			return err
 		}
 		if batch, err = s.receive(ctx, req, terms); err == nil {

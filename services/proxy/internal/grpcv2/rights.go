@@ -3,6 +3,7 @@ package grpcv2
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"google.golang.org/grpc/peer"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
@@ -127,10 +129,21 @@ func checkConsumer(who access.Caller, group, topic *v2.Resource) error {
 	return checkTopic(who, rights.Sub, topic)
 }
 
-// checkSend looks at the first message: split refuses others of another topic.
+// checkSend looks at the topic of the first message, as split refuses other topics, and at each light queue that the
+// messages enter.
 func checkSend(who access.Caller, r *v2.SendMessageRequest) error {
 	if len(r.GetMessages()) == 0 {
 		return who.Authenticate()
+	}
+	for _, m := range r.GetMessages() {
+		for name := range strings.SplitSeq(m.GetUserProperties()[record.PropertyInnerMultiDispatch], ",") {
+			if name == "" {
+				continue
+			}
+			if err := who.Check(rights.Pub, rights.Topic(name)); err != nil {
+				return err
+			}
+		}
 	}
 	return checkTopic(who, rights.Pub, r.GetMessages()[0].GetTopic())
 }

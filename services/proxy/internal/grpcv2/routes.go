@@ -42,7 +42,7 @@ func (s *Server) QueryAssignment(
 	resp := &v2.QueryAssignmentResponse{}
 	resp.Status = s.call(ctx, "QueryAssignment", req, func(ctx context.Context) error {
 		sub, err := subscriptionOf(req.GetGroup(), req.GetTopic())
-		if err = cmp.Or(err, checkEndpoints(req.GetEndpoints())); err != nil {
+		if err = cmp.Or(err, checkEndpoints(req.GetEndpoints()), s.refuseLite(ctx, 0)); err != nil {
 			return err
 		}
 		t, err := s.core.Readable(ctx, sub.Topic)
@@ -50,7 +50,7 @@ func (s *Server) QueryAssignment(
 			return err
 		}
 		group, err := s.core.Group(ctx, sub.Group)
-		if err != nil {
+		if err = cmp.Or(err, sub.RefuseLite(group)); err != nil {
 			return err
 		}
 		for _, share := range t.Shares {

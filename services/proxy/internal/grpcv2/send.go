@@ -3,7 +3,6 @@ package grpcv2
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/protobuf/proto"
@@ -11,14 +10,12 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
-
-// maxEntries bounds the messages of a send and the entries of an acknowledgement.
-const maxEntries = 4096
 
 // SendMessage stores the messages of a request. Messages with the same message group, or without one, go to one queue,
 // all or none.
@@ -38,10 +35,15 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 	return resp, nil
 }
 
+// partKey is what the messages of a part have in common.
+type partKey struct {
+	kind  v2.MessageType
+	group string
+}
+
 // part is the messages of a request that are stored together.
 type part struct {
-	kind   v2.MessageType
-	group  string
+	partKey
 	places []int // in the request
 }
 
@@ -125,26 +127,29 @@ func waits(kind v2.MessageType) bool {
 // split checks the messages of a request. Each message group is a part, as it has its own queue, and so is each
 // message that waits.
 func (s *Server) split(messages []*v2.Message) (parts []part, err error) {
-	if n := len(messages); n == 0 || n > maxEntries {
-		return nil, refuse(v2.Code_MESSAGE_CORRUPTED, "the request has %d messages; send 1 to %d", n, maxEntries)
+	if n, most := len(messages), record.MaxBatch(s.o.MaxBody); n == 0 || n > most {
+		return nil, refuse(v2.Code_MESSAGE_CORRUPTED, "the request has %d messages; send 1 to %d", n, most)
 	}
 	topic := messages[0].GetTopic().GetName()
 	if err := core.CheckTopic(topic); err != nil {
 		return nil, err
 	}
+	places := map[partKey]int{} // in parts
 	for i, m := range messages {
+		illegal := s.checkMessage(m)
 		liftProperties(m)
 		kind, err := typeOf(m.GetSystemProperties())
-		switch err = cmp.Or(s.checkMessage(m), err); {
+		switch err = cmp.Or(illegal, err); {
 		case err != nil:
 			return nil, err
 		case m.GetTopic().GetName() != topic:
 			return nil, refuse(v2.Code_MESSAGE_CORRUPTED, "the messages differ in topic; send them apart")
 		}
-		group := m.GetSystemProperties().GetMessageGroup()
-		at := slices.IndexFunc(parts, func(p part) bool { return !waits(kind) && p.kind == kind && p.group == group })
-		if at < 0 {
-			at, parts = len(parts), append(parts, part{kind: kind, group: group})
+		key := partKey{kind, m.GetSystemProperties().GetMessageGroup()}
+		at, known := places[key]
+		if !known || waits(kind) {
+			at, parts = len(parts), append(parts, part{partKey: key})
+			places[key] = at
 		}
 		parts[at].places = append(parts[at].places, i)
 	}

@@ -2,9 +2,11 @@ package grpcv2
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -37,6 +39,7 @@ type Server struct {
 	core      *core.Core
 	rights    map[string]right
 	consumers sync.Map // ownID -> *session, its latest
+	lite      liteClients
 }
 
 // New makes a server. It fails if a method declares no right.
@@ -58,12 +61,18 @@ func header(ctx context.Context, name string) string {
 	return ""
 }
 
-func clientID(ctx context.Context) string { return header(ctx, "x-mq-client-id") }
+// clientID returns the id of the caller. One that is too long for the broker groups ends in a hash instead.
+func clientID(ctx context.Context) string {
+	id := header(ctx, "x-mq-client-id")
+	if len(id) <= maxClientID {
+		return id
+	}
+	return fmt.Sprintf("%s#%x", strings.ToValidUTF8(id[:maxClientID-1-2*sha256.Size], ""), sha256.Sum256([]byte(id)))
+}
 
 func checkClientID(ctx context.Context) error {
-	if id := clientID(ctx); id == "" || len(id) > maxClientID || !utf8.ValidString(id) {
-		return refuse(v2.Code_CLIENT_ID_REQUIRED,
-			"set the header x-mq-client-id to a name of this client, 1 to %d bytes of text", maxClientID)
+	if id := clientID(ctx); id == "" || !utf8.ValidString(id) {
+		return refuse(v2.Code_CLIENT_ID_REQUIRED, "set the header x-mq-client-id to a name of this client")
 	}
 	return nil
 }

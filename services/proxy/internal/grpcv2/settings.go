@@ -29,8 +29,8 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 	defer cancel()
 	settings.Metric, p.denied = &v2.Metric{}, false
 	switch pub, sub := settings.GetPublishing(), settings.GetSubscription(); {
-	case len(pub.GetTopics())+len(sub.GetSubscriptions()) > core.MaxTopics:
-		return errdefs.Invalid("settings", "name more than %d topics", core.MaxTopics).WithRemedy("use several clients")
+	case len(pub.GetTopics())+len(sub.GetSubscriptions()) > maxEntries:
+		return errdefs.Invalid("settings", "name more than %d topics", maxEntries).WithRemedy("use several clients")
 	case pub != nil:
 		pub.MaxBodySize, pub.ValidateMessageType = int32(s.o.MaxBody), s.o.CheckTypes
 		settings.BackoffPolicy = exponential(3, 10*time.Millisecond, time.Second, 2)

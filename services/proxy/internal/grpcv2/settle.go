@@ -3,7 +3,6 @@ package grpcv2
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -12,25 +11,6 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
-
-// receipt is a receipt handle: BROKER/HANDLE, and /TRACEPARENT of the delivery where its trace is recorded.
-type receipt struct {
-	broker      *route.Broker
-	handle      string // the coordinator's
-	traceParent string
-}
-
-func (r receipt) String() string {
-	return strings.TrimSuffix(core.Qualify(r.broker, r.handle+"/"+r.traceParent), "/")
-}
-
-func (s *Server) parseReceipt(text string) (r receipt, err error) {
-	if r.broker, text, err = s.core.Resolve(text, "receipt handle"); err != nil {
-		return r, refuse(v2.Code_INVALID_RECEIPT_HANDLE, "%v", err)
-	}
-	r.handle, r.traceParent, _ = strings.Cut(text, "/")
-	return r, nil
-}
 
 // AckMessage finishes messages. One that is finished already is OK.
 func (s *Server) AckMessage(ctx context.Context, req *v2.AckMessageRequest) (*v2.AckMessageResponse, error) {
@@ -51,12 +31,15 @@ func (s *Server) acknowledge(
 ) []*v2.AckMessageResultEntry {
 	entries := req.GetEntries()
 	results, spans := make([]*v2.AckMessageResultEntry, len(entries)), make([]trace.Span, len(entries))
+	receipts := make([]receipt, len(entries))
 	handles, places := map[*route.Broker][]string{}, map[*route.Broker][]int{}
 	for i, e := range entries {
 		r, err := s.parseReceipt(e.GetReceiptHandle())
 		results[i] = &v2.AckMessageResultEntry{
-			MessageId: e.GetMessageId(), ReceiptHandle: e.GetReceiptHandle(), Status: statusOf(err),
+			MessageId: e.GetMessageId(), ReceiptHandle: e.GetReceiptHandle(),
+			Status: statusOf(s.forgive(ctx, "AckMessage", r, err)),
 		}
+		receipts[i] = r
 		if err == nil {
 			handles[r.broker], places[r.broker] = append(handles[r.broker], r.handle), append(places[r.broker], i)
 			spans[i] = s.startStep(ctx, r.traceParent, "ack", sub, e.GetMessageId())
@@ -66,7 +49,7 @@ func (s *Server) acknowledge(
 	for b := range handles {
 		for n, err := range b.Node.Ack(ctx, sub.Group, sub.Topic, handles[b]...) {
 			i := places[b][n]
-			results[i].Status = statusOf(err)
+			results[i].Status = statusOf(s.forgive(ctx, "AckMessage", receipts[i], err))
 			endSpan(spans[i], results[i].GetStatus())
 			s.core.Acknowledged.Add(instrument.OneIf(err == nil))
 		}
@@ -92,11 +75,11 @@ func (s *Server) settle(
 		}
 		r, err := s.parseReceipt(req.GetReceiptHandle())
 		if err != nil {
-			return err
+			return s.forgive(ctx, method, r, err)
 		}
 		span := s.startStep(ctx, r.traceParent, step, sub, req.GetMessageId())
 		annotate(span, req.GetTopic(), "")
-		err = f(ctx, sub, r)
+		err = s.forgive(ctx, method, r, f(ctx, sub, r))
 		endSpan(span, statusOf(err))
 		return err
 	})

@@ -57,6 +57,8 @@ func codeOf(err error) v2.Code {
 		return v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE
 	case core.ErrNoMessage.Reason:
 		return v2.Code_MESSAGE_NOT_FOUND
+	case core.ErrLite.Reason:
+		return v2.Code_UNSUPPORTED
 	case route.ErrNoTopic.Reason:
 		return v2.Code_TOPIC_NOT_FOUND
 	case route.ErrNoGroup.Reason:

@@ -134,7 +134,7 @@ func (s *Server) converse(ctx context.Context, stream v2.MessagingService_Teleme
 			if answer == nil {
 				return nil
 			}
-			if err := s.fill(ctx, p, answer); err != nil {
+			if err := s.accept(ctx, stream, p, answer); err != nil {
 				return err
 			}
 		case <-repeat:
@@ -153,6 +153,16 @@ func (s *Server) converse(ctx context.Context, stream v2.MessagingService_Teleme
 		err = stream.Send(&v2.TelemetryCommand{Status: statusOK, Command: &v2.TelemetryCommand_Settings{Settings: answer}})
 	}
 	return err
+}
+
+// accept takes the settings of a client and completes them, or returns the error that ends its stream.
+func (s *Server) accept(
+	ctx context.Context, stream v2.MessagingService_TelemetryServer, p *session, settings *v2.Settings,
+) error {
+	if err := s.refuseLiteSettings(ctx, stream, settings); err != nil {
+		return err
+	}
+	return s.fill(ctx, p, settings)
 }
 
 func checkCommand(check *v2.RecoverOrphanedTransactionCommand) *v2.TelemetryCommand {
