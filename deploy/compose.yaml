@@ -85,7 +85,11 @@ services:
   proxy:
     <<: *node
     image: tandem/proxy:latest
-    ports: ["127.0.0.1:${TANDEM_PROXY_PORT:-8081}:8081", "127.0.0.1:${TANDEM_PROXY_DEBUG_PORT:-8083}:8083"]
+    ports:
+      - "127.0.0.1:${TANDEM_PROXY_PORT:-8081}:8081"
+      - "127.0.0.1:${TANDEM_PROXY_DEBUG_PORT:-8083}:8083"
+      # Java clients up to 4.5.0 send two ports lower. With another TANDEM_PROXY_PORT this is any free port, unless set.
+      - "127.0.0.1:${TANDEM_PROXY_VIP_PORT:-${TANDEM_PROXY_PORT:+7979-}8079}:8079"
     command: ["-config", "/etc/tandem.yaml", "-set", "classic.advertise=127.0.0.1:${TANDEM_PROXY_PORT:-8081}"]
     volumes:
       - ./config/proxy-compose.yaml:/etc/tandem.yaml:ro

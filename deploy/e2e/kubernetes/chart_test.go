@@ -218,10 +218,15 @@ func TestChartRestoresIntoTheFirstClaim(t *testing.T) {
 // Each address that a route names is a port of the Service, and stays with its group when others come and go.
 func TestChartExposesTheClassicProtocol(t *testing.T) {
 	const ab = "groups[0].name=a,groups[1].name=b"
-	portOfB := []string{"- b/:25713", "port: 25713, targetPort: classic-25713", "classic-25713, containerPort: 25713"}
+	portOfB := []string{
+		"- b/:25713", "port: 25713, targetPort: classic-25713", "classic-25713, containerPort: 25713",
+		"- b/:25711", "port: 25711, targetPort: vip-25711", "vip-25711, containerPort: 25711",
+	}
 	for values, wants := range map[string][]string{
 		"form=broker": {"- mq.default.svc.cluster.local:8081", "allowAdmin: false", "clusterName: mq"},
-		"classic.host=10.0.0.1,classic.allowAdmin=true,service.port=9876": {"- 10.0.0.1:9876", "allowAdmin: true"},
+		"classic.host=10.0.0.1,classic.allowAdmin=true,service.port=9876": {
+			"- 10.0.0.1:9876", "allowAdmin: true", "port: 9874, targetPort: vip", "vip, containerPort: 8079",
+		},
 		ab:                                  portOfB,
 		ab + ",form=services":               portOfB,
 		"groups[0].name=b,groups[1].name=c": portOfB,

@@ -58,6 +58,19 @@ the port of another group, a client with an old route would commit its offsets t
 {{- gt (len $ports) 1 | ternary $ports dict | toYaml }}
 {{- end }}
 
+{{/* The ports two below those, where Java clients up to 4.5.0 send, unless another group has that port. */}}
+{{- define "tandem.vipPorts" -}}
+{{- $taken := include "tandem.classicPorts" . | fromYaml }}
+{{- $ports := dict }}
+{{- range $name, $port := $taken }}
+  {{- $below := sub (atoi $port) 2 | toString }}
+  {{- if not (has $below (values $taken)) }}
+    {{- $_ := set $ports $name $below }}
+  {{- end }}
+{{- end }}
+{{- toYaml $ports }}
+{{- end }}
+
 {{- define "tandem.service" -}}
 {{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
@@ -89,6 +102,9 @@ classic:
   {{- with include "tandem.classicPorts" .root | fromYaml }}
   listen:
     {{- range $name, $port := . }}
+    - {{ $name }}/:{{ $port }}
+    {{- end }}
+    {{- range $name, $port := include "tandem.vipPorts" $.root | fromYaml }}
     - {{ $name }}/:{{ $port }}
     {{- end }}
   {{- end }}

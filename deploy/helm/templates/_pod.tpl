@@ -160,6 +160,11 @@ ports:
   - {name: clients, containerPort: 8081}
   {{- range include "tandem.classicPorts" .root | fromYaml }}
   - {name: classic-{{ . }}, containerPort: {{ . }}}
+  {{- else }}
+  - {name: vip, containerPort: 8079}
+  {{- end }}
+  {{- range include "tandem.vipPorts" .root | fromYaml }}
+  - {name: vip-{{ . }}, containerPort: {{ . }}}
   {{- end }}
   {{- end }}
 livenessProbe:

@@ -18,6 +18,11 @@ spec:
     - {name: clients, port: {{ .Values.service.port }}, targetPort: clients}
     {{- range include "tandem.classicPorts" . | fromYaml }}
     - {name: classic-{{ . }}, port: {{ . }}, targetPort: classic-{{ . }}}
+    {{- else }}
+    - {name: vip, port: {{ sub .Values.service.port 2 }}, targetPort: vip}
+    {{- end }}
+    {{- range include "tandem.vipPorts" . | fromYaml }}
+    - {name: vip-{{ . }}, port: {{ . }}, targetPort: vip-{{ . }}}
     {{- end }}
 ---
 {{- end }}
