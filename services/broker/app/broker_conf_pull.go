@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"math"
 
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	proxy "github.com/tandemlog/tandem/services/proxy/app"
 )
 
@@ -33,5 +34,9 @@ func (b *brokerConf) translatePulls() {
 		}
 		b.set(limit.own, min(value, limit.most), key)
 		b.used[memory], b.used[disk] = true, true
+	}
+	const replyRoom = 1 << 20 // for all that a reply has besides its records
+	if bytes := b.c.Proxy.Classic.MaxPullBytes; bytes > max(b.c.Storage.MaxMessageSize, record.DefaultMaxBody) {
+		b.d.Default("storage.maxReplySize", int64(bytes)+replyRoom, "proxy.classic.maxPullBytes")
 	}
 }

@@ -14,6 +14,7 @@ func TestBrokerConfSetsTheLimitsOfAPull(t *testing.T) {
 		count + "InMemory=5000":                       "proxy.classic.maxPullMessages=1024",
 		bytes + "InMemory=4194304":                    "proxy.classic.maxPullBytes=4MiB",
 		bytes + "InDisk=104857600":                    "proxy.classic.maxPullBytes=15MiB",
+		bytes + "InMemory=8388608":                    "storage.maxReplySize=9MiB",
 	} {
 		l := load(t, "broker.conf", lines)
 		l.has(t, want)
