@@ -25,7 +25,10 @@ func TestABatchIsBoundedOnlyByItsBytes(t *testing.T) {
 	c := newRig(t, "NORMAL", func(c *Config) { c.Classic.SendMsgTimeout = long }).classic()
 	item := append(binary.BigEndian.AppendUint32(nil, 23), make([]byte, 12)...)
 	item = append(binary.BigEndian.AppendUint32(item, 1), 'x', 0, 0)
-	sent := c.call(0, 320, c.sendFields(), strings.Repeat(string(item), count))
+	sent := c.call(0, 320, c.sendFields("UNIQ_KEY=BATCH"), strings.Repeat(string(item), count))
+	if id := sent.Fields["transactionId"]; id != "BATCH" {
+		t.Errorf("the answer has the transaction id %q", id)
+	}
 	if ids := strings.Count(sent.Fields["msgId"], ",") + 1; ids != count {
 		t.Errorf("the answer has %d ids", ids)
 	}
@@ -136,5 +139,25 @@ func TestASendCreatesATopicOfDeadLetters(t *testing.T) {
 	c.call(0, 310, with(c.sendFields(), "b", topic), "x")
 	if got := c.bodiesIn(topic, 1); !slices.Equal(got, []string{"x"}) {
 		t.Errorf("the topic has %q", got)
+	}
+}
+
+func TestEverySendIsAnsweredWithItsTransactionID(t *testing.T) {
+	t.Parallel()
+	if got := newRig(t, "NORMAL").classic().put("x", "UNIQ_KEY=ID").Fields["transactionId"]; got != "ID" {
+		t.Errorf("the transaction id is %q", got)
+	}
+}
+
+func TestADeadLetterKeepsItsTransactionAndItsTime(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "NORMAL").classic()
+	name := c.name.GetName()
+	failed := c.sendFields("RETRY_TOPIC="+name, "TRAN_MSG=true", "TIMER_DELAY_SEC=3600")
+	c.call(0, 310, with(failed, "b", "%RETRY%"+name, "j", "17"), "x")
+	c.bodiesIn("%DLQ%"+name, 1)
+	v := c.records(c.begin(11, with(pullFields(0, long), "topic", "%DLQ%"+name), "")())[0]
+	if property(v, "TRAN_MSG") != "true" || property(v, "TIMER_DELAY_SEC") != "3600" {
+		t.Errorf("the dead letter has the properties %q", v.Properties)
 	}
 }

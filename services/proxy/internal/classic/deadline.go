@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
@@ -68,8 +67,7 @@ func (s *sendTimes) fail(r *request, first time.Time) {
 
 // sharedID returns the id of a send whose tries share their time, else "". Other clients give each try its own.
 func (r *request) sharedID() string {
-	_, rest, _ := strings.Cut("\x02"+r.Field(r.sendNames().properties), "\x02"+record.PropertyUniqueKey+"\x01")
-	if id, _, _ := strings.Cut(rest, "\x02"); r.Language == frame.Java && len(id) <= maxID {
+	if id := r.uniqueKey(); r.Language == frame.Java && len(id) <= maxID {
 		return id
 	}
 	return ""

@@ -89,7 +89,12 @@ func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View))
 // patches reports whether record.AppendPatched gives a client the same message as add, which encodes it anew.
 func (e *encoder) patches(v *record.View) bool {
 	return record.Patchable(v, e.host, len(e.added)) && !isGzip(v.Body, v.SysFlag) &&
-		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasSpentLevel(v)
+		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasSpentLevel(v) && !hasKept(v)
+}
+
+// hasKept reports whether a record is a retry or a dead letter that may have properties with keptPrefix.
+func hasKept(v *record.View) bool {
+	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(keptPrefix))
 }
 
 // hasSpentLevel reports whether a record is the delivery of a message that has waited for its delay level. Consumers
@@ -105,8 +110,11 @@ func hasSpentLevel(v *record.View) bool {
 // add encodes a record anew.
 func (e *encoder) add(v *record.View) {
 	e.props = e.props[:0]
-	spent := hasSpentLevel(v)
+	spent, kept := hasSpentLevel(v), hasKept(v)
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
+		if kept && len(name) > len(keptPrefix) {
+			name = bytes.TrimPrefix(name, []byte(keptPrefix))
+		}
 		if string(name) != record.PropertyCRC32 && (!spent || string(name) != record.PropertyDelay) {
 			e.props = append(append(append(append(e.props, name...), 1), value...), 2)
 		}
@@ -114,7 +122,7 @@ func (e *encoder) add(v *record.View) {
 	})
 	if len(e.props)+len(e.added) <= record.MaxProperties {
 		e.props = append(e.props, e.added...)
-	} else if !spent {
+	} else if !spent && !kept {
 		e.props = append(e.props[:0], v.Properties...)
 	}
 	at, born := len(e.out), v.BornHost

@@ -83,6 +83,16 @@ func (r *request) messages() (messages []node.Message) {
 	return messages
 }
 
+// uniqueKey returns the id that the client has given a send, which for a batch is no message's; "": none.
+func (r *request) uniqueKey() (id string) {
+	for pair := range strings.SplitSeq(r.Field(r.sendNames().properties), "\x02") {
+		if value, ok := strings.CutPrefix(pair, record.PropertyUniqueKey+"\x01"); ok {
+			id = value
+		}
+	}
+	return id
+}
+
 // send stores messages in the queue that the client has chosen. The type of the topic is not checked, as a broker of
 // RocketMQ does not check it for these clients.
 func (s *Server) send(ctx context.Context, r *request) (answer, error) {
@@ -108,7 +118,7 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 		if err != nil {
 			return answer{}, err
 		}
-		return sent(r.conn, b, first.Topic, []*client.Result{result})
+		return r.sent(b, first.Topic, []*client.Result{result})
 	}
 	t, queueID, refusal := s.destination(ctx, r.who, b, first.Topic, queueID, queues)
 	if refusal != nil && !r.OneWay() && (!r.mayBeOneWay() || !outage(refusal)) {
@@ -136,7 +146,7 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return sent(r.conn, b, first.Topic, results)
+	return r.sent(b, first.Topic, results)
 }
 
 // needsItsQueue reports whether a batch had better fail than go to another broker group.
@@ -274,7 +284,7 @@ func (s *Server) countSent(results []*client.Result) {
 const maxAnsweredIDs = 1 << 18
 
 // sent returns the answer to a send.
-func sent(c *conn, b *broker, topic string, results []*client.Result) (answer, error) {
+func (r *request) sent(b *broker, topic string, results []*client.Result) (answer, error) {
 	first := results[0]
 	a := answer{remark: first.GetReason()}
 	switch first.GetStatus() {
@@ -290,10 +300,14 @@ func sent(c *conn, b *broker, topic string, results []*client.Result) (answer, e
 	default:
 		return a, putError(first)
 	}
-	host := c.storeHost(b)
+	host := r.conn.storeHost(b)
 	ids := make([]string, 0, 1) // on the stack, unless it is a batch
-	for _, r := range results[:min(len(results), maxAnsweredIDs)] {
-		ids = append(ids, record.OffsetMessageID(host, r.GetOffset()))
+	for _, result := range results[:min(len(results), maxAnsweredIDs)] {
+		ids = append(ids, record.OffsetMessageID(host, result.GetOffset()))
+	}
+	id := r.uniqueKey() // RocketMQ returns it for every send
+	if first.GetTransactionId() != "" {
+		id = first.GetMessageId()
 	}
 	a.list = []frame.Field{
 		{Name: propRegion, Value: region},
@@ -301,9 +315,10 @@ func sent(c *conn, b *broker, topic string, results []*client.Result) (answer, e
 		{Name: "msgId", Value: strings.Join(ids, ",")},
 		{Name: "queueId", Value: itoa(first.GetQueueId())},
 		{Name: "queueOffset", Value: itoa(max(0, first.GetQueueOffset()))},
+		{Name: "transactionId", Value: id},
 	}
-	if first.GetTransactionId() != "" {
-		a.list = append(a.list, frame.Field{Name: "transactionId", Value: first.GetMessageId()})
+	if id == "" {
+		a.list = a.list[:len(a.list)-1]
 	}
 	if handle := first.GetRecallHandle(); handle != "" {
 		// Clients read the broker group from RocketMQ's form, where the last word is a message id.

@@ -158,7 +158,7 @@ func messageRequests() []kind {
 	return []kind{
 		{
 			code: 12, name: "QUERY_MESSAGE", handle: (*Server).byKey,
-			right: onTopic(subOrGet), about: "`queryMsgByKey`, `queryMsgByUniqueKey`",
+			right: onTopic(subOrGet), about: "`queryMsgByKey`, `queryMsgByUniqueKey`; by key, id or tag",
 		},
 		{
 			code: 33, name: "VIEW_MESSAGE_BY_ID", handle: (*Server).byOffset,
