@@ -39,10 +39,11 @@ func SteadyJava(ctx context.Context, dir string) map[string][]string {
 	}
 }
 
-// compile compiles a class in dir with a Java client, and returns the command that runs it there.
+// compile compiles a class in dir, and its transactions, with a Java client. It returns the command that runs it there.
 func (c *Client) compile(ctx context.Context, dir, class string) []string {
-	source := filepath.Join(dir, class+".java")
-	c.step(ctx, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", c.Classpath(), source)
+	source := func(name string) string { return filepath.Join(dir, name+".java") }
+	c.step(ctx, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", c.Classpath(),
+		source(class), source(class+"Transactions"), source("Transactions"))
 	return []string{
 		"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.home=.",
 		"-Drocketmq.log.level=WARN", "-cp", ".:" + c.Classpath(), class,

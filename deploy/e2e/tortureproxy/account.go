@@ -42,13 +42,14 @@ type facts struct {
 	skipped  []span
 	replayed []span
 	lost     map[message]string // the ends of those that need not be stored
+	commits  commits
 }
 
 func newFacts(kind func(message) string) *facts {
 	return &facts{
 		kind: kind, copies: map[message][]stored{}, dead: map[inGroup]bool{}, begins: map[place]int64{},
 		ends: map[place]int64{}, readable: map[string]int32{push.topic: 4, fifo.topic: 4, tx.topic: 4},
-		lost: map[message]string{},
+		lost: map[message]string{}, commits: commits{copies: map[message]int{}, last: map[string]stored{}},
 	}
 }
 

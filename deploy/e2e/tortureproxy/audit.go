@@ -57,7 +57,7 @@ func (r *run) closeAccounts(ctx context.Context) {
 	for said := began; ; {
 		r.collect(ctx)
 		r.await(ctx, "the history", func() bool { return true })
-		r.open = nil
+		r.open = r.unfinishedTransactions()
 		var figures []string
 		for _, g := range r.groups {
 			lag, removed := r.reported(ctx, g)

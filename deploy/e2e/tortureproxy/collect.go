@@ -5,6 +5,7 @@ import (
 	"compress/zlib"
 	"context"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
@@ -30,7 +31,8 @@ func (r *run) collect(ctx context.Context) {
 	queues := must.Get(c.Reader().Queues(ctx, ""))
 	for _, q := range queues {
 		_, ours := r.facts.readable[q.GetTopic()]
-		if ours || strings.HasPrefix(q.GetTopic(), rocketmq.DeadLetterPrefix) {
+		if ours || slices.Contains(windowAndPlain, q.GetTopic()) ||
+			strings.HasPrefix(q.GetTopic(), rocketmq.DeadLetterPrefix) {
 			r.collectQueue(ctx, c.Reader(), q)
 		}
 	}
@@ -69,8 +71,12 @@ func (f *facts) add(all ...*client.StoredMessage) {
 	for _, m := range all {
 		id := identify(unpacked(m.GetMessage()))
 		at := place{topic: m.GetMessage().GetTopic(), id: m.GetMessage().GetQueueId()}
-		if m.GetQueueOffset() == f.ends[at] {
-			f.addNext(id, stored{at, m.GetQueueOffset()})
+		if m.GetQueueOffset() != f.ends[at] {
+			continue
+		}
+		f.addNext(id, stored{at, m.GetQueueOffset()})
+		if slices.Contains(windowAndPlain, at.topic) {
+			f.commits.add(m.GetMessage(), stored{at, m.GetQueueOffset()}, f.begins)
 		}
 	}
 }

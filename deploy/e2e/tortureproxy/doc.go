@@ -17,6 +17,9 @@
 // consumed, a dead letter after its own failures, filtered, skipped by a reset, in a hidden queue, or removed by
 // retention. The lag and the count of removed messages that Tandem reports must agree with that (account.go).
 //
+// In the scene faults, both Java clients also have transactions that are slow, retried, or checked by another instance,
+// in a topic with a window and in one without (transactions.go).
+//
 // The scenes:
 //
 //	faults   kills, freezes, cuts and restarts, and an operator who resizes topics, resets groups and fills the log

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -37,7 +36,7 @@ type step struct {
 
 // playFaults alternates between faults and what an operator does. The pauses of the load do not count as its time.
 func (r *run) playFaults(ctx context.Context) {
-	var spans harness.Spans
+	r.background.Repeat(ctx, transactionEvery, r.load.orderTransactions)
 	var played, audited time.Duration
 	for i := 0; played < r.duration; i++ {
 		began := time.Now()
@@ -49,7 +48,8 @@ func (r *run) playFaults(ctx context.Context) {
 		backoff.Sleep(ctx, time.Second)
 		fault.do()
 		r.awaitClients(ctx)
-		spans.Add(began)
+		r.awaitTransaction(ctx)
+		r.faults.Add(began)
 		backoff.Sleep(ctx, calm)
 		played += time.Since(began)
 		if played-audited >= auditEvery || played >= r.duration {
@@ -57,12 +57,14 @@ func (r *run) playFaults(ctx context.Context) {
 			r.audit(ctx)
 		}
 	}
-	r.Note("faults: faults; crashes of a listener", "%d; %d", len(spans), r.crashes.Load())
+	r.Note("faults: faults; crashes of a listener", "%d; %d", len(r.faults), r.crashes.Load())
 	r.judgeOverlaps()
 	r.judgeClassic()
+	r.judgeTransactions()
 	for _, g := range []group{push, fifo} {
 		all, of := r.repeats(g, func(m message, s story) bool {
-			return !spans.Near(r.history.sentAt[m], 2*time.Second, time.Second) && !spans.Near(s.first, 2*time.Second, time.Second)
+			return !r.faults.Near(r.history.sentAt[m], 2*time.Second, time.Second) &&
+				!r.faults.Near(s.first, 2*time.Second, time.Second)
 		})
 		r.Check("faults: repeats outside of the faults, group "+g.name, fmt.Sprint(len(all), " of ", of), "< 0.1 %",
 			len(all)*1000 < max(of, 1))

@@ -48,12 +48,15 @@ type history struct {
 	unsent   []time.Time
 	overlaps []overlap // in one message group
 	sides    []overlap // of two members, in different message groups
+
+	transactions map[message]transaction
 }
 
 func newHistory(in io.Reader) *history {
 	return &history{
 		in: bufio.NewReader(in), sentAt: map[message]time.Time{}, stories: map[inGroup]story{},
 		counts: map[string]int{}, running: map[listener]message{}, times: map[string][]time.Time{},
+		transactions: map[message]transaction{},
 	}
 }
 
@@ -98,6 +101,10 @@ func (h *history) add(line string) error {
 		s.failed++
 	case "parked":
 		s.parked = true
+	default:
+		t := h.transactions[e.message]
+		t.add(what, at)
+		h.transactions[e.message] = t
 	}
 	switch h.stories[e] = s; {
 	case !isOrdered(e.group):

@@ -51,7 +51,7 @@ type run struct {
 	facts              *facts
 	collected          int64 // up to where facts has the log
 	removedBeforeReset map[group]int64
-	floods             harness.Spans
+	floods, faults     harness.Spans
 	kills              []time.Time // of the master
 	open               []string    // what the last audit has left
 }

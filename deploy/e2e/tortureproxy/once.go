@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// The topics of the scene once. Only the first has dedup.window.
+	// The topics of the scene once, and of the transactions in the scene faults. Only the first has dedup.window.
 	windowTopic, plainTopic = "window", "plain"
 	// sendEvery is the pause between two sends of a stream.
 	sendEvery = 200 * time.Millisecond
@@ -29,7 +29,7 @@ const (
 )
 
 var (
-	onceTopics = []string{windowTopic, plainTopic}
+	windowAndPlain = []string{windowTopic, plainTopic}
 	// ways are how each client sends. The gRPC client has no batches.
 	ways = map[string][]string{
 		"java":    {"sync", "async", "fifo", "delayed", "tx"},
@@ -41,8 +41,10 @@ func streamOf(topic, client, way string) string { return topic + "-" + client + 
 
 // waits reports whether a message of the scene once is stored in an internal topic first.
 func (m message) waits() bool {
-	return strings.HasSuffix(m.stream, "-delayed") || strings.HasSuffix(m.stream, "-tx")
+	return strings.HasSuffix(m.stream, "-delayed") || m.transactional()
 }
+
+func (m message) transactional() bool { return strings.HasSuffix(m.stream, "-tx") }
 
 // once is the scene in which clients and proxies have to send again.
 type once struct {
@@ -57,23 +59,28 @@ type once struct {
 	deliveries  map[message]int // of the messages that wait
 }
 
-func (o *once) start(ctx context.Context, l *cluster.Launcher) {
-	o.startOnly(ctx, l, 3, "transactionTimeOut=2s", "transactionCheckInterval=4s")
-	for _, name := range onceTopics {
+func (r *run) createWindowAndPlain(ctx context.Context) {
+	for _, name := range windowAndPlain {
 		t := &config.Topic{Name: name, ReadQueues: 4, WriteQueues: 4}
 		t.Attributes = map[string]string{"message.type": "MIXED"}
 		if name == windowTopic {
 			t.Attributes[rocketmq.AttributeDedupWindow] = "2m"
 		}
-		must.Get(o.Config.Topics().Create(ctx, t, nil))
+		must.Get(r.Config.Topics().Create(ctx, t, nil))
 	}
-	must.Do(o.AwaitWindows(ctx, 1))
+	must.Do(r.AwaitWindows(ctx, 1))
+}
+
+func (o *once) start(ctx context.Context, l *cluster.Launcher) {
+	o.startOnly(ctx, l, 3, "transactionTimeOut=2s", "transactionCheckInterval=4s")
+	o.createWindowAndPlain(ctx)
 	o.linkStorages()
 	o.startProxies(ctx, true)
 	for _, link := range o.links {
 		link.Tap(o.tap.readClient)
 	}
-	o.programs, o.env = clients.SteadyJava(ctx, o.dir), []string{"STEADY_TOPICS=" + strings.Join(onceTopics, ",")}
+	o.programs = clients.SteadyJava(ctx, o.dir)
+	o.env = []string{"STEADY_TOPICS=" + strings.Join(windowAndPlain, ",")}
 	o.startClient(ctx, "java", o.endpoints[1]) // in the form mixed, proxy 1 is a process of its own
 	o.startClient(ctx, "classic", o.nameServer)
 }
@@ -101,7 +108,7 @@ func (o *once) order(context.Context) {
 	o.load.mu.Lock()
 	defer o.load.mu.Unlock()
 	for _, p := range o.load.clients {
-		for _, topic := range onceTopics {
+		for _, topic := range windowAndPlain {
 			for _, way := range ways[p.name] {
 				kind, count := "good", 1
 				switch way {
@@ -212,7 +219,7 @@ func (o *once) dropAnswers(ctx context.Context, links []*faults.Link, meanwhile 
 // countDropped adds the metric of a storage. It is called once for each process, before its end.
 func (o *once) countDropped(ctx context.Context, n *cluster.Node) {
 	for line := range strings.Lines(must.Get(harness.Fetch(ctx, "http://"+n.Storage().Debug+"/metrics"))) {
-		for _, topic := range onceTopics {
+		for _, topic := range windowAndPlain {
 			if strings.HasPrefix(line, "storage_dedup_dropped_total{") && strings.Contains(line, `topic="`+topic+`"`) {
 				_, value, _ := strings.Cut(strings.TrimSpace(line), "} ")
 				o.dropped[topic] += int(must.Get(strconv.ParseFloat(value, 64)))
@@ -222,7 +229,12 @@ func (o *once) countDropped(ctx context.Context, n *cluster.Node) {
 }
 
 // readLog counts the records in the master's files, as soon as all that is confirmed and waits has been delivered.
+// The half messages that a client's repeats have left are committed by their checks.
 func (o *once) readLog(ctx context.Context) {
+	o.await(ctx, "the end of all transactions", func() bool {
+		d := o.Status(ctx, must.Get(o.Ready(ctx))).GetDelivery()
+		return d.GetDelivering() && d.GetOpenTransactions() == 0
+	})
 	o.await(ctx, "the delivery of the delayed and committed messages", func() bool {
 		log, _ := readLog(o.Nodes[must.Get(o.Ready(ctx))].Dir, "", 0)
 		o.sends, o.deliveries = countRecords(log)

@@ -32,11 +32,17 @@ type tally struct {
 	lost, excess, renamed                              []string
 }
 
-// add adds a message, with the id in each of its requests and its records in the log.
-func (t *tally) add(m message, confirmed bool, ids []string, copies int) {
+// add adds a message, with the id in each of its requests, and the records in the log that its sends and its deliveries
+// have made. A window stores each half message of a client, and drops the repeats among them at their commits.
+func (t *tally) add(m message, confirmed bool, ids []string, copies, deliveries int) {
 	t.sends++
 	t.repeats += max(len(ids)-1, 0)
-	t.duplicates += max(copies-1, 0)
+	t.redelivered += max(deliveries-copies, 0)
+	counted := copies
+	if m.transactional() {
+		counted = deliveries
+	}
+	t.duplicates += max(counted-1, 0)
 	if confirmed {
 		t.confirmed++
 	}
@@ -44,11 +50,12 @@ func (t *tally) add(m message, confirmed bool, ids []string, copies int) {
 	if m.topic() == windowTopic {
 		allowed = min(allowed, 1)
 	}
-	story := fmt.Sprintf("%v has %d records after requests with the ids %v", m, copies, ids)
-	if confirmed && copies == 0 {
+	story := fmt.Sprintf("%v has %d records and %d deliveries after requests with the ids %v",
+		m, copies, deliveries, ids)
+	if confirmed && counted == 0 {
 		t.lost = append(t.lost, story)
 	}
-	if copies > allowed {
+	if counted > allowed || copies > len(ids) {
 		t.excess = append(t.excess, story)
 	}
 	if slices.ContainsFunc(ids, func(id string) bool { return id != ids[0] }) {
@@ -60,8 +67,7 @@ func (t *tally) add(m message, confirmed bool, ids []string, copies int) {
 func (o *once) tally(part string) (t tally) {
 	for m := range o.load.kinds {
 		if strings.Contains(m.stream, part) {
-			t.add(m, !o.history.sentAt[m].IsZero(), o.tap.requests(m), o.sends[m])
-			t.redelivered += max(o.deliveries[m]-o.sends[m], 0)
+			t.add(m, !o.history.sentAt[m].IsZero(), o.tap.requests(m), o.sends[m], o.deliveries[m])
 		}
 	}
 	return t

@@ -30,8 +30,27 @@ func TestTallyFindsViolations(t *testing.T) {
 		{"another id", plainTopic, true, []string{"A", "B"}, 1, 0, 0, 1},
 	} {
 		var got tally
-		got.add(message{streamOf(tc.topic, "java", "sync"), 1}, tc.confirmed, tc.ids, tc.copies)
+		got.add(message{streamOf(tc.topic, "java", "sync"), 1}, tc.confirmed, tc.ids, tc.copies, 0)
 		if len(got.lost) != tc.lost || len(got.excess) != tc.excess || len(got.renamed) != tc.renamed {
+			t.Errorf("%s: %+v", tc.name, got)
+		}
+	}
+}
+
+func TestAWindowDropsRepeatedTransactionsAtTheCommit(t *testing.T) {
+	for _, tc := range []struct {
+		name, topic                      string
+		halves, deliveries, lost, excess int
+	}{
+		{"a repeat is dropped", windowTopic, 2, 1, 0, 0},
+		{"a repeat is delivered", windowTopic, 2, 2, 0, 1},
+		{"a repeat is delivered without a window", plainTopic, 2, 2, 0, 0},
+		{"a proxy's repeat is stored", windowTopic, 3, 1, 0, 1},
+		{"both are dropped", windowTopic, 2, 0, 1, 0},
+	} {
+		var got tally
+		got.add(message{streamOf(tc.topic, "java", "tx"), 1}, true, []string{"A", "A"}, tc.halves, tc.deliveries)
+		if len(got.lost) != tc.lost || len(got.excess) != tc.excess {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 	}

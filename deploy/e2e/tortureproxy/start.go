@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
@@ -77,6 +78,10 @@ func (r *run) startGroup(ctx context.Context, l *cluster.Launcher) {
 		nodes, settings = 2, append(settings, r.witness.PairSettings()...)
 	}
 	r.startOnly(ctx, l, nodes, settings...)
+	if r.scene == "faults" {
+		r.createWindowAndPlain(ctx)
+		r.env = append(r.env, "STEADY_TRANSACTIONS="+strings.Join(windowAndPlain, ","))
+	}
 	r.startProxies(ctx, slices.Contains(r.groups, classic))
 	if slices.Contains(r.groups, parking) {
 		r.startParker(ctx)

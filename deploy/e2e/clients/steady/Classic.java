@@ -43,7 +43,7 @@ public class Classic implements TransactionListener {
 
     private Classic() {}
 
-    public static void main(String[] args) throws MQClientException, IOException {
+    public static void main(String[] args) throws Exception {
         history = new FileOutputStream(args[1], true);
         for (int i = 2; i < args.length; i++) {
             String[] words = args[i].split(":");
@@ -54,11 +54,17 @@ public class Classic implements TransactionListener {
         producer.setTransactionListener(new Classic());
         producer.setCompressMsgBodyOverHowmuch(1 << 20); // the account reads the stored bodies
         producer.start();
+        var transactions = Transactions.topics().isEmpty()
+            ? null : new Transactions<>(new ClassicTransactions(args[0]), Classic::note);
         note("started", "-", new String[] {"-", "-", "0"});
         boolean byStream = System.getenv("STEADY_TOPICS") != null;
         Map<String, ExecutorService> senders = new HashMap<>();
         new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines().forEach(line -> {
             String[] body = line.split(" ");
+            if (Transactions.topics().contains(body[0])) {
+                transactions.begin(line);
+                return;
+            }
             senders.computeIfAbsent(body[byStream ? 1 : 0], t -> Executors.newSingleThreadExecutor())
                 .execute(() -> send(producer, line, body));
         });

@@ -27,7 +27,8 @@ import org.apache.rocketmq.client.apis.producer.TransactionResolution;
 /**
  * The same program as steady.py, but it leaves open transactions to the checks. With STEADY_SLOW in the environment, a
  * push consumer has one thread and a small cache. With STEADY_TOPICS it sends to the topics of that list, and each
- * stream has a thread of its own. A stream whose name ends with -async, -fifo or -tx is sent that way.
+ * stream has a thread of its own. A stream whose name ends with -async, -fifo or -tx is sent that way. Lines for the
+ * topics in STEADY_TRANSACTIONS go to Transactions.java.
  */
 public class Steady {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
@@ -35,7 +36,7 @@ public class Steady {
 
     private Steady() {}
 
-    public static void main(String[] args) throws ClientException, IOException {
+    public static void main(String[] args) throws Exception {
         history = new FileOutputStream(args[1], true);
         boolean tls = System.getenv("TANDEM_TLS") != null;
         var options = ClientConfiguration.newBuilder().setEndpoints(args[0]).enableSsl(tls);
@@ -52,9 +53,15 @@ public class Steady {
         Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(c)
             .setTopics((topics == null ? "normal,fifo,tx" : topics).split(","))
             .setTransactionChecker(Steady::check).build();
+        var transactions = Transactions.topics().isEmpty()
+            ? null : new Transactions<>(new SteadyTransactions(PROVIDER, c), Steady::note);
         Map<String, ExecutorService> senders = new HashMap<>();
         new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines().forEach(line -> {
             String[] body = line.split(" ");
+            if (Transactions.topics().contains(body[0])) {
+                transactions.begin(line);
+                return;
+            }
             senders.computeIfAbsent(body[topics == null ? 0 : 1], t -> Executors.newSingleThreadExecutor())
                 .execute(() -> send(producer, line, body));
         });
