@@ -166,7 +166,7 @@ func sameGroup(a, b *config.Group) bool {
 		return &config.Group{
 			ConsumeEnable: g.ConsumeEnable, ConsumeMessageOrderly: g.GetConsumeMessageOrderly(),
 			RetryMaxTimes: g.RetryMaxTimes, ConsumeTimeoutMinutes: g.ConsumeTimeoutMinutes,
-			RetryPolicyJson: g.GetRetryPolicyJson(), Attributes: g.GetAttributes(),
+			RetryPolicyJson: g.GetRetryPolicyJson(), Attributes: g.GetAttributes(), ForbiddenTopics: g.GetForbiddenTopics(),
 		}
 	}
 	return a.GetEtag() == b.GetEtag() || proto.Equal(obeyed(a), obeyed(b))

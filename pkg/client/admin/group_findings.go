@@ -123,6 +123,22 @@ func (e *examination) standIns() {
 	}
 }
 
+// forbiddenTopics reports the topics with lag that the group may not read.
+func (e *examination) forbiddenTopics() {
+	var topics []string
+	for _, p := range e.parts {
+		for _, q := range e.Queues {
+			if q.Lag > 0 && slices.Contains(p.Value.settings.GetForbiddenTopics(), q.Topic) && !slices.Contains(topics, q.Topic) {
+				topics = append(topics, q.Topic)
+			}
+		}
+	}
+	if len(topics) > 0 {
+		e.add(FindingDisabled, "the group is forbidden to read "+strings.Join(topics, ", "),
+			"name only the topics that stay forbidden: `tandemctl group update "+e.Group+" --forbidden-topics=`")
+	}
+}
+
 func (e *examination) settings() {
 	var disabled []string
 	for _, p := range e.parts {
@@ -137,6 +153,7 @@ func (e *examination) settings() {
 		e.add(FindingDisabled, "consuming is disabled for the group"+where,
 			"enable it: `tandemctl group update "+e.Group+" --consume-enable=true`")
 	}
+	e.forbiddenTopics()
 	hidden := map[string]int64{}
 	for _, q := range e.Queues {
 		if q.Hidden && q.Lag > 0 {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"context"
+	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -59,6 +60,11 @@ func (o *Offsets) Starts(ctx context.Context, group, topic string) ([]*HeldOffse
 
 // MayConsume reports whether consumption is enabled for a group, as it is for one that is not in the table.
 func (o *Offsets) MayConsume(ctx context.Context, group string) (bool, error) {
+	return o.MayRead(ctx, group, "")
+}
+
+// MayRead is MayConsume, and is also false for a topic that the group is forbidden to read.
+func (o *Offsets) MayRead(ctx context.Context, group, topic string) (bool, error) {
 	g, err := o.c.Groups().Get(ctx, group)
 	switch {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
@@ -66,7 +72,7 @@ func (o *Offsets) MayConsume(ctx context.Context, group string) (bool, error) {
 	case err != nil:
 		return false, err
 	}
-	return g.ConsumeEnable == nil || g.GetConsumeEnable(), nil
+	return (g.ConsumeEnable == nil || g.GetConsumeEnable()) && !slices.Contains(g.GetForbiddenTopics(), topic), nil
 }
 
 // Reset sets offsets, backwards too, or only says what it would set (DryRun). It is not repeated once it has left.

@@ -277,6 +277,11 @@ func changeRequests() []kind {
 			about: "`deleteSubGroup`; its offsets stay without `-r true`", instead: "group delete",
 		},
 		{
+			code: 353, name: "UPDATE_AND_GET_GROUP_FORBIDDEN", handle: (*Server).forbid, changes: true,
+			right: onGroup(rights.Update, "group"),
+			about: "forbid a group to read a topic, allow it again, or ask", instead: "group update",
+		},
+		{
 			code: 222, name: "INVOKE_BROKER_TO_RESET_OFFSET", handle: (*Server).resetOffsets, changes: true,
 			right: onBoth(rights.Update, "group"),
 			about: "`resetOffsetByTime`, also while the group runs", instead: "offset reset",

@@ -204,6 +204,9 @@ func differencesBetweenTables(s *stage) {
 	s.run("group update billing --consume-enable --broker broker-b", exitOK)
 	s.until("status", exitFailed, "consumer groups have different settings in the broker groups: billing", "1 problem")
 	s.run("group update billing --consume-enable", exitOK)
+	s.run("group update billing --forbidden-topics orders,half", exitOK, `billing is forbidden to read ["half" "orders"] in broker-b`)
+	s.run("group list", exitOK, "billing is forbidden to read")
+	s.lacks(s.run("group update billing --forbidden-topics=", exitOK), "forbidden")
 	s.run("topic delete half --yes", exitOK, "the topic half is deleted in broker-a, broker-b")
 	s.lacks(s.soon("status", "all is well"), "half")
 }

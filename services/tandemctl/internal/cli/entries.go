@@ -30,6 +30,7 @@ type entryCommands[E admin.Entry] struct {
 	flags    func() entryFlags[E]
 	header   []string
 	row      func(E) []string
+	remark   func(E) string                                                    // what no column has room for; may be nil
 	changed  func(*cobra.Command, *admin.Cluster, []admin.In[admin.Change[E]]) // advises after a change
 	question func(E) string                                                    // before a deletion
 }
@@ -59,7 +60,15 @@ func (k *entryCommands[E]) print(c *admin.Cluster, rows []admin.In[E]) error {
 	for _, r := range rows {
 		l.add(r.Broker, r.Value, k.row(r.Value)...)
 	}
-	return l.end("", nil)
+	if err := l.end("", nil); err != nil || k.remark == nil || k.a.json() {
+		return err
+	}
+	for _, r := range rows {
+		if remark := k.remark(r.Value); remark != "" {
+			sayf(k.a.out, "%s%s\n", remark, in(c, r.Broker))
+		}
+	}
+	return nil
 }
 
 // show writes one entry as the broker groups have it, and names those that have none. failed is returned.

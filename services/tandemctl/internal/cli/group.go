@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -24,7 +25,7 @@ func (a *app) groupCommand() *cobra.Command {
 	k := entryCommands[*config.Group]{
 		a: a, what: "group", about: groupObeys, of: groupsOf, flags: func() entryFlags[*config.Group] { return &groupFlags{} },
 		header: []string{"GROUP", "CONSUMES", "BROADCAST", "ORDERLY", "RETRY QUEUES", "RETRIES", "TIMEOUT", "BROKER", "ATTRIBUTES"},
-		row:    groupRow,
+		row:    groupRow, remark: groupRemark,
 		changed: func(cmd *cobra.Command, _ *admin.Cluster, _ []admin.In[admin.Change[*config.Group]]) {
 			a.adviseKept(cmd, groupKept, rocketmq.GroupAttributes())
 		},
@@ -49,18 +50,27 @@ func groupRow(g *config.Group) []string {
 	}
 }
 
+// groupRemark names the topics that a group may not read.
+func groupRemark(g *config.Group) string {
+	if len(g.GetForbiddenTopics()) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s is forbidden to read %q", g.GetName(), g.GetForbiddenTopics())
+}
+
 // groupFlags are the fields of a group.
 type groupFlags struct {
 	consume, fromMin, broadcast, notify, orderly bool
 	retryQueues, retries, timeout, sysFlag       int32
 	broker, slowBroker                           int64
 	retryPolicy                                  string
-	attributes                                   []string
+	attributes, forbidden                        []string
 }
 
 func (f *groupFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.BoolVar(&f.consume, "consume-enable", true, "the group may consume")
+	fs.StringSliceVar(&f.forbidden, "forbidden-topics", nil, "all `topics` that it may not read, with commas; \"\" lifts all")
 	fs.BoolVar(&f.fromMin, "from-min", true, "it may begin at the first message")
 	fs.BoolVar(&f.broadcast, "broadcast", true, "it may broadcast")
 	fs.BoolVar(&f.notify, "notify", true, "its members learn who else is there")
@@ -75,9 +85,10 @@ func (f *groupFlags) register(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
 }
 
-const groupObeys = "Tandem's consumers get nothing while --consume-enable is false. Those that share messages,\n" +
-	"as the proxy's do, also obey --orderly, --retry-max-times, --consume-timeout and the attribute consume.from\n" +
-	"(earliest or latest); the proxy's also --retry-policy. All other settings are only kept for RocketMQ."
+const groupObeys = "Tandem's consumers get nothing while --consume-enable is false, and nothing of --forbidden-topics.\n" +
+	"Those that share messages, as the proxy's do, also obey --orderly, --retry-max-times, --consume-timeout and\n" +
+	"the attribute consume.from (earliest or latest); the proxy's also --retry-policy.\n" +
+	"All other settings are only kept for RocketMQ."
 
 // groupKept are the flags of settings that nothing in Tandem obeys.
 const groupKept = "from-min broadcast notify retry-queues sys-flag broker-id slow-broker-id"
@@ -108,6 +119,7 @@ func (f *groupFlags) entry(cmd *cobra.Command, name string) (g *config.Group, fi
 		set        func()
 	}{
 		{"consume-enable", "consume_enable", func() { g.ConsumeEnable = &f.consume }},
+		{"forbidden-topics", "forbidden_topics", func() { g.ForbiddenTopics = slices.Compact(slices.Sorted(slices.Values(f.forbidden))) }},
 		{"from-min", "consume_from_min_enable", func() { g.ConsumeFromMinEnable = &f.fromMin }},
 		{"broadcast", "consume_broadcast_enable", func() { g.ConsumeBroadcastEnable = &f.broadcast }},
 		{"notify", "notify_consumer_ids_changed_enable", func() { g.NotifyConsumerIdsChangedEnable = &f.notify }},

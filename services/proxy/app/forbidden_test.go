@@ -1,0 +1,35 @@
+package app
+
+import (
+	"testing"
+	"time"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+)
+
+func TestAGroupDoesNotReadATopicThatIsForbiddenToIt(t *testing.T) {
+	t.Parallel()
+	const forbid, pull, noPermission = 353, 11, 16
+	r := newRig(t, "NORMAL", allowingAdmin)
+	c, other := r.classic(), fields{"consumerGroup": r.name.GetName() + "-other", "queueOffset": "0", "maxMsgNums": "1", "sysFlag": "0"}
+	refused := func(a reply) bool { return a.Code == noPermission }
+	readable := func(f fields, want string) {
+		t.Helper()
+		c.says(c.call(0, forbid, f, ""), `"readable":`+want)
+	}
+	readable(nil, "true")
+	holder := r.classic()
+	held := holder.begin(pull, pullFields(0, time.Minute), "")
+	readable(fields{"readable": "false"}, "false")
+	readable(fields{"readable": "true", "topic": "another"}, "true") // lifts nothing else
+	readable(nil, "false")
+	c.says(c.eventually(pull, pullFields(0, 0), "", refused), "--forbidden-topics")
+	c.put("a")
+	holder.is(noPermission, held())
+	r.expect(v2.Code_FORBIDDEN)(r.receive(&request{}))
+	c.eventually(pull, other, "", succeeds)
+
+	c.call(1, forbid, fields{"readable": "no"}, "")
+	readable(fields{"readable": "true"}, "true")
+	c.eventually(pull, pullFields(0, 0), "", succeeds)
+}
