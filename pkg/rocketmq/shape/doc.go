@@ -12,5 +12,7 @@
 // the folder, it was opened before, and a refusal is only a warning. `storage adopt` makes such state where an operator's word is
 // enough (Folder.Adoptable).
 //
+// What config/ has and Tandem does not obey is a warning, and so is a file there that it does not know.
+//
 // What this package does not do: it writes nothing, takes no lock, and does not look for damage.
 package shape

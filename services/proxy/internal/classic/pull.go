@@ -146,6 +146,9 @@ func (s *Server) hold(p *pull, cursor *cursor) (answer, error) {
 		case <-s.stopping: // an error makes the client pause, so that its next pull is not lost with the connection
 			return answer{}, errStopping
 		}
+		if err := s.forbiddenSince(p); err != nil {
+			return answer{}, err
+		}
 	}
 }
 
@@ -171,6 +174,9 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 		}
 		if group != nil && group.ConsumeEnable != nil && !group.GetConsumeEnable() {
 			return refuse(noPermission, "the group may not consume; `tandemctl group update %s --consume-enable=true`", name)
+		}
+		if err := checkForbidden(group, p.topic); err != nil {
+			return err
 		}
 	}
 	topic, id := p.topic, p.id

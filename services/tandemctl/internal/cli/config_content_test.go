@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -11,6 +13,7 @@ func TestImportGoesByContent(t *testing.T) {
 		"\ufeff{\"topicConfigTable\":{}}\r\n":                 "topics.json",
 		`{"forbiddenTable":{},"subscriptionGroupTable":{}}`:   "subscriptionGroup.json",
 		`{"offsetTable":{"T@G":{0:4},"U@G":{}}}`:              "consumerOffset.json",
+		`{"lmqOffsetTable":{},"offsetTable":{}}`:              "consumerOffset.json",
 		`{"offsetTable":{3:4}}`:                               "delayOffset.json",
 		`{"topics.json":{},"delayOffset.json":{}}`:            "topics.json delayOffset.json",
 		`{"offsetTable":{}}`:                                  "is not what config export writes",
@@ -29,5 +32,17 @@ func TestImportGoesByContent(t *testing.T) {
 		if err != nil && !strings.Contains(err.Error(), want) || err == nil && strings.Join(got, " ") != want {
 			t.Errorf("%s: %q, %v; want %s", text, got, err, want)
 		}
+	}
+}
+
+func TestImportOfAFolderTakesTheOffsetsOfEnableLmq(t *testing.T) {
+	dir := t.TempDir()
+	const offsets = `{"lmqOffsetTable":{},"offsetTable":{"T@G":{0:4}}}`
+	if err := os.WriteFile(filepath.Join(dir, "lmqConsumerOffset.json"), []byte(offsets), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	files, err := readPath(dir)
+	if err != nil || len(files) != 1 || files[0].Name != "consumerOffset.json" || string(files[0].Data) != offsets {
+		t.Errorf("%+v, %v", files, err)
 	}
 }

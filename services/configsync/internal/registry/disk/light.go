@@ -42,9 +42,14 @@ func (d *Disk) readWithLight(segments []journal.Segment) (Loaded, error) {
 		return l, err
 	}
 	found := shape.FindLightOffsets(d.fsys, d.dir)
-	if d.copies = found.Exists; !found.Foreign {
-		return l, nil
+	if d.copies = found.Exists; found.Foreign {
+		l = d.withLight(l, found, segments)
 	}
+	return l, nil
+}
+
+// withLight decides between l and the offsets that a broker with enableLmq has left.
+func (d *Disk) withLight(l Loaded, found shape.LightOffsets, segments []journal.Segment) Loaded {
 	light, err := d.readLight()
 	own := len(segments) > 0 && !l.Foreign // Tandem was the last to write consumerOffset.json
 	current := found.Current
@@ -62,7 +67,7 @@ func (d *Disk) readWithLight(segments []journal.Segment) (Loaded, error) {
 	default:
 		l.Light = LightIgnored
 	}
-	return l, nil
+	return l
 }
 
 func (d *Disk) readLight() (*table.Table, error) {
