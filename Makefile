@@ -46,6 +46,10 @@ FORM ?= services
 clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++) and mqadmin against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)" $(if $(filter-out 0,$(RIGHTS)),-rights)
 
+.PHONY: parity
+parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit; Java 17, Maven; 10 minutes).
+	@go run ./deploy/e2e/parity -bin $(BIN) -form $(FORM) -count $(or $(COUNT),1000) -seed $(or $(SEED),0) -only "$(ONLY)" -ref "$(REF)"
+
 .PHONY: quotas
 quotas: build ## An account sends ten times its quota through the proxy, and another's p99 stays within 1.5 times (FORM=broker; 3 minutes on a quiet machine).
 	@go run ./deploy/e2e/quotas -bin $(BIN) -form $(FORM)
@@ -213,6 +217,7 @@ ci-system: build ## The second half: the demo, the console, 20 rounds of torture
 	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
 	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
+	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 1 -count 24
 
 .PHONY: images
 images: ## Build the container images (needs a Docker engine).

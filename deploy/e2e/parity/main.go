@@ -1,0 +1,193 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/pkg/spawn"
+)
+
+// parity is one run.
+type parity struct {
+	*harness.Run
+	seed            uint64
+	count, parallel int
+	replays         int
+	only, ref       string
+	quick, verbose  bool
+
+	mu                      sync.Mutex
+	played, replayed, facts int
+	late                    int
+	failed                  []int
+	listed                  map[string]int // scenarios by entry
+}
+
+func main() {
+	p := &parity{Run: harness.New("parity").WithForm(), listed: map[string]int{}}
+	flag.Uint64Var(&p.seed, "seed", 0, "of the scenarios; 0: a new one")
+	flag.IntVar(&p.count, "count", 1000, "number of scenarios")
+	flag.IntVar(&p.parallel, "parallel", 48, "scenarios that are played side by side")
+	flag.IntVar(&p.replays, "replays", 2, "how often RocketMQ plays a scenario again that differs, 0 to 9")
+	flag.StringVar(&p.only, "only", "", "play only the scenarios with these numbers, such as 17,40")
+	flag.StringVar(&p.ref, "ref", "", "play this commit of Tandem in place of -bin")
+	flag.BoolVar(&p.quick, "quick", false, "leave out the scenarios that wait for long")
+	flag.BoolVar(&p.verbose, "v", false, "print each scenario with its outcomes")
+	p.Main(p.run)
+}
+
+func (p *parity) run(ctx context.Context) {
+	must.Do(rocketmq.Installed())
+	must.Hold(p.count > 0 && p.parallel > 0, "-count and -parallel must be 1 or more")
+	must.Hold(p.replays >= 0 && p.replays <= 9, "-replays must be 0 to 9")
+	must.Hold(p.seed != 0 || p.only == "", "-only needs the -seed of the run that has printed those numbers")
+	if p.seed == 0 {
+		p.seed = uint64(time.Now().Unix())
+	}
+	numbers := p.numbers()
+	root := must.Get(cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}"))
+	j := &judge{
+		list:   must.Get(readList(string(must.Get(os.ReadFile(filepath.Join(root, listPage)))), rules)),
+		rocket: &rocket{ports: spawn.NewPorts()}, replays: p.replays,
+	}
+	if p.ref != "" {
+		p.Say("building %s", p.ref)
+		p.Bin = must.Get(cluster.BuildCommit(ctx, filepath.Join(p.Root, "ref"), p.ref,
+			cluster.Storage, cluster.ConfigSync, cluster.Proxy, "broker"))
+	}
+	p.Say("seed %d, %d scenarios; starting RocketMQ %s and Tandem", p.seed, len(numbers), rocketVersion)
+	defer j.rocket.close()
+	p.Stage("tandem", func(l *cluster.Launcher) {
+		j.players = startPlayers(p.prepare(ctx, j, l, numbers), filepath.Join(p.Root, "clients.log"))
+		defer j.players.process.Kill() //nolint:errcheck // it may have ended
+		p.playAll(ctx, j, l, numbers)
+	})
+	p.report()
+}
+
+// numbers returns those of the scenarios to play.
+func (p *parity) numbers() (numbers []int) {
+	for word := range strings.FieldsFuncSeq(p.only, func(r rune) bool { return r == ',' }) {
+		n, err := strconv.Atoi(word)
+		must.Hold(err == nil && n >= 0 && !slices.Contains(numbers, n),
+			"-only: %q is not a further number of a scenario", word)
+		numbers = append(numbers, n)
+	}
+	for n := 0; p.only == "" && len(numbers) < p.count; n++ {
+		if !p.quick || generate(p.seed, n).quick() {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers
+}
+
+// prepare starts both servers with the topics and groups of all scenarios, and returns the command of the clients.
+func (p *parity) prepare(ctx context.Context, j *judge, l *cluster.Launcher, numbers []int) (clients *exec.Cmd) {
+	var t tables
+	for _, n := range numbers {
+		t.add(generate(p.seed, n), n, 0)
+	}
+	starts, started := errgroup.WithContext(ctx)
+	starts.Go(func() error {
+		return must.Try(func() {
+			j.rocket.start(started, filepath.Join(p.Root, "rocketmq"))
+			j.rocket.create(started, t)
+		})
+	})
+	starts.Go(func() error {
+		return must.Try(func() {
+			clients = compilePlayers(ctx, filepath.Join(p.Root, "clients"))
+			j.tandem = startTandem(ctx, l, t)
+		})
+	})
+	must.Do(starts.Wait())
+	return clients
+}
+
+func (p *parity) playAll(ctx context.Context, j *judge, l *cluster.Launcher, numbers []int) {
+	p.Say("playing")
+	plays, ctx := errgroup.WithContext(ctx)
+	plays.SetLimit(p.parallel)
+	for _, n := range numbers {
+		plays.Go(func() error {
+			return must.Try(func() {
+				v := j.play(ctx, generate(p.seed, n), n)
+				must.Do(l.Deaths())
+				for _, process := range append(slices.Clip(j.rocket.processes), j.players.process) {
+					must.Hold(!process.Ended(), "%s has ended; see %s", process.Name, process.Log)
+				}
+				p.account(v, len(numbers))
+			})
+		})
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	must.Do(plays.Wait())
+	must.Hold(p.played == len(numbers), "stopped after %d of %d scenarios", p.played, len(numbers))
+}
+
+// account counts a verdict, and prints it if it is a failure.
+func (p *parity) account(v verdict, of int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.played++
+	p.late += len(v.tandem.late)
+	p.replayed += min(1, len(v.rockets)-1)
+	for _, facts := range v.tandem.facts {
+		p.facts += len(facts)
+	}
+	entries := map[string]bool{}
+	for _, d := range v.differences {
+		if d.entry != "" && !entries[d.entry] {
+			entries[d.entry] = true
+			p.listed[d.entry]++
+		}
+	}
+	failures := unlisted(v.differences)
+	if len(failures) > 0 {
+		p.failed = append(p.failed, v.number)
+	}
+	if len(failures) > 0 || p.verbose {
+		fmt.Printf("\nscenario %d of seed %d (make parity SEED=%[2]d ONLY=%[1]d)\n%[3]s\n",
+			v.number, p.seed, v.scenario)
+		fmt.Printf("-- RocketMQ, the first of %d plays\n%s\n-- Tandem\n%s\n", len(v.rockets), v.rockets[0], v.tandem)
+		for _, d := range failures {
+			fmt.Printf("DIFFERENCE in %d: %s\n", v.number, d)
+		}
+	}
+	if p.played%max(10, of/50) == 0 {
+		p.Say("%d of %d scenarios are played, %d differ", p.played, of, len(p.failed))
+	}
+}
+
+func (p *parity) report() {
+	p.Note("scenarios", "%d of seed %d", p.played, p.seed)
+	p.Note("facts that applications saw on Tandem", "%d", p.facts)
+	p.Note("scenarios that RocketMQ played again", "%d", p.replayed)
+	p.Note("cancellations that came too late to be judged", "%d", p.late)
+	for _, entry := range slices.Sorted(maps.Keys(p.listed)) {
+		p.Note("listed: "+entry, "%d", p.listed[entry])
+	}
+	slices.Sort(p.failed)
+	if len(p.failed) > 0 {
+		p.Say("these scenarios differ: %s", strings.ReplaceAll(strings.Trim(fmt.Sprint(p.failed), "[]"), " ", ","))
+	}
+	p.Check("scenarios with a difference outside "+listPage, len(p.failed), "0", len(p.failed) == 0)
+}
