@@ -18,6 +18,10 @@ import (
 // Relay takes the checks of transactions for producers that are not clients of the storage themselves, as a proxy's
 // are. Their half messages name them in the property TANDEM_PRODUCER. All methods may be called concurrently.
 type Relay struct {
+	// MarksAnswers says that the producers' answers reach the master with Ending.FromCheck. Only then are they asked
+	// about the transactions of another producer that is live. It is set before Run.
+	MarksAnswers bool
+
 	p    *Producer
 	ask  func(id string, check *Check) bool
 	wake chan struct{} // tells the stream of a change
@@ -131,7 +135,9 @@ func (r *Relay) news() (news []*storagev1.RelayChecksRequest) {
 	for id := range ids {
 		req := &storagev1.RelayChecksRequest{News: &storagev1.RelayChecksRequest_Gone{Gone: id}}
 		if groups, ok := r.live[id]; ok {
-			req.News = &storagev1.RelayChecksRequest_Live{Live: &storagev1.LiveProducer{Id: id, Groups: groups}}
+			req.News = &storagev1.RelayChecksRequest_Live{
+				Live: &storagev1.LiveProducer{Id: id, Groups: groups, MarksAnswers: r.MarksAnswers},
+			}
 		}
 		news = append(news, req)
 	}

@@ -133,7 +133,7 @@ type checker struct {
 // listen reads one stream to its end. Answers that are under way go on, to the next master.
 func (c *checker) listen(ctx context.Context, n *nodes.Node) error {
 	stream, err := n.Delivery.CheckTransactions(ctx,
-		&storagev1.CheckTransactionsRequest{ProducerGroup: c.o.Group, ProducerId: c.p.id})
+		&storagev1.CheckTransactionsRequest{ProducerGroup: c.o.Group, ProducerId: c.p.id, MarksAnswers: true})
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,9 @@ import (
 // PropertySender of a half message is the id of the producer to ask about it. RocketMQ ignores it.
 const PropertySender = "TANDEM_PRODUCER"
 
+// PropertySerial is a random number that makes a half message a transaction of its own. RocketMQ ignores it.
+const PropertySerial = "TANDEM_SERIAL"
+
 // TopicRetiring is in the topic table of a broker group that is being retired: new topics are not created there. It has
 // no messages, and RocketMQ ignores it.
 const TopicRetiring = "TANDEM_RETIRING"

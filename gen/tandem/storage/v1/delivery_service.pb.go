@@ -312,7 +312,10 @@ type CheckTransactionsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ProducerGroup string                 `protobuf:"bytes,1,opt,name=producer_group,json=producerGroup,proto3" json:"producer_group,omitempty"`
 	// Property TANDEM_PRODUCER of the half messages that the caller puts; at most 255 bytes. May be empty.
-	ProducerId    string `protobuf:"bytes,2,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
+	ProducerId string `protobuf:"bytes,2,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
+	// The caller sets from_check in its answers. Otherwise its rollback is final, and so it is not asked about the
+	// transactions of another producer that is live.
+	MarksAnswers  bool `protobuf:"varint,3,opt,name=marks_answers,json=marksAnswers,proto3" json:"marks_answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -361,13 +364,22 @@ func (x *CheckTransactionsRequest) GetProducerId() string {
 	return ""
 }
 
+func (x *CheckTransactionsRequest) GetMarksAnswers() bool {
+	if x != nil {
+		return x.MarksAnswers
+	}
+	return false
+}
+
 type CheckTransactionsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TransactionId string                 `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// The half message, with the topic and queue that it was put to.
 	Message *StoredMessage `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// Number of this check, from 1. A new master counts anew.
-	Check         int32 `protobuf:"varint,3,opt,name=check,proto3" json:"check,omitempty"`
+	Check int32 `protobuf:"varint,3,opt,name=check,proto3" json:"check,omitempty"`
+	// Another id of the transaction. An EndTransaction with it counts as one with from_check.
+	AnswerId      string `protobuf:"bytes,4,opt,name=answer_id,json=answerId,proto3" json:"answer_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -421,6 +433,13 @@ func (x *CheckTransactionsResponse) GetCheck() int32 {
 		return x.Check
 	}
 	return 0
+}
+
+func (x *CheckTransactionsResponse) GetAnswerId() string {
+	if x != nil {
+		return x.AnswerId
+	}
+	return ""
 }
 
 type RelayChecksRequest struct {
@@ -530,7 +549,9 @@ type LiveProducer struct {
 	// Property TANDEM_PRODUCER of its half messages; 1 to 255 bytes. It gets their first check, whatever their group.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The producer groups for which it is also asked about the transactions of others.
-	Groups        []string `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
+	Groups []string `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
+	// See CheckTransactionsRequest.
+	MarksAnswers  bool `protobuf:"varint,3,opt,name=marks_answers,json=marksAnswers,proto3" json:"marks_answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -577,6 +598,13 @@ func (x *LiveProducer) GetGroups() []string {
 		return x.Groups
 	}
 	return nil
+}
+
+func (x *LiveProducer) GetMarksAnswers() bool {
+	if x != nil {
+		return x.MarksAnswers
+	}
+	return false
 }
 
 type RelayChecksResponse struct {
@@ -913,23 +941,26 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\n" +
 	"from_check\x18\a \x01(\bR\tfromCheckB\t\n" +
 	"\a_offset\"\x18\n" +
-	"\x16EndTransactionResponse\"b\n" +
+	"\x16EndTransactionResponse\"\x87\x01\n" +
 	"\x18CheckTransactionsRequest\x12%\n" +
 	"\x0eproducer_group\x18\x01 \x01(\tR\rproducerGroup\x12\x1f\n" +
 	"\vproducer_id\x18\x02 \x01(\tR\n" +
-	"producerId\"\x94\x01\n" +
+	"producerId\x12#\n" +
+	"\rmarks_answers\x18\x03 \x01(\bR\fmarksAnswers\"\xb1\x01\n" +
 	"\x19CheckTransactionsResponse\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12:\n" +
 	"\amessage\x18\x02 \x01(\v2 .tandem.storage.v1.StoredMessageR\amessage\x12\x14\n" +
-	"\x05check\x18\x03 \x01(\x05R\x05check\"\x85\x01\n" +
+	"\x05check\x18\x03 \x01(\x05R\x05check\x12\x1b\n" +
+	"\tanswer_id\x18\x04 \x01(\tR\banswerId\"\x85\x01\n" +
 	"\x12RelayChecksRequest\x125\n" +
 	"\x04live\x18\x01 \x01(\v2\x1f.tandem.storage.v1.LiveProducerH\x00R\x04live\x12\x14\n" +
 	"\x04gone\x18\x02 \x01(\tH\x00R\x04gone\x12\x1a\n" +
 	"\areached\x18\x03 \x01(\bH\x00R\areachedB\x06\n" +
-	"\x04news\"6\n" +
+	"\x04news\"[\n" +
 	"\fLiveProducer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06groups\x18\x02 \x03(\tR\x06groups\"z\n" +
+	"\x06groups\x18\x02 \x03(\tR\x06groups\x12#\n" +
+	"\rmarks_answers\x18\x03 \x01(\bR\fmarksAnswers\"z\n" +
 	"\x13RelayChecksResponse\x12\x1f\n" +
 	"\vproducer_id\x18\x01 \x01(\tR\n" +
 	"producerId\x12B\n" +

@@ -56,7 +56,8 @@ func parseProperties(text string) ([]byte, error) {
 	props, names, mayRepeat := make([]byte, 0, len(text)+1), make([]string, 0, fewProperties), false
 	for pair := range strings.SplitSeq(text, "\x02") {
 		switch name, value, _ := strings.Cut(pair, "\x01"); {
-		case name == "", value == "", name == rocketmq.PropertySender, name == "TANDEM_DUE_MS", name == propReceipt:
+		case name == "", value == "", name == rocketmq.PropertySender, name == "TANDEM_DUE_MS", name == propReceipt,
+			name == rocketmq.PropertySerial:
 		case name == record.PropertyWait && value != "false":
 		case name == record.PropertyDelay && (value == "0" || value[0] == '-'):
 		case name != record.PropertyCRC32:

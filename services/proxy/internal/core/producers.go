@@ -11,8 +11,9 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// MaxTopics bounds the topics of one client.
-const MaxTopics = 1024
+// MaxTopics bounds the producer groups about whose transactions one client is asked. Each transactional topic of a
+// gRPC client is such a group.
+const MaxTopics = 1 << 14
 
 // Producer is a connection over which a client can be asked about transactions.
 type Producer struct {
@@ -35,12 +36,14 @@ type Producers struct {
 func newProducers(brokers []*route.Broker) *Producers {
 	ps := &Producers{byID: map[string][]*Producer{}}
 	for _, b := range brokers {
-		ps.relays = append(ps.relays, b.Producer.Relay(func(id string, check *client.Check) bool {
+		relay := b.Producer.Relay(func(id string, check *client.Check) bool {
 			ps.mu.Lock()
 			p := ps.newest(id)
 			ps.mu.Unlock()
 			return p != nil && p.Ask(b, check)
-		}))
+		})
+		relay.MarksAnswers = true
+		ps.relays = append(ps.relays, relay)
 	}
 	return ps
 }

@@ -3,7 +3,6 @@ package grpcv2
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -14,9 +13,6 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// checkSuffix ends the transaction id in a check, for the clients that do not say that an outcome answers a check.
-const checkSuffix = "/check"
-
 // EndTransaction commits a transaction or rolls it back. The producer group of a half message is its topic.
 func (s *Server) EndTransaction(
 	ctx context.Context, req *v2.EndTransactionRequest,
@@ -26,13 +22,12 @@ func (s *Server) EndTransaction(
 		if err := core.CheckTopic(topic); err != nil {
 			return err
 		}
-		qualified, checked := strings.CutSuffix(req.GetTransactionId(), checkSuffix)
-		b, id, err := s.core.Resolve(qualified, "transaction id")
+		b, id, err := s.core.Resolve(req.GetTransactionId(), "transaction id")
 		// The Go client answers a check whose outcome it does not know without a resolution.
 		if decision := decisionOf(req.GetResolution()); err == nil && decision != client.Undecided {
 			err = b.Producer.End(ctx, &client.Ending{
 				TransactionId: id, Topic: topic, ProducerGroup: topic, Outcome: decision,
-				FromCheck: checked || req.GetSource() == v2.TransactionSource_SOURCE_SERVER_CHECK,
+				FromCheck: req.GetSource() == v2.TransactionSource_SOURCE_SERVER_CHECK,
 			})
 		}
 		if errors.Is(err, client.ErrTransactionShared) { // a master of release 4 will ask the producer again
@@ -75,14 +70,14 @@ func (p *session) ask(from *route.Broker, check *client.Check) bool {
 	if p.stalled.Load() {
 		wait = time.Millisecond
 	}
-	id := core.Qualify(from, check.GetTransactionId())
-	if hidesTransactionID(p.language) {
-		id += checkSuffix
+	id := check.GetTransactionId()
+	if hidesTransactionID(p.language) && check.GetAnswerId() != "" {
+		id = check.GetAnswerId()
 	}
 	select {
 	case p.checks <- &v2.RecoverOrphanedTransactionCommand{
 		Message:       outgoing(&v2.Resource{ResourceNamespace: p.namespace, Name: half.GetMessage().GetTopic()}, half),
-		TransactionId: id,
+		TransactionId: core.Qualify(from, id),
 	}:
 		p.stalled.Store(false)
 		return true

@@ -42,7 +42,7 @@ func (c *Commits) hashOf(half *record.View) uint64 {
 	return xxhash.Sum64(c.identity)
 }
 
-// standstill is the time in the table of a Commits.
+// standstill is the present time and the expiry of every entry in a Commits, so that no entry expires.
 const standstill = 1
 
 // Add notes a half record that was delivered.

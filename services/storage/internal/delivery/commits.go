@@ -2,7 +2,8 @@ package delivery
 
 import (
 	"context"
-	"errors"
+	"math"
+	"sync/atomic"
 
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -12,29 +13,42 @@ import (
 // earlierCommits says how much of the log's transactions a term has read into Service.commits. A term begins with none,
 // and reads them from the newest backwards, as far as a commit in a topic with a window needs.
 type earlierCommits struct {
-	turn chan struct{} // holds a token while they are read; it guards the next two fields
-	next int64         // queue offset of the oldest half record that was read; 0: all were
-	time int64         // its store time, ms
+	// since is the store time of the oldest half record that was read, ms; math.MinInt64 when all were.
+	since atomic.Int64
+	turn  chan struct{} // holds a token while a page is read; it guards next
+	next  int64         // queue offset of that record
 }
 
-func newEarlierCommits() earlierCommits {
-	return earlierCommits{turn: make(chan struct{}, 1), next: waiting.Never, time: waiting.Never}
+func newEarlierCommits() *earlierCommits {
+	earlier := &earlierCommits{turn: make(chan struct{}, 1), next: waiting.Never}
+	earlier.since.Store(waiting.Never)
+	return earlier
 }
 
-// readCommits makes sure that Service.commits has each delivered half message of which this one may be a repeat.
-func (s *Service) readCommits(ctx context.Context, t *term, half waiting.Record) error {
+// readCommits makes sure that Service.commits has each delivered half message of which this one may be a repeat. A
+// commit that needs old ones holds up no commit that needs only newer ones.
+func (s *Service) readCommits(ctx context.Context, t *term, half waiting.Record) (err error) {
 	window, put := s.o.Window(half.Topic()), s.o.Rules.PutTime(half.View)
 	if !window.Holds(put, put) {
 		return nil
 	}
-	earlier := &t.earlier
-	select {
-	case earlier.turn <- struct{}{}:
-		defer func() { <-earlier.turn }()
-	case <-ctx.Done():
-		return ctx.Err()
+	for from := max(put-window.Length.Milliseconds(), window.Since); err == nil && t.earlier.since.Load() >= from; {
+		select {
+		case t.earlier.turn <- struct{}{}:
+			err = s.readPageOfCommits(ctx, t)
+			<-t.earlier.turn
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
 	}
-	if earlier.next == waiting.Never { // the table has the commits until now, and close adds the later ones
+	return err
+}
+
+// readPageOfCommits takes one step backwards. A half record that cannot be read only lets a repeat through.
+func (s *Service) readPageOfCommits(ctx context.Context, t *term) error {
+	earlier := t.earlier
+	if earlier.next == waiting.Never {
+		// From here on Service.close notes each commit, and the table gets all commits that came before.
 		s.mu.Lock()
 		t.notesCommits = true
 		s.mu.Unlock()
@@ -42,47 +56,41 @@ func (s *Service) readCommits(ctx context.Context, t *term, half waiting.Record)
 			return err
 		}
 	}
-	for from := max(put-window.Length.Milliseconds(), window.Since); earlier.next > 0 && earlier.time >= from; {
-		if err := errors.Join(s.readPageOfCommits(t), ctx.Err()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// readPageOfCommits takes one step backwards. A half record that cannot be read only lets a repeat through.
-func (s *Service) readPageOfCommits(t *term) error {
-	entries, err := t.table.DeliveredBefore(t.earlier.next)
+	entries, err := t.table.DeliveredBefore(earlier.next)
 	if err != nil {
 		return err
 	}
-	if len(entries) == 0 {
-		t.earlier.next = 0
-	}
 	for _, e := range entries {
-		if e.Offset < s.log.FirstOffset() {
-			t.earlier.next = 0
-			break
-		}
 		if r, err := s.read(e); err == nil {
-			if !s.noteCommit(t, r) {
+			if !s.noteEarlierCommit(t, r) {
 				return derived.ErrIndexBehind
 			}
-			t.earlier.time = r.View.StoreTimestamp
+			earlier.since.Store(r.View.StoreTimestamp)
 		}
-		t.earlier.next = e.QueueOffset
+		earlier.next = e.QueueOffset
+	}
+	if len(entries) == 0 || entries[len(entries)-1].Offset < s.log.FirstOffset() {
+		earlier.next = 0
+		earlier.since.Store(math.MinInt64)
 	}
 	return nil
 }
 
-// noteCommit adds a delivered half record to Service.commits, and reports whether the term still lasts.
-func (s *Service) noteCommit(t *term, half waiting.Record) bool {
+// noteEarlierCommit is noteCommit for a half record that a term has read. It reports whether the term still lasts.
+func (s *Service) noteEarlierCommit(t *term, half waiting.Record) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if t == s.term {
-		s.commits.Add(half.View)
+		s.noteCommit(half)
 	}
 	return t == s.term
+}
+
+// noteCommit adds a delivered half record to Service.commits, if its topic has a window. Service.mu is held.
+func (s *Service) noteCommit(half waiting.Record) {
+	if s.o.Window(half.Topic()).Length > 0 {
+		s.commits.Add(half.View)
+	}
 }
 
 // isRepeat reports whether a half message with the same identity was delivered within the topic's window. Service.mu

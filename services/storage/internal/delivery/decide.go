@@ -31,7 +31,7 @@ func (s *Service) Recall(ctx context.Context, topic, handle string) (id string, 
 	if now >= h.Due {
 		return "", ErrTooLate
 	}
-	was, err := s.decide(ctx, h, recalled, func(_ *term, r waiting.Record) (record.Draft, error) {
+	was, err := s.decide(ctx, h.Entry, recalled, func(_ *term, r waiting.Record) (record.Draft, error) {
 		if d, _ := r.Delivered(); d.Topic != topic {
 			return d, ErrNoMessage.WithField("topic").With("topic", topic)
 		}
@@ -115,10 +115,11 @@ func (s *Service) attempt(
 	end := t.table.End()
 	r, err := s.read(e)
 	if err != nil {
-		if state != waiting.Open { // retention has removed it
+		// An outcome that is final needs no record. A provisional one holds once retention has removed its record.
+		if state != waiting.Open && (state != waiting.Provisional || e.Offset < s.log.FirstOffset()) {
 			return state, t.writer.Confirm(ctx, end)
 		}
-		if t.table.State(e.Ref) != waiting.Open {
+		if t.table.State(e.Ref) != state {
 			return state, errClosed
 		}
 		return state, err
@@ -128,8 +129,8 @@ func (s *Service) attempt(
 	case err != nil:
 	case state == waiting.Open:
 		end, err = s.close(ctx, t, r, how, d)
-	case state == waiting.Provisional && how == committed:
-		// The half record is written again, and the next attempt commits that one. A crash between the two leaves
+	case state == waiting.Provisional && !waiting.IsProvisional(d):
+		// The half record is written again, and the next attempt closes that one. A crash between the two leaves
 		// an open transaction, which is checked.
 		_, err = s.close(ctx, t, r, reopened, r.Moved())
 		err = cmp.Or(err, errClosed)

@@ -168,7 +168,11 @@ func (p *play) call(tx transaction, commit, checked, byOffset bool) string {
 	if byOffset {
 		e.Offset, e.MessageID = &tx.result.Offset, tx.result.MessageID
 	} else {
-		e.ID = tx.result.Waits.Handle()
+		ticket := *tx.result.Waits
+		if ticket.Answer = checked && !commit; ticket.Answer { // its id says the same
+			e.Checked = false
+		}
+		e.ID = ticket.Handle()
 	}
 	if err := p.service.End(p.t.Context(), e); err != nil {
 		return errdefs.ReasonOf(err)
@@ -206,7 +210,7 @@ func (p *play) apply(i int, commit, checked bool) (reason string) {
 		}
 	case !commit && tx.fate == isOpen && checked:
 		tx.fate = isProvisional
-	case !commit && tx.fate == isOpen:
+	case !commit && !checked:
 		tx.fate = isRolledBack
 	}
 	return ""
@@ -263,7 +267,9 @@ func (p *play) letTimePass() {
 	var wg sync.WaitGroup
 	asked := p.rand.IntN(3) == 0
 	if asked {
-		wg.Go(func() { _ = p.service.Serve(ctx, rigGroup, "", nil, func(*Check) error { return nil }) })
+		wg.Go(func() {
+			_ = p.service.Serve(ctx, Checker{Groups: []string{rigGroup}}, nil, func(*Check) error { return nil })
+		})
 	}
 	<-time.After([]time.Duration{time.Millisecond, time.Second, rigWindow / 2, rigWindow, 7 * rigWindow}[p.rand.IntN(5)])
 	leave()

@@ -27,6 +27,7 @@ const (
 type producer struct {
 	id     string
 	groups []string
+	marks  bool // see Checker.MarksAnswers
 	stream *stream
 	number int64 // grows with each registration
 }
@@ -88,7 +89,8 @@ func (ps *producers) close(st *stream) {
 }
 
 // add registers a producer, in place of the one that the stream has with this id.
-func (ps *producers) add(st *stream, id string, groups []string) error {
+func (ps *producers) add(st *stream, c Checker) error {
+	id, groups := c.ID, c.Groups
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.drop(st, id)
@@ -100,7 +102,7 @@ func (ps *producers) add(st *stream, id string, groups []string) error {
 			WithRemedy("spread the producers over more streams")
 	}
 	ps.numbered++
-	p := &producer{id: id, groups: groups, stream: st, number: ps.numbered}
+	p := &producer{id: id, groups: groups, marks: c.MarksAnswers, stream: st, number: ps.numbered}
 	st.producers[id], st.registered = p, st.registered+1+len(groups)
 	if id != "" {
 		ps.byID[id] = append(ps.byID[id], p)
@@ -176,9 +178,14 @@ func (ps *producers) next(sender, group, topic string, it waiting.Item) *produce
 		return members[it.QueueOffset%int64(len(members))] // spreads the load
 	case len(senders) > 0 && it.Retry.Checks == 0 && it.Retry.Failures < senderTries:
 		members = nil
+	case len(senders) > 0 && slices.ContainsFunc(members, answersForGood):
+		members = slices.DeleteFunc(slices.Clone(members), answersForGood)
 	}
 	return after(it.Retry.Asked, senders, members) // a gRPC client may be a sender without being in the group
 }
+
+// answersForGood reports whether a producer's rollback is final, and would refuse the commit of a sender that still works.
+func answersForGood(p *producer) bool { return !p.marks }
 
 // after returns the producer with the next higher number in any of the lists, or else the one with the lowest.
 func after(number int64, lists ...[]*producer) *producer {

@@ -12,12 +12,12 @@ import (
 func TestTurnsGoRoundTheProducersOfAllStreams(t *testing.T) {
 	ps := newProducers(time.Minute)
 	small, large, single := ps.open(store.Writer{}, ""), ps.open(store.Writer{}, ""), ps.open(store.Writer{}, "other")
-	ps.add(small, "a", []string{"shop"})
+	ps.add(small, Checker{"a", []string{"shop"}, true})
 	for _, id := range []string{"b", "c", "d"} {
-		ps.add(large, id, []string{"shop"})
+		ps.add(large, Checker{id, []string{"shop"}, true})
 	}
-	ps.add(large, "plain", nil)
-	ps.add(single, "e", []string{"other"})
+	ps.add(large, Checker{"plain", nil, true})
+	ps.add(single, Checker{"e", []string{"other"}, true})
 	var it waiting.Item
 	want := func(sender, ids string) {
 		t.Helper()
@@ -41,6 +41,10 @@ func TestTurnsGoRoundTheProducersOfAllStreams(t *testing.T) {
 	want("c", "c")
 	it.Retry.Checks = 1
 	want("c", "dacd")
+	ps.add(small, Checker{"old", []string{"shop"}, false})
+	want("c", "acda") // its rollback would be final
+	want("gone", "cdolda")
+	ps.remove(small, "old")
 	ps.close(large)
 	want("plain", "aa")
 	ps.close(small)
@@ -64,7 +68,7 @@ func TestASenderHasTimeToConnectAgain(t *testing.T) {
 		want("put at this master, never connected", time.Now(), false)
 		<-time.After(maxGrace)
 		want("long after the change", old, false)
-		ps.add(st, "p", nil)
+		ps.add(st, Checker{"p", nil, true})
 		want("connected", old, false)
 		ps.close(st)
 		want("just after its proxy has ended", old, true)

@@ -21,7 +21,7 @@ const (
 	setAside
 	moved
 	dropped  // committed, and not delivered because a repeat of it was
-	reopened // written again for a commit that overrides a provisional rollback
+	reopened // written again for an outcome that overrides a provisional rollback
 )
 
 var outcomeNames = [...]string{

@@ -24,6 +24,14 @@ type Check struct {
 	reached chan bool // takes the one report
 }
 
+// Checker is a producer that takes checks.
+type Checker struct {
+	ID     string
+	Groups []string
+	// MarksAnswers says that its answers have Ending.Checked. Programs of release 4 and older do not set that.
+	MarksAnswers bool
+}
+
 // stream is a caller that takes checks, for one producer or for many.
 type stream struct {
 	checks chan *Check // without a buffer: a stream that is stuck takes none
@@ -36,16 +44,15 @@ type stream struct {
 	registered int                  // see maxRegistered
 }
 
-// Serve sends checks to a producer of the group until ctx ends, send fails, or this node accepts no writes. The first
+// Serve sends checks to a producer of one group until ctx ends, send fails, or this node accepts no writes. The first
 // one is nil and says that the producer is registered. Its id may be empty. It is asked only about the topics that
 // it takes.
-func (s *Service) Serve(
-	ctx context.Context, group, id string, takes func(topic string) bool, send func(*Check) error,
-) error {
+func (s *Service) Serve(ctx context.Context, to Checker, takes func(topic string) bool, send func(*Check) error) error {
+	group := to.Groups[0]
 	if err := checkLength("producer_group", group, 1, rocketmq.MaxGroup); err != nil {
 		return err
 	}
-	if err := checkLength("producer_id", id, 0, maxProducerID); err != nil {
+	if err := checkLength("producer_id", to.ID, 0, maxProducerID); err != nil {
 		return err
 	}
 	w, err := s.store.Writer()
@@ -55,7 +62,7 @@ func (s *Service) Serve(
 	st := s.producers.open(w, group)
 	st.takes = takes
 	defer s.producers.close(st)
-	if err := s.producers.add(st, id, []string{group}); err != nil {
+	if err := s.producers.add(st, to); err != nil {
 		return err
 	}
 	if err := send(nil); err != nil {
@@ -99,16 +106,16 @@ func (s *Service) ServeRelay(ctx context.Context, listen func(*Relay) error, sen
 }
 
 // Live registers a producer, or changes its groups.
-func (r *Relay) Live(id string, groups []string) error {
-	if err := checkLength("live.id", id, 1, maxProducerID); err != nil {
+func (r *Relay) Live(c Checker) error {
+	if err := checkLength("live.id", c.ID, 1, maxProducerID); err != nil {
 		return err
 	}
-	for _, group := range groups {
+	for _, group := range c.Groups {
 		if err := checkLength("live.groups", group, 1, rocketmq.MaxGroup); err != nil {
 			return err
 		}
 	}
-	return r.producers.add(r.stream, id, groups)
+	return r.producers.add(r.stream, c)
 }
 
 // Gone removes a producer.

@@ -24,7 +24,7 @@ type term struct {
 	writer  store.Writer
 	table   *waiting.Table
 	ready   atomic.Bool // the table has read all that earlier terms have written
-	earlier earlierCommits
+	earlier *earlierCommits
 
 	// Guarded by Service.mu.
 	closing map[subject]closure // until the table has read that
@@ -130,7 +130,7 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	}
 	t.closing[subjectOf(r.Entry)] = closure{end, how}
 	if how == committed && t.notesCommits {
-		s.commits.Add(r.View)
+		s.noteCommit(r)
 	} else if how == dropped {
 		s.store.CountRepeat(r.Topic())
 	}

@@ -56,11 +56,11 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 	if err != nil {
 		return err
 	}
-	how := rolledBack
+	how, checked := rolledBack, e.Checked || h.Answer
 	if e.Commit {
 		how = committed
 	}
-	was, err := s.decide(ctx, h, how, func(t *term, r waiting.Record) (record.Draft, error) {
+	was, err := s.decide(ctx, h.Entry, how, func(t *term, r waiting.Record) (record.Draft, error) {
 		if err := e.May(r.Topic()); err != nil {
 			return record.Draft{}, err
 		}
@@ -68,9 +68,9 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 			return record.Draft{}, ErrWrongGroup
 		}
 		if e.Commit {
-			return s.commitRecord(ctx, t, r, e.Checked)
+			return s.commitRecord(ctx, t, r, checked)
 		}
-		if e.Checked || mayHaveTwoSenders(t, r) {
+		if checked || mayHaveTwoSenders(t, r) {
 			return waiting.ProvisionalRollback(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
 		}
 		return waiting.Op(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
@@ -91,7 +91,7 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 	return nil
 }
 
-// commitRecord returns the record that delivers a half message, once close can tell whether the message is a repeat.
+// commitRecord returns the record that delivers a half message. It also reads the earlier commits that isRepeat needs.
 func (s *Service) commitRecord(ctx context.Context, t *term, r waiting.Record, checked bool) (record.Draft, error) {
 	d, err := s.release(ctx, r)
 	if err != nil {
@@ -114,9 +114,10 @@ func mayHaveTwoSenders(t *term, r waiting.Record) bool {
 }
 
 // transactionOf returns the handle of the transaction that an Ending names.
-func (s *Service) transactionOf(ctx context.Context, e Ending) (waiting.Entry, error) {
+func (s *Service) transactionOf(ctx context.Context, e Ending) (waiting.Ticket, error) {
 	if e.ID == "" && e.Offset != nil {
-		return s.transactionAt(ctx, *e.Offset, e.MessageID)
+		half, err := s.transactionAt(ctx, *e.Offset, e.MessageID)
+		return waiting.Ticket{Entry: half}, err
 	}
 	h, ok := waiting.ParseHandle(waiting.Halves, e.ID)
 	if !ok {

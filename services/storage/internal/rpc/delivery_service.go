@@ -65,8 +65,11 @@ func (s *Delivery) CheckTransactions(
 	// A producer group is only a name, and a check has the message's body.
 	who := authz.From(stream.Context())
 	who.Checks()
+	checker := delivery.Checker{
+		ID: req.GetProducerId(), Groups: []string{req.GetProducerGroup()}, MarksAnswers: req.GetMarksAnswers(),
+	}
 	takes := func(topic string) bool { return who.May(rights.Pub, rights.Topic(topic)) }
-	return s.Service.Serve(stream.Context(), req.GetProducerGroup(), req.GetProducerId(), takes,
+	return s.Service.Serve(stream.Context(), checker, takes,
 		func(c *delivery.Check) error {
 			check := checkOf(c)
 			if c != nil { // mode audit records it, and the right may be gone since
@@ -118,7 +121,9 @@ func (s *Delivery) RelayChecks(stream storagev1.DeliveryService_RelayChecksServe
 func applyNews(r *delivery.Relay, req *storagev1.RelayChecksRequest) error {
 	switch news := req.GetNews().(type) {
 	case *storagev1.RelayChecksRequest_Live:
-		return r.Live(news.Live.GetId(), news.Live.GetGroups())
+		return r.Live(delivery.Checker{
+			ID: news.Live.GetId(), Groups: news.Live.GetGroups(), MarksAnswers: news.Live.GetMarksAnswers(),
+		})
 	case *storagev1.RelayChecksRequest_Gone:
 		r.Gone(news.Gone)
 	case *storagev1.RelayChecksRequest_Reached:
@@ -135,8 +140,10 @@ func checkOf(c *delivery.Check) *storagev1.CheckTransactionsResponse {
 	v := *c.Half.View
 	d, _ := c.Half.Delivered() // a commit reports what is wrong with it
 	v.Topic, v.QueueID, v.Properties = []byte(d.Topic), d.QueueID, waiting.WithCheck(d.Properties, c.Number)
+	answer := c.Half.Ticket()
+	answer.Answer = true
 	return &storagev1.CheckTransactionsResponse{
 		Message:       storedOf([]store.Record{{Offset: v.PhysicalOffset, View: v}})[0],
-		TransactionId: c.Half.Ticket().Handle(), Check: c.Number,
+		TransactionId: c.Half.Ticket().Handle(), AnswerId: answer.Handle(), Check: c.Number,
 	}
 }

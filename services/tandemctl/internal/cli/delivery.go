@@ -128,8 +128,8 @@ func (a *app) transactionCommand() *cobra.Command {
 	return a.parent(&cobra.Command{
 		Use:   "transaction",
 		Short: "Commit a transaction or roll it back",
-		Long: "End a transaction by the id that the put of its half message returned. The first outcome holds:\n" +
-			"the same one may be repeated, the other one has the exit code 1.",
+		Long: "End a transaction by the id that the put of its half message returned. The same outcome may be\n" +
+			"repeated, and the other one has the exit code 1. But a commit overrides a check's rollback, and a give-up.",
 		Example: "  tandemctl put --topic demo --half shop paid\n  tandemctl transaction commit --group shop ID",
 	}, a.endCommand("commit", "Deliver the message of a transaction", "committed", client.Commit),
 		a.endCommand("rollback", "Discard the message of a transaction", "rolled back", client.RollBack))

@@ -51,7 +51,7 @@ func FuzzSnapshot(f *testing.F) {
 
 func FuzzHandle(f *testing.F) {
 	f.Add(Ticket{Entry: Entry{Ref: Ref{Timers, 9}, Key: 1, Due: 2}}.Handle())
-	f.Add(Ticket{Entry{Key: 1}, 3}.Handle())
+	f.Add(Ticket{Entry{Key: 1}, true, 3}.Handle())
 	f.Fuzz(func(t *testing.T, text string) {
 		e, timer := ParseHandle(Timers, text)
 		if _, half := ParseHandle(Halves, text); timer && half || e.QueueOffset < 0 {

@@ -12,11 +12,15 @@ const (
 	handleSize = 28
 	// serialFlag says that the third number of a handle is a serial, and not a time.
 	serialFlag = 1 << 63
+	// answerFlag in that number marks the id with which a check is answered.
+	answerFlag = 1 << 62
 )
 
 // Ticket is the entry of a waiting record together with what a client needs to name the record.
 type Ticket struct {
 	Entry
+	// Answer marks the ticket of a half record as the one for the answer to a check.
+	Answer bool
 	serial uint64
 }
 
@@ -31,7 +35,7 @@ func (r Record) Ticket() Ticket {
 	if r.Entry.Queue != Halves {
 		return Ticket{Entry: r.Entry}
 	}
-	return Ticket{r.Entry, serialOf(r.View)}
+	return Ticket{Entry: r.Entry, serial: serialOf(r.View)}
 }
 
 // Handle returns the text by which a client names the message: a transaction id, or a recall handle. The key in it
@@ -41,6 +45,9 @@ func (t Ticket) Handle() string {
 	if t.serial != 0 {
 		third = serialFlag | t.serial
 	}
+	if t.Answer {
+		third |= answerFlag
+	}
 	b := make([]byte, 0, handleSize)
 	for _, n := range [...]uint64{uint64(t.pack()), t.Key ^ t.serial, third} {
 		b = binary.BigEndian.AppendUint64(b, n)
@@ -48,20 +55,24 @@ func (t Ticket) Handle() string {
 	return hex.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
 }
 
-// ParseHandle returns Ref and Key of a handle for that queue, and Due of a recall handle.
-func ParseHandle(q Queue, text string) (Entry, bool) {
+// ParseHandle undoes Ticket.Handle for that queue. The entry has only Ref and Key, and Due if it has no serial.
+func ParseHandle(q Queue, text string) (Ticket, bool) {
 	b, err := hex.DecodeString(text)
 	if err != nil || len(b) != handleSize {
-		return Entry{}, false
+		return Ticket{}, false
 	}
 	t := Ticket{Entry: Entry{
 		Ref: Ref{q, int64(binary.BigEndian.Uint64(b) & maxQueueOffset)}, Key: binary.BigEndian.Uint64(b[8:]),
 	}}
-	if third := binary.BigEndian.Uint64(b[16:]); q == Halves && third&serialFlag != 0 {
+	third := binary.BigEndian.Uint64(b[16:])
+	if t.Answer = q == Halves && third&answerFlag != 0; t.Answer {
+		third &^= answerFlag
+	}
+	if q == Halves && third&serialFlag != 0 {
 		t.serial = third & serialMask
 		t.Key ^= t.serial
 	} else {
 		t.Due = int64(third)
 	}
-	return t.Entry, t.Handle() == text
+	return t, t.Handle() == text
 }

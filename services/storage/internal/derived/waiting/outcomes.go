@@ -34,6 +34,12 @@ func ProvisionalRollback(queueOffset, now int64) record.Draft {
 	return d
 }
 
+// IsProvisional reports whether ProvisionalRollback has made a draft.
+func IsProvisional(d record.Draft) bool {
+	value, _ := record.FindProperty(d.Properties, propOutcome)
+	return d.Topic == rocketmq.TopicTransactionOp && string(value) == outcomeProvisional
+}
+
 // DroppedCommit returns the op record of a commit that delivers nothing, as a repeat of its message was delivered.
 func DroppedCommit(queueOffset, now int64) record.Draft {
 	d := Op(queueOffset, now)
@@ -59,7 +65,7 @@ func WithCheck(props []byte, number int32) []byte {
 
 // commitProperties returns the properties of a half message as its consumers and its checkers see them.
 func commitProperties(half []byte) []byte {
-	props := without(half, rocketmq.PropertySender, propSerial)
+	props := without(half, rocketmq.PropertySender, rocketmq.PropertySerial)
 	if id, ok := record.FindProperty(half, record.PropertyUniqueKey); ok {
 		return withIfRoom(props, propTransactionID, string(id))
 	}

@@ -8,22 +8,18 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-const (
-	// propSerial is a random number that makes a half message a transaction of its own. It is a part of the entry's
-	// key, and all records that are copied from the half message keep it.
-	propSerial = "TANDEM_SERIAL"
-	// serialMask covers the bits of a key that a serial changes.
-	serialMask = 1<<40 - 1
-)
+// serialMask covers the bits of an entry's key that a serial changes.
+const serialMask = 1<<40 - 1
 
 // SetSerial gives a half message that Divert has made a new serial. Where the properties lack the room for it, the name
 // of the sender gives way; if that is not enough, the half message goes without a serial, like one of RocketMQ.
 func SetSerial(half *record.Draft) {
 	serial := strconv.FormatUint(1+rand.Uint64N(serialMask), 16)
-	half.Properties = without(half.Properties, propSerial)
-	props := record.AppendProperty(half.Properties, propSerial, serial)
+	half.Properties = without(half.Properties, rocketmq.PropertySerial)
+	props := record.AppendProperty(half.Properties, rocketmq.PropertySerial, serial)
 	if len(props) > record.MaxProperties {
-		props = record.AppendProperty(without(half.Properties, rocketmq.PropertySender), propSerial, serial)
+		props = without(half.Properties, rocketmq.PropertySender)
+		props = record.AppendProperty(props, rocketmq.PropertySerial, serial)
 	}
 	if len(props) <= record.MaxProperties {
 		half.Properties = props
@@ -32,7 +28,7 @@ func SetSerial(half *record.Draft) {
 
 // serialOf returns the serial of a record; 0 for a half message of RocketMQ, or of release 4 or older.
 func serialOf(v *record.View) uint64 {
-	text, ok := v.Property(propSerial)
+	text, ok := v.Property(rocketmq.PropertySerial)
 	if !ok {
 		return 0
 	}

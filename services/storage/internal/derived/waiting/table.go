@@ -158,7 +158,7 @@ func (t *Table) close(r Ref, by claim) {
 	if by.ending == marks || by.ending == drops {
 		p.Marked.set(r.QueueOffset, true)
 	}
-	p.outcomes.Provisional.set(r.QueueOffset, by.ending == provisional) // a record that reopens it clears the bit
+	p.outcomes.Provisional.set(r.QueueOffset, by.ending == provisional) // a half record that is written again loses the bit
 	if !p.Open.has(r.QueueOffset) {
 		return
 	}

@@ -73,13 +73,13 @@ func TestASnapshotOfRelease4ThatCoversSerialsIsBuiltAgain(t *testing.T) {
 func TestATransactionIDHasTheKeyOfRelease4(t *testing.T) {
 	t.Parallel()
 	const key, serial = 0x0102030405060708, 0xffff
-	with := Ticket{Entry{Ref: Ref{Halves, 9}, Key: key ^ serial, Due: 5}, serial}
+	with := Ticket{Entry{Ref: Ref{Halves, 9}, Key: key ^ serial, Due: 5}, true, serial}
 	without := Ticket{Entry: Entry{Ref: with.Ref, Key: key, Due: 5}}
 	if with.Handle()[:32] != without.Handle()[:32] {
 		t.Errorf("%s and %s", with.Handle(), without.Handle())
 	}
 	for _, ticket := range []Ticket{with, without} {
-		if e, ok := ParseHandle(Halves, ticket.Handle()); !ok || e.Ref != ticket.Ref || e.Key != ticket.Key {
+		if e, ok := ParseHandle(Halves, ticket.Handle()); !ok || e.Ref != ticket.Ref || e.Key != ticket.Key || e.Answer != ticket.Answer {
 			t.Errorf("%+v is parsed as %+v", ticket, e)
 		}
 	}
