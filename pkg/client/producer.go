@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"maps"
 	"strings"
 	"time"
@@ -113,28 +114,25 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 		limit = deadline.Sub(began)
 	}
 	var lost error
-	l := p.c.lane(n, p.waitsFor(n, limit))
-	defer l.Leave()
 	t := turn.From(ctx)
-	t.To(n.Addr)
-	if (l.Enter() || t.Behind()) && m.GetRepeat() == nil { // the search for an earlier try would hold up the others
-		switch out := p.putShared(ctx, l, m, limit); out.Result {
-		case share.Answered:
-			return out.Answer, nil
-		case share.GivenUp:
-			return nil, nodes.Explain(out.Err, n.Addr)
-		case share.Lost:
-			lost = nodes.Explain(out.Err, n.Addr)
-			if !p.o.Resend {
-				return nil, ErrOutcomeUnknown.Wrap(lost)
-			}
-			if _, ok := ctx.Deadline(); !ok {
-				var cancel context.CancelFunc
-				ctx, cancel = context.WithDeadline(ctx, began.Add(p.c.o.Timeout))
-				defer cancel()
-			}
-		case share.Alone:
+	a := place{n, p.c.lane(n, p.waitsFor(n, limit))}
+	defer func() { a.lane.Leave() }()
+	switch out := p.share(ctx, &a, m, limit); out.Result {
+	case share.Answered:
+		return out.Answer, nil
+	case share.GivenUp:
+		return nil, nodes.Explain(out.Err, a.node.Addr)
+	case share.Lost:
+		lost = nodes.Explain(out.Err, a.node.Addr)
+		if !p.o.Resend {
+			return nil, ErrOutcomeUnknown.Wrap(lost)
 		}
+		if _, ok := ctx.Deadline(); !ok {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithDeadline(ctx, began.Add(p.c.o.Timeout))
+			defer cancel()
+		}
+	case share.Alone:
 	}
 	var result *Result
 	req := &storagev1.PutRequest{Message: m, Acks: p.o.Acks, Timeout: p.timeout(), EarlyHeader: t != nil}
@@ -168,7 +166,7 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 	}
 	n, err := p.masterInTurn(ctx, t)
 	if maybe && err == nil {
-		n, err = r.Next(ctx, n, lost)
+		n, err = nextInTurn(ctx, r, t, n, lost)
 	}
 	for err == nil {
 		var to peer.Peer
@@ -176,7 +174,7 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		if t == nil {
 			status, err = try(ctx, n, maybe, grpc.Peer(&to))
 		} else {
-			status, err = try(ctx, n, maybe, grpc.Peer(&to), grpcx.OnHeader{Arrived: t.Appended})
+			status, err = try(ctx, n, maybe, grpc.Peer(&to), grpcx.OnHeader{Arrived: t.Try().Appended})
 		}
 		if err == nil && status != StatusNotMaster {
 			if maybe && !Stored(status) {
@@ -193,10 +191,14 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		v := attempt.Judge(err, attempt.HasLeft(&to))
 		maybe = maybe || v == attempt.Unknown
 		t.Repeat()
-		if v == attempt.NotStored || v == attempt.Unknown && !p.o.Resend || awaitTurn(ctx, t) != nil {
+		if v == attempt.NotStored || v == attempt.Unknown && !p.o.Resend {
 			break
 		}
-		n, err = r.Next(ctx, n, err)
+		// The first put of a line searches for the master, and the others wait for that.
+		if ended := t.AwaitOrMove(ctx, nil); ended != nil && !errors.Is(ended, turn.ErrMoved) {
+			break
+		}
+		n, err = nextInTurn(ctx, r, t, n, err)
 	}
 	if maybe {
 		return ErrOutcomeUnknown.Wrap(err)
@@ -213,19 +215,30 @@ func (p *Producer) masterInTurn(ctx context.Context, t *turn.Turn) (*nodes.Node,
 		}
 		awaited = n.Addr // another master may be found during the wait
 		t.To(awaited)
-		if err := awaitTurn(ctx, t); err != nil {
-			return nil, err
+		if err := t.AwaitOrMove(ctx, nil); errors.Is(err, turn.ErrMoved) {
+			awaited = ""
+		} else if err != nil {
+			return nil, endedEarly(err)
 		}
 	}
 }
 
-// awaitTurn waits until a put may leave by a call of its own. It fails with the error of ctx in the form of gRPC.
-func awaitTurn(ctx context.Context, t *turn.Turn) error {
-	if err := t.Await(ctx, nil); err != nil {
-		return grpcx.FromStatus(grpcstatus.FromContextError(err).Err())
+// nextInTurn returns the node for the next try after a failure at from, when the put may leave for it.
+func nextInTurn(
+	ctx context.Context, r *nodes.Retry[*nodes.Node], t *turn.Turn, from *nodes.Node, failure error,
+) (*nodes.Node, error) {
+	n, err := r.Next(ctx, from, failure)
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	if t.To(n.Addr); t.Await(ctx, nil) != nil {
+		return nil, failure
+	}
+	return n, nil
 }
+
+// endedEarly returns the error of a context in the form of gRPC.
+func endedEarly(err error) error { return grpcx.FromStatus(grpcstatus.FromContextError(err).Err()) }
 
 // newRetry returns a retry that ends with RetryFor, else after limit.
 func (p *Producer) newRetry(limit time.Duration) *nodes.Retry[*nodes.Node] {

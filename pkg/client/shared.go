@@ -151,6 +151,38 @@ func answersOf(r *storagev1.PutStreamResponse) share.Answers[*Result] {
 // CloseSend implements share.Stream.
 func (s *putStream) CloseSend() error { return s.stream.CloseSend() }
 
+// place is the node to which a put goes, and the lane in which it counts as a caller.
+type place struct {
+	node *nodes.Node
+	lane *putLane
+}
+
+// share enters the lane of a place, and puts the message on its stream if that pays. The caller leaves the lane. A put
+// that has a turn follows the puts before it to a new master, and the place changes.
+func (p *Producer) share(ctx context.Context, at *place, m *Message, limit time.Duration) (out putOutcome) {
+	t := turn.From(ctx)
+	for hop := 0; ; hop++ {
+		t.To(at.node.Addr)
+		// The search for an earlier try would hold up the others.
+		if !at.lane.Enter() && !t.Behind() || m.GetRepeat() != nil {
+			return out
+		}
+		if out = p.putShared(ctx, at.lane, m, limit); out.Result != share.Alone || t == nil || hop == nodes.MaxHops {
+			return out
+		}
+		n, err := p.c.nodes.Guess()
+		if n == at.node {
+			_ = t.AwaitOrMove(ctx, nil) // its own call would wait for the same, and reports the end of ctx
+			n, err = p.c.nodes.Guess()
+		}
+		if err != nil || n == at.node {
+			return out
+		}
+		at.lane.Leave()
+		*at = place{n, p.c.lane(n, p.waitsFor(n, limit))}
+	}
+}
+
 // putShared puts a message over a stream with others that are put at the same time. The result is share.Alone where
 // that cannot be, and where the storage did not store it and only an own call says why.
 func (p *Producer) putShared(ctx context.Context, l *putLane, m *Message, limit time.Duration) putOutcome {

@@ -8,9 +8,10 @@
 //	has ended                      on any way
 //	is in the log of a node        on any way to that node
 //	is queued on a stream          on that stream
-//	has not left, or is repeated   not yet
+//	has not left (again)           not yet
 //
-// A put that is repeated waits until all before it have ended.
+// A put that is repeated at the node where it has failed waits until all before it have ended. At another node the
+// table holds for it, so a line that a new master takes over does not cost a round trip for each of its puts.
 //
 // What this package does not do: it sends nothing, and a put that fails does not fail those behind it.
 package turn

@@ -2,8 +2,12 @@ package turn
 
 import (
 	"context"
+	"errors"
 	"sync"
 )
+
+// ErrMoved says that the put before has left for another node, which may be a new master.
+var ErrMoved = errors.New("the put before this one has gone to another node")
 
 // Queue names a line.
 type Queue struct{ Broker, Topic, ID string }
@@ -21,7 +25,9 @@ type Turn struct {
 	prev, next *Turn  // that have not ended
 	way        any    // nil: it has not left; inLog; or the stream on which it is queued
 	node       string // the address to which it goes
-	repeated   bool
+	failures   int    // tries that have failed
+	failedAt   string // the node of the last of them
+	movedTo    string // the node for which ErrMoved was last returned
 	ended      bool
 	wake       chan struct{} // capacity 1; made at the first wait
 }
@@ -91,27 +97,51 @@ func (t *Turn) IsNext() bool {
 
 // AwaitFront waits until the put before t has left, on whichever way. It fails when ctx ends.
 func (t *Turn) AwaitFront(ctx context.Context) error {
-	return t.await(ctx, func(before any) bool { return before != nil })
+	return t.await(ctx, func() (bool, error) { return t.prev.way != nil, nil })
 }
 
 // Await waits until the put may leave on a stream, or for nil by a call of its own. It fails when ctx ends.
 func (t *Turn) Await(ctx context.Context, stream any) error {
-	return t.await(ctx, func(before any) bool { return t.followsInLog() || before != nil && before == stream })
+	return t.await(ctx, func() (bool, error) { return t.mayFollow(stream), nil })
 }
 
-func (t *Turn) await(ctx context.Context, mayFollow func(way any) bool) error {
+// AwaitOrMove is Await for a put that can choose its node again. It returns ErrMoved, once for each such node, when the
+// put before it has left for another one. Without that it would wait for that put's end, and so would each put behind.
+func (t *Turn) AwaitOrMove(ctx context.Context, stream any) error {
+	return t.await(ctx, func() (bool, error) {
+		if to := t.prev.node; t.prev.way != nil && to != t.node && to != t.movedTo {
+			t.movedTo = to
+			return true, ErrMoved
+		}
+		return t.mayFollow(stream), nil
+	})
+}
+
+// mayFollow reports whether t cannot overtake the put before it. It needs the lock.
+func (t *Turn) mayFollow(stream any) bool {
+	if t.failures > 0 && t.failedAt == t.node { // the put before it may have failed there too, and not know it yet
+		return false
+	}
+	return t.followsInLog() || t.prev.way != nil && t.prev.way == stream
+}
+
+// await waits until t is the first of its line, or until over, which is called under the lock, reports true.
+func (t *Turn) await(ctx context.Context, over func() (bool, error)) (err error) {
 	if !t.taken() {
 		return nil
 	}
 	for {
 		t.lines.mu.Lock()
-		free := t.prev == nil || !t.repeated && mayFollow(t.prev.way)
+		free := t.prev == nil
+		if !free {
+			free, err = over()
+		}
 		if !free && t.wake == nil {
 			t.wake = make(chan struct{}, 1)
 		}
 		t.lines.mu.Unlock()
 		if free {
-			return nil
+			return err
 		}
 		select {
 		case <-t.wake:
@@ -123,20 +153,41 @@ func (t *Turn) await(ctx context.Context, mayFollow func(way any) bool) error {
 
 // Queued notes that the put is queued on a stream that keeps its order, or for nil that it has left the queue.
 func (t *Turn) Queued(stream any) {
-	t.locked(func() {
-		if !t.repeated && t.way != (inLog{}) { // else the news is late, or of an earlier try
-			t.way = stream
-			t.next.nudge()
+	t.locked(func() { t.goes(stream) })
+}
+
+// goes needs the lock.
+func (t *Turn) goes(way any) {
+	if t.way != (inLog{}) { // else the news is late
+		t.way = way
+		t.next.nudge()
+	}
+}
+
+// Try is one try of a put, for another goroutine that learns of its progress.
+type Try struct {
+	turn     *Turn
+	failures int
+}
+
+// Try returns the try that begins now.
+func (t *Turn) Try() (try Try) {
+	t.locked(func() { try = Try{t, t.failures} })
+	return try
+}
+
+// Appended notes that the put is in the log of its node, unless the try has been given up.
+func (try Try) Appended() {
+	try.turn.locked(func() {
+		if try.turn.failures == try.failures {
+			try.turn.goes(inLog{})
 		}
 	})
 }
 
-// Appended notes that the put is in the log of its node.
-func (t *Turn) Appended() { t.Queued(inLog{}) }
-
-// Repeat notes that a try of the put has failed. Those behind it that have not left wait for its end.
+// Repeat notes that a try of the put has failed. Those behind it that have not left wait for its next try.
 func (t *Turn) Repeat() {
-	t.locked(func() { t.way, t.repeated = nil, true })
+	t.locked(func() { t.way, t.failures, t.failedAt = nil, t.failures+1, t.node })
 }
 
 // End takes the turn out of its line. It may be called again.

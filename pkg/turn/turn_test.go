@@ -55,7 +55,7 @@ func TestPutsAreStoredInTheOrderOfTheirTurns(t *testing.T) {
 						_ = turn.Await(t.Context(), nil)
 						pause()
 						store(i)
-						turn.Appended()
+						turn.Try().Appended()
 					default:
 						_ = turn.Await(t.Context(), stream)
 						done := make(chan struct{})
@@ -102,7 +102,7 @@ func TestOnlyAPutToItsNodeFollowsOneInTheLog(t *testing.T) {
 	if first.Queued("stream"); second.IsNext() {
 		t.Error("it is next behind a put that is only queued")
 	}
-	first.Appended()
+	first.Try().Appended()
 	for _, way := range []any{nil, "stream", "other stream"} {
 		second.To("new")
 		if err := second.Await(over, way); !errors.Is(err, context.Canceled) || second.IsNext() {

@@ -185,7 +185,7 @@ func (l *Lane[Q, A]) Do(ctx context.Context, limit time.Duration, request Q, byt
 		return Outcome[Q, A]{}
 	}
 	s := l.open.Load()
-	if s == nil || limit < s.stream.LeastTime() || t.Await(ctx, s) != nil || ctx.Err() != nil {
+	if s == nil || limit < s.stream.LeastTime() || t.AwaitOrMove(ctx, s) != nil || ctx.Err() != nil {
 		return Outcome[Q, A]{}
 	}
 	c := l.calls.Get().(*call[Q, A]) //nolint:errcheck // the pool holds nothing else

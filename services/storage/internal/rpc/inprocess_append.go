@@ -8,6 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -26,6 +27,7 @@ var errNotNext = errors.New("it is not the put's turn")
 type queuedPut struct {
 	node.Put
 	ctx context.Context //nolint:containedctx // of the caller, who waits
+	try turn.Try
 	// claimed is set by whoever comes first: RunAppends, which then appends, or the caller, who leaves.
 	claimed  atomic.Bool
 	appended chan error // capacity 1
@@ -52,11 +54,15 @@ func (s *InProcess) Append(ctx context.Context, p node.Put, replaced <-chan stru
 }
 
 func (s *InProcess) append(ctx context.Context, p node.Put, replaced <-chan struct{}) ([]*storagev1.PutResult, error) {
-	if p.Turn.Await(ctx, s) != nil || s.writable() != nil {
+	err := p.Turn.AwaitOrMove(ctx, s)
+	if errors.Is(err, turn.ErrMoved) && s.writable() == nil { // the put before it is at an earlier master
+		err = p.Turn.Await(ctx, s)
+	}
+	if err != nil || s.writable() != nil {
 		return nil, node.ErrNotStored
 	}
 	q := queuedPuts.Get().(*queuedPut) //nolint:errcheck // the pool holds nothing else
-	q.Put, q.ctx = p, ctx
+	q.Put, q.ctx, q.try = p, ctx, p.Turn.Try()
 	select {
 	case s.puts <- q:
 	case <-ctx.Done():
@@ -65,7 +71,7 @@ func (s *InProcess) append(ctx context.Context, p node.Put, replaced <-chan stru
 		return nil, node.ErrNotStored
 	}
 	p.Turn.Queued(s)
-	err := q.await(replaced)
+	err = q.await(replaced)
 	if err != nil || q.pending.Status != store.PutOK {
 		p.Turn.Queued(nil) // those behind it would be turned back at once
 	}
@@ -90,7 +96,7 @@ func (q *queuedPut) await(replaced <-chan struct{}) (err error) {
 		err = node.ErrReplaced
 	}
 	if q.claimed.CompareAndSwap(false, true) {
-		q.Put, q.ctx = node.Put{}, nil // the queue of a hung disk must not keep the bodies
+		q.Put, q.ctx, q.try = node.Put{}, nil, turn.Try{} // the queue of a hung disk must not keep the bodies
 		return node.ErrNotStored
 	}
 	select {
@@ -160,7 +166,7 @@ func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
 		return node.ErrNotStored
 	}
 	if q.pending.Status == store.PutOK {
-		q.Turn.Appended()
+		q.try.Appended()
 	}
 	return err
 }
