@@ -14,6 +14,13 @@ import (
 // MaxUnpacked is the largest number of messages in a batch that is not packed.
 const MaxUnpacked = 4096
 
+// Room is how many messages of large batches a process works on at a time for one broker group. Each takes about 1 KiB
+// meanwhile. A batch that has more takes all of the room, and further batches wait.
+const Room = 1 << 17
+
+// Weight returns what a batch of that many messages takes of the Room.
+func Weight(messages int) int64 { return int64(min(max(messages, MaxUnpacked), Room)) }
+
 // Pack returns the packed form of at least one message. The error is an errdefs.Invalid that names the message.
 func Pack(ms []*storagev1.Message) (*storagev1.PackedMessages, error) {
 	first := ms[0]

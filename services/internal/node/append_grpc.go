@@ -10,21 +10,19 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
 	"github.com/tandemlog/tandem/pkg/turn"
 )
 
 // grpcAppender calls the master wherever it is. pkg/client finds it, and lets concurrent puts share a stream.
 type grpcAppender struct {
 	producers [Never + 1]*client.Producer
-	large     *semaphore.Weighted // places for large batches
+	large     *semaphore.Weighted // room for large batches
 }
-
-// maxLargeBatches bounds the large batches that are under way to a broker group. Further ones wait.
-const maxLargeBatches = 2
 
 // AppendOverGRPC returns the Appender that calls the storages of a client.
 func AppendOverGRPC(c *client.Client) Appender {
-	return &grpcAppender{large: semaphore.NewWeighted(maxLargeBatches), producers: [...]*client.Producer{
+	return &grpcAppender{large: semaphore.NewWeighted(packedbatch.Room), producers: [...]*client.Producer{
 		WhileNotStored: c.Producer(client.ProducerOptions{}),
 		EvenIfUnknown:  c.Producer(client.ProducerOptions{Resend: true}),
 		Never:          c.Producer(client.ProducerOptions{RetryFor: -1}),
@@ -34,11 +32,12 @@ func AppendOverGRPC(c *client.Client) Appender {
 // Append implements Appender.
 func (a *grpcAppender) Append(ctx context.Context, p Put) ([]*client.Result, error) {
 	if p.large() {
-		// The turn comes first, or a put could hold the place for which an earlier one waits.
-		if p.Turn.Await(ctx, nil) != nil || a.large.Acquire(ctx, 1) != nil {
+		weight := packedbatch.Weight(len(p.Messages))
+		// The turn comes first, or a put could hold the room for which an earlier one waits.
+		if p.Turn.Await(ctx, nil) != nil || a.large.Acquire(ctx, weight) != nil {
 			return nil, grpcx.FromStatus(status.FromContextError(ctx.Err()).Err())
 		}
-		defer a.large.Release(1)
+		defer a.large.Release(weight)
 	}
 	if p.Turn != nil {
 		ctx = turn.With(ctx, p.Turn)

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
@@ -78,7 +79,7 @@ const replyRoom = 64 << 10
 
 // NewMessage makes the service. dispatched is the mark of what is built into queues; maxReply is the largest reply, bytes.
 func NewMessage(s Store, dispatched func() *watermark.Mark, maxReply int) *Message {
-	return &Message{store: s, dispatched: dispatched, maxReply: maxReply, unpacking: semaphore.NewWeighted(maxPackedBatches)}
+	return &Message{store: s, dispatched: dispatched, maxReply: maxReply, unpacking: semaphore.NewWeighted(packedbatch.Room)}
 }
 
 // Put implements MessageService.

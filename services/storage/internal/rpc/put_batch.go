@@ -10,10 +10,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// maxPackedBatches bounds the packed batches that are unpacked at a time, as each message then takes about 1 KiB.
-// Further ones wait.
-const maxPackedBatches = 2
-
 // PutBatch implements MessageService.
 func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) (*storagev1.PutBatchResponse, error) {
 	w, err := waitOf(req.Acks, req.GetTimeout())
@@ -24,7 +20,7 @@ func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) 
 	if req.GetPacked() == nil {
 		ms, err = s.listedMessages(ctx, req.GetMessages())
 	} else if err = s.admitPacked(ctx, req); err == nil {
-		defer s.unpacking.Release(1)
+		defer s.unpacking.Release(packedbatch.Weight(len(req.GetPacked().GetBodySizes())))
 		ms, err = s.packedMessages(ctx, req.GetPacked())
 	}
 	if err != nil {
@@ -62,7 +58,7 @@ func (s *Message) listedMessages(ctx context.Context, list []*storagev1.Message)
 	return ms, nil
 }
 
-// admitPacked waits for the caller's quota, and then for a place in s.unpacking, which the caller releases.
+// admitPacked waits for the caller's quota, and then for room in s.unpacking, which the caller releases.
 func (s *Message) admitPacked(ctx context.Context, req *storagev1.PutBatchRequest) error {
 	n := len(req.GetPacked().GetBodySizes())
 	if len(req.GetMessages()) > 0 {
@@ -76,7 +72,7 @@ func (s *Message) admitPacked(ctx context.Context, req *storagev1.PutBatchReques
 			return err
 		}
 	}
-	return s.unpacking.Acquire(ctx, 1)
+	return s.unpacking.Acquire(ctx, packedbatch.Weight(n))
 }
 
 func (s *Message) packedMessages(ctx context.Context, p *storagev1.PackedMessages) ([]store.Message, error) {
