@@ -119,7 +119,7 @@ func table() map[string]string {
 		"services/storage/internal/topics":                  "grpcx/authz rights topics/chunk watermark grpcx gen backoff dedup rocketmq",
 		"services/storage/internal/topics/chunk":            "packed rocketmq",
 		"services/storage/internal/topics/topicstest":       "topics/chunk packed grpcx gen rocketmq",
-		"services/storage/internal/rpc":                     "packedbatch grpcx/authz rights own rocketmq rocketmq/record grpcx gen service/ballast watermark census vfs backoff identity services/internal/node",
+		"services/storage/internal/rpc":                     "turn packedbatch grpcx/authz rights own rocketmq rocketmq/record grpcx gen service/ballast watermark census vfs backoff identity services/internal/node",
 		"services/configsync":                               "own grpcx service",
 		"services/configsync/app":                           "own pkg gen services/internal/node",
 		"services/configsync/internal/table":                "table/entry table/ptree rocketmq rocketmq/fastjson",
