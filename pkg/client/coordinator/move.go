@@ -190,9 +190,10 @@ func copyOf(d Delivery, topic string) *client.Message {
 	}
 }
 
-// addOrigin notes where a copy is from.
+// addOrigin notes where a copy is from, and how its original has waited.
 func addOrigin(props map[string]string, d Delivery, retry bool) {
 	m := d.GetMessage()
+	record.Keep(props, m.GetProperties())
 	id := cmp.Or(props[record.PropertyUniqueKey], d.GetOffsetMessageId())
 	props["ORIGIN_MESSAGE_ID"] = cmp.Or(props["ORIGIN_MESSAGE_ID"], id)
 	if topic := m.GetTopic(); strings.HasPrefix(topic, "%") && cmp.Or(props[rocketmq.PropertyRetryTopic], topic) != topic {

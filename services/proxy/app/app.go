@@ -147,12 +147,17 @@ func newServer(
 		Tuning: []grpc.ServerOption{
 			grpc.ReadBufferSize(16 << 10),
 			grpc.NumStreamWorkers(256),
+			// An ordered push consumer has a receive open for each queue, and must still get its acknowledgements through.
+			grpc.MaxConcurrentStreams(uint32(c.MaxReceives) + otherCalls),
 			grpc.MaxSendMsgSize(c.maxMessage() + grpcv2.MaxUnpacked),
 			// Together these are less than coordinator.ArrivalTime.
 			grpc.KeepaliveParams(keepalive.ServerParameters{Time: 11 * time.Second, Timeout: 20 * time.Second}),
 		},
 	})
 }
+
+// otherCalls is how many calls a connection can have open beside the receives that may wait.
+const otherCalls = 4096
 
 func newMessaging(c *Config, env *service.Env, shared *core.Core) (*grpcv2.Server, error) {
 	o := grpcv2.Options{

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strconv"
@@ -60,6 +61,17 @@ func TestATransactionWithADeliveryTimeArrivesAtItsCommit(t *testing.T) {
 	}
 }
 
+func TestADeadLetterKeepsItsDeliveryTime(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "DELAY")
+	r.send(r.message("x", &props{DeliveryTimestamp: &timestamppb.Timestamp{Seconds: 1700000000}}))
+	r.expect(v2.Code_OK)(r.deadLetter(handleOf(r.take(1, &request{})[0])))
+	dead := r.take(1, &request{MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: "%DLQ%" + r.name.Name}}})[0]
+	if dead.GetSystemProperties().GetDeliveryTimestamp().GetSeconds() != 1700000000 || len(dead.GetUserProperties()) > 0 {
+		t.Errorf("the dead letter is %v", dead)
+	}
+}
+
 func TestTagFiltersThatRocketMQTakes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "NORMAL")
@@ -95,6 +107,18 @@ func TestAClientMayHaveManyTopicsAndALongID(t *testing.T) {
 		d, _ := o.c.DescribeGroup(r.ctx(), r.name.Name)
 		return d != nil && len(d.Members) == 2 && len(d.Members[0].Subscriptions)+len(d.Members[1].Subscriptions) > 0
 	}))
+}
+
+func TestWaitingCallsDoNotFillAConnection(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	ctx, cancel := context.WithCancel(r.ctx())
+	defer cancel()
+	for range 4100 {
+		_, err := r.Telemetry(ctx)
+		r.must(err)
+	}
+	r.send(r.message("x", nil))
 }
 
 func TestTheLongestNamesHaveARetryTopic(t *testing.T) {

@@ -92,9 +92,9 @@ func (e *encoder) patches(v *record.View) bool {
 		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasSpentLevel(v) && !hasKept(v)
 }
 
-// hasKept reports whether a record is a retry or a dead letter that may have properties with keptPrefix.
+// hasKept reports whether a record is a retry or a dead letter that may have properties with record.KeptPrefix.
 func hasKept(v *record.View) bool {
-	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(keptPrefix))
+	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }
 
 // hasSpentLevel reports whether a record is the delivery of a message that has waited for its delay level. Consumers
@@ -112,8 +112,8 @@ func (e *encoder) add(v *record.View) {
 	e.props = e.props[:0]
 	spent, kept := hasSpentLevel(v), hasKept(v)
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
-		if kept && len(name) > len(keptPrefix) {
-			name = bytes.TrimPrefix(name, []byte(keptPrefix))
+		if kept && len(name) > len(record.KeptPrefix) {
+			name = bytes.TrimPrefix(name, []byte(record.KeptPrefix))
 		}
 		if string(name) != record.PropertyCRC32 && (!spent || string(name) != record.PropertyDelay) {
 			e.props = append(append(append(append(e.props, name...), 1), value...), 2)

@@ -101,20 +101,9 @@ func (s *Server) retry(
 	return b.putCopy(ctx, c, name, 0, m)
 }
 
-// keptPrefix goes before the name of a property that would make a copy wait or a half message once more, and that its
-// consumer must still see. The encoder takes it off.
-const keptPrefix = "TANDEM_KEPT_"
-
 // disarm takes from the properties of a copy all that steers a put, except its delay level.
 func disarm(props map[string]string) {
-	for _, name := range [...]string{
-		record.PropertyTransactionMessage, // clients give a message its transaction id by it
-		record.PropertyTimerDelaySec, record.PropertyTimerDelayMs, record.PropertyTimerDeliverMs, propTimerOut,
-	} {
-		if value := props[name]; value != "" {
-			props[keptPrefix+name] = value
-		}
-	}
+	record.Keep(props, props)
 	maps.DeleteFunc(props, func(name, _ string) bool { return name != record.PropertyDelay && record.SteersPut(name) })
 }
 

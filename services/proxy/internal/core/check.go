@@ -47,8 +47,10 @@ func checkName(kind *errdefs.Error, what, name string, longest int) error {
 // CheckTopic refuses a name that clients may not use.
 func CheckTopic(name string) error {
 	longest := rocketmq.MaxTopic
-	if strings.HasPrefix(name, rocketmq.RetryPrefix) { // a classic push consumer asks for that of its group
-		longest = len(rocketmq.RetryPrefix) + rocketmq.MaxGroup
+	for _, prefix := range [...]string{rocketmq.RetryPrefix, rocketmq.DeadLetterPrefix} {
+		if strings.HasPrefix(name, prefix) { // the name of a group follows
+			longest = len(prefix) + rocketmq.MaxGroup
+		}
 	}
 	if err := checkName(ErrTopicName, "topic", name, longest); err != nil {
 		return err

@@ -99,6 +99,7 @@ func TestNames(t *testing.T) {
 		{CheckGroup, "TRANS", nil, ""},
 		{CheckGroup, strings.Repeat("g", 255), nil, ""},
 		{CheckGroup, strings.Repeat("g", 256), ErrGroupName, "has 256 bytes; use 1 to 255"},
+		{topic, rocketmq.DeadLetterPrefix + strings.Repeat("g", 255), nil, ""},
 		{topic, rocketmq.RetryPrefix + strings.Repeat("g", 255), nil, ""},
 		{CheckGroup, system + "TRANS", ErrGroupName, "system group"},
 		{CheckGroup, system + "TANDEM_X", ErrGroupName, "system group"},

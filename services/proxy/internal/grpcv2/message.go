@@ -5,6 +5,7 @@ import (
 	"crypto/md5"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -63,10 +64,11 @@ func reserved(name string) bool {
 // internal reports whether a property is Tandem's own. Producers cannot set it, and consumers do not see it.
 func internal(name string) bool {
 	switch name {
-	case "TANDEM_DUE_MS", rocketmq.PropertySender, rocketmq.PropertyResent, rocketmq.PropertyFirstTopic:
+	case "TANDEM_DUE_MS", rocketmq.PropertySender, rocketmq.PropertyResent, rocketmq.PropertyFirstTopic,
+		"TANDEM_SERIAL", "TANDEM_SENT_ON":
 		return true
 	}
-	return false
+	return strings.HasPrefix(name, record.KeptPrefix)
 }
 
 // liftProperties copies the user properties that RocketMQ obeys to the system properties, where those are not set.
@@ -91,15 +93,15 @@ func outgoing(topic *v2.Resource, stored *client.StoredMessage) *v2.Message {
 		BornTimestamp:  cmp.Or(parseTime(props[propBornAt]), timestamp(m.GetBornTimestamp())),
 		BornHost:       cmp.Or(props[propBornHost], stored.GetBornHost()),
 		StoreTimestamp: timestamp(stored.GetStoreTimestamp()), StoreHost: stored.GetStoreHost(),
-		DeliveryTimestamp: parseTime(props[propDeliverAt]),
+		DeliveryTimestamp: deliveryTime(m),
 		QueueId:           m.GetQueueId(), QueueOffset: new(stored.GetQueueOffset()), DeliveryAttempt: new(int32(1)),
 		MessageGroup: optional(props[propGroup]), TraceContext: optional(props[propTraceContext]),
 		LiteTopic: optional(props[propLiteTopic]), Priority: parsePriority(props[propPriority]),
 	}
 	switch {
-	case props[propHalf] == "true" || m.GetSysFlag()&flagTransaction != 0:
+	case cmp.Or(props[propHalf], props[record.KeptPrefix+propHalf]) == "true" || m.GetSysFlag()&flagTransaction != 0:
 		sys.MessageType = v2.MessageType_TRANSACTION
-	case cmp.Or(props[propDeliverAt], props["DELAY"], props["TIMER_DELAY_MS"], props["TIMER_DELAY_SEC"]) != "":
+	case sys.DeliveryTimestamp != nil || cmp.Or(props["DELAY"], props["TIMER_DELAY_MS"]) != "":
 		sys.MessageType = v2.MessageType_DELAY
 	case props[propGroup] != "":
 		sys.MessageType = v2.MessageType_FIFO
@@ -144,6 +146,19 @@ func parseTime(ms string) *timestamppb.Timestamp {
 		}
 	}
 	return nil
+}
+
+// deliveryTime returns the time for which a message was scheduled, or nil. As in RocketMQ, a classic producer's delay
+// gives one only if it is in seconds.
+func deliveryTime(m *client.Message) *timestamppb.Timestamp {
+	props := m.GetProperties()
+	const delay = record.PropertyTimerDelaySec
+	if text := cmp.Or(props[delay], props[record.KeptPrefix+delay]); text != "" {
+		if seconds, err := strconv.ParseInt(text, 10, 32); err == nil {
+			return timestamp(m.GetBornTimestamp() + 1000*seconds)
+		}
+	}
+	return parseTime(cmp.Or(props[propDeliverAt], props[record.KeptPrefix+propDeliverAt]))
 }
 
 // parsePriority reads the priority of a message that RocketMQ has stored; nil for none.
