@@ -119,7 +119,7 @@ func (g *generator) condition(depth int) string {
 	return oneOf(g, "n BETWEEN 2 AND 6", "n NOT BETWEEN 2 AND 6", "n IS NULL", "n = '3'", "colour IS NOT NULL",
 		"colour = 'red'", "colour <> 'red'", "colour IN ('red', 'blue')", "colour NOT IN ('red')", "colour > 3",
 		"colour CONTAINS 'e'", "colour STARTSWITH 'r'", "colour NOT ENDSWITH 'd'", "TAGS = 'b'", "TAGS IN ('a', 'c')",
-		"urgent = TRUE", "missing = 1")
+		"urgent = TRUE", "missing = 1", "colour <> 'v{70000}'", "({150}n > 3){150}")
 }
 
 func (g *generator) newStep() step {

@@ -9,6 +9,7 @@ import (
 // rules say which differences each entry of the page covers. A rule is as narrow as its entry: what it covers by
 // mistake is never seen again. An entry without a rule describes something that no scenario plays.
 var rules = []rule{
+	{"Codes of refusals", betterCode},
 	{"Bookkeeping properties", bookkeeping},
 	{"Properties of gRPC dead letters", deadLetterProperties},
 	{"A timed message that is sent on", uselessHandle},
@@ -16,6 +17,7 @@ var rules = []rule{
 	{"One delivery for each commit", fewerDuplicates},
 	{"The flag of a checked transaction", keptFlag},
 	{"A retried transaction that is sent on", retriedAndSentOn},
+	{"Filters that RocketMQ does not understand", starBetweenSpaces},
 }
 
 func (f finding) step() step { return f.scenario.step(f.label) }
@@ -34,8 +36,7 @@ func bookkeeping(f finding) bool {
 		"ORIGIN_GROUP", "TANDEM_SENT_ON") ||
 		f.property("PGROUP") && (f.step().How != transaction || f.rocket == "<"+out+">") ||
 		f.property("DELAY") && f.kind == deadKind ||
-		f.property("TRANSACTION_CHECK_TIMES", immunity) && f.kind != checkKind ||
-		f.property("__SHARDINGKEY") && f.consumer().byGRPC()
+		f.property("TRANSACTION_CHECK_TIMES") && f.kind != checkKind
 }
 
 func deadLetterProperties(f finding) bool {
@@ -76,3 +77,9 @@ func retriedAndSentOn(f finding) bool {
 		f.rocket == none && (f.consumer().Topic == out && f.aspect == attempts && f.tandem == "1" ||
 		f.aspect == askedFact && f.who == "<"+out+">")
 }
+
+func betterCode(f finding) bool {
+	return f.kind == sendKind && f.step().Limit == "size of a batch" && f.rocket == "code 1" && f.tandem == "code 13"
+}
+
+func starBetweenSpaces(f finding) bool { return f.consumer().Tags == " * " && f.rocket == none }

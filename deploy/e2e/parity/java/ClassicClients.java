@@ -265,7 +265,8 @@ final class ClassicClients {
     }
 
     private static MessageSelector selector(Order.Consumer c) {
-        return c.sql.isEmpty() ? MessageSelector.byTag(Order.expand(c.tags)) : MessageSelector.bySql(c.sql);
+        String expression = Order.expand(c.tags + c.sql);
+        return c.sql.isEmpty() ? MessageSelector.byTag(expression) : MessageSelector.bySql(expression);
     }
 
     private void pull(Order.Consumer c) throws MQClientException {

@@ -149,8 +149,8 @@ final class GrpcClients {
         if (!c.relay.isEmpty()) {
             relay = producer(c.name, "out");
         }
-        var subscriptions = Map.of(play.name(c.topic), c.sql.isEmpty()
-            ? new FilterExpression(Order.expand(c.tags)) : new FilterExpression(c.sql, FilterExpressionType.SQL92));
+        var subscriptions = Map.of(play.name(c.topic), new FilterExpression(Order.expand(c.tags + c.sql),
+            c.sql.isEmpty() ? FilterExpressionType.TAG : FilterExpressionType.SQL92));
         if (!c.kind.equals("grpc-simple")) {
             start(PROVIDER.newPushConsumerBuilder().setClientConfiguration(configuration())
                 .setConsumerGroup(play.name(c.name)).setSubscriptionExpressions(subscriptions)
