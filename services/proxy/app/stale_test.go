@@ -31,7 +31,8 @@ func TestHandlesFromBeforeAResetAreTakenAndFinishNothing(t *testing.T) {
 	t.Parallel()
 	for _, push := range []bool{true, false} {
 		r := newRig(t, "")
-		_, err := r.broker.Config.Topics().Create(r.ctx(), &config.Topic{Name: r.name.Name, ReadQueues: 1, WriteQueues: 1}, nil)
+		_, err := r.broker.Config.Topics().Create(r.ctx(),
+			&config.Topic{Name: r.name.Name, ReadQueues: 1, WriteQueues: 1}, nil)
 		r.must(err)
 		r.send(r.message("x", nil))
 		old := handleOf(r.take(1, &request{AutoRenew: push})[0])

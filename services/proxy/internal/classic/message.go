@@ -19,7 +19,6 @@ const (
 	propReplyTo   = "REPLY_TO_CLIENT"
 	propRegion    = "MSG_REGION"
 	propCluster   = "CLUSTER"
-	propTimerOut  = "TIMER_OUT_MS"
 	// propReceipt is of one delivery in POP mode. A client would acknowledge a message that is sent on by the old one.
 	propReceipt = "POP_CK"
 

@@ -12,8 +12,8 @@ const (
 	MaxDepth  = 2000
 )
 
-// maxOperands bounds the memory of a parsed selector. The strings of an IN do not count. RocketMQ's stack overflows when
-// it evaluates so many.
+// maxOperands bounds the memory of a parsed selector. The strings of an IN do not count. RocketMQ's stack overflows
+// when it evaluates so many.
 const maxOperands = 1 << 15
 
 // ErrSelector is the error of Parse. Its text and its detail "position" count characters from 1.

@@ -96,9 +96,9 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
-		whole := &parser{lexer: newLexer(source)}
-		whole.scan()
-		if whole.or(); whole.token.class != end {
+		again := &parser{lexer: newLexer(source)}
+		again.scan()
+		if again.or(); again.token.class != end {
 			return // the text that is ignored may close the parenthesis
 		}
 		p := map[string]string{"a": a}

@@ -83,8 +83,8 @@ func quotedToken(s string) (c class, size int) {
 }
 
 func numberToken(s string) (class, int) {
-	whole := skip(s, 0, isDigit)
-	size := whole
+	digits := skip(s, 0, isDigit)
+	size := digits
 	if strings.HasPrefix(s[size:], ".") {
 		size = skip(s, size+1, isDigit)
 	}
@@ -95,12 +95,12 @@ func numberToken(s string) (class, int) {
 		}
 	}
 	switch {
-	case size > whole:
+	case size > digits:
 		return fraction, size
 	case s[0] == '0': // no other integer begins with it
 		return integer, 1
 	}
-	return integer, skipOne(s, whole, "lL")
+	return integer, skipOne(s, digits, "lL")
 }
 
 // skip returns the first offset from at on whose byte is not of a kind.

@@ -41,7 +41,7 @@ func (l *liteClients) has(id string) bool {
 	return l.newer[id] || l.older[id]
 }
 
-// refuseLite returns core.ErrLite if the caller has this or any earlier time called itself a lite consumer.
+// refuseLite returns core.ErrLite if the caller is a lite consumer, by the type in this call or in an earlier one.
 func (s *Server) refuseLite(ctx context.Context, t v2.ClientType) error {
 	id := ownID(ctx)
 	if isLite(t) {
@@ -53,7 +53,7 @@ func (s *Server) refuseLite(ctx context.Context, t v2.ClientType) error {
 	return nil
 }
 
-// refuseLiteSettings returns the error that ends the stream of a lite consumer, and so its start; nil for other clients.
+// refuseLiteSettings returns the error that ends the stream of a lite consumer, and so its start; else nil.
 func (s *Server) refuseLiteSettings(
 	ctx context.Context, stream v2.MessagingService_TelemetryServer, settings *v2.Settings,
 ) error {

@@ -42,7 +42,7 @@ func (s *Server) parseReceipt(text string) (r receipt, err error) {
 	return r, err
 }
 
-// forgive turns the outcome of a call about a received message into the one that the client is told. A handle that is
+// forgive turns the outcome of a call about a received message into the one that the client gets. A handle that is
 // stale has changed nothing, and the client gets OK all the same, as from RocketMQ: after a refusal some push consumers
 // repeat the call for ever, and others never free its place in their cache. Only a simple consumer learns that its
 // message was handed out again, because RocketMQ refuses its handle once the invisible time is over.

@@ -87,7 +87,8 @@ func (f *groupFlags) register(cmd *cobra.Command) {
 
 const groupObeys = "Tandem's consumers get nothing while --consume-enable is false, and nothing of --forbidden-topics.\n" +
 	"Those that share messages, as the proxy's do, also obey --orderly, --retry-max-times, --consume-timeout and\n" +
-	"the attribute consume.from (earliest or latest); the proxy's also --retry-policy.\n" +
+	"the attribute consume.from (earliest or latest); the proxy's also --retry-policy. The proxy's push consumers\n" +
+	"keep a message for 3 hours if --consume-timeout is shorter.\n" +
 	"All other settings are only kept for RocketMQ."
 
 // groupKept are the flags of settings that nothing in Tandem obeys.

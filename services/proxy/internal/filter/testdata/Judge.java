@@ -36,9 +36,9 @@ public class Judge {
 
     /** Returns text that may follow a complete selector. */
     static String tail() {
-        return any("", " ") + any("LIKE 'a%'", "NOT LIKE 'a'", "b = 2", ")", "(", ",", "+ 1 > 2", "- 1", "* 2", "/ 2", ";", "!= 1",
-            "&& b = 1", "-- note", "/* open", "/**/", "/*/", "'open", "'x' ;", "''", "'", "\"x\"", ".", ".b", ".5", "07", "e", "E+",
-            "e-1", "L", "$", "#", "AND", "IS", "NULL");
+        return any("", " ") + any("LIKE 'a%'", "NOT LIKE 'a'", "b = 2", ")", "(", ",", "+ 1 > 2", "- 1", "* 2", "/ 2",
+            ";", "!= 1", "&& b = 1", "-- note", "/* open", "/**/", "/*/", "'open", "'x' ;", "''", "'", "\"x\"", ".",
+            ".b", ".5", "07", "e", "E+", "e-1", "L", "$", "#", "AND", "IS", "NULL");
     }
 
     public static void main(String[] args) {
