@@ -26,26 +26,38 @@ type Relay struct {
 	ask  func(id string, check *Check) bool
 	wake chan struct{} // tells the stream of a change
 
-	mu      sync.Mutex
-	live    map[string][]string // groups by producer
-	changed map[string]bool     // producers of which the master has old news; nil without a stream that tells it
+	mu       sync.Mutex
+	live     map[string][]string // groups by producer
+	possible map[string][]string // see SetPossible
+	changed  map[string]bool     // producers of which the master has old news; nil without a stream that tells it
 }
 
 // Relay returns a relay without producers. ask passes a check to a producer, which answers with EndTransaction, and
 // reports whether it has reached it. Other checks wait while ask runs.
 func (p *Producer) Relay(ask func(id string, check *Check) bool) *Relay {
-	return &Relay{p: p, ask: ask, wake: make(chan struct{}, 1), live: map[string][]string{}}
+	return &Relay{
+		p: p, ask: ask, wake: make(chan struct{}, 1), live: map[string][]string{}, possible: map[string][]string{},
+	}
 }
 
-// Set makes a producer live, or changes its groups. It is asked about its own transactions, and about the transactions
-// of its groups whose sender is not live.
+// Set makes a producer live, or changes its groups. It is asked about its own transactions, and in turn about the
+// other transactions of its groups.
 func (r *Relay) Set(id string, groups []string) {
 	r.change(id, func() { r.live[id] = slices.Clone(groups) })
 }
 
+// SetPossible names further groups of a live producer, for which it may have no checker. It is asked about their
+// transactions too, but a check that it does not answer does not bring a transaction closer to being given up.
+func (r *Relay) SetPossible(id string, groups []string) {
+	r.change(id, func() { r.possible[id] = slices.Clone(groups) })
+}
+
 // Remove says that a producer is no longer live.
 func (r *Relay) Remove(id string) {
-	r.change(id, func() { delete(r.live, id) })
+	r.change(id, func() {
+		delete(r.live, id)
+		delete(r.possible, id)
+	})
 }
 
 func (r *Relay) change(id string, apply func()) {
@@ -135,9 +147,9 @@ func (r *Relay) news() (news []*storagev1.RelayChecksRequest) {
 	for id := range ids {
 		req := &storagev1.RelayChecksRequest{News: &storagev1.RelayChecksRequest_Gone{Gone: id}}
 		if groups, ok := r.live[id]; ok {
-			req.News = &storagev1.RelayChecksRequest_Live{
-				Live: &storagev1.LiveProducer{Id: id, Groups: groups, MarksAnswers: r.MarksAnswers},
-			}
+			req.News = &storagev1.RelayChecksRequest_Live{Live: &storagev1.LiveProducer{
+				Id: id, Groups: groups, PossibleGroups: r.possible[id], MarksAnswers: r.MarksAnswers,
+			}}
 		}
 		news = append(news, req)
 	}

@@ -71,3 +71,17 @@ func TestATransactionThatIsSentOnIsCheckedAtItsOwnGroup(t *testing.T) {
 		t.Errorf("the check is about %q", id)
 	}
 }
+
+func TestAnotherProducerOfAMixedTopicIsAsked(t *testing.T) {
+	t.Parallel()
+	r, asked := newRig(t, "MIXED"), make(chan string, 100)
+	r.listen("has sent no transaction", r.producerSettings(), asked)
+	r.send(r.message("open", &props{
+		MessageType: v2.MessageType_TRANSACTION, OrphanedTransactionRecoveryDuration: durationpb.New(0),
+	}))
+	select {
+	case <-asked:
+	case <-r.ctx().Done():
+		t.Fatal("no producer was asked")
+	}
+}

@@ -60,6 +60,34 @@ func TestACheckThatARelayCouldNotPassOnDoesNotCount(t *testing.T) {
 	n.wantBodies(rocketmq.TopicTransactionCheckMax, "x")
 }
 
+func TestProducersThatMayHaveNoCheckerUseUpNoCheck(t *testing.T) {
+	t.Parallel()
+	n := alone(t, quickChecks(3)).start().awaitWritable()
+	r := n.relay(t)
+	for _, id := range []string{"a", "b"} {
+		_ = r.Send(&storagev1.RelayChecksRequest{News: &storagev1.RelayChecksRequest_Live{
+			Live: &storagev1.LiveProducer{Id: id, PossibleGroups: []string{"shop"}, MarksAnswers: true},
+		}})
+	}
+	asked := func(checks int) (ids string) {
+		for range checks {
+			resp, err := r.Recv()
+			if err != nil {
+				t.Fatal(err)
+			}
+			ids += resp.GetProducerId()
+			r.report(true)
+		}
+		return ids
+	}
+	id := n.half("without its sender")
+	if ids := asked(5); !strings.Contains(ids, "a") || !strings.Contains(ids, "b") {
+		t.Errorf("asked %s", ids)
+	}
+	n.wantEnd(id, false, "")
+	n.wantBodies(rocketmq.TopicTransactionCheckMax)
+}
+
 func TestAnOpenTransactionWithoutAProducerShowsInAMetric(t *testing.T) {
 	t.Parallel()
 	const name = "storage_delivery_unanswered_seconds"

@@ -551,9 +551,12 @@ type LiveProducer struct {
 	// The producer groups for which it is also asked about the transactions of others.
 	Groups []string `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
 	// See CheckTransactionsRequest.
-	MarksAnswers  bool `protobuf:"varint,3,opt,name=marks_answers,json=marksAnswers,proto3" json:"marks_answers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MarksAnswers bool `protobuf:"varint,3,opt,name=marks_answers,json=marksAnswers,proto3" json:"marks_answers,omitempty"`
+	// Groups for which it may be able to answer. Such producers get every second check of a transaction, or all while the
+	// group has no others. Their checks do not count for transactionCheckMax.
+	PossibleGroups []string `protobuf:"bytes,4,rep,name=possible_groups,json=possibleGroups,proto3" json:"possible_groups,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LiveProducer) Reset() {
@@ -605,6 +608,13 @@ func (x *LiveProducer) GetMarksAnswers() bool {
 		return x.MarksAnswers
 	}
 	return false
+}
+
+func (x *LiveProducer) GetPossibleGroups() []string {
+	if x != nil {
+		return x.PossibleGroups
+	}
+	return nil
 }
 
 type RelayChecksResponse struct {
@@ -956,11 +966,12 @@ const file_tandem_storage_v1_delivery_service_proto_rawDesc = "" +
 	"\x04live\x18\x01 \x01(\v2\x1f.tandem.storage.v1.LiveProducerH\x00R\x04live\x12\x14\n" +
 	"\x04gone\x18\x02 \x01(\tH\x00R\x04gone\x12\x1a\n" +
 	"\areached\x18\x03 \x01(\bH\x00R\areachedB\x06\n" +
-	"\x04news\"[\n" +
+	"\x04news\"\x84\x01\n" +
 	"\fLiveProducer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06groups\x18\x02 \x03(\tR\x06groups\x12#\n" +
-	"\rmarks_answers\x18\x03 \x01(\bR\fmarksAnswers\"z\n" +
+	"\rmarks_answers\x18\x03 \x01(\bR\fmarksAnswers\x12'\n" +
+	"\x0fpossible_groups\x18\x04 \x03(\tR\x0epossibleGroups\"z\n" +
 	"\x13RelayChecksResponse\x12\x1f\n" +
 	"\vproducer_id\x18\x01 \x01(\tR\n" +
 	"producerId\x12B\n" +

@@ -21,7 +21,8 @@ type Producer struct {
 	// Ask reports whether the connection has taken a check. The client answers at any proxy.
 	Ask func(from *route.Broker, check *client.Check) bool
 
-	groups []string // producer groups about whose transactions it is asked; sorted, guarded by Producers.mu
+	groups   []string // producer groups about whose transactions it is asked; sorted, guarded by Producers.mu
+	possible []string // groups for which it may have no checker; guarded by Producers.mu
 }
 
 // Producers holds the producers at this proxy. The master of each broker group knows them through a relay, and chooses
@@ -78,6 +79,16 @@ func (ps *Producers) Add(p *Producer, groups []string) {
 	}
 }
 
+// SetPossible names the groups for which a producer that was added may have no checker: see client.Relay.
+func (ps *Producers) SetPossible(p *Producer, groups []string) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if groups = groups[:min(len(groups), MaxTopics)]; !slices.Equal(groups, p.possible) {
+		p.possible = groups
+		ps.publish(p.ID)
+	}
+}
+
 // BeganTransaction adds a producer group to a client that has shown to have a checker, if it is at this proxy.
 func (ps *Producers) BeganTransaction(id, group string) {
 	ps.mu.Lock()
@@ -120,6 +131,7 @@ func (ps *Producers) publish(id string) {
 	for _, relay := range ps.relays {
 		if p := ps.newest(id); p != nil {
 			relay.Set(id, p.groups)
+			relay.SetPossible(id, p.possible)
 		} else {
 			relay.Remove(id)
 		}

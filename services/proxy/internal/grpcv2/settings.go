@@ -45,18 +45,22 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 }
 
 // registerProducer has a producer asked about its own transactions, and about all on its topics of the type
-// TRANSACTION. On other topics it may have no checker, and would use up the checks of a transaction.
+// TRANSACTION. On a MIXED topic it may have no checker, and must not use up the checks of a transaction.
 func (s *Server) registerProducer(ctx context.Context, p *session, topics []*v2.Resource) {
-	var checked []string
+	var checked, possible []string
 	for _, topic := range topics {
 		if core.CheckTopic(topic.GetName()) != nil || !p.may(rights.Pub, rights.Topic(topic.GetName())) {
 			continue // its sends say so; the other topics work
 		}
-		if t, _ := s.core.Topic(ctx, topic.GetName()); t.Type == v2.MessageType_TRANSACTION.String() {
+		switch t, _ := s.core.Topic(ctx, topic.GetName()); {
+		case t.Type == v2.MessageType_TRANSACTION.String():
 			checked = append(checked, topic.GetName())
+		case s.core.Accepts(t, v2.MessageType_TRANSACTION.String()):
+			possible = append(possible, topic.GetName())
 		}
 	}
 	s.core.Producers.Add(&p.Producer, checked)
+	s.core.Producers.SetPossible(&p.Producer, possible)
 }
 
 // may checks a right on a name in the settings.

@@ -29,6 +29,7 @@ type round struct {
 
 type sentCheck struct {
 	item    waiting.Item
+	counts  bool
 	reached <-chan bool
 }
 
@@ -46,17 +47,21 @@ func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error 
 		case t.table.State(it.Ref) != waiting.Open:
 		case err != nil:
 			s.postpone(ctx, t, it, err)
-		case it.Retry.Checks < s.o.MaxChecks && s.ask(ctx, t, rd, &it, r):
-		case it.Retry.Checks >= s.o.MaxChecks,
-			s.o.MaxAge > 0 && it.Retry.Failures >= minFailures && time.Since(time.UnixMilli(it.Due)) > s.o.MaxAge:
+		case s.isHopeless(it):
 			if err := s.giveUp(ctx, t, it, r); err != nil {
 				return err
 			}
-		default:
+		case !s.ask(ctx, t, rd, &it, r):
 			t.backOff(it, s.o.CheckInterval)
 		}
 	}
 	return nil
+}
+
+// isHopeless reports whether a transaction has had all its checks, or has found no producer for Options.MaxAge.
+func (s *Service) isHopeless(it waiting.Item) bool {
+	return it.Retry.Checks >= s.o.MaxChecks || s.o.MaxAge > 0 && it.Retry.Failures+it.Retry.Uncounted >= minFailures &&
+		time.Since(time.UnixMilli(it.Due)) > s.o.MaxAge
 }
 
 // ask sends a check to the producer whose turn it is, or puts it off while its sender may be about to connect again.
@@ -70,6 +75,12 @@ func (s *Service) ask(ctx context.Context, t *term, rd *round, it *waiting.Item,
 		return true
 	}
 	p := s.producers.next(sender, group, topic, *it)
+	possible := s.producers.nextPossible(sender, group, topic, *it, p == nil)
+	if possible != nil {
+		p = possible
+	} else if p != nil {
+		it.Retry.Asked = p.number
+	}
 	if sender != "" && it.Retry.Checks == 0 && (p == nil || p.id != sender) && now.Sub(s.warnedAt) > time.Minute {
 		s.warnedAt = now
 		s.o.Log.WarnContext(ctx, "the producer of an open transaction takes no checks: it has ended, or lost its stream",
@@ -78,13 +89,13 @@ func (s *Service) ask(ctx context.Context, t *term, rd *round, it *waiting.Item,
 	if p == nil {
 		return false
 	}
-	it.Retry.Asked, it.Retry.Sent = p.number, it.Retry.Checks+1
+	it.Retry.Sent = it.Retry.Checks + it.Retry.Uncounted + 1
 	t.table.Postpone(*it) // the answer may come before the round has ended
 	c := &Check{Half: r, Number: it.Retry.Sent, Producer: p.id, reached: make(chan bool, 1)}
 	if !rd.offer(p.stream, c) {
 		return false
 	}
-	rd.sent = append(rd.sent, sentCheck{*it, c.reached})
+	rd.sent = append(rd.sent, sentCheck{*it, possible == nil, c.reached})
 	return true
 }
 
@@ -119,7 +130,12 @@ func (s *Service) count(ctx context.Context, t *term, rd *round) {
 			continue
 		}
 		retry := &c.item.Retry
-		retry.At, retry.Checks, retry.Failures = time.Now().Add(s.o.CheckInterval).UnixMilli(), retry.Checks+1, 0
+		retry.At, retry.Failures = time.Now().Add(s.o.CheckInterval).UnixMilli(), 0
+		if c.counts {
+			retry.Checks++
+		} else {
+			retry.Uncounted++
+		}
 		t.table.Postpone(c.item)
 	}
 }

@@ -25,25 +25,27 @@ const (
 
 // producer is a live producer as one stream has registered it. It is immutable.
 type producer struct {
-	id     string
-	groups []string
-	marks  bool // see Checker.MarksAnswers
-	stream *stream
-	number int64 // grows with each registration
+	id       string
+	groups   []string
+	possible []string // see Checker.PossibleGroups; none of them is among groups
+	marks    bool     // see Checker.MarksAnswers
+	stream   *stream
+	number   int64 // grows with each registration
 }
 
 // producers knows who can be asked about open transactions.
 type producers struct {
 	grace time.Duration
 
-	mu       sync.Mutex
-	numbered int64
-	byID     lists // a producer that has moved is in two streams until the old one ends
-	byGroup  lists
-	left     map[string]time.Time // when each producer has left, for at least the grace
-	pruned   time.Time
-	epoch    store.Writer
-	began    time.Time // when the first stream of that epoch was opened
+	mu              sync.Mutex
+	numbered        int64
+	byID            lists // a producer that has moved is in two streams until the old one ends
+	byGroup         lists
+	byPossibleGroup lists
+	left            map[string]time.Time // when each producer has left, for at least the grace
+	pruned          time.Time
+	epoch           store.Writer
+	began           time.Time // when the first stream of that epoch was opened
 }
 
 // lists has producers by a name, in the order of their numbers.
@@ -64,7 +66,8 @@ func search(list []*producer, number int64) (int, bool) {
 
 func newProducers(checkInterval time.Duration) *producers {
 	return &producers{
-		grace: min(max(checkInterval, minGrace), maxGrace), byID: lists{}, byGroup: lists{}, left: map[string]time.Time{},
+		grace: min(max(checkInterval, minGrace), maxGrace), byID: lists{}, byGroup: lists{},
+		byPossibleGroup: lists{}, left: map[string]time.Time{},
 	}
 }
 
@@ -90,25 +93,33 @@ func (ps *producers) close(st *stream) {
 
 // add registers a producer, in place of the one that the stream has with this id.
 func (ps *producers) add(st *stream, c Checker) error {
-	id, groups := c.ID, c.Groups
+	id, groups := c.ID, slices.Sorted(slices.Values(c.Groups))
+	possible := slices.DeleteFunc(slices.Clone(c.PossibleGroups), func(group string) bool {
+		_, certain := slices.BinarySearch(groups, group)
+		return certain
+	})
+	size := 1 + len(groups) + len(possible)
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.drop(st, id)
 	switch {
 	case st.producers == nil:
 		return nil
-	case st.registered+1+len(groups) > maxRegistered:
+	case st.registered+size > maxRegistered:
 		return errdefs.Invalid("live", "the stream has more than %d producers and groups", maxRegistered).
 			WithRemedy("spread the producers over more streams")
 	}
 	ps.numbered++
-	p := &producer{id: id, groups: groups, marks: c.MarksAnswers, stream: st, number: ps.numbered}
-	st.producers[id], st.registered = p, st.registered+1+len(groups)
+	p := &producer{id: id, groups: groups, possible: possible, marks: c.MarksAnswers, stream: st, number: ps.numbered}
+	st.producers[id], st.registered = p, st.registered+size
 	if id != "" {
 		ps.byID[id] = append(ps.byID[id], p)
 	}
 	for _, group := range groups {
 		ps.byGroup[group] = append(ps.byGroup[group], p)
+	}
+	for _, group := range possible {
+		ps.byPossibleGroup[group] = append(ps.byPossibleGroup[group], p)
 	}
 	return nil
 }
@@ -125,10 +136,13 @@ func (ps *producers) drop(st *stream, id string) {
 		return
 	}
 	delete(st.producers, id)
-	st.registered -= 1 + len(p.groups)
+	st.registered -= 1 + len(p.groups) + len(p.possible)
 	ps.byID.remove(id, p)
 	for _, group := range p.groups {
 		ps.byGroup.remove(group, p)
+	}
+	for _, group := range p.possible {
+		ps.byPossibleGroup.remove(group, p)
 	}
 	ps.left[id] = now
 	if now.Sub(ps.pruned) > ps.grace {
@@ -182,6 +196,21 @@ func (ps *producers) next(sender, group, topic string, it waiting.Item) *produce
 		members = slices.DeleteFunc(slices.Clone(members), answersForGood)
 	}
 	return after(it.Retry.Asked, senders, members) // a gRPC client may be a sender without being in the group
+}
+
+// nextPossible returns a producer that may have no checker, if it is the turn of such a producer; else nil. They get
+// every second check after the first, or all while no other producer can be asked.
+func (ps *producers) nextPossible(sender, group, topic string, it waiting.Item, alone bool) *producer {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	list, r := taking(ps.byPossibleGroup[group], topic), it.Retry
+	if len(list) == 0 || !alone && (r.Checks == 0 || (r.Checks+r.Uncounted+r.Failures)%2 == 0) {
+		return nil
+	}
+	if list = slices.DeleteFunc(slices.Clone(list), func(p *producer) bool { return p.id == sender }); len(list) == 0 {
+		return nil
+	}
+	return list[(it.QueueOffset+int64(r.Uncounted+r.Failures))%int64(len(list))]
 }
 
 // answersForGood reports whether a producer's rollback is final, and would refuse the commit of a sender that still works.

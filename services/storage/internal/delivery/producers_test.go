@@ -12,12 +12,12 @@ import (
 func TestTurnsGoRoundTheProducersOfAllStreams(t *testing.T) {
 	ps := newProducers(time.Minute)
 	small, large, single := ps.open(store.Writer{}, ""), ps.open(store.Writer{}, ""), ps.open(store.Writer{}, "other")
-	ps.add(small, Checker{"a", []string{"shop"}, true})
+	ps.add(small, Checker{ID: "a", Groups: []string{"shop"}, MarksAnswers: true})
 	for _, id := range []string{"b", "c", "d"} {
-		ps.add(large, Checker{id, []string{"shop"}, true})
+		ps.add(large, Checker{ID: id, Groups: []string{"shop"}, MarksAnswers: true})
 	}
-	ps.add(large, Checker{"plain", nil, true})
-	ps.add(single, Checker{"e", []string{"other"}, true})
+	ps.add(large, Checker{ID: "plain", MarksAnswers: true})
+	ps.add(single, Checker{ID: "e", Groups: []string{"other"}, MarksAnswers: true})
 	var it waiting.Item
 	want := func(sender, ids string) {
 		t.Helper()
@@ -41,7 +41,7 @@ func TestTurnsGoRoundTheProducersOfAllStreams(t *testing.T) {
 	want("c", "c")
 	it.Retry.Checks = 1
 	want("c", "dacd")
-	ps.add(small, Checker{"old", []string{"shop"}, false})
+	ps.add(small, Checker{ID: "old", Groups: []string{"shop"}})
 	want("c", "acda") // its rollback would be final
 	want("gone", "cdolda")
 	ps.remove(small, "old")
@@ -50,6 +50,29 @@ func TestTurnsGoRoundTheProducersOfAllStreams(t *testing.T) {
 	ps.close(small)
 	if ps.next("a", "shop", "orders", it) != nil || len(ps.byID)+len(ps.byGroup) != 2 {
 		t.Errorf("left over: %v, %v", ps.byID, ps.byGroup)
+	}
+}
+
+func TestProducersThatMayHaveNoCheckerGetEverySecondCheck(t *testing.T) {
+	ps := newProducers(time.Minute)
+	st := ps.open(store.Writer{}, "")
+	for _, id := range []string{"a", "s", "b"} {
+		ps.add(st, Checker{ID: id, PossibleGroups: []string{"shop"}, MarksAnswers: true})
+	}
+	var it waiting.Item
+	got := ""
+	for range 7 {
+		if p := ps.nextPossible("s", "shop", "orders", it, false); p != nil {
+			got += p.id
+			it.Retry.Uncounted++
+		} else {
+			got += ps.next("s", "shop", "orders", it).id
+			it.Retry.Checks++
+		}
+	}
+	ps.close(st)
+	if got != "sasbsas" || len(ps.byPossibleGroup) > 0 {
+		t.Errorf("asked %s; left over: %v", got, ps.byPossibleGroup)
 	}
 }
 
@@ -68,7 +91,7 @@ func TestASenderHasTimeToConnectAgain(t *testing.T) {
 		want("put at this master, never connected", time.Now(), false)
 		<-time.After(maxGrace)
 		want("long after the change", old, false)
-		ps.add(st, Checker{"p", nil, true})
+		ps.add(st, Checker{ID: "p", MarksAnswers: true})
 		want("connected", old, false)
 		ps.close(st)
 		want("just after its proxy has ended", old, true)

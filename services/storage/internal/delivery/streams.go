@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -30,6 +31,8 @@ type Checker struct {
 	Groups []string
 	// MarksAnswers says that its answers have Ending.Checked. Programs of release 4 and older do not set that.
 	MarksAnswers bool
+	// PossibleGroups are those for which it may have no checker.
+	PossibleGroups []string
 }
 
 // stream is a caller that takes checks, for one producer or for many.
@@ -110,7 +113,7 @@ func (r *Relay) Live(c Checker) error {
 	if err := checkLength("live.id", c.ID, 1, maxProducerID); err != nil {
 		return err
 	}
-	for _, group := range c.Groups {
+	for _, group := range slices.Concat(c.Groups, c.PossibleGroups) {
 		if err := checkLength("live.groups", group, 1, rocketmq.MaxGroup); err != nil {
 			return err
 		}

@@ -123,6 +123,7 @@ func applyNews(r *delivery.Relay, req *storagev1.RelayChecksRequest) error {
 	case *storagev1.RelayChecksRequest_Live:
 		return r.Live(delivery.Checker{
 			ID: news.Live.GetId(), Groups: news.Live.GetGroups(), MarksAnswers: news.Live.GetMarksAnswers(),
+			PossibleGroups: news.Live.GetPossibleGroups(),
 		})
 	case *storagev1.RelayChecksRequest_Gone:
 		r.Gone(news.Gone)

@@ -11,11 +11,12 @@ const maxDuePages = 512
 
 // Retry says when an open record is due again. It is not saved.
 type Retry struct {
-	At       int64
-	Checks   int32 // that have reached a producer
-	Sent     int32 // number of the last check that was sent
-	Failures int32 // in a row
-	Asked    int64 // number of the producer that had the last turn; 0: none
+	At        int64
+	Checks    int32 // that have reached a producer
+	Uncounted int32 // further checks, which have reached a producer that may have no checker
+	Sent      int32 // number of the last check that was sent
+	Failures  int32 // in a row
+	Asked     int64 // number of the producer that had the last turn; 0: none
 }
 
 // Item is a record that is due.
