@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"math"
 
-	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	proxy "github.com/tandemlog/tandem/services/proxy/app"
 )
 
@@ -35,8 +34,8 @@ func (b *brokerConf) translatePulls() {
 		b.set(limit.own, min(value, limit.most), key)
 		b.used[memory], b.used[disk] = true, true
 	}
-	const replyRoom = 1 << 20 // for all that a reply has besides its records
-	if bytes := b.c.Proxy.Classic.MaxPullBytes; bytes > max(b.c.Storage.MaxMessageSize, record.DefaultMaxBody) {
+	const usualPull, replyRoom = 4 << 20, 1 << 20 // the default reply holds these bytes of records, and of all else
+	if bytes := b.c.Proxy.Classic.MaxPullBytes; bytes > max(b.c.Storage.MaxMessageSize, usualPull) {
 		b.d.Default("storage.maxReplySize", int64(bytes)+replyRoom, "proxy.classic.maxPullBytes")
 	}
 }
