@@ -161,3 +161,14 @@ func TestADeadLetterKeepsItsTransactionAndItsTime(t *testing.T) {
 		t.Errorf("the dead letter has the properties %q", v.Properties)
 	}
 }
+
+func TestAGroupWithALongNameHasDeadLetters(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "NORMAL").classic()
+	group := c.name.GetName() + strings.Repeat("g", 200)
+	c.call(0, 36, fields{"group": group, "offset": offsetOf(c.put("x")), "delayLevel": "-1"}, "")
+	pull := with(pullFields(0, long), "consumerGroup", group, "topic", "%DLQ%"+group)
+	if got := bodiesOf(c.records(c.begin(11, pull, "")())); !slices.Equal(got, []string{"x"}) {
+		t.Errorf("the dead letters are %q", got)
+	}
+}

@@ -19,8 +19,8 @@ const (
 	defaultPort = 8081
 )
 
-// vipPorts opens the ports two below the proxy's. Nobody has configured them, and another process may be about to use
-// one. So, except below the default port, they stay closed until a client comes that would connect there anyway.
+// vipPorts opens the ports two below the proxy's. No configuration names them, and another process may be about
+// to use one. So, except below the default port, they stay closed until a client would connect there anyway.
 type vipPorts struct {
 	log     *slog.Logger
 	missing []vipPort
@@ -111,7 +111,7 @@ func (v *vipPorts) run(ctx context.Context, serve func(classicPort)) {
 		case <-ctx.Done():
 			v.once.Do(func() {}) // waits for open, and keeps it from coming later
 			for len(v.opened) > 0 {
-				_ = (<-v.opened).Close() // nobody has been served there
+				_ = (<-v.opened).Close() // no client has been served there
 			}
 			return
 		}

@@ -114,7 +114,7 @@ func (m *member) size() (n int) {
 		return 0
 	}
 	for topic, sub := range m.topics {
-		n += 256 + len(topic) + 16*len(sub.expression)
+		n += 256 + len(topic) + sub.size()
 	}
 	return n + 512
 }

@@ -69,6 +69,9 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	}
 	if flags&pullHasSubscription != 0 {
 		p.subscription = newSubscription(r.Fields["subscription"], r.Fields["expressionType"])
+		if p.subscription.sql {
+			r.fail(r.reserve(p.subscription.size()))
+		}
 	}
 	commit = -1
 	if flags&pullCommits != 0 {

@@ -46,6 +46,15 @@ func newSubscription(expression, kind string) *subscription {
 	return sub
 }
 
+// size estimates what a subscription holds with its parsed filter, bytes. An operand of SQL92 takes a few hundred, and
+// the parser bounds their number.
+func (s *subscription) size() int {
+	if s.sql {
+		return len(s.expression) + min(128*len(s.expression), 16<<20)
+	}
+	return 16 * len(s.expression)
+}
+
 // storageTakes reports whether the storage reads a tag expression as clients do, which trim only ASCII from tags.
 func storageTakes(expression string) bool {
 	if _, err := record.ParseTagFilter(expression); err != nil || len(expression) > maxStorageTags {
