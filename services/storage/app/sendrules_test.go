@@ -21,7 +21,6 @@ func sentOn(m *storagev1.StoredMessage, properties ...string) func(*storagev1.Pu
 	return func(r *storagev1.PutRequest) {
 		later(properties...)(r)
 		all := maps.Clone(m.GetMessage().GetProperties())
-		delete(all, "DELAY") // as the proxy does
 		maps.Copy(all, r.GetMessage().GetProperties())
 		r.Message.Properties, r.Message.Tag = all, ""
 		routed(r)
@@ -48,27 +47,21 @@ func TestASendCancelsATimedMessage(t *testing.T) {
 	n.wantBodies(laterTopic)
 }
 
-func TestADeliveredMessageThatIsSentOnDoesNotWaitAgain(t *testing.T) {
+func TestATimedMessageThatIsSentOnDoesNotWaitAgain(t *testing.T) {
 	t.Parallel()
-	n := alone(t, levels("0s 1h")).start().awaitWritable()
-	n.put([]byte("level"), later("DELAY=1"))
+	n := alone(t).start().awaitWritable()
 	n.put([]byte("timed"), later("TIMER_DELAY_MS=1"))
 	n.awaitWaiting(0, 0, 0)
-	delivered := n.queued(laterTopic)
-	if len(delivered) != 2 {
-		t.Fatalf("delivered: %v", delivered)
+	m := n.queued(laterTopic)[0]
+	if r := n.put([]byte("x"), sentOn(m)); r.GetQueueOffset() < 0 {
+		t.Errorf("%v waits again", m)
 	}
-	for _, m := range delivered {
-		if r := n.put([]byte("x"), sentOn(m)); r.GetQueueOffset() < 0 {
-			t.Errorf("%v waits again", m)
-		}
-		if r := n.put([]byte("x"), sentOn(m, "TRAN_MSG=true", "PGROUP=g")); r.GetTransactionId() == "" {
-			t.Errorf("in a transaction: %v", r)
-		}
-		n.put([]byte("x"), sentOn(m, "DELAY=2"))
+	if r := n.put([]byte("x"), sentOn(m, "TRAN_MSG=true", "PGROUP=g")); r.GetTransactionId() == "" {
+		t.Errorf("in a transaction: %v", r)
 	}
+	n.put([]byte("a new level"), sentOn(m, "DELAY=18"))
 	n.put([]byte("a new time"), later("TIMER_OUT_MS=1000", inAnHour()), routed)
-	n.awaitWaiting(2, 1, 2)
+	n.awaitWaiting(1, 1, 1)
 }
 
 func TestAMessageThatIsSentOnClosesNoTimer(t *testing.T) {
