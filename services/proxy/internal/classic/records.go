@@ -11,7 +11,6 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/filter"
@@ -89,7 +88,7 @@ func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View))
 // patches reports whether record.AppendPatched gives a client the same message as add, which encodes it anew.
 func (e *encoder) patches(v *record.View) bool {
 	return record.Patchable(v, e.host, len(e.added)) && !isGzip(v.Body, v.SysFlag) &&
-		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasSpentLevel(v) && !hasKept(v)
+		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasKept(v)
 }
 
 // hasKept reports whether a record is a retry or a dead letter that may have properties with record.KeptPrefix.
@@ -97,32 +96,22 @@ func hasKept(v *record.View) bool {
 	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }
 
-// hasSpentLevel reports whether a record is the delivery of a message that has waited for its delay level. Consumers
-// get it without the level, as from RocketMQ, so that it does not wait again when they send it on.
-func hasSpentLevel(v *record.View) bool {
-	if v.PreparedOffset() == 0 || string(v.Topic) == rocketmq.TopicSchedule {
-		return false
-	}
-	_, has := v.Property(record.PropertyDelay)
-	return has
-}
-
 // add encodes a record anew.
 func (e *encoder) add(v *record.View) {
 	e.props = e.props[:0]
-	spent, kept := hasSpentLevel(v), hasKept(v)
+	kept := hasKept(v)
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
 		if kept && len(name) > len(record.KeptPrefix) {
 			name = bytes.TrimPrefix(name, []byte(record.KeptPrefix))
 		}
-		if string(name) != record.PropertyCRC32 && (!spent || string(name) != record.PropertyDelay) {
+		if string(name) != record.PropertyCRC32 {
 			e.props = append(append(append(append(e.props, name...), 1), value...), 2)
 		}
 		return true
 	})
 	if len(e.props)+len(e.added) <= record.MaxProperties {
 		e.props = append(e.props, e.added...)
-	} else if !spent && !kept {
+	} else if !kept {
 		e.props = append(e.props[:0], v.Properties...)
 	}
 	at, born := len(e.out), v.BornHost
