@@ -58,8 +58,11 @@ func TestCommitsAtTheVIPPortHoldUpNoGroup(t *testing.T) {
 	for _, r := range []*rig{newRig(t, "NORMAL"), newRig(t, "NORMAL", listed)} {
 		r.askForRoute(java432)
 		first, vip := r.classic().join("TAG", "*"), r.classicAt(twoBelow(r.cfg.Listen))
+		first.awaitMembers(first.id)
 		vip.commit(0)
 		second := r.classic().join("TAG", "*")
-		vip.awaitMembers(first.id, second.id)
+		first.eventually(38, nil, "", func(a reply) bool { // the list is never withheld meanwhile
+			return strings.Contains(string(first.is(0, a).body), second.id)
+		})
 	}
 }
