@@ -190,7 +190,7 @@ func TestDeadLettersAreConfirmed(t *testing.T) {
 	d := s.receive(coordinator.Request{Group: "H", Topic: "%DLQ%G", MaxAttempts: 1}, 0, 1).Messages[1]
 	want := map[string]string{
 		"UNIQ_KEY": "id", "own": "kept", "ORIGIN_MESSAGE_ID": "id", "DLQ_ORIGIN_MESSAGE_ID": "id",
-		"DLQ_ORIGIN_TOPIC": "T", "RETRY_TOPIC": "T",
+		"DLQ_ORIGIN_TOPIC": "T", "RETRY_TOPIC": "T", "TANDEM_KEPT_TIMER_DELIVER_MS": "1", "TANDEM_KEPT_TRAN_MSG": "true",
 	}
 	f.locked(func() {
 		if m := d.GetMessage(); !maps.Equal(m.GetProperties(), want) || m.GetSysFlag() != 1 || f.acks != 1 {
