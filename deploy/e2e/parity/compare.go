@@ -57,7 +57,7 @@ func compareFact(s scenario, l list, d difference, tandem outcome, rockets []out
 			return d, false
 		}
 		if !differs || d.entry == "" {
-			candidate.entry = l.entryFor(finding{candidate, s, rocket, tandem})
+			candidate.entry = l.entryFor(finding{candidate, s, rocket})
 			if !differs || candidate.entry != "" {
 				d, differs = candidate, true
 			}

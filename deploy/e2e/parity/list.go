@@ -13,8 +13,8 @@ const listPage = "deploy/docs/DIFFERENCES.md"
 // finding is a difference with what a rule may ask about it.
 type finding struct {
 	difference
-	scenario           scenario
-	onRocket, onTandem outcome
+	scenario scenario
+	onRocket outcome
 }
 
 // rule recognises the differences that an entry of the page describes.

@@ -17,7 +17,9 @@ var rules = []rule{
 	{"One delivery for each commit", fewerDuplicates},
 	{"The flag of a checked transaction", keptFlag},
 	{"A retried transaction that is sent on", retriedAndSentOn},
-	{"Filters that RocketMQ does not understand", starBetweenSpaces},
+	{"Filters that RocketMQ does not understand", oddFilter},
+	{"Messages near the limits of size", lostAtTheLimit},
+	{"The delay of a retried message", keptDelay},
 }
 
 func (f finding) step() step { return f.scenario.step(f.label) }
@@ -82,4 +84,23 @@ func betterCode(f finding) bool {
 	return f.kind == sendKind && f.step().Limit == "size of a batch" && f.rocket == "code 1" && f.tandem == "code 13"
 }
 
-func starBetweenSpaces(f finding) bool { return f.consumer().Tags == " * " && f.rocket == none }
+func oddFilter(f finding) bool {
+	tags := f.consumer().Tags
+	return (tags == " * " || tags == "||") &&
+		(f.rocket == none && f.kind != callKind || f.aspect == "start" && f.tandem == none)
+}
+
+// lostAtTheLimit covers a message that only Tandem delivers after both servers have confirmed it.
+func lostAtTheLimit(f finding) bool {
+	st := f.step()
+	large := st.Limit == "size of classic properties" || st.Limit == "size of a body" && st.Size > 3*mib
+	confirmed := f.onRocket.value(subject{sendKind, "sender", st.Label, ""}, result) == "OK"
+	return large && confirmed && st.arrives() && f.part == "" && f.kind != callKind &&
+		(f.rocket == none ||
+			f.aspect == attempts && f.rocket == "1" && strings.HasPrefix(f.tandem, "1,2") && st.Fails > 0)
+}
+
+func keptDelay(f finding) bool {
+	return f.property("TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS") &&
+		f.rocket == none && f.step().Timer != ""
+}
