@@ -345,10 +345,12 @@ func (p *play) verify() {
 	var want []int
 	open := int64(0)
 	for i, tx := range p.transactions {
-		if tx.fate == isDelivered {
+		switch tx.fate {
+		case isDelivered:
 			want = append(want, i)
-		} else if tx.fate == isOpen {
+		case isOpen:
 			open++
+		default:
 		}
 	}
 	got := p.inTopics(0, plainTopic, windowTopic)
